@@ -29,7 +29,10 @@ if (node !== undefined && !isReady) {
   await start();
 }
 
-/** Undefined when Deno or Bun runs the command itself. The storage engine needs Node. */
+/**
+ * Returns the Node to run with, or undefined if Deno or Bun can run the command itself. The storage engine
+ * needs Node.
+ */
 async function chooseNode() {
   if (!IS_NODE && command !== 'dev' && command !== 'storage') return undefined;
   try {
@@ -44,7 +47,7 @@ function say(line) {
   process.stderr.write(`circlet: ${line}\n`);
 }
 
-/** The V8 flags in an entry point's first line. They can only be given when Node starts. */
+/** Returns the V8 flags in an entry point's first line. They can only be given when Node starts. */
 function flagsOf(entry) {
   const [shebang] = readFileSync(entry, 'utf8').split('\n', 1);
   return shebang.split(' ').filter((word) => word.startsWith('--'));

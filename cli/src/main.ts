@@ -5,7 +5,7 @@ import { createProgram } from './program.ts';
 import { catchSignals } from './support/signals.ts';
 import { surviveClosedPipes, sayError } from './output/terminal.ts';
 
-/** Turns whatever a command ended with into an exit code and at most one line. */
+/** Turns the error that ended a command into an exit code and at most one line on stderr. */
 function conclude(error: unknown): ExitCode {
   if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
   if (error instanceof Failure) {
@@ -16,7 +16,7 @@ function conclude(error: unknown): ExitCode {
   sayError(
     debug
       ? String(error.stack)
-      : `internal error: ${String(error)}. This is a bug; CIRCLET_DEBUG=1 says more.`,
+      : `internal error: ${String(error)}. This is a bug; set CIRCLET_DEBUG=1 for a stack trace.`,
   );
   return EXIT.failure;
 }

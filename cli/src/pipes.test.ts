@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { connect } from '@circlet/client/index.ts';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { fitted } from './changes/watch.ts';
-import { jsonOf, type Ran, runCli, startCli, temporaryFolder } from '../testing/cli.ts';
+import { fitToRows } from './changes/watch.ts';
+import { jsonOf, type CliResult, runCli, startCli, temporaryFolder } from '../testing/cli.ts';
 import { bucket, cluster, problem, proxy, stored, texts, useCluster } from '../testing/cluster.ts';
 import { printable, printableJson } from './output/human.ts';
 import { callCli } from '../testing/in-process.ts';
@@ -34,14 +34,14 @@ const anyKey = fc
   })
   .filter((key) => nameFault('key', key) === undefined);
 
-const circlet = async (args: readonly string[], terminal?: 'stdout' | 'stderr'): Promise<Ran> =>
+const circlet = async (args: readonly string[], terminal?: 'stdout' | 'stderr'): Promise<CliResult> =>
   await callCli(args, { env: { CIRCLET_URL: proxy.url, NO_COLOR: '1' }, ...(terminal && { terminal }) });
 
 async function put(key: string, value: Uint8Array | string, name = bucket): Promise<void> {
   await connect({ url: cluster.url }).raw.put(name, key, value, { w: 'all' });
 }
 
-const split = ({ stdout }: Ran, end: string): string[] => stdout.toString().split(end).slice(0, -1);
+const split = ({ stdout }: CliResult, end: string): string[] => stdout.toString().split(end).slice(0, -1);
 
 /** Runs a script in which `circlet` is the real command. */
 async function bash(script: string): Promise<{ code: unknown; stdout: string; stderr: string }> {
@@ -208,6 +208,6 @@ test('a put that cannot print its result says that it was applied', async () => 
 });
 
 test('a table that is taller than the terminal counts the lines that it leaves out', () => {
-  expect(fitted(['a', 'b', 'c'], 3)).toEqual(['a', 'b', 'c']);
-  expect(fitted(['a', 'b', 'c', 'd'], 3)).toEqual(['a', 'b', '... and 2 more lines: "| cat" shows all']);
+  expect(fitToRows(['a', 'b', 'c'], 3)).toEqual(['a', 'b', 'c']);
+  expect(fitToRows(['a', 'b', 'c', 'd'], 3)).toEqual(['a', 'b', '... and 2 more lines: "| cat" shows all']);
 });

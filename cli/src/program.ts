@@ -20,7 +20,7 @@ import { EXIT_CODES_HELP } from './output/exit-codes.ts';
 import { addGlobalOptions } from './support/settings.ts';
 import { sayError } from './output/terminal.ts';
 
-/** The command line as a whole. It throws CommanderError instead of exiting. */
+/** Builds the command tree. The program throws CommanderError instead of exiting. */
 export function createProgram(): Command {
   const program = new Command('circlet')
     .description(
@@ -29,7 +29,7 @@ export function createProgram(): Command {
     .version(manifest.version)
     .configureHelp({ showGlobalOptions: true })
     .configureOutput({
-      // "error: ... \n(Did you mean ...?)" becomes one line in our words.
+      // Turns Commander's "error: ... \n(Did you mean ...?)" into one line in the format of the other errors.
       outputError: (text) =>
         sayError(
           `${text

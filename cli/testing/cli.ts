@@ -3,61 +3,62 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
-/** Runs the real command in a process of its own. */
-export interface Ran {
+/** The result of running the command. */
+export interface CliResult {
   readonly code: number | null;
   readonly stdout: Buffer;
   readonly stderr: string;
 }
 
-export interface Running {
+export interface CliProcess {
   readonly child: ChildProcess;
-  readonly done: Promise<Ran>;
-  /** Of stderr, so far. */
-  said(): string;
+  readonly done: Promise<CliResult>;
+  /** Returns what has been written to stderr so far. */
+  stderrSoFar(): string;
 }
 
 const BIN = join(import.meta.dirname, '../bin/circlet.mjs');
 
 interface RunOptions {
-  /** Null: the test writes to it and ends it. */
+  /** With null, the test itself writes to stdin and ends it. */
   readonly stdin?: Buffer | string | null;
   readonly env?: Readonly<Record<string, string>>;
   readonly nodeArgs?: readonly string[];
-  /** A file descriptor that takes stdout, which is empty for the test then. */
+  /** A file descriptor that receives stdout. The result's `stdout` is then empty. */
   readonly stdout?: number;
 }
 
+/** Starts the real command in a child process. */
 export function startCli(
   args: readonly string[],
   { stdin, env, nodeArgs, stdout }: RunOptions = {},
-): Running {
+): CliProcess {
   const child = spawn(process.execPath, [...(nodeArgs ?? []), BIN, ...args], {
-    // Nothing from the machine that runs the tests: a CIRCLET_URL there must not matter.
+    // Inherit only PATH, so that a CIRCLET_URL on the test machine has no effect.
     env: { PATH: process.env['PATH'], ...env },
     stdio: ['pipe', stdout ?? 'pipe', 'pipe'],
   });
   const out: Buffer[] = [];
-  let said = '';
+  let stderrSoFar = '';
   child.stdout?.on('data', (chunk: Buffer) => out.push(chunk));
   child.stderr?.on('data', (chunk: Buffer) => {
-    said += chunk.toString();
+    stderrSoFar += chunk.toString();
   });
   // A command that ends without reading its input is no failure of the test.
   child.stdin?.on('error', () => undefined);
   if (stdin !== null) child.stdin?.end(stdin ?? '');
-  const done = new Promise<Ran>((resolve, reject) => {
+  const done = new Promise<CliResult>((resolve, reject) => {
     child.on('error', reject);
-    child.on('close', (code) => resolve({ code, stdout: Buffer.concat(out), stderr: said }));
+    child.on('close', (code) => resolve({ code, stdout: Buffer.concat(out), stderr: stderrSoFar }));
   });
-  return { child, done, said: () => said };
+  return { child, done, stderrSoFar: () => stderrSoFar };
 }
 
-export async function runCli(args: readonly string[], options: RunOptions = {}): Promise<Ran> {
+export async function runCli(args: readonly string[], options: RunOptions = {}): Promise<CliResult> {
   return await startCli(args, options).done;
 }
 
-/** A folder that is gone with the block that holds it. */
+/** Creates a folder that is removed when the enclosing block ends. */
 export function temporaryFolder(): { path: string; file: (name: string) => string } & Disposable {
   const path = mkdtempSync(join(tmpdir(), 'circlet-cli-'));
   return {
@@ -68,6 +69,6 @@ export function temporaryFolder(): { path: string; file: (name: string) => strin
 }
 
 /** Stdout as JSON, for matchers. */
-export function jsonOf(ran: Ran): unknown {
-  return JSON.parse(ran.stdout.toString());
+export function jsonOf(result: CliResult): unknown {
+  return JSON.parse(result.stdout.toString());
 }

@@ -53,7 +53,10 @@ export function problemBody(code: ProblemCode, fields: Partial<ProblemBody> = {}
   };
 }
 
-/** The live values of each key, sorted. Read with `fetch`, so that it does not depend on the code under test. */
+/**
+ * Returns the live values of each key, sorted. It reads with `fetch`, so it does not depend on the code under
+ * test.
+ */
 export async function stored(name = bucket): Promise<Map<string, Buffer[]>> {
   const found = new Map<string, Buffer[]>();
   for (let cursor: string | null = ''; cursor !== null; ) {

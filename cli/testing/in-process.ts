@@ -1,6 +1,6 @@
 import { CommanderError } from 'commander';
 import { vi } from 'vitest';
-import type { Ran } from './cli.ts';
+import type { CliResult } from './cli.ts';
 import { EXIT } from '../src/output/exit-codes.ts';
 import { Failure } from '../src/output/failure.ts';
 import { createProgram } from '../src/program.ts';
@@ -8,7 +8,7 @@ import { sayError } from '../src/output/terminal.ts';
 
 interface CallOptions {
   readonly env?: Readonly<Record<string, string>>;
-  /** The stream that the command takes for a terminal. */
+  /** The stream that should appear to be a terminal. */
   readonly terminal?: 'stdout' | 'stderr';
 }
 
@@ -19,7 +19,7 @@ interface CallOptions {
 export async function callCli(
   args: readonly string[],
   { env = {}, terminal }: CallOptions = {},
-): Promise<Ran> {
+): Promise<CliResult> {
   for (const name of Object.keys(process.env))
     if (/^CIRCLET_|_COLOR$/.test(name)) vi.stubEnv(name, undefined);
   for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);

@@ -4,7 +4,7 @@ import type { AddressInfo, Server } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 
 /** A request as the proxy received it. */
-export interface Seen {
+export interface SeenRequest {
   readonly method: string;
   readonly path: string;
   readonly query: URLSearchParams;
@@ -18,14 +18,17 @@ export interface Reply {
   readonly body: Buffer;
 }
 
-/** Decides what the client gets. `forward` asks the cluster. `'drop'` closes the connection without a response. */
+/**
+ * Decides what the client receives. `forward` passes the request to the cluster. `'drop'` closes the
+ * connection without a response.
+ */
 export type Fault = (forward: () => Promise<Reply>) => Promise<Reply | 'drop'>;
 
 /** Forwards requests to a real listener, records them, and lets a test drop, delay or replace a response. */
 export class FaultProxy {
-  readonly seen: Seen[] = [];
-  /** Asked for each request. Without a fault the request is forwarded. */
-  fault: (request: Seen) => Fault | undefined = () => undefined;
+  readonly seen: SeenRequest[] = [];
+  /** Chooses the fault for each request. Without one, the request is forwarded. */
+  fault: (request: SeenRequest) => Fault | undefined = () => undefined;
   /** How many requests the cluster has answered. */
   forwarded = 0;
   url = '';
@@ -50,7 +53,7 @@ export class FaultProxy {
     this.fault = () => queue.shift();
   }
 
-  puts(): Seen[] {
+  puts(): SeenRequest[] {
     return this.seen.filter(({ method }) => method === 'PUT');
   }
 
@@ -88,7 +91,7 @@ export class FaultProxy {
     else response.writeHead(reply.status, reply.headers).end(reply.body);
   }
 
-  async #forward(path: string, { method, headers, body }: Seen): Promise<Reply> {
+  async #forward(path: string, { method, headers, body }: SeenRequest): Promise<Reply> {
     const { hostname, port } = this.#target;
     const incoming = await new Promise<http.IncomingMessage>((resolve, reject) => {
       const options = { hostname, port, path, method, headers, agent: this.#agent };

@@ -45,7 +45,7 @@ export interface WriteOptions extends CallOptions {
 
 export interface KeysOptions extends RequestOptions {
   readonly prefix?: string | undefined;
-  /** The replicas to ask for each key: `quorum` by default, so that acknowledged writes are listed. */
+  /** The replicas to query for each key: `quorum` by default, so that acknowledged writes are listed. */
   readonly r?: Replicas | undefined;
 }
 
@@ -110,13 +110,13 @@ export class BucketHandle<T> implements Bucket<T> {
 
   async get(key: string, options: CallOptions = {}): Promise<T | undefined> {
     const read = await this.#client.session.read(this.name, key, withDefaults(this.#options, options));
-    return await this.#resolveWhole(key, read);
+    return await this.#resolveComplete(key, read);
   }
 
   async set(key: string, value: T, given: WriteOptions = {}): Promise<void> {
     const options = withDefaults(this.#options, given);
     const bytes = beforeWrite(() => this.#encode(key, value));
-    await this.#inTurn([key], options, async () => {
+    await this.#enqueueWrite([key], options, async () => {
       await this.#codec.verify(bytes, { bucket: this.name, key });
       await this.#replace(key, options, () => bytes, 'readForSet');
     });
@@ -150,13 +150,13 @@ export class BucketHandle<T> implements Bucket<T> {
         );
       return await this.#encodeVerified(key, updated);
     };
-    await this.#inTurn([key], options, () => this.#replace(key, options, contentFor));
+    await this.#enqueueWrite([key], options, () => this.#replace(key, options, contentFor));
     return updated as T;
   }
 
   async delete(key: string, given: CallOptions = {}): Promise<void> {
     const options = withDefaults(this.#options, given);
-    await this.#inTurn([key], options, () => this.#replace(key, options, () => undefined));
+    await this.#enqueueWrite([key], options, () => this.#replace(key, options, () => undefined));
   }
 
   async *keys(given: KeysOptions = {}): AsyncGenerator<string, void, undefined> {
@@ -196,7 +196,7 @@ export class BucketHandle<T> implements Bucket<T> {
     for (const [at, key] of unique.entries()) {
       const read = reads[at] as ReadResult | CircletError;
       const value =
-        read instanceof CircletError ? read : await this.#resolveWhole(key, read).catch(asCircletError);
+        read instanceof CircletError ? read : await this.#resolveComplete(key, read).catch(asCircletError);
       if (value instanceof CircletError) errors.set(key, value);
       else if (value !== undefined) values.set(key, value);
     }
@@ -214,7 +214,7 @@ export class BucketHandle<T> implements Bucket<T> {
         );
       return new Map(pairs.map(([key, value]) => [key, this.#encode(key, value)]));
     });
-    await this.#inTurn([...contents.keys()], options, async () => {
+    await this.#enqueueWrite([...contents.keys()], options, async () => {
       for (const [key, bytes] of contents) await this.#codec.verify(bytes, { bucket: this.name, key });
       await this.#replaceMany(contents, options);
     });
@@ -224,7 +224,7 @@ export class BucketHandle<T> implements Bucket<T> {
     const options = withDefaults(this.#options, given);
     const unique = beforeWrite(() => distinct(keys));
     const contents = new Map(unique.map((key) => [key, undefined]));
-    await this.#inTurn(unique, options, () => this.#replaceMany(contents, options));
+    await this.#enqueueWrite(unique, options, () => this.#replaceMany(contents, options));
   }
 
   async deleteAll(options?: DeleteAllOptions): Promise<number> {
@@ -232,7 +232,11 @@ export class BucketHandle<T> implements Bucket<T> {
   }
 
   /** Runs a write after the client's earlier writes of these keys. An error without an outcome came before any write. */
-  async #inTurn(keys: readonly string[], { signal }: CallOptions, write: () => Promise<void>): Promise<void> {
+  async #enqueueWrite(
+    keys: readonly string[],
+    { signal }: CallOptions,
+    write: () => Promise<void>,
+  ): Promise<void> {
     try {
       const paths = keys.map((key) => keyPath(this.name, key));
       await this.#client.queue.run(paths, signal, write);
@@ -246,12 +250,12 @@ export class BucketHandle<T> implements Bucket<T> {
     key: string,
     options: WriteOptions,
     contentFor: (read: ReadResult) => Content | Promise<Content>,
-    how: 'read' | 'readForSet' = 'read',
+    readMethod: 'read' | 'readForSet' = 'read',
   ): Promise<void> {
     const { session } = this.#client;
     for (let round = 1; ; round++) {
       try {
-        const read = await session[how](this.name, key, options);
+        const read = await session[readMethod](this.name, key, options);
         if (round === ROUNDS_MAX && read.omitted > 0) throw this.#incomplete(read);
         const write = this.#writeOver(key, read, await contentFor(read), options);
         if (write !== undefined) await session.write(write, options);
@@ -274,14 +278,14 @@ export class BucketHandle<T> implements Bucket<T> {
       for (const [at, key] of keys.entries()) {
         const read = reads[at] as ReadResult | CircletError;
         const content = contents.get(key);
-        const how = content === undefined ? 'read' : 'readForSet';
+        const readMethod = content === undefined ? 'read' : 'readForSet';
         const needsOwnRead =
           read instanceof CircletError
-            ? how === 'readForSet' && session.maySettleForOne(read, options)
+            ? readMethod === 'readForSet' && session.mayDegradeToOne(read, options)
             : read.omitted > 0;
         try {
           if (needsOwnRead) {
-            await this.#replace(key, options, () => content, how);
+            await this.#replace(key, options, () => content, readMethod);
             continue;
           }
           if (read instanceof CircletError) throw read;
@@ -313,7 +317,7 @@ export class BucketHandle<T> implements Bucket<T> {
     return { op: 'put', ...target, value: content, contentType: this.#codec.contentType, ttlSeconds };
   }
 
-  async #resolveWhole(key: string, read: ReadResult): Promise<T | undefined> {
+  async #resolveComplete(key: string, read: ReadResult): Promise<T | undefined> {
     if (read.omitted > 0) throw this.#incomplete(read);
     return await this.#resolve(key, read);
   }

@@ -1,5 +1,5 @@
 import { fromUtf8, isBytes, parseJson, toUtf8 } from './bytes.ts';
-import { invalidParameter, type Place, type SchemaIssue, ValueError } from './errors.ts';
+import { invalidParameter, type KeyRef, type SchemaIssue, ValueError } from './errors.ts';
 
 /** The part of Standard Schema (standardschema.dev) that the client uses. Zod, Valibot and ArkType implement it. */
 export interface StandardSchema<T> {
@@ -87,18 +87,18 @@ export class Codec<T> {
     this.contentType = this.#format.contentType;
   }
 
-  encode(value: T, at: Place): Uint8Array {
+  encode(value: T, at: KeyRef): Uint8Array {
     const bytes = this.#format.encode(value);
     if (typeof bytes !== 'string') return bytes;
     throw new ValueError(`Cannot store the value in bucket ${JSON.stringify(at.bucket)}: ${bytes}.`, at);
   }
 
   /** Checks encoded bytes as a later read will, so that a write never stores what a read would refuse. */
-  async verify(bytes: Uint8Array, at: Place): Promise<void> {
+  async verify(bytes: Uint8Array, at: KeyRef): Promise<void> {
     if (this.#schema !== undefined) await this.#validate(this.#format.decode(bytes), at, 'The new value for');
   }
 
-  async decode(bytes: Uint8Array, at: Place): Promise<T> {
+  async decode(bytes: Uint8Array, at: KeyRef): Promise<T> {
     const value = this.#format.decode(bytes);
     if (value !== undefined) return await this.#validate(value, at, 'A value stored in');
     throw new ValueError(
@@ -107,7 +107,7 @@ export class Codec<T> {
     );
   }
 
-  async #validate(value: unknown, at: Place, subject: string): Promise<T> {
+  async #validate(value: unknown, at: KeyRef, subject: string): Promise<T> {
     if (this.#schema === undefined) return value as T;
     const result = await this.#schema['~standard'].validate(value);
     if (result.issues === undefined) return result.value;

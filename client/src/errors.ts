@@ -56,7 +56,7 @@ export class CircletError extends Error {
   /** The HTTP status, if there was a response. */
   readonly status: number | undefined;
   readonly traceId: string | undefined;
-  /** The cause may pass. Check `outcome` before you repeat a write. */
+  /** The failure may be transient. Check `outcome` before you repeat a write. */
   readonly retryable: boolean;
   readonly retryAfterMs: number | undefined;
   readonly problem: Problem | undefined;
@@ -83,7 +83,7 @@ export class ConflictError<T = unknown> extends CircletError {
   readonly #key: string;
   readonly #values: readonly T[];
 
-  constructor(at: Place, values: readonly T[], deleted: boolean, problem?: Problem) {
+  constructor(at: KeyRef, values: readonly T[], deleted: boolean, problem?: Problem) {
     const count = values.length === 1 ? 'a value' : `${values.length} concurrent values`;
     const advice = problem?.reason?.startsWith('reconciler_')
       ? problem.detail
@@ -117,7 +117,7 @@ export class ValueError extends CircletError {
   readonly #key: string;
   readonly #issues: readonly SchemaIssue[];
 
-  constructor(message: string, at: Place, issues: readonly SchemaIssue[] = []) {
+  constructor(message: string, at: KeyRef, issues: readonly SchemaIssue[] = []) {
     super(message, { code: 'invalid_value', traceId: at.traceId });
     this.#key = at.key;
     this.#issues = issues;
@@ -173,7 +173,7 @@ export class BatchError<T = unknown> extends CircletError {
 }
 
 /** The key that an error is about, and the request that read it. */
-export interface Place {
+export interface KeyRef {
   readonly bucket: string;
   readonly key: string;
   readonly traceId?: string | undefined;
@@ -182,7 +182,7 @@ export interface Place {
 /** Sets the outcome of a CircletError. The code that raises one does not know what earlier attempts and steps did. */
 export function withOutcome<E>(error: E, outcome: Outcome | undefined): E {
   if (!(error instanceof CircletError)) return error;
-  // The coordinator's detail speaks of the last attempt alone, and may advise sending the write again.
+  // The coordinator's detail describes only the last attempt, and may advise sending the write again.
   if (outcome === 'unknown' && error.outcome === 'none' && error.problem !== undefined) {
     const { message } = error;
     error.message = `${error.code} (${error.status}), after an earlier attempt that may have been applied. Read the key before you repeat the write.`;

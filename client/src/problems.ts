@@ -29,8 +29,8 @@ export function problemError(
   const detail = text('detail');
   const outcome = isWrite ? outcomeOf(fields['outcome'], status) : undefined;
   const isWrongUrl = status === 404 && (code === 'http_404' || text('reason') === 'no_route');
-  const said = isWrongUrl ? WRONG_URL : detail;
-  return new CircletError(`${code} (${status})${said === undefined ? '' : `: ${said}`}`, {
+  const description = isWrongUrl ? WRONG_URL : detail;
+  return new CircletError(`${code} (${status})${description === undefined ? '' : `: ${description}`}`, {
     code,
     status,
     outcome,

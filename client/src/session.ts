@@ -37,9 +37,12 @@ export class Session {
     }
   }
 
-  /** The read before a `set`. It settles for one owner's answer, so that new keys can be written while the other owners are down. */
+  /**
+   * Reads before a `set`. It degrades to one owner's reply, so that new keys can be written while the other
+   * owners are down.
+   */
   async readForSet(bucket: string, key: string, options: CallOptions): Promise<ReadResult> {
-    const isFinal = (error: unknown): boolean => this.maySettleForOne(error, options);
+    const isFinal = (error: unknown): boolean => this.mayDegradeToOne(error, options);
     try {
       return await this.read(bucket, key, { ...options, isFinal });
     } catch (error) {
@@ -49,10 +52,11 @@ export class Session {
   }
 
   /**
-   * Whether a read failed because some owners answered, but too few for a 404. Writing over what one owner holds is safe: a value
-   * that only the others hold becomes a sibling. A read quorum that the caller named stays firm.
+   * Returns whether a read failed because some owners replied, but too few for a 404. Writing over what one
+   * owner holds is safe: a value that only the others hold becomes a sibling. A read quorum that the caller
+   * set explicitly never degrades.
    */
-  maySettleForOne(error: unknown, options: CallOptions): boolean {
+  mayDegradeToOne(error: unknown, options: CallOptions): boolean {
     if (!(error instanceof CircletError) || error.code !== 'quorum_unavailable') return false;
     const { r, pr, sloppy } = withDefaults(this.#defaults, options);
     return r === undefined && pr === undefined && sloppy !== false && (error.problem?.got ?? 0) > 0;

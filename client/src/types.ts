@@ -12,7 +12,7 @@ export interface QuorumOptions {
   readonly pr?: Replicas | undefined;
   /** How many of the `w` must be owners of the key. */
   readonly pw?: Replicas | undefined;
-  /** Whether another node may stand in for an owner that is down. */
+  /** Whether a fallback node may be used for an owner that is down. */
   readonly sloppy?: boolean | undefined;
 }
 
@@ -28,7 +28,7 @@ export interface RequestOptions {
 export interface CallOptions extends QuorumOptions, RequestOptions {}
 
 export interface RawGetOptions extends CallOptions {
-  /** Asks for a result at least as new as this context. */
+  /** Requests a result at least as new as this context. */
   readonly context?: string | undefined;
   /** Adds `explanation` to the result or the error. It needs the right `admin` of the bucket. */
   readonly explain?: boolean | undefined;
@@ -39,7 +39,7 @@ export interface RawDeleteOptions extends CallOptions {
   readonly context?: string | undefined;
   /** Makes all attempts one write. While retries are on, the client numbers a write that has none. */
   readonly idempotencyKey?: string | undefined;
-  /** Numbers the writes of the writer that `idempotencyKey` then names. */
+  /** The number of this write. With it, `idempotencyKey` identifies the writer instead of the write. */
   readonly sequence?: number | undefined;
   /** An ETag or `*`. This is a check of what the coordinator reads, not compare-and-set. */
   readonly ifMatch?: string | undefined;
@@ -179,7 +179,7 @@ export interface ClusterInfo {
   readonly version: string;
 }
 
-/** A figure that the coordinator does not have is null. */
+/** A storage node. A statistic that the coordinator does not know is null. */
 export interface NodeInfo {
   readonly name: string;
   readonly id: string;

@@ -35,7 +35,7 @@ export async function failureOf(call: Promise<unknown>): Promise<CircletError> {
   throw error;
 }
 
-export interface Seen {
+export interface SeenRequest {
   readonly method: string;
   readonly path: string;
   readonly headers: IncomingMessage['headers'];
@@ -52,8 +52,8 @@ export type Fault =
 export interface Proxy {
   url: string;
   target: string;
-  readonly seen: Seen[];
-  fault: (request: Seen) => Fault | undefined | Promise<Fault | undefined>;
+  readonly seen: SeenRequest[];
+  fault: (request: SeenRequest) => Fault | undefined | Promise<Fault | undefined>;
   /** Applies these faults to the next requests with this method, one each. */
   failNext(method: string, ...faults: Fault[]): void;
 }

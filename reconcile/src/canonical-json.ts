@@ -1,6 +1,7 @@
 /**
- * Equal values as equal text: object keys sorted, no white space. What `JSON.stringify` would quietly drop or turn into `{}` or
- * `null` (a Map, a promise, NaN) is a TypeError instead: it would be lost data. A property that is undefined is left out.
+ * Serialises equal values to equal text, with sorted keys and no white space. Throws a TypeError for a value
+ * that `JSON.stringify` would silently drop or turn into `{}` or `null` (a Map, a promise, NaN), because that
+ * would lose data. An undefined property is omitted.
  */
 export function canonicalJson(value: unknown): string {
   if (value === null || typeof value === 'string' || typeof value === 'boolean') return JSON.stringify(value);

@@ -1,18 +1,21 @@
 import { recombine } from './recombine.ts';
-import { type Stored, storedSample } from './stored.ts';
+import { type StoredValue, storedSample } from './stored.ts';
 
-/** One to three different values that the laws are tried on. */
+/** One to three distinct values on which the laws are tested. */
 export interface Case {
-  readonly values: readonly Stored[];
+  readonly values: readonly StoredValue[];
   readonly isGenerated: boolean;
 }
 
-/** With these all cases together take about 2,000 merges. Up to ten samples meet each other in every pair. */
+/** These counts add up to about 2,000 merges. With up to ten samples, every pair of samples is tested. */
 const GENERATED = 32;
 const PAIRS = 45;
 const TRIPLES = 18;
 
-/** Few and small values first, so that the first counter-example is also the easiest to read. */
+/**
+ * Builds the test cases, smallest first, so that the first counter-example is the easiest to read. Shrinking
+ * one afterwards would often give a value that the module does not accept.
+ */
 export function casesOf(samples: readonly unknown[], random: () => number): readonly Case[] {
   const given = distinct(samples.map(storedSample));
   const structured = samples.filter(
@@ -29,18 +32,18 @@ export function casesOf(samples: readonly unknown[], random: () => number): read
       ...draw(3, among, TRIPLES, random),
     ]),
   ];
-  // The samples are among all values, so some groups were drawn twice.
+  // `all` includes the samples, so some groups were drawn twice.
   return [...new Map(groups.map((group) => [group.join(), group])).values()]
     .map((group) => ({
-      values: group.map((index) => all[index] as Stored),
+      values: group.map((index) => all[index] as StoredValue),
       isGenerated: group.some((index) => index >= given.length),
     }))
     .toSorted((one, other) => one.values.length - other.values.length || bytesIn(one) - bytesIn(other));
 }
 
-/** The first of those with the same bytes. */
-export function distinct(values: readonly Stored[]): readonly Stored[] {
-  const byBytes = new Map<string, Stored>();
+/** Removes values whose bytes equal those of an earlier one. */
+export function distinct(values: readonly StoredValue[]): readonly StoredValue[] {
+  const byBytes = new Map<string, StoredValue>();
   for (const stored of values) {
     const bytes = Buffer.from(stored.value).toString('latin1');
     if (!byBytes.has(bytes)) byBytes.set(bytes, stored);
@@ -48,10 +51,10 @@ export function distinct(values: readonly Stored[]): readonly Stored[] {
   return [...byBytes.values()];
 }
 
-/** Up to `count` groups of `size` different numbers below `among`: all there are, when these are few. */
+/** Draws up to `count` groups of `size` distinct indexes below `among`. */
 function draw(size: number, among: number, count: number, random: () => number): readonly number[][] {
   const groups = new Map<string, number[]>();
-  // So many tries hardly ever miss one of them.
+  // With this many tries, a small set of possible groups is almost always drawn in full.
   for (let tries = 20 * count; tries > 0 && groups.size < count; tries--) {
     const chosen = new Set(Array.from({ length: size }, () => Math.floor(random() * among)));
     const group = [...chosen].toSorted((a, b) => a - b);

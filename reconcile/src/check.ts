@@ -2,36 +2,36 @@ import { Prng } from '@circlet/shared/prng.ts';
 import { casesOf, distinct } from './cases.ts';
 import type { Merge, Samples } from './contract.ts';
 import { storedSample } from './stored.ts';
-import { Breach, Trial } from './trial.ts';
+import { MergeViolation, Trial } from './trial.ts';
 
-/** A module that may merge, and how closely it was looked at. */
+/** The result for a module that passed the check, with how much was tested. */
 export interface Accepted {
   readonly merges: number;
-  /** Groups of one to three values that the laws were tried on. */
+  /** Groups of one to three values on which the laws were tested. */
   readonly cases: number;
-  /** Those with a generated value, and how many of them were left out because merge threw. */
+  /** The cases that contain a generated value, and how many of those were skipped because merge threw. */
   readonly generated: number;
   readonly skipped: number;
 }
 
-/** Why a module may not merge: a few lines for a person. */
+/** The result for a module that failed the check, with a few lines of explanation. */
 export interface Refused {
   readonly refused: string;
 }
 
-/** Any would do. That it is fixed gives every pod and every developer the same answer. */
+/** Any value would do. A fixed seed gives every coordinator and every developer the same result. */
 const SEED = 1;
 
-/** What is made of samples may be nothing that a client would ever store, and only merge can tell. */
-const GENERATED =
-  'A value here is made of parts of the samples. If no client would store it, have merge throw on it.';
+/** A generated value may be one that no client would store, and only merge can recognise that. */
+const GENERATED_ADVICE =
+  'One of these values was generated from parts of the samples. If no client would store it, make merge throw on it.';
 
-/** Tries the laws on the samples and on values made of them. */
+/** Tests the merge laws on the samples and on values generated from them. */
 export function check(merge: Merge, samples: Samples): Accepted | Refused {
   try {
     return tryAll(merge, samples);
   } catch (error) {
-    if (error instanceof Breach) return { refused: error.message };
+    if (error instanceof MergeViolation) return { refused: error.message };
     throw error;
   }
 }
@@ -40,9 +40,11 @@ function tryAll(merge: Merge, samples: Samples): Accepted | Refused {
   const given = distinct(samples.map(storedSample));
   if (given.length < 2) return { refused: 'samples are all the same: they cannot show how merge behaves.' };
   const trial = new Trial(merge);
-  const early = new Map(given.map((value) => [value, trial.result(['a'], [value])]));
-  if (distinct([...early.values()]).length === 1)
-    return { refused: 'merge gives the same for every sample, alone: what was stored would be lost.' };
+  const firstResults = new Map(given.map((value) => [value, trial.result(['a'], [value])]));
+  if (distinct([...firstResults.values()]).length === 1)
+    return {
+      refused: 'merge returns the same result for every single sample, so stored data would be lost.',
+    };
 
   const cases = casesOf(samples, new Prng(SEED).next);
   let skipped = 0;
@@ -50,13 +52,13 @@ function tryAll(merge: Merge, samples: Samples): Accepted | Refused {
     try {
       trial.expectLaws(values);
     } catch (error) {
-      if (!isGenerated || !(error instanceof Breach)) throw error;
-      if (error.kind === 'law') throw new Breach('law', `${error.message}\n${GENERATED}`);
+      if (!isGenerated || !(error instanceof MergeViolation)) throw error;
+      if (error.kind === 'law') throw new MergeViolation('law', `${error.message}\n${GENERATED_ADVICE}`);
       skipped++;
     }
   }
-  // After some milliseconds and many merges: a clock, or something remembered, has changed by now.
-  for (const [value, before] of early) trial.expectAgain(['a'], [value], before);
+  // Repeat the first merges. A result that depends on a clock or on hidden state has changed by now.
+  for (const [value, before] of firstResults) trial.expectSameResult(['a'], [value], before);
   const generated = cases.filter(({ isGenerated }) => isGenerated).length;
   return { merges: trial.merges, cases: cases.length, generated, skipped };
 }

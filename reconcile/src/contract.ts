@@ -1,33 +1,35 @@
 /**
- * What an application writes: a module `NAME.ts`, `.mts`, `.js` or `.mjs` that exports `merge` and `samples`. Types are all it
- * needs from here, so a module runs where this package is not installed.
+ * The types of a reconciler: a module `NAME.ts`, `.mts`, `.js` or `.mjs` that exports `merge` and `samples`.
+ * It imports only types from here, so it also runs where this package is not installed.
  */
 
-/** One of the concurrent values of a key. It reads like the Response of `fetch`, but at once. */
+/** One of the concurrent values of a key. It resembles the Response of `fetch`, but is synchronous. */
 export interface Sibling {
-  /** As stored. This is a copy: changing it changes nothing else. */
+  /** A copy of the stored bytes, which is safe to modify. */
   readonly value: Uint8Array;
   readonly contentType: string;
-  /** As UTF-8. */
+  /** Decodes the value as UTF-8. */
   text(): string;
-  /** A new object each time. Throws a SyntaxError when the value is not JSON. */
+  /** Parses the value into a new object on each call. Throws a SyntaxError if it is not JSON. */
   json(): unknown;
 }
 
-/** Whose siblings they are. */
+/** The key whose siblings are being merged. */
 export interface Place {
   readonly bucket: string;
   readonly key: string;
 }
 
 /**
- * One value in place of all siblings: bytes, a string, or anything that JSON can hold. It depends on the values alone, and not on
- * their order, on how often one is there, or on which of them were merged before. What it throws leaves the siblings as they are.
+ * Merges all siblings into one value: bytes, a string, or anything that JSON can hold. The result must depend
+ * only on the values: not on their order, on duplicates, or on which of them were merged earlier. If it
+ * throws, the siblings stay as they are.
  */
 export type Merge = (siblings: readonly [Sibling, ...Sibling[]], place: Place) => unknown;
 
 /**
- * 2 to 64 values as clients store them: strings and bytes as they are, anything else as JSON. The check merges them, and JSON
- * values made of their parts, so they show what can differ: keys that may be missing, lists of several lengths.
+ * 2 to 64 values as clients store them: strings and bytes unchanged, anything else as JSON. The check merges
+ * them, and JSON values generated from their parts, so they should show what can vary, such as optional keys
+ * and lists of different lengths.
  */
 export type Samples = readonly unknown[];

@@ -1,15 +1,15 @@
 import { type Term, termText } from './laws.ts';
-import type { Stored } from './stored.ts';
+import type { StoredValue } from './stored.ts';
 
-/** Enough for values of a few fields; of longer ones the part is shown where the results differ. */
+/** Enough for a value with a few fields. A longer result is shown from just before the first difference. */
 const CHARS_MAX = 200;
 const CHARS_BEFORE = 40;
 
-/** The values by their letters, and below them what the merges gave, so that a person sees the difference at once. */
+/** Formats a counter-example: the inputs as a, b and c, and below them the results that differ. */
 export function counterExample(
   title: string,
-  values: readonly Stored[],
-  results: readonly (readonly [Term, Stored])[],
+  values: readonly StoredValue[],
+  results: readonly (readonly [Term, StoredValue])[],
 ): string {
   const inputs = values.map((value, index) => `  ${'abc'.charAt(index)} = ${excerpt(readable(value), 0)}`);
   const texts = results.map(([, result]) => readable(result));
@@ -20,8 +20,11 @@ export function counterExample(
   return [title, ...inputs, ...outputs].join('\n');
 }
 
-/** Text as it is, quoted where it would not show; anything else in hexadecimal. */
-function readable({ value }: Stored): string {
+/**
+ * Returns text unchanged, or quoted if it has outer spaces or control characters. Returns binary data in
+ * hexadecimal.
+ */
+function readable({ value }: StoredValue): string {
   try {
     const text = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(value);
     return /^\S(.*\S)?$/u.test(text) && !/\p{Cc}/u.test(text) ? text : JSON.stringify(text);

@@ -4,8 +4,9 @@ import module from 'node:module';
 const ES_SYNTAX = /^\s*(?:export\s|import\s+[^(])/m;
 
 /**
- * Has Node load a `.ts` or `.js` file that uses `import` or `export` as an ES module, whatever the nearest package.json says. `npm init`
- * writes `"type": "commonjs"`, and a reconciler in such a project would be a syntax error. Deno and Bun need no help.
+ * Makes Node load a `.ts` or `.js` file that uses `import` or `export` as an ES module, whatever the nearest
+ * package.json says. `npm init` writes `"type": "commonjs"`, and a reconciler in such a project would be a
+ * syntax error. Deno and Bun need no help.
  */
 export function loadAsEsModules(): void {
   if (process.versions['deno'] !== undefined || process.versions['bun'] !== undefined) return;

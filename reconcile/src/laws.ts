@@ -1,7 +1,7 @@
 /**
- * Coordinators merge what they happen to see, in any order, some of it merged before, and later meet each other's results. All of
- * them end with the same value only if merging is commutative, associative and idempotent. Each law is written here as merges
- * that must give the same bytes: an array is a merge of what is in it.
+ * Coordinators merge whichever siblings they see, in any order, including the results of earlier merges. They
+ * converge only if merge is commutative, associative and idempotent. Each law is a list of terms that must
+ * give the same bytes. An array stands for a merge of its elements.
  */
 export type Term = 'a' | 'b' | 'c' | readonly Term[];
 
@@ -9,32 +9,32 @@ export interface Law {
   /** As in "merge is not ...". */
   readonly name: string;
   /** What goes wrong without it. */
-  readonly broken: string;
-  /** Of how many values it speaks. */
+  readonly symptom: string;
+  /** The number of distinct values in its terms. */
   readonly values: 1 | 2 | 3;
-  readonly same: readonly [Term, ...Term[]];
+  readonly equalTerms: readonly [Term, ...Term[]];
 }
 
-const stable = { name: 'stable', broken: 'what is merged changes when it is merged again' };
-const idempotent = { name: 'idempotent', broken: 'a value that is there twice counts twice' };
+const stable = { name: 'stable', broken: 'merging a result again changes it' };
+const idempotent = { name: 'idempotent', broken: 'a duplicate sibling changes the result' };
 const commutative = { name: 'commutative', broken: 'the result depends on the order of the siblings' };
-const associative = { name: 'associative', broken: 'the result depends on which were merged before' };
+const associative = { name: 'associative', broken: 'the result depends on which siblings were merged first' };
 
 const [a, b, c] = ['a', 'b', 'c'] as const;
 const ab: Term = [a, b];
 const abc: Term = [a, b, c];
 
 export const LAWS: readonly Law[] = [
-  { ...stable, values: 1, same: [[a], [[a]]] },
-  { ...idempotent, values: 1, same: [[a], [a, a]] },
-  { ...commutative, values: 2, same: [ab, [b, a]] },
-  { ...idempotent, values: 2, same: [ab, [a, b, a], [ab, a], [ab, b]] },
-  { ...associative, values: 2, same: [ab, [[a], b]] },
-  { ...commutative, values: 3, same: [abc, [a, c, b], [b, a, c], [b, c, a], [c, a, b], [c, b, a]] },
-  { ...associative, values: 3, same: [abc, [ab, c], [a, [b, c]], [[a, c], b], [ab, [b, c]]] },
+  { ...stable, values: 1, equalTerms: [[a], [[a]]] },
+  { ...idempotent, values: 1, equalTerms: [[a], [a, a]] },
+  { ...commutative, values: 2, equalTerms: [ab, [b, a]] },
+  { ...idempotent, values: 2, equalTerms: [ab, [a, b, a], [ab, a], [ab, b]] },
+  { ...associative, values: 2, equalTerms: [ab, [[a], b]] },
+  { ...commutative, values: 3, equalTerms: [abc, [a, c, b], [b, a, c], [b, c, a], [c, a, b], [c, b, a]] },
+  { ...associative, values: 3, equalTerms: [abc, [ab, c], [a, [b, c]], [[a, c], b], [ab, [b, c]]] },
 ];
 
-/** As it is written in a module: `merge([a, merge([b, c])])`. */
+/** Formats a term as code: `merge([a, merge([b, c])])`. */
 export function termText(term: Term): string {
   return typeof term === 'string' ? term : `merge([${term.map(termText).join(', ')}])`;
 }

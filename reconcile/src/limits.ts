@@ -1,25 +1,38 @@
-/** What a module may take of the pod that runs it. Tests shorten the times. */
+/** The time limits of a module. Tests shorten them. */
 export interface Limits {
-  /** One merge. It delays a read or a write by so much at worst, and is thousands of times what merging takes. */
+  /**
+   * The limit for one merge, and so the longest that it delays a request. A typical merge is thousands of
+   * times faster.
+   */
   readonly mergeMs: number;
-  /** Starting, loading and checking a module: 0.3 s on an idle core, but pods start on busy ones. */
+  /**
+   * The limit for starting, loading and checking a module. That takes 0.3 s on an idle core, but pods start
+   * on busy ones.
+   */
   readonly loadMs: number;
-  /** Before a process that ended is started again. It doubles, so that a module that always fails costs next to nothing. */
+  /**
+   * The backoff before a dead process is restarted. It doubles, so a module that always fails costs little.
+   */
   readonly pauseMsMin: number;
   readonly pauseMsMax: number;
 }
 
 export const LIMITS: Limits = { mergeMs: 250, loadMs: 10_000, pauseMsMin: 100, pauseMsMax: 30_000 };
 
-/** Of objects and strings. What is outside the heap (typed arrays) is bounded by the time alone. */
+/**
+ * The heap of a module's process. Memory outside the heap (typed arrays) is bounded only by the time limit.
+ */
 export const HEAP_MIB_MAX = 64;
-/** All siblings of a merge: as many as a get shows. A thousand of the largest values would be 512 MiB. */
+/**
+ * The total size of one merge's siblings, equal to what a get can return. A thousand of the largest values
+ * would be 512 MiB.
+ */
 export const SIBLINGS_BYTES_MAX = 8 * 2 ** 20;
-/** More than any cluster stores under a key: what is larger is a bug of the module, and not worth a copy. */
+/** Larger than any cluster's value limit. A larger result is a bug in the module, and is not copied back. */
 export const RESULT_BYTES_MAX = 4 * 2 ** 20;
-/** For each module. With more of them waiting, the siblings themselves are the better answer. */
+/** The queued merges per module. Beyond this, returning the siblings is better than waiting. */
 export const WAITING_MAX = 64;
-/** Each is a process of about 40 MB. */
+/** Each module is a process of about 40 MB. */
 export const MODULES_MAX = 32;
-/** So many are loaded at a time: all at once would take so long on few cores that good ones are refused. */
+/** The modules that load concurrently. Loading all at once on a few cores would make good ones time out. */
 export const LOADING_MAX = 4;

@@ -1,13 +1,16 @@
 import type { Accepted, Refused } from './check.ts';
 import type { Place } from './contract.ts';
-import type { Stored } from './stored.ts';
+import type { StoredValue } from './stored.ts';
 
-/** Between a pod and the process of a module: that says once how its check went, and then answers one merge at a time. */
+/**
+ * The IPC between a coordinator and a module's process, which first reports its check and then responds to
+ * one merge request at a time.
+ */
 export interface MergeRequest {
-  readonly siblings: readonly Stored[];
+  readonly siblings: readonly StoredValue[];
   readonly place: Place;
 }
 
-export type MergeAnswer = Uint8Array | 'threw' | 'too_large';
+export type MergeResponse = Uint8Array | 'threw' | 'too_large';
 
-export type Message = Accepted | Refused | MergeAnswer;
+export type Message = Accepted | Refused | MergeResponse;

@@ -4,27 +4,30 @@ import type { Merge } from './contract.ts';
 import { errorText } from './error-text.ts';
 import { loadAsEsModules } from './es-modules.ts';
 import { RESULT_BYTES_MAX } from './limits.ts';
-import type { MergeAnswer, MergeRequest, Message } from './messages.ts';
+import type { MergeResponse, MergeRequest, Message } from './messages.ts';
 import { mergeStored } from './stored.ts';
 
-/** The process of one module: loads it, checks it, and then merges whatever it is sent. */
+/** The entry point of a module's process: loads the module, checks it, and then serves merge requests. */
 
 const SAMPLES_MAX = 64;
-const [, , url = '', pod = ''] = process.argv;
+const [, , url = '', parentPid = ''] = process.argv;
 let merge: Merge | undefined;
-/** Taken away from the module: many a program says "ready" to whoever started it, which here would be an answer. */
+/**
+ * Hidden from the module: many libraries send "ready" to their parent process, which would be mistaken for a
+ * response.
+ */
 const send = process.send?.bind(process);
 delete process.send;
 
-// A merge that never ends hears of nothing, so a thread looks whether the pod is still there. Else it would spin for ever.
-const WATCH = `setInterval(() => process.ppid === ${Number(pod)} || process.kill(process.pid, 'SIGKILL'), 1000)`;
+// An endless merge blocks the event loop, so a worker thread kills this process once its parent is gone.
+const WATCH = `setInterval(() => process.ppid === ${Number(parentPid)} || process.kill(process.pid, 'SIGKILL'), 1000)`;
 new Worker(WATCH, { eval: true }).unref();
 
-// An async merge has failed already, by returning a promise. What becomes of that is of no interest.
+// An async merge has already failed by returning a promise, so a later rejection is irrelevant.
 process.on('unhandledRejection', () => undefined);
 
-process.on('message', (request: MergeRequest) => say(answer(request)));
-say(await load());
+process.on('message', (request: MergeRequest) => sendToParent(handleMerge(request)));
+sendToParent(await load());
 
 async function load(): Promise<Accepted | Refused> {
   try {
@@ -41,7 +44,7 @@ async function load(): Promise<Accepted | Refused> {
   }
 }
 
-function answer({ siblings, place }: MergeRequest): MergeAnswer {
+function handleMerge({ siblings, place }: MergeRequest): MergeResponse {
   try {
     const { value } = mergeStored(merge as Merge, siblings, place);
     return value.length > RESULT_BYTES_MAX ? 'too_large' : value;
@@ -50,6 +53,6 @@ function answer({ siblings, place }: MergeRequest): MergeAnswer {
   }
 }
 
-function say(message: Message): void {
+function sendToParent(message: Message): void {
   send?.(message);
 }

@@ -2,22 +2,27 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import type { Accepted, Refused } from './check.ts';
 import { HEAP_MIB_MAX, LIMITS, type Limits } from './limits.ts';
-import type { MergeAnswer, MergeRequest } from './messages.ts';
+import type { MergeResponse, MergeRequest } from './messages.ts';
 
 const MAIN = fileURLToPath(new URL('./module-main.ts', import.meta.url));
 
-/** Nothing was answered: it took too long, or its process is gone. */
-export type Silence = 'timed_out' | 'died';
+/** Why the process sent no response. */
+export type NoResponse = 'timed_out' | 'died';
 
-/** This side of the process of a module. It is used for as long as all goes well: whatever hangs or dies is ended for good. */
+/**
+ * The parent's handle on a module's process. A process that hangs is killed, and a handle is never reused
+ * after its process ends.
+ * It is a process rather than a worker thread because a large allocation in a thread can abort the whole
+ * coordinator, despite `resourceLimits`. It guards against mistakes, and is not a sandbox.
+ */
 export class ModuleProcess {
-  /** Resolves to the reason, once there is no process any more. */
+  /** Resolves with the reason once the process has ended. */
   readonly ended: Promise<string>;
   private readonly child: ChildProcess;
   private readonly limits: Limits;
   private state: 'loading' | 'ready' | 'ended' = 'loading';
-  /** Takes what the module says next. */
-  private listener: ((said: unknown) => void) | undefined;
+  /** Receives the next message from the process. */
+  private listener: ((message: unknown) => void) | undefined;
 
   constructor(file: string, limits: Limits) {
     this.limits = limits;
@@ -25,9 +30,10 @@ export class ModuleProcess {
       serialization: 'advanced',
       // Bun has no limit on the heap, and would read `.env` of the working directory.
       execArgv: ['bun' in process.versions ? '--no-env-file' : `--max-old-space-size=${HEAP_MIB_MAX}`],
-      // A merge depends on the values alone, so it gets no environment, and no secrets in it.
+      // A merge must depend only on its values, so the process gets no environment variables, and none of
+      // their secrets.
       env: {},
-      // What a module prints goes to stderr: stdout may be a log or a document.
+      // A module's output goes to stderr, because stdout may carry a log or a JSON document.
       stdio: ['ignore', 2, 2, 'ipc'],
     });
     this.ended = new Promise((resolve) => {
@@ -39,8 +45,8 @@ export class ModuleProcess {
       this.child.on('error', (error) => end(`its process cannot be started: ${error.message}`));
       this.child.on('exit', (code, signal) => end(reasonOf(code, signal)));
     });
-    this.child.on('message', (said) => this.listener?.(said));
-    // The deadline of whoever waits for an answer keeps this process alive; a module never does.
+    this.child.on('message', (message) => this.listener?.(message));
+    // The child must not keep the parent alive. While a response is awaited, the timeout's timer does that.
     this.child.unref();
     // Bun's channel has no `unref`.
     this.child.channel?.unref?.();
@@ -50,7 +56,10 @@ export class ModuleProcess {
     return this.state === 'ready';
   }
 
-  /** To be called once, and before any merge. What is refused has no process any more. */
+  /**
+   * Waits for the result of the check. Call it once, before any merge. The process of a refused module is
+   * ended.
+   */
   async load(): Promise<Accepted | Refused> {
     const verdict = await this.next<Accepted | Refused>(this.limits.loadMs);
     if (verdict === 'died') return { refused: `${await this.ended}.` };
@@ -65,11 +74,11 @@ export class ModuleProcess {
     return verdict;
   }
 
-  /** One at a time. After `timed_out` and `died` there is no process any more. */
-  async merge(request: MergeRequest): Promise<MergeAnswer | Silence> {
-    // That it cannot be sent is told by the end of the process.
+  /** Runs one merge; calls must not overlap. After `timed_out` or `died`, the process has ended. */
+  async merge(request: MergeRequest): Promise<MergeResponse | NoResponse> {
+    // A failed send needs no handling: the exit of the process reports it.
     this.child.send(request, () => undefined);
-    return await this.next<MergeAnswer>(this.limits.mergeMs);
+    return await this.next<MergeResponse>(this.limits.mergeMs);
   }
 
   async end(): Promise<void> {
@@ -79,11 +88,12 @@ export class ModuleProcess {
     await this.ended;
   }
 
-  private async next<T>(withinMs: number): Promise<T | Silence> {
+  private async next<T>(withinMs: number): Promise<T | NoResponse> {
     if (this.state === 'ended') return 'died';
-    const { promise, resolve } = Promise.withResolvers<T | Silence>();
-    this.listener = (said) => resolve(said as T | Silence);
-    // When it was this process that stood still, the answer is here and only has to be read: that comes before immediates.
+    const { promise, resolve } = Promise.withResolvers<T | NoResponse>();
+    this.listener = (message) => resolve(message as T | NoResponse);
+    // If the parent itself was stalled, the response may be waiting unread. I/O runs before immediates, so
+    // the response wins.
     const timer = setTimeout(() => setImmediate(() => resolve('timed_out')), withinMs);
     const said = await promise;
     clearTimeout(timer);
@@ -95,10 +105,10 @@ export class ModuleProcess {
 
 function reasonOf(code: number | null, signal: string | null): string {
   if (signal === 'SIGABRT') return `it takes more than ${HEAP_MIB_MAX} MiB of memory`;
-  return `its process ended by itself (${signal ?? `code ${code}`})`;
+  return `its process exited unexpectedly (${signal ?? `code ${code}`})`;
 }
 
-/** What a coordinator would say of the module in a file. */
+/** Checks the module in a file exactly as a coordinator would. */
 export async function checkFile(file: string): Promise<Accepted | Refused> {
   const module = new ModuleProcess(file, LIMITS);
   const verdict = await module.load();

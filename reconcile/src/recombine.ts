@@ -1,9 +1,11 @@
 /**
- * A new JSON value out of the parts of others, that looks as they do: each place gets what one of them has there. So two generated
- * values often agree in one part and differ in another, which is where a merge goes wrong (equal times, other texts).
+ * Generates a JSON value shaped like the given ones, taking each part from one of them at random. Two
+ * generated values therefore often agree in one part and differ in another (equal timestamps, different
+ * texts), which is where merges go wrong.
  *
- * Only what the values themselves show is varied. Keys that all objects of a place have are kept, others come and go; arrays that
- * all have one length (a point, a pair) keep it, others get elements of all, each once, and no more or fewer than there were.
+ * It varies only what varies among the inputs. A key that all objects have is kept, and other keys are
+ * optional. Arrays of equal length (a point, a pair) keep it. Other arrays get distinct elements of any
+ * input, within the lengths seen.
  */
 export function recombine(values: readonly unknown[], random: () => number): unknown {
   const chosen = pick(values, random);
@@ -12,10 +14,10 @@ export function recombine(values: readonly unknown[], random: () => number): unk
   const objects = values.filter(isObject);
   const keys = new Set(objects.flatMap((object) => Object.keys(object)));
   const members = [...keys].flatMap((key) => {
-    const having = objects.filter((object) => Object.hasOwn(object, key));
-    if (having.length < objects.length && random() < 0.5) return [];
-    const there = having.map((object) => object[key]);
-    return [[key, recombine(there, random)]];
+    const withKey = objects.filter((object) => Object.hasOwn(object, key));
+    if (withKey.length < objects.length && random() < 0.5) return [];
+    const candidates = withKey.map((object) => object[key]);
+    return [[key, recombine(candidates, random)]];
   });
   return Object.fromEntries(members);
 }
@@ -25,8 +27,8 @@ function recombineArrays(arrays: readonly (readonly unknown[])[], random: () => 
   const [shortest, longest] = [Math.min(...lengths), Math.max(...lengths)];
   if (shortest === longest) {
     return Array.from({ length: longest }, (_, index) => {
-      const there = arrays.map((array) => array[index]);
-      return recombine(there, random);
+      const candidates = arrays.map((array) => array[index]);
+      return recombine(candidates, random);
     });
   }
   const elements = new Map(arrays.flat().map((element) => [JSON.stringify(element), element]));

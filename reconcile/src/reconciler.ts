@@ -2,11 +2,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Refused } from './check.ts';
 import type { Place } from './contract.ts';
 import { type Limits, SIBLINGS_BYTES_MAX, WAITING_MAX } from './limits.ts';
-import type { MergeAnswer } from './messages.ts';
-import { ModuleProcess, type Silence } from './module-process.ts';
-import type { Stored } from './stored.ts';
+import type { MergeResponse } from './messages.ts';
+import { ModuleProcess, type NoResponse } from './module-process.ts';
+import type { StoredValue } from './stored.ts';
 
-/** One module that merges: keeps a process for it, gives merges their turns, and starts it again when it ended. */
+/** Runs one module: keeps a process for it, queues its merges, and restarts the process when it ends. */
 export class Reconciler {
   private readonly file: string;
   private readonly limits: Limits;
@@ -14,8 +14,8 @@ export class Reconciler {
   private readonly running: Promise<void>;
   private process: ModuleProcess;
   private waiting = 0;
-  /** Resolves when the last merge that was asked for is done. */
-  private lastTurn: Promise<unknown> = Promise.resolve();
+  /** Resolves when the last queued merge is done. */
+  private queueTail: Promise<unknown> = Promise.resolve();
 
   static async load(file: string, limits: Limits): Promise<Reconciler | Refused> {
     const process = new ModuleProcess(file, limits);
@@ -30,21 +30,21 @@ export class Reconciler {
     this.running = this.keepRunning();
   }
 
-  async merge(siblings: readonly Stored[], place: Place): Promise<MergeAnswer | Silence | 'busy'> {
+  async merge(siblings: readonly StoredValue[], place: Place): Promise<MergeResponse | NoResponse | 'busy'> {
     if (siblings.reduce((sum, { value }) => sum + value.length, 0) > SIBLINGS_BYTES_MAX) return 'too_large';
     if (!this.process.isReady || this.waiting === WAITING_MAX) return 'busy';
     this.waiting++;
-    // The caller's siblings may hold more than a module is to see.
+    // The caller's siblings may have other fields, which the module must not see.
     const values = siblings.map(({ value, contentType }) => ({ value, contentType }));
-    const askedAtMs = performance.now();
-    const turn = this.lastTurn.then(async () => {
+    const queuedAtMs = performance.now();
+    const result = this.queueTail.then(async () => {
       this.waiting--;
-      // Behind slow merges it gives up, rather than to add their times to its own.
-      const isLate = performance.now() - askedAtMs > this.limits.mergeMs;
+      // Give up after waiting too long behind slow merges, so that delays do not accumulate.
+      const isLate = performance.now() - queuedAtMs > this.limits.mergeMs;
       return isLate || !this.process.isReady ? 'busy' : await this.process.merge({ siblings: values, place });
     });
-    this.lastTurn = turn;
-    return await turn;
+    this.queueTail = result;
+    return await result;
   }
 
   async close(): Promise<void> {
@@ -60,12 +60,13 @@ export class Reconciler {
     for (;;) {
       const startedAtMs = performance.now();
       await this.process.ended;
-      // It went well for longer than the longest pause: this is another trouble.
+      // The process ran for longer than the longest backoff, so this failure is a new one.
       if (performance.now() - startedAtMs > pauseMsMax) pauseMs = pauseMsMin;
       await sleep(pauseMs, undefined, { signal, ref: false }).catch(() => undefined);
       if (signal.aborted) return;
       pauseMs = Math.min(2 * pauseMs, pauseMsMax);
-      // Checked again, as the file may be another by now. Refused, it has ended, and the next pause is longer.
+      // The file may have changed, so it is checked again. If it is refused, the process ends and the next
+      // backoff is longer.
       this.process = new ModuleProcess(this.file, this.limits);
       await this.process.load();
     }

@@ -4,23 +4,23 @@ import type { Place } from './contract.ts';
 import { LIMITS, LOADING_MAX, type Limits, MODULES_MAX } from './limits.ts';
 import { moduleName } from './module-name.ts';
 import { Reconciler } from './reconciler.ts';
-import type { Stored } from './stored.ts';
+import type { StoredValue } from './stored.ts';
 
 /**
- * Why there is no merged value. The siblings are still there, and are the answer then.
+ * Why a merge gave no value. The siblings are unchanged, and the client receives them instead.
  *
- * - `threw`: the module threw, or returned what cannot be stored;
- * - `timed_out`: it took longer than a merge may;
- * - `too_large`: the siblings together, or the result;
- * - `died`: its process ended under the merge, mostly for want of memory;
- * - `busy`: it is being started again, or too many merges wait for it;
+ * - `threw`: the module threw, or returned a value that cannot be stored;
+ * - `timed_out`: the merge exceeded its time limit;
+ * - `too_large`: the siblings or the result exceed their size limit;
+ * - `died`: the process ended during the merge, usually out of memory;
+ * - `busy`: the process is restarting, or its queue is full or too slow;
  * - `unknown`: there is no module of that name, or it was refused.
  */
 export type Failure = 'threw' | 'timed_out' | 'too_large' | 'busy' | 'unknown' | 'died';
 
 export interface RefusedModule {
   readonly name: string;
-  /** Several lines for a person, with values of the module's samples and none of the cluster. */
+  /** A few lines of explanation. They may quote the module's samples, but never stored data. */
   readonly why: string;
 }
 
@@ -30,8 +30,8 @@ export class Reconcilers {
   private readonly byName: ReadonlyMap<string, Reconciler>;
 
   /**
-   * Loads and checks every module of a directory, not of those below it. One that is refused is listed in `refused` and stops
-   * nothing else. Rejects only when the directory cannot be read.
+   * Loads and checks every module in a directory, without subdirectories. A refused module is listed in
+   * `refused` and does not affect the others. Rejects only if the directory cannot be read.
    */
   static async load(directory: string, limits: Limits = LIMITS): Promise<Reconcilers> {
     const files = (await readdir(directory)).filter((file) => moduleName(file) !== undefined).toSorted();
@@ -39,7 +39,7 @@ export class Reconcilers {
     const refused: RefusedModule[] = [];
     // One iterator for all loaders: each takes the next module when it is done with one.
     const modules = [...Map.groupBy(files, (file) => moduleName(file) ?? '')].entries();
-    const loadInTurn = async (): Promise<void> => {
+    const runLoader = async (): Promise<void> => {
       for (const [index, [name, sameName]] of modules) {
         const obstacle = obstacleTo(sameName, index);
         const file = join(directory, sameName.join());
@@ -48,7 +48,7 @@ export class Reconcilers {
         else refused.push({ name, why: loaded.refused });
       }
     };
-    await Promise.all(Array.from({ length: LOADING_MAX }, loadInTurn));
+    await Promise.all(Array.from({ length: LOADING_MAX }, runLoader));
     return new Reconcilers(byName, refused);
   }
 
@@ -57,20 +57,20 @@ export class Reconcilers {
     this.refused = refused.toSorted((a, b) => (a.name < b.name ? -1 : 1));
   }
 
-  /** Of the modules that merge, in order. */
+  /** The sorted names of the accepted modules. */
   get names(): readonly string[] {
     return [...this.byName.keys()].toSorted();
   }
 
   /**
-   * The merged value, to be stored with {@link mergedType} of the siblings. It never rejects, and takes no longer than two merges may:
-   * one that it waits for, and its own.
+   * Returns the merged value, to be stored with the {@link mergedType} of the siblings. It never rejects, and
+   * takes at most twice the merge time limit: once in the queue and once to run.
    */
-  async merge(name: string, siblings: readonly Stored[], of: Place): Promise<Uint8Array | Failure> {
-    return (await this.byName.get(name)?.merge(siblings, of)) ?? 'unknown';
+  async merge(name: string, siblings: readonly StoredValue[], place: Place): Promise<Uint8Array | Failure> {
+    return (await this.byName.get(name)?.merge(siblings, place)) ?? 'unknown';
   }
 
-  /** Ends the processes. Merges under way answer `died`, and later ones `busy`. */
+  /** Ends the processes. Running merges return `died`, and later ones `busy`. */
   async close(): Promise<void> {
     await Promise.all([...this.byName.values()].map(async (reconciler) => await reconciler.close()));
   }

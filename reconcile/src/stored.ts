@@ -1,8 +1,8 @@
 import { canonicalJson } from './canonical-json.ts';
 import type { Merge, Place, Sibling } from './contract.ts';
 
-/** A value as the cluster keeps it, and the way from there into a module and back. */
-export interface Stored {
+/** A value as the cluster stores it. */
+export interface StoredValue {
   readonly value: Uint8Array;
   readonly contentType: string;
 }
@@ -10,28 +10,39 @@ export interface Stored {
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/** Throws what the module throws, and a TypeError when it gives what cannot be stored. */
-export function mergeStored(merge: Merge, [first, ...others]: readonly Stored[], place: Place): Stored {
+/**
+ * Calls a module's merge on stored values. Throws what the module throws, or a TypeError if its result cannot
+ * be stored.
+ */
+export function mergeStored(
+  merge: Merge,
+  [first, ...others]: readonly StoredValue[],
+  place: Place,
+): StoredValue {
   if (first === undefined) throw new TypeError('there is nothing to merge');
   const merged = merge([siblingOf(first), ...others.map(siblingOf)], place);
   return { value: bytesOf(merged), contentType: mergedType([first, ...others]) };
 }
 
-/** The least of their types: whatever the order and grouping, it comes out the same. */
-export function mergedType(siblings: readonly [Stored, ...Stored[]]): string {
+/**
+ * Returns the lexicographically smallest content type, which is the same in any order and grouping of merges.
+ */
+export function mergedType(siblings: readonly [StoredValue, ...StoredValue[]]): string {
   return siblings.map(({ contentType }) => contentType).reduce((a, b) => (a < b ? a : b));
 }
 
-/** Throws a TypeError when no client could store it. */
-export function storedSample(sample: unknown): Stored {
+/** Encodes a sample as a client would store it. Throws a TypeError if that is impossible. */
+export function storedSample(sample: unknown): StoredValue {
   try {
     return { value: bytesOf(sample), contentType: typeOf(sample) };
   } catch (error) {
-    throw new TypeError(`a sample is nothing that a client stores: ${String(error)}`, { cause: error });
+    throw new TypeError(`a sample is not a value that a client could store: ${String(error)}`, {
+      cause: error,
+    });
   }
 }
 
-function siblingOf({ value, contentType }: Stored): Sibling {
+function siblingOf({ value, contentType }: StoredValue): Sibling {
   const text = (): string => decoder.decode(value);
   return { value: new Uint8Array(value), contentType, text, json: () => JSON.parse(text()) as unknown };
 }

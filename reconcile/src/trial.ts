@@ -2,11 +2,11 @@ import type { Merge } from './contract.ts';
 import { counterExample } from './counter-example.ts';
 import { errorText } from './error-text.ts';
 import { LAWS, type Term, termText } from './laws.ts';
-import { type Stored, mergeStored } from './stored.ts';
+import { type StoredValue, mergeStored } from './stored.ts';
 
-/** Merge breaks a law, or throws. The message is the counter-example. */
-export class Breach extends Error {
-  override name = 'Breach';
+/** Thrown when merge violates a law or throws. The message is the counter-example. */
+export class MergeViolation extends Error {
+  override name = 'MergeViolation';
   readonly kind: 'law' | 'threw';
 
   constructor(kind: 'law' | 'threw', message: string) {
@@ -17,7 +17,7 @@ export class Breach extends Error {
 
 const PLACE = { bucket: 'check', key: 'sample' };
 
-/** Tries the laws on values, and throws a {@link Breach} at the first that does not hold. */
+/** Tests the laws on values, and throws a {@link MergeViolation} at the first that does not hold. */
 export class Trial {
   merges = 0;
   private readonly merge: Merge;
@@ -26,45 +26,46 @@ export class Trial {
     this.merge = merge;
   }
 
-  /** Of one, two or three values. */
-  expectLaws(values: readonly Stored[]): void {
-    for (const { name, broken, same } of LAWS.filter((law) => law.values === values.length)) {
-      const [first, ...others] = same;
+  /** Tests the laws for this number of values: one, two or three. */
+  expectLaws(values: readonly StoredValue[]): void {
+    for (const { name, symptom, equalTerms } of LAWS.filter((law) => law.values === values.length)) {
+      const [first, ...others] = equalTerms;
       const expected = this.result(first, values);
       for (const other of others) {
         const result = this.result(other, values);
         if (isSame(expected, result)) continue;
-        // A clock or a counter breaks all laws, and none of them would say why.
-        this.expectAgain(first, values, expected);
-        this.expectAgain(other, values, result);
-        const title = `merge is not ${name}: ${broken}.`;
+        // Rule out non-determinism first: a clock or a counter breaks every law, and naming a law would hide
+        // the cause.
+        this.expectSameResult(first, values, expected);
+        this.expectSameResult(other, values, result);
+        const title = `merge is not ${name}: ${symptom}.`;
         const results = [[first, expected] as const, [other, result] as const];
-        throw new Breach('law', counterExample(title, values, results));
+        throw new MergeViolation('law', counterExample(title, values, results));
       }
     }
   }
 
-  expectAgain(term: Term, values: readonly Stored[], before: Stored): void {
+  expectSameResult(term: Term, values: readonly StoredValue[], before: StoredValue): void {
     const after = this.result(term, values);
     if (isSame(before, after)) return;
-    const title = 'merge depends on more than the siblings: the same ones give something else later.';
+    const title = 'merge is not deterministic: the same siblings gave a different result later.';
     const results = [[term, before] as const, [term, after] as const];
-    throw new Breach('law', counterExample(title, values, results));
+    throw new MergeViolation('law', counterExample(title, values, results));
   }
 
-  result(term: Term, values: readonly Stored[]): Stored {
-    if (typeof term === 'string') return values['abc'.indexOf(term)] as Stored;
+  result(term: Term, values: readonly StoredValue[]): StoredValue {
+    if (typeof term === 'string') return values['abc'.indexOf(term)] as StoredValue;
     const siblings = term.map((each) => this.result(each, values));
     this.merges++;
     try {
       return mergeStored(this.merge, siblings, PLACE);
     } catch (error) {
       const title = `${termText(term)} throws.`;
-      throw new Breach('threw', `${counterExample(title, values, [])}\n${errorText(error)}`);
+      throw new MergeViolation('threw', `${counterExample(title, values, [])}\n${errorText(error)}`);
     }
   }
 }
 
-function isSame(one: Stored, other: Stored): boolean {
+function isSame(one: StoredValue, other: StoredValue): boolean {
   return Buffer.compare(one.value, other.value) === 0;
 }

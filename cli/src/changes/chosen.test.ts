@@ -1,16 +1,16 @@
 import { expect, test } from 'vitest';
-import type { Committed } from '../support/admin.ts';
+import type { CommitResult } from '../support/admin.ts';
 import { CircletError } from '@circlet/client/index.ts';
 import { EXIT } from '../output/exit-codes.ts';
 import { untilChosen } from './chosen.ts';
 
-const proposed: Committed = { status: 'proposed', digest: 'd' };
-const chosen: Committed = { status: 'chosen', digest: 'd', epoch: 8 };
+const proposed: CommitResult = { status: 'proposed', digest: 'd' };
+const chosen: CommitResult = { status: 'chosen', digest: 'd', epoch: 8 };
 
 /** Answers in order, the last for ever, and a clock that only sleeping moves. */
-function script(...answers: (Committed | Error)[]) {
+function script(...answers: (CommitResult | Error)[]) {
   let ms = 0;
-  const attempt = async (): Promise<Committed> => {
+  const attempt = async (): Promise<CommitResult> => {
     const next = (answers.length > 1 ? answers.shift() : answers[0]) ?? proposed;
     if (next instanceof Error) throw next;
     return await Promise.resolve(next);

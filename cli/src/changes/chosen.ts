@@ -1,34 +1,37 @@
 import { CircletError } from '@circlet/client/index.ts';
-import type { Committed } from '../support/admin.ts';
+import type { CommitResult } from '../support/admin.ts';
 import { EXIT } from '../output/exit-codes.ts';
 import { Failure } from '../output/failure.ts';
 
-/** Waits until what was proposed is chosen. A commit that is sent again is the same change, so every doubt is asked away. */
-export interface Patience {
+export interface PollClock {
   readonly now: () => number;
   readonly sleep: (ms: number) => Promise<void>;
 }
 
 const POLL_MS = 500;
-const WITHIN_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
+/**
+ * Repeats a commit until the members have chosen the change. Commits are idempotent, so an unknown outcome is
+ * retried too.
+ */
 export async function untilChosen(
-  attempt: () => Promise<Committed>,
-  { now, sleep }: Patience,
-): Promise<Extract<Committed, { status: 'chosen' }>> {
-  const endsMs = now() + WITHIN_MS;
+  attempt: () => Promise<CommitResult>,
+  { now, sleep }: PollClock,
+): Promise<Extract<CommitResult, { status: 'chosen' }>> {
+  const endsMs = now() + TIMEOUT_MS;
   for (let isFirst = true; ; isFirst = false) {
     try {
-      const answer = await attempt();
-      if (answer.status === 'chosen') return answer;
+      const response = await attempt();
+      if (response.status === 'chosen') return response;
     } catch (error) {
       if (!(error instanceof CircletError) || !error.retryable || now() >= endsMs) throw error;
-      // Nobody is there, and nothing is under way: waiting would only hide it.
+      // The first request was never sent, so no change is pending. Retrying would only hide a wrong address.
       if (isFirst && error.code === 'unreachable') throw error;
     }
     if (now() >= endsMs) {
       throw new Failure(
-        `the change is proposed, and was not chosen within ${WITHIN_MS / 1_000} s: it takes a majority of the members ("circlet status" shows which are down). ${OPEN}`,
+        `the change was proposed but not chosen within ${TIMEOUT_MS / 1_000} s: it needs a majority of the members ("circlet status" shows which are down). ${STILL_PENDING_ADVICE}`,
         EXIT.unavailable,
       );
     }
@@ -36,4 +39,4 @@ export async function untilChosen(
   }
 }
 
-export const OPEN = 'It may be chosen yet: run the same command again.';
+export const STILL_PENDING_ADVICE = 'It may still be chosen: run the same command again.';

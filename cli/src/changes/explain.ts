@@ -2,30 +2,38 @@ import { CircletError } from '@circlet/client/index.ts';
 import { codeOf } from '../support/client-results.ts';
 import { Failure, exitOf, reasonOf, traceOf } from '../output/failure.ts';
 
-/** The same line as for other commands, with what an operator of members can do. */
-export async function explainingChange<T>(doing: string, work: Promise<T>, unsettled = ''): Promise<T> {
+/**
+ * Like `explaining`, with advice for the admin listener. After a retryable error, `pendingAdvice` replaces
+ * that advice.
+ */
+export async function explainingAdminErrors<T>(
+  action: string,
+  work: Promise<T>,
+  pendingAdvice = '',
+): Promise<T> {
   try {
     return await work;
   } catch (error) {
     if (!(error instanceof CircletError)) throw error;
     const code = error.code === 'no_response' ? 'lost_answer' : codeOf(error);
-    const isOpen = unsettled !== '' && error.retryable;
+    const mayBePending = pendingAdvice !== '' && error.retryable;
     const parts = [
-      `cannot ${doing}: ${reasonOf(error, code)}.`,
-      isOpen ? unsettled : (ADVICE[code] ?? ''),
+      `cannot ${action}: ${reasonOf(error, code)}.`,
+      mayBePending ? pendingAdvice : (ADVICE[code] ?? ''),
       traceOf(error),
     ];
     throw new Failure(parts.filter((part) => part !== '').join(' '), exitOf(error));
   }
 }
 
-const WHERE = 'Name the admin listener of a coordinator (its --admin-listen) with --admin or CIRCLET_ADMIN.';
+const ADMIN_URL_ADVICE =
+  'Name the admin listener of a coordinator (its --admin-listen) with --admin or CIRCLET_ADMIN.';
 
-/** Where the coordinator's own words do not end with what to do. */
+/** Advice for the errors whose detail contains none. */
 const ADVICE: Readonly<Record<string, string>> = {
-  unreachable: WHERE,
+  unreachable: ADMIN_URL_ADVICE,
   lost_answer: 'Run it again.',
-  unexpected_answer: WHERE,
-  not_found: WHERE,
-  http_404: WHERE,
+  unexpected_answer: ADMIN_URL_ADVICE,
+  not_found: ADMIN_URL_ADVICE,
+  http_404: ADMIN_URL_ADVICE,
 };

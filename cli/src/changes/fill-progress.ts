@@ -5,13 +5,16 @@ import { type Column, formatTable } from '../output/table.ts';
 
 type Receiver = ChangeStatus['nodes'][number];
 
-/** How far each pod is that fetches what a move gives it. Time is passed in: nothing here waits. */
+/** The progress of one node that receives data in a move. */
 export interface Fill extends Receiver {
   readonly bytesPerSecond: number | undefined;
   readonly etaMs: number | undefined;
 }
 
-/** Pods come forward vnode by vnode, so less would jump. */
+/**
+ * The window over which rates are averaged. Progress comes a vnode at a time, so a shorter one would be
+ * erratic.
+ */
 const WINDOW_MS = 20_000;
 
 interface Sample {
@@ -20,13 +23,14 @@ interface Sample {
   readonly bytes: number;
 }
 
+/** Derives each node's rate and ETA from successive status responses. */
 export class FillProgress {
   readonly #samples = new Map<string, Sample[]>();
 
   at(nowMs: number, { nodes, waitsFor }: ChangeStatus): Fill[] {
     return nodes.map((node) => {
       const speed = this.#speed(nowMs, node);
-      // Nobody knows when somebody will be back.
+      // There is no estimate while the move waits for a node.
       return { ...node, ...speed, etaMs: waitsFor.length === 0 ? speed.etaMs : undefined };
     });
   }
@@ -35,7 +39,7 @@ export class FillProgress {
     if (left === null || bytes === null) return { bytesPerSecond: undefined, etaMs: undefined };
     const samples = this.#samples.get(name) ?? [];
     const last = samples.at(-1);
-    // It began a new life, or a new move: what it said before is no beginning of this.
+    // The counters were reset by a restart or a new move, so earlier samples no longer apply.
     if (last !== undefined && (bytes < last.bytes || left > last.left)) samples.length = 0;
     samples.push({ atMs: nowMs, left, bytes });
     while ((samples[1]?.atMs ?? nowMs) <= nowMs - WINDOW_MS) samples.shift();
@@ -54,22 +58,22 @@ export class FillProgress {
 export function fillTable(move: ChangeStatus, fills: readonly Fill[]): string {
   const { epoch, phase } = move;
   const below = remarksOn(move).map((line) => `${line}\n`);
-  return `epoch ${epoch}  ${phase ?? 'nothing moves'}\n${formatTable(COLUMNS, fills)}${below.join('')}`;
+  return `epoch ${epoch}  ${phase ?? 'no move'}\n${formatTable(COLUMNS, fills)}${below.join('')}`;
 }
 
-/** What figures do not say that stand still, or are about to begin again. */
+/** Explains why the counters have stalled, or why they will start again from zero. */
 function remarksOn({ phase, waitsFor, full, later }: ChangeStatus): string[] {
   const remarks: string[] = [];
-  const wayBack = phase === 'filling' ? ', or cancel the change' : '';
+  const orCancel = phase === 'filling' ? ', or cancel the change' : '';
   if (waitsFor.length > 0)
-    remarks.push(`waits for ${waitsFor.join(', ')}: start what is down, or replace it${wayBack}`);
+    remarks.push(`waiting for ${waitsFor.join(', ')}: start or replace the nodes that are down${orCancel}`);
   if (full.length > 0)
-    remarks.push(`no room on the disk of ${full.join(', ')}: it goes on when there is some`);
+    remarks.push(`disk full on ${full.join(', ')}: the move continues once there is space`);
   if (later > 0) remarks.push(`${formatCount(later)} more vnodes follow when these are done`);
   return remarks;
 }
 
-/** `n4  filling  120/171  70%  12.3 MiB  4.1 MiB/s  ETA 12s`, a line for each pod. */
+/** Formats one line per node: `n4  filling  120/171  70%  12.3 MiB  4.1 MiB/s  ETA 12s`. */
 export function fillLines(move: ChangeStatus, fills: readonly Fill[]): string[] {
   const { phase } = move;
   const lines = fills.map((fill) =>

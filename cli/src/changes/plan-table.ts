@@ -3,28 +3,31 @@ import { formatDuration } from '../output/duration.ts';
 import { formatBytes, formatCount, plural, printable } from '../output/human.ts';
 import { type Column, formatTable } from '../output/table.ts';
 
-/** What a plan would move, for people. */
+/** Formats the plan of a topology change, with an estimate of its duration. */
 
 /**
- * Measured where pods are configured as they are by default. What is fetched, at 8 MiB a second, is then compared with what the
- * other owners have, and once more when the new one is read. Each of these is a question for each vnode, also for an empty one.
+ * Measured with the default configuration. A node fetches at 8 MiB/s, then compares the data with the other
+ * owners, and compares it again after reads switch to it. Each pass costs a request per vnode, even an empty
+ * one.
  */
 const BYTES_PER_SECOND = 5 * 1024 * 1024;
 const SECONDS_PER_VNODE = 0.025;
-/** For the members to see, once a second, that all are ready for the next epoch. */
+/** The fixed cost of the epoch changes: members check once a second whether all are ready for the next. */
 const SECONDS_OF_EPOCHS = 3;
 
 function exactSecondsOf({ vnodes, bytes }: TransferStats): number | undefined {
   return bytes === null ? undefined : vnodes * SECONDS_PER_VNODE + bytes / BYTES_PER_SECOND;
 }
 
-/** Undefined where the size is not known. */
+/** Estimates the duration of one transfer. Returns undefined if its size is unknown. */
 export function secondsOf(transfer: TransferStats): number | undefined {
   const seconds = exactSecondsOf(transfer);
   return seconds === undefined ? undefined : Math.ceil(seconds);
 }
 
-/** Pods fetch at once, so the one with the most to fetch is what is waited for. */
+/**
+ * Estimates the duration of the change. Nodes fetch in parallel, so the one with the most data determines it.
+ */
 export function secondsOfAll(transfers: readonly TransferStats[]): number | undefined {
   if (transfers.length === 0) return 0;
   const received = new Map<string, number>();
@@ -40,24 +43,24 @@ export function planText(plan: ChangePlan): string {
   return movesText(plan) + plan.givenUp.map(lossText).join('') + plan.waitsFor.map(waitText).join('');
 }
 
-/** The plan is the last moment to learn that a disk will be emptied. */
+/** Warns that a leaving node deletes its store. The plan is the operator's last chance to learn that. */
 export function leaveText(change: ChangeRequest): string {
-  const ends = 'removes its store and ends when the others have all that it had.\n';
-  if (change.verb === 'replace') return `If it is up, ${change.names[0]} ${ends}`;
-  return change.verb === 'leave' ? change.names.map((name) => `${name} ${ends}`).join('') : '';
+  const consequence = 'deletes its store and exits once the other nodes have all its data.\n';
+  if (change.verb === 'replace') return `If it is up, ${change.names[0]} ${consequence}`;
+  return change.verb === 'leave' ? change.names.map((name) => `${name} ${consequence}`).join('') : '';
 }
 
 function lossText({ node, keys, bytes }: ChangePlan['givenUp'][number]): string {
   const name = printable(node);
   const held =
     keys === null
-      ? `Nobody has heard what ${name} holds for others, which goes with its disk.`
-      : `${name} held ${plural(keys, 'hint')} (${formatBytes(bytes ?? 0)}) for others, which go with its disk.`;
-  return `${held} Each may be all that is left of a write: start ${name} again first, if you can.\n`;
+      ? `It is unknown which hints ${name} holds for other nodes. They are lost with its disk.`
+      : `${name} held ${plural(keys, 'hint')} (${formatBytes(bytes ?? 0)}) for other nodes, which are lost with its disk.`;
+  return `${held} A hint may be the only copy of a write: restart ${name} first, if you can.\n`;
 }
 
 function waitText(node: string): string {
-  return `${printable(node)} is not up and ready: the change begins, and waits for it.\n`;
+  return `${printable(node)} is down or not ready: the change will begin and then wait for it.\n`;
 }
 
 function movesText({ epoch, transfers }: ChangePlan): string {

@@ -41,16 +41,16 @@ export interface Quorum {
 }
 
 export interface Transport {
-  /** What it throws reaches the caller. */
+  /** Sends one request. Errors that it throws reach the caller unchanged. */
   send(request: {
     readonly method: 'GET' | 'PUT' | 'DELETE' | 'POST';
-    /** Scheme and authority, perhaps a path prefix; no slash at the end. */
+    /** Scheme, authority and optional path prefix, without a trailing slash. */
     readonly base: string;
     /** Path and query, already encoded. */
     readonly path: string;
     readonly headers: Readonly<Record<string, string>>;
     readonly body: Uint8Array | undefined;
-    /** Give up once nothing has moved in either direction for so long. */
+    /** The idle timeout: give up after this long without traffic in either direction. */
     readonly silenceMsMax: number;
   }): Promise<{
     readonly status: number;
@@ -73,14 +73,14 @@ export interface PutOptions {
   readonly contentType?: string | undefined;
   readonly meta?: Readonly<Record<string, string>>;
   readonly context?: string | undefined;
-  /** Makes repeating the call safe: the cluster takes all its attempts for one write. */
+  /** Makes the call safe to repeat: the cluster treats all its attempts as one write. */
   readonly idempotencyKey?: string | undefined;
-  /** Numbers the writes of the writer that `idempotencyKey` then names. */
+  /** The number of this write. With it, `idempotencyKey` identifies the writer instead of the write. */
   readonly sequence?: number | undefined;
-  /** Write only where the coordinator's read finds no live value. A check, no compare-and-set. */
+  /** Write only if the coordinator's read finds no live value. This is not compare-and-set. */
   readonly ifAbsent?: boolean;
   readonly ifMatch?: string | undefined;
-  /** After so many seconds the value is gone; 0 keeps it though its bucket says otherwise. */
+  /** The value expires after this many seconds. 0 keeps it even if its bucket has a TTL. */
   readonly ttlSeconds?: number | undefined;
 }
 
@@ -148,7 +148,10 @@ export class CircletClient {
     return { context, etag };
   }
 
-  /** Gets the key, or puts the value, and returns how the result came about. A problem without an explanation is thrown. */
+  /**
+   * Gets the key, or puts the value, and returns the replica calls behind the result. Throws a problem that
+   * has no explanation.
+   */
   async explain(
     bucket: string,
     key: string,
@@ -158,13 +161,13 @@ export class CircletClient {
     return await translated(explainRequest(this.#raw, bucket, key, value, context));
   }
 
-  /** Each put's result or its own error, in order. Throws when the batch as a whole failed. */
+  /** Returns each put's result or error, in order. Throws if the whole batch failed. */
   async putBatch(puts: readonly BatchPut[]): Promise<(WriteResult | CircletError)[]> {
     const results = await translated(putBatch(this.#raw, puts, this.#defaults));
     return results.map((result) => (result instanceof Raw.CircletError ? errorOf(result) : result));
   }
 
-  /** A page of the keys of a bucket, with their values if they are wanted. */
+  /** Returns a page of a bucket's keys, optionally with their values. */
   async keys(
     bucket: string,
     {
@@ -192,7 +195,7 @@ export class CircletClient {
     return await translated(this.#raw.locate(bucket, key));
   }
 
-  /** The buckets that have properties. */
+  /** Lists the buckets that have properties. */
   async buckets(): Promise<Bucket[]> {
     return (await translated(this.#raw.buckets())).map(bucketOf);
   }
@@ -227,9 +230,10 @@ function adapted(given: Transport | undefined, now: () => number): Raw.Transport
       const { method, base, path, headers, body, timeoutMs } = request;
       const response = await (given?.send({ method, base, path, headers, body, silenceMsMax: timeoutMs }) ??
         standard.send(request));
-      // The new client refuses a response without any header of Circlet's, which a caller's transport need not pass on.
+      // `@circlet/client` refuses a response without a Circlet header, but a caller's transport need not pass
+      // one on.
       const fields: Record<string, string> = { 'circlet-trace-id': '', ...response.headers };
-      // It also measures a date in Retry-After against its own clock.
+      // It also compares a date in Retry-After with the system clock, so convert that to seconds with `now`.
       const retryAtMs = /[a-z]/i.test(fields['retry-after'] ?? '')
         ? Date.parse(fields['retry-after'] ?? '')
         : Number.NaN;

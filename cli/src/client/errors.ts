@@ -2,8 +2,8 @@ import type * as Raw from '@circlet/client/index.ts';
 import { causeOf, codeOf } from '../support/client-results.ts';
 
 /**
- * Everything that can go wrong with a call, a class for each cause. `outcome` is the question a writer asks next:
- * `none`, the write can never appear; `unknown`, it may be stored or appear later; undefined, the call was no write.
+ * What became of a failed write. `none`: it can never appear. `unknown`: it may be stored, or appear later.
+ * An error of a read has no outcome.
  */
 export type Outcome = 'none' | 'unknown';
 
@@ -11,7 +11,7 @@ export abstract class CircletError extends Error {
   /** Stable, for scripts and counters. */
   abstract readonly code: string;
   readonly outcome: Outcome | undefined;
-  /** The same call may succeed later. Whether it may be repeated is for the caller to know. */
+  /** The same call may succeed later. The caller must decide whether repeating it is safe. */
   readonly retryable: boolean;
   readonly retryAfterMs: number | undefined;
 
@@ -27,7 +27,7 @@ export abstract class CircletError extends Error {
   }
 }
 
-/** What a coordinator said in problem JSON, or what its status said when a proxy answered instead. */
+/** A coordinator's problem details, or just the status if a proxy responded instead. */
 export interface Problem {
   readonly status: number;
   readonly code: string;
@@ -59,12 +59,12 @@ export class ProblemError extends CircletError {
 }
 
 /**
- * 408: the request came too slowly to be read. 502 is not the coordinator's: a proxy says it while a pod behind it
+ * 408 means that the request arrived too slowly. 502 comes from a proxy while the coordinator behind it
  * restarts.
  */
 const RETRYABLE_STATUS = new Set([408, 429, 502, 503, 504]);
 
-/** No coordinator took the request: nothing was sent. */
+/** No coordinator could be reached, so nothing was sent. */
 export class UnreachableError extends CircletError {
   override readonly code = 'unreachable';
 
@@ -73,7 +73,7 @@ export class UnreachableError extends CircletError {
   }
 }
 
-/** The request left and no whole answer came back. */
+/** The request was sent, but no complete response came back. */
 export class LostAnswerError extends CircletError {
   override readonly code = 'lost_answer';
 
@@ -82,7 +82,7 @@ export class LostAnswerError extends CircletError {
   }
 }
 
-/** Whatever answered does not speak the contract: another program on that port, or another version. */
+/** The response does not follow the HTTP API: another program or version is listening on that port. */
 export class UnexpectedAnswerError extends CircletError {
   override readonly code = 'unexpected_answer';
 
@@ -91,9 +91,10 @@ export class UnexpectedAnswerError extends CircletError {
   }
 }
 
-/** The class above that stands for an error of `@circlet/client`. */
+/** Converts an error of `@circlet/client` to the matching class of this module. */
 export function errorOf(error: Raw.CircletError): CircletError {
-  // The new client refuses a bad name or parameter itself, where the coordinator used to respond with 400.
+  // `@circlet/client` refuses a bad name or parameter locally. Callers of this module expect the
+  // coordinator's 400.
   const { outcome, status = 400, traceId, retryAfterMs, problem = { detail: error.message } } = error;
   const code = codeOf(error);
   if (code === 'unreachable') return new UnreachableError(causeOf(error), outcome);

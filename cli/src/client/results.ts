@@ -1,13 +1,16 @@
 import type * as Raw from '@circlet/client/index.ts';
 import { bufferOf, onlyValue, statusOf } from '../support/client-results.ts';
 
-/** The results of `CircletClient`, made from those of `@circlet/client`. What the cluster does not know is undefined here, not null. */
+/**
+ * The results of `CircletClient`, converted from those of `@circlet/client`. Unknown values are undefined
+ * here, not null.
+ */
 
-/** One of the values that a key has at the moment; several are concurrent writes that nobody has resolved. */
+/** One current value of a key. A key has several after concurrent writes, until a client resolves them. */
 export interface Sibling {
   readonly etag: string | undefined;
   readonly contentType: string;
-  /** As the coordinator wrote it. */
+  /** In the coordinator's format. */
   readonly lastModified: string | undefined;
   readonly meta: Readonly<Record<string, string>>;
   /** A concurrent delete: the value is empty. */
@@ -24,11 +27,11 @@ export type GetResult =
       /** How many more did not fit the response, if any. The context does not cover them. */
       readonly omitted?: number;
     }
-  /** The context is there when the key was deleted, so that a re-create can name the delete. */
+  /** A deleted key has a context, so that a new write can supersede the tombstone. */
   | { readonly kind: 'missing'; readonly context: string | undefined };
 
 export interface WriteResult {
-  /** What the writer sent, plus this write; the next write of the same key sends it. */
+  /** The context that the writer sent, plus this write. Send it with the next write of the key. */
   readonly context: string | undefined;
   readonly etag: string | undefined;
 }
@@ -40,7 +43,7 @@ export interface ClusterInfo {
   readonly replicas: number;
   /** ISO 8601; undefined when there was no reap round yet. */
   readonly reaping: { readonly lastAt: string | undefined; readonly waitsFor: string | undefined };
-  /** What fails every write with the default quorum, if anything does. */
+  /** Present while every write with the default quorum fails. */
   readonly outage?: { readonly reason: string; readonly detail: string };
   readonly version: string | undefined;
 }
@@ -50,7 +53,7 @@ export interface NodeInfo {
   readonly id: string | undefined;
   readonly zone: string | undefined;
   readonly state: string;
-  /** As the cluster says it, or `unready`: it answers, and serves nothing. */
+  /** The status that the cluster reports, or `unready` if the node responds but serves no requests. */
   readonly status: string;
   /** Present while it serves reads only. */
   readonly diskFull?: true;
@@ -88,7 +91,7 @@ export interface Bucket {
 
 /** A page of the keys of a bucket, in the order of their bytes. */
 export interface KeyPage {
-  /** Empty when values were asked for. */
+  /** Empty when values were requested. */
   readonly keys: readonly string[];
   readonly objects: readonly {
     readonly key: string;
@@ -99,7 +102,7 @@ export interface KeyPage {
   }[];
   /** Undefined on the last page. */
   readonly cursor: string | undefined;
-  /** How many vnodes had too few owners that could be asked. Their keys may be missing. */
+  /** The number of vnodes with too few reachable owners. Their keys may be missing. */
   readonly missing: number;
 }
 

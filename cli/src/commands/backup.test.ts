@@ -1,6 +1,6 @@
 import type { Backup } from '@circlet/api/backups.ts';
 import { describe, expect, test } from 'vitest';
-import { jsonOf, type Ran } from '../../testing/cli.ts';
+import { jsonOf, type CliResult } from '../../testing/cli.ts';
 import { proxy, useCluster } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
 import { EXIT } from '../output/exit-codes.ts';
@@ -20,7 +20,7 @@ const running = (name: string) => pod(name, { status: 'running', begun: NOW, cop
 const done = (name: string) =>
   pod(name, { status: 'done', begun: NOW, copied: 1_200, of: 1_200, whole: NOW });
 
-async function run(...args: string[]): Promise<Ran> {
+async function run(...args: string[]): Promise<CliResult> {
   return await callCli(['backup', ...args], { env: { CIRCLET_ADMIN: proxy.url } });
 }
 

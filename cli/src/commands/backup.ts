@@ -1,13 +1,13 @@
 import type { Backup } from '@circlet/api/backups.ts';
 import type { Command } from 'commander';
 import { AdminClient, type AdminOptions } from '../support/admin.ts';
-import { type Ended, makeBackups } from '../backups/make.ts';
-import { explainingChange } from '../changes/explain.ts';
+import { type BackupResult, makeBackups } from '../backups/make.ts';
+import { explainingAdminErrors } from '../changes/explain.ts';
 import { EXIT } from '../output/exit-codes.ts';
 import { Failure, usageFailure } from '../output/failure.ts';
 import { formatCount } from '../output/human.ts';
 import { addAdminOption } from '../support/settings.ts';
-import { onSignalSay } from '../support/signals.ts';
+import { warnOnSignal } from '../support/signals.ts';
 import { systemClock } from '../support/system-clock.ts';
 import { type Column, formatTable } from '../output/table.ts';
 import { say, sayError, writeData, writeJson } from '../output/terminal.ts';
@@ -16,58 +16,63 @@ interface Options extends AdminOptions {
   readonly all?: true;
 }
 
-const TELL_MS = 5_000;
+const PROGRESS_EVERY_MS = 5_000;
 
 export function addBackup(program: Command): void {
   const command = program
     .command('backup')
-    .summary('back storage pods up, or show their backups')
+    .summary('back up storage pods, or show their backups')
     .description(
-      'Have storage pods back themselves up while they serve, each to its --backup-dir, and wait until they have. ' +
-        'Without a name, show how old the backups are.',
+      'Back up running storage pods, each to its --backup-dir, and wait until they finish. ' +
+        "Without names or --all, show the state of each pod's backup.",
     )
     .argument('[names...]', 'storage pods')
     .option('--all', 'every storage pod');
   addAdminOption(command);
   command.action(async (names: string[]) => {
     const options = command.optsWithGlobals<Options>();
-    if (names.length > 0 && options.all === true) throw usageFailure('name pods, or say --all: not both.');
+    if (names.length > 0 && options.all === true)
+      throw usageFailure('pod names and --all exclude each other. Give one.');
     const client = new AdminClient(options);
-    if (names.length === 0 && options.all !== true) await show(options, await asking(client.backups()));
+    if (names.length === 0 && options.all !== true)
+      await show(options, await explainingBackup(client.backups()));
     else await make(client, options, [...new Set(names)]);
   });
 }
 
 async function make(client: AdminClient, options: Options, names: readonly string[]): Promise<void> {
-  const wanted = options.all === true ? (await asking(client.backups())).map(({ name }) => name) : names;
-  onSignalSay(() => sayError('interrupted. Backups that were begun go on: "circlet backup" shows them.'));
+  const wanted =
+    options.all === true ? (await explainingBackup(client.backups())).map(({ name }) => name) : names;
+  warnOnSignal(() =>
+    sayError('interrupted. Backups that have started continue: "circlet backup" shows them.'),
+  );
   const clock = {
     now: () => performance.now(),
     sleep: async (ms: number) => await systemClock.sleep(ms, new AbortController().signal),
   };
-  let toldMs = clock.now();
-  const ended = await asking(
+  let reportedMs = clock.now();
+  const ended = await explainingBackup(
     makeBackups(client, wanted, clock, (running) => {
-      if (clock.now() - toldMs < TELL_MS) return;
-      toldMs = clock.now();
+      if (clock.now() - reportedMs < PROGRESS_EVERY_MS) return;
+      reportedMs = clock.now();
       for (const { name, copied, of } of running)
         say(`${name}: ${formatCount(copied)} of about ${formatCount(of)} keys`);
     }),
   );
   await show(options, ended);
-  const bad = ended.filter(({ outcome }) => outcome !== 'done');
-  if (bad.length > 0) throw new Failure(bad.map(whatHappened).join(' '), EXIT.failure);
+  const unsuccessful = ended.filter(({ outcome }) => outcome !== 'done');
+  if (unsuccessful.length > 0) throw new Failure(unsuccessful.map(failureText).join(' '), EXIT.failure);
 }
 
-async function asking<T>(work: Promise<T>): Promise<T> {
-  return await explainingChange('back up', work);
+async function explainingBackup<T>(work: Promise<T>): Promise<T> {
+  return await explainingAdminErrors('back up', work);
 }
 
-function whatHappened({ name, outcome, reason }: Ended): string {
+function failureText({ name, outcome, reason }: BackupResult): string {
   if (outcome === 'failed') return `the backup of ${name} failed: ${reason ?? 'its log says why'}.`;
   return outcome === 'lost'
-    ? `${name} is gone, or was started again, before its backup was whole: ask it again.`
-    : `${name} has not begun: it is down ("circlet status"), or its log says why.`;
+    ? `${name} stopped or restarted before its backup was complete: back it up again.`
+    : `${name} did not start a backup: check "circlet status" and its log.`;
 }
 
 async function show({ o }: Options, backups: readonly Backup[]): Promise<void> {

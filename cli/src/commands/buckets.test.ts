@@ -1,6 +1,6 @@
 import type { BucketList } from '@circlet/api/buckets.ts';
 import { expect, test } from 'vitest';
-import { jsonOf, type Ran } from '../../testing/cli.ts';
+import { jsonOf, type CliResult } from '../../testing/cli.ts';
 import { bucket, cluster, proxy, useCluster } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
 import { EXIT } from '../output/exit-codes.ts';
@@ -8,7 +8,7 @@ import { edit } from '../../testing/proxy.ts';
 
 useCluster();
 
-async function run(...args: readonly string[]): Promise<Ran> {
+async function run(...args: readonly string[]): Promise<CliResult> {
   return await callCli(['buckets', ...args], { env: { CIRCLET_URL: proxy.url } });
 }
 

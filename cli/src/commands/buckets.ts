@@ -11,10 +11,10 @@ import { checkedBucket } from '../support/name-checks.ts';
 export function addBuckets(program: Command): void {
   const command = program
     .command('buckets')
-    .summary('show and change what buckets say for all their keys')
+    .summary('show or change bucket properties')
     .description(
-      'Show the buckets that have properties: quorums, the largest value, and what becomes of concurrent values. A bucket that is ' +
-        'not listed has the defaults of the cluster.',
+      'Show the buckets that have properties: quorums, the value size limit, the TTL and how siblings are reconciled. A bucket that is ' +
+        'not listed uses the defaults of the cluster.',
     );
   command.action(async () => {
     const options = command.optsWithGlobals<GlobalOptions>();
@@ -31,21 +31,21 @@ function addSet(buckets: Command): void {
     .command('set')
     .summary('change the properties of a bucket')
     .description(
-      'Change the properties that are named and leave the others: r, w, pr and pw (a number, one, quorum or all), sloppy (true or ' +
-        'false), reconcile (siblings, lww or the name of a module), valueBytes and ttlSeconds. Without a value, as in r=, one is taken back. In ' +
-        'force on every coordinator within 5 s.',
+      'Change the given properties and keep the others: r, w, pr and pw (a number, one, quorum or all), sloppy (true or ' +
+        'false), reconcile (siblings, lww or the name of a module), valueBytes and ttlSeconds. An empty value, as in r=, resets a property. ' +
+        'Every coordinator applies the change within 5 s.',
     )
     .argument('<bucket>')
     .argument('<property=value...>');
   command.action(async (bucket: string, words: readonly string[]) => {
     const options = command.optsWithGlobals<GlobalOptions>();
     const name = checkedBucket(bucket);
-    const changes = words.map(changeOf);
+    const changes = words.map(parseProperty);
     const client = clientFrom(options);
     const set = async () => {
       const { properties } = await client.getBucket(name);
-      const said = Object.entries({ ...properties, ...Object.fromEntries(changes) });
-      const kept = said.filter(([, value]) => value !== undefined);
+      const merged = Object.entries({ ...properties, ...Object.fromEntries(changes) });
+      const kept = merged.filter(([, value]) => value !== undefined);
       return await client.setBucket(name, Object.fromEntries(kept));
     };
     const changed = await explaining('change the bucket', set());
@@ -54,11 +54,11 @@ function addSet(buckets: Command): void {
   });
 }
 
-/** The cluster knows which properties there are; here only the type of the value is told. */
-function changeOf(word: string): readonly [string, unknown] {
+/** Parses NAME=VALUE and infers the value's type. The cluster validates the name. */
+function parseProperty(word: string): readonly [string, unknown] {
   const [, name, value] = /^([A-Za-z]+)=(.*)$/s.exec(word) ?? [];
   if (name === undefined || value === undefined)
-    throw usageFailure('a property is NAME=VALUE, such as r=1. Give it so.');
+    throw usageFailure('give each property as NAME=VALUE, such as r=1.');
   if (value === '') return [name, undefined];
   if (/^\d{1,15}$/.test(value)) return [name, Number(value)];
   return [name, value === 'true' || value === 'false' ? value === 'true' : value];
@@ -70,12 +70,12 @@ function tableOf(buckets: readonly BucketInfo[]): string {
 
 const COLUMNS: readonly Column<BucketInfo>[] = [
   { title: 'BUCKET', value: ({ bucket }) => bucket },
-  { title: 'PROPERTIES', value: ({ properties }) => wordsOf(properties) },
+  { title: 'PROPERTIES', value: ({ properties }) => propertiesText(properties) },
   { title: 'VERSION', value: ({ version }) => formatCount(version), align: 'right' },
   { title: 'CHANGED', value: changedOf },
 ];
 
-function wordsOf(properties: BucketInfo['properties']): string {
+function propertiesText(properties: BucketInfo['properties']): string {
   const words = Object.entries(properties).map(([name, value]) => `${name}=${String(value)}`);
   return words.length === 0 ? '-' : words.join(' ');
 }

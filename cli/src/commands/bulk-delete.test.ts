@@ -1,7 +1,7 @@
 import type { BatchAnswer, KeyPage } from '@circlet/api/objects.ts';
 import { connect, type RawClient } from '@circlet/client/index.ts';
 import { expect, test } from 'vitest';
-import { jsonOf, type Ran, runCli, startCli } from '../../testing/cli.ts';
+import { jsonOf, type CliResult, runCli, startCli } from '../../testing/cli.ts';
 import {
   bucket,
   cluster,
@@ -20,7 +20,7 @@ useCluster();
 
 const client = (): RawClient => connect({ url: cluster.url, w: 'all' }).raw;
 const commandOf = (args: readonly string[]): string[] => ['delete', bucket, '--url', proxy.url, ...args];
-const remove = async (...args: string[]): Promise<Ran> => await callCli(commandOf(args));
+const remove = async (...args: string[]): Promise<CliResult> => await callCli(commandOf(args));
 const left = async (): Promise<string[]> => [...(await stored()).keys()];
 
 async function fill(...keys: string[]): Promise<void> {
@@ -149,7 +149,7 @@ test('Ctrl-C lets a bulk delete finish its page, and reports how far it got', as
   await fill('a', 'b', 'c');
   const interrupt: Fault = async (forward) => {
     running.child.kill('SIGINT');
-    await expect.poll(() => running.said(), { timeout: 20_000 }).toContain('interrupted');
+    await expect.poll(() => running.stderrSoFar(), { timeout: 20_000 }).toContain('interrupted');
     return await forward();
   };
   proxy.next(undefined, firstKeyOnly, interrupt);

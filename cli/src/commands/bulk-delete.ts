@@ -8,7 +8,7 @@ import { showLine } from '../output/progress-display.ts';
 import { Interrupted, retry, type RetryOptions } from '../support/retry.ts';
 import { clientFrom, type GlobalOptions, type QuorumOptions } from '../support/settings.ts';
 import { shellWord } from '../output/shell.ts';
-import { onFirstSignal, onSignalSay } from '../support/signals.ts';
+import { onFirstSignal, warnOnSignal } from '../support/signals.ts';
 import { systemClock } from '../support/system-clock.ts';
 import { say, sayError, sayWarning, stderrIsTerminal, writeData, writeJson } from '../output/terminal.ts';
 import { exitFor } from '../support/pages.ts';
@@ -33,7 +33,7 @@ class BulkDelete {
   readonly #options: BulkDeleteOptions;
   readonly #client: RawClient;
   readonly #interrupt = new AbortController();
-  readonly #patience: RetryOptions;
+  readonly #retry: RetryOptions;
   /** The vnodes whose keys the latest listing may lack. */
   readonly #missing = new Set<number>();
   readonly #failures: string[] = [];
@@ -49,11 +49,11 @@ class BulkDelete {
     this.#options = options;
     // One replica may have missed a write, and its key would then survive.
     this.#client = clientFrom({ ...options, r: options.r ?? 'quorum' });
-    this.#patience = { forMs: options.retryFor, clock: systemClock, signal: this.#interrupt.signal };
+    this.#retry = { forMs: options.retryFor, clock: systemClock, signal: this.#interrupt.signal };
   }
 
   async run(): Promise<ExitCode> {
-    onSignalSay(() => sayError('interrupted. Nothing was deleted.'));
+    warnOnSignal(() => sayError('interrupted. Nothing was deleted.'));
     await this.#count();
     if (this.#counted > 0) {
       await this.#confirm();
@@ -69,7 +69,7 @@ class BulkDelete {
     let cursor: string | undefined;
     do {
       const attempt = async () => await this.#client.keyPage(this.#bucket, { prefix, cursor, values });
-      const page = await retry(attempt, this.#patience);
+      const page = await retry(attempt, this.#retry);
       if (this.#interrupt.signal.aborted) return;
       for (const vnode of page.missing) this.#missing.add(vnode);
       ({ cursor } = page);
@@ -95,7 +95,9 @@ class BulkDelete {
   async #confirm(): Promise<void> {
     if (this.#options.yes) return;
     if (!process.stdin.isTTY || !stderrIsTerminal())
-      throw usageFailure('nothing was deleted: there is no terminal to ask on. Give --yes to confirm.');
+      throw usageFailure(
+        'nothing was deleted: there is no terminal for the confirmation prompt. Give --yes to confirm.',
+      );
     const reply = await readLine(
       `Delete ${this.#counted === 1 ? 'it' : 'them'}? This cannot be undone. [y/N] `,
     );
@@ -115,10 +117,10 @@ class BulkDelete {
     });
     try {
       for await (const { objects } of this.#pages(true)) {
-        const errors = await deleteKeys(this.#client, this.#bucket, objects, this.#patience);
+        const errors = await deleteKeys(this.#client, this.#bucket, objects, this.#retry);
         this.#deleted += objects.length - errors.size;
         for (const [key, error] of errors) this.#fail(key, error);
-        // Every further page would fail alike, or wait for --retry-for again.
+        // Every further page would fail the same way, or use up --retry-for again.
         const allFailed = errors.size > 1 && errors.size === objects.length;
         if (allFailed || [...errors.values()].some(({ retryable }) => retryable)) return;
       }
@@ -157,9 +159,9 @@ class BulkDelete {
     if (this.#failed > FAILURES_NAMED)
       sayError(`${plural(this.#failed - FAILURES_NAMED, 'more key')} failed.`);
     if (this.#failed > 0 || !this.#listedToEnd) {
-      const doubt = this.#failed > 0 ? ' A delete that failed may still have happened.' : '';
+      const caveat = this.#failed > 0 ? ' A delete that failed may still have happened.' : '';
       sayError(
-        `deleted ${formatCount(this.#deleted)} of the ${plural(this.#counted, 'key')} counted.${doubt} Run the command again for the rest.`,
+        `deleted ${formatCount(this.#deleted)} of the ${plural(this.#counted, 'key')} counted.${caveat} Run the command again for the rest.`,
       );
     }
     const listing = exitFor(this.#missing.size);

@@ -1,7 +1,7 @@
 import type { ChangePlan, ChangeProgress, ChangeStatus } from '@circlet/api/changes.ts';
 import { type EmbeddedCluster, startEmbedded } from '@circlet/cluster/embedded.ts';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { jsonOf, type Ran, runCli } from '../../testing/cli.ts';
+import { jsonOf, type CliResult, runCli } from '../../testing/cli.ts';
 import { cluster, problem, proxy, useCluster } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
 import { EXIT } from '../output/exit-codes.ts';
@@ -32,7 +32,7 @@ function answer(status: number, body: ChangePlan | ChangeProgress | ChangeStatus
   return respond(status, body);
 }
 
-async function run(...args: string[]): Promise<Ran> {
+async function run(...args: string[]): Promise<CliResult> {
   return await callCli(['cluster', ...args], { env: { CIRCLET_ADMIN: proxy.url } });
 }
 

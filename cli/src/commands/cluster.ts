@@ -1,15 +1,15 @@
 import type { ChangePlan, ChangeRequest } from '@circlet/api/changes.ts';
 import { Argument, type Command } from 'commander';
 import { AdminClient, type AdminOptions } from '../support/admin.ts';
-import { changeFrom, type Verb, VERBS } from '../changes/change-words.ts';
-import { OPEN, untilChosen } from '../changes/chosen.ts';
-import { explainingChange } from '../changes/explain.ts';
+import { changeFrom, type Verb, VERBS } from '../changes/parse-change.ts';
+import { STILL_PENDING_ADVICE, untilChosen } from '../changes/chosen.ts';
+import { explainingAdminErrors } from '../changes/explain.ts';
 import { leaveText, planText, secondsOf, secondsOfAll } from '../changes/plan-table.ts';
 import { watchMove } from '../changes/watch.ts';
 import { usageFailure } from '../output/failure.ts';
 import { addAdminOption, connectionArguments, parseEvery } from '../support/settings.ts';
 import { commandLine } from '../output/shell.ts';
-import { onSignalSay } from '../support/signals.ts';
+import { warnOnSignal } from '../support/signals.ts';
 import { systemClock } from '../support/system-clock.ts';
 import { sayError, writeData, writeJson } from '../output/terminal.ts';
 
@@ -21,10 +21,10 @@ interface Options extends AdminOptions {
 export function addCluster(program: Command): void {
   const cluster = program
     .command('cluster')
-    .summary('change who is a member, and how much each has')
+    .summary('add, remove, replace or reweight storage nodes')
     .description(
-      'Change who is a member of the cluster, and how much each has: plan shows what would move and changes nothing, ' +
-        'commit makes it so, watch shows how far it is, cancel turns it back.',
+      'Add, remove, replace or reweight storage nodes: plan previews a change, ' +
+        'commit applies it, watch shows its progress, and cancel rolls it back.',
     );
   addAdminOption(cluster);
   addPlan(cluster);
@@ -38,15 +38,15 @@ function addPlan(cluster: Command): void {
     .command('plan')
     .summary('show what a change would move')
     .description(
-      'Show what a change would move, and the command that commits it. A pod can join when it runs with an empty ' +
-        'disk; to replace a member that is down, another one takes its place on an empty disk.',
+      'Show what a change would move, and the command that commits it. To join, or to replace a member, ' +
+        'a pod must be running with an empty disk.',
     );
   addChange(command);
   command.action(async (verb: Verb, words: string[]) => {
     const options = command.optsWithGlobals<Options>();
     const change = changeFrom(verb, words);
     const client = new AdminClient(options);
-    const plan = await explainingChange('plan the change', client.plan(change));
+    const plan = await explainingAdminErrors('plan the change', client.plan(change));
     const commit = commitCommand(command, plan, verb, words);
     const leaving = leaveText(change);
     if (options.o === 'json') await writeJson(documentOf(plan, commit));
@@ -57,39 +57,37 @@ function addPlan(cluster: Command): void {
 function addCommit(cluster: Command): void {
   const command = cluster
     .command('commit')
-    .summary('make a planned change')
+    .summary('apply a planned change')
     .description(
-      'Make a change that was planned, in the words of its plan, and wait until it is chosen. It is refused when the ' +
-        'cluster is not what it was then. Running it again is the same change.',
+      'Apply a planned change, with the arguments that plan printed, and wait until the members have chosen it. It is refused if the ' +
+        'topology has changed since the plan. Running it again is safe.',
     )
-    .argument('<digest>', 'as the plan printed it')
-    .option('--lose-data', 'hints that a dead member holds may be lost with it, as the plan says');
+    .argument('<digest>', 'the digest that plan printed')
+    .option('--lose-data', 'accept losing the hints on a dead member, which the plan lists');
   addChange(command);
   command.action(async (digest: string, verb: Verb, words: string[]) => {
     const options = command.optsWithGlobals<Options>();
     if (!/^[0-9a-f]{32}$/.test(digest))
-      throw usageFailure('a digest is 32 hexadecimal digits: take the command that the plan printed.');
+      throw usageFailure('a digest is 32 hexadecimal digits: copy the command that the plan printed.');
     const change = changeFrom(verb, words);
     if (options.loseData === true && verb !== 'replace')
-      throw usageFailure('--lose-data is for replace: no other change loses anything.');
-    onSignalSay(() => sayError(`interrupted. ${OPEN}`));
+      throw usageFailure('--lose-data applies only to replace: no other change loses data.');
+    warnOnSignal(() => sayError(`interrupted. ${STILL_PENDING_ADVICE}`));
     const client = new AdminClient(options);
-    await tellChosen(options, 'commit the change', committing(client, change, digest, options.loseData));
+    await printChosen(
+      options,
+      'commit the change',
+      commitUntilChosen(client, change, digest, options.loseData),
+    );
   });
 }
 
 function addWatch(cluster: Command): void {
   const command = cluster
     .command('watch')
-    .summary('show how far a change is')
-    .description(
-      'Show how far each pod is that fetches what a change gives it, until nothing moves any more.',
-    )
-    .option(
-      '--every <duration>',
-      'how often (default: each second on a terminal, every 5s elsewhere)',
-      parseEvery,
-    );
+    .summary('show the progress of a change')
+    .description('Show the progress of each node that receives data, until the move ends.')
+    .option('--every <duration>', 'refresh interval (default: 1s on a terminal, 5s elsewhere)', parseEvery);
   command.action(async () => {
     const options = command.optsWithGlobals<Options>();
     const client = new AdminClient(options);
@@ -100,47 +98,54 @@ function addWatch(cluster: Command): void {
 function addCancel(cluster: Command): void {
   const command = cluster
     .command('cancel')
-    .summary('turn a change back')
+    .summary('roll back a change in progress')
     .description(
-      'Turn a change back while pods fetch what it gives them. Once they are read it is too late: it ends by itself then, ' +
-        'and another change turns it back.',
+      'Roll back a change while nodes are still copying data. Once reads have switched to the new owners, the change runs to its end, ' +
+        'and only another change can undo it.',
     );
   command.action(async () => {
     const options = command.optsWithGlobals<Options>();
-    onSignalSay(() =>
-      sayError('interrupted. The change may be cancelled yet: "circlet cluster watch" shows it.'),
+    warnOnSignal(() =>
+      sayError('interrupted. The cancellation may still take effect: check with "circlet cluster watch".'),
     );
     const client = new AdminClient(options);
-    await tellChosen(options, 'cancel the change', cancelling(client));
+    await printChosen(options, 'cancel the change', cancelUntilChosen(client));
   });
 }
 
 function addChange(command: Command): void {
   command
-    .addArgument(new Argument('<change>', 'what is wanted').choices(VERBS))
+    .addArgument(new Argument('<change>', 'the kind of change').choices(VERBS))
     .argument('<names...>', 'join and leave: NAME...; replace: OLD NEW; weight: NAME=N');
 }
 
-const patience = {
+const pollClock = {
   now: () => systemClock.now(),
   sleep: async (ms: number) => await systemClock.sleep(ms, new AbortController().signal),
 };
 
-async function committing(client: AdminClient, change: ChangeRequest, digest: string, losesData = false) {
-  return await untilChosen(async () => await client.commit(change, digest, losesData), patience);
+async function commitUntilChosen(
+  client: AdminClient,
+  change: ChangeRequest,
+  digest: string,
+  losesData = false,
+) {
+  return await untilChosen(async () => await client.commit(change, digest, losesData), pollClock);
 }
 
-async function cancelling(client: AdminClient) {
-  const begun = await client.cancel();
-  return begun.status === 'chosen' ? begun : await committing(client, { verb: 'cancel' }, begun.digest);
+async function cancelUntilChosen(client: AdminClient) {
+  const proposal = await client.cancel();
+  return proposal.status === 'chosen'
+    ? proposal
+    : await commitUntilChosen(client, { verb: 'cancel' }, proposal.digest);
 }
 
-async function tellChosen(
+async function printChosen(
   options: Options,
-  doing: string,
+  action: string,
   work: Promise<{ digest: string; epoch: number }>,
 ): Promise<void> {
-  const { digest, epoch } = await explainingChange(doing, work, OPEN);
+  const { digest, epoch } = await explainingAdminErrors(action, work, STILL_PENDING_ADVICE);
   if (options.o === 'json') await writeJson({ status: 'chosen', digest, epoch });
   else await writeData(`chosen: epoch ${epoch}\n`);
 }
@@ -151,11 +156,11 @@ function commitCommand(
   verb: Verb,
   words: readonly string[],
 ): string {
-  const losing = givenUp.length === 0 ? [] : ['--lose-data'];
+  const loseDataFlag = givenUp.length === 0 ? [] : ['--lose-data'];
   return commandLine(
     'cluster commit',
     [digest, verb, ...words],
-    [...losing, ...connectionArguments(planning)],
+    [...loseDataFlag, ...connectionArguments(planning)],
   );
 }
 

@@ -2,25 +2,25 @@ import type { Command } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { explaining, usageFailure } from '../output/failure.ts';
 import { addQuorumOptions, addRetryOption, clientFrom, parseHeaderText } from '../support/settings.ts';
-import { onSignalSay } from '../support/signals.ts';
+import { warnOnSignal } from '../support/signals.ts';
 import { sayError } from '../output/terminal.ts';
 import { type BulkDeleteOptions, deleteInBulk } from './bulk-delete.ts';
 import { checkedBucket, checkedName } from '../support/name-checks.ts';
-import { patiently } from '../support/with-retry.ts';
+import { withRetry } from '../support/with-retry.ts';
 import {
-  addWriteNameOptions,
+  addIdempotencyOptions,
   repeatHintOf,
-  type WriteNameOptions,
-  writeNameOf,
+  type IdempotencyOptions,
+  idempotencyOf,
 } from '../support/idempotency-options.ts';
-import { writeWritten } from '../output/written.ts';
+import { printWriteResult } from '../output/write-result.ts';
 
-interface Options extends BulkDeleteOptions, WriteNameOptions {
+interface Options extends BulkDeleteOptions, IdempotencyOptions {
   readonly context?: string;
   readonly all?: true;
 }
 
-/** A bulk delete is long enough to meet an overloaded coordinator. */
+/** The default `--retry-for` of a bulk delete, which runs long enough to meet an overloaded coordinator. */
 const BULK_RETRY_FOR_MS = 30_000;
 
 export function addDelete(program: Command): void {
@@ -28,17 +28,17 @@ export function addDelete(program: Command): void {
     .command('delete')
     .summary('delete a key, or many')
     .description(
-      'Delete a key: with --context exactly what that context has seen, otherwise what the coordinator finds. ' +
-        'Concurrent writes survive. Deleting what is not there succeeds. Instead of a key, --prefix or --all deletes many: it counts ' +
-        'them, asks, and ends with 0 only if the listing was complete and every delete succeeded. It lists at quorum, and retries for 30s by default.',
+      'Delete a key: with --context exactly the values that the context covers, otherwise the values that the coordinator reads. ' +
+        'Concurrent writes survive. Deleting a missing key succeeds. Instead of a key, --prefix or --all deletes many: it counts ' +
+        'them, asks for confirmation, and exits with 0 only if the listing was complete and every delete succeeded. It lists at quorum, and retries for 30s by default.',
     )
     .argument('<bucket>')
     .argument('[key]')
-    .option('--prefix <text>', 'delete every key that begins with it', onlyOnce)
+    .option('--prefix <text>', 'delete every key with this prefix', onlyOnce)
     .option('--all', 'delete every key of the bucket')
-    .option('--yes', 'with --prefix or --all: do not ask')
-    .option('--context <token>', 'delete exactly what this context has seen', parseHeaderText);
-  addWriteNameOptions(command);
+    .option('--yes', 'with --prefix or --all: skip the confirmation')
+    .option('--context <token>', 'delete exactly the values that this context covers', parseHeaderText);
+  addIdempotencyOptions(command);
   addQuorumOptions(command);
   addRetryOption(command, '0s');
   command.action(async (bucket: string, key: string | undefined) => {
@@ -89,18 +89,18 @@ async function remove(bucket: string, key: string, options: Options): Promise<Ex
       '--idempotency-key needs --context: a delete that may be repeated has to name what it deletes. Read the key first.',
     );
   }
-  // One that names nothing deletes what is there each time.
-  const writeName = writeNameOf(
+  // A delete without a context removes whatever it finds on each attempt, so it cannot be idempotent.
+  const idempotency = idempotencyOf(
     options.context === undefined ? { ...options, idempotencyKey: false } : options,
   );
   const client = clientFrom(options);
   const repeatHint =
     options.context === undefined
-      ? 'Run it again: it deletes what is there then.'
-      : repeatHintOf(writeName, 'delete');
-  onSignalSay(() => sayError(`interrupted. The delete may have happened, or appear later. ${repeatHint}`));
-  const attempt = async () => await client.delete(bucket, key, { context: options.context, ...writeName });
-  const deleted = await explaining(`delete ${name}`, patiently(attempt, options.retryFor), repeatHint);
-  if (options.o === 'json') await writeWritten(bucket, key, deleted, writeName.idempotencyKey);
+      ? 'Running it again deletes whatever the key holds at that time.'
+      : repeatHintOf(idempotency, 'delete');
+  warnOnSignal(() => sayError(`interrupted. The delete may have happened, or appear later. ${repeatHint}`));
+  const attempt = async () => await client.delete(bucket, key, { context: options.context, ...idempotency });
+  const deleted = await explaining(`delete ${name}`, withRetry(attempt, options.retryFor), repeatHint);
+  if (options.o === 'json') await printWriteResult(bucket, key, deleted, idempotency.idempotencyKey);
   return EXIT.ok;
 }

@@ -24,20 +24,20 @@ interface Options extends GlobalOptions, QuorumOptions {
   readonly context?: string;
 }
 
-/** `circlet explain get|put`: a request that is made for real, and how its answer came about. */
+/** Adds `circlet explain get|put`, which makes a real request and shows the replica calls behind it. */
 export function addExplain(program: Command): void {
   const explain = program
     .command('explain')
-    .summary('show how the answer to a get or put comes about')
+    .summary('show the replica calls of a get or put')
     .description(
-      'Get or put a key, and show who was asked, who answered what and when, and who was passed over and why.',
+      'Get or put a key, and show which nodes were called, what each replied and when, and which were skipped and why.',
     );
   const get = explain
     .command('get')
     .summary('read a key')
     .argument('<bucket>')
     .argument('<key>')
-    .option('--context <token>', 'answer at least as new as what this context has seen', parseHeaderText);
+    .option('--context <token>', 'return a state at least as new as this context', parseHeaderText);
   addQuorumOptions(get);
   get.action(async (bucket: string, key: string) => {
     process.exitCode = await run(bucket, key, undefined, get.optsWithGlobals<Options>());
@@ -45,11 +45,15 @@ export function addExplain(program: Command): void {
   const put = explain
     .command('put')
     .summary('write a key')
-    .description('Write a value, as "circlet put" does: it is there afterwards.')
+    .description('Write a value, as "circlet put" does. This is not a dry run.')
     .argument('<bucket>')
     .argument('<key>')
     .argument('<value>')
-    .option('--context <token>', 'what the value replaces, from an earlier get', parseHeaderText);
+    .option(
+      '--context <token>',
+      'replace the values that this context covers (from an earlier get)',
+      parseHeaderText,
+    );
   addQuorumOptions(put);
   put.action(async (bucket: string, key: string, value: string) => {
     process.exitCode = await run(bucket, key, Buffer.from(value), put.optsWithGlobals<Options>());
@@ -69,24 +73,24 @@ async function run(
     explainRequest(client, bucket, key, value, options.context),
   );
   if (options.o === 'json') await writeJson({ bucket, key, ...explained });
-  else await writeData(drawn(explained.explanation));
+  else await writeData(formatExplanation(explained.explanation));
   return exitOf(explained);
 }
 
 function exitOf({ status, code }: Explained): ExitCode {
   if (status < 400) return EXIT.ok;
-  sayError(`The answer was ${status} ${code ?? ''}`.trimEnd() + '.');
+  sayError(`The response was ${status} ${code ?? ''}`.trimEnd() + '.');
   return status === 404 ? EXIT.notFound : EXIT.unavailable;
 }
 
-function drawn({ traceId, operations }: Explanation): string {
-  return `${operations.map(drawnOperation).join('\n')}\ntrace ${traceId}\n`;
+function formatExplanation({ traceId, operations }: Explanation): string {
+  return `${operations.map(formatOperation).join('\n')}\ntrace ${traceId}\n`;
 }
 
-function drawnOperation(operation: ExplainedOperation): string {
+function formatOperation(operation: ExplainedOperation): string {
   const { does, epoch, vnode, replicas, need, callsOmitted = 0, repairs } = operation;
   const head = `${does}: ${need} of ${replicas} needed  vnode ${vnode}  epoch ${epoch}\n`;
-  const repaired = repairs.length === 0 ? '' : `sent what they lack: ${repairs.join(', ')}\n`;
+  const repaired = repairs.length === 0 ? '' : `read repair sent to: ${repairs.join(', ')}\n`;
   const omitted = callsOmitted === 0 ? '' : `${plural(callsOmitted, 'more call')} did not fit the response\n`;
   return head + formatTable(COLUMNS, rowsOf(operation)) + omitted + repaired;
 }
@@ -96,22 +100,22 @@ interface Row {
   readonly role: string;
   readonly call: ExplainedCall | undefined;
   readonly skipped: string | undefined;
-  /** Of the whole operation. */
+  /** When the whole operation ended, which scales the bars. */
   readonly endMs: number;
 }
 
-/** The calls in their order, then those who were not asked. */
+/** Returns a row for each call, in order, and then one for each node that was not called. */
 function rowsOf({ nodes, calls }: ExplainedOperation): readonly Row[] {
   const endMs = Math.max(...calls.map(({ afterMs, tookMs = 0 }) => afterMs + tookMs), 0.01);
-  const of = (name: string) => nodes.find(({ node }) => node === name);
-  const asked = calls.map((call) => {
-    const { role = '?', skipped } = of(call.node) ?? {};
+  const nodeNamed = (name: string) => nodes.find(({ node }) => node === name);
+  const called = calls.map((call) => {
+    const { role = '?', skipped } = nodeNamed(call.node) ?? {};
     return { node: call.node, role, call, skipped, endMs };
   });
   const others = nodes
     .filter(({ node }) => !calls.some((call) => call.node === node))
     .map(({ node, role, skipped }) => ({ node, role, call: undefined, skipped, endMs }));
-  return [...asked, ...others];
+  return [...called, ...others];
 }
 
 const BAR_WIDTH = 24;
@@ -125,22 +129,22 @@ function barOf({ call, endMs }: Row): string {
   return ' '.repeat(Math.min(from, BAR_WIDTH - 1)) + bar.repeat(Math.max(1, to - from));
 }
 
-function answerOf({ call, skipped }: Row): string {
-  if (call === undefined) return skipped === undefined ? 'not asked' : `passed over: ${inWords(skipped)}`;
+function replyText({ call, skipped }: Row): string {
+  if (call === undefined) return skipped === undefined ? 'not asked' : `passed over: ${withSpaces(skipped)}`;
   if (call.outcome === undefined) return 'not waited for';
-  return [inWords(call.outcome), call.digest, call.isHint ? '(as a hint)' : undefined]
+  return [withSpaces(call.outcome), call.digest, call.isHint ? '(as a hint)' : undefined]
     .filter((word) => word !== undefined)
     .join(' ');
 }
 
-const inWords = (code: string) => code.replaceAll('_', ' ');
-const inMs = (ms: number | undefined) => (ms === undefined ? '-' : ms.toFixed(2));
+const withSpaces = (code: string) => code.replaceAll('_', ' ');
+const formatMs = (ms: number | undefined) => (ms === undefined ? '-' : ms.toFixed(2));
 
 const COLUMNS: readonly Column<Row>[] = [
   { title: 'NODE', value: (row) => row.node },
   { title: 'ROLE', value: (row) => row.role },
   { title: 'ASKED', value: (row) => row.call?.asked ?? '-' },
-  { title: 'MS', value: (row) => inMs(row.call?.tookMs), align: 'right' },
+  { title: 'MS', value: (row) => formatMs(row.call?.tookMs), align: 'right' },
   { title: 'WHEN', value: (row) => barOf(row).padEnd(BAR_WIDTH) },
-  { title: 'ANSWER', value: answerOf },
+  { title: 'ANSWER', value: replyText },
 ];

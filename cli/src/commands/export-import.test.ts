@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { connect, type RawClient } from '@circlet/client/index.ts';
 import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { jsonOf, type Ran, temporaryFolder } from '../../testing/cli.ts';
+import { jsonOf, type CliResult, temporaryFolder } from '../../testing/cli.ts';
 import { bucket, cluster, overfill, problem, proxy, texts, useCluster } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
 import { afterForwarding, drop } from '../../testing/proxy.ts';
@@ -32,7 +32,7 @@ function fileOf(...lines: readonly unknown[]): string {
   return file;
 }
 
-async function run(...args: string[]): Promise<Ran> {
+async function run(...args: string[]): Promise<CliResult> {
   const ran = await callCli([...args, '--url', proxy.url]);
   // On a busy machine an import takes long enough to report its progress.
   return { ...ran, stderr: ran.stderr.replace(/^\d+% {2}[\d,]+ records? .*\n/gm, '') };
@@ -127,9 +127,9 @@ describe.each([
   ['one request for each value', []],
   ['batches', ['--batch', '4']],
 ])('with %s', (_, batch) => {
-  const load = async (file: string, ...args: string[]): Promise<Ran> =>
+  const load = async (file: string, ...args: string[]): Promise<CliResult> =>
     await run('import', bucket, file, ...batch, ...args);
-  const people = async (names: readonly string[], ...args: string[]): Promise<Ran> =>
+  const people = async (names: readonly string[], ...args: string[]): Promise<CliResult> =>
     await load(
       fileOf(...names.map((name) => ({ id: name[0], name }))),
       '--key',

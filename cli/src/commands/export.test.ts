@@ -2,14 +2,14 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { KeyPage } from '@circlet/api/objects.ts';
 import { expect, test } from 'vitest';
-import { jsonOf, type Ran, runCli, temporaryFolder } from '../../testing/cli.ts';
+import { jsonOf, type CliResult, runCli, temporaryFolder } from '../../testing/cli.ts';
 import { bucket, cluster, overfill, proxy, useCluster } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
 import { edit } from '../../testing/proxy.ts';
 
 useCluster();
 
-const run = async (...args: string[]): Promise<Ran> =>
+const run = async (...args: string[]): Promise<CliResult> =>
   await callCli(['export', '--url', proxy.url, bucket, ...args]);
 
 async function put(key: string, body: string, headers: Record<string, string> = {}): Promise<void> {

@@ -16,7 +16,7 @@ import {
   writeData,
 } from '../output/terminal.ts';
 import { checkedBucket } from '../support/name-checks.ts';
-import { patiently } from '../support/with-retry.ts';
+import { withRetry } from '../support/with-retry.ts';
 import { addPagesOptions, eachPage, exitFor, type PagesOptions } from '../support/pages.ts';
 
 type KeyedObject = KeyPage['objects'][number];
@@ -48,11 +48,13 @@ async function exportAll(bucket: string, options: Options): Promise<ExitCode> {
   let position = 0;
   let concurrent = 0;
   let partial = 0;
-  // On stdout the data is what shows that it goes on.
+  // An export to stdout needs no progress line: the data itself shows progress.
   const display: Display | undefined =
     out && showProgress(() => ({ settled, failed: 0, position, totalBytes: undefined, trouble: undefined }));
   const missing = await eachPage(client, bucket, options, true, async (page) => {
-    const read = await Promise.all(page.objects.map((object) => whole(client, bucket, object, options)));
+    const read = await Promise.all(
+      page.objects.map((object) => withAllSiblings(client, bucket, object, options)),
+    );
     // A key may have been deleted between its page and its get.
     const objects = read.filter(({ siblings }) => siblings.length > 0);
     const lines = objects.map((object) => exportLine(object.key, object)).join('');
@@ -65,7 +67,8 @@ async function exportAll(bucket: string, options: Options): Promise<ExitCode> {
     partial += objects.filter(({ omitted }) => omitted > 0).length;
   })
     .catch(async (error: unknown) => {
-      // The exit code does not travel with redirected output. A line that is cut off does, and `import` fails on it.
+      // A reader of redirected output never sees the exit code, so end with a truncated line, which `import`
+      // rejects.
       if (out === undefined && settled > 0 && !stdoutIsTerminal()) await writeData('{"key":');
       throw error;
     })
@@ -91,17 +94,17 @@ async function exportAll(bucket: string, options: Options): Promise<ExitCode> {
   return code;
 }
 
-/** With the values that did not fit its page. */
-async function whole(
+/** Reads the key again if some of its siblings did not fit in the page. */
+async function withAllSiblings(
   client: RawClient,
   bucket: string,
   object: KeyedObject,
   { retryFor }: Options,
 ): Promise<KeyedObject> {
   if (object.omitted === 0) return object;
-  const got = await explaining(
+  const read = await explaining(
     `read ${bucket}/${object.key}`,
-    patiently(() => client.get(bucket, object.key), retryFor),
+    withRetry(() => client.get(bucket, object.key), retryFor),
   );
-  return { ...got, key: object.key };
+  return { ...read, key: object.key };
 }

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { type Ran, jsonOf, runCli, startCli, temporaryFolder } from '../../testing/cli.ts';
+import { type CliResult, jsonOf, runCli, startCli, temporaryFolder } from '../../testing/cli.ts';
 import { CircletClient } from '../client/client.ts';
 import { bucket, cluster, problem, proxy, stopped, useCluster } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
@@ -15,7 +15,7 @@ beforeEach(() => {
 
 afterEach(() => client.close());
 
-async function get(...args: string[]): Promise<Ran> {
+async function get(...args: string[]): Promise<CliResult> {
   return await callCli(['get', '--url', proxy.url, ...args]);
 }
 

@@ -17,7 +17,7 @@ import {
 import { commandLine } from '../output/shell.ts';
 import { say, sayError, stdoutIsTerminal, writeData, writeJson } from '../output/terminal.ts';
 import { checkedName } from '../support/name-checks.ts';
-import { patiently } from '../support/with-retry.ts';
+import { withRetry } from '../support/with-retry.ts';
 import { siblingTable } from '../output/sibling-table.ts';
 
 interface Options extends GlobalOptions, QuorumOptions {
@@ -37,12 +37,12 @@ export function addGet(program: Command): void {
     .argument('<bucket>')
     .argument('<key>')
     .option('--output <file>', 'write the value to a file instead of stdout')
-    .option('--context <token>', 'answer at least as new as what this context has seen', parseHeaderText);
+    .option('--context <token>', 'return a state at least as new as this context', parseHeaderText);
   addQuorumOptions(command);
   addRetryOption(command, '0s');
   command.action(async (bucket: string, key: string) => {
     const code = await get(bucket, key, command.optsWithGlobals<Options>());
-    if (code === EXIT.siblings) sayWaysOut(bucket, key, connectionArguments(command));
+    if (code === EXIT.siblings) suggestResolutions(bucket, key, connectionArguments(command));
     process.exitCode = code;
   });
 }
@@ -52,14 +52,14 @@ async function get(bucket: string, key: string, options: Options): Promise<ExitC
   const client = clientFrom(options);
   const attempt = async (): Promise<ReadResult> =>
     await client.get(bucket, key, { context: options.context });
-  const result = await explaining(`read ${name}`, patiently(attempt, options.retryFor));
+  const result = await explaining(`read ${name}`, withRetry(attempt, options.retryFor));
   const only = onlyValue(result);
   if (options.output !== undefined && only !== undefined) await writeOutputFile(options.output, only.value);
   if (options.o === 'json') await writeJson(documentOf(bucket, key, result));
-  return await tell(bucket, key, result, options);
+  return await printResult(bucket, key, result, options);
 }
 
-async function tell(
+async function printResult(
   bucket: string,
   key: string,
   result: ReadResult,
@@ -86,7 +86,7 @@ async function tell(
   return EXIT.siblings;
 }
 
-function sayWaysOut(bucket: string, key: string, connection: readonly string[]): void {
+function suggestResolutions(bucket: string, key: string, connection: readonly string[]): void {
   const replace = commandLine('put', [bucket, key, 'VALUE'], ['--replace', ...connection]);
   const merge = commandLine('put', [bucket, key, 'MERGED'], ['--context', 'TOKEN', ...connection]);
   const lww = commandLine('buckets set', [bucket, 'reconcile=lww'], connection);
@@ -96,7 +96,7 @@ function sayWaysOut(bucket: string, key: string, connection: readonly string[]):
   say(`  let the last write win, for every key of the bucket:  ${lww}`);
 }
 
-/** One shape for one value, for none and for several: a script always looks at `siblings`. */
+/** Builds the JSON output. It has one shape for any number of values, so a script always reads `siblings`. */
 function documentOf(bucket: string, key: string, result: ReadResult): unknown {
   const { siblings, omitted } = result;
   return {

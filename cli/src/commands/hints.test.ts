@@ -1,7 +1,7 @@
 import type { HintList, HintDiscardStatus } from '@circlet/api/hints.ts';
 import { startCluster } from '@circlet/cluster/testing.ts';
 import { expect, test } from 'vitest';
-import { jsonOf, type Ran, runCli } from '../../testing/cli.ts';
+import { jsonOf, type CliResult, runCli } from '../../testing/cli.ts';
 import { bucket, cluster, problem, proxy, stopped, useCluster } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
 import { EXIT } from '../output/exit-codes.ts';
@@ -12,7 +12,7 @@ useCluster('adminUrl', () => startCluster({ replicaCount: 4 }));
 /** For states that take days or thousands of hints to reach. */
 const answer = (body: HintList | HintDiscardStatus): Fault => respond(200, body);
 
-async function run(args: readonly string[], stdin?: string): Promise<Ran> {
+async function run(args: readonly string[], stdin?: string): Promise<CliResult> {
   const env = { CIRCLET_ADMIN: proxy.url };
   return await (stdin === undefined
     ? callCli(['hints', ...args], { env })

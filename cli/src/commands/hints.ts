@@ -1,7 +1,7 @@
 import type { HintList, HintDiscardStatus, HintPair } from '@circlet/api/hints.ts';
 import type { Command } from 'commander';
-import { AdminClient, type AdminOptions, type ShownLoss } from '../support/admin.ts';
-import { explainingChange } from '../changes/explain.ts';
+import { AdminClient, type AdminOptions, type DiscardPreview } from '../support/admin.ts';
+import { explainingAdminErrors } from '../changes/explain.ts';
 import { formatDuration } from '../output/duration.ts';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { Failure } from '../output/failure.ts';
@@ -9,31 +9,31 @@ import { formatBytes, formatCount, plural } from '../output/human.ts';
 import { readLine } from '../support/input.ts';
 import { retry } from '../support/retry.ts';
 import { addAdminOption } from '../support/settings.ts';
-import { onSignalSay } from '../support/signals.ts';
+import { warnOnSignal } from '../support/signals.ts';
 import { systemClock } from '../support/system-clock.ts';
 import { type Column, formatTable } from '../output/table.ts';
 import { say, sayError, sayWarning, writeData, writeJson } from '../output/terminal.ts';
 
-type Held = HintList['hints'][number];
-type Loss = Pick<HintDiscardStatus, 'status' | 'keys' | 'bytes'>;
+type HintRow = HintList['hints'][number];
+type DiscardProgress = Pick<HintDiscardStatus, 'status' | 'keys' | 'bytes'>;
 
-interface LossOptions extends AdminOptions, HintPair {
+interface DiscardOptions extends AdminOptions, HintPair {
   readonly yes?: boolean;
 }
 
 export function addHints(program: Command): void {
   const command = program
     .command('hints')
-    .summary('show writes that nodes hold for others')
+    .summary('show hints that await delivery')
     .description(
-      'Show the writes that nodes hold for others until these have them: how many, how old, and what last went wrong in ' +
-        'delivering them.',
+      'Show hints, the writes that nodes store for other nodes until they can deliver them: their number, their age and the last ' +
+        'delivery error.',
     );
   addAdminOption(command);
   command.action(async () => {
     const options = command.optsWithGlobals<AdminOptions>();
     const client = new AdminClient(options);
-    const held = await explainingChange('read the hints', client.hints());
+    const held = await explainingAdminErrors('read the hints', client.hints());
     if (options.o === 'json') await writeJson(held);
     else await show(held);
     process.exitCode = warnIfIncomplete(held);
@@ -46,61 +46,74 @@ function addLoseData(hints: Command): void {
     .command('lose-data')
     .summary('discard hints that were not delivered')
     .description(
-      'Discard what one node holds for another and has not delivered. These are writes that the cluster has acknowledged: ' +
-        'where no other replica has them, they are lost. Shows what would go, and asks first.',
+      'Discard the undelivered hints that one node holds for another. These are acknowledged writes: ' +
+        'any that no other replica has are lost. Shows a preview and asks for confirmation first.',
     )
-    .requiredOption('--holder <node>', 'who holds them')
-    .requiredOption('--target <node>', 'whom they are for')
-    .option('--yes', 'do not ask');
+    .requiredOption('--holder <node>', 'the node that stores the hints')
+    .requiredOption('--target <node>', 'the node that the hints are for')
+    .option('--yes', 'skip the confirmation');
   command.action(async () => {
-    const options = command.optsWithGlobals<LossOptions>();
+    const options = command.optsWithGlobals<DiscardOptions>();
     const { holder, target } = options;
     const client = new AdminClient(options);
     const pair = { holder, target };
-    const shown = await explainingChange('look at the hints', client.showLoss(pair));
+    const shown = await explainingAdminErrors('preview the hints', client.previewDiscard(pair));
     if (shown.keys > 0) await confirm(pair, shown, options.yes === true);
-    const lost = shown.keys > 0 ? await loseAll(client, pair, shown) : NOTHING;
-    if (options.o === 'json') await writeJson(lossDocumentOf(pair, shown, lost));
-    else await writeData(lossText(pair, shown, lost));
+    const discarded = shown.keys > 0 ? await discardAll(client, pair, shown) : NOTHING;
+    if (options.o === 'json') await writeJson(discardDocumentOf(pair, shown, discarded));
+    else await writeData(discardText(pair, shown, discarded));
   });
 }
 
-const NOTHING: Loss = { status: 'lost', keys: 0, bytes: 0 };
+const NOTHING: DiscardProgress = { status: 'lost', keys: 0, bytes: 0 };
 
-async function confirm({ holder, target }: HintPair, shown: ShownLoss, isSure: boolean): Promise<void> {
-  const what = `${plural(shown.keys, 'hint')} (${formatBytes(shown.bytes)}, the oldest ${formatDuration(shown.oldestAgeMs)} old)`;
+async function confirm(
+  { holder, target }: HintPair,
+  shown: DiscardPreview,
+  isConfirmed: boolean,
+): Promise<void> {
+  const summary = `${plural(shown.keys, 'hint')} (${formatBytes(shown.bytes)}, the oldest ${formatDuration(shown.oldestAgeMs)} old)`;
   sayWarning(
-    `${holder} holds ${what} for ${target}. They were acknowledged; what no other replica has is lost for good.`,
+    `${holder} holds ${summary} for ${target}. These writes were acknowledged; any that no other replica has will be lost for good.`,
   );
-  if (isSure || (await readLine(`Type ${target} to discard them: `)).trim() === target) return;
+  if (isConfirmed || (await readLine(`Type ${target} to discard them: `)).trim() === target) return;
   throw new Failure('nothing was discarded: type the name of the target, or give --yes.', EXIT.usage);
 }
 
-/** A coordinator or a holder that is away for a moment is waited for. */
-const PATIENCE_MS = 30_000;
+/** Rides out a brief outage of the coordinator or the holder. */
+const RETRY_FOR_MS = 30_000;
 
-async function loseAll(client: AdminClient, pair: HintPair, { look, keys }: ShownLoss): Promise<Loss> {
-  let lost: Loss = { ...NOTHING, status: 'losing' };
-  const soFar = () => `${formatCount(lost.keys)} of ${plural(keys, 'hint')} were discarded, the others stay.`;
-  onSignalSay(() => sayError(`interrupted: ${soFar()}`));
-  const patience = { forMs: PATIENCE_MS, clock: systemClock, signal: new AbortController().signal };
-  while (lost.status !== 'lost') {
-    const step = retry(async () => await client.lose(pair, look), patience);
+async function discardAll(
+  client: AdminClient,
+  pair: HintPair,
+  { look, keys }: DiscardPreview,
+): Promise<DiscardProgress> {
+  let discarded: DiscardProgress = { ...NOTHING, status: 'losing' };
+  const soFar = () =>
+    `${formatCount(discarded.keys)} of ${plural(keys, 'hint')} were discarded; the rest remain.`;
+  warnOnSignal(() => sayError(`interrupted: ${soFar()}`));
+  const retryOptions = { forMs: RETRY_FOR_MS, clock: systemClock, signal: new AbortController().signal };
+  while (discarded.status !== 'lost') {
+    const step = retry(async () => await client.discard(pair, look), retryOptions);
     try {
-      lost = await explainingChange('discard the hints', step);
+      discarded = await explainingAdminErrors('discard the hints', step);
     } catch (error) {
-      if (lost.keys > 0) say(soFar());
+      if (discarded.keys > 0) say(soFar());
       throw error;
     }
   }
-  return lost;
+  return discarded;
 }
 
-function lossText({ holder, target }: HintPair, shown: ShownLoss, lost: Loss): string {
-  if (shown.keys === 0) return `${holder} holds nothing for ${target}\n`;
-  const others = shown.keys - lost.keys;
+function discardText(
+  { holder, target }: HintPair,
+  shown: DiscardPreview,
+  discarded: DiscardProgress,
+): string {
+  if (shown.keys === 0) return `${holder} holds no hints for ${target}\n`;
+  const others = shown.keys - discarded.keys;
   const rest = others === 0 ? '' : `; ${formatCount(others)} were delivered or written to meanwhile`;
-  return `discarded ${plural(lost.keys, 'hint')}, ${formatBytes(lost.bytes)}${rest}\n`;
+  return `discarded ${plural(discarded.keys, 'hint')}, ${formatBytes(discarded.bytes)}${rest}\n`;
 }
 
 async function show({ hints, unheard }: HintList): Promise<void> {
@@ -109,7 +122,8 @@ async function show({ hints, unheard }: HintList): Promise<void> {
 }
 
 function warnIfIncomplete({ omitted, unheard }: HintList): ExitCode {
-  if (omitted > 0) sayWarning(`${plural(omitted, 'younger one')} did not fit.`);
+  if (omitted > 0)
+    sayWarning(`the list omits ${plural(omitted, 'newer row')} that did not fit in the response.`);
   if (unheard.length > 0)
     sayWarning(
       `The coordinator has no current report from ${unheard.join(', ')}. "circlet status" says why.`,
@@ -118,7 +132,7 @@ function warnIfIncomplete({ omitted, unheard }: HintList): ExitCode {
   return omitted > 0 ? EXIT.failure : EXIT.ok;
 }
 
-const COLUMNS: readonly Column<Held>[] = [
+const COLUMNS: readonly Column<HintRow>[] = [
   {
     title: 'HOLDER',
     value: ({ holder, holderStatus }) => (holderStatus === 'down' ? `${holder} (down)` : holder),
@@ -130,20 +144,28 @@ const COLUMNS: readonly Column<Held>[] = [
   { title: 'LAST ERROR', value: lastErrorOf },
 ];
 
-/** A word that this version does not know is shown as it is. */
+/** Descriptions of delivery errors. An unknown code is shown unchanged. */
 const ERRORS: Readonly<Record<string, string>> = {
-  away: 'the target is away',
-  silent: 'the target does not ask for them',
+  away: 'the target is down',
+  silent: 'the target does not fetch them',
   full: 'the disk of the target is full',
-  unmerged: 'the target could not take some',
+  unmerged: 'the target could not merge some',
   holder_full: 'the disk of the holder is full',
 };
 
-function lastErrorOf({ lastError }: Held): string {
+function lastErrorOf({ lastError }: HintRow): string {
   if (lastError === null) return '-';
   return `${ERRORS[lastError.code] ?? lastError.code}, ${formatDuration(lastError.agoMs)} ago`;
 }
 
-function lossDocumentOf(pair: HintPair, { keys, bytes, oldestAgeMs }: ShownLoss, lost: Loss): unknown {
-  return { ...pair, shown: { keys, bytes, oldestAgeMs }, discarded: { keys: lost.keys, bytes: lost.bytes } };
+function discardDocumentOf(
+  pair: HintPair,
+  { keys, bytes, oldestAgeMs }: DiscardPreview,
+  discarded: DiscardProgress,
+): unknown {
+  return {
+    ...pair,
+    shown: { keys, bytes, oldestAgeMs },
+    discarded: { keys: discarded.keys, bytes: discarded.bytes },
+  };
 }

@@ -2,7 +2,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { appendFileSync, closeSync, openSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import type { BatchAnswer } from '@circlet/api/objects.ts';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { type Ran, runCli, startCli, temporaryFolder } from '../../testing/cli.ts';
+import { type CliResult, runCli, startCli, temporaryFolder } from '../../testing/cli.ts';
 import {
   bucket,
   cluster,
@@ -51,13 +51,13 @@ function people(count: number): string[] {
   return Array.from({ length: count }, (_, i) => JSON.stringify({ id: `p${i}`, name: `Person ${i}` }));
 }
 
-async function importFile(file: string, ...args: string[]): Promise<Ran> {
+async function importFile(file: string, ...args: string[]): Promise<CliResult> {
   const ran = await callCli(['import', bucket, file, '--key', 'id', '--url', proxy.url, ...args]);
   // On a busy machine an import takes long enough to report its progress.
   return { ...ran, stderr: ran.stderr.replace(/^\d+% {2}[\d,]+ records? .*\n/gm, '') };
 }
 
-function reportIn(ran: Ran): Report {
+function reportIn(ran: CliResult): Report {
   const report: Report = JSON.parse(ran.stdout.toString());
   return report;
 }
@@ -334,7 +334,7 @@ test('Ctrl-C in the middle: what is under way is finished, and going on stores e
   // All slots hang.
   await expect.poll(() => proxy.puts().length, { timeout: 20_000 }).toBe(108);
   running.child.kill('SIGINT');
-  await expect.poll(() => running.said(), { timeout: 20_000 }).toContain('Stopping');
+  await expect.poll(() => running.stderrSoFar(), { timeout: 20_000 }).toContain('Stopping');
   release();
   const ran = await running.done;
   expect(ran.code).toBe(130);
@@ -373,7 +373,7 @@ test('a second Ctrl-C does not wait', async () => {
   ]);
   await expect.poll(() => proxy.puts().length, { timeout: 20_000 }).toBe(2);
   hanging.child.kill('SIGINT');
-  await expect.poll(() => hanging.said(), { timeout: 20_000 }).toContain('Stopping');
+  await expect.poll(() => hanging.stderrSoFar(), { timeout: 20_000 }).toContain('Stopping');
   // One that follows within 250 ms counts as the same Ctrl-C.
   await expect.poll(() => hanging.child.kill('SIGINT'), { timeout: 5_000 }).toBe(false);
   expect(await hanging.done).toMatchObject({ code: 130, stdout: Buffer.alloc(0) });

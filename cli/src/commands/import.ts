@@ -22,7 +22,7 @@ import { formatReport, reportOf } from '../import/report/report.ts';
 import { resumeCommand } from '../import/resume.ts';
 import { Sender, SUPERSEDED } from '../import/sender.ts';
 import { Tally } from '../import/report/tally.ts';
-import { Target } from '../import/target.ts';
+import { TargetBucket } from '../import/target.ts';
 import { Warnings } from '../import/report/warnings.ts';
 import {
   type GlobalOptions,
@@ -49,7 +49,7 @@ interface Options extends GlobalOptions, QuorumOptions, InputOptions {
 }
 
 const CONCURRENCY_DEFAULT = 64;
-/** Eight batches of 100 keep a small cluster as busy as 64 do, and 64 make it refuse most of them (measured). */
+/** Measured: eight batches of 100 saturate a small cluster, and with 64 it refuses most of them. */
 const BATCH_CONCURRENCY_DEFAULT = 8;
 
 export function addImport(program: Command): void {
@@ -69,19 +69,19 @@ export function addImport(program: Command): void {
     .addOption(
       number(
         '--concurrency <n>',
-        `requests at the same time (default: ${CONCURRENCY_DEFAULT}; with --batch, ${BATCH_CONCURRENCY_DEFAULT})`,
+        `concurrent requests (default: ${CONCURRENCY_DEFAULT}; with --batch, ${BATCH_CONCURRENCY_DEFAULT})`,
         1,
         1024,
       ),
     )
-    .addOption(number('--batch <n>', 'put so many records into one request', 2, BATCH_OPERATIONS_MAX))
+    .addOption(number('--batch <n>', 'records per request', 2, BATCH_OPERATIONS_MAX))
     .option('--replace', 'replace what a key holds instead of adding a sibling; also restores deleted keys')
-    .option('--if-absent', 'leave keys alone that have another value, and count them')
+    .option('--if-absent', 'skip keys that already have another value, and count them')
     .option('--errors <file>', 'write the failed records to a file, as NDJSON')
     .addOption(
       number(
         '--skip <n>',
-        'pass over the first records, which are known to be stored',
+        'skip the first n records, which are known to be stored',
         0,
         Number.MAX_SAFE_INTEGER,
       ).default(0),
@@ -97,8 +97,8 @@ function number(flags: string, description: string, min: number, max: number): O
   return new Option(flags, description).argParser(wholeNumber(min, max));
 }
 
-/** Failures that are also told on stderr; the others are in the counts, and in the file of `--errors`. */
-const FAILURES_TOLD = 5;
+/** How many failures are printed on stderr. The rest appear only in the counts and in the `--errors` file. */
+const FAILURES_PRINTED = 5;
 
 async function runImport(bucket: string, path: string, options: Options): Promise<ExitCode> {
   check(bucket, path, options);
@@ -113,12 +113,12 @@ async function runImport(bucket: string, path: string, options: Options): Promis
   let exitWhenStopped: ExitCode = EXIT.interrupted;
   onFirstSignal((exit) => {
     exitWhenStopped = exit;
-    say('Stopping: waiting for the requests under way. Once more to quit at once.');
+    say('Stopping: waiting for requests in flight. Press Ctrl-C again to quit at once.');
     stop.abort();
   });
 
   const startedMs = performance.now();
-  const display = showProgress(() => ({ ...readingOf(tally), totalBytes: input.totalBytes }));
+  const display = showProgress(() => ({ ...progressOf(tally), totalBytes: input.totalBytes }));
   const ending = await importer
     .run(chunksOf(input, importer.halted, errorsFile))
     .catch((error: unknown) => {
@@ -130,16 +130,16 @@ async function runImport(bucket: string, path: string, options: Options): Promis
   const isFinished = ending.kind === 'finished';
   const summary = input.summary();
   for (const note of summary.notes) say(`${note}.`);
-  const said = [...summary.warnings.map((text) => `${text}.`), ...(await warnings.all(isFinished))];
-  for (const warning of said) sayWarning(warning);
+  const warningTexts = [...summary.warnings.map((text) => `${text}.`), ...(await warnings.all(isFinished))];
+  for (const warning of warningTexts) sayWarning(warning);
   if (ending.kind !== 'unreadable' || tally.read > 0) {
     const { unsettled, settledUpTo } = importer;
     const facts = { bucket, source: path, ending: ending.kind, tally, unsettled, settledUpTo, elapsedMs };
     const report = reportOf({ ...facts, ifAbsent: options.ifAbsent === true });
-    if (options.o === 'json') await writeJson({ ...report, input: summary, warnings: said });
+    if (options.o === 'json') await writeJson({ ...report, input: summary, warnings: warningTexts });
     else await writeData(formatReport(report, options));
   }
-  // An import that broke off before any record failed has nothing to put in the place of an earlier list.
+  // An import that stopped early without a failed record leaves an earlier errors file in place.
   if (isFinished || tally.failed > 0) await errorsFile?.commit();
   if (ending.kind === 'unreadable') throw unreadable(path, ending.error);
   return conclude(ending, tally, importer, path, exitWhenStopped);
@@ -149,7 +149,7 @@ function importerFor(bucket: string, options: Options, errorsFile: ErrorsFile | 
   const client = clientFrom(options);
   const tally = new Tally();
   const stop = new AbortController();
-  const target = new Target(client, bucket);
+  const target = new TargetBucket(client, bucket);
   const mode = options.replace === true ? 'replace' : options.ifAbsent === true ? 'ifAbsent' : 'add';
   const isBatched = options.batch !== undefined;
   const isValueAlone = /^\/?key$/.test(options.key ?? '') && /^\/?value$/.test(options.value ?? '');
@@ -165,12 +165,12 @@ function importerFor(bucket: string, options: Options, errorsFile: ErrorsFile | 
     send: new Sender(client, { bucket, mode, isBatched, quorum: callOptionsFrom(options), target }).send,
     tally,
     stop: stop.signal,
-    onStored: (record) => warnings.stored(record),
+    onStored: (record) => warnings.onStored(record),
     onFailed: (record, error) => {
-      warnings.failed(record);
+      warnings.onFailed(record);
       errorsFile?.add(errorEntry(record, error));
-      if (tally.failed <= FAILURES_TOLD) tellFailure(record, error);
-      if (tally.failed === FAILURES_TOLD && options.errors === undefined) {
+      if (tally.failed <= FAILURES_PRINTED) printFailure(record, error);
+      if (tally.failed === FAILURES_PRINTED && options.errors === undefined) {
         say('Further failures are only counted; --errors FILE keeps them all.');
       }
     },
@@ -181,15 +181,15 @@ function importerFor(bucket: string, options: Options, errorsFile: ErrorsFile | 
 /** Reads the input as an export. If its first record is of another kind, the user has left out `--key`. */
 const EXPORT_READER: KeylessReader = {
   recordBytesMax: EXPORT_LINE_BYTES_MAX,
-  read: (source, place) => {
-    const made = readExportLine(source);
-    if (made === NOT_AN_EXPORT && place.number === 1) {
+  read: (source, position) => {
+    const parsed = readExportLine(source);
+    if (parsed === NOT_AN_EXPORT && position.number === 1) {
       throw usageFailure(
         'required option \'--key <field>\' not specified: only a file that "circlet export" wrote needs none (see --help)',
       );
     }
-    if (typeof made === 'string') return { kind: 'malformed', ...place, reason: made, source };
-    return { kind: 'record', ...place, source, ...made };
+    if (typeof parsed === 'string') return { kind: 'malformed', ...position, reason: parsed, source };
+    return { kind: 'record', ...position, source, ...parsed };
   },
 };
 
@@ -215,7 +215,7 @@ function check(bucket: string, path: string, { batch, ifAbsent, replace, errors 
     throw usageFailure('--replace and --if-absent exclude each other. Give one.');
   if (batch !== undefined && ifAbsent === true) {
     throw usageFailure(
-      '--batch and --if-absent exclude each other: a batch cannot ask for absence. Leave out one.',
+      '--batch and --if-absent exclude each other: a batch cannot carry conditions. Leave out one.',
     );
   }
   if (errors !== undefined && path !== '-' && isSameFile(errors, path)) {
@@ -223,18 +223,18 @@ function check(bucket: string, path: string, { batch, ifAbsent, replace, errors 
   }
 }
 
-/** By whatever names: one of them may be a link. */
+/** Compares inodes, because either path may be a link. */
 function isSameFile(a: string, b: string): boolean {
   const [left, right] = [a, b].map((path) => statSync(path, { throwIfNoEntry: false }));
   if (left === undefined || right === undefined) return resolve(a) === resolve(b);
   return left.dev === right.dev && left.ino === right.ino;
 }
 
-function readingOf({ settled, failed, position, trouble }: Tally) {
+function progressOf({ settled, failed, position, trouble }: Tally) {
   return { settled, failed, position, trouble };
 }
 
-function tellFailure(record: AnyRecord, error: CircletError | undefined): void {
+function printFailure(record: AnyRecord, error: CircletError | undefined): void {
   if (record.kind === 'malformed') sayWarning(`line ${record.line}: ${record.reason}.`);
   else if (error?.code === SUPERSEDED)
     sayWarning(`line ${record.line}: deleted, overwritten or expired since an earlier import.`);
@@ -261,8 +261,8 @@ function conclude(
     const malformed = tally.failures.get('malformed') ?? 0;
     const advice =
       malformed === failed
-        ? 'Correct them and run it again: what is stored already is not stored twice.'
-        : 'Run it again to try them again: what is stored already is not stored twice.';
+        ? 'Correct them and run the import again: no record is stored twice.'
+        : 'Run the import again to retry them: no record is stored twice.';
     sayError(`${plural(failed, 'record')} of ${path} failed. ${advice}`);
     return EXIT.failure;
   }
@@ -273,11 +273,10 @@ function conclude(
     sayError(failure.message);
     exit = failure.exit;
   }
-  // A failed record before the mark would be passed over with the stored ones.
+  // After a failure, `--skip` would skip the failed record along with the stored ones.
   const skip = tally.failed === 0 ? importer.settledUpTo : undefined;
   const same = path === '-' ? ' (give it the same input)' : '';
-  say(`To go on${same}: ${resumeCommand(process.argv.slice(2), skip)}`);
-  if (skip !== undefined && skip > 0)
-    say('Without --skip it sends everything again, and nothing is stored twice either.');
+  say(`To resume${same}: ${resumeCommand(process.argv.slice(2), skip)}`);
+  if (skip !== undefined && skip > 0) say('Without --skip it resends every record, which is also safe.');
   return exit;
 }

@@ -16,7 +16,7 @@ export function addLs(program: Command): void {
     .command('ls')
     .summary('list the keys of a bucket')
     .description(
-      'List the keys of a bucket in the order of their bytes, one on a line. A terminal shows control characters escaped. ' +
+      'List the keys of a bucket in byte order, one per line. A terminal shows control characters escaped. ' +
         'A pipe or a file gets the exact keys, and needs --null for those that contain a line break.',
     )
     .argument('<bucket>')
@@ -38,7 +38,7 @@ async function listAsJson(bucket: string, options: Options): Promise<ExitCode> {
   return exitFor(missing);
 }
 
-/** Many readers take a carriage return for the end of a line too. */
+/** Many programs also treat a carriage return as the end of a line. */
 const LINE_BREAK = /[\n\r]/;
 
 async function list(bucket: string, options: Options): Promise<ExitCode> {

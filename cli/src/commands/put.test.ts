@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { type Ran, jsonOf, runCli, startCli, temporaryFolder } from '../../testing/cli.ts';
+import { type CliResult, jsonOf, runCli, startCli, temporaryFolder } from '../../testing/cli.ts';
 import {
   bucket,
   overfill,
@@ -20,7 +20,7 @@ useCluster();
 
 const timedOut = afterForwarding(problem('timeout', { outcome: 'unknown' }));
 
-async function put(args: readonly string[], stdin?: Buffer): Promise<Ran> {
+async function put(args: readonly string[], stdin?: Buffer): Promise<CliResult> {
   const line = ['put', '--url', proxy.url, ...args];
   return await (stdin === undefined ? callCli(line) : runCli(line, { stdin }));
 }

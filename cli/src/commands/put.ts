@@ -15,20 +15,20 @@ import {
   parseMeta,
   parseTtl,
 } from '../support/settings.ts';
-import { onSignalSay } from '../support/signals.ts';
+import { warnOnSignal } from '../support/signals.ts';
 import { sayError } from '../output/terminal.ts';
 import { checkedName } from '../support/name-checks.ts';
-import { patiently } from '../support/with-retry.ts';
+import { withRetry } from '../support/with-retry.ts';
 import {
-  addWriteNameOptions,
+  addIdempotencyOptions,
   repeatHintOf,
-  type WriteName,
-  type WriteNameOptions,
-  writeNameOf,
+  type Idempotency,
+  type IdempotencyOptions,
+  idempotencyOf,
 } from '../support/idempotency-options.ts';
-import { writeWritten } from '../output/written.ts';
+import { printWriteResult } from '../output/write-result.ts';
 
-interface Options extends GlobalOptions, QuorumOptions, WriteNameOptions {
+interface Options extends GlobalOptions, QuorumOptions, IdempotencyOptions {
   readonly file?: string;
   readonly contentType?: string;
   readonly meta?: Readonly<Record<string, string>>;
@@ -46,7 +46,7 @@ export function addPut(program: Command): void {
     .summary('write a value')
     .description(
       'Write a value: the VALUE argument (after -- when it begins with a dash), --file, or - for stdin. ' +
-        'Without --replace or --context the write is concurrent with what is there, and both stay as siblings.',
+        'Without --replace or --context, the value becomes a sibling of any existing value.',
     )
     .argument('<bucket>')
     .argument('<key>')
@@ -54,20 +54,24 @@ export function addPut(program: Command): void {
     .option('--file <file>', 'read the value from a file')
     .option(
       '--content-type <type>',
-      'kept with the value (default: application/octet-stream)',
+      'content type of the value (default: application/octet-stream)',
       parseHeaderText,
     )
-    .option('--meta <name=value>', 'metadata kept with the value; repeat it for more', parseMeta)
-    .option('--ttl <duration>', 'after that the value is gone: 90s, 15m, 24h; 0s keeps it for ever', parseTtl)
+    .option('--meta <name=value>', 'metadata to store with the value; repeatable', parseMeta)
+    .option(
+      '--ttl <duration>',
+      'expire the value after this time: 90s, 15m, 24h; 0s keeps it for ever',
+      parseTtl,
+    )
     .option('--replace', 'read the key first, and replace all values that the read finds')
     .option(
       '--context <token>',
-      'replace what this context has seen (from get or put with -o json)',
+      'replace the values that this context covers (from get or put with -o json)',
       parseHeaderText,
     )
     .option('--if-absent', 'only if a read finds no live value (a check, not a lock)')
     .option('--if-match <etag>', 'only if a read finds this ETag (a check, not a lock)', parseEtag);
-  addWriteNameOptions(command);
+  addIdempotencyOptions(command);
   addQuorumOptions(command);
   addRetryOption(command, '0s');
   command.action(async (bucket: string, key: string, value: string | undefined) => {
@@ -81,7 +85,7 @@ interface Put {
   readonly value: Buffer;
 }
 
-type Written = WriteResult & Pick<WriteName, 'idempotencyKey'>;
+type Written = WriteResult & Pick<Idempotency, 'idempotencyKey'>;
 
 async function put(
   bucket: string,
@@ -94,7 +98,7 @@ async function put(
   const value = await valueOf(argument, options.file);
   const client = clientFrom(options);
   const written = await (options.replace === true ? replace : write)(client, { bucket, key, value }, options);
-  if (options.o === 'json') await writeWritten(bucket, key, written, written.idempotencyKey);
+  if (options.o === 'json') await printWriteResult(bucket, key, written, written.idempotencyKey);
   return EXIT.ok;
 }
 
@@ -104,7 +108,7 @@ function checkOptions(options: Options): void {
   if (options.ifAbsent === true && options.ifMatch !== undefined) {
     throw usageFailure('--if-absent and --if-match exclude each other. Give one.');
   }
-  const { idempotencyKey } = writeNameOf(options);
+  const { idempotencyKey } = idempotencyOf(options);
   if (options.ifMatch?.trim() === '*' && options.context === undefined && idempotencyKey !== undefined) {
     throw usageFailure(
       "--if-match '*' needs --context: a write that may be repeated has to name what it replaces. Read the key first.",
@@ -113,7 +117,7 @@ function checkOptions(options: Options): void {
 }
 
 function conflictWithReplace({ context, ifAbsent, ifMatch, idempotencyKey }: Options): string | undefined {
-  if (context !== undefined) return '--context, which replaces only what that context has seen';
+  if (context !== undefined) return '--context, which replaces only the values that the context covers';
   if (ifAbsent === true) return '--if-absent, which replaces nothing';
   if (ifMatch !== undefined) return '--if-match, which replaces only the value that it names';
   if (typeof idempotencyKey === 'string')
@@ -121,65 +125,69 @@ function conflictWithReplace({ context, ifAbsent, ifMatch, idempotencyKey }: Opt
   return undefined;
 }
 
-/** A key has at most 1,280 siblings and a context covers some 400, so four rounds do unless other clients keep adding. */
+/**
+ * A key has at most 1,280 siblings and a context covers about 400, so four rounds suffice unless other
+ * clients keep adding some.
+ */
 const REPLACE_ROUNDS_MAX = 8;
 
 /** A context covers only the siblings that fit one response, so this reads and writes until a read has shown them all. */
-async function replace(client: RawClient, what: Put, options: Options): Promise<Written> {
-  const { bucket, key } = what;
+async function replace(client: RawClient, entry: Put, options: Options): Promise<Written> {
+  const { bucket, key } = entry;
   let remaining = 0;
-  const partly = (): string =>
+  const partialText = (): string =>
     `${bucket}/${key} has the new value, but ${plural(remaining, 'older value')} may remain. Run it again.`;
   for (let round = 0; round < REPLACE_ROUNDS_MAX; round++) {
     try {
-      const read = patiently(async () => await client.get(bucket, key), options.retryFor);
+      const read = withRetry(async () => await client.get(bucket, key), options.retryFor);
       const found = await explaining(`read ${bucket}/${key} to replace it`, read);
       if (found.siblings.length > 0 && found.context === undefined)
         throw new Failure(
           `cannot replace ${bucket}/${key}: the read returned no context. Nothing was written.`,
           EXIT.failure,
         );
-      const written = await write(client, what, { ...options, context: found.context });
+      const written = await write(client, entry, { ...options, context: found.context });
       remaining = found.omitted;
       if (remaining === 0) return written;
     } catch (error) {
       if (round === 0 || !(error instanceof Failure)) throw error;
       // Exit codes other than 5 promise that nothing was written.
-      throw new Failure(`${partly()} The last step failed: ${error.message}`, EXIT.unavailable);
+      throw new Failure(`${partialText()} The last step failed: ${error.message}`, EXIT.unavailable);
     }
   }
-  throw new Failure(partly(), EXIT.unavailable);
+  throw new Failure(partialText(), EXIT.unavailable);
 }
 
 async function write(client: RawClient, { bucket, key, value }: Put, options: Options): Promise<Written> {
-  const doing = `write ${bucket}/${key}`;
-  const writeName = writeNameOf(options);
-  const { idempotencyKey } = writeName;
+  const action = `write ${bucket}/${key}`;
+  const idempotency = idempotencyOf(options);
+  const { idempotencyKey } = idempotency;
   const repeatHint =
     options.replace === true
-      ? 'Run it again: it replaces what is there then.'
-      : repeatHintOf(writeName, 'write');
-  onSignalSay(() => sayError(`interrupted. The write may have happened, or appear later. ${repeatHint}`));
+      ? 'Running it again replaces whatever the key holds at that time.'
+      : repeatHintOf(idempotency, 'write');
+  warnOnSignal(() => sayError(`interrupted. The write may have happened, or appear later. ${repeatHint}`));
   const { contentType, meta, context, ifAbsent, ifMatch, ttl } = options;
-  const putOptions = { contentType, meta, context, ifAbsent, ifMatch, ttlSeconds: ttl, ...writeName };
-  let doubt: CircletError | undefined;
+  const putOptions = { contentType, meta, context, ifAbsent, ifMatch, ttlSeconds: ttl, ...idempotency };
+  let unknownOutcome: CircletError | undefined;
   const attempt = async (): Promise<WriteResult> => {
     try {
       return await client.put(bucket, key, value, putOptions);
     } catch (error) {
       if (!(error instanceof CircletError)) throw error;
-      // What does not hold any more may be our own earlier attempt: then this refusal says nothing about that one.
-      if (error.code === 'precondition_failed' && doubt !== undefined) {
-        throw explain(doing, doubt, 'Read the key to find out.');
+      // An earlier attempt of this write may itself have broken the condition, so the outcome is still
+      // unknown.
+      if (error.code === 'precondition_failed' && unknownOutcome !== undefined) {
+        throw explain(action, unknownOutcome, 'Read the key to find out.');
       }
       // Without an idempotency key, another attempt could be a second write.
       if (error.outcome === 'unknown' && idempotencyKey === undefined)
-        throw explain(doing, error, repeatHint);
-      if (error.outcome === 'unknown') doubt = error;
+        throw explain(action, error, repeatHint);
+      if (error.outcome === 'unknown') unknownOutcome = error;
       throw error;
     }
   };
-  return { ...(await explaining(doing, patiently(attempt, options.retryFor), repeatHint)), idempotencyKey };
+  return { ...(await explaining(action, withRetry(attempt, options.retryFor), repeatHint)), idempotencyKey };
 }
 
 async function valueOf(argument: string | undefined, file: string | undefined): Promise<Buffer> {

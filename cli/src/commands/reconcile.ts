@@ -14,13 +14,13 @@ export function addReconcile(program: Command): void {
   const reconcile = program
     .command('reconcile')
     .summary('check modules that merge siblings')
-    .description('Modules with which coordinators merge siblings. No cluster is asked.');
+    .description('Work with the modules that coordinators use to merge siblings. No cluster is needed.');
   const check = reconcile
     .command('check')
-    .summary('whether a coordinator would load a module')
+    .summary('check whether a coordinator would accept a module')
     .description(
-      'Load a module as a coordinator does, and try on its samples, and on values made of them, whether merge is commutative, ' +
-        'associative and idempotent. Show a counter-example when it is not, and end with 1.',
+      'Load a module as a coordinator does, and test on its samples, and on values generated from them, that merge is commutative, ' +
+        'associative and idempotent. If it is not, show a counter-example and exit with 1.',
     )
     .argument('<file>', 'NAME.ts, .mts, .js or .mjs');
   check.action(async (file: string) => {
@@ -47,8 +47,8 @@ async function checkOne(file: string, asJson: boolean): Promise<void> {
     throw new Failure(`a coordinator would refuse ${name}, and leave siblings as they are.`, EXIT.failure);
   if (2 * verdict.skipped > verdict.generated)
     sayWarning(
-      `merge threw in ${verdict.skipped} of ${plural(verdict.generated, 'case')} with values made of the samples, so little was tried beyond ` +
-        'the samples themselves. Add more of them.',
+      `merge threw in ${verdict.skipped} of ${plural(verdict.generated, 'case')} with generated values, so little was tested beyond ` +
+        'the samples themselves. Add more samples.',
     );
 }
 

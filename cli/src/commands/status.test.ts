@@ -1,6 +1,6 @@
 import type { ClusterSummary, KeyLocation, NodeList } from '@circlet/api/cluster.ts';
 import { expect, test } from 'vitest';
-import { type Ran, jsonOf, runCli } from '../../testing/cli.ts';
+import { type CliResult, jsonOf, runCli } from '../../testing/cli.ts';
 import { cluster, proxy, stopped, useCluster } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
 import { edit } from '../../testing/proxy.ts';
@@ -33,7 +33,7 @@ function show(nodes: readonly Partial<Node>[], summary: Partial<ClusterSummary> 
 
 const NO_NATS = { reason: 'bus_down', detail: 'No NATS.' } as const;
 
-async function run(...args: string[]): Promise<Ran> {
+async function run(...args: string[]): Promise<CliResult> {
   return await callCli([...args, '--url', proxy.url]);
 }
 

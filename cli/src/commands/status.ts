@@ -17,9 +17,9 @@ export function addStatus(program: Command): void {
     .summary('show the nodes of the cluster')
     .description(
       'Show the nodes of the cluster. STATE is two letters: U up, W waiting to be ready, S suspect, D down or ? unknown, and ' +
-        'N normal, J joining, L leaving or R refilling a lost disk. The last line tells what waits to be reaped, and for whom. ' +
-        'Ends with exit code 6 when writes fail, or a node is down, not ready or has a full disk; standard error says why. ' +
-        'Ends with 5 when the coordinator does not answer, or has not learnt the members since it started.',
+        'N normal, J joining, L leaving or R refilling a lost disk. The last line shows how much deleted data awaits reaping, and what blocks it. ' +
+        'Exits with 6 when writes fail, or a node is down, not ready or has a full disk; standard error says why. ' +
+        'Exits with 5 when the coordinator does not respond, or has not received the topology since it started.',
     );
   command.action(async () => {
     process.exitCode = await showStatus(command.optsWithGlobals<GlobalOptions>());
@@ -32,18 +32,18 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
     'read the status',
     Promise.all([client.cluster(), client.nodes()]),
   );
-  const isBlind = busOutageOf(cluster) !== undefined;
-  const nodes = listed.map((node) => ({ ...node, status: isBlind ? 'unknown' : statusOf(node) }));
+  const isBusDown = busOutageOf(cluster) !== undefined;
+  const nodes = listed.map((node) => ({ ...node, status: isBusDown ? 'unknown' : statusOf(node) }));
   if (options.o === 'json') await writeJson(documentOf(cluster, nodes));
   else {
     const table = headerOf(cluster, nodes.length) + formatTable(columnsFor(nodes), nodes);
-    await writeData(isBlind ? table : table + reapLine(cluster, nodes, Date.now()));
+    await writeData(isBusDown ? table : table + reapLine(cluster, nodes, Date.now()));
   }
-  const troubles = [...outageOf(cluster), ...(isBlind ? [] : troublesOf(nodes))];
-  for (const line of troubles) sayWarning(line);
-  if (troubles.length === 0 && nodes.length < cluster.replicas)
+  const problems = [...outageOf(cluster), ...(isBusDown ? [] : nodeProblemsOf(nodes))];
+  for (const line of problems) sayWarning(line);
+  if (problems.length === 0 && nodes.length < cluster.replicas)
     sayWarning(`The cluster has fewer nodes than its ${cluster.replicas} replicas: w=all fails.`);
-  return troubles.length === 0 ? EXIT.ok : EXIT.degraded;
+  return problems.length === 0 ? EXIT.ok : EXIT.degraded;
 }
 
 function outageOf({ outage }: ClusterInfo): string[] {
@@ -52,25 +52,25 @@ function outageOf({ outage }: ClusterInfo): string[] {
     : [`Writes fail (${printable(outage.reason)}). ${printable(outage.detail)}`];
 }
 
-/** Why a node does not serve all that it should, and what there is to know of it. */
-const TROUBLES = [
+/** The node conditions that make the cluster degraded, each with advice for the operator. */
+const NODE_PROBLEMS = [
   { holds: ({ status }: NodeInfo) => status === 'down', is: 'down', advice: '' },
   {
     holds: ({ status }: NodeInfo) => status === 'unready',
     is: 'up but not ready',
     advice:
-      ' One that has not just started has a disk that the cluster does not know. A majority of the members takes a new disk ' +
-      'in by itself; where so many are gone, restore the cluster (docs/operations/backup.md).',
+      ' Unless such a node has just started, the cluster does not recognise its disk. A majority of the members admits a new disk ' +
+      'automatically; if the majority is lost, restore the cluster (docs/operations/backup.md).',
   },
   {
     holds: ({ diskFull }: NodeInfo) => diskFull === true,
     is: 'out of disk space',
-    advice: ' Reads go on; writes resume when the volume or its quota has room.',
+    advice: ' Reads continue; writes resume when the volume or its quota has room.',
   },
 ];
 
-function troublesOf(nodes: readonly NodeInfo[]): string[] {
-  return TROUBLES.flatMap(({ holds, is, advice }) => {
+function nodeProblemsOf(nodes: readonly NodeInfo[]): string[] {
+  return NODE_PROBLEMS.flatMap(({ holds, is, advice }) => {
     const names = nodes.filter(holds).map(({ name }) => printable(name));
     if (names.length === 0) return [];
     return [`${plural(names.length, 'node is', 'nodes are')} ${is}: ${names.join(', ')}.${advice}`];
@@ -85,7 +85,10 @@ const STATE_LETTER: Readonly<Record<string, string>> = {
   refilling: 'R',
 };
 
-/** The two letters of nodetool; `?` for a word this version does not know. */
+/**
+ * Returns a two-letter code like that of Cassandra's `nodetool status`, with `?` for an unknown status or
+ * state.
+ */
 function stateCode({ status, state }: Pick<NodeInfo, 'status' | 'state'>): string {
   return (STATUS_LETTER[status] ?? '?') + (STATE_LETTER[state] ?? '?');
 }
@@ -116,7 +119,7 @@ const COLUMNS: readonly Column<NodeInfo>[] = [
   { title: 'OLDEST', value: oldestOf, align: 'right' },
 ];
 
-/** Weights are worth a column where somebody has set one. */
+/** Adds the WEIGHT column only if some node has a non-default weight. */
 function columnsFor(nodes: readonly NodeInfo[]): readonly Column<NodeInfo>[] {
   if (nodes.every(({ weight }) => weight === 1)) return COLUMNS;
   const weight: Column<NodeInfo> = {
@@ -127,7 +130,7 @@ function columnsFor(nodes: readonly NodeInfo[]): readonly Column<NodeInfo>[] {
   return COLUMNS.toSpliced(3, 0, weight);
 }
 
-/** Without a hint there is no oldest one, whatever number stands there. */
+/** Shows a dash for a node without hints, whatever age it reports. */
 function oldestOf({ hints }: NodeInfo): string {
   if ((hints.held ?? 0) === 0 && (hints.owed ?? 0) === 0) return '-';
   return orDash(hints.oldestAgeMs, formatDuration);

@@ -11,16 +11,24 @@ interface Options extends GlobalOptions {
 
 const RIGHTS = ['read', 'write', 'list', 'admin'];
 
-/** `circlet token`: asks no cluster. Who runs one adds the entry to its access file; the token itself is kept nowhere. */
+/**
+ * Adds `circlet token`, which works offline. The operator adds the entry to the access file; the token itself
+ * is stored nowhere.
+ */
 export function addToken(program: Command): void {
   const command = program
     .command('token')
-    .summary('make a token for a client')
+    .summary('create a token for a client')
     .description(
-      'Make a token, and the entry for the access file of the coordinators that lets its bearer in. The token is shown once.',
+      'Create a bearer token and its entry for the access file of the coordinators. The token is shown only once.',
     )
-    .argument('<name>', 'who gets it: for you and for the log')
-    .option('--bucket <name>', 'bucket it is good for, or its beginning and a *; repeatable', collect, [])
+    .argument('<name>', 'name of the client, which appears in the log')
+    .option(
+      '--bucket <name>',
+      'bucket to grant access to, or a prefix followed by *; repeatable',
+      collect,
+      [],
+    )
     .option('--may <rights>', `any of ${RIGHTS.join(',')}`, parseRights, ['read', 'write']);
   command.action(async (name: string) => {
     const { bucket, may, o } = command.optsWithGlobals<Options>();
@@ -32,7 +40,7 @@ export function addToken(program: Command): void {
       return;
     }
     await writeData(`${token}\n`);
-    say(`Give that to ${name}, and add this to "tokens" in the access file:`);
+    say(`Give that token to ${name}, and add this entry to "tokens" in the access file:`);
     say(printableJson(JSON.stringify(entry)));
   });
 }

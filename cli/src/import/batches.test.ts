@@ -4,7 +4,7 @@ import { Batches, operationBytes } from './batches.ts';
 
 function unitsOf(sizes: readonly number[], operations: number, bytes: number): number[][] {
   const batches = new Batches<number>({ operations, bytes }, (size) => size);
-  return [...sizes.flatMap((size) => batches.add(size)), ...batches.rest()];
+  return [...sizes.flatMap((size) => batches.add(size)), ...batches.flush()];
 }
 
 test('a unit ends when it is full, by count or by bytes', () => {

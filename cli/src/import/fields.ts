@@ -37,7 +37,7 @@ const CLOSE_ARRAY = 0x5d;
 const OPEN_OBJECT = 0x7b;
 const CLOSE_OBJECT = 0x7d;
 
-/** The bytes of the field that `fieldAt` finds, as they stand in `json`, which must be valid JSON. */
+/** Returns the unparsed bytes of the field that `fieldAt` finds. `json` must be valid JSON. */
 export function rawField(json: Buffer, path: FieldPath): Buffer | undefined {
   let start: number | undefined = skipSpace(json, 0);
   for (const name of path) {
@@ -47,7 +47,10 @@ export function rawField(json: Buffer, path: FieldPath): Buffer | undefined {
   return json.subarray(start, valueEnd(json, start));
 }
 
-/** Of two members with one name the last counts, as in JSON.parse. */
+/**
+ * Returns the offset of a member's value. If two members have the same name, the last counts, as in
+ * JSON.parse.
+ */
 function memberStart(json: Buffer, start: number, name: string): number | undefined {
   const named = json[start] === OPEN_OBJECT;
   if (!named && json[start] !== OPEN_ARRAY) return undefined;

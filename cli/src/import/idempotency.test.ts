@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Repeats, idempotencyKey, identityOf } from './idempotency.ts';
+import { RepeatCounter, idempotencyKey, identityOf } from './idempotency.ts';
 
 const record = { bucket: 'b', key: 'k', contentType: 'application/json', value: Buffer.from('{"a":1}') };
 
@@ -33,7 +33,7 @@ test('a name fits the header: 1 to 128 visible ASCII characters', () => {
 });
 
 function namesOf(texts: readonly string[], recent?: number): string[] {
-  const repeats = new Repeats(recent);
+  const repeats = new RepeatCounter(recent);
   return texts.map((text) => `${text}#${repeats.count(text)}`);
 }
 

@@ -1,14 +1,14 @@
 import { createHash, hash } from 'node:crypto';
 
 /**
- * Names each record of an import, the same way in every run, so that the cluster takes the attempts of all runs for
- * one write. The name comes from what is written (bucket, key, type, value) and from how often exactly that has come
- * before in the input. It does not come from the line number: records may be added, sorted, or split over several
- * files, and those that were stored keep their names.
+ * Derives the same idempotency key for a record in every run of an import, so the cluster treats all attempts
+ * as one write. The key depends on the content (bucket, key, type, value) and on how often the same content
+ * came earlier in the input. It does not depend on the line number, so the input may be extended, sorted or
+ * split.
  */
 const VERSION = 'circlet-import-1';
 
-/** What a record writes, hashed: the part of its name that its place in the input has no say in. */
+/** Hashes a record's content. This part of the idempotency key is independent of the record's position. */
 export function identityOf(record: {
   bucket: string;
   key: string;
@@ -18,7 +18,7 @@ export function identityOf(record: {
   ttlSeconds?: number;
 }): string {
   const sha = createHash('sha256');
-  // Only the values of an export have these. Other records keep the names that earlier releases gave them.
+  // Only exported values have a TTL and metadata. Other records must hash as they did in earlier releases.
   if (record.ttlSeconds !== undefined) {
     const meta = Object.entries(record.meta ?? {}).toSorted(([a], [b]) => (a < b ? -1 : 1));
     sha.update(JSON.stringify([record.ttlSeconds, meta]));
@@ -32,22 +32,25 @@ export function identityOf(record: {
   return sha.digest('base64url');
 }
 
-/** `occurrence`: how many records of this identity came before, 0 for nearly all. */
+/**
+ * Builds the idempotency key. `occurrence` counts the earlier records with this identity, and is nearly
+ * always 0.
+ */
 export function idempotencyKey(identity: string, occurrence: number): string {
   return occurrence === 0 ? `import-${identity}` : `import-${identity}-${occurrence}`;
 }
 
-/** The idempotency key of the same content as a write that replaces what `context` covers. */
-export function keyOver(key: string, context: string): string {
+/** Derives the idempotency key for writing the same content over the values that `context` covers. */
+export function replacingKey(key: string, context: string): string {
   return `import-${hash('sha256', `${key} ${context}`, 'base64url')}`;
 }
 
 /**
- * Counts how often a text has come before, among about the last `recent` different ones. Forgetting keeps memory
- * constant, and is harmless: a record that repeats one from further back gets the name of the first, is taken for
- * the same write, and that write is already there. It forgets by the input alone, so every run forgets the same.
+ * Counts occurrences among roughly the last `recent` distinct strings, in constant memory. Forgetting is
+ * harmless: a record that repeats a forgotten one gets the same idempotency key, and that write is already
+ * stored. Eviction depends only on the input, so every run derives the same keys.
  */
-export class Repeats {
+export class RepeatCounter {
   readonly #halfMax: number;
   #young = new Map<string, number>();
   #old = new Map<string, number>();
@@ -56,7 +59,7 @@ export class Repeats {
     this.#halfMax = Math.max(1, Math.ceil(recent / 2));
   }
 
-  /** 0 the first time, then 1, 2, ... */
+  /** Records an occurrence, and returns the number of earlier ones. */
   count(text: string): number {
     const before = this.#young.get(text) ?? this.#old.get(text) ?? 0;
     this.#young.set(text, before + 1);
@@ -68,7 +71,7 @@ export class Repeats {
   }
 }
 
-/** A key as Repeats keeps it: a hundred thousand of 1,024 bytes each would be a lot to remember. */
+/** Shortens a key for `RepeatCounter`, which would otherwise hold 100,000 keys of up to 1,024 bytes. */
 export function keyDigest(key: string): string {
   return hash('sha256', key, 'base64url').slice(0, 20);
 }

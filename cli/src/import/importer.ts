@@ -2,24 +2,20 @@ import { CircletError } from '@circlet/client/index.ts';
 import { codeOf } from '../support/client-results.ts';
 import { Interrupted, type RetryClock, retry } from '../support/retry.ts';
 import { BATCH_BYTES_MAX, Batches, operationBytes } from './batches.ts';
-import { Repeats, idempotencyKey, identityOf, keyDigest } from './idempotency.ts';
+import { RepeatCounter, idempotencyKey, identityOf, keyDigest } from './idempotency.ts';
 import { type AnyRecord, type ImportRecord, putsOf } from './read/record.ts';
-import type { Item, Send, Sent } from './sender.ts';
-import { Slots } from './slots.ts';
+import type { Item, Send, SendResult } from './sender.ts';
+import { Semaphore } from './semaphore.ts';
 import type { Tally } from './report/tally.ts';
 
-/**
- * Reads records and keeps a bounded number of them under way until each is settled: acknowledged, or failed and told
- * to `onFailed`. It holds nothing of the records that are settled, so it does not grow with the input.
- */
 export interface ImportOptions {
   readonly bucket: string;
-  /** Records of this number and below were settled by an earlier run. */
+  /** Records up to this number were settled by an earlier run. */
   readonly skip: number;
   readonly concurrency: number;
   /** Records in one request. */
   readonly batch: number;
-  /** Records of one key are sent one after the other, in the order of the input. */
+  /** Send the records of one key sequentially, in input order. */
   readonly inOrder?: boolean;
   readonly retryForMs: number;
   readonly clock: RetryClock;
@@ -27,11 +23,11 @@ export interface ImportOptions {
   readonly tally: Tally;
   readonly onStored?: (record: ImportRecord) => void;
   readonly onFailed: (record: AnyRecord, error: CircletError | undefined) => void;
-  /** The user wants to stop: requests under way are still waited for, nothing new begins. */
+  /** Stops the import: requests in flight are awaited, and no new ones start. */
   readonly stop: AbortSignal;
 }
 
-/** What one chunk of the input held. */
+/** The records of one chunk of the input. */
 export interface Chunk {
   readonly records: readonly AnyRecord[];
   readonly bytesBefore: number;
@@ -41,27 +37,34 @@ export interface Chunk {
 export type Ending =
   | { readonly kind: 'finished' }
   | { readonly kind: 'stopped' }
-  /** The cluster has taken nothing for as long as a record may wait. */
+  /** No write succeeded for a whole retry period. */
   | { readonly kind: 'unavailable'; readonly error: CircletError }
-  /** Refused for a reason that all records share. */
+  /** The cluster refused a record for a reason that applies to all records. */
   | { readonly kind: 'refused'; readonly error: CircletError };
 
-/** With a short `--retry-for`, the least time without any success after which the cluster counts as gone. */
+/**
+ * The minimum time without a success before the cluster counts as unavailable, however short `--retry-for`
+ * is.
+ */
 const GIVE_UP_MS_MIN = 5_000;
 
+/**
+ * Sends records with bounded concurrency until each is settled: acknowledged, or failed and passed to
+ * `onFailed`. It keeps nothing of settled records, so its memory does not grow with the input.
+ */
 export class Importer {
   readonly #options: ImportOptions;
-  readonly #slots: Slots;
+  readonly #slots: Semaphore;
   readonly #batches: Batches<Item>;
-  readonly #sameRecords = new Repeats();
-  readonly #sameKeys = new Repeats();
+  readonly #sameRecords = new RepeatCounter();
+  readonly #sameKeys = new RepeatCounter();
   /** Fires when no new attempt should begin, for whatever reason. */
   readonly #halt = new AbortController();
-  /** Numbers of the records that are read and not settled. In order: the first is the lowest. */
-  readonly #open = new Set<number>();
+  /** The numbers of the records that are read but not settled, in ascending order. */
+  readonly #unsettled = new Set<number>();
   readonly #running = new Set<Promise<void>>();
   /** With `inOrder`: the keys of the batch that is being gathered, and the last running unit of each key. */
-  readonly #gathered = new Set<string>();
+  readonly #keysInBatch = new Set<string>();
   readonly #lastOfKey = new Map<string, Promise<void>>();
   #ending: Ending = { kind: 'finished' };
   #successes = 0;
@@ -69,7 +72,7 @@ export class Importer {
 
   constructor(options: ImportOptions) {
     this.#options = options;
-    this.#slots = new Slots(options.concurrency);
+    this.#slots = new Semaphore(options.concurrency);
     this.#lastSuccessMs = options.clock.now();
     this.#batches = new Batches({ operations: options.batch, bytes: BATCH_BYTES_MAX }, ({ record }) =>
       operationBytes(options.bucket, record.key, valueBytes(record)),
@@ -85,13 +88,13 @@ export class Importer {
 
   /** All records up to this number are settled. */
   get settledUpTo(): number {
-    const [first] = this.#open;
+    const [first] = this.#unsettled;
     return first === undefined ? this.#options.tally.read : first - 1;
   }
 
-  /** How many are read and not settled. */
+  /** The number of records that are read but not settled. */
   get unsettled(): number {
-    return this.#open.size;
+    return this.#unsettled.size;
   }
 
   async run(chunks: AsyncIterable<Chunk>): Promise<Ending> {
@@ -103,12 +106,13 @@ export class Importer {
       }
       readAll = !this.#halt.signal.aborted;
     } finally {
-      // Also when the input breaks off: what was read is stored and counted before the report.
-      for (const unit of this.#batches.rest()) await this.#launch(unit);
+      // Even if the input fails, store and count the records already read before reporting.
+      for (const unit of this.#batches.flush()) await this.#launch(unit);
       await Promise.all(this.#running);
     }
-    // Stopped with nothing left to do is finished, and one last record that failed for long is merely a failed record.
-    return readAll && this.#open.size === 0 ? { kind: 'finished' } : this.#ending;
+    // If every record was read and settled, the import finished, even if a stop or a give-up came at the very
+    // end.
+    return readAll && this.#unsettled.size === 0 ? { kind: 'finished' } : this.#ending;
   }
 
   async #take({ records, bytesBefore, bytesAfter }: Chunk): Promise<void> {
@@ -117,26 +121,26 @@ export class Importer {
       if (this.#halt.signal.aborted) return;
       tally.read = record.number;
       tally.position = bytesBefore + ((bytesAfter - bytesBefore) * (i + 1)) / records.length;
-      // Skipped ones are named as well: the names of those after them depend on what came before.
-      const item = record.kind === 'record' ? this.#name(record) : undefined;
+      // Skipped records get idempotency keys too, because the keys of later records depend on them.
+      const item = record.kind === 'record' ? this.#withIdempotencyKeys(record) : undefined;
       if (record.number <= skip) {
         tally.skipped++;
       } else if (item === undefined) {
-        tally.failure('malformed');
+        tally.recordFailure('malformed');
         this.#options.onFailed(record, undefined);
       } else {
-        this.#open.add(record.number);
+        this.#unsettled.add(record.number);
         if (this.#options.inOrder === true) {
           const { key } = item.record;
-          if (this.#gathered.has(key)) for (const unit of this.#batches.rest()) await this.#launch(unit);
-          this.#gathered.add(key);
+          if (this.#keysInBatch.has(key)) for (const unit of this.#batches.flush()) await this.#launch(unit);
+          this.#keysInBatch.add(key);
         }
         for (const unit of this.#batches.add(item)) await this.#launch(unit);
       }
     }
   }
 
-  #name(record: ImportRecord): Item {
+  #withIdempotencyKeys(record: ImportRecord): Item {
     const { bucket } = this.#options;
     if (this.#sameKeys.count(keyDigest(record.key)) > 0) this.#options.tally.repeatedKeys++;
     const idempotencyKeys = putsOf(record).map((put) => {
@@ -146,9 +150,9 @@ export class Importer {
     return { record, idempotencyKeys };
   }
 
-  /** Waits for room, then lets the unit run beside the others. */
+  /** Waits for a free slot, then starts the unit without awaiting it. */
   async #launch(unit: readonly Item[]): Promise<void> {
-    await this.#slots.take();
+    await this.#slots.acquire();
     const keys = this.#options.inOrder === true ? unit.map(({ record }) => record.key) : [];
     const earlier = keys.flatMap((key) => this.#lastOfKey.get(key) ?? []);
     const settled =
@@ -156,11 +160,11 @@ export class Importer {
     const running = settled.finally(() => {
       for (const key of keys) if (this.#lastOfKey.get(key) === running) this.#lastOfKey.delete(key);
       this.#running.delete(running);
-      this.#slots.give();
+      this.#slots.release();
     });
     this.#running.add(running);
     for (const key of keys) {
-      this.#gathered.delete(key);
+      this.#keysInBatch.delete(key);
       this.#lastOfKey.set(key, running);
     }
   }
@@ -189,12 +193,15 @@ export class Importer {
     }
   }
 
-  /** Sends the items once and settles what can be; the others come back with why they are worth another attempt. */
+  /**
+   * Sends the items once. Settles those with a final result, and returns the rest with their retryable
+   * errors.
+   */
   async #attempt(items: readonly Item[]): Promise<Pending[]> {
     const { clock, tally, send } = this.#options;
     const startedMs = clock.now();
     const results = await resultsOf(send, items);
-    const again: Pending[] = [];
+    const retryable: Pending[] = [];
     let succeeded = false;
     for (const [i, item] of items.entries()) {
       const result = results[i];
@@ -206,32 +213,35 @@ export class Importer {
           tally.bytes += valueBytes(item.record);
           this.#options.onStored?.(item.record);
         }
-        this.#open.delete(item.record.number);
+        this.#unsettled.delete(item.record.number);
       } else if (result !== undefined) {
-        tally.error(codeOf(result));
-        if (concernsAll(result)) {
+        tally.recordError(codeOf(result));
+        if (affectsAllRecords(result)) {
           this.#end({ kind: 'refused', error: result });
           throw new Interrupted();
         }
-        if (result.retryable) again.push({ item, error: result });
+        if (result.retryable) retryable.push({ item, error: result });
         else this.#fail(item.record, result);
       }
     }
     if (succeeded) {
       this.#successes++;
       this.#lastSuccessMs = clock.now();
-      tally.acknowledged(this.#lastSuccessMs - startedMs);
+      tally.recordSuccess(this.#lastSuccessMs - startedMs);
     }
-    return again;
+    return retryable;
   }
 
   #fail(record: ImportRecord, error: CircletError): void {
-    this.#options.tally.failure(codeOf(error));
+    this.#options.tally.recordFailure(codeOf(error));
     this.#options.onFailed(record, error);
-    this.#open.delete(record.number);
+    this.#unsettled.delete(record.number);
   }
 
-  /** A unit ran out of time, and nothing else got through meanwhile either: the next ones would only wait as long. */
+  /**
+   * Ends the import if a unit ran out of retries while no other succeeded: later units would only wait as
+   * long.
+   */
   #considerGivingUp(error: CircletError): void {
     if (!error.retryable) return;
     if (this.#options.clock.now() - this.#lastSuccessMs < GIVE_UP_MS_MIN) return;
@@ -254,7 +264,7 @@ interface Pending {
   readonly error: CircletError;
 }
 
-async function resultsOf(send: Send, items: readonly Item[]): Promise<Sent[]> {
+async function resultsOf(send: Send, items: readonly Item[]): Promise<SendResult[]> {
   try {
     return await send(items);
   } catch (error) {
@@ -263,8 +273,11 @@ async function resultsOf(send: Send, items: readonly Item[]): Promise<Sent[]> {
   }
 }
 
-/** The answer to one record that every other record would get too: a wrong option, a wrong address, no permission. */
-function concernsAll(error: CircletError): boolean {
+/**
+ * Returns whether every other record would get this error too: a wrong option, a wrong address or no
+ * permission.
+ */
+function affectsAllRecords(error: CircletError): boolean {
   return (
     ['unexpected_response', 'invalid_parameter'].includes(error.code) ||
     [401, 403, 404, 405].includes(error.status ?? 0)

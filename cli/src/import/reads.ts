@@ -1,19 +1,19 @@
 import { CircletError, type RawClient, type ReadResult } from '@circlet/client/index.ts';
 
-interface Waiting {
+interface PendingRead {
   readonly key: string;
   readonly result: PromiseWithResolvers<ReadResult | CircletError>;
 }
 
-/** Reads keys of one bucket in batches: the reads that are asked for while a batch is under way form the next. */
-export class Reads {
+/** Reads keys of one bucket in batches. Reads that arrive while a batch is in flight form the next one. */
+export class BatchReader {
   readonly #client: RawClient;
   readonly #bucket: string;
-  #waiting: Waiting[] = [];
+  #waiting: PendingRead[] = [];
   #running = 0;
   readonly #runningMax: number;
 
-  /** `runningMax`: how many batches may be under way. */
+  /** `runningMax` limits the batches in flight. */
   constructor(client: RawClient, bucket: string, runningMax: number) {
     this.#client = client;
     this.#bucket = bucket;
@@ -25,7 +25,7 @@ export class Reads {
     if (this.#waiting.push({ key, result }) === 1) setImmediate(() => void this.#drain());
     const found = await result.promise;
     if (found instanceof CircletError) throw found;
-    // A batch shows less of a key's siblings than a get does.
+    // A single get has room for more siblings than a batch has.
     return found.omitted > 0 ? await this.#client.get(this.#bucket, key) : found;
   }
 

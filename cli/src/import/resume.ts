@@ -1,6 +1,6 @@
 import { shellWord } from '../output/shell.ts';
 
-/** The command line of an interrupted import, as one would type it to go on. */
+/** Returns the command line that resumes an interrupted import. */
 export function resumeCommand(args: readonly string[], skip: number | undefined): string {
   const end = args.includes('--') ? args.indexOf('--') : args.length;
   const kept: string[] = [];

@@ -6,11 +6,11 @@ import {
   type ReadResult,
 } from '@circlet/client/index.ts';
 import { withOutcome } from '@circlet/client/errors.ts';
-import { keyOver } from './idempotency.ts';
-import { Reads } from './reads.ts';
+import { replacingKey } from './idempotency.ts';
+import { BatchReader } from './reads.ts';
 import { type ImportRecord, type Put, putsOf } from './read/record.ts';
-import { expires, hidesSiblings, holdsAll, type Target } from './target.ts';
-import { orError, type Write, Writes, type Written } from './writes.ts';
+import { expires, hidesSiblings, holdsAll, type TargetBucket } from './target.ts';
+import { orError, type Write, BatchWriter, type Written } from './writes.ts';
 
 /** A record with the idempotency key of each of its values. */
 export interface Item {
@@ -22,10 +22,10 @@ export interface Item {
  * `unchanged`: a read found the record there, and nothing was written. `unchecked`: it was acknowledged, but may be a
  * repeat of a value that has expired, and the token may not read it.
  */
-export type Sent = 'stored' | 'unchanged' | 'unchecked' | 'present' | CircletError;
+export type SendResult = 'stored' | 'unchanged' | 'unchecked' | 'present' | CircletError;
 
 /** Stores a unit of work: a result for each item in order, or throws for all of them. It may be repeated. */
-export type Send = (items: readonly Item[]) => Promise<Sent[]>;
+export type Send = (items: readonly Item[]) => Promise<SendResult[]>;
 
 /** The code of a record that an earlier import stored, and that was deleted or overwritten or has expired since. */
 export const SUPERSEDED = 'superseded';
@@ -36,15 +36,15 @@ export interface SenderOptions {
   readonly mode: 'add' | 'ifAbsent' | 'replace';
   readonly isBatched: boolean;
   readonly quorum: CallOptions;
-  readonly target: Target;
+  readonly target: TargetBucket;
 }
 
-/** A record on its way. It is finished once it has a result. */
+/** A record being sent. It is finished once it has a result. */
 interface Job extends Item {
-  result?: Sent;
-  /** What its writes replace. */
+  result?: SendResult;
+  /** The context that its writes replace. */
   context?: string | undefined;
-  /** The cluster knew one of its writes, and stored nothing for it. */
+  /** The cluster recognised one of its writes as a repeat, and stored nothing for it. */
   isRepeat?: boolean;
 }
 
@@ -52,43 +52,44 @@ interface JobWrite extends Write {
   readonly job: Job;
 }
 
-/** A key has at most 1,280 siblings and a context covers some 400. */
+/** A key has at most 1,280 siblings and a context covers about 400. */
 const REPLACE_ROUNDS_MAX = 8;
 /** If the import ends before it has deleted the placeholder, it expires. */
 const PLACEHOLDER_TTL_SECONDS = 600;
 
+/** Writes records in the import's mode, and reads back those whose response leaves their state in doubt. */
 export class Sender {
   readonly #client: RawClient;
   readonly #options: SenderOptions;
-  readonly #reads: Reads;
-  readonly #writes: Writes;
-  /** False once the cluster has refused a read for want of the right. */
+  readonly #reads: BatchReader;
+  readonly #writes: BatchWriter;
+  /** False once the cluster has refused a read because the token lacks the right. */
   #mayRead = true;
 
   constructor(client: RawClient, options: SenderOptions) {
     this.#client = client;
     this.#options = options;
-    this.#reads = new Reads(client, options.bucket, options.isBatched ? 4 : 1);
-    this.#writes = new Writes(client, options.bucket, options.quorum);
+    this.#reads = new BatchReader(client, options.bucket, options.isBatched ? 4 : 1);
+    this.#writes = new BatchWriter(client, options.bucket, options.quorum);
   }
 
   readonly send: Send = async (items) => {
     const startedMs = performance.now();
     const jobs: Job[] = items.map(({ record, idempotencyKeys }) => ({ record, idempotencyKeys }));
     const { mode, target } = this.#options;
-    if (mode === 'replace') await each(jobs, (job) => this.#readToReplace(job));
+    if (mode === 'replace') await forEachOpenJob(jobs, (job) => this.#readToReplace(job));
     await this.#putValues(jobs);
     if (jobs.some(isOpen)) {
       const bucket = await target.properties();
       // Where the last write wins, a delete would hide the values.
       const withDeletes = jobs.filter(({ record }) => (record.exported?.deletes ?? 0) > 0);
-      if (bucket.reconcile !== 'lww') await each(withDeletes, (job) => this.#addDeletes(job));
-      // The response to a write tells whether it was replaced, but not whether it has expired.
+      if (bucket.reconcile !== 'lww') await forEachOpenJob(withDeletes, (job) => this.#addDeletes(job));
+      // The response to a write shows whether it was replaced, but not whether it has expired.
       const inDoubt = jobs.filter(
         ({ isRepeat, record }) =>
           isRepeat === true || (mode !== 'replace' && putsOf(record).some((put) => expires(put, bucket))),
       );
-      await each(inDoubt, (job) => this.#readBack(job, bucket, startedMs));
+      await forEachOpenJob(inDoubt, (job) => this.#readBack(job, bucket, startedMs));
     }
     return jobs.map(({ result }) => result ?? 'stored');
   };
@@ -100,7 +101,8 @@ export class Sender {
       job.result = 'unchanged';
       return;
     }
-    // A context covers only the siblings that one response shows, so the first value replaces them in turns.
+    // A context covers only the siblings that one response shows, so the first value replaces them in several
+    // rounds.
     for (
       let round = 0;
       found.omitted > 0 && found.context !== undefined && round < REPLACE_ROUNDS_MAX;
@@ -108,7 +110,7 @@ export class Sender {
     ) {
       const { context } = found;
       const [write] = writesOf(job);
-      const written = write && (await this.#writes.one(over({ ...write, context })));
+      const written = write && (await this.#writes.one(withReplacingKey({ ...write, context })));
       if (written instanceof CircletError) throw written;
       found = await this.#reads.get(key);
     }
@@ -121,7 +123,10 @@ export class Sender {
     job.context = found.context;
   }
 
-  /** A value that expires is written again, so that it gets the whole of its TTL. */
+  /**
+   * Returns whether the key already holds exactly this record. A value with a TTL is always rewritten, to
+   * renew the TTL.
+   */
   async #isUnchanged(record: ImportRecord, { siblings, omitted }: ReadResult): Promise<boolean> {
     const puts = putsOf(record);
     if (omitted > 0 || siblings.length !== puts.length + (record.exported?.deletes ?? 0)) return false;
@@ -149,7 +154,7 @@ export class Sender {
   }
 
   async #put(writes: readonly JobWrite[]): Promise<void> {
-    const results = await this.#written(writes);
+    const results = await this.#sendWrites(writes);
     for (const [i, { job, ifAbsent }] of writes.entries()) {
       const result = results[i];
       if (isSpent(result)) job.isRepeat = true;
@@ -159,24 +164,29 @@ export class Sender {
   }
 
   /**
-   * `--replace` too tries the record's own idempotency key first, so that a later import without it adds no equal
-   * sibling. Where that key is spent, it uses one that depends on what is replaced.
+   * Sends the writes. Even `--replace` tries the record's own idempotency key first, so that a later plain
+   * import adds no equal sibling. If that key is spent, it retries with one derived from the context.
    */
-  async #written(writes: readonly Write[]): Promise<Written[]> {
+  async #sendWrites(writes: readonly Write[]): Promise<Written[]> {
     const results = await this.#writes.all(writes);
     if (this.#options.mode !== 'replace') return results;
-    const again = (await this.#writes.all(writes.filter((_, i) => isSpent(results[i])).map(over))).values();
+    const again = (
+      await this.#writes.all(writes.filter((_, i) => isSpent(results[i])).map(withReplacingKey))
+    ).values();
     return results.map((result) => (isSpent(result) ? (again.next().value ?? result) : result));
   }
 
-  /** A delete has to name something that it replaces. To stand beside the values, it deletes a placeholder: a copy of one. */
+  /**
+   * Recreates the tombstones among an exported key's siblings. A delete must replace something, so this puts
+   * a placeholder (a copy of the smallest value) and deletes it.
+   */
   async #addDeletes(job: Job): Promise<void> {
     const { record, context } = job;
     const smallest = writesOf(job).reduce((a, b) => (isBefore(b, a) ? b : a));
     const put: Put = { ...smallest.put, ttlSeconds: PLACEHOLDER_TTL_SECONDS };
     for (let i = 0; i < (record.exported?.deletes ?? 0); i++) {
       const idempotencyKey = `${smallest.idempotencyKey}-delete-${i}`;
-      const [placed] = await this.#written([{ key: record.key, put, idempotencyKey, context }]);
+      const [placed] = await this.#sendWrites([{ key: record.key, put, idempotencyKey, context }]);
       if (placed === undefined || isSpent(placed)) continue;
       if (placed instanceof CircletError) throw placed;
       if (placed.context === undefined)
@@ -186,7 +196,7 @@ export class Sender {
         });
       await this.#client.delete(this.#options.bucket, record.key, {
         context: placed.context,
-        idempotencyKey: keyOver(idempotencyKey, placed.context),
+        idempotencyKey: replacingKey(idempotencyKey, placed.context),
       });
     }
   }
@@ -208,11 +218,11 @@ export class Sender {
         (put.ttlSeconds ?? bucket.ttlSeconds ?? 0) > seconds,
     );
     const hasValue = found.siblings.length > 0;
-    // What the response does not show cannot be compared.
+    // Siblings that the response omits or hides cannot be compared.
     const isHidden = found.omitted > 0 || (hidesSiblings(bucket) && hasValue);
     if (holdsAll(found.siblings, due)) job.result = job.isRepeat === true ? 'unchanged' : 'stored';
     else if (job.isRepeat !== true && isHidden) job.result = 'stored';
-    // Of an export's siblings, all but one lose where the last write wins.
+    // With `lww`, only one of an export's siblings survives.
     else if (isHidden && due.some((put) => holdsAll(found.siblings, [put]))) job.result = 'unchanged';
     else job.result = this.#options.mode === 'ifAbsent' && hasValue ? 'present' : superseded();
   }
@@ -223,7 +233,7 @@ function isOpen({ result }: Job): boolean {
 }
 
 /** Runs a step for all open jobs at once. A CircletError becomes the result of its job. */
-async function each(jobs: readonly Job[], step: (job: Job) => Promise<void>): Promise<void> {
+async function forEachOpenJob(jobs: readonly Job[], step: (job: Job) => Promise<void>): Promise<void> {
   if (jobs.length === 0) return;
   await Promise.all(
     jobs.filter(isOpen).map(async (job) => {
@@ -244,14 +254,14 @@ function writesOf(job: Job): JobWrite[] {
   }));
 }
 
-/** The smaller value first, in an order that does not depend on the file. */
+/** Orders writes by value size, with a tie-break that does not depend on the order of the file. */
 function isBefore(a: Write, b: Write): boolean {
   const difference = a.put.value.length - b.put.value.length;
   return difference === 0 ? a.idempotencyKey < b.idempotencyKey : difference < 0;
 }
 
-function over(write: Write): Write {
-  return { ...write, idempotencyKey: keyOver(write.idempotencyKey, write.context ?? '') };
+function withReplacingKey(write: Write): Write {
+  return { ...write, idempotencyKey: replacingKey(write.idempotencyKey, write.context ?? '') };
 }
 
 /** The idempotency key was used by a write that has been replaced since, or by one with another context. */

@@ -12,11 +12,14 @@ import type { Put } from './read/record.ts';
 import { orError } from './writes.ts';
 
 /** The properties of the bucket that an import writes to. They are read once, when first needed. */
-export class Target {
+export class TargetBucket {
   readonly #client: RawClient;
   readonly #bucket: string;
   #properties: Promise<BucketProperties> | undefined;
-  /** Why they cannot be read, as behind a proxy that passes only `/v1/kv`. The import then takes the bucket to have none. */
+  /**
+   * The error if they cannot be read, as behind a proxy that passes only `/v1/kv`. The import then assumes
+   * that there are none.
+   */
   unreadable: CircletError | undefined;
 
   constructor(client: RawClient, bucket: string) {
@@ -28,11 +31,14 @@ export class Target {
     return await (this.#properties ??= this.#read());
   }
 
-  /** It does not wait for `--retry-for`: a cluster may take writes while it cannot read the properties. */
+  /**
+   * Retries only briefly, not for `--retry-for`: a cluster may accept writes while it cannot read the
+   * properties.
+   */
   async #read(): Promise<BucketProperties> {
     const read = async (): Promise<BucketInfo> => await this.#client.getBucket(this.#bucket);
     const found = await orError(
-      retry(read, { forMs: PATIENCE_MS, clock: systemClock, signal: new AbortController().signal }),
+      retry(read, { forMs: RETRY_FOR_MS, clock: systemClock, signal: new AbortController().signal }),
     );
     if (!(found instanceof CircletError)) return found.properties;
     this.unreadable = found;
@@ -40,7 +46,7 @@ export class Target {
   }
 }
 
-const PATIENCE_MS = 2_000;
+const RETRY_FOR_MS = 2_000;
 
 /** Whether readers of the bucket get one value where there are siblings. */
 export function hidesSiblings({ reconcile = 'siblings' }: BucketProperties): boolean {
@@ -51,7 +57,7 @@ export function expires({ ttlSeconds }: Put, bucket: BucketProperties): boolean 
   return (ttlSeconds ?? bucket.ttlSeconds ?? 0) > 0;
 }
 
-/** Whether each put has a sibling of its own with its bytes, type and metadata. */
+/** Returns whether each put matches a distinct sibling in bytes, type and metadata. */
 export function holdsAll(siblings: readonly Sibling[], puts: readonly Put[]): boolean {
   const unmatched = siblings.filter(({ deleted }) => !deleted);
   return puts.every(({ value, contentType, meta = {} }) => {

@@ -15,7 +15,7 @@ export interface Write {
 export type Written = Pick<WriteResult, 'context' | 'superseded'> | CircletError;
 
 /** Sends puts to one bucket: one as a PUT, several in as few batches as fit. */
-export class Writes {
+export class BatchWriter {
   readonly #client: RawClient;
   readonly #bucket: string;
   readonly #quorum: CallOptions;
@@ -34,18 +34,18 @@ export class Writes {
     return await orError(this.#client.put(this.#bucket, key, value, options));
   }
 
-  /** A result for each write, in order. */
+  /** Sends the writes, and returns a result for each, in order. */
   async all(writes: readonly Write[]): Promise<Written[]> {
     const [first] = writes;
     if (first === undefined) return [];
-    // One alone needs no batch, and one that is too large for a batch must not go in one.
+    // A single write needs no batch, and may be too large for one.
     if (writes.length === 1) return [await this.one(first)];
     const bucket = this.#bucket;
     const bytes = writes.reduce((sum, write) => sum + bytesOf(bucket, write), 0);
     if (bytes < this.#refusedBytes && writes.length <= BATCH_OPERATIONS_MAX) {
       const puts = writes.map(({ key, put, idempotencyKey, context }) => {
         const { value, contentType, meta, ttlSeconds } = put;
-        // Earlier releases refuse the field, so it is sent only where it says something.
+        // Earlier releases refuse this field, so it is sent only if it is not empty.
         const someMeta = meta !== undefined && Object.keys(meta).length > 0 ? meta : undefined;
         return { bucket, key, value, contentType, meta: someMeta, ttlSeconds, idempotencyKey, context };
       });
@@ -54,7 +54,7 @@ export class Writes {
       if (results.status !== 413) return writes.map(() => results);
       this.#refusedBytes = Math.min(this.#refusedBytes, bytes);
     }
-    // One after the other, so that --concurrency holds.
+    // The halves go one after the other, to stay within --concurrency.
     const half = Math.ceil(writes.length / 2);
     return [...(await this.all(writes.slice(0, half))), ...(await this.all(writes.slice(half)))];
   }

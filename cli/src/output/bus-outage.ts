@@ -1,6 +1,9 @@
 import type { ClusterInfo } from '@circlet/client/index.ts';
 
-/** A coordinator without NATS reports every node as down, but knows nothing of any. Undefined when it has NATS. */
+/**
+ * Returns the outage if the coordinator has lost NATS. It then reports every node as down, without knowing
+ * their state.
+ */
 export function busOutageOf({ outage }: ClusterInfo): ClusterInfo['outage'] {
   return outage?.reason.startsWith('bus_') === true ? outage : undefined;
 }

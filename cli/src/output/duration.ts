@@ -1,7 +1,10 @@
-/** Durations as people write them (`500ms`, `2s`, `1.5m`, `1h`), and as they like to read them. */
+/** Parses and formats durations such as `500ms`, `2s`, `1.5m` and `1h`. */
 const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
 
-/** Milliseconds, or undefined: not a duration. Without a unit it is nothing: 120 means seconds to one and ms to another. */
+/**
+ * Returns milliseconds, or undefined if the text is not a duration. The unit is required, because `120` is
+ * ambiguous.
+ */
 export function parseDuration(text: string): number | undefined {
   const match = /^(\d+(?:\.\d+)?)(ms|s|m|h)$/.exec(text);
   if (match === null) return undefined;

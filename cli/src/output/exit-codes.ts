@@ -1,4 +1,6 @@
-/** What a script can tell from the exit code alone. They are part of the command's interface: never renumber one. */
+/**
+ * Scripts branch on these codes, so never renumber one. 3, 4, 6 and 7 report a result rather than a failure.
+ */
 export const EXIT = {
   ok: 0,
   failure: 1,
@@ -17,11 +19,11 @@ export type ExitCode = (typeof EXIT)[keyof typeof EXIT];
 export const EXIT_CODES_HELP = `
 Exit codes:
   0    done
-  1    failed: the cluster refused, a file could not be read, records failed, or a module broke a law
+  1    failed: the cluster refused, a file could not be read, records failed, or a reconciler was refused
   2    the command line, or a name or value in it, is wrong
   3    get: no such key
   4    get: several concurrent values (siblings)
-  5    no answer, no quorum or overloaded; a write's outcome may be unknown (the message says)
+  5    no response, no quorum or overloaded; a write's outcome may be unknown (the message says)
   6    status: writes fail, or a node is down, not ready or has a full disk
   7    put: --if-absent or --if-match did not hold; nothing was written
   130  interrupted (SIGINT)

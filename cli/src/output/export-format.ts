@@ -2,9 +2,12 @@ import { isUtf8 } from 'node:buffer';
 import type { ReadResult, Sibling } from '@circlet/client/index.ts';
 import { bufferOf } from '../support/client-results.ts';
 
-/** Writes the lines of `circlet export`. README.md describes the format, and `import/export-line.ts` reads it. */
+/**
+ * Writes the lines of `circlet export`. docs/reference/cli.md describes the format, and
+ * `import/read/export-line.ts` reads it.
+ */
 
-/** One key as a line of JSON, with its line end. */
+/** Formats one key as a line of JSON, with its line end. */
 export function exportLine(
   key: string,
   { siblings, omitted }: Pick<ReadResult, 'siblings' | 'omitted'>,
@@ -42,16 +45,16 @@ function contentFields({ contentType, meta, deleted, value }: Sibling): string {
 
 function valueFields(contentType: string, bytes: Buffer): string {
   const isText = contentType.startsWith('text/');
-  const saysJson = isJsonType(contentType);
-  if ((isText || saysJson) && isUtf8(bytes)) {
+  const hasJsonType = isJsonType(contentType);
+  if ((isText || hasJsonType) && isUtf8(bytes)) {
     const text = bytes.toString();
     const exact = (): string => `,"valueText":${JSON.stringify(text)}`;
-    if (saysJson && isJson(text)) {
+    if (hasJsonType && isJson(text)) {
       const json = onOneLine(text);
       return `"value":${json}${json === text ? '' : exact()}`;
     }
     // Under a type such as text/json, a string alone would be read back as JSON, with its quotes.
-    if (isText) return `"value":${JSON.stringify(text)}${saysJson ? exact() : ''}`;
+    if (isText) return `"value":${JSON.stringify(text)}${hasJsonType ? exact() : ''}`;
   }
   return `"valueBase64":"${bytes.toString('base64')}"`;
 }

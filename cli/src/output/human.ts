@@ -1,4 +1,4 @@
-/** Numbers for reading; JSON output carries the exact ones. */
+/** Formats numbers and text for human readers. JSON output carries the exact values. */
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
 
 export function formatBytes(bytes: number): string {
@@ -12,7 +12,7 @@ export function formatBytes(bytes: number): string {
   return `${unit === 0 ? value : value.toFixed(1)} ${UNITS[unit] ?? ''}`;
 }
 
-/** Thousands apart, in the same way everywhere: output must not depend on the locale. */
+/** Adds thousands separators, independently of the locale. */
 export function formatCount(count: number): string {
   // The first toLocaleString takes 17 ms to load its data.
   if (Number.isSafeInteger(count)) return String(count).replace(/\B(?=(\d{3})+$)/g, ',');
@@ -24,8 +24,8 @@ export function plural(count: number, one: string, many = `${one}s`): string {
 }
 
 /**
- * Text from the cluster, a file or an argument, on one line and harmless to a terminal: what could move the cursor,
- * hide text or forge a line is shown as an escape.
+ * Makes untrusted text safe for one line of a terminal, by escaping every character that could move the
+ * cursor, hide text or forge a line.
  */
 export function printable(text: string): string {
   return text.toWellFormed().replace(UNPRINTABLE, escaped);
@@ -37,17 +37,23 @@ function escaped(char: string): string {
   return `\\u{${(char.codePointAt(0) ?? 0).toString(16)}}`;
 }
 
-/** For a line of a log or a table that goes to no terminal: only what would forge another line is escaped. */
+/** Escapes only line breaks, for a log line or table cell that does not go to a terminal. */
 export function oneLine(text: string): string {
   return text.replace(/[\n\r]/g, escaped);
 }
 
-/** A value for a terminal. It keeps its lines and tabs, and the joiners that emoji and some scripts need. */
+/**
+ * Escapes a value for a terminal, but keeps line breaks, tabs, and the joiners that emoji and some scripts
+ * need.
+ */
 export function printableValue(text: string): string {
   return text.replace(/(?![\n\t]|\r\n)[\p{Cc}\p{Bidi_Control}]/gu, escaped);
 }
 
-/** JSON with the same meaning that is harmless to a terminal. `JSON.stringify` escapes only the first 32 characters. */
+/**
+ * Returns equivalent JSON that is safe for a terminal. `JSON.stringify` escapes only the control characters
+ * below U+0020.
+ */
 export function printableJson(json: string): string {
   return json.replace(UNPRINTABLE, (char) =>
     char < ' '

@@ -11,7 +11,10 @@ export interface OutputFile extends AsyncDisposable {
   readonly atomic: boolean;
   /** Appends. Wait for one write before the next. */
   write(data: Uint8Array | string): Promise<void>;
-  /** Flushes the file to the disk and gives it its name. Disposing of it without a commit discards what was written. */
+  /**
+   * Flushes the file to disk and renames it into place. Disposing of it without a commit discards what was
+   * written.
+   */
   commit(): Promise<void>;
 }
 
@@ -113,7 +116,10 @@ function createTemporary(path: string, mode: number): Disposable {
   return { [Symbol.dispose]: remove };
 }
 
-/** Only root may give a file away, and some file systems have neither owners nor modes. */
+/**
+ * Copies the owner and mode where possible. Only root may change an owner, and some file systems support
+ * neither.
+ */
 async function copyPermissions({ uid, gid, mode }: Stats, handle: FileHandle): Promise<void> {
   await handle.chown(uid, gid).catch(unless('EPERM', 'EINVAL', 'ENOTSUP'));
   await handle.chmod(mode & 0o777).catch(unless('EPERM', 'ENOTSUP'));

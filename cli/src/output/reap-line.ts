@@ -2,7 +2,10 @@ import type { ClusterInfo, NodeInfo } from '@circlet/client/index.ts';
 import { formatDuration } from './duration.ts';
 import { plural, printable } from './human.ts';
 
-/** What deletions still take on the disks, and what keeps the next reap round waiting: it takes all nodes, and no change of them. */
+/**
+ * Reports how many rows await reaping and what blocks the next round, which needs all nodes up and no
+ * topology change.
+ */
 export function reapLine({ reaping }: ClusterInfo, nodes: readonly NodeInfo[], nowMs: number): string {
   const known = nodes.flatMap((node) => node.reaping.rows ?? []);
   const rows = plural(
@@ -15,30 +18,33 @@ export function reapLine({ reaping }: ClusterInfo, nodes: readonly NodeInfo[], n
     const why = obstacleOf(node);
     return why === undefined ? [] : `${printable(node.name)} (${why})`;
   });
-  const held = reaping.waitsFor === 'change' ? [CHANGE, ...waiting] : waiting;
+  const blockers = reaping.waitsFor === 'change' ? [CHANGE, ...waiting] : waiting;
   const sentences = [
-    `Deleted data in ${known.length < nodes.length ? 'at least ' : ''}${rows} waits to be reaped.`,
+    `Deleted data awaiting reaping: ${known.length < nodes.length ? 'at least ' : ''}${rows}.`,
     `Last round: ${last}.`,
-    ...(held.length === 0 ? [] : [`The next waits for ${held.join(', ')}.`]),
+    ...(blockers.length === 0 ? [] : [`The next round waits for ${blockers.join(', ')}.`]),
   ];
   return `${sentences.join(' ')}\n`;
 }
 
-const CHANGE = 'the change of members or weights that is under way';
+const CHANGE = 'the topology change in progress';
 
 const OBSTACLES: Readonly<Record<string, string>> = {
   start: 'still starting, or not done with the last round',
-  hints: 'has hints that are not delivered',
+  hints: 'has undelivered hints',
   space: 'its disk is full',
-  clock: 'its clock and another differ by over 10 s',
+  clock: 'clock skew over 10 s',
 };
 
-const ABSENCES: Readonly<Record<string, string>> = { down: 'down', unready: 'not ready' };
+const STATUS_TEXTS: Readonly<Record<string, string>> = { down: 'down', unready: 'not ready' };
 
-/** What is known of a node that cannot be reached is old: that it cannot be is the news. */
+/**
+ * Returns why a node blocks the next round. An unreachable node's last report is stale, so its status takes
+ * precedence.
+ */
 function obstacleOf({ status, state, reaping }: NodeInfo): string | undefined {
   const waitsFor = reaping.waitsFor ?? 'nothing';
-  if (status !== 'alive') return ABSENCES[status] ?? 'not reached by all';
+  if (status !== 'alive') return STATUS_TEXTS[status] ?? 'not reachable by all nodes';
   if (state !== 'active') return printable(state);
   return waitsFor === 'nothing' ? undefined : (OBSTACLES[waitsFor] ?? printable(waitsFor));
 }

@@ -1,6 +1,9 @@
 import { printable } from './human.ts';
 
-/** Commands that messages suggest. They contain nothing that a terminal would act on, so they are pasted as they are shown. */
+/**
+ * Quotes a word for a suggested command. The result has no control characters, so it can be pasted as it is
+ * shown.
+ */
 export function shellWord(text: string): string {
   if (/^[\w@%+:,./-][\w@%+=:,./-]*$/.test(text)) return text;
   if (printable(text) === text) return `'${text.replaceAll("'", String.raw`'\''`)}'`;

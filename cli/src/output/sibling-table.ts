@@ -4,7 +4,7 @@ import { bufferOf } from '../support/client-results.ts';
 import { formatBytes, printable } from './human.ts';
 import { type Column, formatTable } from './table.ts';
 
-/** The concurrent values of a key, one on a line. */
+/** Formats the siblings of a key, one per line. */
 export function siblingTable(siblings: readonly Sibling[]): string {
   return formatTable(COLUMNS, siblings);
 }
@@ -23,14 +23,16 @@ const COLUMNS: readonly Column<Sibling>[] = [
 ];
 
 const PREVIEW_CHARACTERS = 60;
-/** A character takes up to four bytes of UTF-8. One more than is shown tells whether the text goes on. */
+/**
+ * A character takes up to four bytes of UTF-8. One extra character reveals whether the preview is truncated.
+ */
 const PREVIEW_BYTES = 4 * (PREVIEW_CHARACTERS + 1);
 
 function previewOf(value: Buffer): string {
   if (value.length === 0) return '(empty)';
   if (value.includes(0) || !isUtf8(value)) return '(binary)';
   const characters = Array.from(value.toString('utf8', 0, PREVIEW_BYTES));
-  // A preview is for people, wherever it goes.
+  // A preview is for human readers, so it is escaped even in a pipe.
   const shown = printable(characters.slice(0, PREVIEW_CHARACTERS).join(''));
   return characters.length > PREVIEW_CHARACTERS ? `${shown}...` : shown;
 }

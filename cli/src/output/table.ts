@@ -1,6 +1,6 @@
 import { forStdout } from './terminal.ts';
 
-/** Columns as kubectl prints them: capitals on top, two spaces between, no lines, numbers to the right. */
+/** A column of a table in the style of kubectl: upper-case headings, two spaces between columns, no rules. */
 export interface Column<Row> {
   readonly title: string;
   readonly value: (row: Row) => string;
@@ -34,7 +34,9 @@ export function formatTable<Row>(columns: readonly Column<Row>[], rows: readonly
 
 let graphemes: Intl.Segmenter | undefined;
 
-/** What a reader takes for one character; that some are two cells wide would need a table of Unicode. */
+/**
+ * Counts graphemes. Double-width characters count as one, because detecting them would need a Unicode table.
+ */
 function widthOf(text: string): number {
   // Creating a segmenter takes 13 ms, a tenth of a short command.
   if (/^[\x20-\x7e]*$/.test(text)) return text.length;

@@ -3,7 +3,10 @@ import { styleText } from 'node:util';
 import { fileFailure } from './failure.ts';
 import { oneLine, printable, printableJson } from './human.ts';
 
-/** The only place that writes: stdout is data, stderr is messages. Each escapes users' text only if it is a terminal. */
+/**
+ * All output goes through this module: data to stdout, messages to stderr. User text is escaped only for a
+ * terminal.
+ */
 export type Style = Parameters<typeof styleText>[0];
 
 const STDOUT = 1;
@@ -11,8 +14,9 @@ let isStdoutFile = false;
 let isStdoutClosed = false;
 
 /**
- * Resolves when the bytes are out of our hands, so that a slow reader slows us instead of filling memory. A full disk is a
- * `Failure`. Any other error of a pipe makes {@link surviveClosedPipes} end the process.
+ * Writes to stdout and resolves once the bytes are flushed, so a slow reader applies backpressure. A full
+ * disk is a `Failure`. After a pipe error other than a closed pipe, the handler of {@link surviveClosedPipes}
+ * ends the process.
  */
 export async function writeData(data: Uint8Array | string): Promise<void> {
   if (isStdoutFile) return writeToFile(data);
@@ -34,13 +38,13 @@ function writeToFile(data: Uint8Array | string): void {
   }
 }
 
-/** A document that is stable for scripts: two-space JSON and a newline. */
+/** Prints a document as JSON with two-space indentation and a final newline. */
 export async function writeJson(document: unknown): Promise<void> {
   const json = `${JSON.stringify(document, null, 2)}\n`;
   await writeData(stdoutIsTerminal() ? printableJson(json) : json);
 }
 
-/** Users' text as a part of one line of stdout. */
+/** Escapes user text for use within one line of stdout. */
 export function forStdout(text: string): string {
   return stdoutIsTerminal() ? printable(text) : oneLine(text);
 }
@@ -49,12 +53,14 @@ function forStderr(text: string): string {
   return stderrIsTerminal() ? printable(text) : oneLine(text);
 }
 
-/** One line, whatever the text contains. */
+/** Prints a message on stderr as exactly one line, whatever it contains. */
 export function say(message: string): void {
   process.stderr.write(`${forStderr(message)}\n`);
 }
 
-/** Text that is already safe and laid out: help, a progress line with its control codes. */
+/**
+ * Prints text that is already safe and laid out, such as a prompt or a progress line with its control codes.
+ */
 export function sayRaw(text: string): void {
   process.stderr.write(text);
 }
@@ -69,13 +75,13 @@ export function sayWarning(message: string): void {
   );
 }
 
-/** Colours for stdout: only on a terminal, and not against NO_COLOR (styleText looks at both). */
+/** Colours text if stdout is a terminal and NO_COLOR is unset (`styleText` checks both). */
 export function paint(style: Style, text: string): string {
   return styleText(style, text, { stream: process.stdout });
 }
 
 export const stdoutIsTerminal = (): boolean => process.stdout.isTTY;
-/** The reader of the pipe has gone, as `head` does, so a listing need not go on. */
+/** Returns whether the reader has closed the pipe, as `head` does, so that a listing can stop. */
 export const stdoutIsClosed = (): boolean => isStdoutClosed;
 export const stdoutSize = (): { columns: number; rows: number } => ({
   columns: process.stdout.columns || 80,
@@ -85,9 +91,9 @@ export const stderrIsTerminal = (): boolean => process.stderr.isTTY;
 export const stderrColumns = (): number => process.stderr.columns || 80;
 
 /**
- * `circlet get ... | head` closes the pipe early. The reader has what it wanted, and the command goes on to its own
- * end and exit code: an import must not stop half way because nobody reads its messages any more. Data that is lost for
- * another reason is an error; messages are nothing to fail for, and there is nowhere left to say so.
+ * Keeps the command running when a reader closes the pipe early, as in `circlet get ... | head`: an import
+ * must not stop halfway just because its messages are no longer read. Any other error on stdout is a failure.
+ * Errors on stderr are ignored, since there is nowhere left to report them.
  */
 export function surviveClosedPipes(): void {
   const stdout = fstatSync(STDOUT);

@@ -12,13 +12,16 @@ export interface AdminOptions extends GlobalOptions {
   readonly admin: string;
 }
 
-export type Committed =
+export type CommitResult =
   | (ChangeProgress & { readonly status: 'proposed' })
   | (ChangeProgress & { readonly status: 'chosen'; readonly epoch: number });
 
-export type ShownLoss = HintDiscardStatus & { readonly oldestAgeMs: number };
+export type DiscardPreview = HintDiscardStatus & { readonly oldestAgeMs: number };
 
-/** A coordinator asks members for up to 10 s, and twice to cancel. The client waits two seconds longer than this. */
+/**
+ * A coordinator waits up to 10 s for the members, and does so twice for a cancel. The client adds two seconds
+ * to this.
+ */
 const TIMEOUT_MS = 23_000;
 
 const TRANSFERS: Shape = [{ 'from?': 'string', to: 'string', vnodes: 'number', 'bytes?': 'number' }];
@@ -42,10 +45,13 @@ const HINTS: Shape = {
   omitted: 'number',
   unheard: ['string'],
 };
-const LOSS = { status: 'string', look: 'number', keys: 'number', bytes: 'number' } as const;
+const DISCARD = { status: 'string', look: 'number', keys: 'number', bytes: 'number' } as const;
 const BACKUP: Shape = { name: 'string', status: 'string', copied: 'number', of: 'number' };
 
-/** The admin listener of one coordinator as typed calls. A commit names its plan by digest, so every call may be repeated. */
+/**
+ * A typed client for one coordinator's admin listener. A commit identifies its plan by digest, so every call
+ * may be repeated.
+ */
 export class AdminClient {
   readonly #raw: RawClient;
 
@@ -62,15 +68,19 @@ export class AdminClient {
     return await this.#call('POST', '/v1/changes', PLAN, change);
   }
 
-  /** With `losesData`, the hints that the plan lists as given up may be lost. */
-  async commit(change: ChangeRequest, digest: string, losesData = false): Promise<Committed> {
+  /** Commits a planned change. `losesData` accepts the loss of the hints that the plan lists in `givenUp`. */
+  async commit(change: ChangeRequest, digest: string, losesData = false): Promise<CommitResult> {
     const body = losesData ? { ...change, loseData: true } : change;
     const path = `/v1/changes/${encodeURIComponent(digest)}`;
-    return withStatus(await this.#call<Committed>('POST', path, PROGRESS, body), 'proposed', 'chosen');
+    return withStatus(await this.#call<CommitResult>('POST', path, PROGRESS, body), 'proposed', 'chosen');
   }
 
-  async cancel(): Promise<Committed> {
-    return withStatus(await this.#call<Committed>('DELETE', '/v1/changes', PROGRESS), 'proposed', 'chosen');
+  async cancel(): Promise<CommitResult> {
+    return withStatus(
+      await this.#call<CommitResult>('DELETE', '/v1/changes', PROGRESS),
+      'proposed',
+      'chosen',
+    );
   }
 
   async move(): Promise<ChangeStatus> {
@@ -81,15 +91,15 @@ export class AdminClient {
     return await this.#call('GET', '/v1/hints', HINTS);
   }
 
-  /** What would be lost if the holder discarded its hints for the target. */
-  async showLoss(pair: HintPair): Promise<ShownLoss> {
-    return await this.#call('POST', '/v1/hints/losses', { ...LOSS, oldestAgeMs: 'number' }, pair);
+  /** Previews what would be lost if the holder discarded its hints for the target. */
+  async previewDiscard(pair: HintPair): Promise<DiscardPreview> {
+    return await this.#call('POST', '/v1/hints/losses', { ...DISCARD, oldestAgeMs: 'number' }, pair);
   }
 
-  /** Discards some of what was shown. Repeat it until the status is `lost`. */
-  async lose(pair: HintPair, look: number): Promise<HintDiscardStatus> {
+  /** Discards a part of the previewed hints. Repeat it until the status is `lost`. */
+  async discard(pair: HintPair, previewId: number): Promise<HintDiscardStatus> {
     return withStatus(
-      await this.#call<HintDiscardStatus>('POST', `/v1/hints/losses/${look}`, LOSS, pair),
+      await this.#call<HintDiscardStatus>('POST', `/v1/hints/losses/${previewId}`, DISCARD, pair),
       'losing',
       'lost',
     );
@@ -99,7 +109,7 @@ export class AdminClient {
     return (await this.#call<BackupList>('GET', '/v1/backups', { nodes: [BACKUP] })).nodes;
   }
 
-  /** Asks the pod to begin a backup, unless it is making one. {@link backups} shows the result. */
+  /** Starts a backup on the pod, unless one is running. {@link backups} shows the result. */
   async backUp(name: string): Promise<void> {
     await this.#call('POST', `/v1/backups/${encodeURIComponent(name)}`, BACKUP);
   }
@@ -113,7 +123,8 @@ export class AdminClient {
       return jsonOf(await this.#raw.request({ method, path, ...json }), shape) as T;
     } catch (error) {
       if (!(error instanceof CircletError) || error.problem === undefined) throw error;
-      // The client takes a POST for a write, and would have a 500 retried because its outcome is unknown.
+      // The client treats a POST as a write, and would mark a 500 as retryable because its outcome is
+      // unknown.
       const { code, status = 0, traceId, retryAfterMs, problem } = error;
       const retryable = UNAVAILABLE_STATUS.has(status);
       throw new CircletError(error.message, { code, status, traceId, retryAfterMs, problem, retryable });
@@ -121,7 +132,7 @@ export class AdminClient {
   }
 }
 
-/** Callers repeat a request until its status is the last one, so an unknown status must not pass. */
+/** Rejects an unknown status, on which a caller that polls for `done` would never stop. */
 function withStatus<T extends { readonly status: string }>(response: T, pending: string, done: string): T {
   if (response.status === pending || response.status === done) return response;
   throw new CircletError(`"status" is neither ${pending} nor ${done}`, { code: 'unexpected_response' });

@@ -2,7 +2,7 @@ import type { CircletError, NodeInfo, ReadResult, Sibling } from '@circlet/clien
 
 /** Reads the results of `@circlet/client` in the terms that the commands and `CircletClient` were released with. */
 
-/** The value of a key that has exactly one. */
+/** Returns the value of a key that has exactly one. */
 export function onlyValue({
   siblings,
   omitted,
@@ -10,24 +10,29 @@ export function onlyValue({
   return siblings.length === 1 && omitted === 0 ? siblings[0] : undefined;
 }
 
-/** The UTF-8 of a string, or a view of the bytes. */
+/** Returns a string as UTF-8, or a view of the bytes. */
 export function bufferOf(bytes: Uint8Array | string): Buffer {
   if (typeof bytes === 'string') return Buffer.from(bytes);
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/** The cluster calls a node `suspect` that responds but serves nothing. */
+/**
+ * Returns the node's status, with `unready` for a node that responds but is not ready. The cluster reports
+ * that as `suspect`.
+ */
 export function statusOf({ status, ready }: NodeInfo): string {
   return ready === false && status === 'suspect' ? 'unready' : status;
 }
 
-/** Scripts find these codes in the report and the errors file of an import. */
+/**
+ * Maps the client's error codes to those that scripts expect in the report and the errors file of an import.
+ */
 export function codeOf({ code, outcome }: CircletError): string {
   if (code === 'no_response') return outcome === undefined ? 'unreachable' : 'lost_answer';
   return code === 'unexpected_response' ? 'unexpected_answer' : code;
 }
 
-/** The cause alone: each command adds its own advice. */
+/** Strips the client's advice from an error message, because each command adds its own. */
 export function causeOf({ message }: CircletError): string {
   return message
     .replace(/^Unexpected response \((\d+)\): check that .*$/, '$1')

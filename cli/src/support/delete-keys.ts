@@ -10,7 +10,10 @@ import { Interrupted, retry, type RetryOptions } from './retry.ts';
 /** A key that a listing has read, with the context of that read. */
 type Listed = Pick<KeyPage['objects'][number], 'key' | 'context' | 'omitted'>;
 
-/** A key has at most 1,280 siblings and a context covers some 400, so more rounds mean that writers keep adding some. */
+/**
+ * A key has at most 1,280 siblings and a context covers about 400, so more rounds mean that writers keep
+ * adding some.
+ */
 const ROUNDS_MAX = 8;
 
 /**
@@ -21,7 +24,7 @@ export async function deleteKeys(
   client: RawClient,
   bucket: string,
   keys: readonly Listed[],
-  patience: RetryOptions,
+  retryOptions: RetryOptions,
 ): Promise<Map<string, CircletError>> {
   const errors = new Map<string, CircletError>();
   const run = async (op: 'get' | 'delete', some: readonly Listed[]): Promise<Map<string, ReadResult>> => {
@@ -32,7 +35,7 @@ export async function deleteKeys(
       ...(op === 'delete' && { context }),
     }));
     const succeeded = new Map<string, ReadResult>();
-    for (const [key, result] of await batchWithRetries(client, operations, patience)) {
+    for (const [key, result] of await batchWithRetries(client, operations, retryOptions)) {
       if (result instanceof CircletError) errors.set(key, result);
       else succeeded.set(key, result);
     }
@@ -64,11 +67,14 @@ const SIBLINGS_REMAIN = new CircletError(`it still has concurrent values after $
   code: 'incomplete_siblings',
 });
 
-/** The last result for each key. Only the operations that failed for the moment are repeated. */
+/**
+ * Runs a batch, retries only the operations that failed transiently, and returns the last result for each
+ * key.
+ */
 async function batchWithRetries(
   client: RawClient,
   operations: readonly BatchOperation[],
-  patience: RetryOptions,
+  retryOptions: RetryOptions,
 ): Promise<Map<string, ReadResult | CircletError>> {
   const results = new Map<string, ReadResult | CircletError>();
   let pending = operations;
@@ -83,7 +89,7 @@ async function batchWithRetries(
     last = replies.find(isRetryable);
     if (last !== undefined) throw last;
   };
-  await retry(attempt, patience).catch((error: unknown) => {
+  await retry(attempt, retryOptions).catch((error: unknown) => {
     // The results hold the last error of every operation.
     if (error !== last && !(error instanceof Interrupted)) throw error;
   });

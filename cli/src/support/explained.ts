@@ -1,9 +1,12 @@
 import { CircletError, type Explanation as Wire, type RawClient } from '@circlet/client/index.ts';
 
-/** The result of a get or put, and how it came about. `explain -o json` and `CircletClient.explain` return exactly these fields. */
+/**
+ * The result of a get or put, with its replica calls. `explain -o json` and `CircletClient.explain` return
+ * exactly these fields.
+ */
 export interface Explained {
   readonly status: number;
-  /** Of a problem. */
+  /** The problem code, if the request failed. */
   readonly code: string | undefined;
   readonly explanation: Explanation;
 }

@@ -5,12 +5,12 @@ import { fileFailure, usageFailure } from '../output/failure.ts';
 import { formatBytes } from '../output/human.ts';
 import { sayRaw } from '../output/terminal.ts';
 
-/** Above every limit a cluster can have: a pipe that never ends must not fill memory. */
+/** Larger than any cluster's value limit. It keeps an endless pipe from filling memory. */
 const VALUE_BYTES_MAX = 64 * 1024 * 1024;
 
-/** A whole value from a file, or from stdin for `-`. */
+/** Reads a value from a file, or from stdin for `-`. */
 export async function readValue(source: string): Promise<Buffer> {
-  const what = source === '-' ? 'read standard input' : `read ${source}`;
+  const action = source === '-' ? 'read standard input' : `read ${source}`;
   const chunks: Buffer[] = [];
   let bytes = 0;
   try {
@@ -21,7 +21,7 @@ export async function readValue(source: string): Promise<Buffer> {
       chunks.push(chunk);
     }
   } catch (error) {
-    throw fileFailure(what, error);
+    throw fileFailure(action, error);
   }
   if (bytes > VALUE_BYTES_MAX) {
     throw usageFailure(
@@ -31,9 +31,9 @@ export async function readValue(source: string): Promise<Buffer> {
   return Buffer.concat(chunks, bytes);
 }
 
-/** What somebody types, or a script pipes, up to the end of the line; empty when there is nobody. */
-export async function readLine(question: string): Promise<string> {
-  sayRaw(question);
+/** Prompts on stderr and reads one line from stdin. Returns an empty string if stdin ends first. */
+export async function readLine(prompt: string): Promise<string> {
+  sayRaw(prompt);
   const lines = createInterface({ input: process.stdin });
   const [line] = (await Promise.race([once(lines, 'line'), once(lines, 'close')])) as string[];
   lines.close();

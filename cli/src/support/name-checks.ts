@@ -8,7 +8,7 @@ export function checkedBucket(bucket: string): string {
   return bucket;
 }
 
-/** Refuses names that the cluster would refuse, and gives the pair as people say it. */
+/** Refuses names that the cluster would refuse. Returns `bucket/key`, for messages. */
 export function checkedName(bucket: string, key: string): string {
   const fault = nameFault('bucket', bucket) ?? nameFault('key', key);
   if (fault !== undefined) throw usageFailure(`${fault}. Give another.`);

@@ -5,9 +5,9 @@ import { explaining } from '../output/failure.ts';
 import { plural } from '../output/human.ts';
 import { addRetryOption, type GlobalOptions, type QuorumOptions } from './settings.ts';
 import { sayWarning, stdoutIsClosed } from '../output/terminal.ts';
-import { patiently } from './with-retry.ts';
+import { withRetry } from './with-retry.ts';
 
-/** What `ls` and `export` have in common: all pages of a bucket, one after the other. */
+/** The options of `ls` and `export`, which both page through a bucket. */
 export interface PagesOptions extends GlobalOptions, Pick<QuorumOptions, 'r'> {
   readonly prefix?: string;
   readonly retryFor: number;
@@ -15,30 +15,31 @@ export interface PagesOptions extends GlobalOptions, Pick<QuorumOptions, 'r'> {
 
 export function addPagesOptions(command: Command, rDefault: 'one' | 'quorum' = 'one'): void {
   command
-    .option('--prefix <text>', 'only keys that begin with it')
+    .option('--prefix <text>', 'only keys with this prefix')
     .addOption(
-      new Option('--r <n>', `owners of each key that are asked (default: ${rDefault})`).argParser(
-        (text) => text,
-      ),
+      new Option('--r <n>', `owners to query for each key (default: ${rDefault})`).argParser((text) => text),
     );
   addRetryOption(command, '30s');
 }
 
-/** Reads all pages, or until the reader of stdout has gone. Returns the number of vnodes whose keys may be missing. */
+/**
+ * Reads all pages, or stops when the reader closes stdout. Returns the number of vnodes whose keys may be
+ * missing.
+ */
 export async function eachPage(
   client: RawClient,
   bucket: string,
   { prefix, retryFor }: PagesOptions,
   values: boolean,
-  take: (page: KeyPage) => Promise<void>,
+  onPage: (page: KeyPage) => Promise<void>,
 ): Promise<number> {
   let cursor: string | undefined;
   const missing = new Set<number>();
   do {
     const attempt = async () => await client.keyPage(bucket, { prefix, cursor, values });
-    const page = await explaining(`list the keys of ${bucket}`, patiently(attempt, retryFor));
+    const page = await explaining(`list the keys of ${bucket}`, withRetry(attempt, retryFor));
     for (const vnode of page.missing) missing.add(vnode);
-    await take(page);
+    await onPage(page);
     ({ cursor } = page);
   } while (cursor !== undefined && !stdoutIsClosed());
   return missing.size;
@@ -47,7 +48,7 @@ export async function eachPage(
 export function exitFor(missing: number): ExitCode {
   if (missing === 0) return EXIT.ok;
   sayWarning(
-    `too few owners of ${plural(missing, 'vnode')} could be asked, so keys may be missing. Run it again when all pods are there.`,
+    `too few owners of ${plural(missing, 'vnode')} were reachable, so keys may be missing. Run it again when all nodes are up.`,
   );
   return EXIT.unavailable;
 }

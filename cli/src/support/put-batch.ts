@@ -6,8 +6,8 @@ import { jsonOf, unexpected } from '@circlet/client/responses.ts';
 import { bufferOf } from './client-results.ts';
 
 /**
- * Sends the puts in one request, and throws if that request fails. `raw.batch` would begin a new request at each repeated
- * key, and does not tell a failed request from failed operations.
+ * Sends the puts in one request, and throws if that request fails. `raw.batch` would begin a new request at
+ * each repeated key, and does not distinguish a failed request from failed operations.
  */
 export async function putBatch(
   raw: RawClient,

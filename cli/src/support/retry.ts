@@ -1,14 +1,14 @@
 import { CircletError } from '@circlet/client/index.ts';
 
 /**
- * Full-jitter exponential backoff: the n-th wait is drawn evenly from 0 to base * 2^n, at most a cap. Waits that are
- * merely doubled keep the clients of an overloaded cluster in step, and it stays overloaded.
+ * Retries with full-jitter exponential backoff: the n-th wait is uniform from 0 to base * 2^n, up to a cap.
+ * Without jitter, the clients of an overloaded cluster would retry in step and keep it overloaded.
  */
 export interface RetryClock {
   now(): number;
   /** Throws Interrupted when the signal fires first. */
   sleep(ms: number, signal: AbortSignal): Promise<void>;
-  /** 0 to 1, 1 excluded. */
+  /** Returns a number in [0, 1). */
   random(): number;
 }
 
@@ -20,7 +20,7 @@ export interface RetryOptions {
   readonly onRetry?: (error: CircletError, waitMs: number) => void;
 }
 
-/** The wait was cut short because the user wants to stop. */
+/** The user interrupted the command during a wait. */
 export class Interrupted extends Error {
   override name = 'Interrupted';
 
@@ -30,10 +30,10 @@ export class Interrupted extends Error {
 }
 
 const WAIT_MS_FIRST = 50;
-/** Longer waits save the cluster nothing and let a recovered one idle. */
+/** Longer waits would not relieve the cluster further, and would leave a recovered one idle. */
 const WAIT_MS_MAX = 5_000;
 
-/** Repeats the attempt while it fails retryably and there is time; then throws its last error. */
+/** Repeats the attempt while it fails with a retryable error and time remains. Then throws the last error. */
 export async function retry<T>(attempt: () => Promise<T>, options: RetryOptions): Promise<T> {
   const { forMs, clock, signal, onRetry } = options;
   const endsMs = clock.now() + forMs;
@@ -50,7 +50,10 @@ export async function retry<T>(attempt: () => Promise<T>, options: RetryOptions)
   }
 }
 
-/** Retry-After is the least; the jitter on top keeps those who were told the same second from returning in it. */
+/**
+ * Returns the next wait: Retry-After plus jitter, so that clients given the same Retry-After do not return
+ * together.
+ */
 export function waitBefore(failures: number, retryAfterMs: number | undefined, random: number): number {
   const jitterMs = random * Math.min(WAIT_MS_MAX, WAIT_MS_FIRST * 2 ** failures);
   return (retryAfterMs ?? 0) + jitterMs;

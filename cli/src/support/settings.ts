@@ -4,12 +4,12 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { parseDuration } from '../output/duration.ts';
 import { fileFailure, usageFailure } from '../output/failure.ts';
 
-/** The options that commands share, from text to types, checked before anything is sent. */
+/** Declares, parses and validates the options that commands share. */
 export type Format = 'table' | 'json';
 
 export interface GlobalOptions {
   readonly url?: readonly string[];
-  /** Who we are. Never an argument: those are seen by everybody on the machine. */
+  /** The token is never an argument, because every user of the machine can see arguments. */
   readonly tokenFile?: string;
   readonly timeout?: number;
   readonly o: Format;
@@ -18,10 +18,10 @@ export interface GlobalOptions {
 export type { QuorumOptions };
 
 const URL_DEFAULT = 'http://127.0.0.1:8080';
-/** Of the local cluster: "npm start" and "npm run cluster -- up". */
+/** The admin listener of the local cluster of "npm start" and "npm run cluster -- up". */
 const ADMIN_URL_DEFAULT = 'http://127.0.0.1:8180';
 const NO_ADMIN =
-  '--url or CIRCLET_URL names a cluster, and where its admin listener is does not follow from that: ' +
+  '--url or CIRCLET_URL is set, but the admin listener of that cluster cannot be derived from it: ' +
   'name it with --admin or CIRCLET_ADMIN.';
 const EVERY_MS_MIN = 50;
 const TIMEOUT_MS_MIN = 10;
@@ -38,21 +38,18 @@ export function addGlobalOptions(program: Command): void {
         .argParser(parseUrls),
     )
     .addOption(
-      new Option('--token-file <file>', 'file with the token to show, else the token in CIRCLET_TOKEN').env(
-        'CIRCLET_TOKEN_FILE',
-      ),
+      new Option(
+        '--token-file <file>',
+        'file with the bearer token (default: the token in CIRCLET_TOKEN)',
+      ).env('CIRCLET_TOKEN_FILE'),
     )
     .addOption(
       new Option(
         '--timeout <duration>',
-        'deadline of one call, 10ms to 60s (default: that of the cluster, 5s)',
+        'deadline of one request, 10ms to 60s (default: 5s, set by the cluster)',
       ).argParser(parseTimeout),
     )
-    .addOption(
-      new Option('-o <format>', 'output for people or for programs')
-        .choices(['table', 'json'])
-        .default('table'),
-    );
+    .addOption(new Option('-o <format>', 'output format').choices(['table', 'json']).default('table'));
 }
 
 export function addQuorumOptions(command: Command): void {
@@ -62,9 +59,10 @@ export function addQuorumOptions(command: Command): void {
     .addOption(countOption('--pr <n>', 'how many of those replies must come from owners'))
     .addOption(countOption('--pw <n>', 'how many of those copies must be on owners'))
     .addOption(
-      new Option('--sloppy <bool>', 'whether a fallback may stand in for an owner: true or false').argParser(
-        parseBoolean,
-      ),
+      new Option(
+        '--sloppy <bool>',
+        'whether a fallback may be used when an owner is down: true or false',
+      ).argParser(parseBoolean),
     );
 }
 
@@ -75,14 +73,14 @@ function countOption(flags: string, description: string): Option {
 export function addIdempotencyOption(command: Command): void {
   command.option(
     '--idempotency-key <key>',
-    'name of this write, to repeat it safely (default: a random one, but none for a delete without --context)',
+    'identifies this write, so that it can be repeated safely (default: random, but none for a delete without --context)',
     parseIdempotencyKey,
   );
 }
 
 export function addRetryOption(command: Command, defaultText: string): void {
   command.addOption(
-    new Option('--retry-for <duration>', 'repeat a call that failed for the moment for so long, such as 30s')
+    new Option('--retry-for <duration>', 'retry transient failures for this long, such as 30s')
       .argParser(parseRetryFor)
       .default(must(parseDuration(defaultText)), defaultText),
   );
@@ -95,7 +93,7 @@ export function addAdminOption(command: Command): void {
       .default(ADMIN_URL_DEFAULT)
       .argParser(baseOf),
   );
-  // Else what is meant for the one cluster would be done to the other.
+  // Otherwise a command meant for the cluster at --url would act on the default local one.
   command.hook('preAction', (_, running) => {
     const { url } = running.optsWithGlobals<GlobalOptions>();
     if (url !== undefined && command.getOptionValueSource('admin') === 'default')
@@ -103,7 +101,10 @@ export function addAdminOption(command: Command): void {
   });
 }
 
-/** The client fails over but never waits: `--retry-for` is a time, which `retry.ts` keeps. */
+/**
+ * Creates a client that fails over but does not retry. `retry.ts` retries instead, because `--retry-for` is a
+ * time and not a number of attempts.
+ */
 export function clientFrom(options: GlobalOptions & QuorumOptions): RawClient {
   const url = options.url ?? URL_DEFAULT;
   return connect({ ...callOptionsFrom(options), url, token: tokenFrom(options), retry: false }).raw;
@@ -120,7 +121,10 @@ export function callOptionsFrom({
   return { r, w, pr, pw, sloppy, timeoutMs: timeout };
 }
 
-/** The options that a suggested command needs to reach the same cluster. What the environment says, it inherits. */
+/**
+ * Returns the options that a suggested command needs to reach the same cluster. It inherits those from the
+ * environment.
+ */
 export function connectionArguments(command: Command): string[] {
   const {
     url = [],
@@ -147,7 +151,8 @@ function tokenIn(path: string): string {
   } catch (error) {
     throw fileFailure(`read the token in ${path}`, error);
   }
-  if (!/^[\x21-\x7e]+$/.test(text)) throw usageFailure(`${path} holds no token: one line, without spaces.`);
+  if (!/^[\x21-\x7e]+$/.test(text))
+    throw usageFailure(`${path} does not contain a token: expected one line without spaces.`);
   return text;
 }
 
@@ -171,7 +176,7 @@ function baseOf(text: string): string {
     throw new InvalidArgumentError('A user name or password in the URL would not be used; leave it out.');
   }
   if (url.search !== '' || url.hash !== '')
-    throw new InvalidArgumentError('Leave out what follows the path.');
+    throw new InvalidArgumentError('Leave out the query and the fragment.');
   return (url.origin + url.pathname).replace(/\/+$/, '');
 }
 
@@ -191,7 +196,7 @@ export function parseEvery(text: string): number {
   return ms;
 }
 
-/** Seconds, as the cluster counts them. */
+/** Parses a duration into whole seconds. */
 export function parseTtl(text: string): number {
   const ms = parseDuration(text);
   if (ms === undefined || ms % 1_000 !== 0)
@@ -205,7 +210,7 @@ function parseRetryFor(text: string): number {
   return ms;
 }
 
-/** Only the form: how many replicas there are is for the cluster to know. */
+/** Checks only the syntax. The cluster checks the count against its number of replicas. */
 function parseCount(text: string): string {
   if (!/^(\d{1,3}|one|quorum|all)$/.test(text))
     throw new InvalidArgumentError('Give a number, one, quorum or all.');
@@ -232,7 +237,7 @@ export function wholeNumber(min: number, max: number): (text: string) => number 
   };
 }
 
-/** Visible ASCII and inner spaces: the part of a header value that every proxy leaves alone. */
+/** Accepts visible ASCII and inner spaces, which every proxy passes through unchanged in a header. */
 export function parseHeaderText(text: string): string {
   if (!/^[\x21-\x7e](?:[\x20-\x7e]*[\x21-\x7e])?$/.test(text)) {
     throw new InvalidArgumentError('It may hold only visible ASCII characters.');
@@ -240,7 +245,7 @@ export function parseHeaderText(text: string): string {
   return text;
 }
 
-/** A shell removes the quotes from an ETag that is pasted as `get` shows it. */
+/** Restores the quotes that a shell removes from an ETag pasted from `get`. */
 export function parseEtag(text: string): string {
   return /^[\w-]+$/.test(text) ? `"${text}"` : parseHeaderText(text);
 }

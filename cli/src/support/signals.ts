@@ -1,21 +1,24 @@
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 
 /**
- * The first Ctrl-C may be taken over by a command that wants to stop in order; the next one, and every one of a
- * command that does not, ends the process at once.
+ * Handles the first SIGINT or SIGTERM, for a command that stops gracefully. The second signal, or the first
+ * if no handler is set, ends the process at once.
  */
 export type StopHandler = (exit: ExitCode) => void;
 
 let handler: StopHandler | undefined;
 
-export function onFirstSignal(take: StopHandler): void {
-  handler = take;
+export function onFirstSignal(onStop: StopHandler): void {
+  handler = onStop;
 }
 
-/** For a command that writes: who interrupts it should not believe that nothing was written. */
-export function onSignalSay(tell: () => void): void {
+/**
+ * Prints a warning before exiting on a signal, so that the user does not assume that an interrupted write had
+ * no effect.
+ */
+export function warnOnSignal(warn: () => void): void {
   onFirstSignal((exit) => {
-    tell();
+    warn();
     process.exit(exit);
   });
 }
@@ -34,8 +37,8 @@ function stop(exit: ExitCode): void {
   const atMs = performance.now();
   if (first?.exit === exit && atMs - first.atMs < SAME_SIGNAL_WITHIN_MS) return;
   first ??= { exit, atMs };
-  const take = handler;
+  const onStop = handler;
   handler = undefined;
-  if (take === undefined) process.exit(exit);
-  take(exit);
+  if (onStop === undefined) process.exit(exit);
+  onStop(exit);
 }

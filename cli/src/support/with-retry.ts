@@ -3,7 +3,10 @@ import { systemClock } from './system-clock.ts';
 
 const NEVER = new AbortController().signal;
 
-/** Repeats a single call for as long as `--retry-for` says. Ctrl-C ends the process, and the wait with it. */
-export async function patiently<T>(attempt: () => Promise<T>, forMs: number): Promise<T> {
+/**
+ * Retries a single call for the `--retry-for` period. It needs no abort signal, because Ctrl-C ends the
+ * process.
+ */
+export async function withRetry<T>(attempt: () => Promise<T>, forMs: number): Promise<T> {
   return await retry(attempt, { forMs, clock: systemClock, signal: NEVER });
 }

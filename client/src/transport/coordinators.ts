@@ -31,12 +31,12 @@ export class Coordinator {
     this.url = url;
   }
 
-  responded(): void {
+  onResponse(): void {
     this.#failures = 0;
     this.avoidUntilMs = 0;
   }
 
-  failed(nowMs: number): void {
+  onFailure(nowMs: number): void {
     // All requests in flight fail when a coordinator dies. They count as one failure.
     if (this.avoidUntilMs > nowMs) return;
     this.avoidUntilMs = nowMs + Math.min(AVOID_MS_MAX, AVOID_MS_FIRST * 2 ** this.#failures++);

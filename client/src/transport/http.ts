@@ -33,7 +33,7 @@ export interface Call {
   readonly mayBeMissing?: boolean;
 }
 
-/** Not public: the session's way to get an error at once that it can handle itself. */
+/** Internal. `isFinal` lets the session receive an error that it can handle itself, without retries. */
 export interface SendOptions extends RequestOptions {
   readonly isFinal?: (error: CircletError) => boolean;
 }
@@ -81,8 +81,8 @@ export class Http {
     const order = this.#coordinators.order(this.#now());
     const unreachable = new Map<string, string>();
     let anySent = false;
-    // What a coordinator said explains a failure better than another URL's silence.
-    let responded: CircletError | undefined;
+    // A coordinator's error response explains a failure better than another URL's being unreachable.
+    let lastResponseError: CircletError | undefined;
     for (let attempt = 1; ; attempt++) {
       const coordinator = order[(attempt - 1) % order.length] as (typeof order)[number];
       const base = coordinator.url;
@@ -93,18 +93,18 @@ export class Http {
       try {
         const request = { method, base, path, headers, body, timeoutMs, signal };
         const response = await this.#options.transport.send(request);
-        coordinator.responded();
+        coordinator.onResponse();
         if (response.status < 400 || (response.status === 404 && call.mayBeMissing))
           return { ...response, afterUnknown: progress.mayBeApplied };
         error = responseError(response, isWrite);
-        responded = error;
+        lastResponseError = error;
         progress.mayBeApplied ||= error.outcome === 'unknown';
       } catch (thrown) {
         const sent = !(thrown instanceof TransportError) || thrown.sent;
         progress.mayBeApplied ||= isWrite && sent;
         if (signal?.aborted) throw abortError(signal);
         if (!(thrown instanceof TransportError)) throw thrown;
-        coordinator.failed(this.#now());
+        coordinator.onFailure(this.#now());
         anySent ||= sent;
         unreachable.set(base, `${base}: ${thrown.message}`);
         const code = anySent ? 'no_response' : 'unreachable';
@@ -115,7 +115,7 @@ export class Http {
       if (options.isFinal?.(error)) throw error;
       if (failsOver) continue;
       const delayMs = this.retry.delayMs(attempt, error.retryAfterMs);
-      if (delayMs === undefined) throw error.code === 'unreachable' ? (responded ?? error) : error;
+      if (delayMs === undefined) throw error.code === 'unreachable' ? (lastResponseError ?? error) : error;
       await pause(delayMs, signal);
     }
   }

@@ -1,6 +1,8 @@
 /** One HTTP exchange. Failover, retries and authentication happen above it. */
 export interface Transport {
-  /** Resolves with a response of any status. Rejects with a TransportError when there is no whole response. */
+  /**
+   * Resolves with a response of any status. Rejects with a TransportError when there is no complete response.
+   */
   send(request: TransportRequest): Promise<TransportResponse>;
 }
 
@@ -55,13 +57,13 @@ export function reasonOf(code: string): string | undefined {
 }
 
 export function concat(chunks: readonly Uint8Array[]): Uint8Array {
-  const whole = new Uint8Array(chunks.reduce((sum, chunk) => sum + chunk.length, 0));
+  const joined = new Uint8Array(chunks.reduce((sum, chunk) => sum + chunk.length, 0));
   let at = 0;
   for (const chunk of chunks) {
-    whole.set(chunk, at);
+    joined.set(chunk, at);
     at += chunk.length;
   }
-  return whole;
+  return joined;
 }
 
 /** Far above the largest response of a coordinator. It keeps another server at that address from exhausting memory. */

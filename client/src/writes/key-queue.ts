@@ -6,10 +6,12 @@ export class KeyQueue {
 
   /** A task joins the queues of all its keys in one step, so two tasks cannot wait for each other. */
   async run<T>(keys: readonly string[], signal: AbortSignal | undefined, task: () => Promise<T>): Promise<T> {
-    const turn = Promise.all(new Set(keys.flatMap((key) => this.#tails.get(key) ?? [])));
-    const result = abortable(turn, signal).then(task);
-    // An aborted task ends before its turn, and its successors still have to wait for that turn.
-    const tail: Promise<void> = Promise.allSettled([turn, result]).then(() => this.#leave(keys, tail));
+    const predecessors = Promise.all(new Set(keys.flatMap((key) => this.#tails.get(key) ?? [])));
+    const result = abortable(predecessors, signal).then(task);
+    // An aborted task ends early, but its successors must still wait for its predecessors.
+    const tail: Promise<void> = Promise.allSettled([predecessors, result]).then(() =>
+      this.#leave(keys, tail),
+    );
     for (const key of keys) this.#tails.set(key, tail);
     return await result;
   }

@@ -9,7 +9,7 @@ export interface Lease {
 }
 
 /**
- * Numbers writes so that retries are safe, within the server's rules (docs/http-api.md, "Keys that are written often"):
+ * Numbers writes so that retries are safe, within the server's rules (docs/reference/http-api.md, "Keys that are written often"):
  *
  * - A key stores an entry for each of its writers, so all clients of a process share the same few writer names.
  * - A writer may have one write of a key in flight, so a second concurrent write of that key takes the next name.

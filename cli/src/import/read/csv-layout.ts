@@ -34,8 +34,8 @@ interface Row {
   readonly fields: Fields;
 }
 
-/** The beginning of the file in one dialect. */
-interface Reading {
+/** The beginning of the file, parsed with one candidate dialect. */
+interface Candidate {
   readonly dialect: Dialect;
   /** Without blank rows. */
   readonly rows: readonly Row[];
@@ -59,7 +59,7 @@ export function findLayout(
   const declarations = declared === undefined ? 0 : 1;
   const firstLine = options.headerLine ?? 1 + declarations;
   const { offset, withText } = skipLines(head, firstLine - 1);
-  const read = (separator: string, trim: boolean): Reading => {
+  const read = (separator: string, trim: boolean): Candidate => {
     const dialect = { separator, trim, quotes: options.quotes ?? true };
     const splitter = new Splitter({ dialect, bytesMax, firstLine });
     const pieces = [...splitter.push(head.subarray(offset)), ...(complete ? splitter.end() : [])];
@@ -73,16 +73,16 @@ export function findLayout(
     }
     return { dialect, rows, header: undefined };
   };
-  const readings = [...new Set([usual, ...(given === undefined ? SEPARATORS : [])])].map((separator) =>
+  const candidates = [...new Set([usual, ...(given === undefined ? SEPARATORS : [])])].map((separator) =>
     options.trim === undefined
       ? withOrWithoutSpaces(read(separator, false), read(separator, true), options)
       : read(separator, options.trim),
   );
 
-  const chosen = choose(readings, usual);
+  const chosen = choose(candidates, usual);
   if (chosen?.header === undefined) {
-    if (!complete && readings.some(({ rows }) => rows.length <= TITLE_ROWS_MAX)) return undefined;
-    throw new InputError(whyNoHeader(readings, options));
+    if (!complete && candidates.some(({ rows }) => rows.length <= TITLE_ROWS_MAX)) return undefined;
+    throw new InputError(whyNoHeader(candidates, options));
   }
   const { dialect, header, rows } = chosen;
   const names = header.fields;
@@ -94,9 +94,9 @@ export function findLayout(
         `If that line names the columns, give --header-line ${header.line}`,
     );
   }
-  const twice = names.find((name, i) => name !== '' && names.indexOf(name) !== i);
-  if (twice !== undefined)
-    throw new InputError(`two columns are named "${twice}" on line ${header.line}. Rename one`);
+  const duplicate = names.find((name, i) => name !== '' && names.indexOf(name) !== i);
+  if (duplicate !== undefined)
+    throw new InputError(`two columns are named "${duplicate}" on line ${header.line}. Rename one`);
   if (options.value !== undefined && !names.includes(options.value))
     throw new InputError(noColumn(options.value, names));
   const titleLines = Math.max(0, withText - declarations) + rows.length;
@@ -104,7 +104,10 @@ export function findLayout(
   return { dialect, names, headerLine: header.line, titleLines, blankLines };
 }
 
-/** Where the line after the first `count` begins, and how many of those have text. Quotes mean nothing in a title. */
+/**
+ * Returns the offset after the first `count` lines, and how many of them have text. Quotes mean nothing in a
+ * title.
+ */
 export function skipLines(
   head: Buffer,
   count: number,
@@ -119,7 +122,7 @@ export function skipLines(
 }
 
 /** Spaces are data, unless the header has them at every separator or the named columns are found only without them. */
-function withOrWithoutSpaces(kept: Reading, trimmed: Reading, { key, value }: LayoutOptions): Reading {
+function withOrWithoutSpaces(kept: Candidate, trimmed: Candidate, { key, value }: LayoutOptions): Candidate {
   if (trimmed.header === undefined) return kept;
   if (kept.header === undefined || trimmed.header.line < kept.header.line) return trimmed;
   const names = kept.header.fields;
@@ -133,9 +136,9 @@ function withOrWithoutSpaces(kept: Reading, trimmed: Reading, { key, value }: La
   return spaced ? trimmed : kept;
 }
 
-function choose(readings: readonly Reading[], usual: string): Reading | undefined {
-  const line = Math.min(...readings.map(({ header }) => header?.line ?? Infinity));
-  const [first, second] = readings.filter(({ header }) => header?.line === line);
+function choose(candidates: readonly Candidate[], usual: string): Candidate | undefined {
+  const line = Math.min(...candidates.map(({ header }) => header?.line ?? Infinity));
+  const [first, second] = candidates.filter(({ header }) => header?.line === line);
   if (first !== undefined && second !== undefined && first.dialect.separator !== usual) {
     const [a, b] = [first, second].map(({ dialect }) => separatorName(dialect.separator));
     throw new InputError(`the separator of line ${line} may be ${a} or ${b}. Give --separator`);
@@ -147,8 +150,8 @@ function filled(fields: Fields): number {
   return typeof fields === 'string' ? 1 : fields.filter((field) => !isBlank(field)).length;
 }
 
-function whyNoHeader(readings: readonly Reading[], { key, headerLine }: LayoutOptions): string {
-  const [likeliest] = readings
+function whyNoHeader(candidates: readonly Candidate[], { key, headerLine }: LayoutOptions): string {
+  const [likeliest] = candidates
     .flatMap(({ rows }) => rows.slice(0, 1))
     .toSorted((a, b) => filled(b.fields) - filled(a.fields));
   if (likeliest === undefined) {

@@ -72,7 +72,7 @@ export class CsvTable implements RecordReader {
     return records;
   }
 
-  /** Rows that are well formed, but suggest that the file means something else. */
+  /** Warns of rows that are well formed but suggest a wrong header line or wrong quoting. */
   #warnOfMisreading({ line, lastLine, bytes }: Piece, fields: readonly string[], number: number): void {
     const { names, dialect } = this.#layout;
     const keyName = names[this.#keyAt] ?? '';
@@ -102,7 +102,7 @@ export class CsvTable implements RecordReader {
       : lines;
   }
 
-  /** What is to be stored, or why it cannot be. */
+  /** Returns the key and value to store, or the reason why the row is malformed. */
   #make(fields: readonly string[], line: number) {
     const key = fields[this.#keyAt] ?? '';
     const fault = this.#widthFault(fields, line) ?? keyFault(key);

@@ -7,7 +7,10 @@ export type Fields = readonly string[] | string;
 
 const LINE_FEED = Buffer.from('\n');
 
-/** The fields of each piece. The well-formed pieces share one call of the parser, which costs ten rows' time to set up. */
+/**
+ * Returns the fields of each piece. Well-formed pieces share one call of the parser, whose setup costs as
+ * much as ten rows.
+ */
 export function parseRows(pieces: readonly Piece[], dialect: Dialect): Fields[] {
   const faults = pieces.map(faultOf);
   const rows = pieces.filter((piece, i) => faults[i] === undefined && piece.bytes.length > 0);
@@ -47,7 +50,10 @@ export function isBlank(field: string): boolean {
   return field.trim() === '';
 }
 
-/** Returns what writes a row as a JSON object, all values strings: whether 007 is a number is not for an import to guess. */
+/**
+ * Returns a function that writes a row as a JSON object. All values stay strings: an import must not guess
+ * whether 007 is a number.
+ */
 export function rowWriter(names: readonly string[]): (fields: readonly string[]) => string {
   // Written by hand: an object would put columns with whole numbers for names first, and lose one called __proto__.
   const columns = names.flatMap((name, at) =>

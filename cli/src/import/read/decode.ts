@@ -109,7 +109,7 @@ function markOf(head: Buffer, given: string | undefined): { encoding: string; le
   return undefined;
 }
 
-/** In these any bytes are valid, so only the look of the bytes can show that the file is really UTF-8. */
+/** Encodings in which any bytes are valid, so only a heuristic can show that the file is really UTF-8. */
 const SINGLE_BYTE = /^(windows-|iso-8859-|koi8-|ibm866|macintosh|x-mac-)/;
 
 class Conversion {
@@ -161,7 +161,7 @@ class Conversion {
     if (this.#evidence === undefined) return;
     const { valid, invalid, firstValidLine, firstInvalidLine } = this.#evidence;
     const { encoding } = this.#options;
-    // A file that is mostly UTF-8 is UTF-8 with damaged records, and those fail alone.
+    // A file that is mostly valid UTF-8 is accepted, and only its corrupt records fail.
     if (encoding === undefined && invalid > 0 && invalid >= valid) {
       throw new InputError(
         `line ${firstInvalidLine} is not valid UTF-8. Name the file's encoding, such as --encoding windows-1252 ` +

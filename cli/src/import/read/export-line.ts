@@ -13,7 +13,7 @@ export const EXPORT_LINE_BYTES_MAX = 64 * 1024 * 1024;
 export const NOT_AN_EXPORT = 'not a line that "circlet export" wrote; for other records, give --key';
 
 type Fields = Readonly<Record<string, unknown>>;
-type Made = Pick<ImportRecord, 'key' | 'value' | 'contentType' | 'exported'>;
+type ParsedLine = Pick<ImportRecord, 'key' | 'value' | 'contentType' | 'exported'>;
 
 const VALUE_FIELDS = ['contentType', 'meta', 'ttlSeconds', 'value', 'valueText', 'valueBase64'];
 const SINGLE_FIELDS = ['key', ...VALUE_FIELDS];
@@ -21,8 +21,8 @@ const SIBLINGS_FIELDS = ['key', 'siblings'];
 
 class Malformed extends Error {}
 
-/** What to store for the line, or why it cannot be stored. */
-export function readExportLine(bytes: Buffer): Made | string {
+/** Returns what to store for the line, or the reason why it is malformed. */
+export function readExportLine(bytes: Buffer): ParsedLine | string {
   try {
     if (!isUtf8(bytes)) throw new Malformed('not valid UTF-8, or cut off within a character');
     const text = bytes.toString();
@@ -30,7 +30,7 @@ export function readExportLine(bytes: Buffer): Made | string {
     if (line === undefined) {
       throw new Malformed(
         text.startsWith('{"key":')
-          ? 'not valid JSON: the line is cut off or damaged, so the export is not whole'
+          ? 'not valid JSON: the line is truncated or corrupt, so the export is incomplete'
           : 'not valid JSON',
       );
     }
@@ -42,7 +42,9 @@ export function readExportLine(bytes: Buffer): Made | string {
   }
 }
 
-/** What is lost of an exported line when only its `value` is stored. Nothing for any other record. */
+/**
+ * Lists what an exported line loses if only its `value` is stored. The list is empty for any other record.
+ */
 export function lostWithValueAlone(bytes: Buffer): string[] {
   const line = parsed(bytes.toString());
   if (!isExportLine(line)) return [];
@@ -56,7 +58,7 @@ export function lostWithValueAlone(bytes: Buffer): string[] {
     TTLs: ttlSeconds !== undefined,
     'exact bytes': valueText !== undefined || (isString && isJsonType(String(contentType))),
   };
-  return Object.entries(lost).flatMap(([what, isLost]) => (isLost ? [what] : []));
+  return Object.entries(lost).flatMap(([aspect, isLost]) => (isLost ? [aspect] : []));
 }
 
 function isExportLine(line: unknown): line is Fields & { readonly key: string } {
@@ -64,7 +66,7 @@ function isExportLine(line: unknown): line is Fields & { readonly key: string } 
   return typeof line['contentType'] === 'string' || Array.isArray(line['siblings']);
 }
 
-function recordOf(line: Fields & { readonly key: string }, text: string): Made {
+function recordOf(line: Fields & { readonly key: string }, text: string): ParsedLine {
   const { key, siblings, siblingsOmitted } = line;
   if (siblingsOmitted !== undefined) {
     throw new Malformed(
@@ -131,7 +133,7 @@ function isMeta(meta: unknown): meta is Record<string, string> {
 function bytesOf({ value, valueText, valueBase64 }: Fields, text: string, contentType: string): Buffer {
   if (valueBase64 !== undefined) {
     if (value !== undefined || valueText !== undefined)
-      throw new Malformed('"valueBase64" stands beside another value');
+      throw new Malformed('"valueBase64" cannot be combined with another value');
     const bytes = typeof valueBase64 === 'string' ? Buffer.from(valueBase64, 'base64') : undefined;
     // The decoder skips what is not base64.
     if (bytes === undefined || bytes.toString('base64') !== valueBase64)

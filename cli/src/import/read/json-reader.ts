@@ -6,7 +6,7 @@ import { type AnyRecord, RECORD_BYTES_MAX, type RecordReader } from './record.ts
 import type { Remarks } from '../report/remarks.ts';
 import { type Piece, Splitter } from './splitter.ts';
 
-/** Reads JSON records that say themselves what to store, so that no `--key` is needed. */
+/** Reads JSON records that contain their own key and value, so that no `--key` is needed. */
 export interface KeylessReader {
   /** The longest record that it accepts. */
   readonly recordBytesMax: number;
@@ -14,12 +14,12 @@ export interface KeylessReader {
    * `json` is valid UTF-8, but not checked to be JSON. The result is undefined for a line that is no record, which
    * then takes no number. An InputError ends the import.
    */
-  read(json: Buffer, place: { readonly number: number; readonly line: number }): AnyRecord | undefined;
+  read(json: Buffer, position: { readonly number: number; readonly line: number }): AnyRecord | undefined;
 }
 
 export interface JsonOptions {
   readonly records: JsonFields | KeylessReader;
-  /** Do not take it for NDJSON, however it begins. */
+  /** Never treat the input as NDJSON, however it begins. */
   readonly array?: boolean;
   readonly recordBytesMax?: number;
 }
@@ -28,7 +28,7 @@ export interface JsonOptions {
 const NOT_LINES = /^\s*(?:\[\s*(?:[[{\]]|$)|\{ *[\r\n]+[ \t]+")/;
 const UNDECIDED = /^\s*(?:[[{]\s*)?$/;
 
-/** Reads NDJSON, a JSON array, or indented objects one after another. The beginning of the input tells which. */
+/** Reads NDJSON, a JSON array, or consecutive indented objects. The beginning of the input decides which. */
 export class JsonReader implements RecordReader {
   readonly #options: JsonOptions;
   readonly #remarks: Remarks;

@@ -2,7 +2,7 @@ import { isObject } from '@circlet/client/shape.ts';
 import { type FieldPath, fieldAt, parseFieldPath, rawField } from '../fields.ts';
 import { JSON_TYPE, TEXT_TYPE, keyFault } from './record.ts';
 
-interface Made {
+interface KeyAndValue {
   readonly key: string;
   readonly value: Buffer;
   readonly contentType: string;
@@ -26,8 +26,8 @@ export class JsonFields {
     this.#valuePath = value === undefined ? undefined : parseFieldPath(value);
   }
 
-  /** What is to be stored of these bytes of UTF-8, or why they cannot be. */
-  make(bytes: Buffer): Made | string {
+  /** Returns the key and value to store for a UTF-8 record, or the reason why it is malformed. */
+  make(bytes: Buffer): KeyAndValue | string {
     const json = bytes.toString();
     let record: unknown;
     try {
@@ -57,13 +57,13 @@ export class JsonFields {
   /** A whole number is written plainly, so that `1.0` and `1` are one key. Any other keeps the spelling of the file. */
   #numericKey(value: number, json: string, bytes: Buffer): string {
     const plain = String(value);
-    const whole = Number.isSafeInteger(value);
-    if (whole && !MAY_ROUND.test(json)) return plain;
+    const isInteger = Number.isSafeInteger(value);
+    if (isInteger && !MAY_ROUND.test(json)) return plain;
     const spelled = String(rawField(bytes, this.keyPath));
-    return whole && significantDigits(plain) === significantDigits(spelled) ? plain : spelled;
+    return isInteger && significantDigits(plain) === significantDigits(spelled) ? plain : spelled;
   }
 
-  /** For a response of an API, such as `{"data": [...]}`. */
+  /** Returns advice if the records seem to be wrapped, as in an API response such as `{"data": [...]}`. */
   #wrapperAdvice(record: unknown): string {
     if (Array.isArray(record)) return fieldAt(record[0], this.keyPath) === undefined ? '' : ARRAY_ADVICE;
     if (!isObject(record)) return '';

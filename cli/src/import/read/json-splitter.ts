@@ -40,7 +40,7 @@ export class JsonSplitter {
   #line = 1;
   #indent = 0;
   #atLineStart = true;
-  /** Of the record being read; undefined between records. */
+  /** Where the current record began. Undefined between records. */
   #began: { readonly line: number; readonly indent: number } | undefined;
   #lastLine = 1;
 

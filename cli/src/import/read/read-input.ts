@@ -60,7 +60,7 @@ async function* chunksOf(
   }
   try {
     const isFile = source.totalBytes !== undefined;
-    // A first pass finds a wrong encoding or a cut gzip before any record is stored.
+    // A first pass finds a wrong encoding or truncated gzip data before any record is stored.
     if (isFile) await drain(decode(source.bytes(halted), { encoding, judge: 'late' }, new Remarks()));
     let bytesBefore = 0;
     for await (const text of decode(counted(), { encoding, judge: isFile ? 'never' : 'early' }, remarks)) {

@@ -1,9 +1,9 @@
 import { nameFault } from '../../support/names.ts';
 
-/** What the readers make of the input: records to store, and those that cannot be. */
+/** A well-formed record of the input, ready to be stored. */
 export interface ImportRecord {
   readonly kind: 'record';
-  /** Its place in the input, from 1, malformed ones counted too. */
+  /** The position in the input, from 1. Malformed records count too. */
   readonly number: number;
   readonly line: number;
   readonly key: string;
@@ -11,7 +11,7 @@ export interface ImportRecord {
   readonly contentType: string;
   /** The record as JSON, which the errors file repeats so that it can be imported again. */
   readonly source: Buffer;
-  /** Of a line of an export: all siblings of the key. `value` and `contentType` are those of the first. */
+  /** For a line of an export, all siblings of the key. `value` and `contentType` are those of the first. */
   readonly exported?: { readonly puts: readonly Put[]; readonly deletes: number };
 }
 
@@ -20,7 +20,7 @@ export interface Put {
   readonly value: Buffer;
   readonly contentType: string;
   readonly meta?: Readonly<Record<string, string>>;
-  /** 0 for a value that stays; undefined leaves it to the bucket. */
+  /** 0 for no expiry. Undefined uses the bucket's TTL. */
   readonly ttlSeconds?: number;
 }
 
@@ -28,7 +28,7 @@ export function putsOf(record: ImportRecord): readonly Put[] {
   return record.exported?.puts ?? [record];
 }
 
-/** Of a key that was exported with several siblings. */
+/** Returns whether the record is a key that was exported with several siblings. */
 export function hasSiblings({ exported }: ImportRecord): boolean {
   return exported !== undefined && exported.puts.length + exported.deletes > 1;
 }
@@ -61,7 +61,7 @@ export const RECORD_BYTES_MAX = 4 * 1024 * 1024;
 export const JSON_TYPE = 'application/json';
 export const TEXT_TYPE = 'text/plain; charset=utf-8';
 
-/** Why a value cannot be a key, or undefined. */
+/** Returns why the string is not a valid key, or undefined. */
 export function keyFault(key: string): string | undefined {
   return nameFault('key', key);
 }

@@ -10,7 +10,7 @@ export interface Source {
   close(): Promise<void>;
 }
 
-/** Large enough to be rare among the costs of a record, small next to what is in flight. */
+/** Large enough to make the cost per read negligible, and small compared with the records in flight. */
 export const CHUNK_BYTES = 64 * 1024;
 
 export async function openSource(path: string): Promise<Source> {
@@ -69,7 +69,7 @@ async function* pipeBytes(
   halted: AbortSignal,
 ): AsyncGenerator<Buffer> {
   if (halted.aborted) return;
-  // A pipe on which nothing comes would otherwise hold up the end.
+  // An idle pipe would otherwise block the shutdown.
   const onHalt = (): unknown => stream.destroy();
   halted.addEventListener('abort', onHalt, { once: true });
   try {

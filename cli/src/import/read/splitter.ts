@@ -2,7 +2,7 @@ import { RecordBytes } from './record-bytes.ts';
 
 /** The bytes of one record. */
 export interface Piece {
-  /** Of the record's first line, from 1. */
+  /** The number of the record's first line, from 1. */
   readonly line: number;
   readonly lastLine: number;
   readonly bytes: Buffer;
@@ -105,7 +105,7 @@ export class Splitter {
     return pieces;
   }
 
-  /** What is left when the input ends without a line end. */
+  /** Returns the last record if the input ends without a line end. */
   end(): Piece[] {
     if (this.#state === 'quoted') this.#fault ??= `field ${this.#field} has no closing quote`;
     return this.#record.isEmpty ? [] : [this.#finish()];

@@ -12,7 +12,9 @@ export class Utf8Evidence {
   /** The beginning of a character that the next chunk may complete. */
   #rest: Buffer = Buffer.alloc(0);
   #lineFeeds = 0;
-  /** Those before the first line feed: they number the lines of a file that has none. */
+  /**
+   * The carriage returns before the first line feed. They number the lines of a file that has no line feeds.
+   */
   #returns = 0;
 
   push(chunk: Buffer): void {

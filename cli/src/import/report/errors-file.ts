@@ -6,8 +6,8 @@ import { type OutputFile, openOutputFile } from '../../output/output-file.ts';
 import type { AnyRecord } from '../read/record.ts';
 
 /**
- * The failed records, one JSON object a line. `input` is the record as JSON, so that
- * `jq -r .input FILE | circlet import BUCKET - --format ndjson --key ...` tries them again under the same names.
+ * One line of the errors file. `input` is the record as JSON, so that `jq -r .input FILE | circlet import
+ * BUCKET - --format ndjson --key ...` retries it with the same idempotency key.
  */
 export interface ErrorEntry {
   readonly line: number;
@@ -21,7 +21,7 @@ export interface ErrorEntry {
   readonly input: string;
 }
 
-/** No error: the record was malformed, and nothing was sent. */
+/** Describes a failed record. Without `error`, the record was malformed and nothing was sent. */
 export function errorEntry(record: AnyRecord, error: CircletError | undefined): ErrorEntry {
   return {
     line: record.line,
@@ -36,7 +36,7 @@ export function errorEntry(record: AnyRecord, error: CircletError | undefined): 
   };
 }
 
-/** Appears on `commit`. Until then an earlier file of its name stays as it was. */
+/** The file of `--errors`. An earlier file of the same name stays intact until `commit`. */
 export class ErrorsFile implements AsyncDisposable {
   readonly #file: OutputFile;
   #lines: string[] = [];

@@ -1,7 +1,13 @@
 import { expect, test } from 'vitest';
-import { type Reading, Speed, progressLine } from './progress.ts';
+import { type Progress, Speed, progressLine } from './progress.ts';
 
-const reading: Reading = { settled: 84_210, failed: 0, position: 610, totalBytes: 1_000, trouble: undefined };
+const reading: Progress = {
+  settled: 84_210,
+  failed: 0,
+  position: 610,
+  totalBytes: 1_000,
+  trouble: undefined,
+};
 
 test('with a known end: a bar, percent, rate and the time left', () => {
   expect(progressLine(reading, { records: 4_120.4, bytes: 39 }, 5_000, 10)).toBe(

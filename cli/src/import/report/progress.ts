@@ -1,8 +1,8 @@
 import { formatDuration } from '../../output/duration.ts';
 import { formatBytes, formatCount } from '../../output/human.ts';
 
-/** How far an import is, as text. Time is passed in: nothing here waits. */
-export interface Reading {
+/** A snapshot of the progress of an import or export. */
+export interface Progress {
   readonly settled: number;
   readonly failed: number;
   readonly position: number;
@@ -10,7 +10,7 @@ export interface Reading {
   readonly trouble: string | undefined;
 }
 
-/** The last ten seconds tell the rate: long enough to be calm, short enough to show that something has changed. */
+/** The window over which rates are averaged: long enough to be steady, short enough to show a change. */
 const WINDOW_MS = 10_000;
 
 export class Speed {
@@ -20,8 +20,8 @@ export class Speed {
     this.#samples = [{ atMs: startMs, settled: 0, position: 0 }];
   }
 
-  /** Records and bytes of input a second, over the window that ends now. */
-  at(nowMs: number, { settled, position }: Reading): { records: number; bytes: number } {
+  /** Adds a sample, and returns the records and input bytes per second over the window. */
+  at(nowMs: number, { settled, position }: Progress): { records: number; bytes: number } {
     this.#samples.push({ atMs: nowMs, settled, position });
     while ((this.#samples[1]?.atMs ?? nowMs) <= nowMs - WINDOW_MS) this.#samples.shift();
     const [first] = this.#samples;
@@ -33,12 +33,12 @@ export class Speed {
 
 /** `cities.ndjson [######----]  61%  84,210 records  4,120/s  ETA 12s  3 failed  retrying: overloaded` */
 export function progressLine(
-  reading: Reading,
+  progress: Progress,
   rate: { records: number; bytes: number },
   elapsedMs: number,
   barWidth: number,
 ): string {
-  const { settled, failed, position, totalBytes, trouble } = reading;
+  const { settled, failed, position, totalBytes, trouble } = progress;
   const fraction =
     totalBytes === undefined || totalBytes === 0 ? undefined : Math.min(1, position / totalBytes);
   const parts: string[] = [];

@@ -12,7 +12,7 @@ export interface InputSummary {
   readonly titleLines: number;
   /** Sentences for the user, without the final period: what was skipped or assumed. Empty for a plain file. */
   readonly notes: readonly string[];
-  /** The same, for what may not be what the user wants. */
+  /** Like `notes`, for assumptions that may be wrong. */
   readonly warnings: readonly string[];
 }
 

@@ -20,9 +20,9 @@ test('numbers, rates and codes, and no claim about what was there before', () =>
   tally.read = 1_203;
   tally.stored = 1_200;
   tally.bytes = 4_096;
-  for (const ms of [1, 2, 3, 4, 100]) tally.acknowledged(ms);
-  for (const code of ['overloaded', 'overloaded', 'value_too_large']) tally.error(code);
-  for (let i = 0; i < 3; i++) tally.failure(i === 0 ? 'value_too_large' : 'malformed');
+  for (const ms of [1, 2, 3, 4, 100]) tally.recordSuccess(ms);
+  for (const code of ['overloaded', 'overloaded', 'value_too_large']) tally.recordError(code);
+  for (let i = 0; i < 3; i++) tally.recordFailure(i === 0 ? 'value_too_large' : 'malformed');
   const document = report(tally);
   expect(document).toMatchObject({
     stored: 1_200,

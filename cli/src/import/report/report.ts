@@ -4,7 +4,7 @@ import { forStdout } from '../../output/terminal.ts';
 import type { Ending } from '../importer.ts';
 import type { Tally } from './tally.ts';
 
-/** What an import did, as one JSON document and as text. Nothing is claimed that the cluster did not say. */
+/** The result of an import, printed as JSON or as text. It reports only what the cluster confirmed. */
 export interface Report {
   readonly bucket: string;
   readonly source: string;
@@ -12,9 +12,9 @@ export interface Report {
   readonly ending: Ending['kind'] | 'unreadable';
   readonly records: number;
   readonly stored: number;
-  /** Those of the stored records that a read found there already. */
+  /** Stored records that a read found already present. */
   readonly unchanged: number;
-  /** Keys that `--if-absent` left alone; without it, nobody looked. */
+  /** Keys that `--if-absent` skipped. Null without that option, because nothing was checked. */
   readonly alreadyThere: number | null;
   readonly failed: number;
   readonly skipped: number;
@@ -83,7 +83,10 @@ export function formatReport(report: Report, { replace = false } = {}): string {
   ];
   if (report.skipped > 0) rows.push(['skipped', formatCount(report.skipped)]);
   if (report.unsettled > 0)
-    rows.push(['unsettled', `${formatCount(report.unsettled)} read, but neither stored nor failed for sure`]);
+    rows.push([
+      'unsettled',
+      `${formatCount(report.unsettled)} read, but not known to be stored or to have failed`,
+    ]);
   if (report.repeatedKeys > 0) {
     rows.push([
       'repeated keys',
@@ -97,9 +100,7 @@ export function formatReport(report: Report, { replace = false } = {}): string {
   const { p50, p99, max } = report.latencyMs;
   rows.push([
     'latency',
-    p50 === null
-      ? '-'
-      : `p50 ${ms(p50)}  p99 ${ms(p99)}  max ${ms(max)} a request, waits between attempts aside`,
+    p50 === null ? '-' : `p50 ${ms(p50)}  p99 ${ms(p99)}  max ${ms(max)} per request, excluding retry waits`,
   ]);
   rows.push(
     ['retries', formatCount(report.retries)],
@@ -112,7 +113,7 @@ export function formatReport(report: Report, { replace = false } = {}): string {
 function alreadyThere({ alreadyThere: present, unchanged }: Report, replace: boolean): string {
   if (replace) return `${formatCount(unchanged)} unchanged; other values were replaced`;
   if (present !== null) return `${formatCount(present)} with another value, left as they were`;
-  return 'not looked for: a repeated record is not stored twice; beside another value it becomes a sibling, unless --replace is given';
+  return 'not checked: a repeated record is not stored twice; beside another value it becomes a sibling, unless --replace is given';
 }
 
 function listed(counts: Readonly<Record<string, number>>): string {

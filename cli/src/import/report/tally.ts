@@ -1,50 +1,50 @@
 import { createHistogram } from 'node:perf_hooks';
 
-/** What has happened in an import so far. */
+/** The counters of a running import. */
 export class Tally {
   /** Records read from the input, malformed ones included. */
   read = 0;
-  /** Passed over because of `--skip`. */
+  /** Records skipped because of `--skip`. */
   skipped = 0;
-  /** Acknowledged by the cluster. Whether for the first time, a 204 does not tell. */
+  /** Records that the cluster acknowledged. A 204 does not distinguish a new write from a repeat. */
   stored = 0;
-  /** Those of the stored ones that a read found there already, so that nothing was written. */
+  /** Stored records that a read found already present, so that nothing was written. */
   unchanged = 0;
-  /** Those of the stored ones that may have expired since an earlier import, and that the token may not read. */
+  /** Stored records that may have expired since an earlier import, and that the token may not read back. */
   unchecked = 0;
-  /** Their keys had a value that was not this very write's, and were left alone (`--if-absent`). */
+  /** Records that `--if-absent` skipped because their key had a value from another write. */
   present = 0;
   failed = 0;
   /** Bytes of the values that were acknowledged. */
   bytes = 0;
-  /** Of the input; an estimate between the ends of chunks. */
+  /** Bytes of input consumed, interpolated within a chunk. */
   position = 0;
   retries = 0;
-  /** Records of a key that came before in the input: they become siblings, or with `--replace` the last wins. */
+  /** Records whose key came earlier in the input. They become siblings, or with `--replace` the last wins. */
   repeatedKeys = 0;
-  /** Every error answer, repeated later or not. */
+  /** All errors by code, including those that were retried. */
   readonly errors = new Map<string, number>();
-  /** What the failed records failed with. */
+  /** Failed records by the code of their final error. */
   readonly failures = new Map<string, number>();
-  /** The error that was last repeated, for the progress line; gone with the next success. */
+  /** The code of the last retried error, for the progress line. The next success clears it. */
   trouble: string | undefined;
-  /** Microseconds of each request that was acknowledged, waits between attempts not included. */
+  /** The latency of acknowledged requests in microseconds, without the waits between attempts. */
   readonly latency = createHistogram({ highest: 10 * 60_000_000, figures: 3 });
 
   get settled(): number {
     return this.skipped + this.stored + this.present + this.failed;
   }
 
-  acknowledged(latencyMs: number): void {
+  recordSuccess(latencyMs: number): void {
     this.latency.record(Math.max(1, Math.round(latencyMs * 1000)));
     this.trouble = undefined;
   }
 
-  error(code: string): void {
+  recordError(code: string): void {
     add(this.errors, code);
   }
 
-  failure(code: string): void {
+  recordFailure(code: string): void {
     this.failed++;
     add(this.failures, code);
   }

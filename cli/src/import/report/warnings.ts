@@ -5,12 +5,12 @@ import { lostWithValueAlone } from '../read/export-line.ts';
 import { type AnyRecord, hasSiblings, type ImportRecord } from '../read/record.ts';
 import { Sample } from '../read/sample.ts';
 import type { Tally } from './tally.ts';
-import { hidesSiblings, type Target } from '../target.ts';
+import { hidesSiblings, type TargetBucket } from '../target.ts';
 
 export interface WarningsOptions {
   readonly client: RawClient;
   readonly bucket: string;
-  readonly target: Target;
+  readonly target: TargetBucket;
   readonly tally: Tally;
   /** The import adds its values to those that are there. */
   readonly isAdding: boolean;
@@ -29,31 +29,32 @@ export class Warnings {
     this.#options = options;
   }
 
-  stored(record: ImportRecord): void {
+  onStored(record: ImportRecord): void {
     if (this.#options.isAdding) this.#sample.add(record);
     if (hasSiblings(record)) this.#withSiblings++;
     this.#countLost(record);
   }
 
-  failed(record: AnyRecord): void {
+  onFailed(record: AnyRecord): void {
     if (record.kind === 'malformed') this.#countLost(record);
   }
 
   #countLost({ source }: AnyRecord): void {
     if (!this.#options.isValueAlone) return;
-    for (const what of lostWithValueAlone(source)) this.#lost.set(what, (this.#lost.get(what) ?? 0) + 1);
+    for (const aspect of lostWithValueAlone(source))
+      this.#lost.set(aspect, (this.#lost.get(aspect) ?? 0) + 1);
   }
 
   /** Only an import that has finished spends a request on reading a sample of its keys. */
   async all(isFinished: boolean): Promise<string[]> {
     const { target, tally, bucket } = this.#options;
-    const lost = [...this.#lost].map(([what, count]) => `${what} (${plural(count, 'record')})`);
+    const lost = [...this.#lost].map(([aspect, count]) => `${aspect} (${plural(count, 'record')})`);
     const warnings = [
       isFinished && tally.read === 0 && 'the input holds no records, so nothing was imported.',
       isFinished &&
         tally.read > 0 &&
         tally.skipped === tally.read &&
-        `--skip passed over all ${plural(tally.read, 'record')}, so nothing was imported.`,
+        `--skip skipped all ${plural(tally.read, 'record')}, so nothing was imported.`,
       lost.length > 0 &&
         `this is an export, and --key key --value value drops its ${lost.join(', ')}. Leave out both options to import all of it.`,
       await this.#hiddenSiblings(),

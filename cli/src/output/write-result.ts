@@ -2,8 +2,8 @@ import type { WriteResult } from '@circlet/client/index.ts';
 import { Failure } from './failure.ts';
 import { writeJson } from './terminal.ts';
 
-/** What `put` and `delete` print with `-o json`. */
-export async function writeWritten(
+/** Prints the result of `put` or `delete` for `-o json`. */
+export async function printWriteResult(
   bucket: string,
   key: string,
   { context, etag }: WriteResult,

@@ -1,5 +1,5 @@
-/** So many at once and no more: `take` waits until there is room. */
-export class Slots {
+/** A counting semaphore that serves waiters in order. */
+export class Semaphore {
   #free: number;
   readonly #waiting: (() => void)[] = [];
 
@@ -7,7 +7,7 @@ export class Slots {
     this.#free = count;
   }
 
-  async take(): Promise<void> {
+  async acquire(): Promise<void> {
     if (this.#free > 0) {
       this.#free--;
       return;
@@ -15,9 +15,9 @@ export class Slots {
     await new Promise<void>((resolve) => this.#waiting.push(resolve));
   }
 
-  give(): void {
+  release(): void {
     const next = this.#waiting.shift();
-    // Handed on directly: whoever waits must not be overtaken.
+    // Hand the permit straight to the next waiter, so that a new caller cannot overtake it.
     if (next === undefined) this.#free++;
     else next();
   }

@@ -1,7 +1,10 @@
 import type { ChangeRequest } from '@circlet/api/changes.ts';
 import { usageFailure } from '../output/failure.ts';
 
-/** A change as words of the command line, checked before anything is sent: `join n4 n5`, `replace n1 n4`, `weight n2=3`. */
+/**
+ * Parses and validates a topology change given on the command line: `join n4 n5`, `replace n1 n4`,
+ * `weight n2=3`.
+ */
 export const VERBS = ['join', 'leave', 'replace', 'weight'] as const;
 export type Verb = (typeof VERBS)[number];
 
@@ -12,10 +15,10 @@ const WEIGHT_MAX = 64;
 export function changeFrom(verb: Verb, words: readonly string[]): ChangeRequest {
   if (verb === 'weight') return weightFrom(words);
   const names = words.map(checkedName);
-  const twice = names.find((name, i) => names.indexOf(name) !== i);
-  if (twice !== undefined) throw usageFailure(`"${twice}" is named twice: name each pod once.`);
+  const duplicate = names.find((name, i) => names.indexOf(name) !== i);
+  if (duplicate !== undefined) throw usageFailure(`"${duplicate}" is named twice: name each pod once.`);
   if (verb === 'replace' && names.length !== 2)
-    throw usageFailure('replace takes two names: the member that goes and the pod that comes.');
+    throw usageFailure('replace takes two names: the old member and the new pod.');
   if (names.length > NAMES_MAX)
     throw usageFailure(`${names.length} names are too many: ${verb} at most ${NAMES_MAX} at once.`);
   return { verb, names };
@@ -32,5 +35,5 @@ function weightFrom(words: readonly string[]): ChangeRequest {
 
 function checkedName(name: string): string {
   if (NAME.test(name)) return name;
-  throw usageFailure(`"${name}" is no name of a pod: those have lower-case letters, digits and dashes.`);
+  throw usageFailure(`"${name}" is not a valid pod name: use lower-case letters, digits and dashes.`);
 }
