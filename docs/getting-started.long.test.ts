@@ -78,13 +78,12 @@ it('every step of the getting-started page prints the output that the page shows
 });
 
 it.for([
-  ['python3 wish.py', 'piano'],
-  ['go run wish.go', 'tent'],
+  ['python3 wish.py', 'python3', 'piano'],
+  ['go run wish.go', 'go', 'tent'],
 ] as const)(
   'the example "%s" recreates a deleted key, merges siblings and replaces a single value',
   { timeout: 180_000 },
-  async ([command, wish], { skip }) => {
-    const [program = ''] = command.split(' ');
+  async ([command, program, wish], { skip }) => {
     skip(findProgram(program) === undefined, `${program} is not installed`);
     const key = `${cluster.url}/v1/kv/wishes/alice`;
     const put = (list: readonly string[]) => fetch(key, { method: 'PUT', body: JSON.stringify(list) });
