@@ -64,15 +64,15 @@ async function read(shouldContinue: () => boolean): Promise<readonly (readonly n
   return latencies.map((second) => second.toSorted((a, b) => a - b));
 }
 
-const quantile = (sorted: readonly number[], of: number) =>
-  sorted[Math.floor(sorted.length * of)] ?? Number.NaN;
+const quantile = (sorted: readonly number[], fraction: number) =>
+  sorted[Math.floor(sorted.length * fraction)] ?? Number.NaN;
 /**
  * Returns the median of the per-second quantiles, so that a brief stall of a shared machine is not blamed on
  * the store.
  */
-const medianQuantile = (bySecond: readonly (readonly number[])[], of: number) =>
+const medianQuantile = (bySecond: readonly (readonly number[])[], fraction: number) =>
   quantile(
-    bySecond.map((second) => quantile(second, of)).toSorted((a, b) => a - b),
+    bySecond.map((second) => quantile(second, fraction)).toSorted((a, b) => a - b),
     0.5,
   );
 const line = (name: string, latencies: readonly (readonly number[])[]) =>

@@ -25,7 +25,7 @@ export class FrameFuzzer {
   constructor(bus: MemoryBus, cluster: string, pods: readonly Address[], prng: Prng) {
     this.cluster = cluster;
     this.prng = prng;
-    this.transport = bus.connect(cluster, 'coordinator', 'liar');
+    this.transport = bus.connect(cluster, 'coordinator', 'fuzzer');
     for (const pod of pods)
       bus.connect(cluster, pod.role, pod.name).listen({
         frame: (bytes) => this.record(pod, bytes),
@@ -63,5 +63,5 @@ export class FrameFuzzer {
   }
 }
 
-const BOOT_PREFIX = 'lie';
+const BOOT_PREFIX = 'fuz';
 const FRAMES_PER_BOOT = 1_000;
