@@ -19,7 +19,7 @@ import {
   putValues,
   textAt,
 } from '../testing/client.ts';
-import { type LocalCluster, startLocalCluster } from '../src/local-cluster.ts';
+import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
 
 /**

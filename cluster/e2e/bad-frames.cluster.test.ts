@@ -7,7 +7,7 @@ import type { Message } from '@circlet/shared/protocol/message.ts';
 import { subjectOf } from '@circlet/shared/protocol/subjects.ts';
 import { NO_TOPOLOGY } from '@circlet/shared/ring/topology.ts';
 import { clientAt, nodes } from '../testing/client.ts';
-import { type LocalCluster, startLocalCluster } from '../src/local-cluster.ts';
+import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 import { NatsClient } from '../testing/nats-client.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
 

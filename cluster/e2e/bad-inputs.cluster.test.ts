@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { clientAt } from '../testing/client.ts';
-import { type LocalCluster, startLocalCluster } from '../src/local-cluster.ts';
+import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 
 let cluster: LocalCluster;
 let url: string;

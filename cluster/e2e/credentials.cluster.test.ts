@@ -9,7 +9,7 @@ import { subjectOf, undeliveredPrefix } from '@circlet/shared/protocol/subjects.
 import { connect, type NatsConnection, nkeyAuthenticator, nkeys } from '@nats-io/transport-node';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { clientAt, textOf } from '../testing/client.ts';
-import { type LocalCluster, startLocalCluster } from '../src/local-cluster.ts';
+import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 import { natsAuthorization } from '../src/nats-server.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
 

@@ -4,7 +4,7 @@ import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
 import { expect, it, onTestFinished } from 'vitest';
 import { circlet } from '../testing/circlet.ts';
 import { clientAt, textAt } from '../testing/client.ts';
-import { startLocalCluster } from '../src/local-cluster.ts';
+import { startLocalCluster } from '../testing/local-cluster.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
 
 it("a cluster's only founder that was replaced founds no second cluster when it restarts before all other pods", async () => {

@@ -2,7 +2,7 @@ import { must } from '@circlet/shared/assert.ts';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { circlet } from '../testing/circlet.ts';
 import { nodes, putValues, textAt } from '../testing/client.ts';
-import { type LocalCluster, startLocalCluster } from '../src/local-cluster.ts';
+import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 import { until } from '../testing/until.ts';
 
 const KEYS = 300;

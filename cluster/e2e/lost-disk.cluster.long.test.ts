@@ -6,7 +6,7 @@ import { must } from '@circlet/shared/assert.ts';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { changeStatus, clientAt, nodes, putValues, textAt } from '../testing/client.ts';
 import { Load } from '../testing/load.ts';
-import { type LocalCluster, startLocalCluster } from '../src/local-cluster.ts';
+import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
 
 const KEYS = 5_000;

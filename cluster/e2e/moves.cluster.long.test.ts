@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { circlet, circletOutput } from '../testing/circlet.ts';
 import { changeStatus, clientAt, nodes, putValues, textAt } from '../testing/client.ts';
 import { Load } from '../testing/load.ts';
-import { type LocalCluster, startLocalCluster } from '../src/local-cluster.ts';
+import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
 
 const KEYS = 2_000;

@@ -2,7 +2,7 @@ import type { QuorumOptions } from '@circlet/client/index.ts';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { circletOutput } from '../testing/circlet.ts';
 import { clientAt, failureOf, textAt } from '../testing/client.ts';
-import { startLocalCluster } from '../src/local-cluster.ts';
+import { startLocalCluster } from '../testing/local-cluster.ts';
 import { until } from '../testing/until.ts';
 
 async function startTestCluster(shape: Parameters<typeof startLocalCluster>[0]) {

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, it } from 'vitest';
 import { clientAt, nodes, textAt } from '../testing/client.ts';
-import { type LocalCluster, startLocalCluster } from '../src/local-cluster.ts';
+import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
 
 let cluster: LocalCluster;

@@ -8,7 +8,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { bundle } from '../../tools/scripts/build/bundle.ts';
 import { findProgram } from '../../tools/scripts/ensure-programs.ts';
 import { type CoordinatorProcess, startCoordinator } from '../testing/coordinator-process.ts';
-import { type LocalCluster, startLocalCluster } from '../src/local-cluster.ts';
+import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 
 /** The packaged coordinator on Deno and on Bun, each beside storage pods and a coordinator on Node. */
 const ROOT = join(import.meta.dirname, '../..');

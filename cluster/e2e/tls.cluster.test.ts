@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 import { selfSigned } from '@circlet/shared/testing/certificate.ts';
 import { nkeys } from '@nats-io/transport-node';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { type LocalCluster, startLocalCluster } from '../src/local-cluster.ts';
+import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 import { until } from '../testing/until.ts';
 
 /** A cluster configured like the Kubernetes components `https` and `nats-tls`. */

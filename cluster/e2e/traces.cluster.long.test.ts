@@ -9,7 +9,7 @@ import { type StoredSpan, TraceStore } from '../src/trace-viewer/trace-store.ts'
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { circlet, circletOutput } from '../testing/circlet.ts';
 import { clientAt, failureOf, nodes, preferenceList, textAt } from '../testing/client.ts';
-import { type LocalCluster, startLocalCluster } from '../src/local-cluster.ts';
+import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
 
 /** One trace from a client to SQLite, over real processes and a real bus. */

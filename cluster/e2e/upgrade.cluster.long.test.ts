@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { clientAt } from '../testing/client.ts';
 import { Load } from '../testing/load.ts';
-import { startLocalCluster } from '../src/local-cluster.ts';
+import { startLocalCluster } from '../testing/local-cluster.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
 
 const ROOT = join(import.meta.dirname, '../..');

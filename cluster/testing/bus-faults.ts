@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { clientAt, failureOf, nodes } from './client.ts';
-import type { LocalCluster } from '../src/local-cluster.ts';
+import type { LocalCluster } from './local-cluster.ts';
 import { until } from './until.ts';
 
 /** Faults of one NATS server under load, for a test and a benchmark. */

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { must } from '@circlet/shared/assert.ts';
-import type { LocalCluster } from '../src/local-cluster.ts';
+import type { LocalCluster } from './local-cluster.ts';
 
 const run = promisify(execFile);
 const CLI = join(import.meta.dirname, '../../cli/bin/circlet.mjs');

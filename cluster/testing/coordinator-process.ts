@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { Child } from '../src/child.ts';
 import { freePorts } from '../src/free-ports.ts';
 import { natsUrls } from '../src/layout.ts';
-import type { LocalCluster } from '../src/local-cluster.ts';
+import type { LocalCluster } from './local-cluster.ts';
 
 /** One more coordinator for a local cluster, started by any command line. */
 export interface CoordinatorProcess {

@@ -4,7 +4,7 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { circlet } from '@circlet/cluster/testing/circlet.ts';
 import { clientAt, textAt } from '@circlet/cluster/testing/client.ts';
-import { type LocalCluster, startLocalCluster } from '@circlet/cluster/local-cluster.ts';
+import { type LocalCluster, startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
 import { untilSucceeds } from '@circlet/cluster/testing/until.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { BATCH_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';

@@ -4,7 +4,7 @@ import {
   replaceUnderLoad,
   type RequestResult,
 } from '@circlet/cluster/testing/bus-faults.ts';
-import { startLocalCluster } from '@circlet/cluster/local-cluster.ts';
+import { startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
 
 /**
  * `npm run bench:bus`: request failures and latency while one of three NATS servers is frozen or replaced (3

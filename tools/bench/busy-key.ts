@@ -1,5 +1,5 @@
 import { Command } from 'commander';
-import { startLocalCluster } from '@circlet/cluster/local-cluster.ts';
+import { startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
 import { type BenchResponse, Client, type PhaseResult, measure } from './load.ts';
 
 /**

@@ -1,5 +1,5 @@
 import { Command } from 'commander';
-import { startLocalCluster } from '@circlet/cluster/local-cluster.ts';
+import { startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
 import { until } from '@circlet/cluster/testing/until.ts';
 import { cpuUs } from './cpu.ts';
 import { fillStore, nameOf } from './filled-store.ts';

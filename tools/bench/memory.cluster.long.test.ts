@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
-import { type LocalCluster, startLocalCluster } from '@circlet/cluster/local-cluster.ts';
+import { type LocalCluster, startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
 import { until } from '@circlet/cluster/testing/until.ts';
 import { peakMiB } from './cpu.ts';
 import { fillStore, nameOf } from './filled-store.ts';

@@ -6,7 +6,7 @@ import { get } from 'node:http';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { coordinatorSettings } from '@circlet/cluster/testing/coordinator-process.ts';
-import { type LocalCluster, startLocalCluster } from '@circlet/cluster/local-cluster.ts';
+import { type LocalCluster, startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
 import { Command } from 'commander';
 import { bundle, ROOT } from '../scripts/build/bundle.ts';
 

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { resolve } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { Command } from 'commander';
-import { type LocalCluster, startLocalCluster } from '@circlet/cluster/local-cluster.ts';
+import { type LocalCluster, startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
 import { cpuUs } from './cpu.ts';
 import { Client, measure } from './load.ts';
 

@@ -3,15 +3,8 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { BUCKET_BYTES_MAX, KEY_BYTES_MAX } from '../protocol/limits.ts';
 import { fullKey } from './key.ts';
-import {
-  type Position,
-  positionHex,
-  positionOf,
-  prefixOf,
-  prefixRange,
-  VNODES_MAX,
-  vnodeOf,
-} from './position.ts';
+import { type Position, positionHex, positionOf, prefixOf, VNODES_MAX, vnodeOf } from './position.ts';
+import { prefixRange } from '../../testing/prefix-range.ts';
 
 const utf8 = new TextEncoder();
 const keyOf = (bucket: string, key: string) => fullKey(utf8.encode(bucket), utf8.encode(key));

@@ -28,12 +28,6 @@ export function prefixOf(position: Position): number {
   return position[0] * 2 ** 20 + (position[1] >>> 12);
 }
 
-/** Returns the half-open range of prefixes that belong to a vnode. */
-export function prefixRange(vnode: number, vnodes: number): readonly [number, number] {
-  const width = 2 ** 52 / vnodes;
-  return [vnode * width, (vnode + 1) * width];
-}
-
 export function positionHex(position: Position): string {
   return position.map((word) => word.toString(16).padStart(8, '0')).join('');
 }

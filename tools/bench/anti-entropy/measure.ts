@@ -1,7 +1,7 @@
 import { assert } from '@circlet/shared/assert.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
-import { isAntiEntropyMessage } from '@circlet/storage/core/anti-entropy/anti-entropy.ts';
+import { isAntiEntropyMessage } from './messages.ts';
 import {
   type Difference,
   type Differences,

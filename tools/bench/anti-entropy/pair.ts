@@ -4,7 +4,7 @@ import { decodeFrame } from '@circlet/shared/protocol/frame.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { planPlacement } from '@circlet/shared/placement/planner.ts';
 import { encodeTopology } from '@circlet/shared/ring/topology.ts';
-import { isAntiEntropyMessage } from '@circlet/storage/core/anti-entropy/anti-entropy.ts';
+import { isAntiEntropyMessage } from './messages.ts';
 import type { StorageEffect, StorageEvent } from '@circlet/storage/core/effects.ts';
 import { Owner, ownCpuUs } from './owner.ts';
 

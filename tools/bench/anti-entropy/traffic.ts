@@ -1,6 +1,6 @@
 import { Writer } from '@circlet/shared/codec/bytes.ts';
 import { type Message, type MessageKind, schemaOf } from '@circlet/shared/protocol/message.ts';
-import { isAntiEntropyMessage } from '@circlet/storage/core/anti-entropy/anti-entropy.ts';
+import { isAntiEntropyMessage } from './messages.ts';
 import type { ReceivedFrame } from './pair.ts';
 
 /** The traffic in both directions. */

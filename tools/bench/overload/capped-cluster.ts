@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { clientAt } from '@circlet/cluster/testing/client.ts';
-import { type LocalCluster, startLocalCluster } from '@circlet/cluster/local-cluster.ts';
+import { type LocalCluster, startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
 import { untilSucceeds } from '@circlet/cluster/testing/until.ts';
 import { parse } from 'yaml';
 import { peakMiB } from '../cpu.ts';

@@ -1,6 +1,6 @@
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import { FANOUT, isRange, LEVEL_MAX, prefixesOf, rangeOf } from '@circlet/shared/merkle/range.ts';
-import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
+import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { isPage } from '@circlet/shared/protocol/state-part.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { after, log, toPeer, type Step } from '../effects.ts';
@@ -15,18 +15,6 @@ import { Trees } from './trees.ts';
 import { type TreeMessage, MerkleExchange } from './merkle-exchange.ts';
 
 export type AntiEntropyMessage = TreeMessage | MessageOf<'rowsRequest'> | MessageOf<'rowsResponse'>;
-
-const KINDS: readonly Message['kind'][] = [
-  'treeRoots',
-  'treeNodes',
-  'treeRows',
-  'rowsRequest',
-  'rowsResponse',
-];
-
-export function isAntiEntropyMessage(message: Message): message is AntiEntropyMessage {
-  return KINDS.includes(message.kind);
-}
 
 /** Limits on background repair. */
 export interface RepairOptions {

@@ -2,10 +2,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { atExit } from '@circlet/shared/adapters/at-exit.ts';
-import { freePorts } from './free-ports.ts';
-import { type ClusterShape, type Layout, planLayout } from './layout.ts';
-import { findNatsServer, NATS_SERVER_MISSING } from './nats-server.ts';
-import { Supervisor } from './supervisor.ts';
+import { freePorts } from '../src/free-ports.ts';
+import { type ClusterShape, type Layout, planLayout } from '../src/layout.ts';
+import { findNatsServer, NATS_SERVER_MISSING } from '../src/nats-server.ts';
+import { Supervisor } from '../src/supervisor.ts';
 
 /**
  * A temporary cluster of real processes for a test, an example or a benchmark. It leaves no process or file
