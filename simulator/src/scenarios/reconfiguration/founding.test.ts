@@ -1,3 +1,7 @@
+// A cluster is founded once, when all its initial members have signed with empty disks (rule 12). If empty
+// nodes could serve from their configuration alone, two nodes that lost their disks would found a second,
+// empty cluster and answer 404 for every key.
+
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 import { World } from '../../world/world.ts';

@@ -1,3 +1,7 @@
+// A move can make a fallback an owner of keys for which it still holds hints (rule 10). Here n4 gains weight
+// while it holds hints, so it has two roles for one key. It must not count as two copies, and its old hint
+// must not hide its newer row.
+
 import { must } from '@circlet/shared/assert.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { describe, expect, it } from 'vitest';
@@ -8,6 +12,8 @@ const all = Array.from({ length: 120 }, (_, i) => keyNamed(`k${i}`));
 
 // @rule 10
 describe('a fallback that becomes an owner of keys that it holds hints for (rule 10)', () => {
+  // The move must not finish while the hints are undelivered: the old owners would drop their rows, and leave
+  // n4's disk with every copy of some writes.
   it.each([2, 3])(
     'a write survives when a hint holder that became its owner loses its disk during the move (N=%i)',
     (replicas) => {

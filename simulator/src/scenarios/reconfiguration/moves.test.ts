@@ -1,3 +1,10 @@
+// Joins, leaves, replacements and weight changes (rule 10). A move first fills the new owners while the old
+// ones serve reads (`filling`), then reads from the new owners while both receive writes (`switching`), and
+// only then drops the old copies.
+//
+// Most scenarios run strict reads and writes throughout, and end by checking that exactly the owners hold
+// each key's last value. Dropping `moved` messages holds a move in its current phase.
+
 import { must } from '@circlet/shared/assert.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Context } from '@circlet/shared/causality/context.ts';

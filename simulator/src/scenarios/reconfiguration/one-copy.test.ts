@@ -1,3 +1,6 @@
+// Moves with `replicas=1` (rule 10). With more replicas, repair would hide a move that drops or misses a row.
+// Here any such mistake loses the key, so these scenarios check that the last copy is never given up.
+
 import { must } from '@circlet/shared/assert.ts';
 import { beginChange, finishChange, switchReads } from '@circlet/shared/placement/change.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';

@@ -1,3 +1,7 @@
+// A cluster that is founded again under the same name has a different topology for the same epoch. Within one
+// generation that would be a split brain, which stops the nodes (rule 11). These scenarios show that
+// leftovers of the earlier generation stop nothing, and what becomes of its contexts.
+
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 

@@ -1,3 +1,7 @@
+// A topology can be proposed while there is no majority, and be chosen much later, when its reason no longer
+// holds (rule 11). These scenarios show that such a stale proposal never discards a disk that has come back
+// or that holds the only copy.
+
 import { must } from '@circlet/shared/assert.ts';
 import { describe, expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';

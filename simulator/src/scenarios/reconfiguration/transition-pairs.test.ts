@@ -1,3 +1,7 @@
+// During a move a slot has two nodes, its owner and its transition replica (rule 10). These scenarios let the
+// new node miss a write after it was filled, and then destroy another copy. The write must survive, and no
+// quorum may report it as not found.
+
 import { must } from '@circlet/shared/assert.ts';
 import { describe, expect, it } from 'vitest';
 import { slotsOf } from '../../checks/topologies.ts';

@@ -1,3 +1,7 @@
+// Background repair. Anti-entropy makes the owners of every key converge without any client read (invariant
+// 3), and the scrub finds corrupt rows (invariant 14). Several scenarios check that one faulty owner cannot
+// starve the repair of another.
+
 import { describe, expect, it } from 'vitest';
 import { TIMEOUT_MS_MAX } from '@circlet/shared/protocol/limits.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';

@@ -1,3 +1,7 @@
+// A backup from before the last reap round is both dangerous and valuable: it has values whose tombstones are
+// gone, and it may have the only copy of others. A restored node therefore drops such rows wherever an intact
+// owner exists, and keeps them only where none does.
+
 import { must } from '@circlet/shared/assert.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';

@@ -1,3 +1,6 @@
+// Random corruption of one node's real SQLite files, in 250 rounds of damage and restart. No read may return
+// a wrong value, the damage must not spread, and the node must end up equal to the others (invariant 14).
+
 import { must } from '@circlet/shared/assert.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { afterAll, expect, it } from 'vitest';

@@ -1,3 +1,7 @@
+// A corrupt row may have held a write that this replica acknowledged and that is still in flight to the other
+// owner of its quorum. A repaired row is therefore suspect: it counts towards read quorums again only after a
+// read of every other owner, taken when no such write can be in flight.
+
 import { TIMEOUT_MS_MAX } from '@circlet/shared/protocol/limits.ts';
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';

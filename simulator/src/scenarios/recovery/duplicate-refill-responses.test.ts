@@ -1,3 +1,7 @@
+// A refill response can span several pages. If a duplicated request is answered twice, and rows changed in
+// between, the two responses split the rows differently. Combining a page of each would skip a row, and the
+// refilled node would then deny a write that it never received (rule 13).
+
 import { must } from '@circlet/shared/assert.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';

@@ -1,3 +1,6 @@
+// A node whose disk is full keeps running read-only (rule 20). It must go on serving the data that it has,
+// and must not disturb moves, anti-entropy or reap rounds that it cannot take part in.
+
 import { describe, expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 

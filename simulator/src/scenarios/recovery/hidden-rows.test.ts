@@ -1,3 +1,7 @@
+// A flipped bit in an interior B-tree page can hide rows from lookups while scans still find them and every
+// row checksum holds. The node must detect this by itself, or it would answer "not found" for keys that it
+// has (invariant 14).
+
 import { must } from '@circlet/shared/assert.ts';
 import { expect, it, onTestFinished } from 'vitest';
 import { memoryDisk } from '../../world/disk.ts';

@@ -1,3 +1,6 @@
+// A refill must complete over a slow link, even when a single key takes longer to transfer than the timeout
+// for a silent source (rule 13).
+
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 

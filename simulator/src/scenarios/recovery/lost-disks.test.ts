@@ -1,3 +1,6 @@
+// A node that restarts with an empty disk is refilled automatically (rule 13). It has forgotten writes that
+// it acknowledged, so it counts towards read quorums only after it has merged the data of every other owner.
+
 import { describe, expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 

@@ -1,3 +1,9 @@
+// A node can be replaced while it is still running behind a partition (rule 13). B, D and E are a majority,
+// and give A's slot to a new disk. C has not heard of that, so q goes on reading from C and the old A.
+//
+// A write on B and the new disk would be invisible to those reads although R + W > N. The new disk therefore
+// does not count for strict writes until every other owner knows of it.
+
 import { must } from '@circlet/shared/assert.ts';
 import { describe, expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';

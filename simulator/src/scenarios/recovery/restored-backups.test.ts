@@ -1,3 +1,7 @@
+// A restored backup is stale, so its node is treated like one with an empty disk: it is not authoritative
+// until it has been refilled from every other owner. When all disks are lost, the new cluster ends up with
+// the union of the backups.
+
 import { describe, expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 

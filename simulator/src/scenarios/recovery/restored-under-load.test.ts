@@ -1,3 +1,6 @@
+// The operator's everyday restore: one node gets yesterday's backup while clients keep writing, after a reap
+// round has removed the tombstones of the keys deleted since.
+
 import type { Context } from '@circlet/shared/causality/context.ts';
 import { expect, it } from 'vitest';
 import type { ClientCall } from '../../world/call.ts';

@@ -1,3 +1,7 @@
+// SQLite silently ends a WAL at its first bad checksum, so one flipped bit can undo commits that a node has
+// acknowledged. These scenarios use real SQLite files. The node must detect the loss, keep its votes and
+// topologies, and stay out of read quorums until it has recovered from all other owners.
+
 import { WalWatermark } from '@circlet/storage/sqlite/integrity/wal-watermark.ts';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { must } from '@circlet/shared/assert.ts';

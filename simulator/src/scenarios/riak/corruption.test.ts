@@ -1,3 +1,6 @@
+// Riak's cases of corruption during a handoff: a corrupt hint must neither spread nor block the others, and a
+// hint must not make a corrupt row look intact.
+
 import { describe, expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 

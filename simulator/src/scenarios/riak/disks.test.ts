@@ -1,3 +1,6 @@
+// Riak's cases about disks: a full or failing disk must not stop the cluster's writes, and a read must not
+// write.
+
 import { MemoryStore } from '@circlet/storage/core/store/memory-store.ts';
 import type { Table } from '@circlet/storage/core/store/store.ts';
 import { describe, expect, it } from 'vitest';

@@ -1,3 +1,7 @@
+// A model-based test after Riak's kv679_eqc. Random puts, gets and partitions are mixed with faults that make
+// a node forget a key. The merge of every state that ever existed must hold exactly the writes that no other
+// write has seen, and no dot may name two writes.
+
 import { must } from '@circlet/shared/assert.ts';
 import type { Context } from '@circlet/shared/causality/context.ts';
 import {

@@ -1,3 +1,6 @@
+// Riak's cases about gossip: every node learns of a failure and of a return, and a node that was wrongly
+// declared down refutes it.
+
 import { describe, expect, it } from 'vitest';
 import { World } from '../../world/world.ts';
 

@@ -1,3 +1,6 @@
+// Riak's cases about handoff: a large handoff completes through crashes and lost messages, undoes no newer
+// write, and creates no false siblings.
+
 import { describe, expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 

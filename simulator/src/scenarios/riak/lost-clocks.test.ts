@@ -1,3 +1,7 @@
+// Riak's kv679 family: a replica forgets a key's clock and counts from 1 again, so its next write looks old
+// and is dropped, or an old tombstone deletes it. In Circlet a lead that cannot trust its row starts a new
+// actor (rule 4).
+
 import { describe, expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 

@@ -1,3 +1,6 @@
+// Cases from Riak and Cassandra about quorums and timeouts: PR and PW, overlapping quorums, monotonic reads,
+// and the use of a request's whole timeout.
+
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 

@@ -1,3 +1,6 @@
+// Riak's cases of sibling explosion: interleaved writers and partitions must not create false siblings, and
+// copying a write must not create a new version.
+
 import { describe, expect, it } from 'vitest';
 import { sameHistory } from '@circlet/shared/causality/history.ts';
 import { Story } from '../story.ts';

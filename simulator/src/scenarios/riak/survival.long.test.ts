@@ -1,3 +1,6 @@
+// Endurance cases from Riak and Voldemort: flapping nodes, random kills, a slow replica and overload. No
+// acknowledged write may be lost, and the cluster must return to normal afterwards.
+
 import { describe, expect, it } from 'vitest';
 import type { ClientCall } from '../../world/call.ts';
 import { keyNamed, Story } from '../story.ts';
