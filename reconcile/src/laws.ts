@@ -15,10 +15,13 @@ export interface Law {
   readonly equalTerms: readonly [Term, ...Term[]];
 }
 
-const stable = { name: 'stable', broken: 'merging a result again changes it' };
-const idempotent = { name: 'idempotent', broken: 'a duplicate sibling changes the result' };
-const commutative = { name: 'commutative', broken: 'the result depends on the order of the siblings' };
-const associative = { name: 'associative', broken: 'the result depends on which siblings were merged first' };
+const stable = { name: 'stable', symptom: 'merging a result again changes it' };
+const idempotent = { name: 'idempotent', symptom: 'a duplicate sibling changes the result' };
+const commutative = { name: 'commutative', symptom: 'the result depends on the order of the siblings' };
+const associative = {
+  name: 'associative',
+  symptom: 'the result depends on which siblings were merged first',
+};
 
 const [a, b, c] = ['a', 'b', 'c'] as const;
 const ab: Term = [a, b];

@@ -95,11 +95,11 @@ export class ModuleProcess {
     // If the parent itself was stalled, the response may be waiting unread. I/O runs before immediates, so
     // the response wins.
     const timer = setTimeout(() => setImmediate(() => resolve('timed_out')), withinMs);
-    const said = await promise;
+    const response = await promise;
     clearTimeout(timer);
     this.listener = undefined;
-    if (said === 'timed_out') await this.end();
-    return said;
+    if (response === 'timed_out') await this.end();
+    return response;
   }
 }
 
