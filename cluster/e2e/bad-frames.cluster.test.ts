@@ -74,8 +74,8 @@ async function clientLatencyMs(n: number): Promise<number> {
   ] as const) {
     const began = performance.now();
     const client = clientAt(cluster.urls[0]);
-    const answer = await client.request({ method, path: `/v1/kv/others/k${n}`, body });
-    expect(answer.status).toBe(status);
+    const response = await client.request({ method, path: `/v1/kv/others/k${n}`, body });
+    expect(response.status).toBe(status);
     slowest = Math.max(slowest, performance.now() - began);
   }
   return slowest;

@@ -108,7 +108,7 @@ it('a pod whose subjects NATS refuses logs the cluster id, stays disconnected, a
     );
   allow('circlet');
   const server = serve(port, '-c', file);
-  const log = vi.fn<(notice: LogEvent) => void>();
+  const log = vi.fn<(event: LogEvent) => void>();
   const connected = vi.fn<Connected>();
   const servers = [`127.0.0.1:${port}`];
   const transport = await connectNats({ servers, cluster: 'shop', role: 'coordinator', name: 'a', log });
@@ -140,8 +140,8 @@ it('a pod has exactly one connection to a server that hung briefly, and none aft
   const server = serve(port, '-m', String(monitor));
   const { transport, until } = await connectPod([port]);
   const connections = async () => {
-    const answer = await fetch(`http://127.0.0.1:${monitor}/connz`);
-    return ((await answer.json()) as { num_connections: number }).num_connections;
+    const response = await fetch(`http://127.0.0.1:${monitor}/connz`);
+    return ((await response.json()) as { num_connections: number }).num_connections;
   };
   server.kill('SIGSTOP');
   await until(true, false);

@@ -187,7 +187,7 @@ it('a failed quorum is explained only to a token with "admin", and only once per
     ['boss', 1],
   ] as const) {
     const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
-    const answers = [
+    const responses = [
       await fetch(`${url}/v1/kv/b/k?r=3&pr=3`, { headers }),
       await fetch(`${url}/v1/batch?r=3&pr=3`, {
         method: 'POST',
@@ -195,8 +195,8 @@ it('a failed quorum is explained only to a token with "admin", and only once per
         headers,
       }),
     ];
-    for (const answer of answers) {
-      const body = await answer.text();
+    for (const response of responses) {
+      const body = await response.text();
       expect(body).toContain('quorum_unavailable');
       expect(body.split('"explain"').length - 1).toBe(explanations);
     }

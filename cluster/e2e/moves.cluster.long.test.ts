@@ -38,14 +38,14 @@ interface Planned {
 async function post(path: string, body: unknown): Promise<Planned> {
   const headers = { 'content-type': 'application/json' };
   // The coordinator waits up to ten seconds for a member.
-  const answer = await clientAt(admin).request({
+  const response = await clientAt(admin).request({
     method: 'POST',
     path,
     headers,
     body: JSON.stringify(body),
     timeoutMs: 25_000,
   });
-  return JSON.parse(Buffer.from(answer.body).toString()) as Planned;
+  return JSON.parse(Buffer.from(response.body).toString()) as Planned;
 }
 
 /** Plans and commits a change, runs `meanwhile` as soon as it has begun, and waits until it is complete. */

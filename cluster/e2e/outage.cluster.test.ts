@@ -74,8 +74,8 @@ it('requests with a timeout of 5 s outlast a pause of 3 s of the only NATS serve
   const nats = cluster.pid('nats-0');
   process.kill(nats, 'SIGSTOP');
   setTimeout(() => process.kill(nats, 'SIGCONT'), 3_100);
-  const answers = await Promise.all([put(), put({ w: 'all' }), textAt(cluster.urls[0], 'b', 'k0')]);
-  expect(answers).toEqual([undefined, undefined, 'v']);
+  const responses = await Promise.all([put(), put({ w: 'all' }), textAt(cluster.urls[0], 'b', 'k0')]);
+  expect(responses).toEqual([undefined, undefined, 'v']);
 });
 
 it('pods that start while NATS is down respond to probes, report NATS as the cause, and serve once it is up', async () => {

@@ -60,9 +60,9 @@ function cluster(seed: number, key = CLIENTS_KEY) {
     C,
     fallbacks,
     set,
-    say: applyProperties,
+    applyProperties,
     put,
-    deletedBesides: deleteOneOfTwo,
+    deleteOneOfTwo,
   };
 }
 
@@ -114,18 +114,7 @@ describe('reading and changing bucket properties (rule 23)', () => {
 describe('a last-write-wins key whose last write was a delete', () => {
   // @rule 7
   it('one owner with a winning tombstone is not enough for a 404 or for If-None-Match to pass', async () => {
-    const {
-      world,
-      p,
-      q,
-      A,
-      B,
-      C,
-      fallbacks,
-      say: applyProperties,
-      put,
-      deletedBesides: deleteOneOfTwo,
-    } = cluster(3);
+    const { world, p, q, A, B, C, fallbacks, applyProperties, put, deleteOneOfTwo } = cluster(3);
     await applyProperties({ reconcile: 'lww' });
     await deleteOneOfTwo();
     expect((await q.request(PATH)).status).toBe(404);
@@ -141,18 +130,7 @@ describe('a last-write-wins key whose last write was a delete', () => {
 
   // @rule 7
   it('one owner and an old hint with a winning tombstone are not enough for a 404 with r=2', async () => {
-    const {
-      world,
-      p,
-      q,
-      A,
-      B,
-      C,
-      fallbacks,
-      say: applyProperties,
-      put,
-      deletedBesides: deleteOneOfTwo,
-    } = cluster(4);
+    const { world, p, q, A, B, C, fallbacks, applyProperties, put, deleteOneOfTwo } = cluster(4);
     await applyProperties({ reconcile: 'lww' });
     world.crash(B);
     world.run(3_000);
@@ -165,7 +143,7 @@ describe('a last-write-wins key whose last write was a delete', () => {
   });
 
   it('a key whose tombstone hides a live sibling can be created with If-None-Match and an Idempotency-Key', async () => {
-    const { p, say: applyProperties, put, deletedBesides: deleteOneOfTwo } = cluster(5);
+    const { p, applyProperties, put, deleteOneOfTwo } = cluster(5);
     await applyProperties({ reconcile: 'lww' });
     await deleteOneOfTwo();
     expect((await p.request(PATH)).status).toBe(404);
@@ -181,7 +159,7 @@ describe('retries of a write whose TTL comes from the bucket', () => {
 
   // @rule 21
   it("a retry does not make a value permanent after the bucket's TTL was removed", async () => {
-    const { world, p, q, say: applyProperties, put } = cluster(6);
+    const { world, p, q, applyProperties, put } = cluster(6);
     await applyProperties({ ttlSeconds: 60 });
     expect((await put(p, 'v', repeated, '?w=all')).status).toBe(204);
     await applyProperties({});
@@ -192,7 +170,7 @@ describe('retries of a write whose TTL comes from the bucket', () => {
 
   // @rule 21
   it("a retry does not expire a value early after the bucket's TTL was shortened", async () => {
-    const { world, p, q, say: applyProperties, put } = cluster(7);
+    const { world, p, q, applyProperties, put } = cluster(7);
     await applyProperties({ ttlSeconds: 3_600 });
     expect((await put(p, 'v', repeated, '?w=all')).status).toBe(204);
     world.run(60_000);
@@ -202,7 +180,7 @@ describe('retries of a write whose TTL comes from the bucket', () => {
   });
 
   it("a retry through a coordinator that cannot read the bucket's properties leaves the expiry unchanged", async () => {
-    const { story, world, p, say: applyProperties, put } = cluster(8);
+    const { story, world, p, applyProperties, put } = cluster(8);
     await applyProperties({ ttlSeconds: 60 });
     expect((await put(p, 'v', repeated, '?w=all')).status).toBe(204);
     const lost = world.tap({ to: 'q', kind: 'readReply' }, 'drop');

@@ -61,7 +61,7 @@ function cluster(seed: number) {
     owners,
     largest,
     call,
-    play: runUntilDone,
+    runUntilDone,
     rowBytes,
     states,
     lastWins,
@@ -84,7 +84,7 @@ describe('a key that is rewritten continuously', () => {
   ])(
     'a row keeps at most $supersededMax superseded ids for $writers writers in a $bucket bucket, with a sequence step of $step',
     async ({ writers, bucket, step, supersededMax }) => {
-      const { call, play: runUntilDone, states, rowBytes, lastWins, gateways } = cluster(writers);
+      const { call, runUntilDone, states, rowBytes, lastWins, gateways } = cluster(writers);
       const write = async (writer: number, n: number) => {
         const via = writer % 2 === 0 ? 'p' : 'q';
         const { context } = bucket === 'lww' ? { context: {} } : await call('GET', {}, null, via);
@@ -109,7 +109,7 @@ describe('a key that is rewritten continuously', () => {
 
 describe('the size of a response head with 1 KiB of metadata', () => {
   it('a response head stays under 3 KiB after many writes with Idempotency-Keys, with 1 sibling and with 8', async () => {
-    const { call, play: runUntilDone, largest } = cluster(1);
+    const { call, runUntilDone, largest } = cluster(1);
     await runUntilDone(async () => {
       let chained = {};
       for (let n = 0; n < 120; n++) {
@@ -130,7 +130,7 @@ describe('the size of a response head with 1 KiB of metadata', () => {
   });
 
   it('a response head stays under 3 KiB after 100 restarts of the lead, and each write still replaces the previous one', async () => {
-    const { call, play: runUntilDone, largest, world, owners, gateways, states } = cluster(2);
+    const { call, runUntilDone, largest, world, owners, gateways, states } = cluster(2);
     await runUntilDone(async () => {
       for (let n = 0; n < 100; n++) {
         await call('PUT', { ...METADATA, ...(await call('GET')).context }, `${n}`);
@@ -144,7 +144,7 @@ describe('the size of a response head with 1 KiB of metadata', () => {
   });
 
   it('a response head stays under 3 KiB with hundreds of expired siblings', async () => {
-    const { call, play: runUntilDone, largest, gateways } = cluster(3);
+    const { call, runUntilDone, largest, gateways } = cluster(3);
     await runUntilDone(async () => {
       await Promise.all(Array.from({ length: 300 }, () => call('PUT', { 'circlet-ttl': '5' }, 'v')));
       await gateways.wait(6_000);
@@ -164,7 +164,7 @@ describe('the size of a response head with 1 KiB of metadata', () => {
 describe('Circlet-Sequence', () => {
   // @rule 2
   it('a higher sequence number is applied, the same one is a retry, and a lower one or different content is rejected', async () => {
-    const { call, play: runUntilDone } = cluster(1);
+    const { call, runUntilDone } = cluster(1);
     await runUntilDone(async () => {
       const first = await call('PUT', sequenced('a', 1), 'one');
       const second = { ...first.context, ...sequenced('a', 2) };
@@ -184,7 +184,7 @@ describe('Circlet-Sequence', () => {
   });
 
   it('a writer that restarts its sequence is rejected, with or without a context or a condition', async () => {
-    const { call, play: runUntilDone } = cluster(1);
+    const { call, runUntilDone } = cluster(1);
     await runUntilDone(async () => {
       for (let n = 1; n <= 4; n++)
         await call('PUT', { ...(await call('GET')).context, ...sequenced('a', n) }, `${n}`);
@@ -195,7 +195,7 @@ describe('Circlet-Sequence', () => {
   });
 
   it('a sequenced put replaces only what its context covers, so two blind puts of one writer are siblings', async () => {
-    const { call, play: runUntilDone } = cluster(1);
+    const { call, runUntilDone } = cluster(1);
     await runUntilDone(async () => {
       for (const n of [1, 2]) await call('PUT', sequenced('a', n), `${n}`);
       expect((await call('GET')).status).toBe(300);
@@ -203,7 +203,7 @@ describe('Circlet-Sequence', () => {
   });
 
   it('puts and deletes in a batch take their sequence number from the field `sequence`', async () => {
-    const { call, play: runUntilDone } = cluster(1);
+    const { call, runUntilDone } = cluster(1);
     await runUntilDone(async () => {
       const { context } = await call('PUT', sequenced('a', 1), 'one');
       const target = { bucket: 'b', key: 'k', idempotencyKey: 'writer-a' };

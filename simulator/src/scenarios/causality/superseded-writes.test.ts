@@ -259,7 +259,7 @@ describe('a put with a truncated context', () => {
       world.crash(D);
       world.start(D);
       world.run(3_000);
-      return { Z, asked: leadRequest };
+      return { Z, leadRequest };
     }
 
     it('a put that a fallback led before its restart never fails with outcome none, although no other node can lead it', () => {
@@ -276,7 +276,7 @@ describe('a put with a truncated context', () => {
       };
       repartition();
       world.run(6_000);
-      const { Z, asked: leadRequest } = ledBeforeRestart(story, context, repartition);
+      const { Z, leadRequest } = ledBeforeRestart(story, context, repartition);
       leadRequest.replay();
       expect(story.response(Z)).not.toMatchObject({ failure: { outcome: 'none' } });
     });
@@ -300,7 +300,7 @@ describe('a put with a truncated context', () => {
       repartition();
       world.partition(C, [A, D]);
       world.run(6_000);
-      const { Z, asked: leadRequest } = ledBeforeRestart(story, context, repartition);
+      const { Z, leadRequest } = ledBeforeRestart(story, context, repartition);
       world.partition(D, [A, C]);
       leadRequest.replay();
       world.run(200);

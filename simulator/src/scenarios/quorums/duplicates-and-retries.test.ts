@@ -217,8 +217,8 @@ describe('an attempt that an earlier boot of the lead may have committed', () =>
     const response = story.response(call);
     story.settle(3_000);
     const { values } = story.found(story.get('q', { r: 1 }));
-    expect({ answer: response, values }).not.toMatchObject({
-      answer: { failure: { outcome: 'none' } },
+    expect({ response, values }).not.toMatchObject({
+      response: { failure: { outcome: 'none' } },
       values: ['X'],
     });
   });

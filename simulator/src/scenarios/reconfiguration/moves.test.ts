@@ -230,8 +230,8 @@ describe('membership changes (rule 10)', () => {
     startSpareNodes(story, 'n5');
     world.start(owner);
     world.run(30_000);
-    const asked = world.operator.change(owner, { verb: 'replace', names: [holder, 'n5'] });
-    expect(asked).toBeUndefined();
+    const refusal = world.operator.change(owner, { verb: 'replace', names: [holder, 'n5'] });
+    expect(refusal).toBeUndefined();
     world.run(30_000);
     world.start(holder);
     world.run(3_000);
@@ -422,8 +422,8 @@ describe('membership changes (rule 10)', () => {
   it('a leaving node accepts no new hints in the last phase of the move', () => {
     const story = new Story({ seed: 12, storage: 4 });
     const { world, A, B, C, D } = story;
-    const asked = A === 'n1' ? 'n2' : 'n1';
-    expect(world.operator.change(asked, { verb: 'leave', names: [D] })).toBeUndefined();
+    const via = A === 'n1' ? 'n2' : 'n1';
+    expect(world.operator.change(via, { verb: 'leave', names: [D] })).toBeUndefined();
     world.until(() => world.newest?.move?.phase === 'switching', MOVE_MS_MAX);
     // Hold the move in its last phase.
     const silent = world.tap({ kind: 'moved' }, 'drop');
@@ -549,17 +549,17 @@ describe('membership changes (rule 10)', () => {
     for (const key of keys) story.written(story.put('p', 'V', { key, w: 3 }));
     story.settle();
     for (const key of keys) story.corrupt(A, 'rows', key);
-    const asked = world.tap({ from: A, kind: 'rowsRequest' }, 'watch');
-    world.until(() => asked.seen >= keys.length, 60_000);
+    const requests = world.tap({ from: A, kind: 'rowsRequest' }, 'watch');
+    world.until(() => requests.seen >= keys.length, 60_000);
     startSpareNodes(story, 'n4', 'n5');
     expect(world.operator.change(A, { verb: 'join', names: ['n4', 'n5'] })).toBeUndefined();
     untilMoved(story);
     const kept = keys.filter((key) => ownersNow(story, key).includes(A));
     expect(kept.length).toBeLessThan(keys.length);
     expect(world.until(() => !kept.some((key) => story.isSuspect(A, key)), 400_000)).toBeDefined();
-    const before = asked.seen;
+    const before = requests.seen;
     world.run(30_000);
-    expect(asked.seen).toBe(before);
+    expect(requests.seen).toBe(before);
   });
 
   it('a joining node that was down while it was filled has the writes it missed before it serves reads', () => {

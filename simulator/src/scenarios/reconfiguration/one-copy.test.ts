@@ -237,17 +237,17 @@ describe('membership changes with one replica (rule 10)', () => {
         const read = (key: FullKey) => story.found(story.get('q', { key, ...strict })).values;
         expect(movedKeys.map(read)).toEqual(movedKeys.map(() => ['V']));
       };
-      return { world, goOn: finish };
+      return { world, finish };
     }
 
     it('a replacement cannot be cancelled after the old member lost its disk, since the new node has the only copies', () => {
-      const { world, goOn: finish } = lost('filling');
+      const { world, finish } = lost('filling');
       expect(world.operator.change('n1', { verb: 'cancel', names: [] })).toMatch(/lost its disk/);
       finish();
     });
 
     it('a new node that holds the only copies cannot be replaced while it is down', () => {
-      const { world, goOn: finish } = lost('switching');
+      const { world, finish } = lost('switching');
       world.crash('n4');
       world.run(30_000);
       expect(world.operator.change('n1', { verb: 'replace', names: ['n4', 'n5'] })).toMatch(/only copy/);

@@ -14,10 +14,10 @@ describe('hinted handoff with corrupt rows', () => {
     const keys = Array.from({ length: 100 }, (_, i) => keyNamed(`key ${i}`));
     for (const put of keys.map((key) => story.put('p', 'X', { key, w: 3 }))) story.written(put);
     story.settle();
-    const owed = keys.filter((key) => story.ownersOf(key).includes(A));
+    const hinted = keys.filter((key) => story.ownersOf(key).includes(A));
     const holder = (key: (typeof keys)[0]) => story.preferences(key).fallbacks[0] ?? '';
-    const bad = owed.filter((_, i) => i % 7 === 0);
-    const good = owed.filter((_, i) => i % 7 !== 0);
+    const bad = hinted.filter((_, i) => i % 7 === 0);
+    const good = hinted.filter((_, i) => i % 7 !== 0);
     for (const key of bad) story.corrupt(holder(key), 'hints', key);
     world.restart(A);
     world.run(5_000);

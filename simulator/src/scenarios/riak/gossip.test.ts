@@ -6,8 +6,8 @@ import { World } from '../../world/world.ts';
 
 /** Returns the status that `observer` reported for `about` in its last heartbeat acknowledgement. */
 function statusSeenBy(world: World, observer: string, about: string): string | undefined {
-  const pulse = world.coordinator('p').statusOf(observer).lastReport;
-  return pulse?.members.find(({ name }) => name === about)?.status;
+  const report = world.coordinator('p').statusOf(observer).lastReport;
+  return report?.members.find(({ name }) => name === about)?.status;
 }
 
 const running = (world: World) => world.storage.filter((id) => world.isRunning(id));

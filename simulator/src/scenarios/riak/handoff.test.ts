@@ -17,16 +17,16 @@ function clusterWithHints(seed: number) {
   const puts = keys.map((key, i) => story.put('p', `${i} ${filler}`, { key, w: 3 }));
   for (const put of puts) story.written(put);
   story.settle();
-  const owed = keys.filter((key) => story.ownersOf(key).includes(A));
-  expect(owed.length).toBeGreaterThan(200);
-  expect(story.hints()).toBe(owed.length);
-  return { story, owed };
+  const hinted = keys.filter((key) => story.ownersOf(key).includes(A));
+  expect(hinted.length).toBeGreaterThan(200);
+  expect(story.hints()).toBe(hinted.length);
+  return { story, hinted };
 }
 
 /** Checks that no hints are left, and that A has exactly the written value of each key. */
-function expectAll(story: Story, owed: readonly (typeof keys)[0][]): void {
+function expectAll(story: Story, hinted: readonly (typeof keys)[0][]): void {
   expect(story.hints()).toBe(0);
-  for (const key of owed) {
+  for (const key of hinted) {
     expect(story.holds(story.A, key).filter(beginsWith(String(keys.indexOf(key))))).toHaveLength(1);
     expect(story.ownersAgree(key)).toBe(true);
   }
@@ -41,7 +41,7 @@ describe('a handoff of many keys', () => {
   ] as const) {
     // verify_handoff, with its delayed folds: all keys arrive although one side crashes repeatedly.
     it(`a slow handoff completes although its ${who} repeatedly crashes ${point === 'beforeCommit' ? 'before' : 'after'} a commit`, () => {
-      const { story, owed } = clusterWithHints(1);
+      const { story, hinted } = clusterWithHints(1);
       const { world, A, D } = story;
       world.tap({ kind: 'hintPage' }, { delayMs: 150 });
       world.restart(A);
@@ -54,20 +54,20 @@ describe('a handoff of many keys', () => {
       }
       world.run(3_000);
       story.untilDrained();
-      expectAll(story, owed);
+      expectAll(story, hinted);
       expect(world.alarms).toEqual([]);
     });
   }
 
   // verify_handoff: data in transit does not undo writes made in the meantime.
   it('a handoff does not undo writes that are made to its keys meanwhile', () => {
-    const { story, owed } = clusterWithHints(2);
+    const { story, hinted } = clusterWithHints(2);
     const { world, A } = story;
     const pages = world.tap({ kind: 'hintPage' }, 'hold');
     world.restart(A);
     world.until(() => pages.seen > 0, 10_000);
     world.run(1_000);
-    const rewritten = owed.slice(0, 50);
+    const rewritten = hinted.slice(0, 50);
     for (const key of rewritten) {
       const { context } = story.found(story.get('q', { key }));
       story.written(story.put('q', 'again', { key, context, w: 3 }));
@@ -75,12 +75,12 @@ describe('a handoff of many keys', () => {
     pages.release();
     story.untilDrained();
     for (const key of rewritten) expect(story.holds(A, key)).toEqual(['again']);
-    expectAll(story, owed.slice(50));
+    expectAll(story, hinted.slice(50));
   });
 
   // riak_kv issue #847: a failed handoff was never restarted.
   it('a handoff that has failed for a minute resumes by itself', () => {
-    const { story, owed } = clusterWithHints(3);
+    const { story, hinted } = clusterWithHints(3);
     const { world, A } = story;
     const pages = world.tap({ kind: 'hintPage' }, 'drop');
     world.restart(A);
@@ -88,10 +88,10 @@ describe('a handoff of many keys', () => {
     // The handoff was retried, at a limited rate.
     expect(pages.seen).toBeGreaterThan(10);
     expect(pages.seen).toBeLessThan(100);
-    expect(story.hints()).toBe(owed.length);
+    expect(story.hints()).toBe(hinted.length);
     pages.stop();
     expect(story.untilDrained()).toBeLessThan(5_000);
-    expectAll(story, owed);
+    expectAll(story, hinted);
   });
 });
 
