@@ -5,7 +5,7 @@ import { type EmbeddedOptions, startEmbedded } from './embedded.ts';
 
 const QUIET: EmbeddedOptions = {
   version: 'test',
-  notice: () => undefined,
+  log: () => undefined,
   fatal: (error) => {
     throw error;
   },

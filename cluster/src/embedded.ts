@@ -33,7 +33,7 @@ export interface EmbeddedOptions {
   readonly pages?: ApiOptions['pages'];
   /** For callers that want to listen and send on the cluster's bus. */
   readonly bus?: MemoryBus;
-  readonly notice: (pod: string, notice: LogEvent) => void;
+  readonly log: (pod: string, event: LogEvent) => void;
   readonly fatal: (error: unknown) => void;
 }
 
@@ -79,7 +79,7 @@ async function start(
 ): Promise<Omit<EmbeddedCluster, 'stop'>> {
   const { dataDir, port = 0, adminPort = 0, members = COPIES, spares = 0, version, fatal } = options;
   const { reconcilers = '', corsOrigins, pages, bus = new MemoryBus() } = options;
-  const log = (event: LogEvent) => options.notice(COORDINATOR, event);
+  const log = (event: LogEvent) => options.log(COORDINATOR, event);
   const secrets = secretsIn(dataDir);
   const engineOf = await enginesIn(dataDir);
   const names = Array.from({ length: members + spares }, (_, i) => `storage-${i}`);
@@ -93,7 +93,7 @@ async function start(
       founding: founders.includes(name) ? founding : undefined,
       engine: engineOf(name),
       version,
-      log: (event) => options.notice(name, event),
+      log: (event) => options.log(name, event),
       fatal,
     });
     replica.start();

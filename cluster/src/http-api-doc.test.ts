@@ -18,7 +18,7 @@ it('every example in docs/reference/http-api.md works when it is pasted, and get
     port: 0,
     adminPort: 0,
     version: 'test',
-    notice: () => undefined,
+    log: () => undefined,
     fatal: (error) => {
       throw error;
     },

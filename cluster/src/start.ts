@@ -76,7 +76,7 @@ async function main(): Promise<void> {
     ...(reconcilers === undefined ? {} : { reconcilers: resolve(reconcilers) }),
     corsOrigins,
     pages: traced?.page === undefined ? {} : { '/traces': traced.page },
-    notice: (pod, notice) => writeLog(logger.child({ node: pod }), notice),
+    log: (pod, event) => writeLog(logger.child({ node: pod }), event),
     fatal: (error) => {
       logger.fatal({ error: String(error) }, 'store_failed');
       process.exit(70);

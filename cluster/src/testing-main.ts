@@ -18,7 +18,7 @@ async function run(command: Command): Promise<unknown> {
     version: VERSION,
     reconcilers: command.reconcilers,
     corsOrigins: command.corsOrigins.flatMap(checkedOrigin),
-    notice: (_pod, { event, fields }) => {
+    log: (_pod, { event, fields }) => {
       if (event === 'reconciler_refused')
         refused.push(`the reconciler "${fields?.['name']}" was refused: ${fields?.['why']}`);
     },

@@ -66,7 +66,7 @@ async function phase(
     adminPort: 0,
     version: 'fuzz',
     bus,
-    notice: (pod, { event, fields }) => {
+    log: (pod, { event, fields }) => {
       if (BUG_EVENTS.includes(event)) fail(`${event} at ${pod}: ${JSON.stringify(fields)}`);
     },
     fatal: (error) => fail(`a pod exited: ${String(error)}`),

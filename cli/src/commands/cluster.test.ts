@@ -12,7 +12,7 @@ async function startWithSpare(): Promise<EmbeddedCluster> {
   const fatal = (error: unknown): never => {
     throw error;
   };
-  const started = await startEmbedded({ spares: 1, version: 'test', notice: () => undefined, fatal });
+  const started = await startEmbedded({ spares: 1, version: 'test', log: () => undefined, fatal });
   const plan = ['cluster', 'plan', 'join', 'storage-3', '--admin', started.adminUrl];
   // The members learn of the spare with its first heartbeat.
   await vi.waitFor(async () => expect(await callCli(plan)).toMatchObject({ code: 0 }), {
