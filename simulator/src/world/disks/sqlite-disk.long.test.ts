@@ -14,7 +14,7 @@ import {
   inTransaction,
 } from '@circlet/storage/testing/store-conformance.ts';
 import type { Locator, Store, Table } from '@circlet/storage/core/store/store.ts';
-import { committedWal } from '@circlet/storage/sqlite/integrity/wal.ts';
+import { committedWal } from './committed-wal.ts';
 import { connectionOf } from '@circlet/storage/testing/sqlite/connection.ts';
 import { StoreUnusable } from '@circlet/storage/sqlite/errors.ts';
 import { SqliteStore } from '@circlet/storage/sqlite/sqlite-store.ts';

@@ -4,12 +4,8 @@ import { DatabaseSync } from 'node:sqlite';
 import { assert, must } from '@circlet/shared/assert.ts';
 import type { Store } from '@circlet/storage/core/store/store.ts';
 import { decodeChain } from '@circlet/storage/sqlite/chain.ts';
-import {
-  type CommittedWal,
-  committedWal,
-  FRAME_HEADER,
-  WAL_HEADER,
-} from '@circlet/storage/sqlite/integrity/wal.ts';
+import { type CommittedWal, FRAME_HEADER, WAL_HEADER } from '@circlet/storage/sqlite/integrity/wal.ts';
+import { committedWal } from './committed-wal.ts';
 import { openOrQuarantine, markIfCorrupt } from '@circlet/storage/sqlite/integrity/quarantine.ts';
 import { SqliteStore } from '@circlet/storage/sqlite/sqlite-store.ts';
 import type { Disk } from '../disk.ts';

@@ -14,10 +14,6 @@ export interface CommittedWal {
 export const WAL_HEADER = 32;
 export const FRAME_HEADER = 24;
 
-export function committedWal(wal: Buffer): CommittedWal {
-  return readCommittedWal((at, bytes) => wal.subarray(at, at + bytes));
-}
-
 /**
  * Finds the committed part of a WAL that may not fit in memory. `read` returns fewer bytes at the end of the
  * file, and may reuse its buffer.
