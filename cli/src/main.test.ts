@@ -24,7 +24,7 @@ test.each([
   [['cluster', 'commit']],
   [['cluster', 'watch']],
   [['cluster', 'cancel']],
-])('%j --help tells the options all commands share, and the exit codes', async (command) => {
+])('%j --help lists the common options and the exit codes', async (command) => {
   const ran = await callCli([...command, '--help']);
   expect([ran.code, ran.stderr]).toEqual([0, '']);
   expect(ran.stdout.toString()).toContain('CIRCLET_URL');
@@ -79,11 +79,11 @@ test.each([
     ['put', 'b', 'k', 'v', '--meta', 'x'],
     "option '--meta <name=value>' argument 'x' is invalid. Give NAME=VALUE. (see --help)",
   ],
-])('%j is a mistake, told in one line with exit code 2', async (args, message) => {
+])('the command line %j is a one-line usage error with exit code 2', async (args, message) => {
   expect(await callCli(args)).toEqual({ code: 2, stdout: Buffer.alloc(0), stderr: `circlet: ${message}\n` });
 });
 
-test('the process ends with 0 after --help, and with 2 and one line after a mistake', async () => {
+test('the process exits with 0 after --help, and with 2 and one line after a usage error', async () => {
   expect(await runCli(['--help'])).toMatchObject({ code: 0, stderr: '' });
   expect(await runCli(['get', 'b'])).toMatchObject({
     code: 2,
@@ -91,13 +91,13 @@ test('the process ends with 0 after --help, and with 2 and one line after a mist
   });
 });
 
-test('without a command it shows its help and fails', async () => {
+test('circlet without a command shows its help and fails', async () => {
   const ran = await runCli([]);
   expect(ran.code).toBe(2);
   expect(ran.stderr).toContain('Usage: circlet');
 });
 
-test('CIRCLET_URL names the coordinator, and --url comes before it', async () => {
+test('CIRCLET_URL names the coordinator, and --url overrides it', async () => {
   const env = { CIRCLET_URL: await deadUrl() };
   expect((await callCli(['status', '--url', proxy.url], { env })).code).toBe(0);
   expect((await callCli(['--url', proxy.url, 'status'], { env })).code).toBe(0);
@@ -113,7 +113,7 @@ test('CIRCLET_TOKEN is sent as a bearer token, and an empty one counts as none',
   expect(proxy.seen.map(({ headers }) => headers.authorization)).toEqual(['Bearer secret', undefined]);
 });
 
-test('nobody there: what was tried and what to do, in one line', async () => {
+test('a command that reaches no coordinator reports each URL and advice in one line', async () => {
   const [a, b] = [await deadUrl(), await deadUrl()];
   const ran = await runCli(['get', '--url', a, '--url', b, 'b', 'k']);
   expect(ran.code).toBe(5);
@@ -124,7 +124,7 @@ test('nobody there: what was tried and what to do, in one line', async () => {
   expect(ran.stderr).toContain(`${b}: connection refused`);
 });
 
-test('something else on that port', async () => {
+test('a command that reaches another program advises checking --url', async () => {
   proxy.fault = () => respond(200, '<html>');
   const ran = await callCli(['status', '--url', proxy.url]);
   expect([ran.code, ran.stderr]).toEqual([
@@ -150,7 +150,7 @@ test.each([
 test.each([
   ['SIGINT', EXIT.interrupted],
   ['SIGTERM', EXIT.terminated],
-] as const)('%s ends a command that waits', async (signal, code) => {
+] as const)('%s ends a command that is waiting for a response', async (signal, code) => {
   proxy.next(silence);
   const running = startCli(['get', '--url', proxy.url, 'b', 'k']);
   await expect.poll(() => proxy.seen.length, { timeout: 20_000 }).toBe(1);

@@ -58,7 +58,7 @@ async function bash(script: string): Promise<{ code: unknown; stdout: string; st
   });
 }
 
-test('get and delete take every key that ls prints, and ls prints no key as two', async () => {
+test('get and delete accept every key that ls prints, and ls never prints one key as two', async () => {
   let runs = 0;
   const property = fc.asyncProperty(fc.uniqueArray(anyKey, { minLength: 1, maxLength: 5 }), async (keys) => {
     const name = `-${bucket} ${runs++}`;

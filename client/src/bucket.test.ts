@@ -22,10 +22,10 @@ async function putConcurrently(bucket: string, key: string, values: readonly unk
 describe.each(['siblings', 'lww', 'max-number'])('in a bucket with reconcile=%s', (reconcile) => {
   it.each(['one client', 'two clients'])(
     'the latest set or delete by %s decides what get returns',
-    async (who) => {
+    async (writers) => {
       const name = await bucketWith({ reconcile });
       const first = circlet.bucket<number>(name);
-      const second = who === 'one client' ? first : connect({ url }).bucket<number>(name);
+      const second = writers === 'one client' ? first : connect({ url }).bucket<number>(name);
       expect(await first.get('k')).toBeUndefined();
       await first.set('k', 9);
       await second.set('k', 5);
@@ -80,7 +80,7 @@ describe('writes of one client', () => {
     expect(await next).toBe(1);
   });
 
-  it('a write that is aborted while it waits for its turn keeps the later writes in order', async () => {
+  it('a write that is aborted while it is queued keeps the later writes in order', async () => {
     const lists = circlet.bucket<string[]>(newBucket());
     const gate = Promise.withResolvers<void>();
     const controller = new AbortController();
@@ -183,7 +183,7 @@ describe('concurrent values', () => {
     expect((await raw.get(numbers.name, 'k')).siblings).toHaveLength(2);
   });
 
-  it("the error says so when the bucket's reconciler failed", async () => {
+  it('a conflict error reports that the reconciler of the bucket failed', async () => {
     const name = await bucketWith({ reconcile: 'max-number' });
     await putConcurrently(name, 'k', ['a', 'b']);
     const error = await failureOf(circlet.bucket(name).get('k'));

@@ -23,7 +23,7 @@ async function valuesOf(bucket: string, key: string): Promise<string[]> {
 describe.each([
   ['node:http', undefined],
   ['fetch', fetch],
-])('over %s', (_name, fetch) => {
+])('failures over %s', (_name, fetch) => {
   async function setUp(options?: Partial<ConnectOptions>) {
     const proxy = await proxyTo(cluster.url);
     const client = connect({ url: proxy.url, fetch, retry: QUICK_RETRY, ...options });
@@ -167,7 +167,7 @@ describe.each([
     expect(count('PUT')).toBe(1);
   });
 
-  it('a coordinator that never responds is given up after the timeout', async () => {
+  it('a call to a coordinator that never responds fails after the timeout', async () => {
     const { proxy, numbers } = await setUp({ retry: false, timeoutMs: 10 });
     proxy.fault = () => 'hold-response';
     expect((await failureOf(numbers.get('k'))).message).toContain('no response within 2010 ms');
@@ -220,7 +220,7 @@ describe('waiting between attempts', () => {
     return { sentAt, raw: connect({ url: cluster.url, transport: { send } }).raw };
   }
 
-  it('waits double each time, with jitter', async () => {
+  it('the waits between attempts double each time, with jitter', async () => {
     const { sentAt, raw } = overloaded(Number.POSITIVE_INFINITY);
     const first = failureOf(raw.request({ path: '/' }));
     await vi.runAllTimersAsync();
@@ -235,7 +235,7 @@ describe('waiting between attempts', () => {
     expect(waits.slice(0, 5)).not.toEqual(waits.slice(6));
   });
 
-  it.each(['7', new Date(7_000).toUTCString()])('waits for Retry-After: %s', async (header) => {
+  it.each(['7', new Date(7_000).toUTCString()])('a retry waits for Retry-After: %s', async (header) => {
     const { sentAt, raw } = overloaded(1, { 'retry-after': header });
     const call = raw.request({ path: '/' });
     await vi.runAllTimersAsync();
@@ -243,12 +243,12 @@ describe('waiting between attempts', () => {
     expect(sentAt[1]).toBeGreaterThanOrEqual(7_000);
   });
 
-  it('gives the error to the caller when Retry-After is over 30 seconds', async () => {
+  it('a call fails without waiting when Retry-After is over 30 seconds', async () => {
     const { raw } = overloaded(1, { 'retry-after': '31' });
     expect(await failureOf(raw.request({ path: '/' }))).toMatchObject({ status: 429, retryAfterMs: 31_000 });
   });
 
-  it('ends the wait and its timer when the signal fires', async () => {
+  it('an abort ends the wait between attempts and clears its timer', async () => {
     const { raw } = overloaded(1, { 'retry-after': '20' });
     const controller = new AbortController();
     const call = failureOf(raw.request({ method: 'POST', path: '/', signal: controller.signal }));
@@ -260,7 +260,7 @@ describe('waiting between attempts', () => {
 });
 
 describe('when replicas are down', () => {
-  it('everything works without one replica; without two, writes and listings fail and say why', async () => {
+  it('all calls work with one replica down; with two down, writes and listings fail with the reason', async () => {
     const own = await clusterForTest();
     const numbers = connect({ url: own.url, retry: { attempts: 2, ...QUICK_RETRY } }).bucket<number>(
       'numbers',

@@ -16,7 +16,7 @@ describe('a key with more siblings than one response holds', () => {
     return name;
   }
 
-  it('get refuses to merge a part, and update merges all of them and calls its function once', async () => {
+  it('with more siblings than a response holds, get fails, and update merges all and calls its function once', async () => {
     const lists = circlet.bucket(await crowdedBucket(), { merge: union });
     expect((await failureOf(lists.get('k'))).code).toBe('incomplete_siblings');
     const many = (await failureOf(lists.getMany(['k']))) as BatchError;
@@ -30,13 +30,13 @@ describe('a key with more siblings than one response holds', () => {
     expect(await circlet.bucket(lists.name).get('k')).toEqual([COUNT]);
   });
 
-  it('setMany replaces all of them', async () => {
+  it('setMany replaces more siblings than one response holds', async () => {
     const bucket = circlet.bucket(await crowdedBucket());
     await bucket.setMany([['k', 'one']]);
     expect(await bucket.get('k')).toBe('one');
   });
 
-  it('delete removes all of them', async () => {
+  it('delete removes more siblings than one response holds', async () => {
     const bucket = circlet.bucket(await crowdedBucket());
     await bucket.delete('k');
     expect(await bucket.get('k')).toBeUndefined();

@@ -41,7 +41,7 @@ it('keys, bucket and connect refuse options that they do not have', () => {
   expect(() => connect(wrong({ url, retry: 3 }))).toThrow('options of retry');
 });
 
-it('an update that forgets to return the value is told so', async () => {
+it('the error for an update that returns nothing advises returning the value', async () => {
   const updating = circlet.bucket(newBucket()).update('k', () => undefined);
   expect((await failureOf(updating)).message).toContain('Return the new value');
 });

@@ -8,10 +8,10 @@ const { url, adminUrl } = await clusterForFile();
 describe.each([
   ['node:http', undefined],
   ['fetch', fetch],
-])('the raw level over %s', (_name, fetch) => {
+])('the raw client over %s', (_name, fetch) => {
   const { raw } = connect({ url, fetch });
 
-  it('returns bytes, type, metadata, TTL and context, for one value and for siblings', async () => {
+  it('raw.get returns bytes, type, metadata, TTL and context, for one value and for siblings', async () => {
     const name = newBucket();
     const stored = { contentType: 'text/plain', meta: { city: 'Zürich' } };
     const written = await raw.put(name, 'k', 'Grüße', { ...stored, ttlSeconds: 500 });
@@ -32,7 +32,7 @@ describe.each([
     expect(await raw.get(name, 'k')).toMatchObject({ siblings: [], context: expect.any(String) });
   });
 
-  it('applies conditions', async () => {
+  it('raw writes apply ifAbsent and ifMatch', async () => {
     const name = newBucket();
     const { etag } = await raw.put(name, 'k', 'first', { ifAbsent: true });
     const failed = { code: 'precondition_failed', outcome: 'none', retryable: false, problem: { etag } };
@@ -43,7 +43,7 @@ describe.each([
     expect((await raw.get(name, 'k')).siblings.map(({ value }) => textOf(value))).toEqual(['third']);
   });
 
-  it("uses the caller's idempotency key and sequence", async () => {
+  it('raw writes use the idempotency key and sequence number of the caller', async () => {
     const name = newBucket();
     await raw.put(name, 'k', 'v', { idempotencyKey: 'writer', sequence: 2 });
     const [late] = await raw.batch([
@@ -52,7 +52,7 @@ describe.each([
     expect(late).toMatchObject({ code: 'sequence_passed' });
   });
 
-  it('refuses a header or a token that HTTP cannot carry, without quoting it', async () => {
+  it('a header or token that HTTP cannot carry is refused without being quoted', async () => {
     const badToken = connect({ url, fetch, token: 'private-token\n' }).raw.put('b', 'k', '');
     const badMeta = raw.put('b', 'k', '', { meta: { note: 'private-🏔' } });
     for (const error of await Promise.all([badToken, badMeta].map(failureOf))) {
@@ -61,17 +61,17 @@ describe.each([
     }
   });
 
-  it('keeps the path prefix of a URL', async () => {
+  it('the client keeps the path prefix of a URL', async () => {
     const proxy = await proxyTo(url);
     await failureOf(connect({ url: `${proxy.url}/prefix/`, fetch }).raw.cluster());
     expect(proxy.seen[0]?.path).toBe('/prefix/v1/cluster');
   });
 });
 
-describe('the raw level', () => {
+describe('the raw client', () => {
   const { raw } = connect({ url });
 
-  it('runs the operations of a batch on one key in order, and gives a bad operation its own error', async () => {
+  it('raw.batch runs the operations on one key in order, and gives a bad operation its own error', async () => {
     const at = { bucket: newBucket(), key: 'k' };
     const results = await raw.batch([
       { op: 'put', ...at, value: 'v' },
@@ -84,14 +84,14 @@ describe('the raw level', () => {
     expect(summary).toEqual([0, 1, 'invalid_key', 0, 0]);
   });
 
-  it('takes each quorum from the call, then from the bucket handle, then from the client', async () => {
+  it('each quorum comes from the call, then from the bucket handle, then from the client', async () => {
     const proxy = await proxyTo(url);
     const client = connect({ url: proxy.url, r: 1, w: 1, sloppy: false, timeoutMs: 9000 });
     await client.bucket('b', { r: 2, w: 2 }).get('k', { r: 'all', w: undefined });
     expect(proxy.seen[0]?.path).toBe('/v1/kv/b/k?r=all&w=2&sloppy=false&timeout=9000');
   });
 
-  it('explains a write, a read of a missing key and a failed condition', async () => {
+  it('the explain option explains a write, a read of a missing key and a failed condition', async () => {
     const name = newBucket();
     const explain = true;
     expect((await raw.get(name, 'k', { explain })).explanation?.operations).toMatchObject([{ does: 'read' }]);
@@ -102,7 +102,7 @@ describe('the raw level', () => {
     expect(error.explanation?.traceId).toBe(error.traceId);
   });
 
-  it('lists keys page by page', async () => {
+  it('raw.keyPage lists keys page by page', async () => {
     const name = newBucket();
     for (const key of ['a', 'b', 'c']) await raw.put(name, key, key, { w: 'all' });
     const first = await raw.keyPage(name, { limit: 2 });
@@ -115,7 +115,7 @@ describe('the raw level', () => {
     });
   });
 
-  it('reads and writes bucket properties, and describes the cluster', async () => {
+  it('the raw client reads and writes bucket properties, and describes the cluster', async () => {
     const name = newBucket();
     const bucket = await raw.setBucket(name, { reconcile: 'lww' });
     expect(bucket.properties).toEqual({ reconcile: 'lww' });
@@ -126,7 +126,7 @@ describe('the raw level', () => {
     expect((await raw.locate(name, 'a/b')).preferenceList.map(({ node }) => node).toSorted()).toEqual(names);
   });
 
-  it('reaches other routes with request()', async () => {
+  it('raw.request reaches other routes', async () => {
     const admin = connect({ url: adminUrl }).raw;
     expect(JSON.parse(textOf((await admin.request({ path: '/v1/hints' })).body))).toMatchObject({
       hints: [],
@@ -150,7 +150,7 @@ describe('connect', () => {
     [{ url: 'http://user:private@127.0.0.1' }, 'no credentials'],
     [{ url, retry: { attempts: 0 } }, 'at least 1'],
     [{ url, traceparent: 'text' }, 'must be a function'],
-  ])('refuses the bad options %#', (options, cause) => {
+  ])('connect refuses the invalid options of case %#', (options, cause) => {
     expect(() => connect(options as never)).toThrow(cause);
   });
 });

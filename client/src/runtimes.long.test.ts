@@ -49,7 +49,7 @@ async function setUp(): Promise<Setup> {
   return { url: cluster.url, deadUrl: await deadUrl(), faultyUrl: proxy.url, bucket: newBucket() };
 }
 
-/** Workers and browsers cannot tell a refused connection from a broken one. */
+/** Workers and browsers cannot distinguish a refused connection from a broken one. */
 const expected = (deadCode: 'unreachable' | 'no_response') => ({
   history: ['missing', { city: 'Zürich 🏔' }, 'second', 'missing', 'third'],
   count: 20,
@@ -103,7 +103,7 @@ describe('the client scenario', () => {
     ['Deno', findProgram('deno'), ['run', '--allow-net=127.0.0.1'], ''],
     ['Bun', findProgram('bun'), ['--no-install'], ''],
   ] as const) {
-    it.skipIf(program === undefined)(`passes on ${name}`, async () => {
+    it.skipIf(program === undefined)(`the client scenario passes on ${name}`, async () => {
       writeFileSync(
         join(folder, 'main.mjs'),
         `import { run } from './scenario.mjs'; ${prelude} ${report(await setUp())}`,
@@ -115,21 +115,24 @@ describe('the client scenario', () => {
   it.each([
     ['2023-01-01', '[]'],
     ['2026-01-01', '["nodejs_compat"]'],
-  ])('passes on workerd with the compatibility date %s and the flags %s', async (date, flags) => {
-    const workerd = (createRequire(import.meta.url)('workerd') as { default: string }).default;
-    const worker = `import { run } from 'scenario.mjs'; export default { async test() { ${report(await setUp())} } };`;
-    writeFileSync(join(folder, 'worker.mjs'), worker);
-    writeFileSync(
-      join(folder, 'config.capnp'),
-      `using Workerd = import "/workerd/workerd.capnp";
+  ])(
+    'the client scenario passes on workerd with the compatibility date %s and the flags %s',
+    async (date, flags) => {
+      const workerd = (createRequire(import.meta.url)('workerd') as { default: string }).default;
+      const worker = `import { run } from 'scenario.mjs'; export default { async test() { ${report(await setUp())} } };`;
+      writeFileSync(join(folder, 'worker.mjs'), worker);
+      writeFileSync(
+        join(folder, 'config.capnp'),
+        `using Workerd = import "/workerd/workerd.capnp";
       const config :Workerd.Config = (services = [
         (name = "main", worker = (
           modules = [(name = "worker.mjs", esModule = embed "worker.mjs"), (name = "scenario.mjs", esModule = embed "scenario.mjs")],
           compatibilityDate = "${date}", compatibilityFlags = ${flags})),
         (name = "internet", network = (allow = ["127.0.0.1/32"]))]);`,
-    );
-    expect(await resultOf(workerd, ['test', 'config.capnp'])).toEqual(expected('no_response'));
-  });
+      );
+      expect(await resultOf(workerd, ['test', 'config.capnp'])).toEqual(expected('no_response'));
+    },
+  );
 
   const executablePath = findProgram('chromium');
   async function inChromium(site: string): Promise<unknown> {
@@ -145,12 +148,15 @@ describe('the client scenario', () => {
     );
   }
 
-  it.skipIf(executablePath === undefined)('passes in Chromium, from another origin', async () => {
-    expect(await inChromium(listedSite)).toEqual(expected('no_response'));
-  });
+  it.skipIf(executablePath === undefined)(
+    'the client scenario passes in Chromium, from another origin',
+    async () => {
+      expect(await inChromium(listedSite)).toEqual(expected('no_response'));
+    },
+  );
 
   it.skipIf(executablePath === undefined)(
-    'names --cors-origins in Chromium when the origin is not listed',
+    'the error in Chromium names --cors-origins when the origin is not listed',
     async () => {
       await expect(inChromium(unlistedSite)).rejects.toThrow('--cors-origins');
     },

@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { canonicalJson } from './canonical-json.ts';
 
-it('is JSON for the same value, whatever the order of the keys', () => {
+it('canonicalJson preserves a value and sorts its keys', () => {
   fc.assert(
     fc.property(fc.jsonValue(), (value) => {
       const text = canonicalJson(JSON.parse(JSON.stringify(value)));
@@ -15,7 +15,7 @@ it('is JSON for the same value, whatever the order of the keys', () => {
   );
 });
 
-it('refuses what JSON has no form for, at any depth', () => {
+it('canonicalJson refuses a value that JSON cannot represent, at any depth', () => {
   for (const value of [undefined, new Set(), 1n, () => 1, Symbol('x'), new Date(0), Number.POSITIVE_INFINITY])
     expect(() => canonicalJson({ list: [value] })).toThrow('cannot be stored as JSON');
 });

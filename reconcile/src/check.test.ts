@@ -10,8 +10,8 @@ function refusalOf(merge: Merge, samples: Samples): string {
 const numbers = (siblings: readonly Sibling[]): number[] => siblings.map((each) => each.json() as number);
 const objects = (siblings: readonly Sibling[]): object[] => siblings.map((each) => each.json() as object);
 
-describe('what coordinators would not agree on is refused with the smallest example', () => {
-  it('the first wins', () => {
+describe('merges that violate a law', () => {
+  it('the check refuses a first-wins merge as not commutative', () => {
     expect(refusalOf((siblings) => siblings[0].value, ['tea', 'cups'])).toBe(
       [
         'merge is not commutative: the result depends on the order of the siblings.',
@@ -23,11 +23,11 @@ describe('what coordinators would not agree on is refused with the smallest exam
     );
   });
 
-  it('lists one after the other', () => {
+  it('the check refuses list concatenation as not idempotent', () => {
     const merge: Merge = (siblings) => siblings.flatMap((each) => each.json() as string[]);
     expect(refusalOf(merge, [['tea'], ['cup', 'pot']])).toBe(
       [
-        'merge is not idempotent: a value that is there twice counts twice.',
+        'merge is not idempotent: a duplicate sibling changes the result.',
         '  a = ["tea"]',
         '  merge([a]) = ["tea"]',
         '  merge([a, a]) = ["tea","tea"]',
@@ -35,12 +35,12 @@ describe('what coordinators would not agree on is refused with the smallest exam
     );
   });
 
-  it('the average', () => {
+  it('the check refuses an average as not idempotent', () => {
     const merge: Merge = (siblings) =>
       numbers(siblings).reduce((sum, each) => sum + each, 0) / siblings.length;
     expect(refusalOf(merge, [10, 20])).toBe(
       [
-        'merge is not idempotent: a value that is there twice counts twice.',
+        'merge is not idempotent: a duplicate sibling changes the result.',
         '  a = 10',
         '  b = 20',
         '  merge([a, b]) = 15',
@@ -49,7 +49,7 @@ describe('what coordinators would not agree on is refused with the smallest exam
     );
   });
 
-  it('a text with its keys in the order in which they came', () => {
+  it('the check refuses JSON text whose key order depends on the order of the siblings', () => {
     const merge: Merge = (siblings) => JSON.stringify(Object.assign({}, ...objects(siblings)));
     expect(refusalOf(merge, [{ tea: 1 }, { cup: 1 }])).toBe(
       [
@@ -62,7 +62,7 @@ describe('what coordinators would not agree on is refused with the smallest exam
     );
   });
 
-  it('the last write wins, and of two at the same time the first: no sample shows it, what is made of them does', () => {
+  it('the check finds an unbroken last-write-wins tie in generated values, although no samples tie', () => {
     interface Note {
       readonly text: string;
       readonly at: number;
@@ -74,11 +74,11 @@ describe('what coordinators would not agree on is refused with the smallest exam
       { text: 'late', at: 2 },
     ];
     expect(refusalOf(merge, samples)).toMatch(
-      /^merge is not commutative.*"at":(\d).*"at":\1.*\nA value here is made of parts of the samples/s,
+      /^merge is not commutative.*"at":(\d).*"at":\1.*\nOne of these values was generated from parts of the samples/s,
     );
   });
 
-  it('rock, paper, scissors: any two agree on the winner, and three do not', () => {
+  it('the check refuses rock-paper-scissors, which fails only with three values', () => {
     // Rock beats scissors, scissors beat paper, paper beats rock.
     const order = ['rock', 'paper', 'scissors'];
     const beats = (one: string, other: string): boolean =>
@@ -88,22 +88,22 @@ describe('what coordinators would not agree on is refused with the smallest exam
     expect(refusalOf(merge, order)).toContain('merge([a, b, c]) = ');
   });
 
-  it('what is wrapped once more each time', () => {
+  it('the check refuses a merge that wraps its input again each time as not stable', () => {
     expect(refusalOf((siblings) => ({ merged: objects(siblings)[0] }), [{}, { tea: 1 }])).toMatch(
       /^merge is not stable/,
     );
   });
 });
 
-describe('what is no merge of values is refused', () => {
-  it('a clock or a counter, as such', () => {
+describe('invalid merges and samples', () => {
+  it('the check refuses a merge that depends on a counter as not deterministic', () => {
     let calls = 0;
     expect(refusalOf((siblings) => Math.max(...numbers(siblings)) + ++calls, [1, 2])).toMatch(
-      /^merge depends on more than the siblings/,
+      /^merge is not deterministic/,
     );
   });
 
-  it('the same for every sample', () => {
+  it('the check refuses a merge that returns a constant', () => {
     expect(refusalOf(() => ({}), [{ tea: 1 }, { cup: 1 }])).toMatch(/would be lost/);
   });
 
@@ -112,15 +112,15 @@ describe('what is no merge of values is refused', () => {
     ['a Promise', Promise.resolve(1)],
     ['a Map', new Map([['tea', 1]])],
     ['NaN', Number.NaN],
-  ])('%s, which JSON would turn into nothing', (name, result) => {
+  ])('the check refuses a merge that returns %s, which JSON cannot store', (name, result) => {
     expect(refusalOf(() => result, [1, 2])).toContain(`TypeError: ${name} cannot be stored as JSON`);
   });
 
-  it('samples that no client can store', () => {
-    expect(() => check(() => 1, [1, undefined])).toThrow('a sample is nothing that a client stores');
+  it('the check refuses samples that no client could store', () => {
+    expect(() => check(() => 1, [1, undefined])).toThrow('a sample is not a value that a client could store');
   });
 
-  it('samples that are all the same', () => {
+  it('the check refuses samples that are all the same', () => {
     expect(
       refusalOf(
         () => 1,
@@ -134,14 +134,14 @@ describe('what is no merge of values is refused', () => {
 });
 
 describe('a merge that throws', () => {
-  it('on a sample is refused', () => {
+  it('the check refuses a merge that throws on a sample', () => {
     expect(refusalOf((siblings) => siblings[0].json(), ['tea', '1'])).toMatch(
       /^merge\(\[a\]\) throws\.\n {2}a = tea\nSyntaxError: /,
     );
   });
 
-  it('on a value made of samples leaves that out, and says so', () => {
-    // Total and parts belong together, which the samples cannot tell.
+  it('the check skips and counts the generated values on which merge throws', () => {
+    // The total must match the parts, which the generator cannot know from the samples.
     const merge: Merge = (siblings) => {
       const bills = objects(siblings) as { parts: number[]; total: number }[];
       for (const { parts, total } of bills)
@@ -155,7 +155,7 @@ describe('a merge that throws', () => {
   });
 });
 
-it('the same module gets the same answer after the same merges, of which there are about 2,000 at most', () => {
+it('the check is deterministic and takes at most about 2,000 merges', () => {
   const merge: Merge = (siblings) => Math.max(...numbers(siblings));
   const samples = Array.from({ length: 64 }, (_, index) => index);
   const verdict = check(merge, samples);
@@ -164,7 +164,7 @@ it('the same module gets the same answer after the same merges, of which there a
   expect(verdict).toHaveProperty('merges');
 });
 
-it('bytes that are no text are shown in hexadecimal, and long values where they differ', () => {
+it('a counter-example shows binary values in hexadecimal, and long values around their difference', () => {
   const first: Merge = (siblings) => siblings[0].value;
   expect(refusalOf(first, [Uint8Array.of(255, 0), Uint8Array.of(255, 1)])).toContain('a = bytes ff00');
   const long = 'x'.repeat(1_000);

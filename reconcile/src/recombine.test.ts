@@ -7,7 +7,7 @@ function manyOf(values: readonly unknown[]): Set<string> {
   return new Set(Array.from({ length: 300 }, () => JSON.stringify(recombine(values, random))));
 }
 
-it('each place gets what a value has there, and keys that all have stay', () => {
+it('recombine takes each field from one of the inputs, and keeps the keys that all inputs have', () => {
   const values = [
     { text: 'early', at: 1 },
     { text: 'late', at: 2, by: 'Ada' },
@@ -18,7 +18,7 @@ it('each place gets what a value has there, and keys that all have stay', () => 
   expect(made.size).toBe(8);
 });
 
-it('lists become smaller and larger, each element once; what always has one length keeps it', () => {
+it('recombine varies the length of lists without duplicates, and keeps a length that all inputs share', () => {
   expect(manyOf([['a'], ['b', 'c']])).toEqual(
     new Set(['["a"]', '["b"]', '["c"]', '["a","b"]', '["a","c"]', '["b","c"]']),
   );
@@ -30,7 +30,7 @@ it('lists become smaller and larger, each element once; what always has one leng
   ).toEqual(new Set(['[1,2]', '[1,4]', '[3,2]', '[3,4]']));
 });
 
-it('a key may be called __proto__', () => {
+it('recombine handles a key called __proto__', () => {
   const value: unknown = JSON.parse('{"__proto__":{"a":1}}');
   expect(manyOf([value])).toEqual(new Set(['{"__proto__":{"a":1}}']));
 });

@@ -6,7 +6,7 @@ import { afterEach, expect, it, vi } from 'vitest';
 import { LIMITS, type Limits, WAITING_MAX } from './limits.ts';
 import { type Failure, Reconcilers } from './reconcilers.ts';
 
-/** With real processes: what a module does wrong stays in its own. */
+/** These tests use real child processes, to show that a module's faults stay in its own process. */
 const opened: (() => Promise<void>)[] = [];
 
 afterEach(async () => {
@@ -27,7 +27,7 @@ async function load(
   return reconcilers;
 }
 
-/** The longest text wins; `trouble` is what happens when one is "trouble". */
+/** Returns a module in which the longest text wins. It runs the code `trouble` if a sibling is "trouble". */
 function longest(trouble = ''): string {
   return `
     export const samples = ['tea', 'cups'];
@@ -39,11 +39,11 @@ function longest(trouble = ''): string {
     };`;
 }
 
-const OF = { bucket: 'carts', key: '17' };
+const PLACE = { bucket: 'carts', key: '17' };
 
 async function merged(reconcilers: Reconcilers, name: string, ...texts: string[]): Promise<string> {
   const siblings = texts.map((text) => ({ value: Buffer.from(text), contentType: 'text/plain' }));
-  const result = await reconcilers.merge(name, siblings, OF);
+  const result = await reconcilers.merge(name, siblings, PLACE);
   return typeof result === 'string' ? `(${result satisfies Failure})` : Buffer.from(result).toString();
 }
 
@@ -58,7 +58,7 @@ it('modules load in a CommonJS project, whether they use export or exports', asy
     expect(await merged(reconcilers, name, 'tea', 'cups')).toBe('cups');
 });
 
-it('a module that tells its parent process that it is ready is told from its verdict', async () => {
+it('a module that calls process.send does not disturb its check or its merges', async () => {
   const reconcilers = await load({
     'a.mjs': `process.send?.('ready');${longest("process.send?.('done');")}`,
   });
@@ -66,7 +66,7 @@ it('a module that tells its parent process that it is ready is told from its ver
   expect(await merged(reconcilers, 'a', 'trouble', 'tea')).toBe('trouble');
 });
 
-it('modules of a directory merge, in TypeScript and JavaScript; what is none is refused with the reason', async () => {
+it('TypeScript and JavaScript modules of a directory merge, and invalid ones are refused with the reason', async () => {
   const reconcilers = await load({
     'a.ts': longest()
       .replace('(siblings, { key })', '(siblings: readonly any[], { key }: { key: string })')
@@ -111,10 +111,10 @@ it.each([
 it.each([
   ['never ends', 'for (;;);', 'timed_out', 1_000],
   ['ends its process', 'process.exit()', 'died', 10_000],
-  // In one step, which a heap limit for a thread answers by ending the whole process.
+  // One large allocation, which in a worker thread would abort the whole process despite a heap limit.
   ['takes all memory', 'return new Array(2 ** 24).fill(0.5)', 'died', 30_000],
 ])(
-  'after a merge that %s the module is started again, and others go on',
+  'after a merge that %s, its module is restarted and other modules keep working',
   async (_, trouble, failure, mergeMs) => {
     const reconcilers = await load({ 'bad.mjs': longest(trouble), 'good.mjs': longest() }, { mergeMs });
     const [bad, waiting, good] = await Promise.all([
@@ -128,15 +128,15 @@ it.each([
   },
 );
 
-it('more than may wait are told so at once', async () => {
+it('merges beyond the queue limit return busy at once', async () => {
   const reconcilers = await load({ 'longest.mjs': longest() }, { mergeMs: 10_000 });
-  const asked = Array.from({ length: WAITING_MAX + 10 }, () => merged(reconcilers, 'longest', 'tea'));
-  const answers = await Promise.all(asked);
-  expect(answers.filter((answer) => answer === '(busy)')).toHaveLength(10);
-  expect(answers.filter((answer) => answer === 'tea')).toHaveLength(WAITING_MAX);
+  const pending = Array.from({ length: WAITING_MAX + 10 }, () => merged(reconcilers, 'longest', 'tea'));
+  const results = await Promise.all(pending);
+  expect(results.filter((result) => result === '(busy)')).toHaveLength(10);
+  expect(results.filter((result) => result === 'tea')).toHaveLength(WAITING_MAX);
 });
 
-it('loading that never ends is given up', async () => {
+it('a module that never finishes loading is refused', async () => {
   const reconcilers = await load({ 'loop.mjs': 'for (;;);' }, { loadMs: 500 });
   expect(reconcilers.refused).toEqual([
     { name: 'loop', why: expect.stringMatching(/more than 0.5 s: an endless loop/) },
@@ -145,12 +145,12 @@ it('loading that never ends is given up', async () => {
 
 it.each([
   ['ends', ''],
-  // Nothing can be told to a merge that never ends.
+  // A process in an endless merge cannot receive a message.
   [
     'is killed during a merge',
     "reconcilers.merge('loud', [{ value, contentType: '' }], {}); setTimeout(kill, 100);",
   ],
-])('modules print nothing to stdout, and are gone when their pod %s', (_, more) => {
+])('modules print nothing to stdout, and exit when their parent process %s', (_, more) => {
   const directory = mkdtempSync(join(tmpdir(), 'circlet-reconcilers-'));
   const loud = `console.log('loud'); setInterval(() => 1, 1000); ${longest('for (;;);')}`;
   writeFileSync(join(directory, 'loud.mjs'), loud);
@@ -161,7 +161,7 @@ it.each([
     const kill = () => process.kill(process.pid, 'SIGKILL');
     console.log(reconcilers.names.join());
     ${more}`;
-  // This returns when nobody has its stderr any more, the process of the module included.
+  // This returns only when every process that holds the stderr pipe has exited, including the module's.
   const { stdout, stderr, error } = spawnSync(process.execPath, ['--input-type=module', '--eval', source], {
     encoding: 'utf8',
     timeout: 30_000,

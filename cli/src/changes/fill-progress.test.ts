@@ -13,9 +13,9 @@ const move = (left: number, bytes: number, waitsFor: string[] = []): ChangeStatu
   nodes: [{ name: 'n4', status: 'alive', left, of: 1_000, bytes }],
 });
 
-test('rate and time left are those of the last 20 seconds', () => {
+test('the rate and ETA of a move are computed over the last 20 seconds', () => {
   const progress = new FillProgress();
-  // One piece and one MiB a second; from second 30 on ten and four; from second 40 on the same number, but twelve.
+  // Per second: 1 vnode and 1 MiB at first, 10 vnodes and 4 MiB from second 30, and 12 MiB from second 40.
   const bytesAt = (s: number) =>
     (Math.min(s, 30) + Math.max(0, Math.min(s, 40) - 30) * 4 + Math.max(0, s - 40) * 12) * MIB;
   const leftAt = (s: number) => 1_000 - Math.min(s, 30) - Math.max(0, s - 30) * 10;
@@ -25,7 +25,7 @@ test('rate and time left are those of the last 20 seconds', () => {
   ]);
 });
 
-test('a pod that began anew begins anew here', () => {
+test('the rate of a node starts afresh when its counters are reset', () => {
   const progress = new FillProgress();
   progress.at(0, move(1_000, 5 * MIB));
   progress.at(1_000, move(900, 6 * MIB));
@@ -33,23 +33,23 @@ test('a pod that began anew begins anew here', () => {
   expect(progress.at(3_000, move(800, MIB))).toMatchObject([{ bytesPerSecond: MIB, etaMs: 8_000 }]);
 });
 
-test('one that comes no further has no end in sight', () => {
+test('a node that makes no progress has no ETA', () => {
   const progress = new FillProgress();
   progress.at(0, move(500, MIB));
   expect(progress.at(1_000, move(500, MIB))).toMatchObject([{ bytesPerSecond: 0, etaMs: undefined }]);
 });
 
-test('on a terminal it is a table, and says who holds it up, and why, and what is still to come', () => {
+test('the move table shows the awaited nodes, the full disks and the remaining vnodes', () => {
   const progress = new FillProgress();
   progress.at(0, move(1_000, 0));
-  const reading = move(250, 30 * MIB, ['n2']);
-  expect(fillTable(reading, progress.at(10_000, reading))).toBe(
+  const status = move(250, 30 * MIB, ['n2']);
+  expect(fillTable(status, progress.at(10_000, status))).toBe(
     [
       'epoch 8  filling',
       'NAME  STATUS    DONE/OF    %     BYTES       RATE  ETA',
       'n4    alive   750/1,000  75%  30.0 MiB  3.0 MiB/s    -',
-      'waits for n2: start what is down, or replace it, or cancel the change',
-      'no room on the disk of n4: it goes on when there is some',
+      'waiting for n2: start or replace the nodes that are down, or cancel the change',
+      'disk full on n4: the move continues once there is space',
       '1,200 more vnodes follow when these are done',
       '',
     ].join('\n'),

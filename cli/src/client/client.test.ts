@@ -46,7 +46,7 @@ afterEach(() => client.close());
 
 const bytes = (text: string): Buffer => Buffer.from(text);
 
-test('a value comes back as it was put, with its type and metadata', async () => {
+test('get returns a value as it was put, with its type and metadata', async () => {
   const value = Buffer.from([0, 255, 10, 13, 128]);
   const written = await client.put(bucket, 'k', value, { contentType: 'image/x', meta: { colour: 'red' } });
   const found = await client.get(bucket, 'k');
@@ -65,7 +65,7 @@ test('a string is stored as its UTF-8, by put and by putBatch', async () => {
 });
 
 test.each(['a/b', 'ü ?#%&+', '%2e%2e', '..%2f', '東京', ' ', '+', ';='])(
-  'the key %j arrives byte by byte',
+  'the key %j reaches the cluster unchanged',
   async (key) => {
     const name = `${bucket}/1`;
     await client.put(name, key, bytes('v'));
@@ -74,7 +74,7 @@ test.each(['a/b', 'ü ?#%&+', '%2e%2e', '..%2f', '東京', ' ', '+', ';='])(
   },
 );
 
-test('writes that did not see each other are siblings, and a context that covers them resolves them', async () => {
+test('concurrent writes become siblings, and a write with a covering context resolves them', async () => {
   await client.put(bucket, 'k', bytes('one'), { contentType: 'text/plain' });
   await client.put(bucket, 'k', bytes('two'));
   const found = await client.get(bucket, 'k');
@@ -85,7 +85,7 @@ test('writes that did not see each other are siblings, and a context that covers
   expect(await client.get(bucket, 'k')).toMatchObject({ kind: 'value', sibling: { value: bytes('both') } });
 });
 
-test('a delete concurrent with a write is a sibling that says so', async () => {
+test('a delete that is concurrent with a write is a sibling marked as deleted', async () => {
   const first = await client.put(bucket, 'k', bytes('one'));
   await client.put(bucket, 'k', bytes('two'));
   await client.delete(bucket, 'k', { context: first.context });
@@ -96,14 +96,14 @@ test('a delete concurrent with a write is a sibling that says so', async () => {
   ).toEqual(['false 3', 'true 0']);
 });
 
-test('what is not there is missing, and a deleted key has a context', async () => {
+test('an absent key is missing without a context, and a deleted key is missing with one', async () => {
   expect(await client.get(bucket, 'k')).toEqual({ kind: 'missing', context: undefined });
   await client.put(bucket, 'k', bytes('v'));
   await client.delete(bucket, 'k');
   expect(await client.get(bucket, 'k')).toEqual({ kind: 'missing', context: expect.any(String) });
 });
 
-test('quorum parameters and the deadline travel as the query', async () => {
+test('quorum parameters and the deadline are sent in the query', async () => {
   const strict = new CircletClient({
     urls: [proxy.url],
     timeoutMs: 750,
@@ -119,9 +119,9 @@ test('quorum parameters and the deadline travel as the query', async () => {
   strict.close();
 });
 
-test('a problem keeps everything it said', async () => {
-  const said = { need: 2, got: 1, from: 'owners', outcome: 'unknown', detail: 'one owner' } as const;
-  proxy.next(problem('quorum_unavailable', said, { 'retry-after': '2' }));
+test('a ProblemError keeps every field of the problem', async () => {
+  const fields = { need: 2, got: 1, from: 'owners', outcome: 'unknown', detail: 'one owner' } as const;
+  proxy.next(problem('quorum_unavailable', fields, { 'retry-after': '2' }));
   const error: unknown = await client.put(bucket, 'k', bytes('v')).catch((caught: unknown) => caught);
   expect(error).toBeInstanceOf(ProblemError);
   expect(error).toMatchObject({
@@ -147,7 +147,7 @@ test('a 5xx without an outcome may be from a proxy: a write is unknown, a read h
   });
 });
 
-test('a 4xx to a write did not happen, whoever says it', async () => {
+test('a write that gets a 4xx has the outcome none, even if a proxy sent it', async () => {
   proxy.fault = () => respond(413, '<h1>Error</h1>');
   await expect(client.put(bucket, 'k', bytes('v'))).rejects.toMatchObject({
     code: 'http_413',
@@ -156,7 +156,7 @@ test('a 4xx to a write did not happen, whoever says it', async () => {
   });
 });
 
-test('another web server is not taken for a cluster without the key', async () => {
+test('responses of another web server are errors, not results', async () => {
   proxy.fault = () => respond(404, '<h1>Error</h1>');
   await expect(client.get(bucket, 'k')).rejects.toMatchObject({ code: 'http_404' });
   proxy.fault = () => respond(200, '<html>');
@@ -171,12 +171,12 @@ test.each([
   ['{"siblings": [{"valueBase64": "a*b"}]}', 'valueBase64 is not base64'],
   ['{"siblings": [7]}', 'siblings[] is not an object'],
   ['--boundary', 'not JSON'],
-])('siblings such as %s are refused', async (body, message) => {
+])('a 300 response with the malformed body %s is refused', async (body, message) => {
   proxy.next(respond(300, body));
   await expect(client.get(bucket, 'k')).rejects.toThrow(message);
 });
 
-test('with one coordinator gone, calls go to the other at once', async () => {
+test('calls fail over at once when one coordinator is down', async () => {
   const pair = new CircletClient({ urls: [await deadUrl(), proxy.url] });
   for (let i = 0; i < 4; i++) await pair.put(bucket, `k${i}`, bytes('v'), { idempotencyKey: `i${i}` });
   await pair.delete(bucket, 'k0');
@@ -184,7 +184,7 @@ test('with one coordinator gone, calls go to the other at once', async () => {
   pair.close();
 });
 
-test('with all coordinators gone, the error names them, and nothing was written', async () => {
+test('when all coordinators are down, the error names them and has the outcome none', async () => {
   const urls = [await deadUrl(), await deadUrl()];
   const lost = new CircletClient({ urls });
   const error: unknown = await lost.put(bucket, 'k', bytes('v')).catch((caught: unknown) => caught);
@@ -197,7 +197,7 @@ test('with all coordinators gone, the error names them, and nothing was written'
   lost.close();
 });
 
-test('a write whose answer is lost goes to the next coordinator only if it may be repeated', async () => {
+test('a write whose response is lost fails over only if it is safe to repeat', async () => {
   await using other = await FaultProxy.start(cluster.url);
   const pair = new CircletClient({ urls: [proxy.url, other.url] });
   proxy.fault = () => afterForwarding(drop);
@@ -224,7 +224,7 @@ test('a write whose answer is lost goes to the next coordinator only if it may b
   for (const each of [pair, pairAgain, deleting, deletingAgain, third]) each.close();
 });
 
-test('a coordinator that never answers is given up after the deadline and a grace', async () => {
+test('a call to a silent coordinator fails after the deadline plus a grace period', async () => {
   proxy.next(silence);
   const hasty = new CircletClient({ urls: [proxy.url], timeoutMs: 10 });
   await expect(hasty.put(bucket, 'k', bytes('v'))).rejects.toMatchObject({
@@ -235,7 +235,7 @@ test('a coordinator that never answers is given up after the deadline and a grac
   hasty.close();
 });
 
-test('an answer that trickles for longer than the deadline is not given up', async () => {
+test('a response that keeps arriving after the deadline is read to its end', async () => {
   const slow = http.createServer((_, response) => {
     response.writeHead(200, { 'content-type': 'text/plain' });
     let sent = 0;
@@ -254,7 +254,7 @@ test('an answer that trickles for longer than the deadline is not given up', asy
   slow.close();
 });
 
-test('a refusal counts although the server does not take the whole upload', async () => {
+test('a refusal is reported even if the server does not read the whole upload', async () => {
   const curt = net.createServer((socket) => {
     socket.on('error', () => undefined);
     socket.once('data', () => {
@@ -272,7 +272,7 @@ test('a refusal counts although the server does not take the whole upload', asyn
   curt.close();
 });
 
-test('an answer that breaks off is a lost answer', async () => {
+test('a truncated response counts as no response', async () => {
   const torn = net.createServer((socket) => {
     socket.once('data', () => socket.end('HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\nhalf'));
   });
@@ -299,7 +299,7 @@ test('a batch gives each operation its own result', async () => {
   expect(await values('good')).toEqual([bytes('1')]);
 });
 
-test('a batch that answers fewer results than it was asked is not guessed at', async () => {
+test('a batch response with too few results is an error with the outcome unknown', async () => {
   proxy.next(respond(200, { results: [] }));
   await expect(client.putBatch([{ bucket, key: 'k', value: bytes('1') }])).rejects.toMatchObject({
     code: 'unexpected_answer',
@@ -314,13 +314,13 @@ test('a put in a batch is sent with its sequence number and its TTL', async () =
   expect(JSON.parse(String(proxy.seen[0]?.body)).operations).toMatchObject([{ sequence: 0, ttlSeconds: 5 }]);
 });
 
-test('a view into a larger buffer is sent as the view', async () => {
-  const whole = bytes('abcdef');
-  await client.putBatch([{ bucket, key: 'k', value: whole.subarray(2, 4) }]);
+test('a view into a larger buffer sends only the bytes of the view', async () => {
+  const buffer = bytes('abcdef');
+  await client.putBatch([{ bucket, key: 'k', value: buffer.subarray(2, 4) }]);
   expect(await values('k')).toEqual([bytes('cd')]);
 });
 
-test('a path before /v1 stays, for a coordinator behind a proxy', async () => {
+test('a path prefix in the URL is kept, for a coordinator behind a proxy', async () => {
   const behind = new CircletClient({ urls: [`${proxy.url}/circlet`] });
   await behind.get(bucket, 'k').catch(() => undefined);
   expect(proxy.seen[0]?.path).toBe(`/circlet/v1/kv/${bucket}/k`);
@@ -363,7 +363,7 @@ test('siblings that did not fit the response are counted', async () => {
   expect(found.kind === 'siblings' && [found.siblings.length, found.omitted]).toEqual([2, 3]);
 });
 
-test('keys lists names, or objects with their values and TTLs', async () => {
+test('keys lists key names, or objects with their values and TTLs', async () => {
   const careful = new CircletClient({ urls: [proxy.url], quorum: { r: 'all' } });
   await careful.put(bucket, 'a b', bytes('v'), { ttlSeconds: 3600 });
   await careful.put(bucket, 'z', bytes('v'));
@@ -470,7 +470,7 @@ test('a transport that is passed in gets the requests and close, and its errors 
   expect(calls).toStrictEqual([request, request, 'close']);
 });
 
-test('now is the clock for a date in Retry-After, and for how long a coordinator that failed is avoided', async () => {
+test('the now option is the clock for a Retry-After date and for avoiding a failed coordinator', async () => {
   let nowMs = 1_000_000;
   const pair = new CircletClient({ urls: [proxy.url, cluster.url], now: () => nowMs });
   const readTwice = async () => [await pair.get(bucket, 'k'), await pair.get(bucket, 'k')];

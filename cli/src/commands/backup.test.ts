@@ -6,7 +6,7 @@ import { callCli } from '../../testing/in-process.ts';
 import { EXIT } from '../output/exit-codes.ts';
 import { type Fault, respond } from '../../testing/proxy.ts';
 
-// A cluster in memory has no place for backups, so the proxy supplies the states of running ones.
+// An in-memory cluster has no backup directory, so the proxy supplies the states of running backups.
 useCluster('adminUrl');
 
 const [EARLIER, NOW] = ['2026-12-16T06:00:00.000Z', '2026-12-17T06:00:00.000Z'];
@@ -15,7 +15,7 @@ function pod(name: string, fields: Partial<Backup> = {}): Backup {
   return { name, status: 'none', begun: null, copied: 0, of: 0, reason: null, whole: EARLIER, ...fields };
 }
 
-const told = (...nodes: Backup[]): Fault => respond(200, { nodes });
+const backupList = (...nodes: Backup[]): Fault => respond(200, { nodes });
 const running = (name: string) => pod(name, { status: 'running', begun: NOW, copied: 5, of: 1_200 });
 const done = (name: string) =>
   pod(name, { status: 'done', begun: NOW, copied: 1_200, of: 1_200, whole: NOW });
@@ -25,8 +25,8 @@ async function run(...args: string[]): Promise<CliResult> {
 }
 
 describe('backup', () => {
-  test('without a name shows how old the backups are', async () => {
-    proxy.next(told(pod('a'), pod('b', { status: 'off', whole: null })));
+  test('backup without a name shows the last complete backup of each pod', async () => {
+    proxy.next(backupList(pod('a'), pod('b', { status: 'off', whole: null })));
     const ran = await run();
     expect(ran).toMatchObject({ code: 0, stderr: '' });
     expect(ran.stdout.toString()).toBe(
@@ -34,15 +34,15 @@ describe('backup', () => {
     );
   });
 
-  test('--all asks every pod, and waits until each has a new one', async () => {
+  test('backup --all starts a backup on every pod and waits until each has finished', async () => {
     proxy.next(
-      told(pod('a'), pod('b', { status: 'done', begun: EARLIER })),
-      told(pod('a'), pod('b', { status: 'done', begun: EARLIER })),
+      backupList(pod('a'), pod('b', { status: 'done', begun: EARLIER })),
+      backupList(pod('a'), pod('b', { status: 'done', begun: EARLIER })),
       respond(202, pod('a')),
       respond(202, pod('b')),
-      told(running('a'), pod('b', { status: 'done', begun: EARLIER })),
-      told(done('a'), running('b')),
-      told(done('a'), done('b')),
+      backupList(running('a'), pod('b', { status: 'done', begun: EARLIER })),
+      backupList(done('a'), running('b')),
+      backupList(done('a'), done('b')),
     );
     const ran = await run('--all', '-o', 'json');
     expect(ran).toMatchObject({ code: 0, stderr: '' });
@@ -53,22 +53,22 @@ describe('backup', () => {
     ]);
   });
 
-  test('says why one failed, or that its pod was started again', async () => {
+  test('backup reports why a backup failed, and that a pod restarted during one', async () => {
     proxy.next(
-      told(pod('a'), pod('b')),
+      backupList(pod('a'), pod('b')),
       respond(202, pod('a')),
       respond(202, pod('b')),
-      told(running('a'), running('b')),
-      told({ ...running('a'), status: 'failed', reason: 'ENOSPC: no space left' }, pod('b')),
+      backupList(running('a'), running('b')),
+      backupList({ ...running('a'), status: 'failed', reason: 'ENOSPC: no space left' }, pod('b')),
     );
     const ran = await run('a', 'b');
     expect(ran.code).toBe(EXIT.failure);
     expect(ran.stderr).toBe(
-      'circlet: the backup of a failed: ENOSPC: no space left. b is gone, or was started again, before its backup was whole: ask it again.\n',
+      'circlet: the backup of a failed: ENOSPC: no space left. b stopped or restarted before its backup was complete: back it up again.\n',
     );
   });
 
-  test('what a pod refuses is told in its words', async () => {
+  test('backup prints the detail of a refusal', async () => {
     const ran = await run('storage-0');
     expect(ran.code).toBe(EXIT.failure);
     expect(ran.stderr).toMatch(
@@ -76,14 +76,14 @@ describe('backup', () => {
     );
   });
 
-  test('-o json is what the coordinator says', async () => {
+  test('backup -o json prints the response of the coordinator', async () => {
     const nodes = ['storage-0', 'storage-1', 'storage-2'].map((name) =>
       pod(name, { status: 'off', whole: null }),
     );
     expect(jsonOf(await run('-o', 'json'))).toEqual({ nodes });
   });
 
-  test('names and --all together are a mistake', async () => {
+  test('backup with both names and --all is a usage error', async () => {
     expect(await run('a', '--all')).toMatchObject({ code: EXIT.usage });
     expect(proxy.seen).toEqual([]);
   });

@@ -21,7 +21,7 @@ async function set(name: string, properties: object): Promise<void> {
   expect((await fetch(`${cluster.url}/v1/buckets/${encodeURIComponent(name)}`, request)).status).toBe(200);
 }
 
-/** The list of these buckets alone, as if they had been changed three days ago. */
+/** Limits the bucket list to these buckets, and dates their last change three days back. */
 function only(...names: readonly string[]) {
   const changedAt = new Date(Date.now() - 3 * 86_400_000).toISOString();
   return edit<BucketList>(({ buckets }) => ({
@@ -29,7 +29,7 @@ function only(...names: readonly string[]) {
   }));
 }
 
-test('a table of the buckets that have properties', async () => {
+test('buckets prints a table of the buckets that have properties', async () => {
   await set('carts', { r: 2 });
   await set('carts', { r: 1, w: 'all' });
   await set('é', { sloppy: false });
@@ -45,7 +45,7 @@ test('a table of the buckets that have properties', async () => {
   expect((await run()).stdout.toString()).toBe('no bucket has properties\n');
 });
 
-test('-o json is what the coordinator says', async () => {
+test('buckets -o json prints the response of the coordinator', async () => {
   await set(bucket, { r: 1 });
   const list = (await (await fetch(`${cluster.url}/v1/buckets`)).json()) as BucketList;
   expect(list.buckets).toContainEqual({
@@ -57,7 +57,7 @@ test('-o json is what the coordinator says', async () => {
   expect(jsonOf(await run('-o', 'json'))).toEqual(list);
 });
 
-test('set changes what it names, takes back what has no value, and leaves the others', async () => {
+test('buckets set changes the given properties, resets empty ones and keeps the others', async () => {
   await set(bucket, { r: 1, w: 'all' });
   const ran = await run('set', bucket, 'r=', 'sloppy=false', 'valueBytes=100', 'reconcile=lww');
   expect([ran.code, ran.stderr]).toEqual([0, '']);
@@ -68,7 +68,7 @@ test('set changes what it names, takes back what has no value, and leaves the ot
   ]);
 });
 
-test('set says what the cluster refuses, and asks it nothing of what is no property', async () => {
+test('buckets set reports a refusal by the cluster, and sends nothing for malformed arguments', async () => {
   const refused = await run('set', bucket, 'r=4');
   expect([refused.code, refused.stdout.length]).toEqual([EXIT.usage, 0]);
   expect(refused.stderr).toContain('r must be at most 3, the number of replicas of a key.');

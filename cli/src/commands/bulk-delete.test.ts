@@ -35,7 +35,7 @@ const firstKeyOnly = edit<KeyPage>((page) => {
 
 // The requests of a small bulk delete are, in order: the count, the listing with contexts, and the batch.
 
-test('--prefix deletes the keys that begin with it, siblings included, after it has said how many', async () => {
+test('delete --prefix prints the count and deletes the matching keys, including their siblings', async () => {
   await fill('a b', 'a b\n1', 'a b/2', 'a b/2', 'a c', 'a');
   expect(await remove('--prefix', 'a b', '--yes')).toEqual({
     code: 0,
@@ -46,7 +46,7 @@ test('--prefix deletes the keys that begin with it, siblings included, after it 
   expect(proxy.seen.map(({ query }) => query.get('r'))).toEqual(['quorum', 'quorum', 'quorum']);
 });
 
-test('--all deletes a bucket of several pages, and no other bucket', async () => {
+test('delete --all empties a bucket of several pages, and no other bucket', async () => {
   await fill('a', 'b', 'c');
   await client().put(`${bucket}x`, 'a', 'other');
   proxy.next(undefined, firstKeyOnly);
@@ -83,7 +83,7 @@ test.each([
   ['y on a terminal deletes the keys', AS_TERMINAL, 'y\n', 0, [], '[y/N]'],
   ['an empty line on a terminal deletes nothing', AS_TERMINAL, '\n', 2, ['k'], 'nothing was deleted'],
   ['y from a pipe deletes nothing', [], 'y\n', 2, ['k'], 'Give --yes'],
-])('without --yes, %s', async (_, nodeArgs, stdin, code, remaining, message) => {
+])('in a bulk delete without --yes, %s', async (_, nodeArgs, stdin, code, remaining, message) => {
   await fill('k');
   const ran = await runCli(commandOf(['--all']), { nodeArgs, stdin });
   expect([ran.code, await left()]).toEqual([code, remaining]);
@@ -116,7 +116,7 @@ test('a bulk delete goes on until the siblings that the listing omitted are gone
   expect([(await remove('--all', '--yes')).code, await left()]).toEqual([0, []]);
 });
 
-test('an incomplete listing deletes the keys that it has, and exits 5', async () => {
+test('a bulk delete with an incomplete listing deletes the listed keys and exits with 5', async () => {
   await fill('a');
   proxy.fault = ({ method }) =>
     method === 'GET' ? edit<KeyPage>((page) => ({ ...page, complete: false, missing: [7] })) : undefined;

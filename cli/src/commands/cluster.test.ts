@@ -7,7 +7,7 @@ import { callCli } from '../../testing/in-process.ts';
 import { EXIT } from '../output/exit-codes.ts';
 import { deadUrl, drop, type Fault, respond } from '../../testing/proxy.ts';
 
-/** Three members, and `storage-3`, which waits to be joined. */
+/** Starts three members and a spare, `storage-3`, that can be joined. */
 async function startWithSpare(): Promise<EmbeddedCluster> {
   const fatal = (error: unknown): never => {
     throw error;
@@ -27,8 +27,8 @@ useCluster('adminUrl', startWithSpare);
 const DIGEST = '0123456789abcdef0123456789abcdef';
 const MIB = 1024 * 1024;
 
-/** For figures and states that a small, healthy cluster does not reach. */
-function answer(status: number, body: ChangePlan | ChangeProgress | ChangeStatus): Fault {
+/** Fakes a response, for states that a small, healthy cluster does not reach. */
+function fakeResponse(status: number, body: ChangePlan | ChangeProgress | ChangeStatus): Fault {
   return respond(status, body);
 }
 
@@ -49,26 +49,28 @@ const PLAN: ChangePlan = {
   waitsFor: [],
 };
 
-describe('plan', () => {
-  test('says what a dead member takes along that it held for others', async () => {
-    proxy.next(answer(200, { ...PLAN, givenUp: [{ node: 'storage-0', keys: 12, bytes: 3 * MIB }] }));
-    const said = (await run('plan', 'replace', 'storage-0', 'n4')).stdout.toString();
-    expect(said).toContain('storage-0 held 12 hints (3.0 MiB) for others, which go with its disk.');
-    expect(said).toContain(`  circlet cluster commit ${DIGEST} replace storage-0 n4 --lose-data\n`);
+describe('cluster plan', () => {
+  test('plan shows the hints that are lost with a dead member, and adds --lose-data', async () => {
+    proxy.next(fakeResponse(200, { ...PLAN, givenUp: [{ node: 'storage-0', keys: 12, bytes: 3 * MIB }] }));
+    const output = (await run('plan', 'replace', 'storage-0', 'n4')).stdout.toString();
+    expect(output).toContain(
+      'storage-0 held 12 hints (3.0 MiB) for other nodes, which are lost with its disk.',
+    );
+    expect(output).toContain(`  circlet cluster commit ${DIGEST} replace storage-0 n4 --lose-data\n`);
   });
 
-  test('says that nobody knows what a dead member takes along, and whom the change will wait for', async () => {
+  test('plan reports that the hints of a dead member are unknown, and which nodes the change will wait for', async () => {
     const givenUp = [{ node: 'storage-0', keys: null, bytes: null }];
-    proxy.fault = () => answer(200, { ...PLAN, givenUp, waitsFor: ['storage-2'] });
-    const said = (await run('plan', 'replace', 'storage-0', 'n4')).stdout.toString();
-    expect(said).toContain('Nobody has heard what storage-0 holds for others');
-    expect(said).toContain('storage-2 is not up and ready: the change begins, and waits for it.');
+    proxy.fault = () => fakeResponse(200, { ...PLAN, givenUp, waitsFor: ['storage-2'] });
+    const output = (await run('plan', 'replace', 'storage-0', 'n4')).stdout.toString();
+    expect(output).toContain('It is unknown which hints storage-0 holds for other nodes');
+    expect(output).toContain('storage-2 is down or not ready: the change will begin and then wait for it.');
     const asJson = jsonOf(await run('plan', 'replace', 'storage-0', 'n4', '-o', 'json'));
     expect(asJson).toMatchObject({ givenUp, waitsFor: ['storage-2'] });
   });
 
-  test('a table of what would move, and the command that commits it', async () => {
-    proxy.next(answer(200, PLAN));
+  test('plan prints a table of the transfers and the command that commits them', async () => {
+    proxy.next(fakeResponse(200, PLAN));
     const ran = await run('plan', 'join', 'n4', 'n5');
     expect(ran).toEqual({
       code: 0,
@@ -90,8 +92,8 @@ describe('plan', () => {
     expect(proxy.calls()).toEqual([['POST /v1/changes', { verb: 'join', names: ['n4', 'n5'] }]]);
   });
 
-  test('a size that nobody knows is no zero, and an --admin that was given is given again', async () => {
-    proxy.next(answer(200, { ...PLAN, transfers: [{ from: 'a', to: 'b', vnodes: 1, bytes: null }] }));
+  test('plan does not show an unknown size as zero, and repeats --admin in the commit command', async () => {
+    proxy.next(fakeResponse(200, { ...PLAN, transfers: [{ from: 'a', to: 'b', vnodes: 1, bytes: null }] }));
     const ran = await callCli(['cluster', 'plan', 'weight', 'b=12', '--admin', proxy.url]);
     expect(ran.stdout.toString()).toContain('1 vnode, at least 0 B, for an unknown time\n');
     expect(ran.stdout.toString()).toMatch(/^a +b +1 +- +-$/m);
@@ -101,9 +103,9 @@ describe('plan', () => {
     expect(proxy.calls()[0]?.[1]).toEqual({ verb: 'weight', names: ['b'], weight: 12 });
   });
 
-  test('an empty cluster is asked about each vnode too', async () => {
+  test('the estimate of a plan includes the cost per vnode, even in an empty cluster', async () => {
     const from = (name: string) => ({ from: name, to: 'n4', vnodes: 64, bytes: 0 });
-    proxy.next(answer(200, { ...PLAN, transfers: ['a', 'b', 'c'].map(from) }));
+    proxy.next(fakeResponse(200, { ...PLAN, transfers: ['a', 'b', 'c'].map(from) }));
     expect((await run('plan', 'join', 'n4')).stdout.toString()).toContain(
       '192 vnodes, about 0 B, in about 8s\n',
     );
@@ -112,22 +114,22 @@ describe('plan', () => {
   test.each([
     ['leave', 'n3', 'n4'],
     ['replace', 'n4', 'n5'],
-  ])('says who removes its store: %s', async (...words) => {
-    proxy.next(answer(200, PLAN));
-    const said = (await run('plan', ...words)).stdout.toString();
-    expect(said).toContain('n4 removes its store and ends');
-    expect(said).not.toContain('n5 removes');
+  ])('plan %s warns that the leaving node deletes its store', async (...words) => {
+    proxy.next(fakeResponse(200, PLAN));
+    const output = (await run('plan', ...words)).stdout.toString();
+    expect(output).toContain('n4 deletes its store and exits');
+    expect(output).not.toContain('n5 deletes');
   });
 
-  test('nothing moves', async () => {
-    proxy.next(answer(200, { ...PLAN, transfers: [] }));
+  test('plan reports a change that moves nothing', async () => {
+    proxy.next(fakeResponse(200, { ...PLAN, transfers: [] }));
     expect((await run('plan', 'leave', 'n4')).stdout.toString()).toContain(
       'epoch 8 would begin the change: nothing moves\n',
     );
   });
 
-  test('-o json', async () => {
-    proxy.next(answer(200, PLAN));
+  test('plan -o json prints the transfers, the estimates and the commit command', async () => {
+    proxy.next(fakeResponse(200, PLAN));
     expect(jsonOf(await run('plan', 'replace', 'a', 'n4', '-o', 'json'))).toEqual({
       digest: DIGEST,
       epoch: 8,
@@ -145,16 +147,16 @@ describe('plan', () => {
       /'explode' is invalid for argument 'change'\. Allowed choices are join, leave, replace, weight\./,
     ],
     [['join'], /missing required argument 'names'/],
-    [['join', 'N4'], /"N4" is no name of a pod: those have lower-case letters, digits and dashes\./],
+    [['join', 'N4'], /"N4" is not a valid pod name: use lower-case letters, digits and dashes\./],
     [['join', 'n4', 'n4'], /"n4" is named twice: name each pod once\./],
     [['replace', 'n4'], /replace takes two names/],
     [['weight', 'n4'], /weight takes NAME=N, with N from 1 to 64/],
     [['weight', 'n4=0'], /weight takes NAME=N/],
     [['weight', 'n4=65'], /weight takes NAME=N/],
     [['weight', 'n4=2', 'n5=2'], /weight takes NAME=N/],
-    [['weight', '=2'], /"" is no name of a pod/],
+    [['weight', '=2'], /"" is not a valid pod name/],
     [['leave', ...Array.from({ length: 33 }, (_, i) => `n${i}`)], /33 names are too many/],
-  ])('%j is a mistake, told in one line before anything is sent', async (words, message) => {
+  ])('the change %j is a one-line usage error, and nothing is sent', async (words, message) => {
     for (const command of [['plan'], ['commit', DIGEST]]) {
       const ran = await run(...command, ...words);
       expect([ran.code, ran.stdout.length]).toEqual([EXIT.usage, 0]);
@@ -165,20 +167,23 @@ describe('plan', () => {
   });
 });
 
-describe('commit', () => {
-  test('of a replacement loses hints only when that is said', async () => {
-    proxy.next(answer(200, { status: 'chosen', digest: DIGEST, epoch: 9 }));
+describe('cluster commit', () => {
+  test('commit sends loseData with --lose-data, which only replace accepts', async () => {
+    proxy.next(fakeResponse(200, { status: 'chosen', digest: DIGEST, epoch: 9 }));
     await run('commit', DIGEST, 'replace', 'a', 'b', '--lose-data');
     expect(proxy.calls().at(-1)?.[1]).toEqual({ verb: 'replace', names: ['a', 'b'], loseData: true });
     const ran = await run('commit', DIGEST, 'leave', 'a', '--lose-data');
-    expect([ran.code, ran.stderr]).toEqual([2, expect.stringContaining('--lose-data is for replace')]);
+    expect([ran.code, ran.stderr]).toEqual([
+      2,
+      expect.stringContaining('--lose-data applies only to replace'),
+    ]);
   });
 
-  test('asks again until the change is chosen, and says the epoch', async () => {
+  test('commit retries until the change is chosen, and prints the epoch', async () => {
     proxy.next(
-      answer(202, { status: 'proposed', digest: DIGEST }),
+      fakeResponse(202, { status: 'proposed', digest: DIGEST }),
       problem('overloaded'),
-      answer(200, { status: 'chosen', digest: DIGEST, epoch: 8 }),
+      fakeResponse(200, { status: 'chosen', digest: DIGEST, epoch: 8 }),
     );
     expect(await run('commit', DIGEST, 'join', 'n4')).toEqual({
       code: 0,
@@ -187,7 +192,7 @@ describe('commit', () => {
     });
     const once = [`POST /v1/changes/${DIGEST}`, { verb: 'join', names: ['n4'] }];
     expect(proxy.calls()).toEqual([once, once, once]);
-    proxy.next(answer(200, { status: 'chosen', digest: DIGEST, epoch: 8 }));
+    proxy.next(fakeResponse(200, { status: 'chosen', digest: DIGEST, epoch: 8 }));
     expect(jsonOf(await run('commit', DIGEST, 'join', 'n4', '-o', 'json'))).toEqual({
       status: 'chosen',
       digest: DIGEST,
@@ -195,7 +200,7 @@ describe('commit', () => {
     });
   });
 
-  test('what the cluster refuses is a failure in its words', async () => {
+  test('commit fails with the detail of a refusal, and is not retried', async () => {
     expect(await run('commit', DIGEST, 'join', 'storage-3')).toEqual({
       code: EXIT.failure,
       stdout: Buffer.alloc(0),
@@ -206,12 +211,12 @@ describe('commit', () => {
     expect(proxy.seen).toHaveLength(1);
   });
 
-  test('a bug of the cluster is a failure, and the commit is not sent again', async () => {
+  test('commit fails on an internal error, and is not retried', async () => {
     proxy.next(problem('internal'));
     expect([(await run('commit', DIGEST, 'join', 'n4')).code, proxy.seen.length]).toEqual([EXIT.failure, 1]);
   });
 
-  test('a pod joins: plan, the commit that the plan prints, and watch until the move is over', async () => {
+  test('a pod joins through plan, the printed commit command and watch', async () => {
     const own = await startWithSpare();
     onTestFinished(() => own.stop());
     const env = { CIRCLET_ADMIN: own.adminUrl };
@@ -229,20 +234,20 @@ describe('commit', () => {
     );
   });
 
-  test('a digest that is none is a mistake', async () => {
+  test('commit with a malformed digest is a usage error', async () => {
     const ran = await run('commit', 'join', 'join', 'n4');
     expect([ran.code, proxy.seen.length]).toEqual([EXIT.usage, 0]);
     expect(ran.stderr).toBe(
-      'circlet: a digest is 32 hexadecimal digits: take the command that the plan printed.\n',
+      'circlet: a digest is 32 hexadecimal digits: copy the command that the plan printed.\n',
     );
   });
 });
 
-describe('cancel', () => {
-  test('waits until it is chosen, asking by the digest that it was told', async () => {
+describe('cluster cancel', () => {
+  test('cancel polls with the returned digest until the cancellation is chosen', async () => {
     proxy.next(
-      answer(202, { status: 'proposed', digest: DIGEST }),
-      answer(200, { status: 'chosen', digest: DIGEST, epoch: 9 }),
+      fakeResponse(202, { status: 'proposed', digest: DIGEST }),
+      fakeResponse(200, { status: 'chosen', digest: DIGEST, epoch: 9 }),
     );
     expect((await run('cancel')).stdout.toString()).toBe('chosen: epoch 9\n');
     expect(proxy.calls()).toEqual([
@@ -251,7 +256,7 @@ describe('cancel', () => {
     ]);
   });
 
-  test('nothing to cancel', async () => {
+  test('cancel fails when no change is in progress', async () => {
     const ran = await run('cancel');
     expect([ran.code, ran.stderr]).toEqual([
       EXIT.failure,
@@ -262,9 +267,9 @@ describe('cancel', () => {
   });
 });
 
-describe('watch', () => {
+describe('cluster watch', () => {
   const moving = (left: number, bytes: number, phase: ChangeStatus['phase'] = 'filling') =>
-    answer(200, {
+    fakeResponse(200, {
       epoch: 8,
       phase,
       waitsFor: phase === 'filling' ? ['n5'] : [],
@@ -277,10 +282,10 @@ describe('watch', () => {
       ],
     });
   const nothingMoves = (epoch: number, waitsFor: string[]) =>
-    answer(200, { epoch, phase: null, waitsFor, full: [], transfers: [], later: 0, nodes: [] });
+    fakeResponse(200, { epoch, phase: null, waitsFor, full: [], transfers: [], later: 0, nodes: [] });
   const still = nothingMoves(10, []);
 
-  test('a line for each pod every now and then, until nothing moves', async () => {
+  test('watch prints a line per node at each interval until the move ends', async () => {
     proxy.next(moving(200, 0), moving(50, 30 * MIB), moving(0, 40 * MIB, 'switching'), still);
     const ran = await run('watch', '--every', '50ms');
     expect([ran.code, ran.stderr]).toEqual([0, '']);
@@ -288,14 +293,14 @@ describe('watch', () => {
     expect(lines).toHaveLength(10);
     expect(lines[0]).toBe('n4  filling  0/200  0%  0 B  -  ETA -');
     expect(lines[1]).toBe('n5  filling  -  -  -  -  ETA -');
-    expect(lines[2]).toBe('waits for n5: start what is down, or replace it, or cancel the change');
+    expect(lines[2]).toBe('waiting for n5: start or replace the nodes that are down, or cancel the change');
     expect(lines[3]).toMatch(/^n4 {2}filling {2}150\/200 {2}75% {2}30\.0 MiB {2}\d+\.\d MiB\/s {2}ETA -$/);
     expect(lines[6]).toMatch(/^n4 {2}switching {2}200\/200 {2}100% {2}40\.0 MiB {2}.*ETA 0s$/);
     expect(lines[8]).toBe('epoch 10: no move is under way');
     expect(ran.stdout.includes('\u001b')).toBe(false);
   });
 
-  test('nothing moves: it says so and ends', async () => {
+  test('watch exits at once when no move is in progress', async () => {
     expect(await run('watch')).toEqual({
       code: 0,
       stderr: '',
@@ -303,14 +308,14 @@ describe('watch', () => {
     });
   });
 
-  test('nothing moves though members are missing: it names them', async () => {
+  test('watch names the members that are not ready when no move is in progress', async () => {
     proxy.next(nothingMoves(1, ['s0', 's1']));
     expect((await run('watch')).stdout.toString()).toBe(
-      'epoch 1: no move is under way, but not all members are up and ready ("circlet status" says more): s0, s1\n',
+      'epoch 1: no move is under way, but some members are down or not ready (see "circlet status"): s0, s1\n',
     );
   });
 
-  test('-o json is a document a line', async () => {
+  test('watch -o json prints one document per line', async () => {
     proxy.next(moving(200, 0), still);
     const ran = await run('watch', '--every', '50ms', '-o', 'json');
     const documents = ran.stdout
@@ -342,15 +347,15 @@ describe('watch', () => {
     ]);
   });
 
-  test('a coordinator that is away for a moment does not end it', async () => {
+  test('watch survives a brief outage of the coordinator', async () => {
     proxy.next(moving(200, 0), drop, problem('not_ready'), still);
     const ran = await run('watch', '--every', '50ms');
     expect([ran.code, ran.stderr]).toEqual([0, '']);
   });
 });
 
-describe('where', () => {
-  test('nobody is there: what was tried and what to do, at once', async () => {
+describe('the admin URL', () => {
+  test('cluster commands fail at once with advice when the admin listener is unreachable', async () => {
     const url = await deadUrl();
     for (const words of [['plan', 'join', 'n4'], ['commit', DIGEST, 'join', 'n4'], ['watch'], ['cancel']]) {
       const ran = await callCli(['cluster', ...words, '--admin', url]);
@@ -362,7 +367,7 @@ describe('where', () => {
     // The timeout is below the 30 s for which watch and the 60 s for which commit would retry.
   }, 20_000);
 
-  test('the public port is not the admin listener', async () => {
+  test('a cluster command sent to the public port advises naming the admin listener', async () => {
     const ran = await run('watch', '--admin', cluster.url);
     expect(ran.code).toBe(EXIT.failure);
     expect(ran.stderr).toContain(
@@ -370,7 +375,7 @@ describe('where', () => {
     );
   });
 
-  test('something else answers', async () => {
+  test('a cluster command fails on a response from another program', async () => {
     for (const body of ['<html>', {}, { status: 'odd', digest: DIGEST }, []]) {
       proxy.next(respond(200, body));
       const ran = await run('commit', DIGEST, 'join', 'n4');
@@ -379,17 +384,17 @@ describe('where', () => {
     }
   });
 
-  test('a cluster that was named is not taken for the local one: its admin listener has to be named too', async () => {
+  test('an admin command with --url but without --admin is refused, instead of using the local cluster', async () => {
     for (const named of [{ args: ['--url', proxy.url] }, { args: [], env: { CIRCLET_URL: proxy.url } }]) {
       const ran = await callCli(['hints', ...named.args], named);
       expect([ran.code, ran.stderr]).toEqual([
         EXIT.usage,
-        'circlet: --url or CIRCLET_URL names a cluster, and where its admin listener is does not follow from that: name it with --admin or CIRCLET_ADMIN.\n',
+        'circlet: --url or CIRCLET_URL is set, but the admin listener of that cluster cannot be derived from it: name it with --admin or CIRCLET_ADMIN.\n',
       ]);
     }
   });
 
-  test('an --admin that is no URL is a mistake', async () => {
+  test('an --admin that is not an HTTP URL is a usage error', async () => {
     const ran = await run('watch', '--admin', 'ftp://x');
     expect([ran.code, ran.stderr]).toEqual([
       EXIT.usage,

@@ -44,7 +44,7 @@ async function exported(name: string): Promise<string> {
   return file;
 }
 
-/** Every sibling of every key, in a form that can be compared. TTLs are in whole hours. */
+/** Returns every sibling of every key in a comparable form. TTLs are rounded to hours. */
 async function contents(name: string): Promise<[string, string[]][]> {
   const { keys, cursor } = await client.keyPage(name);
   expect(cursor).toBeUndefined();
@@ -126,7 +126,7 @@ const objects = fc.uniqueArray(
 describe.each([
   ['one request for each value', []],
   ['batches', ['--batch', '4']],
-])('with %s', (_, batch) => {
+])('import with %s', (_, batch) => {
   const load = async (file: string, ...args: string[]): Promise<CliResult> =>
     await run('import', bucket, file, ...batch, ...args);
   const people = async (names: readonly string[], ...args: string[]): Promise<CliResult> =>
@@ -199,7 +199,7 @@ describe.each([
     expect(await texts('a')).toEqual(['anna']);
   });
 
-  test('--replace keeps the last record of a key, and can go back to earlier content', async () => {
+  test('import --replace keeps the last record of a key, and can return to earlier content', async () => {
     for (const names of [
       ['a1', 'a2', 'b1', 'a3', 'a1', 'a4'],
       ['a1', 'b2'],
@@ -213,7 +213,7 @@ describe.each([
     }
   });
 
-  test('--replace leaves exactly the exported siblings, also when responses are lost', async () => {
+  test('import --replace leaves exactly the exported siblings, even when responses are lost', async () => {
     const from = `${bucket}-from`;
     for (const value of ['x', 'x', 'y'])
       await client.put(from, 'k', value, { ttlSeconds: value === 'y' ? 3600 : 0 });
@@ -239,7 +239,7 @@ test('an import beside another value or a delete warns of siblings and names --r
   ]);
 });
 
-test('--if-absent leaves a key alone, or stores all its siblings', async () => {
+test('import --if-absent either skips a key or stores all its siblings', async () => {
   await client.put(bucket, 'html', 'other');
   for (let i = 0; i < 2; i++) {
     const ran = await run('import', bucket, EARLIER_EXPORT, '--if-absent', '-o', 'json');
@@ -248,7 +248,7 @@ test('--if-absent leaves a key alone, or stores all its siblings', async () => {
   }
 });
 
-test('a file that an earlier release exported imports whole', async () => {
+test('a file that an earlier release exported is imported completely', async () => {
   expect(await run('import', bucket, EARLIER_EXPORT)).toMatchObject({ code: 0, stderr: '' });
   const siblings = async (key: string) => (await client.get(bucket, key)).siblings;
   expect(await siblings('bin')).toMatchObject([
@@ -259,16 +259,16 @@ test('a file that an earlier release exported imports whole', async () => {
   expect(await texts('sib')).toEqual(['a', 'b']);
 });
 
-test('--key key --value value stores the values alone, and says what it drops', async () => {
+test('importing an export with --key key --value value stores only the values, and warns of what it drops', async () => {
   const ran = await run('import', bucket, EARLIER_EXPORT, '--key', 'key', '--value', 'value');
-  for (const what of [
+  for (const aspect of [
     'TTLs (1 record)',
     'metadata (1',
     'content types (2',
     'siblings (1',
     'binary values (1',
   ])
-    expect(ran.stderr).toContain(what);
+    expect(ran.stderr).toContain(aspect);
   expect((await client.get(bucket, 'html')).siblings).toMatchObject([
     { contentType: 'text/plain; charset=utf-8' },
   ]);
@@ -285,7 +285,7 @@ test('an lww bucket keeps a value of a key that has a concurrent delete, and the
   expect(await texts('k')).toEqual(['a']);
 });
 
-test('a line of large siblings is longer than other records may be, and fills several batches', async () => {
+test('an export line of large siblings may exceed the record limit, and fills several batches', async () => {
   const siblings = ['\x01', '\x02', '\x03'].map((char) => ({
     contentType: 'text/plain',
     value: char.repeat(400_000),
@@ -304,7 +304,7 @@ test('a line of large siblings is longer than other records may be, and fills se
 const text = { key: 'k', contentType: 'text/plain', value: 'v' };
 
 test.each([
-  ['{"key":"k","contentType":"text/plain","val', 'cut off'],
+  ['{"key":"k","contentType":"text/plain","val', 'truncated'],
   [
     { key: 'k', siblingsOmitted: 2, siblings: [{ contentType: 'text/plain', value: 'v' }] },
     'left out some siblings',
@@ -324,12 +324,12 @@ test.each([
   expect((await client.keyPage(bucket)).keys).toEqual(['good']);
 });
 
-test('a file that is no export needs --key', async () => {
+test('importing a file that is not an export needs --key', async () => {
   const ran = await run('import', bucket, fileOf({ key: 'k', value: 1 }));
   expect([ran.code, ran.stderr]).toEqual([2, expect.stringContaining("'--key <field>'")]);
 });
 
-test('a token that may not read imports values with a TTL, and is told that they were not read back', async () => {
+test('an import with a token that may not read warns that values with a TTL were not read back', async () => {
   proxy.fault = ({ method }) => (method === 'POST' ? problem('forbidden') : undefined);
   const ran = await run('import', bucket, fileOf({ ...text, ttlSeconds: 600 }));
   expect([ran.code, ran.stderr]).toEqual([
@@ -348,7 +348,7 @@ test('a refused import leaves the earlier errors file, and one with --skip adds 
   expect(readFileSync(errors, 'utf8')).toMatch(/^earlier\n\{"line":2,.*\n$/);
 });
 
-test('--replace also replaces siblings that one response cannot hold', async () => {
+test('import --replace also replaces siblings that one response cannot hold', async () => {
   await overfill('k');
   expect((await run('import', bucket, fileOf(text), '--replace', '--w', 'all')).code).toBe(0);
   expect(await texts('k')).toEqual(['v']);

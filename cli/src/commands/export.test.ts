@@ -21,7 +21,7 @@ async function put(key: string, body: string, headers: Record<string, string> = 
   expect(response.status).toBe(204);
 }
 
-test('each key is a line with its type, metadata and TTL', async () => {
+test('export writes a line for each key, with its type, metadata and TTL', async () => {
   await put('a', '{"n":1}', { 'content-type': 'application/json', 'circlet-meta-by': 'me' });
   await put('b', 'text', { 'circlet-ttl': '3600' });
   await put('c', 'raw', { 'content-type': 'image/x' });
@@ -33,7 +33,7 @@ test('each key is a line with its type, metadata and TTL', async () => {
   ]);
 });
 
-test('values that did not fit the page are fetched, and all are written', async () => {
+test('export fetches and writes the siblings that did not fit in the page', async () => {
   const values = ['1', '2', '3'].map((digit) => digit.repeat(400_000));
   for (const value of values) await put('k', value);
   const page = (await (await fetch(`${cluster.url}/v1/kv/${bucket}?values=1`)).json()) as KeyPage;
@@ -60,13 +60,13 @@ test('a key with more values than any response holds is marked, and export and g
 test.each([
   ['/dev/full', 'no space left on the device'],
   ['/nowhere/b.ndjson', 'no such file or directory'],
-])('a file that cannot be written says why: %s', async (file, why) => {
+])('export --file %s fails with the reason why the file cannot be written', async (file, why) => {
   await put('k', 'one');
   const ran = await run('--file', file);
   expect([ran.code, ran.stderr]).toEqual([1, `circlet: cannot write ${file}: ${why}.\n`]);
 });
 
-test('a JSON value keeps its own text, and valueText holds what one line cannot', async () => {
+test('export keeps the text of a JSON value, and adds valueText if it has line breaks', async () => {
   const json = { 'content-type': 'application/json' };
   await put('a', '{"id": 12345678901234567890,"n":1.0}', json);
   await put('b', '{\n  "n": 1e400\n}\n', json);
@@ -91,7 +91,7 @@ test.each([
   expect([readFileSync(file, 'utf8'), readdirSync(dirname(file))]).toEqual(['earlier', ['b.ndjson']]);
 });
 
-test('an export to stdout that breaks off ends with a cut line, so that importing it fails', async () => {
+test('a failed export to stdout ends with a truncated line, so that importing it fails', async () => {
   await put('k', 'one');
   proxy.next(edit<KeyPage>((page) => ({ ...page, cursor: 'invalid' })));
   const exported = await run();
@@ -105,5 +105,5 @@ test('an export to stdout that breaks off ends with a cut line, so that importin
     `${bucket}-copy`,
     folder.file('part.ndjson'),
   ]);
-  expect([imported.code, imported.stderr]).toEqual([1, expect.stringContaining('the export is not whole')]);
+  expect([imported.code, imported.stderr]).toEqual([1, expect.stringContaining('the export is incomplete')]);
 });

@@ -26,7 +26,7 @@ async function twoSiblings(): Promise<void> {
 
 const everyByte = Buffer.from(Array.from({ length: 4 * 256 }, (_, i) => i % 256));
 
-test('the value goes to stdout untouched, and nothing else goes anywhere', async () => {
+test('get writes the exact value to stdout and nothing to stderr', async () => {
   await client.put(bucket, 'k', everyByte);
   expect(await runCli(['get', '--url', proxy.url, bucket, 'k'])).toEqual({
     code: 0,
@@ -35,18 +35,18 @@ test('the value goes to stdout untouched, and nothing else goes anywhere', async
   });
 });
 
-test('an empty value is a value', async () => {
+test('get of an empty value succeeds', async () => {
   await client.put(bucket, 'k', Buffer.alloc(0));
   expect(await get(bucket, 'k')).toEqual({ code: 0, stdout: Buffer.alloc(0), stderr: '' });
 });
 
-test('a large value through a pipe arrives whole', async () => {
+test('get writes a large value completely to a pipe', async () => {
   const value = Buffer.alloc(500_000, everyByte);
   await client.put(bucket, 'k', value);
   expect((await runCli(['get', '--url', proxy.url, bucket, 'k'])).stdout.equals(value)).toBe(true);
 });
 
-test('a key that is not there: exit code 3, one line on stderr, nothing on stdout', async () => {
+test('get of a missing key exits with 3, with one line on stderr and nothing on stdout', async () => {
   expect(await get(bucket, 'k')).toEqual({
     code: 3,
     stdout: Buffer.alloc(0),
@@ -54,7 +54,7 @@ test('a key that is not there: exit code 3, one line on stderr, nothing on stdou
   });
 });
 
-test('a deleted key is not found either, and JSON has the context to write it again', async () => {
+test('get of a deleted key exits with 3, and its JSON output has the context', async () => {
   await client.put(bucket, 'k', Buffer.from('v'));
   await client.delete(bucket, 'k');
   const ran = await get(bucket, 'k', '-o', 'json');
@@ -68,7 +68,7 @@ test('a deleted key is not found either, and JSON has the context to write it ag
   });
 });
 
-test('JSON has one shape for one value', async () => {
+test('get -o json lists a single value under siblings', async () => {
   const { context, etag } = await client.put(bucket, 'k', Buffer.from('v'), {
     contentType: 'text/plain',
     meta: { a: 'b' },
@@ -94,7 +94,7 @@ test('JSON has one shape for one value', async () => {
   });
 });
 
-test('siblings: exit code 4, a table with the values, and the ways out on stderr', async () => {
+test('get of a key with siblings exits with 4, lists them, and suggests how to resolve them', async () => {
   await twoSiblings();
   const ran = await get(bucket, 'k');
   expect(ran.code).toBe(4);
@@ -111,7 +111,7 @@ test('siblings: exit code 4, a table with the values, and the ways out on stderr
   expect(ran.stderr).toContain(`circlet buckets set ${bucket} reconcile=lww --url ${proxy.url}\n`);
 });
 
-test('the table of siblings cuts long values, escapes control characters and names binary and empty ones', async () => {
+test('the table of siblings truncates long values, escapes control characters and labels binary and empty values', async () => {
   const previews = new Map<string | Buffer, string>([
     ['a'.repeat(60), 'a'.repeat(60)],
     ['😀'.repeat(61), `${'😀'.repeat(60)}...`],
@@ -134,7 +134,7 @@ test('reconcile=lww, as get suggests it, leaves one value', async () => {
   expect((await get(bucket, 'k')).code).toBe(0);
 });
 
-test('siblings as JSON hold every value and one context that resolves them', async () => {
+test('get -o json returns every sibling and one context that resolves them', async () => {
   await twoSiblings();
   const ran = await get(bucket, 'k', '-o', 'json');
   expect(ran.code).toBe(4);
@@ -151,7 +151,7 @@ test('siblings as JSON hold every value and one context that resolves them', asy
   expect((await get(bucket, 'k')).stdout.toString()).toBe('merged');
 });
 
-test('a live value beside a concurrent delete is two siblings', async () => {
+test('get lists a live value and a concurrent delete as two siblings', async () => {
   const { context } = await client.put(bucket, 'k', Buffer.from('one'));
   await client.put(bucket, 'k', Buffer.from('two'));
   await client.delete(bucket, 'k', { context });
@@ -160,7 +160,7 @@ test('a live value beside a concurrent delete is two siblings', async () => {
   expect(ran.stdout.toString()).toMatch(/- +- +\S+ +yes +-\n/);
 });
 
-test('--output writes the value to a file, and leaves it alone when there are siblings', async () => {
+test('get --output writes the value to a file, and leaves the file alone when there are siblings', async () => {
   using folder = temporaryFolder();
   const file = folder.file('value');
   await client.put(bucket, 'k', everyByte);
@@ -174,7 +174,7 @@ test('--output writes the value to a file, and leaves it alone when there are si
   expect(readFileSync(file).equals(everyByte)).toBe(true);
 });
 
-test('--output to a place that does not exist says so', async () => {
+test('get --output into a missing directory fails with the reason', async () => {
   await client.put(bucket, 'k', everyByte);
   const ran = await get(bucket, 'k', '--output', '/no/such/folder/x');
   expect([ran.code, ran.stderr]).toEqual([
@@ -183,7 +183,7 @@ test('--output to a place that does not exist says so', async () => {
   ]);
 });
 
-test('options travel to the coordinator', async () => {
+test('get sends its quorum, timeout and context options to the coordinator', async () => {
   const { context = '' } = await client.put(bucket, 'k', everyByte);
   await get(
     bucket,
@@ -215,7 +215,7 @@ test('options travel to the coordinator', async () => {
   expect(last?.headers['circlet-context']).toBe(context);
 });
 
-test('a quorum that was missed: what was needed, what was there, and what to do', async () => {
+test('get reports a missed quorum with the replica counts and advice', async () => {
   await using _ = await stopped('storage-1', 'storage-2');
   const ran = await get(bucket, 'k', '--pr', '2');
   expect([ran.code, ran.stdout.length]).toEqual([5, 0]);
@@ -224,14 +224,14 @@ test('a quorum that was missed: what was needed, what was there, and what to do'
   );
 });
 
-test('--retry-for reads again until it works', async () => {
+test('get --retry-for retries until the read succeeds', async () => {
   await client.put(bucket, 'k', everyByte);
   proxy.next(...Array.from({ length: 3 }, () => problem('stale_replicas')));
   expect(await get(bucket, 'k', '--retry-for', '30s')).toMatchObject({ code: 0, stderr: '' });
   expect(proxy.seen).toHaveLength(4);
 });
 
-test('a reader that closes the pipe early causes no noise', async () => {
+test('get prints no error when its reader closes the pipe early', async () => {
   await client.put(bucket, 'k', Buffer.alloc(500_000));
   const running = startCli(['get', '--url', proxy.url, bucket, 'k']);
   running.child.stdout?.destroy();

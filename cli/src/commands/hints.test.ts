@@ -9,8 +9,8 @@ import { type Fault, respond } from '../../testing/proxy.ts';
 
 useCluster('adminUrl', () => startCluster({ replicaCount: 4 }));
 
-/** For states that take days or thousands of hints to reach. */
-const answer = (body: HintList | HintDiscardStatus): Fault => respond(200, body);
+/** Fakes a response, for states that take days or thousands of hints to reach. */
+const fakeResponse = (body: HintList | HintDiscardStatus): Fault => respond(200, body);
 
 async function run(args: readonly string[], stdin?: string): Promise<CliResult> {
   const env = { CIRCLET_ADMIN: proxy.url };
@@ -53,15 +53,15 @@ const HELD: HintList = {
   unheard: [],
 };
 
-test('a table of who holds what for whom, and what went wrong', async () => {
-  proxy.next(answer(HELD));
+test('hints prints a table of holders, targets and last delivery errors', async () => {
+  proxy.next(fakeResponse(HELD));
   expect(await run([])).toEqual({
     code: 0,
     stderr: '',
     stdout: Buffer.from(
       [
         'HOLDER     TARGET  HINTS    BYTES  OLDEST  LAST ERROR',
-        'n3 (down)  n1      1,200  3.0 MiB   3d00h  the target is away, 800ms ago',
+        'n3 (down)  n1      1,200  3.0 MiB   3d00h  the target is down, 800ms ago',
         'n4         n1          1     90 B      5s  -',
         'n4         n2          1     90 B    20ms  of_tomorrow, 1m01s ago',
         '',
@@ -71,27 +71,27 @@ test('a table of who holds what for whom, and what went wrong', async () => {
   expect(proxy.calls()).toEqual([['GET /v1/hints', undefined]]);
 });
 
-test('-o json is what the coordinator says', async () => {
-  proxy.next(answer(HELD));
+test('hints -o json prints the response of the coordinator', async () => {
+  proxy.next(fakeResponse(HELD));
   expect(jsonOf(await run(['-o', 'json']))).toEqual(HELD);
 });
 
-test('says that no node holds hints when every node has reported', async () => {
+test('hints reports that no node holds hints when every node has reported', async () => {
   expect(await run([])).toEqual({ code: 0, stdout: Buffer.from('no node holds hints\n'), stderr: '' });
 });
 
-test('does not say that no node holds hints when a node has not reported', async () => {
-  proxy.next(answer({ hints: [], omitted: 0, unheard: ['n7'] }));
+test('hints does not claim that there are none when a node has not reported', async () => {
+  proxy.next(fakeResponse({ hints: [], omitted: 0, unheard: ['n7'] }));
   const ran = await run([]);
   expect([ran.code, ran.stdout.toString()]).toEqual([0, 'unknown whether any node holds hints\n']);
   expect(ran.stderr).toContain('The coordinator has no current report from n7.');
 });
 
-test('a list of hints that was cut short warns and exits 1, also with -o json', async () => {
-  proxy.next(answer({ ...HELD, omitted: 2 }));
+test('a truncated list of hints warns and exits with 1, even with -o json', async () => {
+  proxy.next(fakeResponse({ ...HELD, omitted: 2 }));
   expect(await run(['-o', 'json'])).toMatchObject({
     code: 1,
-    stderr: 'circlet: 2 younger ones did not fit.\n',
+    stderr: 'circlet: the list omits 2 newer rows that did not fit in the response.\n',
   });
 });
 
@@ -104,11 +104,16 @@ const SHOWN: HintDiscardStatus = {
   bytes: 2_048,
   oldestAgeMs: 60_000,
 };
-const loss = (status: HintDiscardStatus['status'], keys: number) =>
-  answer({ status, look: 77, keys, bytes: keys });
+const discardResponse = (status: HintDiscardStatus['status'], keys: number) =>
+  fakeResponse({ status, look: 77, keys, bytes: keys });
 
-test('lose-data says what would go, asks, and goes on until it is gone', async () => {
-  proxy.next(answer(SHOWN), loss('losing', 500), problem('timeout'), loss('lost', 1_198));
+test('lose-data previews the hints, asks for confirmation, and continues until they are discarded', async () => {
+  proxy.next(
+    fakeResponse(SHOWN),
+    discardResponse('losing', 500),
+    problem('timeout'),
+    discardResponse('lost', 1_198),
+  );
   const ran = await run(LOSE, 'n1\n');
   expect(ran.stdout.toString()).toBe(
     'discarded 1,198 hints, 1.2 KiB; 2 were delivered or written to meanwhile\n',
@@ -124,16 +129,16 @@ test('lose-data says what would go, asks, and goes on until it is gone', async (
   ]);
 });
 
-test.each(['', '\n', 'yes\n', 'n3\n'])('lose-data discards nothing when it is answered %j', async (typed) => {
-  proxy.next(answer(SHOWN));
+test.each(['', '\n', 'yes\n', 'n3\n'])('lose-data discards nothing when the user types %j', async (typed) => {
+  proxy.next(fakeResponse(SHOWN));
   const ran = await run(LOSE, typed);
   expect([ran.code, ran.stdout.length]).toEqual([EXIT.usage, 0]);
   expect(ran.stderr).toContain('nothing was discarded: type the name of the target, or give --yes.');
   expect(proxy.seen).toHaveLength(1);
 });
 
-test('lose-data --yes does not ask, and says with -o json what was shown and what went', async () => {
-  proxy.next(answer(SHOWN), loss('lost', 1_200));
+test('lose-data --yes skips the confirmation, and -o json reports the previewed and discarded hints', async () => {
+  proxy.next(fakeResponse(SHOWN), discardResponse('lost', 1_200));
   const ran = await run([...LOSE, '--yes', '-o', 'json']);
   expect(ran.stderr).not.toContain('Type');
   expect(jsonOf(ran)).toEqual({
@@ -143,26 +148,24 @@ test('lose-data --yes does not ask, and says with -o json what was shown and wha
   });
 });
 
-test('lose-data has nothing to ask where nothing is held', async () => {
+test('lose-data needs no confirmation when the holder has no hints for the target', async () => {
   const ran = await run(['lose-data', '--holder', 'storage-3', '--target', 'storage-1']);
   expect([ran.code, ran.stdout.toString(), ran.stderr]).toEqual([
     0,
-    'storage-3 holds nothing for storage-1\n',
+    'storage-3 holds no hints for storage-1\n',
     '',
   ]);
 });
 
-test('lose-data says how far it came when the holder forgot what was shown', async () => {
+test('lose-data reports its progress when the holder invalidates the preview', async () => {
   const refusal = problem('change_refused', {
-    detail: 'What was shown is not known any more. Look again.',
+    detail: 'The preview has expired. Run it again.',
   });
-  proxy.next(answer(SHOWN), loss('losing', 500), refusal);
+  proxy.next(fakeResponse(SHOWN), discardResponse('losing', 500), refusal);
   const ran = await run([...LOSE, '--yes']);
   expect([ran.code, ran.stdout.length]).toEqual([EXIT.failure, 0]);
-  expect(ran.stderr).toContain('500 of 1,200 hints were discarded, the others stay.');
-  expect(ran.stderr).toContain(
-    'cannot discard the hints: change_refused (409): What was shown is not known any more.',
-  );
+  expect(ran.stderr).toContain('500 of 1,200 hints were discarded; the rest remain.');
+  expect(ran.stderr).toContain('cannot discard the hints: change_refused (409): The preview has expired.');
 });
 
 test('hints for a stopped replica are listed, and lose-data discards them', async () => {

@@ -17,10 +17,10 @@ const fromStdin = (): string[] => [
   proxy.url,
 ];
 
-test('import of a cut gzip from stdin stores the whole rows, not the partial one, and fails', async () => {
-  const whole = gzipSync(Buffer.from('id;price\r\n1;5 \u0080\r\n2;1000\r\n', 'latin1'), { level: 0 });
+test('import of truncated gzip data from stdin stores only the complete rows, and fails', async () => {
+  const compressed = gzipSync(Buffer.from('id;price\r\n1;5 \u0080\r\n2;1000\r\n', 'latin1'), { level: 0 });
   const ran = await runCli([...fromStdin(), '--value', 'price', '--encoding', 'windows-1252'], {
-    stdin: whole.subarray(0, -12),
+    stdin: compressed.subarray(0, -12),
   });
   expect(ran.code).toBe(1);
   expect(ran.stderr).toContain('Took ";" as the separator.');

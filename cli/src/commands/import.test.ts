@@ -70,7 +70,7 @@ function entriesIn(errorsFile: string): ErrorEntry[] {
 const firstAttempt = (headers: IncomingHttpHeaders): boolean =>
   proxy.puts().filter((each) => each.headers['idempotency-key'] === headers['idempotency-key']).length === 1;
 
-test('NDJSON: every line under its key, byte for byte, and a report', async () => {
+test('import stores each NDJSON line byte for byte under its key, and prints a report', async () => {
   const file = input('people.ndjson', [...people(200), '{"id":"ü/x",  "n":1.0}']);
   const ran = await importFile(file, '-o', 'json');
   expect([ran.code, ran.stderr]).toEqual([0, '']);
@@ -91,7 +91,7 @@ test('NDJSON: every line under its key, byte for byte, and a report', async () =
   expect(proxy.seen[0]?.headers['content-type']).toBe('application/json');
 });
 
-test('CSV: quotes, newlines and a byte order mark; the row as JSON', async () => {
+test('import stores CSV rows as JSON, and handles quotes, newlines and a byte order mark', async () => {
   const file = folder.file('people.csv');
   writeFileSync(file, '\uFEFFid,note\r\n1,"a ""b"",\nc"\r\n2,\r\n');
   expect((await importFile(file)).code).toBe(0);
@@ -99,7 +99,7 @@ test('CSV: quotes, newlines and a byte order mark; the row as JSON', async () =>
   expect(await texts('2')).toEqual(['{"id":"2","note":""}']);
 });
 
-test('from stdin, with one field as the value', async () => {
+test('import reads stdin and stores one field with --value', async () => {
   const ran = await runCli(
     ['import', bucket, '-', '--format', 'ndjson', '--key', 'id', '--value', 'name', '--url', proxy.url],
     { stdin: people(3).join('\n') },
@@ -109,7 +109,7 @@ test('from stdin, with one field as the value', async () => {
   expect(ran.stdout.toString()).toMatch(/^records +3 read from -\n/);
 });
 
-test('running the same file again stores nothing twice, repeated records included', async () => {
+test('importing the same file again stores nothing twice, even with repeated records', async () => {
   const file = input('people.ndjson', [...people(50), ...people(5), '{"id":"p0","name":"someone else"}']);
   expect(reportIn(await importFile(file, '-o', 'json'))).toMatchObject({
     records: 56,
@@ -119,14 +119,14 @@ test('running the same file again stores nothing twice, repeated records include
   expect(await valueCount()).toBe(56);
   expect((await importFile(file)).code).toBe(0);
   expect(await valueCount()).toBe(56);
-  // Neither do batches, another order, or records in between make a difference.
+  // Batching, reordering and added records make no difference either.
   const lines = readFileSync(file, 'utf8').trimEnd().split('\n');
   const other = input('other.ndjson', ['{"id":"new"}', ...lines.toReversed()]);
   expect((await importFile(other, '--batch', '10')).code).toBe(0);
   expect(await valueCount()).toBe(57);
 });
 
-test('503, 429, lost answers and unknown outcomes are repeated until each record is stored once', async () => {
+test('import retries 503, 429, lost responses and unknown outcomes until each record is stored once', async () => {
   const faults = [
     problem('quorum_unavailable', { outcome: 'none' }),
     busyFor(0),
@@ -149,14 +149,14 @@ test('503, 429, lost answers and unknown outcomes are repeated until each record
   expect(await valueCount()).toBe(60);
 });
 
-test('Retry-After is honoured', async () => {
+test('import honours Retry-After', async () => {
   const at: number[] = [];
   proxy.fault = () => (at.push(performance.now()) === 1 ? busyFor(1) : undefined);
   expect((await importFile(input('one.ndjson', people(1)))).code).toBe(0);
   expect((at[1] ?? 0) - (at[0] ?? 0)).toBeGreaterThanOrEqual(990);
 });
 
-test('batches: each record its own answer, and only what failed for the moment goes again', async () => {
+test('a batched import settles each record separately, and retries only transient failures', async () => {
   const busy = { status: 429, problem: problemBody('overloaded', { outcome: 'none' }) };
   proxy.next(edit<BatchAnswer>(({ results }) => ({ results: results.with(4, busy) })));
   const tooLarge = JSON.stringify({ id: 'p3', blob: 'x'.repeat(VALUE_BYTES_MAX) });
@@ -192,7 +192,7 @@ test('batches: each record its own answer, and only what failed for the moment g
   ]);
 });
 
-test('batches stay under the limit of bytes', async () => {
+test('the batches of an import stay within the size limit', async () => {
   const lines = Array.from({ length: 20 }, (_, i) =>
     JSON.stringify({ id: `p${i}`, blob: 'x'.repeat(400_000) }),
   );
@@ -222,7 +222,7 @@ test('a batch that a proxy answers with 413 is halved until it fits, and later b
   expect(proxy.seen.filter(isTooLarge).map(({ method }) => method)).toEqual(['POST', 'POST', 'POST', 'PUT']);
 });
 
-test('failed records: counted, told, kept with their reason, and importable again', async () => {
+test('import counts and prints failed records, and writes them with their reasons to the errors file', async () => {
   const big = JSON.stringify({ id: 'big', blob: 'x'.repeat(VALUE_BYTES_MAX) });
   const file = input('mixed.ndjson', ['{"id":"a"}', '{"id":', big, '{"name":"no key"}', '{"id":"b"}']);
   const errors = folder.file('errors.ndjson');
@@ -239,7 +239,7 @@ test('failed records: counted, told, kept with their reason, and importable agai
     'circlet: line 4: field "id" is missing, or is neither a string nor a number.\n',
   );
   expect(ran.stderr).toContain('circlet: cannot store line 3: value_too_large (413)');
-  expect(ran.stderr).toContain(`3 records of ${file} failed. Run it again to try them again: `);
+  expect(ran.stderr).toContain(`3 records of ${file} failed. Run the import again to retry them: `);
   expect(entriesIn(errors).toSorted((a, b) => a.line - b.line)).toMatchObject([
     { line: 2, record: 2, key: null, code: 'malformed', status: null, outcome: 'none', input: '{"id":' },
     {
@@ -256,7 +256,7 @@ test('failed records: counted, told, kept with their reason, and importable agai
   ]);
 });
 
-test('a failed CSV row is kept as the JSON that would have been stored, and has the same name from there', async () => {
+test('a failed CSV row is written to the errors file as JSON, and importing that stores it only once', async () => {
   const csv = folder.file('people.csv');
   writeFileSync(csv, 'id,name\n1,Anna\n2,Ben\n');
   const errors = folder.file('errors.ndjson');
@@ -277,7 +277,7 @@ test('a failed CSV row is kept as the JSON that would have been stored, and has 
   expect(await valueCount()).toBe(2);
 });
 
-test('only the first failures are told one by one', async () => {
+test('import prints only the first five failures', async () => {
   const ran = await importFile(
     input(
       'bad.ndjson',
@@ -289,7 +289,7 @@ test('only the first failures are told one by one', async () => {
   expect(ran.stderr).toContain('Further failures are only counted; --errors FILE keeps them all.');
 });
 
-test('--if-absent counts the keys that have another value; what an earlier run stored is acknowledged again', async () => {
+test('import --if-absent counts keys with another value, and acknowledges its own earlier writes again', async () => {
   const [first = '', ...rest] = people(10);
   await importFile(input('other.ndjson', [first.replace('}', ',"x":1}')]));
   const file = input('people.ndjson', [first, ...rest]);
@@ -301,7 +301,7 @@ test('--if-absent counts the keys that have another value; what an earlier run s
   expect(await valueCount()).toBe(11);
 });
 
-test('data that a full disk does not take is an error in one line, after the work', async () => {
+test('import finishes its work, then fails in one line if stdout is on a full disk', async () => {
   const full = openSync('/dev/full', 'w');
   const args = ['import', bucket, input('people.ndjson', people(3)), '--key', 'id', '--url', proxy.url];
   const ran = await runCli(args, { stdout: full });
@@ -313,7 +313,7 @@ test('data that a full disk does not take is an error in one line, after the wor
   expect(await valueCount()).toBe(3);
 });
 
-test('Ctrl-C in the middle: what is under way is finished, and going on stores each record once', async () => {
+test('Ctrl-C lets an import finish its requests in flight, and resuming stores each record once', async () => {
   const file = input('people.ndjson', people(300));
   const { promise: held, resolve: release } = Promise.withResolvers<void>();
   const hold: Fault = async (forward) => await held.then(forward);
@@ -331,7 +331,7 @@ test('Ctrl-C in the middle: what is under way is finished, and going on stores e
     '-o',
     'json',
   ]);
-  // All slots hang.
+  // All eight concurrent requests are now held.
   await expect.poll(() => proxy.puts().length, { timeout: 20_000 }).toBe(108);
   running.child.kill('SIGINT');
   await expect.poll(() => running.stderrSoFar(), { timeout: 20_000 }).toContain('Stopping');
@@ -349,7 +349,7 @@ test('Ctrl-C in the middle: what is under way is finished, and going on stores e
     settledUpTo: 108,
   });
   expect(ran.stderr).toContain(
-    `To go on: circlet import ${bucket} ${file} --key id --concurrency 8 --url ${proxy.url} -o json --skip 108\n`,
+    `To resume: circlet import ${bucket} ${file} --key id --concurrency 8 --url ${proxy.url} -o json --skip 108\n`,
   );
   expect(await valueCount()).toBe(108);
 
@@ -360,7 +360,7 @@ test('Ctrl-C in the middle: what is under way is finished, and going on stores e
   expect(await valueCount()).toBe(300);
 });
 
-test('a second Ctrl-C does not wait', async () => {
+test('a second Ctrl-C ends an import without waiting', async () => {
   proxy.fault = () => silence;
   const hanging = startCli([
     'import',
@@ -374,12 +374,12 @@ test('a second Ctrl-C does not wait', async () => {
   await expect.poll(() => proxy.puts().length, { timeout: 20_000 }).toBe(2);
   hanging.child.kill('SIGINT');
   await expect.poll(() => hanging.stderrSoFar(), { timeout: 20_000 }).toContain('Stopping');
-  // One that follows within 250 ms counts as the same Ctrl-C.
+  // A signal within 250 ms of the first counts as the same Ctrl-C.
   await expect.poll(() => hanging.child.kill('SIGINT'), { timeout: 5_000 }).toBe(false);
   expect(await hanging.done).toMatchObject({ code: 130, stdout: Buffer.alloc(0) });
 });
 
-test('Ctrl-C while nothing comes through the pipe stops at once', async () => {
+test('Ctrl-C stops an import from an idle pipe at once', async () => {
   const running = startCli(['import', bucket, '-', '--format', 'ndjson', '--key', 'id', '--url', proxy.url], {
     stdin: null,
   });
@@ -388,10 +388,10 @@ test('Ctrl-C while nothing comes through the pipe stops at once', async () => {
   running.child.kill('SIGINT');
   const ran = await running.done;
   expect(ran.code).toBe(130);
-  expect(ran.stderr).toContain(`To go on (give it the same input): circlet import ${bucket} - `);
+  expect(ran.stderr).toContain(`To resume (give it the same input): circlet import ${bucket} - `);
 });
 
-test('SIGTERM while records wait for another attempt: they are neither stored nor failed', async () => {
+test('records that await a retry at SIGTERM count as neither stored nor failed', async () => {
   proxy.fault = ({ path }) => (path.endsWith('/p1') ? busyFor(60) : undefined);
   const running = startCli([
     'import',
@@ -413,14 +413,14 @@ test('SIGTERM while records wait for another attempt: they are neither stored no
   expect(ran.stderr).toContain('--skip 1\n');
 });
 
-test('a wrong option for all records ends the import at once', async () => {
+test('an invalid option that affects all records ends the import at once', async () => {
   const ran = await importFile(input('people.ndjson', people(500)), '--w', '9');
   expect(ran.code).toBe(2);
   expect(ran.stderr).toMatch(/invalid_parameter \(400, w\): .* Nothing was written\./);
   expect(proxy.puts().length).toBeLessThanOrEqual(64);
 });
 
-test('two coordinators share the work, and one that dies is no failure', async () => {
+test('an import spreads over two coordinators, and survives the loss of one', async () => {
   await using other = await FaultProxy.start(cluster.url);
   let both = false;
   proxy.fault = () => {
@@ -470,23 +470,23 @@ test.each([
   [
     ['b', 'f.csv', '--key', 'id', '--batch', '9', '--if-absent'],
     2,
-    '--batch and --if-absent exclude each other: a batch cannot ask for absence. Leave out one.',
+    '--batch and --if-absent exclude each other: a batch cannot carry conditions. Leave out one.',
   ],
   [['', 'f.csv', '--key', 'id'], 2, 'the bucket is empty. Give another.'],
   [['b', 'f.csv'], 2, "required option '--key <field>' not specified (see --help)"],
-])('%j cannot work, and says why', async (args, code, message) => {
+])('import %j fails with the reason', async (args, code, message) => {
   const ran = await (args.includes('-') ? runCli : callCli)(['import', ...args]);
   expect([ran.code, ran.stderr]).toEqual([code, `circlet: ${message}\n`]);
 });
 
-test('where every failed record is malformed, running it again as it is would not help', async () => {
+test('import advises correcting the input when every failed record is malformed', async () => {
   const ran = await importFile(input('bad.ndjson', ['{"id":"a"}', '{"id":"b" "x"}']));
   expect(ran.code).toBe(1);
   expect(ran.stderr).toContain('1 record of ');
-  expect(ran.stderr).toContain(' failed. Correct them and run it again: ');
+  expect(ran.stderr).toContain(' failed. Correct them and run the import again: ');
 });
 
-test('--errors does not overwrite the input under another name', async () => {
+test('import --errors refuses a link to the input file', async () => {
   const file = input('people.ndjson', people(3));
   symlinkSync(file, folder.file('link.ndjson'));
   const ran = await importFile(file, '--errors', folder.file('link.ndjson'));

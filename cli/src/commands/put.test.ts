@@ -27,13 +27,13 @@ async function put(args: readonly string[], stdin?: Buffer): Promise<CliResult> 
 
 const binary = Buffer.from([0, 255, 10, 13, 10, 128]);
 
-test('a value from the command line, silently', async () => {
+test('put stores a value from the command line and prints nothing', async () => {
   expect(await put([bucket, 'k', 'Grüezi'])).toEqual({ code: 0, stdout: Buffer.alloc(0), stderr: '' });
   expect(await values('k')).toEqual([Buffer.from('Grüezi')]);
   expect(proxy.seen[0]?.headers['content-type']).toBe('application/octet-stream');
 });
 
-test('a value from stdin or from a file, byte for byte', async () => {
+test('put stores a value from stdin or a file byte for byte', async () => {
   using folder = temporaryFolder();
   const file = folder.file('value');
   writeFileSync(file, binary);
@@ -47,19 +47,19 @@ test('a value from stdin or from a file, byte for byte', async () => {
   ]);
 });
 
-test('a value that looks like an option goes after --', async () => {
+test('put accepts a value that looks like an option after --', async () => {
   expect((await put([bucket, 'k', '--', '-5'])).code).toBe(0);
   expect(await values('k')).toEqual([Buffer.from('-5')]);
 });
 
-test('a value that expires is told to, in seconds', async () => {
+test('put --ttl sends the TTL in seconds, and requires a unit', async () => {
   expect((await put([bucket, 'k', 'v', '--ttl', '15m'])).code).toBe(0);
   expect(proxy.seen[0]?.headers['circlet-ttl']).toBe('900');
   const refused = await put([bucket, 'k', 'v', '--ttl', '900']);
   expect([refused.code, refused.stderr]).toEqual([2, expect.stringContaining('whole seconds with a unit')]);
 });
 
-test('type, metadata and context travel along; JSON gives the next context', async () => {
+test('put sends the type, metadata and context, and -o json returns the next context', async () => {
   const first = await put([
     bucket,
     'k',
@@ -98,13 +98,13 @@ test('type, metadata and context travel along; JSON gives the next context', asy
   });
 });
 
-test('--if-absent writes once', async () => {
+test('put --if-absent writes only the first value', async () => {
   expect((await put([bucket, 'k', 'one', '--if-absent'])).code).toBe(0);
   expect((await put([bucket, 'k', 'two', '--if-absent'])).code).toBe(7);
   expect(await values('k')).toEqual([Buffer.from('one')]);
 });
 
-test('429 at first: with --retry-for it is stored once, without it the command says that nothing was written', async () => {
+test('put reports after a 429 that nothing was written, and with --retry-for stores the value once', async () => {
   const busy = problem('overloaded', { outcome: 'none' });
   proxy.next(busy, busy);
   const ran = await put([bucket, 'k', 'v']);
@@ -116,22 +116,22 @@ test('429 at first: with --retry-for it is stored once, without it the command s
   expect([proxy.seen.length, await valueCount()]).toEqual([3, 1]);
 });
 
-test('an unknown outcome says so, and the command it offers makes it one write', async () => {
+test('put reports an unknown outcome, and the suggested repeat stores the value only once', async () => {
   proxy.next(timedOut, undefined, timedOut);
   const ran = await put([bucket, 'k', 'v']);
   expect(ran.code).toBe(5);
   expect(ran.stderr).toMatch(
-    /The write may have happened, or appear later\. Run it again with --idempotency-key \S+: however often/,
+    /The write may have happened, or appear later\. Run it again with --idempotency-key \S+: all repeats count as one write/,
   );
   const key = /--idempotency-key ([\w-]+)/.exec(ran.stderr)?.[1] ?? '';
   expect((await put([bucket, 'k', 'v', '--idempotency-key', key])).code).toBe(0);
   expect([proxy.puts().length, await valueCount()]).toEqual([2, 1]);
-  // The same within one run.
+  // The same holds for a retry within one run.
   expect((await put([bucket, 'l', 'v', '--retry-for', '30s'])).code).toBe(0);
   expect([proxy.puts().length, await valueCount()]).toEqual([4, 2]);
 });
 
-test('with two of three replicas stopped a put ends with 5', async () => {
+test('put exits with 5 when two of three replicas are stopped', async () => {
   await using _ = await stopped('storage-1', 'storage-2');
   const ran = await put([bucket, 'k', 'v']);
   expect([ran.code, ran.stderr]).toEqual([5, expect.stringContaining('quorum_unavailable (503')]);
@@ -144,21 +144,21 @@ test('a refusal by the second coordinator does not hide that the first may have 
   expect(ran.stderr).toContain('The write may have happened');
 });
 
-test('--no-idempotency-key sends none, and a write whose outcome is unknown is not repeated', async () => {
+test('put --no-idempotency-key sends no key, and does not retry after an unknown outcome', async () => {
   proxy.fault = () => timedOut;
   const ran = await put([bucket, 'k', 'v', '--no-idempotency-key', '--retry-for', '5s']);
   expect([ran.code, proxy.puts().map(({ headers }) => headers['idempotency-key'])]).toEqual([5, [undefined]]);
   expect(ran.stderr).toContain('running it again is a second write');
 });
 
-test('--sequence is sent with the name of its writer, and refused without one', async () => {
+test('put --sequence is sent with its --idempotency-key, and refused without one', async () => {
   expect((await put([bucket, 'k', 'v', '--idempotency-key', 'job', '--sequence', '7'])).code).toBe(0);
   const ran = await put([bucket, 'k', 'v', '--sequence', '8']);
   expect([ran.code, ran.stderr]).toEqual([2, expect.stringContaining('--sequence needs --idempotency-key')]);
   expect(proxy.puts()).toMatchObject([{ headers: { 'idempotency-key': 'job', 'circlet-sequence': '7' } }]);
 });
 
-test('Ctrl-C while the write is under way does not pretend that nothing happened', async () => {
+test('Ctrl-C during a put warns that the write may have happened', async () => {
   proxy.next(silence);
   const running = startCli(['put', '--url', proxy.url, bucket, 'k', 'v']);
   await expect.poll(() => proxy.seen.length, { timeout: 20_000 }).toBe(1);
@@ -173,22 +173,25 @@ test('Ctrl-C while the write is under way does not pretend that nothing happened
 test.each([
   ['unknown', 5, 'The write may have happened, or appear later.'],
   ['none', 1, 'Nothing was written.'],
-] as const)('a bug of the cluster with outcome %s ends with %i', async (outcome, code, message) => {
-  proxy.next(problem('internal', { outcome }));
-  const ran = await put([bucket, 'k', 'v']);
-  expect(ran.code).toBe(code);
-  expect(ran.stderr).toContain(message);
-});
+] as const)(
+  'put that gets an internal error with the outcome %s exits with %i',
+  async (outcome, code, message) => {
+    proxy.next(problem('internal', { outcome }));
+    const ran = await put([bucket, 'k', 'v']);
+    expect(ran.code).toBe(code);
+    expect(ran.stderr).toContain(message);
+  },
+);
 
-test('a condition that fails after an unknown outcome is not taken for an answer', async () => {
-  await put([bucket, 'k', "somebody else's"]);
+test('put still reports an unknown outcome when a later attempt fails its condition', async () => {
+  await put([bucket, 'k', 'existing']);
   proxy.next(drop);
   const ran = await put([bucket, 'k', 'v', '--if-absent', '--retry-for', '30s']);
   expect(ran.code).toBe(5);
   expect(ran.stderr).toContain('The write may have happened, or appear later. Read the key to find out.');
 });
 
-test("a repeat passes the condition that its own first attempt would fail, as the cluster's contract says", async () => {
+test('a retried put --if-absent does not fail on its own first attempt', async () => {
   proxy.next(afterForwarding(drop));
   const ran = await put([bucket, 'k', 'v', '--if-absent', '--retry-for', '30s']);
   expect([ran.code, await valueCount()]).toEqual([0, 1]);
@@ -201,7 +204,7 @@ test('the same idempotency key with another value is refused', async () => {
   expect(ran.stderr).toMatch(/idempotency_mismatch \(422\).*; nothing was written\./);
 });
 
-test('a value over the limit is refused by the cluster, in one line', async () => {
+test('put reports in one line that the cluster refused a value over the limit', async () => {
   const ran = await put([bucket, 'k', '-'], Buffer.alloc(VALUE_BYTES_MAX + 1));
   expect([ran.code, ran.stderr]).toEqual([
     1,
@@ -211,7 +214,7 @@ test('a value over the limit is refused by the cluster, in one line', async () =
   ]);
 });
 
-test('a context of another key is refused', async () => {
+test('put with the context of another key is refused', async () => {
   const { context }: { context: string } = JSON.parse(
     String((await put([bucket, 'k', 'v', '-o', 'json'])).stdout),
   );
@@ -235,7 +238,7 @@ test.each([
   ],
   [
     ['b', 'k', 'v', '--replace', '--context', 'c'],
-    '--replace cannot be combined with --context, which replaces only what that context has seen. Give one.',
+    '--replace cannot be combined with --context, which replaces only the values that the context covers. Give one.',
   ],
   [
     ['b', 'k', 'v', '--replace', '--if-absent'],
@@ -249,12 +252,12 @@ test.each([
     ['b', 'k', 'v', '--replace', '--idempotency-key', 'i'],
     '--replace cannot be combined with --idempotency-key: each run reads a new context, so a second run is a different write. Give one.',
   ],
-])('%j is a mistake in the command line', async (args, message) => {
+])('put %j is a usage error', async (args, message) => {
   expect(await put(args)).toEqual({ code: 2, stdout: Buffer.alloc(0), stderr: `circlet: ${message}\n` });
   expect(proxy.seen).toEqual([]);
 });
 
-test('--replace creates a key, and replaces one value, siblings and a deletion', async () => {
+test('put --replace creates a key, and replaces one value, siblings or a tombstone', async () => {
   const replace = async (value: string): Promise<unknown[]> => {
     const ran = await put([bucket, 'k', value, '--replace']);
     return [ran.code, ran.stderr, await texts('k')];
@@ -271,7 +274,7 @@ test('--replace creates a key, and replaces one value, siblings and a deletion',
   });
 });
 
-test('--replace goes on while siblings did not fit a response, and does not report success before', async () => {
+test('put --replace repeats while siblings are omitted, and succeeds only when none remain', async () => {
   await overfill('k');
   proxy.next(undefined, undefined, drop);
   const broken = await put([bucket, 'k', 'new', '--replace']);
@@ -282,20 +285,20 @@ test('--replace goes on while siblings did not fit a response, and does not repo
   expect([(await values('k')).length, await texts('l')]).toEqual([2, ['new']]);
 });
 
-test('--replace writes nothing when its read fails', async () => {
+test('put --replace writes nothing when its read fails', async () => {
   proxy.next(problem('quorum_unavailable'));
   const ran = await put([bucket, 'k', 'v', '--replace']);
   expect([ran.code, proxy.puts()]).toEqual([5, []]);
   expect(ran.stderr).toContain(`cannot read ${bucket}/k to replace it: quorum_unavailable (503)`);
 });
 
-test('--replace does not add a value when its read comes without a context', async () => {
+test('put --replace writes nothing when its read returns no context', async () => {
   proxy.next(respond(200, 'old', { 'circlet-trace-id': 'feed' }));
   const ran = await put([bucket, 'k', 'v', '--replace']);
   expect([ran.code, ran.stderr, proxy.puts()]).toEqual([1, expect.stringContaining('no context'), []]);
 });
 
-test('--replace repeats a write whose response was lost as the same write, without reading again', async () => {
+test('put --replace retries a lost response as the same write, without reading again', async () => {
   await put([bucket, 'k', 'old']);
   proxy.next(undefined, afterForwarding(drop));
   expect((await put([bucket, 'k', 'new', '--replace', '--retry-for', '30s'])).code).toBe(0);
@@ -303,7 +306,7 @@ test('--replace repeats a write whose response was lost as the same write, witho
   expect(await texts('k')).toEqual(['new']);
 });
 
-test('a file that cannot be read says so', async () => {
+test('put --file fails with the reason when the file cannot be read', async () => {
   const ran = await put([bucket, 'k', '--file', '/no/such/file']);
   expect([ran.code, ran.stderr]).toEqual([
     1,
@@ -311,7 +314,7 @@ test('a file that cannot be read says so', async () => {
   ]);
 });
 
-test('delete: once it is there, once it is not, and both succeed', async () => {
+test('delete succeeds for an existing key and for a missing one', async () => {
   await put([bucket, 'k', 'v']);
   const first = await callCli(['delete', '--url', proxy.url, bucket, 'k', '-o', 'json']);
   expect(first.code).toBe(0);
@@ -330,7 +333,7 @@ test('delete: once it is there, once it is not, and both succeed', async () => {
   });
 });
 
-test('a delete with a context has an idempotency key, its own or the one that it is given, and tells it', async () => {
+test('a delete with a context sends and prints a generated or given idempotency key', async () => {
   const { context }: { context: string } = JSON.parse(
     String((await put([bucket, 'k', 'one', '-o', 'json'])).stdout),
   );
@@ -348,7 +351,7 @@ test('a delete with a context has an idempotency key, its own or the one that it
   expect(lost.stderr).toContain('Run it again with --idempotency-key again: ');
 });
 
-test('a delete without a context deletes what is there each time, so it has no idempotency key', async () => {
+test('a delete without a context sends no idempotency key, and refuses one', async () => {
   await callCli(['delete', '--url', proxy.url, bucket, 'k']);
   expect(proxy.seen.map((each) => each.headers['idempotency-key'])).toEqual([undefined]);
   const refused = await callCli(['delete', '--url', proxy.url, bucket, 'k', '--idempotency-key', 'mine']);
@@ -358,7 +361,7 @@ test('a delete without a context deletes what is there each time, so it has no i
   ]);
 });
 
-test('delete with a context leaves what that did not see', async () => {
+test('a delete with a context keeps the values that the context does not cover', async () => {
   const { context }: { context: string } = JSON.parse(
     String((await put([bucket, 'k', 'one', '-o', 'json'])).stdout),
   );

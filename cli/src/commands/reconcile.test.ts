@@ -6,7 +6,7 @@ import { jsonOf, runCli, temporaryFolder } from '../../testing/cli.ts';
 const CART = join(import.meta.dirname, '../../../examples/reconcilers/cart.ts');
 const FIRST = 'export const samples = ["tea", "cup"]; export const merge = ([first]) => first.value;';
 
-test('a module that keeps the laws, and how closely it was looked at', async () => {
+test('reconcile check accepts a valid module and prints the number of cases', async () => {
   const ran = await runCli(['reconcile', 'check', CART]);
   expect(ran).toMatchObject({ code: 0, stderr: '' });
   expect(ran.stdout.toString()).toMatch(
@@ -14,7 +14,7 @@ test('a module that keeps the laws, and how closely it was looked at', async () 
   );
 });
 
-test('a module that does not, with the counter-example', async () => {
+test('reconcile check refuses a non-commutative module with a counter-example', async () => {
   using folder = temporaryFolder();
   const file = folder.file('first.mjs');
   writeFileSync(file, FIRST);
@@ -35,7 +35,7 @@ test('a module that does not, with the counter-example', async () => {
   expect([json.code, jsonOf(json)]).toEqual([1, { name: 'first', status: 'refused', refused }]);
 });
 
-test('samples of which nothing can be made are worth a warning', async () => {
+test('reconcile check warns when merge throws on most generated values', async () => {
   using folder = temporaryFolder();
   const file = folder.file('strict.mjs');
   writeFileSync(
@@ -49,10 +49,10 @@ test('samples of which nothing can be made are worth a warning', async () => {
   );
   const ran = await runCli(['reconcile', 'check', file]);
   expect(ran.code).toBe(0);
-  expect(ran.stderr).toMatch(/^circlet: merge threw in \d+ of \d+ cases .* Add more of them\.\n$/);
+  expect(ran.stderr).toMatch(/^circlet: merge threw in \d+ of \d+ cases .* Add more samples\.\n$/);
 });
 
-test('what is no module, or is not there', async () => {
+test('reconcile check fails for a missing file and for a file that is not a module', async () => {
   using folder = temporaryFolder();
   const ran = await runCli(['reconcile', 'check', folder.file('gone.ts')]);
   expect([ran.code, ran.stderr]).toEqual([1, expect.stringMatching(/gone\.ts: no such file or directory/)]);

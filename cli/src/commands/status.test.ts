@@ -37,7 +37,7 @@ async function run(...args: string[]): Promise<CliResult> {
   return await callCli([...args, '--url', proxy.url]);
 }
 
-test('status: a header and a line for each node', async () => {
+test('status prints a header and a line for each node', async () => {
   show([
     node('storage-0', 'a'),
     node('storage-1', 'b', { status: 'suspect', hints: { held: 1_200, owed: 3, oldestAgeMs: 200_000 } }),
@@ -64,22 +64,22 @@ test('status: a header and a line for each node', async () => {
         'UJ     storage-10  c         12        0       0 B           0     0       -',
         'UL     storage-2   c        256  120,000  13.2 MiB           0     0       -',
         '??     new         c        256        -         -           -     -       -',
-        'Deleted data in 0 rows waits to be reaped. Last round: none yet. The next waits for storage-1 (not reached by all), ' +
-          'storage-10 (joining), storage-2 (leaving), new (not reached by all).',
+        'Deleted data awaiting reaping: 0 rows. Last round: none yet. The next round waits for storage-1 (not reachable by all nodes), ' +
+          'storage-10 (joining), storage-2 (leaving), new (not reachable by all nodes).',
         '',
       ].join('\n'),
     ),
   });
 });
 
-test('status: weights are shown where one was set', async () => {
+test('status shows weights if a node has a non-default one', async () => {
   show([node('a', 'z', { weight: 2 }), node('b', 'z', { weight: 1 })]);
   const { stdout } = await run('status');
   expect(stdout.toString()).toMatch(/ZONE +WEIGHT +VNODES/);
   expect(stdout.toString()).toMatch(/^UN +a +z +2 +256/m);
 });
 
-test('status: a node that is down is an exit code of its own', async () => {
+test('status exits with 6 when a node is down', async () => {
   show([node('storage-0', 'a'), node('storage-1', 'b', { status: 'down', keys: null, bytes: null })]);
   const ran = await run('status');
   expect([ran.code, ran.stderr]).toEqual([6, 'circlet: 1 node is down: storage-1.\n']);
@@ -101,7 +101,7 @@ test('status: a node that is down is an exit code of its own', async () => {
   });
 });
 
-test('status: a node that answers but is not ready is not "up and normal", and why is said in a line', async () => {
+test('status shows a node that responds but is not ready as W, and explains why', async () => {
   show(
     ['s0', 's1', 's2'].map((name) =>
       node(name, 'a', name === 's2' ? {} : { status: 'suspect', ready: false }),
@@ -114,21 +114,21 @@ test('status: a node that answers but is not ready is not "up and normal", and w
   );
   const [, , ...lines] = ran.stdout.toString().split('\n');
   expect(lines.slice(0, 3).map((line) => line.slice(0, 9))).toEqual(['WN     s0', 'WN     s1', 'UN     s2']);
-  expect(lines[3]).toContain('The next waits for s0 (not ready), s1 (not ready).');
+  expect(lines[3]).toContain('The next round waits for s0 (not ready), s1 (not ready).');
 });
 
-test('status: what waits to be reaped, and who keeps the next round waiting', async () => {
+test('status shows the rows that await reaping and what blocks the next round', async () => {
   const lastLine = async () => (await run('status')).stdout.toString().trimEnd().split('\n').at(-1);
   const waits = (name: string, waitsFor: string) =>
     node(name, 'a', { reaping: { rows: 400, waitsFor: waitsFor as never } });
   const three = [waits('s0', 'nothing'), waits('s1', 'nothing'), waits('s2', 'nothing')];
   const lastAt = new Date(Date.now() - 12_030_000).toISOString();
   show(three, { reaping: { lastAt, waitsFor: 'nothing' } });
-  expect(await lastLine()).toBe('Deleted data in 1,200 rows waits to be reaped. Last round: 3h20m ago.');
+  expect(await lastLine()).toBe('Deleted data awaiting reaping: 1,200 rows. Last round: 3h20m ago.');
   show(three, { reaping: { lastAt, waitsFor: 'change' } });
   expect(await lastLine()).toBe(
-    'Deleted data in 1,200 rows waits to be reaped. Last round: 3h20m ago. ' +
-      'The next waits for the change of members or weights that is under way.',
+    'Deleted data awaiting reaping: 1,200 rows. Last round: 3h20m ago. ' +
+      'The next round waits for the topology change in progress.',
   );
   show(
     [
@@ -138,9 +138,9 @@ test('status: what waits to be reaped, and who keeps the next round waiting', as
     { reaping: { lastAt, waitsFor: 'nothing' } },
   );
   expect(await lastLine()).toBe(
-    'Deleted data in at least 2,400 rows waits to be reaped. Last round: 3h20m ago. The next waits for ' +
-      's1 (still starting, or not done with the last round), s2 (has hints that are not delivered), s3 (its disk is full), ' +
-      's4 (its clock and another differ by over 10 s), s5 (m\\u{1b}oon), s6 (down).',
+    'Deleted data awaiting reaping: at least 2,400 rows. Last round: 3h20m ago. The next round waits for ' +
+      's1 (still starting, or not done with the last round), s2 (has undelivered hints), s3 (its disk is full), ' +
+      's4 (clock skew over 10 s), s5 (m\\u{1b}oon), s6 (down).',
   );
   expect(jsonOf(await run('status', '-o', 'json'))).toMatchObject({
     cluster: { reaping: { lastAt, waitsFor: 'nothing' } },
@@ -148,7 +148,7 @@ test('status: what waits to be reaped, and who keeps the next round waiting', as
   });
 });
 
-test('locate: position, vnode and the preference list in order', async () => {
+test('locate prints the position, the vnode and the preference list in order', async () => {
   const path = '/v1/cluster/locate/b%2F1/k%20%C3%BC';
   const real = (await (await fetch(cluster.url + path)).json()) as KeyLocation;
   expect(await run('locate', 'b/1', 'k ü')).toEqual({
@@ -171,7 +171,7 @@ test('locate: position, vnode and the preference list in order', async () => {
   });
 });
 
-test('colours are for terminals only, and FORCE_COLOR asks for them elsewhere', async () => {
+test('output is coloured only on a terminal, unless FORCE_COLOR is set', async () => {
   expect((await runCli(['status', '--url', proxy.url])).stdout.includes('\u001b')).toBe(false);
   const forced = await runCli(['status', '--url', proxy.url], { env: { FORCE_COLOR: '1' } });
   expect(forced.stdout.toString()).toContain('\u001b[32mUN   \u001b[39m  storage-0');
@@ -179,7 +179,7 @@ test('colours are for terminals only, and FORCE_COLOR asks for them elsewhere', 
   expect(never.stdout.includes('\u001b')).toBe(false);
 });
 
-test('status: a coordinator without NATS is reported as that, and its nodes as unknown rather than down', async () => {
+test('status reports a coordinator without NATS, and shows its nodes as unknown rather than down', async () => {
   show(
     ['s0', 's1', 's2'].map((name) => node(name, 'a', { status: 'down' })),
     { outage: NO_NATS },
@@ -191,25 +191,25 @@ test('status: a coordinator without NATS is reported as that, and its nodes as u
   expect(jsonOf(await run('status', '-o', 'json'))).toMatchObject({ cluster: { outage: NO_NATS } });
 });
 
-test('status: exits with 6 when writes fail though every node is up', async () => {
+test('status exits with 6 when writes fail although every node is up', async () => {
   show([node('s0', 'a')], { outage: { reason: 'too_few_members', detail: 'One pod.' } });
   const ran = await run('status');
   expect([ran.code, ran.stderr]).toEqual([6, 'circlet: Writes fail (too_few_members). One pod.\n']);
 });
 
-test('status: names a node whose disk is full and exits with 6', async () => {
+test('status names a node whose disk is full and exits with 6', async () => {
   show(['s0', 's1', 's2'].map((name) => node(name, 'a', name === 's1' ? { diskFull: true } : {})));
   const ran = await run('status');
   expect([ran.code, ran.stderr]).toEqual([6, expect.stringContaining('1 node is out of disk space: s1.')]);
 });
 
-test('status: warns of fewer nodes than replicas, and exits with 0 while default writes succeed', async () => {
+test('status warns of fewer nodes than replicas, and exits with 0 while default writes succeed', async () => {
   show([node('s0', 'a'), node('s1', 'a')]);
   const ran = await run('status');
   expect([ran.code, ran.stderr]).toEqual([0, expect.stringContaining('fewer nodes than its 3 replicas')]);
 });
 
-test('locate: a coordinator without NATS shows its nodes as unknown, and says why', async () => {
+test('locate shows nodes as unknown when the coordinator has no NATS, and explains why', async () => {
   show(
     ['s0', 's1', 's2'].map((name) => node(name, 'a', { status: 'down' })),
     { outage: NO_NATS },

@@ -2,7 +2,7 @@ import { hash } from 'node:crypto';
 import { expect, test } from 'vitest';
 import { runCli } from '../../testing/cli.ts';
 
-test('the entry for the access file is on a line of its own, to be copied', async () => {
+test('token prints the entry for the access file on a line of its own', async () => {
   const { stdout, stderr } = await runCli(['token', 'me', '--may', 'read']);
   const [, entry = ''] = stderr.split('\n');
   expect(JSON.parse(entry)).toEqual({

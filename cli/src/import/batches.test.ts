@@ -7,13 +7,13 @@ function unitsOf(sizes: readonly number[], operations: number, bytes: number): n
   return [...sizes.flatMap((size) => batches.add(size)), ...batches.flush()];
 }
 
-test('a unit ends when it is full, by count or by bytes', () => {
+test('a batch ends when it reaches its count or byte limit', () => {
   expect(unitsOf([1, 1, 1, 1, 1], 2, 100)).toEqual([[1, 1], [1, 1], [1]]);
   expect(unitsOf([40, 40, 40, 200, 1], 9, 100)).toEqual([[40, 40], [40], [200], [1]]);
   expect(unitsOf([], 2, 100)).toEqual([]);
 });
 
-test('nothing is lost or reordered, and only a lone item may break the limit', () => {
+test('batching neither loses nor reorders items, and only a lone item may exceed the limit', () => {
   fc.assert(
     fc.property(fc.array(fc.nat(120)), fc.integer({ min: 1, max: 5 }), (sizes, operations) => {
       const units = unitsOf(sizes, operations, 100);
@@ -32,7 +32,7 @@ const awkward = fc
   .array(fc.constantFrom('a', '"', '\\', '\u0001', '\u007f', 'é', '😀'))
   .map((parts) => parts.join(''));
 
-test('the estimate of an operation is never below what JSON makes of it', () => {
+test('the size estimate of an operation is never below the size of its JSON', () => {
   fc.assert(
     fc.property(awkward, awkward, fc.uint8Array(), (bucket, key, value) => {
       const operation = JSON.stringify({

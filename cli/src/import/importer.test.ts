@@ -7,7 +7,7 @@ import type { AnyRecord } from './read/record.ts';
 import type { Item, Send } from './sender.ts';
 import { Tally } from './report/tally.ts';
 
-/** Sleeps take a turn of the event loop, and as much virtual time as they say. */
+/** Creates a clock whose sleeps take one turn of the event loop and advance virtual time. */
 function virtualClock(): RetryClock {
   let nowMs = 0;
   return {
@@ -74,7 +74,7 @@ const stored: Send = (items) => Promise.resolve(items.map(() => 'stored'));
 const numbers = (from: number, to: number): number[] =>
   Array.from({ length: to - from + 1 }, (_, i) => from + i);
 
-test('every record is sent once and counted', async () => {
+test('the importer sends every record once and counts it', async () => {
   const sent: string[] = [];
   const { importer, tally } = setup((items) => {
     sent.push(...items.map((item) => item.record.key));
@@ -97,7 +97,7 @@ test('every record is sent once and counted', async () => {
   expect([importer.settledUpTo, importer.unsettled]).toEqual([10, 0]);
 });
 
-test('never more at once than allowed, and as many as allowed', async () => {
+test('the importer reaches its concurrency limit and never exceeds it', async () => {
   let running = 0;
   let most = 0;
   const { importer } = setup(
@@ -113,14 +113,14 @@ test('never more at once than allowed, and as many as allowed', async () => {
   expect(most).toBe(3);
 });
 
-test('malformed and refused records fail alone; what passes later is repeated under the same name', async () => {
-  const names: string[] = [];
+test('malformed and refused records fail alone, and a transient failure is retried with the same idempotency key', async () => {
+  const sentKeys: string[] = [];
   const { importer, tally, failed } = setup(([item]) => {
     if (item?.record.key === 'k3') return Promise.resolve([problem(413, 'value_too_large')]);
     if (item?.record.key === 'k4') {
-      names.push(...item.idempotencyKeys);
-      if (names.length < 4)
-        return Promise.resolve([names.length < 3 ? problem(503, 'overloaded') : problem(500, 'internal')]);
+      sentKeys.push(...item.idempotencyKeys);
+      if (sentKeys.length < 4)
+        return Promise.resolve([sentKeys.length < 3 ? problem(503, 'overloaded') : problem(500, 'internal')]);
     }
     return Promise.resolve(['stored']);
   });
@@ -133,11 +133,11 @@ test('malformed and refused records fail alone; what passes later is repeated un
   expect(tally).toMatchObject({ stored: 3, failed: 2, retries: 3 });
   expect(Object.fromEntries(tally.errors)).toEqual({ value_too_large: 1, overloaded: 2, internal: 1 });
   expect(Object.fromEntries(tally.failures)).toEqual({ malformed: 1, value_too_large: 1 });
-  expect(new Set(names).size).toBe(1);
+  expect(new Set(sentKeys).size).toBe(1);
   expect([importer.settledUpTo, importer.unsettled]).toEqual([5, 0]);
 });
 
-test('of a batch, only what failed for the moment is sent again', async () => {
+test('the importer resends only the records of a batch that failed transiently', async () => {
   const requests: string[][] = [];
   const { importer, tally, failed } = setup(
     (items) => {
@@ -158,7 +158,7 @@ test('of a batch, only what failed for the moment is sent again', async () => {
   expect(tally).toMatchObject({ stored: 5, failed: 1, retries: 1 });
 });
 
-test('a batch that fails as a whole is sent again as a whole', async () => {
+test('the importer resends a whole batch whose request failed', async () => {
   let calls = 0;
   const { importer, tally } = setup(
     (items) =>
@@ -171,10 +171,10 @@ test('a batch that fails as a whole is sent again as a whole', async () => {
   expect([calls, tally.stored, tally.retries]).toEqual([2, 3, 3]);
 });
 
-test('equal records are different writes, and a key that comes again is counted', async () => {
-  const names: string[] = [];
+test('equal records are distinct writes, and the importer counts repeated keys', async () => {
+  const sentKeys: string[] = [];
   const { importer, tally } = setup((items) => {
-    names.push(...items.flatMap((item) => item.idempotencyKeys));
+    sentKeys.push(...items.flatMap((item) => item.idempotencyKeys));
     return stored(items);
   });
   await importer.run(
@@ -185,31 +185,31 @@ test('equal records are different writes, and a key that comes again is counted'
       record(4, 'l', 'same'),
     ]),
   );
-  expect(new Set(names).size).toBe(4);
+  expect(new Set(sentKeys).size).toBe(4);
   expect(tally.repeatedKeys).toBe(2);
 });
 
-/** The name of the last record that was sent, and how many were. */
+/** Imports with `skip`, and returns the last idempotency key sent and the number of records sent. */
 async function sentAfter(skip: number): Promise<[string | undefined, number]> {
-  const names: string[] = [];
+  const sentKeys: string[] = [];
   const { importer, tally } = setup(
     (items: readonly Item[]) => {
-      names.push(...items.flatMap((item) => item.idempotencyKeys));
+      sentKeys.push(...items.flatMap((item) => item.idempotencyKeys));
       return stored(items);
     },
     { skip },
   );
   await importer.run(chunksOf([record(1, 'k', 'same'), malformed(2), record(3, 'k', 'same')]));
   expect([tally.settled, tally.skipped, tally.failed]).toEqual([3, skip, skip === 0 ? 1 : 0]);
-  return [names.at(-1), names.length];
+  return [sentKeys.at(-1), sentKeys.length];
 }
 
-test('skipped records are not sent, and those after them keep their names', async () => {
+test('skipped records are not sent, and later records keep their idempotency keys', async () => {
   const [all] = await sentAfter(0);
   expect(await sentAfter(2)).toEqual([all, 1]);
 });
 
-test('a cluster that takes nothing for as long as a record may wait ends the import, which can be resumed', async () => {
+test('an import ends early when the cluster accepts nothing for a whole retry period', async () => {
   const { importer, tally } = setup(() =>
     Promise.reject(new CircletError('gone', { code: 'unreachable', retryable: true, outcome: 'none' })),
   );
@@ -219,13 +219,13 @@ test('a cluster that takes nothing for as long as a record may wait ends the imp
   expect(tally.failed).toBeGreaterThan(0);
 });
 
-test('a last record that fails for long is merely a failed record', async () => {
+test('an import finishes normally when its last record exhausts its retries', async () => {
   const { importer, tally } = setup(() => Promise.resolve([problem(503, 'quorum_unavailable')]));
   expect(await importer.run(chunksOf([record(1)]))).toEqual({ kind: 'finished' });
   expect(tally.failed).toBe(1);
 });
 
-test('one record that fails for long does not end an import that gets on', async () => {
+test('one record that exhausts its retries does not end an import that is making progress', async () => {
   const { importer, tally } = setup(([item]) =>
     Promise.resolve([item?.record.key === 'k1' ? problem(503, 'quorum_unavailable') : 'stored']),
   );
@@ -244,34 +244,34 @@ test.each([
   problem(401, 'unauthorized'),
   problem(404, 'http_404'),
   new CircletError('html', { code: 'unexpected_response', retryable: false, outcome: 'unknown' }),
-])('$code concerns all records and ends the import', async (refusal) => {
+])('the error $code affects all records and ends the import', async (refusal) => {
   const { importer, tally } = setup((items) => Promise.resolve(items.map(() => refusal)));
   const ending = await importer.run(chunksOf(numbers(1, 1_000).map((n) => record(n))));
   expect(ending).toEqual({ kind: 'refused', error: refusal });
   expect([tally.failed, importer.settledUpTo]).toEqual([0, 0]);
 });
 
-test('when the user stops, requests under way still count, and no new one begins', async () => {
-  const answers: (() => void)[] = [];
+test('a stopped import counts its requests in flight and starts no new one', async () => {
+  const responders: (() => void)[] = [];
   let calls = 0;
   const { importer, tally, stop } = setup(async (items) => {
     calls++;
-    await new Promise<void>((resolve) => answers.push(resolve));
+    await new Promise<void>((resolve) => responders.push(resolve));
     return items.map(() => 'stored');
   });
   const running = importer.run(chunksOf(numbers(1, 100).map((n) => record(n))));
   await expect.poll(() => calls).toBe(4);
-  // The second is answered before the stop, the others after it.
-  answers[1]?.();
+  // The second request completes before the stop, the others after it.
+  responders[1]?.();
   await expect.poll(() => calls).toBe(5);
   stop.abort();
-  for (const answer of answers.slice(1)) answer();
-  answers[0]?.();
+  for (const respond of responders.slice(1)) respond();
+  responders[0]?.();
   expect(await running).toEqual({ kind: 'stopped' });
   expect([calls, tally.stored, importer.settledUpTo]).toEqual([5, 5, 5]);
 });
 
-test('what waits for another attempt when the user stops is neither stored nor failed', async () => {
+test('a record that awaits a retry when the import stops is neither stored nor failed', async () => {
   let calls = 0;
   const { importer, tally, failed, stop } = setup(([item]) => {
     calls++;
@@ -290,7 +290,7 @@ async function* broken(): AsyncGenerator<Chunk> {
   throw new Error('disk gone');
 }
 
-test('an input that breaks off is told only after what is under way is counted', async () => {
+test('an input error is thrown only after the requests in flight are counted', async () => {
   const { importer, tally } = setup(async (items) => {
     await new Promise<void>((resolve) => setImmediate(resolve));
     return items.map(() => 'stored');

@@ -3,13 +3,13 @@ import { CircletError } from '@circlet/client/index.ts';
 import { problemError } from '@circlet/client/problems.ts';
 import { explain } from './failure.ts';
 
-function told(status: number, said: Record<string, unknown>, isWrite = true): string {
-  return explain('write b/k', problemError(said, status, {}, isWrite), 'Do it again.').message;
+function messageFor(status: number, body: Record<string, unknown>, isWrite = true): string {
+  return explain('write b/k', problemError(body, status, {}, isWrite), 'Do it again.').message;
 }
 
-test('what the coordinator says in full is not said again', () => {
+test('an error message does not repeat what the detail of the coordinator already says', () => {
   expect(
-    told(412, {
+    messageFor(412, {
       code: 'precondition_failed',
       detail: 'It does not hold; nothing was written. Decide anew.',
       traceId: 't',
@@ -18,30 +18,36 @@ test('what the coordinator says in full is not said again', () => {
     'cannot write b/k: precondition_failed (412): It does not hold; nothing was written. Decide anew. [trace t]',
   );
   expect(
-    told(503, { code: 'quorum_unavailable', detail: '2 were needed.', need: 2, got: 1, outcome: 'none' }),
+    messageFor(503, {
+      code: 'quorum_unavailable',
+      detail: '2 were needed.',
+      need: 2,
+      got: 1,
+      outcome: 'none',
+    }),
   ).toBe(
     'cannot write b/k: quorum_unavailable (503): 2 were needed. Nothing was written. "circlet status" shows which nodes are down.',
   );
 });
 
-test('what it leaves out is added', () => {
-  expect(told(412, { code: 'precondition_failed' })).toBe(
-    'cannot write b/k: precondition_failed (412). Nothing was written. Read the key again and decide anew.',
+test('an error message adds the outcome, counts and advice when the problem has no detail', () => {
+  expect(messageFor(412, { code: 'precondition_failed' })).toBe(
+    'cannot write b/k: precondition_failed (412). Nothing was written. Read the key again to see its current value.',
   );
   expect(
-    told(503, { code: 'quorum_unavailable', need: 2, got: 1, from: 'owners', outcome: 'none' }),
+    messageFor(503, { code: 'quorum_unavailable', need: 2, got: 1, from: 'owners', outcome: 'none' }),
   ).toContain('needed 2 replicas among the owners, got 1.');
-  expect(told(400, { code: 'invalid_context', reason: 'foreign' })).toContain(
+  expect(messageFor(400, { code: 'invalid_context', reason: 'foreign' })).toContain(
     'invalid_context (400, foreign).',
   );
 });
 
-test('an unknown outcome is told with how to find out, a read has no outcome', () => {
-  expect(told(504, { code: 'timeout', outcome: 'unknown' })).toBe(
-    'cannot write b/k: timeout (504). The write may have happened, or appear later. Do it again. --timeout allows more.',
+test('an error message explains an unknown write outcome, and gives no outcome for a read', () => {
+  expect(messageFor(504, { code: 'timeout', outcome: 'unknown' })).toBe(
+    'cannot write b/k: timeout (504). The write may have happened, or appear later. Do it again. A longer --timeout may help.',
   );
-  expect(told(504, { code: 'timeout' }, false)).toBe(
-    'cannot write b/k: timeout (504). --timeout allows more.',
+  expect(messageFor(504, { code: 'timeout' }, false)).toBe(
+    'cannot write b/k: timeout (504). A longer --timeout may help.',
   );
   expect(
     explain('read b/k', new CircletError('a: refused', { code: 'unreachable', retryable: true })).message,
@@ -59,6 +65,6 @@ test.each([
   [429, 'overloaded', 5],
   [503, 'stale_replicas', 5],
   [504, 'timeout', 5],
-])('%i %s ends with %i', (status, code, exit) => {
+])('the problem %i %s gives the exit code %i', (status, code, exit) => {
   expect(explain('write b/k', problemError({ code }, status, {}, true)).exit).toBe(exit);
 });

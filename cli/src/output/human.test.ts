@@ -13,7 +13,7 @@ test.each([
   ['-1s', undefined],
   ['1d', undefined],
   ['1s ', undefined],
-])('the duration %j is %j', (text, ms) => {
+])('the duration %j is parsed as %j', (text, ms) => {
   expect(parseDuration(text)).toBe(ms);
 });
 
@@ -25,7 +25,7 @@ test.each([
   [200_000, '3m20s'],
   [7_500_000, '2h05m'],
   [4 * 86_400_000 + 3 * 3_600_000, '4d03h'],
-])('%i ms reads %s', (ms, text) => {
+])('%i ms is formatted as %s', (ms, text) => {
   expect(formatDuration(ms)).toBe(text);
 });
 
@@ -37,11 +37,11 @@ test.each([
   [13_841_203, '13.2 MiB'],
   [5 * 1024 ** 5, '5.0 PiB'],
   [5_000 * 1024 ** 5, '5000.0 PiB'],
-])('%i bytes read %s', (bytes, text) => {
+])('%i bytes are formatted as %s', (bytes, text) => {
   expect(formatBytes(bytes)).toBe(text);
 });
 
-test('counts and their words', () => {
+test('counts are formatted with separators and plurals', () => {
   expect(formatCount(1_234_567.8)).toBe('1,234,568');
   expect([plural(1, 'record'), plural(0, 'record'), plural(2, 'copy', 'copies')]).toEqual([
     '1 record',
@@ -50,7 +50,7 @@ test('counts and their words', () => {
   ]);
 });
 
-test('what could fool a terminal is shown, the rest is left alone', () => {
+test('printable escapes the characters that could fool a terminal, and no others', () => {
   expect(printable('Zürich 東京\n\u001b[31m\u200b\ud800')).toBe(
     'Zürich 東京\\u{a}\\u{1b}[31m\\u{200b}\ufffd',
   );

@@ -20,15 +20,15 @@ test('columns are as wide as their widest cell, and lines have no blanks at the 
   expect(formatTable([...columns].toReversed(), [{ name: 'a', count: 1 }])).toBe('COUNT  NAME\n    1  a\n');
 });
 
-test('without rows the titles remain', () => {
+test('a table without rows still has its headings', () => {
   expect(formatTable(columns, [])).toBe('NAME  COUNT\n');
 });
 
-test('a cell cannot break its line', () => {
+test('a line break in a table cell is escaped', () => {
   expect(formatTable(columns, [{ name: 'a\r\nb', count: 1 }])).toContain(String.raw`a\u{d}\u{a}b`);
 });
 
-test('colours do not count as width', () => {
+test('colour codes do not count towards the width of a column', () => {
   const painted = [
     { ...columns[0], title: 'NAME', value: () => 'ab', paint: (cell: string) => `<red>${cell}</red>` },
     ...columns.slice(1),

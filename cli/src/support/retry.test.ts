@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { CircletError } from '@circlet/client/index.ts';
 import { Interrupted, type RetryClock, retry, waitBefore } from './retry.ts';
 
-/** Time that passes only by sleeping. */
+/** A clock that advances only by sleeping. */
 class VirtualClock implements RetryClock {
   nowMs = 1_000;
   readonly slept: number[] = [];
@@ -31,7 +31,7 @@ class VirtualClock implements RetryClock {
 
 const never = new AbortController().signal;
 
-/** Fails so many times, then succeeds. */
+/** Returns an attempt that fails `times` times and then succeeds. */
 function failing(times: number, error: () => Error): () => Promise<string> {
   let left = times;
   return () => (left-- > 0 ? Promise.reject(error()) : Promise.resolve('done'));
@@ -40,19 +40,19 @@ function failing(times: number, error: () => Error): () => Promise<string> {
 const unreachable = (): Error =>
   new CircletError('no', { code: 'unreachable', retryable: true, outcome: 'none' });
 
-test('an attempt that succeeds is made once', async () => {
+test('retry makes a successful attempt only once', async () => {
   const clock = new VirtualClock();
   expect(await retry(failing(0, unreachable), { forMs: 0, clock, signal: never })).toBe('done');
   expect(clock.slept).toEqual([]);
 });
 
-test('waits grow until the cap, and each is drawn from all that is below', async () => {
+test('retry waits double up to the cap, and are scaled by the jitter', async () => {
   const clock = new VirtualClock();
   await retry(failing(9, unreachable), { forMs: 60_000, clock, signal: never });
   expect(clock.slept).toEqual([25, 50, 100, 200, 400, 800, 1600, 2500, 2500]);
 });
 
-test('without time for another attempt, the last error is what is thrown', async () => {
+test('retry throws the last error when no time remains for another attempt', async () => {
   const clock = new VirtualClock();
   await expect(retry(failing(99, unreachable), { forMs: 0, clock, signal: never })).rejects.toThrow(
     unreachable(),
@@ -64,7 +64,7 @@ test('without time for another attempt, the last error is what is thrown', async
   expect(clock.nowMs).toBeLessThan(1_500);
 });
 
-test('what will never succeed is not repeated', async () => {
+test('retry does not repeat an error that is not retryable', async () => {
   const clock = new VirtualClock();
   const attempt = failing(
     1,
@@ -80,7 +80,7 @@ test('what will never succeed is not repeated', async () => {
   expect(clock.slept).toEqual([]);
 });
 
-test('Retry-After is the least that is waited', async () => {
+test('retry waits at least for Retry-After', async () => {
   const clock = new VirtualClock(() => 0);
   await retry(
     failing(
@@ -115,7 +115,7 @@ test('Retry-After is the least that is waited', async () => {
   expect(late.slept).toEqual([]);
 });
 
-test('a user who stops is not kept waiting', async () => {
+test('retry stops waiting when the user interrupts', async () => {
   const stop = new AbortController();
   const clock = new VirtualClock();
   const attempt = (): Promise<never> => {
@@ -125,14 +125,14 @@ test('a user who stops is not kept waiting', async () => {
   await expect(retry(attempt, { forMs: 60_000, clock, signal: stop.signal })).rejects.toThrow(Interrupted);
 });
 
-test('whatever the dice say, attempts begin within the time and waits stay within their bounds', async () => {
+test('for any jitter, retry starts attempts within its period and keeps waits within their bounds', async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.infiniteStream(fc.double({ min: 0, max: 0.999, noNaN: true })),
       fc.nat(30_000),
       fc.nat(40),
-      async (dice, forMs, failures) => {
-        const clock = new VirtualClock(() => dice.next().value);
+      async (jitter, forMs, failures) => {
+        const clock = new VirtualClock(() => jitter.next().value);
         const begunMs: number[] = [];
         const attempt = failing(failures, unreachable);
         const outcome = await retry(
@@ -153,7 +153,7 @@ test('whatever the dice say, attempts begin within the time and waits stay withi
   );
 });
 
-test('the wait before the n-th repeat spans everything from nothing to its bound', () => {
+test('the wait before the n-th retry ranges from zero to its bound', () => {
   expect(waitBefore(3, undefined, 0)).toBe(0);
   expect(waitBefore(3, undefined, 0.999)).toBeCloseTo(399.6);
   expect(waitBefore(1_100, undefined, 0.5)).toBe(2_500);

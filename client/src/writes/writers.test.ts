@@ -7,7 +7,7 @@ import { Writers } from './writers.ts';
 const { url } = await clusterForFile();
 
 describe('sequence numbers', () => {
-  it('never repeat for a key, though its counter was dropped in between', () => {
+  it('sequence numbers never repeat for a key, even after its counter was dropped', () => {
     const writers = new Writers(2);
     const highest = new Map<string, number>();
     for (const key of 'aaaaabcabbbbbbbbcadacbd') {
@@ -18,7 +18,7 @@ describe('sequence numbers', () => {
     }
   });
 
-  it('come from another writer while a write of the key is in flight', () => {
+  it('a second write of a key in flight gets another writer', () => {
     const writers = new Writers(10);
     const first = writers.lease('k');
     expect(writers.lease('k').idempotencyKey).not.toBe(first.idempotencyKey);
@@ -26,7 +26,7 @@ describe('sequence numbers', () => {
     expect(writers.lease('k')).toMatchObject({ idempotencyKey: first.idempotencyKey, sequence: 2 });
   });
 
-  it('stay consecutive under one writer over 2,000 alternating rewrites of four keys by short-lived clients', async () => {
+  it('sequence numbers stay consecutive under one writer over 2,000 rewrites of four keys by short-lived clients', async () => {
     const name = newBucket();
     const writers = new Set<string | undefined>();
     const sequences = new Map<string, number[]>();

@@ -55,7 +55,7 @@ test('a row that is too long fails alone', () => {
   expect(records[0]).toMatchObject({ reason: 'longer than 20 bytes', line: 2 });
 });
 
-test('blank lines are no rows', () => {
+test('blank CSV lines are not rows', () => {
   expect(readText('id\n\n1\n\r\n', { key: 'id' }).map((record) => [record.number, record.line])).toEqual([
     [1, 3],
   ]);
@@ -71,7 +71,7 @@ test.each([
   expect(() => readText(text, { key: 'id' })).toThrow(message);
 });
 
-/** Any text with the characters that matter often in it. */
+/** Arbitrary text that is rich in the characters that CSV treats specially. */
 const field = fc
   .array(
     fc.oneof(
@@ -105,7 +105,7 @@ function written(text: string, always: boolean): string {
     : text;
 }
 
-test('any table comes back as it was written, wherever the chunks end', () => {
+test('any CSV table is read back as it was written, wherever the chunks end', () => {
   fc.assert(
     fc.property(
       table,

@@ -20,7 +20,7 @@ test.each([
   ['a "b" c,d', ['a "b" c', 'd']],
   [' "x"', [' "x"']],
   ['""""', ['"']],
-])('%j', (text, expected) => {
+])('the CSV row %j is split into its fields', (text, expected) => {
   expect(fields(text)).toEqual(expected);
 });
 
@@ -42,7 +42,7 @@ test('a row becomes a JSON object of strings, columns in the order of the file',
   );
 });
 
-test('what a row holds is what its JSON holds', () => {
+test('the JSON of a CSV row holds exactly the fields of the row', () => {
   const name = fc.string({ minLength: 1 });
   fc.assert(
     fc.property(

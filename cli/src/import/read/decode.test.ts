@@ -23,7 +23,7 @@ test.each([
   expect(await trickle(bytes)).toBe(TEXT);
 });
 
-test('a pipe in another encoding stops before the end of the first line that shows it', async () => {
+test('a pipe in another encoding is refused before the end of the first invalid line', async () => {
   const passed: Buffer[] = [];
   await expect(trickle(Buffer.from('id\n1\nZü\n2\n', 'latin1'), passed)).rejects.toThrow(
     /line 3 .*--encoding/,
@@ -31,8 +31,8 @@ test('a pipe in another encoding stops before the end of the first line that sho
   expect(Buffer.concat(passed).toString('latin1')).toBe('id\n1\nZü');
 });
 
-test('gzip from a pipe that is cut off anywhere is an error', async () => {
-  const whole = gzipSync('id\n1\n');
-  for (let length = 2; length < whole.length; length++)
-    await expect(trickle(whole.subarray(0, length))).rejects.toThrow('gzip data is cut off');
+test('gzip from a pipe that is truncated anywhere is an error', async () => {
+  const compressed = gzipSync('id\n1\n');
+  for (let length = 2; length < compressed.length; length++)
+    await expect(trickle(compressed.subarray(0, length))).rejects.toThrow('gzip data is cut off');
 });

@@ -109,7 +109,7 @@ test('windows-1252 has the euro sign and curly quotes where Latin-1 has control 
   expect(records).toEqual(['1=€ “Zürich”']);
 });
 
-test('a damaged record fails alone in a file that is mostly UTF-8, or with --encoding utf-8', async () => {
+test('a corrupt record fails alone in a file that is mostly UTF-8, or with --encoding utf-8', async () => {
   const damaged = (text: string): Buffer => Buffer.concat([Buffer.from(text), latin1('3,\u00FF\n')]);
   expect((await read('a.csv', damaged('id,n\n1,é\n2,é\n'), '--value', 'n')).records).toEqual([
     '1=é',
@@ -165,7 +165,7 @@ test('a value under a column without a name fails its row', async () => {
   ]);
 });
 
-test('a quote that is never closed says which lines it took', async () => {
+test('the error for an unclosed quote names the lines that it swallowed', async () => {
   expect((await read('a.tsv', 'id\tn\n1\t"a\n2\tb')).records).toEqual([
     expect.stringMatching(/^line 2: field 2 has no closing quote \(the record runs to line 3\).*--no-quotes/),
   ]);

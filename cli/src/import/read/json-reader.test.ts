@@ -39,14 +39,14 @@ test('a JSON pointer reaches into the record, and a plain name never does', () =
   expect(one('{"a.b":"dots"}', { key: 'a.b' })).toMatch(/^dots = /);
 });
 
-test('a number is a key as the file spells it, where a double would change it', () => {
+test('a numeric key keeps its spelling if a double would change it', () => {
   expect(one('{"id":42}', { key: 'id' })).toMatch(/^42 = /);
   expect(one('{"id":12345678901234567891}', { key: 'id' })).toMatch(/^12345678901234567891 = /);
   expect(one('{"id":0.10}', { key: 'id' })).toMatch(/^0.10 = /);
 });
 
 test.each(['{"id":null}', '{"id":true}', '{"id":{}}', '{}', '[1]', '7', '{"x":{"id":"a"}}'])(
-  '%s has no key',
+  'the JSON record %s is malformed because it has no key',
   (line) => {
     expect(one(line, { key: 'id' })).toBe(
       'malformed: field "id" is missing, or is neither a string nor a number',
@@ -54,7 +54,7 @@ test.each(['{"id":null}', '{"id":true}', '{"id":{}}', '{}', '[1]', '7', '{"x":{"
   },
 );
 
-test('a field that the language gives every object is no field', () => {
+test('a property inherited from Object.prototype is not a field', () => {
   expect(one('{}', { key: 'constructor' })).toMatch(/^malformed/);
   expect(one('{"__proto__":"p"}', { key: '__proto__' })).toMatch(/^p = /);
 });
@@ -64,8 +64,8 @@ test.each([
   ['{"id":".."}', 'the key is "..", which a path cannot carry'],
   [String.raw`{"id":"\ud800"}`, 'the key is not valid Unicode'],
   [String.raw`{"id":"a\u0000"}`, 'the key contains a NUL'],
-  [`{"id":"${'é'.repeat(513)}"}`, 'the key is 1026 bytes long, and 1024 is the most'],
-])('%s cannot be stored', (line, reason) => {
+  [`{"id":"${'é'.repeat(513)}"}`, 'the key is 1026 bytes long, and the limit is 1024'],
+])('the JSON record %s is malformed because its key is invalid', (line, reason) => {
   expect(one(line, { key: 'id' })).toBe(`malformed: ${reason}`);
 });
 
@@ -80,7 +80,7 @@ test('--value stores a field: text as text, anything else as JSON with its numbe
   expect(one('{"id":"a"}', { key: 'id', value: 'v' })).toBe('malformed: field "v" is missing');
 });
 
-test('what is wrong with a line names no second place: the line of the file is told already', () => {
+test('the reason for invalid JSON omits the line number of the parser, which is not that of the file', () => {
   const reason = one('{"id":"a" "b"}', { key: 'id' });
   expect(reason).toMatch(/^malformed: not valid JSON: /);
   expect(reason).not.toMatch(/line \d/);
@@ -107,7 +107,7 @@ test('a line that is too long fails alone, and only its beginning is kept', () =
   expect(records[1]?.source.length).toBe(100);
 });
 
-test('any records come back as they were written, wherever the chunks end', () => {
+test('any NDJSON records are read back as they were written, wherever the chunks end', () => {
   const record = fc.record({
     id: fc.string({ minLength: 1, maxLength: 20, unit: 'grapheme' }),
     data: fc.jsonValue(),
@@ -207,12 +207,15 @@ test('an array that is cut off anywhere is an error', () => {
     expect(() => outline(text.slice(0, length))).toThrow(/its JSON array ends .*line \d/);
 });
 
-test.each(['[', '[{"id":1}]'])('the line %s below other text names the option that reads arrays', (line) => {
-  const records = read([Buffer.from(`// exported\n${line}\n`)], { key: 'id' });
-  expect(records[1]).toMatchObject({ reason: expect.stringContaining('--format json') });
-});
+test.each(['[', '[{"id":1}]'])(
+  'the error for the line %s below other text suggests --format json',
+  (line) => {
+    const records = read([Buffer.from(`// exported\n${line}\n`)], { key: 'id' });
+    expect(records[1]).toMatchObject({ reason: expect.stringContaining('--format json') });
+  },
+);
 
-test('an object that wraps the records names the field that holds them', () => {
+test('the error for an object that wraps the records names the field that holds them', () => {
   expect(one('{"data":[{"id":1}]}', { key: 'id' })).toContain('if the records are in "data"');
 });
 

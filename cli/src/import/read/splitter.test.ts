@@ -14,7 +14,7 @@ function texts(input: string, options: SplitterOptions): string[] {
   return split([Buffer.from(input)], options).map((piece) => piece.bytes.toString());
 }
 
-/** The same bytes, cut at the given places. */
+/** Splits the bytes into chunks at the given offsets. */
 function cut(bytes: Buffer, places: readonly number[]): Buffer[] {
   const sorted = [...new Set(places.map((place) => place % (bytes.length + 1)))].toSorted((a, b) => a - b);
   const edges = [0, ...sorted, bytes.length];
@@ -36,7 +36,7 @@ test('a quote in the middle of an unquoted field opens nothing', () => {
   expect(texts('5" pipe,x\nnext', QUOTED)).toEqual(['5" pipe,x', 'next']);
 });
 
-test('records know the line they begin on', () => {
+test('the splitter gives each record the number of its first line', () => {
   const pieces = split([Buffer.from('a\n"b\nb\nb"\nc\n')], QUOTED);
   expect(pieces.map((piece) => piece.line)).toEqual([1, 2, 5]);
 });
@@ -48,7 +48,7 @@ test('a lone CR ends records only if it ends the first one', () => {
   expect(split([Buffer.from('a\r"b\rb"\rc')], QUOTED).map((piece) => piece.line)).toEqual([1, 2, 4]);
 });
 
-test('a record that is too long is cut, marked, and does not disturb the next', () => {
+test('a record that is too long is truncated and marked, and does not disturb the next', () => {
   const pieces = split([Buffer.from(`${'x'.repeat(30)}\nshort\n`)], { bytesMax: 10 });
   expect(pieces.map(({ line, tooLong, bytes }) => [line, tooLong, bytes.toString()])).toEqual([
     [1, true, 'x'.repeat(10)],
@@ -56,24 +56,24 @@ test('a record that is too long is cut, marked, and does not disturb the next', 
   ]);
 });
 
-test('a record of exactly the most bytes is not too long', () => {
+test('a record of exactly the maximum size is not too long', () => {
   expect(split([Buffer.from('0123456789\n')], { bytesMax: 10 })[0]?.tooLong).toBe(false);
 });
 
-test('memory stays bounded while a line without end goes by', () => {
+test('the splitter keeps its memory bounded on an endless line', () => {
   const splitter = new Splitter({ bytesMax: 100 });
   for (let i = 0; i < 1_000; i++) expect(splitter.push(Buffer.alloc(1_000, 'x'))).toEqual([]);
   expect(splitter.end().map((piece) => [piece.bytes.length, piece.tooLong])).toEqual([[100, true]]);
 });
 
-test('input that ends inside quotes says so', () => {
+test('the splitter reports input that ends inside quotes', () => {
   expect(split([Buffer.from('a\n"b')], QUOTED).map((piece) => piece.fault)).toEqual([
     undefined,
     'field 1 has no closing quote',
   ]);
 });
 
-test('chunks may end anywhere', () => {
+test('the splitter gives the same records wherever the chunks end', () => {
   // Few kinds of bytes, so that quotes, commas, CR and LF meet each other and the edges of chunks all the time.
   const input = fc
     .array(fc.constantFrom('a', '"', ',', '\n', '\r', '\r\n', 'é', '\uFEFF'), { maxLength: 40 })

@@ -15,7 +15,7 @@ function report(tally: Tally, ifAbsent = false) {
   });
 }
 
-test('numbers, rates and codes, and no claim about what was there before', () => {
+test('the import report gives counts, rates and error codes, and makes no claim about existing keys', () => {
   const tally = new Tally();
   tally.read = 1_203;
   tally.stored = 1_200;
@@ -36,12 +36,12 @@ test('numbers, rates and codes, and no claim about what was there before', () =>
   const text = formatReport(document);
   expect(text).toContain('records        1,203 read from f.csv\n');
   expect(text).toContain('stored         1,200 acknowledged, 4.0 KiB\n');
-  expect(text).toContain('already there  not looked for');
+  expect(text).toContain('already there  not checked');
   expect(text).toContain('failed         3 (malformed 2, value_too_large 1)\n');
   expect(text).toContain('errors         3 (overloaded 2, value_too_large 1)\n');
 });
 
-test('with --if-absent, what was there is a number', () => {
+test('with --if-absent, the import report counts the existing keys', () => {
   const tally = new Tally();
   tally.read = 2;
   tally.stored = 1;
@@ -51,7 +51,7 @@ test('with --if-absent, what was there is a number', () => {
   );
 });
 
-test('an import of nothing divides by nothing', () => {
+test('the report of an empty import has a zero rate and no latencies', () => {
   const document = reportOf({
     bucket: 'b',
     source: '-',
