@@ -25,10 +25,10 @@ test.each([
   [['cluster', 'watch']],
   [['cluster', 'cancel']],
 ])('%j --help lists the common options and the exit codes', async (command) => {
-  const ran = await callCli([...command, '--help']);
-  expect([ran.code, ran.stderr]).toEqual([0, '']);
-  expect(ran.stdout.toString()).toContain('CIRCLET_URL');
-  expect(ran.stdout.toString()).toContain(EXIT_CODES_HELP);
+  const result = await callCli([...command, '--help']);
+  expect([result.code, result.stderr]).toEqual([0, '']);
+  expect(result.stdout.toString()).toContain('CIRCLET_URL');
+  expect(result.stdout.toString()).toContain(EXIT_CODES_HELP);
 });
 
 test('--help and docs/reference/cli.md list every exit code', () => {
@@ -92,9 +92,9 @@ test('the process exits with 0 after --help, and with 2 and one line after a usa
 });
 
 test('circlet without a command shows its help and fails', async () => {
-  const ran = await runCli([]);
-  expect(ran.code).toBe(2);
-  expect(ran.stderr).toContain('Usage: circlet');
+  const result = await runCli([]);
+  expect(result.code).toBe(2);
+  expect(result.stderr).toContain('Usage: circlet');
 });
 
 test('CIRCLET_URL names the coordinator, and --url overrides it', async () => {
@@ -115,21 +115,21 @@ test('CIRCLET_TOKEN is sent as a bearer token, and an empty one counts as none',
 
 test('a command that reaches no coordinator reports each URL and advice in one line', async () => {
   const [a, b] = [await deadUrl(), await deadUrl()];
-  const ran = await runCli(['get', '--url', a, '--url', b, 'b', 'k']);
-  expect(ran.code).toBe(5);
-  expect(ran.stderr).toMatch(
+  const result = await runCli(['get', '--url', a, '--url', b, 'b', 'k']);
+  expect(result.code).toBe(5);
+  expect(result.stderr).toMatch(
     /^circlet: cannot read b\/k: no coordinator could be reached \(.*\)\. Start the cluster, or name a coordinator with --url or CIRCLET_URL\.\n$/,
   );
-  expect(ran.stderr).toContain(`${a}: connection refused`);
-  expect(ran.stderr).toContain(`${b}: connection refused`);
+  expect(result.stderr).toContain(`${a}: connection refused`);
+  expect(result.stderr).toContain(`${b}: connection refused`);
 });
 
 test('a command that reaches another program advises checking --url', async () => {
   proxy.fault = () => respond(200, '<html>');
-  const ran = await callCli(['status', '--url', proxy.url]);
-  expect([ran.code, ran.stderr]).toEqual([
+  const result = await callCli(['status', '--url', proxy.url]);
+  expect([result.code, result.stderr]).toEqual([
     1,
-    'circlet: cannot read the status: not an answer of the Circlet HTTP API (200, the body is not JSON). Check that --url names a Circlet coordinator.\n',
+    'circlet: cannot read the status: not a response of the Circlet HTTP API (200, the body is not JSON). Check that --url names a Circlet coordinator.\n',
   ]);
 });
 
@@ -140,10 +140,10 @@ test.each([
   'a message is one line, escaped only for a terminal (the terminal is %s)',
   async (terminal, text) => {
     proxy.next(problem('internal', { detail: 'a\u001b[2J\nforged: all is well' }));
-    const ran = await callCli(['get', '--url', proxy.url, 'b', 'k'], { terminal });
-    expect(ran.code).toBe(1);
-    expect(ran.stderr).toContain(text);
-    expect(ran.stderr.split('\n').length).toBe(2);
+    const result = await callCli(['get', '--url', proxy.url, 'b', 'k'], { terminal });
+    expect(result.code).toBe(1);
+    expect(result.stderr).toContain(text);
+    expect(result.stderr.split('\n').length).toBe(2);
   },
 );
 

@@ -102,10 +102,10 @@ test('JSON for a terminal has the same meaning and no character that a terminal 
 test('ls -0 feeds xargs, and get feeds put, in a real shell', async () => {
   const [key, value] = ['-a\\b\n\tc \u202e東', Buffer.from([0, 0xff, 0x1b, 0x0d, 0x0a])];
   await put(key, value);
-  const ran = await bash(
+  const result = await bash(
     `circlet ls -0 ${bucket} | xargs -0 -n 1 "\${CIRCLET[@]}" get -- ${bucket} | circlet put ${bucket} copy -`,
   );
-  expect(ran).toEqual({ code: 0, stdout: '', stderr: '' });
+  expect(result).toEqual({ code: 0, stdout: '', stderr: '' });
   expect((await stored()).get('copy')).toEqual([value]);
 });
 
@@ -162,17 +162,17 @@ test('put takes the ETag that get prints, with or without its quotes', async () 
 
 test('the idempotency key in the advice to repeat a write is quoted for a shell', async () => {
   proxy.next(problem('timeout', { outcome: 'unknown' }));
-  const ran = await circlet(['put', bucket, 'k', 'v', '--idempotency-key=-o$1;']);
-  expect(ran.stderr).toContain("--idempotency-key='-o$1;':");
+  const result = await circlet(['put', bucket, 'k', 'v', '--idempotency-key=-o$1;']);
+  expect(result.stderr).toContain("--idempotency-key='-o$1;':");
 });
 
 const endless = edit<object>((page) => ({ ...page, keys: ['k'], cursor: 'YQ' }));
 
 test('ls says that its listing is cut short when a later page fails', async () => {
   proxy.next(endless, problem('internal'));
-  const ran = await circlet(['ls', bucket]);
-  expect([ran.code, ran.stdout.toString()]).toEqual([1, 'k\n']);
-  expect(ran.stderr).toContain('the listing stopped after 1 key: cannot list');
+  const result = await circlet(['ls', bucket]);
+  expect([result.code, result.stdout.toString()]).toEqual([1, 'k\n']);
+  expect(result.stderr).toContain('the listing stopped after 1 key: cannot list');
 });
 
 test('ls stops listing when its reader has closed the pipe', async () => {
@@ -188,9 +188,11 @@ test('a file that fills up fails get, on stdout and with --output, which keeps t
   writeFileSync(output, 'earlier');
   await put('k', Buffer.alloc(10_000));
   const get = `circlet get ${bucket} k`;
-  const ran = await bash(`ulimit -f 1; ${get} > ${redirected}; echo $?; ${get} --output ${output}; echo $?`);
-  expect(ran.stdout).toBe('1\n1\n');
-  expect(ran.stderr).toBe(
+  const result = await bash(
+    `ulimit -f 1; ${get} > ${redirected}; echo $?; ${get} --output ${output}; echo $?`,
+  );
+  expect(result.stdout).toBe('1\n1\n');
+  expect(result.stderr).toBe(
     `circlet: cannot write to stdout: the file is too large.\ncirclet: cannot write ${output}: the file is too large.\n`,
   );
   expect(readFileSync(output, 'utf8')).toBe('earlier');
@@ -201,10 +203,10 @@ test('a put that cannot print its result says that it was applied', async () => 
   using folder = temporaryFolder();
   writeFileSync(folder.file('out'), '');
   const stdout = openSync(folder.file('out'), 'r');
-  const ran = await runCli(['put', bucket, 'k', 'v', '-o', 'json', '--url', proxy.url], { stdout });
+  const result = await runCli(['put', bucket, 'k', 'v', '-o', 'json', '--url', proxy.url], { stdout });
   closeSync(stdout);
-  expect([ran.code, await texts('k')]).toEqual([1, ['v']]);
-  expect(ran.stderr).toMatch(/cannot write to stdout: .* The cluster has made the change\.\n$/);
+  expect([result.code, await texts('k')]).toEqual([1, ['v']]);
+  expect(result.stderr).toMatch(/cannot write to stdout: .* The cluster has made the change\.\n$/);
 });
 
 test('a table that is taller than the terminal counts the lines that it leaves out', () => {

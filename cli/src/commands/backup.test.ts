@@ -27,9 +27,9 @@ async function run(...args: string[]): Promise<CliResult> {
 describe('backup', () => {
   test('backup without a name shows the last complete backup of each pod', async () => {
     proxy.next(backupList(pod('a'), pod('b', { status: 'off', whole: null })));
-    const ran = await run();
-    expect(ran).toMatchObject({ code: 0, stderr: '' });
-    expect(ran.stdout.toString()).toBe(
+    const result = await run();
+    expect(result).toMatchObject({ code: 0, stderr: '' });
+    expect(result.stdout.toString()).toBe(
       `NAME  STATUS  KEYS  LAST WHOLE ONE\na     none       -  ${EARLIER}\nb     off        -  -\n`,
     );
   });
@@ -44,9 +44,9 @@ describe('backup', () => {
       backupList(done('a'), running('b')),
       backupList(done('a'), done('b')),
     );
-    const ran = await run('--all', '-o', 'json');
-    expect(ran).toMatchObject({ code: 0, stderr: '' });
-    expect(jsonOf(ran)).toEqual({ nodes: [done('a'), done('b')] });
+    const result = await run('--all', '-o', 'json');
+    expect(result).toMatchObject({ code: 0, stderr: '' });
+    expect(jsonOf(result)).toEqual({ nodes: [done('a'), done('b')] });
     expect(proxy.seen.filter(({ method }) => method === 'POST').map(({ path }) => path)).toEqual([
       '/v1/backups/a',
       '/v1/backups/b',
@@ -61,17 +61,17 @@ describe('backup', () => {
       backupList(running('a'), running('b')),
       backupList({ ...running('a'), status: 'failed', reason: 'ENOSPC: no space left' }, pod('b')),
     );
-    const ran = await run('a', 'b');
-    expect(ran.code).toBe(EXIT.failure);
-    expect(ran.stderr).toBe(
+    const result = await run('a', 'b');
+    expect(result.code).toBe(EXIT.failure);
+    expect(result.stderr).toBe(
       'circlet: the backup of a failed: ENOSPC: no space left. b stopped or restarted before its backup was complete: back it up again.\n',
     );
   });
 
   test('backup prints the detail of a refusal', async () => {
-    const ran = await run('storage-0');
-    expect(ran.code).toBe(EXIT.failure);
-    expect(ran.stderr).toMatch(
+    const result = await run('storage-0');
+    expect(result.code).toBe(EXIT.failure);
+    expect(result.stderr).toMatch(
       /^circlet: cannot back up: backup_refused \(409\): storage-0 has no backup directory: start it with --backup-dir\. \[trace \w{32}\]\n$/,
     );
   });

@@ -59,9 +59,9 @@ test('buckets -o json prints the response of the coordinator', async () => {
 
 test('buckets set changes the given properties, resets empty ones and keeps the others', async () => {
   await set(bucket, { r: 1, w: 'all' });
-  const ran = await run('set', bucket, 'r=', 'sloppy=false', 'valueBytes=100', 'reconcile=lww');
-  expect([ran.code, ran.stderr]).toEqual([0, '']);
-  expect(ran.stdout.toString()).toContain('w=all sloppy=false');
+  const result = await run('set', bucket, 'r=', 'sloppy=false', 'valueBytes=100', 'reconcile=lww');
+  expect([result.code, result.stderr]).toEqual([0, '']);
+  expect(result.stdout.toString()).toContain('w=all sloppy=false');
   expect(proxy.calls()).toEqual([
     [`GET /v1/buckets/${bucket}`, undefined],
     [`PUT /v1/buckets/${bucket}`, { w: 'all', sloppy: false, valueBytes: 100, reconcile: 'lww' }],

@@ -50,8 +50,8 @@ test('delete --all empties a bucket of several pages, and no other bucket', asyn
   await fill('a', 'b', 'c');
   await client().put(`${bucket}x`, 'a', 'other');
   proxy.next(undefined, firstKeyOnly);
-  const ran = await remove('--all', '--yes', '-o', 'json');
-  expect([ran.code, jsonOf(ran)]).toEqual([
+  const result = await remove('--all', '--yes', '-o', 'json');
+  expect([result.code, jsonOf(result)]).toEqual([
     0,
     { bucket, prefix: null, counted: 3, deleted: 3, failed: 0, complete: true },
   ]);
@@ -72,9 +72,9 @@ test.each([
   [['k', '--yes'], '--yes is for --prefix and --all'],
   [['--all', '--yes', '--context', 'c'], 'are for one key'],
 ])('delete %j is refused before any request', async (args, message) => {
-  const ran = await remove(...args);
-  expect([ran.code, proxy.seen]).toEqual([2, []]);
-  expect(ran.stderr).toContain(message);
+  const result = await remove(...args);
+  expect([result.code, proxy.seen]).toEqual([2, []]);
+  expect(result.stderr).toContain(message);
 });
 
 const AS_TERMINAL = ['--import', 'data:text/javascript,process.stdin.isTTY=process.stderr.isTTY=true'];
@@ -85,10 +85,10 @@ test.each([
   ['y from a pipe deletes nothing', [], 'y\n', 2, ['k'], 'Give --yes'],
 ])('in a bulk delete without --yes, %s', async (_, nodeArgs, stdin, code, remaining, message) => {
   await fill('k');
-  const ran = await runCli(commandOf(['--all']), { nodeArgs, stdin });
-  expect([ran.code, await left()]).toEqual([code, remaining]);
-  expect(ran.stderr).toContain(`${bucket} has 1 key.`);
-  expect(ran.stderr).toContain(message);
+  const result = await runCli(commandOf(['--all']), { nodeArgs, stdin });
+  expect([result.code, await left()]).toEqual([code, remaining]);
+  expect(result.stderr).toContain(`${bucket} has 1 key.`);
+  expect(result.stderr).toContain(message);
 });
 
 test('a write after the listing survives a bulk delete, even when the delete is retried', async () => {
@@ -120,18 +120,18 @@ test('a bulk delete with an incomplete listing deletes the listed keys and exits
   await fill('a');
   proxy.fault = ({ method }) =>
     method === 'GET' ? edit<KeyPage>((page) => ({ ...page, complete: false, missing: [7] })) : undefined;
-  const ran = await remove('--all', '--yes', '-o', 'json');
-  expect([ran.code, jsonOf(ran)]).toMatchObject([5, { deleted: 1, complete: false }]);
-  expect(ran.stderr).toMatch(/has at least 1 key\.\n.*keys may be missing/);
+  const result = await remove('--all', '--yes', '-o', 'json');
+  expect([result.code, jsonOf(result)]).toMatchObject([5, { deleted: 1, complete: false }]);
+  expect(result.stderr).toMatch(/has at least 1 key\.\n.*keys may be missing/);
 });
 
 test('a bulk delete names the key that the cluster refuses, goes on, and exits 1', async () => {
   await fill('a', 'b');
   const refuse = edit<BatchAnswer>(() => ({ results: [{ status: 403, problem: problemBody('forbidden') }] }));
   proxy.next(undefined, firstKeyOnly, refuse);
-  const ran = await remove('--all', '--yes');
-  expect([ran.code, ran.stdout.toString()]).toEqual([1, 'deleted 1 key, 1 failed\n']);
-  expect(ran.stderr).toContain(`cannot delete ${bucket}/a: forbidden`);
+  const result = await remove('--all', '--yes');
+  expect([result.code, result.stdout.toString()]).toEqual([1, 'deleted 1 key, 1 failed\n']);
+  expect(result.stderr).toContain(`cannot delete ${bucket}/a: forbidden`);
 });
 
 test.each([
@@ -140,9 +140,9 @@ test.each([
 ])('a bulk delete stops and reports how far it got when %s keeps failing', async (_, before, report) => {
   await fill('a', 'b');
   proxy.next(...before, problem('overloaded'));
-  const ran = await remove('--all', '--yes', '--retry-for', '0s', '-o', 'json');
-  expect([ran.code, jsonOf(ran)]).toMatchObject([5, { ...report, complete: false }]);
-  expect(ran.stderr).toContain(`deleted ${report.deleted} of the 2 keys counted.`);
+  const result = await remove('--all', '--yes', '--retry-for', '0s', '-o', 'json');
+  expect([result.code, jsonOf(result)]).toMatchObject([5, { ...report, complete: false }]);
+  expect(result.stderr).toContain(`deleted ${report.deleted} of the 2 keys counted.`);
 });
 
 test('Ctrl-C lets a bulk delete finish its page, and reports how far it got', async () => {
@@ -154,14 +154,14 @@ test('Ctrl-C lets a bulk delete finish its page, and reports how far it got', as
   };
   proxy.next(undefined, firstKeyOnly, interrupt);
   const running = startCli(commandOf(['--all', '--yes']));
-  const ran = await running.done;
-  expect([ran.code, await left()]).toEqual([130, ['b', 'c']]);
-  expect(ran.stderr).toContain('deleted 1 of the 3 keys counted.');
+  const result = await running.done;
+  expect([result.code, await left()]).toEqual([130, ['b', 'c']]);
+  expect(result.stderr).toContain('deleted 1 of the 3 keys counted.');
 });
 
 test('with two of three replicas stopped, a bulk delete does not report success', async () => {
   await fill('a');
   await using _ = await stopped('storage-1', 'storage-2');
-  const ran = await remove('--all', '--yes', '--retry-for', '0s', '-o', 'json');
-  expect([ran.code, jsonOf(ran)]).toMatchObject([5, { deleted: 0, complete: false }]);
+  const result = await remove('--all', '--yes', '--retry-for', '0s', '-o', 'json');
+  expect([result.code, jsonOf(result)]).toMatchObject([5, { deleted: 0, complete: false }]);
 });

@@ -71,8 +71,8 @@ describe('cluster plan', () => {
 
   test('plan prints a table of the transfers and the command that commits them', async () => {
     proxy.next(fakeResponse(200, PLAN));
-    const ran = await run('plan', 'join', 'n4', 'n5');
-    expect(ran).toEqual({
+    const result = await run('plan', 'join', 'n4', 'n5');
+    expect(result).toEqual({
       code: 0,
       stderr: '',
       stdout: Buffer.from(
@@ -94,10 +94,10 @@ describe('cluster plan', () => {
 
   test('plan does not show an unknown size as zero, and repeats --admin in the commit command', async () => {
     proxy.next(fakeResponse(200, { ...PLAN, transfers: [{ from: 'a', to: 'b', vnodes: 1, bytes: null }] }));
-    const ran = await callCli(['cluster', 'plan', 'weight', 'b=12', '--admin', proxy.url]);
-    expect(ran.stdout.toString()).toContain('1 vnode, at least 0 B, for an unknown time\n');
-    expect(ran.stdout.toString()).toMatch(/^a +b +1 +- +-$/m);
-    expect(ran.stdout.toString()).toContain(
+    const result = await callCli(['cluster', 'plan', 'weight', 'b=12', '--admin', proxy.url]);
+    expect(result.stdout.toString()).toContain('1 vnode, at least 0 B, for an unknown time\n');
+    expect(result.stdout.toString()).toMatch(/^a +b +1 +- +-$/m);
+    expect(result.stdout.toString()).toContain(
       `circlet cluster commit ${DIGEST} weight b=12 --admin ${proxy.url}\n`,
     );
     expect(proxy.calls()[0]?.[1]).toEqual({ verb: 'weight', names: ['b'], weight: 12 });
@@ -158,10 +158,10 @@ describe('cluster plan', () => {
     [['leave', ...Array.from({ length: 33 }, (_, i) => `n${i}`)], /33 names are too many/],
   ])('the change %j is a one-line usage error, and nothing is sent', async (words, message) => {
     for (const command of [['plan'], ['commit', DIGEST]]) {
-      const ran = await run(...command, ...words);
-      expect([ran.code, ran.stdout.length]).toEqual([EXIT.usage, 0]);
-      expect(ran.stderr).toMatch(message);
-      expect(ran.stderr.trim().split('\n')).toHaveLength(1);
+      const result = await run(...command, ...words);
+      expect([result.code, result.stdout.length]).toEqual([EXIT.usage, 0]);
+      expect(result.stderr).toMatch(message);
+      expect(result.stderr.trim().split('\n')).toHaveLength(1);
     }
     expect(proxy.seen).toEqual([]);
   });
@@ -172,8 +172,8 @@ describe('cluster commit', () => {
     proxy.next(fakeResponse(200, { status: 'chosen', digest: DIGEST, epoch: 9 }));
     await run('commit', DIGEST, 'replace', 'a', 'b', '--lose-data');
     expect(proxy.calls().at(-1)?.[1]).toEqual({ verb: 'replace', names: ['a', 'b'], loseData: true });
-    const ran = await run('commit', DIGEST, 'leave', 'a', '--lose-data');
-    expect([ran.code, ran.stderr]).toEqual([
+    const result = await run('commit', DIGEST, 'leave', 'a', '--lose-data');
+    expect([result.code, result.stderr]).toEqual([
       2,
       expect.stringContaining('--lose-data applies only to replace'),
     ]);
@@ -235,9 +235,9 @@ describe('cluster commit', () => {
   });
 
   test('commit with a malformed digest is a usage error', async () => {
-    const ran = await run('commit', 'join', 'join', 'n4');
-    expect([ran.code, proxy.seen.length]).toEqual([EXIT.usage, 0]);
-    expect(ran.stderr).toBe(
+    const result = await run('commit', 'join', 'join', 'n4');
+    expect([result.code, proxy.seen.length]).toEqual([EXIT.usage, 0]);
+    expect(result.stderr).toBe(
       'circlet: a digest is 32 hexadecimal digits: copy the command that the plan printed.\n',
     );
   });
@@ -257,8 +257,8 @@ describe('cluster cancel', () => {
   });
 
   test('cancel fails when no change is in progress', async () => {
-    const ran = await run('cancel');
-    expect([ran.code, ran.stderr]).toEqual([
+    const result = await run('cancel');
+    expect([result.code, result.stderr]).toEqual([
       EXIT.failure,
       expect.stringMatching(
         /^circlet: cannot cancel the change: change_refused \(409\): The cluster refuses this change: no change is under way\. \[trace \w{32}\]\n$/,
@@ -287,9 +287,9 @@ describe('cluster watch', () => {
 
   test('watch prints a line per node at each interval until the move ends', async () => {
     proxy.next(moving(200, 0), moving(50, 30 * MIB), moving(0, 40 * MIB, 'switching'), still);
-    const ran = await run('watch', '--every', '50ms');
-    expect([ran.code, ran.stderr]).toEqual([0, '']);
-    const lines = ran.stdout.toString().split('\n');
+    const result = await run('watch', '--every', '50ms');
+    expect([result.code, result.stderr]).toEqual([0, '']);
+    const lines = result.stdout.toString().split('\n');
     expect(lines).toHaveLength(10);
     expect(lines[0]).toBe('n4  filling  0/200  0%  0 B  -  ETA -');
     expect(lines[1]).toBe('n5  filling  -  -  -  -  ETA -');
@@ -297,7 +297,7 @@ describe('cluster watch', () => {
     expect(lines[3]).toMatch(/^n4 {2}filling {2}150\/200 {2}75% {2}30\.0 MiB {2}\d+\.\d MiB\/s {2}ETA -$/);
     expect(lines[6]).toMatch(/^n4 {2}switching {2}200\/200 {2}100% {2}40\.0 MiB {2}.*ETA 0s$/);
     expect(lines[8]).toBe('epoch 10: no move is under way');
-    expect(ran.stdout.includes('\u001b')).toBe(false);
+    expect(result.stdout.includes('\u001b')).toBe(false);
   });
 
   test('watch exits at once when no move is in progress', async () => {
@@ -317,8 +317,8 @@ describe('cluster watch', () => {
 
   test('watch -o json prints one document per line', async () => {
     proxy.next(moving(200, 0), still);
-    const ran = await run('watch', '--every', '50ms', '-o', 'json');
-    const documents = ran.stdout
+    const result = await run('watch', '--every', '50ms', '-o', 'json');
+    const documents = result.stdout
       .toString()
       .trim()
       .split('\n')
@@ -349,8 +349,8 @@ describe('cluster watch', () => {
 
   test('watch survives a brief outage of the coordinator', async () => {
     proxy.next(moving(200, 0), drop, problem('not_ready'), still);
-    const ran = await run('watch', '--every', '50ms');
-    expect([ran.code, ran.stderr]).toEqual([0, '']);
+    const result = await run('watch', '--every', '50ms');
+    expect([result.code, result.stderr]).toEqual([0, '']);
   });
 });
 
@@ -358,9 +358,9 @@ describe('the admin URL', () => {
   test('cluster commands fail at once with advice when the admin listener is unreachable', async () => {
     const url = await deadUrl();
     for (const words of [['plan', 'join', 'n4'], ['commit', DIGEST, 'join', 'n4'], ['watch'], ['cancel']]) {
-      const ran = await callCli(['cluster', ...words, '--admin', url]);
-      expect(ran.code).toBe(EXIT.unavailable);
-      expect(ran.stderr).toMatch(
+      const result = await callCli(['cluster', ...words, '--admin', url]);
+      expect(result.code).toBe(EXIT.unavailable);
+      expect(result.stderr).toMatch(
         /^circlet: cannot [a-z ]+: no coordinator could be reached \(.*connection refused\)\. .*\n$/,
       );
     }
@@ -368,9 +368,9 @@ describe('the admin URL', () => {
   }, 20_000);
 
   test('a cluster command sent to the public port advises naming the admin listener', async () => {
-    const ran = await run('watch', '--admin', cluster.url);
-    expect(ran.code).toBe(EXIT.failure);
-    expect(ran.stderr).toContain(
+    const result = await run('watch', '--admin', cluster.url);
+    expect(result.code).toBe(EXIT.failure);
+    expect(result.stderr).toContain(
       'not_found (404, no_route): No route matches this path. GET /openapi.json on the public port lists the routes. Name the admin listener of a coordinator (its --admin-listen) with --admin or CIRCLET_ADMIN.',
     );
   });
@@ -378,16 +378,16 @@ describe('the admin URL', () => {
   test('a cluster command fails on a response from another program', async () => {
     for (const body of ['<html>', {}, { status: 'odd', digest: DIGEST }, []]) {
       proxy.next(respond(200, body));
-      const ran = await run('commit', DIGEST, 'join', 'n4');
-      expect(ran.code).toBe(EXIT.failure);
-      expect(ran.stderr).toContain('not an answer of the Circlet HTTP API');
+      const result = await run('commit', DIGEST, 'join', 'n4');
+      expect(result.code).toBe(EXIT.failure);
+      expect(result.stderr).toContain('not a response of the Circlet HTTP API');
     }
   });
 
   test('an admin command with --url but without --admin is refused, instead of using the local cluster', async () => {
     for (const named of [{ args: ['--url', proxy.url] }, { args: [], env: { CIRCLET_URL: proxy.url } }]) {
-      const ran = await callCli(['hints', ...named.args], named);
-      expect([ran.code, ran.stderr]).toEqual([
+      const result = await callCli(['hints', ...named.args], named);
+      expect([result.code, result.stderr]).toEqual([
         EXIT.usage,
         'circlet: --url or CIRCLET_URL is set, but the admin listener of that cluster cannot be derived from it: name it with --admin or CIRCLET_ADMIN.\n',
       ]);
@@ -395,8 +395,8 @@ describe('the admin URL', () => {
   });
 
   test('an --admin that is not an HTTP URL is a usage error', async () => {
-    const ran = await run('watch', '--admin', 'ftp://x');
-    expect([ran.code, ran.stderr]).toEqual([
+    const result = await run('watch', '--admin', 'ftp://x');
+    expect([result.code, result.stderr]).toEqual([
       EXIT.usage,
       "circlet: option '--admin <url>' argument 'ftp://x' is invalid. Give a URL such as http://127.0.0.1:8080. (see --help)\n",
     ]);

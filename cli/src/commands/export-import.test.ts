@@ -33,9 +33,9 @@ function fileOf(...lines: readonly unknown[]): string {
 }
 
 async function run(...args: string[]): Promise<CliResult> {
-  const ran = await callCli([...args, '--url', proxy.url]);
+  const result = await callCli([...args, '--url', proxy.url]);
   // On a busy machine an import takes long enough to report its progress.
-  return { ...ran, stderr: ran.stderr.replace(/^\d+% {2}[\d,]+ records? .*\n/gm, '') };
+  return { ...result, stderr: result.stderr.replace(/^\d+% {2}[\d,]+ records? .*\n/gm, '') };
 }
 
 async function exported(name: string): Promise<string> {
@@ -232,8 +232,8 @@ describe.each([
 test('an import beside another value or a delete warns of siblings and names --replace', async () => {
   await client.put(bucket, 'a', 'other');
   await addDelete(bucket, 'b');
-  const ran = await run('import', bucket, fileOf({ id: 'a' }, { id: 'b' }, { id: 'c' }), '--key', 'id');
-  expect([ran.code, ran.stderr]).toEqual([
+  const result = await run('import', bucket, fileOf({ id: 'a' }, { id: 'b' }, { id: 'c' }), '--key', 'id');
+  expect([result.code, result.stderr]).toEqual([
     0,
     expect.stringMatching(/2 of 3 keys checked now have siblings.*--replace/),
   ]);
@@ -242,8 +242,8 @@ test('an import beside another value or a delete warns of siblings and names --r
 test('import --if-absent either skips a key or stores all its siblings', async () => {
   await client.put(bucket, 'html', 'other');
   for (let i = 0; i < 2; i++) {
-    const ran = await run('import', bucket, EARLIER_EXPORT, '--if-absent', '-o', 'json');
-    expect(jsonOf(ran)).toMatchObject({ stored: 3, alreadyThere: 1 });
+    const result = await run('import', bucket, EARLIER_EXPORT, '--if-absent', '-o', 'json');
+    expect(jsonOf(result)).toMatchObject({ stored: 3, alreadyThere: 1 });
     expect([await texts('html'), await texts('sib')]).toEqual([['other'], ['a', 'b']]);
   }
 });
@@ -260,7 +260,7 @@ test('a file that an earlier release exported is imported completely', async () 
 });
 
 test('importing an export with --key key --value value stores only the values, and warns of what it drops', async () => {
-  const ran = await run('import', bucket, EARLIER_EXPORT, '--key', 'key', '--value', 'value');
+  const result = await run('import', bucket, EARLIER_EXPORT, '--key', 'key', '--value', 'value');
   for (const aspect of [
     'TTLs (1 record)',
     'metadata (1',
@@ -268,7 +268,7 @@ test('importing an export with --key key --value value stores only the values, a
     'siblings (1',
     'binary values (1',
   ])
-    expect(ran.stderr).toContain(aspect);
+    expect(result.stderr).toContain(aspect);
   expect((await client.get(bucket, 'html')).siblings).toMatchObject([
     { contentType: 'text/plain; charset=utf-8' },
   ]);
@@ -277,8 +277,8 @@ test('importing an export with --key key --value value stores only the values, a
 test('an lww bucket keeps a value of a key that has a concurrent delete, and the import warns', async () => {
   await client.setBucket(bucket, { reconcile: 'lww' });
   const siblings = [{ contentType: 'text/plain', value: 'a' }, { deleted: true }];
-  const ran = await run('import', bucket, fileOf({ key: 'k', siblings }));
-  expect([ran.code, ran.stderr]).toEqual([
+  const result = await run('import', bucket, fileOf({ key: 'k', siblings }));
+  expect([result.code, result.stderr]).toEqual([
     0,
     expect.stringContaining('reconcile=lww, which keeps one value'),
   ]);
@@ -319,20 +319,20 @@ test.each([
   [{ ...text, note: 1 }, 'field "note"'],
   [{ id: 1 }, 'give --key'],
 ])('the line %j of an export fails alone, and the import says why', async (line, why) => {
-  const ran = await run('import', bucket, fileOf({ ...text, key: 'good' }, line));
-  expect([ran.code, ran.stderr]).toEqual([1, expect.stringContaining(why)]);
+  const result = await run('import', bucket, fileOf({ ...text, key: 'good' }, line));
+  expect([result.code, result.stderr]).toEqual([1, expect.stringContaining(why)]);
   expect((await client.keyPage(bucket)).keys).toEqual(['good']);
 });
 
 test('importing a file that is not an export needs --key', async () => {
-  const ran = await run('import', bucket, fileOf({ key: 'k', value: 1 }));
-  expect([ran.code, ran.stderr]).toEqual([2, expect.stringContaining("'--key <field>'")]);
+  const result = await run('import', bucket, fileOf({ key: 'k', value: 1 }));
+  expect([result.code, result.stderr]).toEqual([2, expect.stringContaining("'--key <field>'")]);
 });
 
 test('an import with a token that may not read warns that values with a TTL were not read back', async () => {
   proxy.fault = ({ method }) => (method === 'POST' ? problem('forbidden') : undefined);
-  const ran = await run('import', bucket, fileOf({ ...text, ttlSeconds: 600 }));
-  expect([ran.code, ran.stderr]).toEqual([
+  const result = await run('import', bucket, fileOf({ ...text, ttlSeconds: 600 }));
+  expect([result.code, result.stderr]).toEqual([
     0,
     expect.stringContaining('1 record with a TTL could not be read back'),
   ]);

@@ -49,9 +49,12 @@ test('export fetches and writes the siblings that did not fit in the page', asyn
 test('a key with more values than any response holds is marked, and export and get say so', async () => {
   await overfill('k');
   const partial = { siblingsOmitted: 1, siblings: Array.from({ length: 15 }, () => ({})) };
-  const ran = await run();
-  expect([ran.code, ran.stderr]).toEqual([1, expect.stringContaining('the export is incomplete: 1 key had')]);
-  expect(jsonOf(ran)).toMatchObject(partial);
+  const result = await run();
+  expect([result.code, result.stderr]).toEqual([
+    1,
+    expect.stringContaining('the export is incomplete: 1 key had'),
+  ]);
+  expect(jsonOf(result)).toMatchObject(partial);
   const got = await runCli(['get', '--url', proxy.url, bucket, 'k', '-o', 'json']);
   expect(got.stderr).toContain('has 16 concurrent values');
   expect(jsonOf(got)).toMatchObject(partial);
@@ -62,8 +65,8 @@ test.each([
   ['/nowhere/b.ndjson', 'no such file or directory'],
 ])('export --file %s fails with the reason why the file cannot be written', async (file, why) => {
   await put('k', 'one');
-  const ran = await run('--file', file);
-  expect([ran.code, ran.stderr]).toEqual([1, `circlet: cannot write ${file}: ${why}.\n`]);
+  const result = await run('--file', file);
+  expect([result.code, result.stderr]).toEqual([1, `circlet: cannot write ${file}: ${why}.\n`]);
 });
 
 test('export keeps the text of a JSON value, and adds valueText if it has line breaks', async () => {
@@ -86,8 +89,8 @@ test.each([
   const file = folder.file('b.ndjson');
   writeFileSync(file, 'earlier');
   if (args.length === 0) proxy.next(edit<KeyPage>((page) => ({ ...page, complete: false, missing: [3] })));
-  const ran = await run('--file', file, ...args);
-  expect([ran.code, ran.stderr]).toEqual([code, expect.stringContaining(message)]);
+  const result = await run('--file', file, ...args);
+  expect([result.code, result.stderr]).toEqual([code, expect.stringContaining(message)]);
   expect([readFileSync(file, 'utf8'), readdirSync(dirname(file))]).toEqual(['earlier', ['b.ndjson']]);
 });
 

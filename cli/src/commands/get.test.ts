@@ -57,9 +57,9 @@ test('get of a missing key exits with 3, with one line on stderr and nothing on 
 test('get of a deleted key exits with 3, and its JSON output has the context', async () => {
   await client.put(bucket, 'k', Buffer.from('v'));
   await client.delete(bucket, 'k');
-  const ran = await get(bucket, 'k', '-o', 'json');
-  expect([ran.code, ran.stderr]).toEqual([3, `circlet: ${bucket}/k not found: it was deleted.\n`]);
-  expect(jsonOf(ran)).toEqual({
+  const result = await get(bucket, 'k', '-o', 'json');
+  expect([result.code, result.stderr]).toEqual([3, `circlet: ${bucket}/k not found: it was deleted.\n`]);
+  expect(jsonOf(result)).toEqual({
     bucket,
     key: 'k',
     status: 'missing',
@@ -73,9 +73,9 @@ test('get -o json lists a single value under siblings', async () => {
     contentType: 'text/plain',
     meta: { a: 'b' },
   });
-  const ran = await get(bucket, 'k', '-o', 'json');
-  expect(ran.code).toBe(0);
-  expect(jsonOf(ran)).toEqual({
+  const result = await get(bucket, 'k', '-o', 'json');
+  expect(result.code).toBe(0);
+  expect(jsonOf(result)).toEqual({
     bucket,
     key: 'k',
     status: 'value',
@@ -96,19 +96,19 @@ test('get -o json lists a single value under siblings', async () => {
 
 test('get of a key with siblings exits with 4, lists them, and suggests how to resolve them', async () => {
   await twoSiblings();
-  const ran = await get(bucket, 'k');
-  expect(ran.code).toBe(4);
-  const [titles, ...rows] = ran.stdout.toString().trimEnd().split('\n');
+  const result = await get(bucket, 'k');
+  expect(result.code).toBe(4);
+  const [titles, ...rows] = result.stdout.toString().trimEnd().split('\n');
   expect(titles).toMatch(/^ETAG +SIZE +TYPE +TIME +DELETED +VALUE$/);
   expect(rows).toHaveLength(2);
   expect(rows).toContainEqual(expect.stringMatching(/^"[\w-]+" +3 B +text\/plain +\d{4}-\S+Z +no +one$/));
   expect(rows).toContainEqual(
     expect.stringMatching(/^"[\w-]+" +3 B +application\/octet-stream +\d{4}-\S+Z +no +\(binary\)$/),
   );
-  expect(ran.stderr).toContain(`circlet: ${bucket}/k has 2 concurrent values, and none was chosen.\n`);
-  expect(ran.stderr).toContain(`circlet put ${bucket} k VALUE --replace --url ${proxy.url}\n`);
-  expect(ran.stderr).toContain(`circlet put ${bucket} k MERGED --context TOKEN`);
-  expect(ran.stderr).toContain(`circlet buckets set ${bucket} reconcile=lww --url ${proxy.url}\n`);
+  expect(result.stderr).toContain(`circlet: ${bucket}/k has 2 concurrent values, and none was chosen.\n`);
+  expect(result.stderr).toContain(`circlet put ${bucket} k VALUE --replace --url ${proxy.url}\n`);
+  expect(result.stderr).toContain(`circlet put ${bucket} k MERGED --context TOKEN`);
+  expect(result.stderr).toContain(`circlet buckets set ${bucket} reconcile=lww --url ${proxy.url}\n`);
 });
 
 test('the table of siblings truncates long values, escapes control characters and labels binary and empty values', async () => {
@@ -120,12 +120,12 @@ test('the table of siblings truncates long values, escapes control characters an
     ['', '(empty)'],
   ]);
   for (const value of previews.keys()) await client.put(bucket, "it's", value);
-  const ran = await get(bucket, "it's");
-  const [, ...rows] = ran.stdout.toString().trimEnd().split('\n');
+  const result = await get(bucket, "it's");
+  const [, ...rows] = result.stdout.toString().trimEnd().split('\n');
   expect(rows.map((row) => row.split(/ no +/)[1] ?? '').toSorted()).toEqual(
     [...previews.values()].toSorted(),
   );
-  expect(ran.stderr).toContain(String.raw`circlet put ${bucket} 'it'\''s' VALUE --replace`);
+  expect(result.stderr).toContain(String.raw`circlet put ${bucket} 'it'\''s' VALUE --replace`);
 });
 
 test('reconcile=lww, as get suggests it, leaves one value', async () => {
@@ -136,10 +136,10 @@ test('reconcile=lww, as get suggests it, leaves one value', async () => {
 
 test('get -o json returns every sibling and one context that resolves them', async () => {
   await twoSiblings();
-  const ran = await get(bucket, 'k', '-o', 'json');
-  expect(ran.code).toBe(4);
+  const result = await get(bucket, 'k', '-o', 'json');
+  expect(result.code).toBe(4);
   const document: { context: string; siblings: { valueBase64: string }[] } = JSON.parse(
-    ran.stdout.toString(),
+    result.stdout.toString(),
   );
   expect(document).toMatchObject({
     status: 'siblings',
@@ -155,9 +155,9 @@ test('get lists a live value and a concurrent delete as two siblings', async () 
   const { context } = await client.put(bucket, 'k', Buffer.from('one'));
   await client.put(bucket, 'k', Buffer.from('two'));
   await client.delete(bucket, 'k', { context });
-  const ran = await get(bucket, 'k');
-  expect(ran.code).toBe(4);
-  expect(ran.stdout.toString()).toMatch(/- +- +\S+ +yes +-\n/);
+  const result = await get(bucket, 'k');
+  expect(result.code).toBe(4);
+  expect(result.stdout.toString()).toMatch(/- +- +\S+ +yes +-\n/);
 });
 
 test('get --output writes the value to a file, and leaves the file alone when there are siblings', async () => {
@@ -168,16 +168,16 @@ test('get --output writes the value to a file, and leaves the file alone when th
   expect(readFileSync(file).equals(everyByte)).toBe(true);
 
   await client.put(bucket, 'k', Buffer.from('two'));
-  const ran = await get(bucket, 'k', '--output', file);
-  expect(ran.code).toBe(4);
-  expect(ran.stderr).toContain(`${file} was not written.`);
+  const result = await get(bucket, 'k', '--output', file);
+  expect(result.code).toBe(4);
+  expect(result.stderr).toContain(`${file} was not written.`);
   expect(readFileSync(file).equals(everyByte)).toBe(true);
 });
 
 test('get --output into a missing directory fails with the reason', async () => {
   await client.put(bucket, 'k', everyByte);
-  const ran = await get(bucket, 'k', '--output', '/no/such/folder/x');
-  expect([ran.code, ran.stderr]).toEqual([
+  const result = await get(bucket, 'k', '--output', '/no/such/folder/x');
+  expect([result.code, result.stderr]).toEqual([
     1,
     'circlet: cannot write /no/such/folder/x: no such file or directory.\n',
   ]);
@@ -217,9 +217,9 @@ test('get sends its quorum, timeout and context options to the coordinator', asy
 
 test('get reports a missed quorum with the replica counts and advice', async () => {
   await using _ = await stopped('storage-1', 'storage-2');
-  const ran = await get(bucket, 'k', '--pr', '2');
-  expect([ran.code, ran.stdout.length]).toEqual([5, 0]);
-  expect(ran.stderr).toMatch(
+  const result = await get(bucket, 'k', '--pr', '2');
+  expect([result.code, result.stdout.length]).toEqual([5, 0]);
+  expect(result.stderr).toMatch(
     /^circlet: cannot read b\d+\/k: quorum_unavailable \(503, nodes_down\): .* 2 owners of this key were needed, but 1 could be reached\. .* "circlet status" shows which nodes are down\. \[trace \w{32}\]\n$/,
   );
 });

@@ -82,9 +82,9 @@ test('hints reports that no node holds hints when every node has reported', asyn
 
 test('hints does not claim that there are none when a node has not reported', async () => {
   proxy.next(fakeResponse({ hints: [], omitted: 0, unheard: ['n7'] }));
-  const ran = await run([]);
-  expect([ran.code, ran.stdout.toString()]).toEqual([0, 'unknown whether any node holds hints\n']);
-  expect(ran.stderr).toContain('The coordinator has no current report from n7.');
+  const result = await run([]);
+  expect([result.code, result.stdout.toString()]).toEqual([0, 'unknown whether any node holds hints\n']);
+  expect(result.stderr).toContain('The coordinator has no current report from n7.');
 });
 
 test('a truncated list of hints warns and exits with 1, even with -o json', async () => {
@@ -114,13 +114,13 @@ test('lose-data previews the hints, asks for confirmation, and continues until t
     problem('timeout'),
     discardResponse('lost', 1_198),
   );
-  const ran = await run(LOSE, 'n1\n');
-  expect(ran.stdout.toString()).toBe(
+  const result = await run(LOSE, 'n1\n');
+  expect(result.stdout.toString()).toBe(
     'discarded 1,198 hints, 1.2 KiB; 2 were delivered or written to meanwhile\n',
   );
-  expect(ran.stderr).toContain('n3 holds 1,200 hints (2.0 KiB, the oldest 1m00s old) for n1.');
-  expect(ran.stderr).toContain('Type n1 to discard them: ');
-  expect(ran.code).toBe(0);
+  expect(result.stderr).toContain('n3 holds 1,200 hints (2.0 KiB, the oldest 1m00s old) for n1.');
+  expect(result.stderr).toContain('Type n1 to discard them: ');
+  expect(result.code).toBe(0);
   expect(proxy.calls()).toEqual([
     ['POST /v1/hints/losses', PAIR],
     ['POST /v1/hints/losses/77', PAIR],
@@ -131,17 +131,17 @@ test('lose-data previews the hints, asks for confirmation, and continues until t
 
 test.each(['', '\n', 'yes\n', 'n3\n'])('lose-data discards nothing when the user types %j', async (typed) => {
   proxy.next(fakeResponse(SHOWN));
-  const ran = await run(LOSE, typed);
-  expect([ran.code, ran.stdout.length]).toEqual([EXIT.usage, 0]);
-  expect(ran.stderr).toContain('nothing was discarded: type the name of the target, or give --yes.');
+  const result = await run(LOSE, typed);
+  expect([result.code, result.stdout.length]).toEqual([EXIT.usage, 0]);
+  expect(result.stderr).toContain('nothing was discarded: type the name of the target, or give --yes.');
   expect(proxy.seen).toHaveLength(1);
 });
 
 test('lose-data --yes skips the confirmation, and -o json reports the previewed and discarded hints', async () => {
   proxy.next(fakeResponse(SHOWN), discardResponse('lost', 1_200));
-  const ran = await run([...LOSE, '--yes', '-o', 'json']);
-  expect(ran.stderr).not.toContain('Type');
-  expect(jsonOf(ran)).toEqual({
+  const result = await run([...LOSE, '--yes', '-o', 'json']);
+  expect(result.stderr).not.toContain('Type');
+  expect(jsonOf(result)).toEqual({
     ...PAIR,
     shown: { keys: 1_200, bytes: 2_048, oldestAgeMs: 60_000 },
     discarded: { keys: 1_200, bytes: 1_200 },
@@ -149,8 +149,8 @@ test('lose-data --yes skips the confirmation, and -o json reports the previewed 
 });
 
 test('lose-data needs no confirmation when the holder has no hints for the target', async () => {
-  const ran = await run(['lose-data', '--holder', 'storage-3', '--target', 'storage-1']);
-  expect([ran.code, ran.stdout.toString(), ran.stderr]).toEqual([
+  const result = await run(['lose-data', '--holder', 'storage-3', '--target', 'storage-1']);
+  expect([result.code, result.stdout.toString(), result.stderr]).toEqual([
     0,
     'storage-3 holds no hints for storage-1\n',
     '',
@@ -162,10 +162,10 @@ test('lose-data reports its progress when the holder invalidates the preview', a
     detail: 'The preview has expired. Run it again.',
   });
   proxy.next(fakeResponse(SHOWN), discardResponse('losing', 500), refusal);
-  const ran = await run([...LOSE, '--yes']);
-  expect([ran.code, ran.stdout.length]).toEqual([EXIT.failure, 0]);
-  expect(ran.stderr).toContain('500 of 1,200 hints were discarded; the rest remain.');
-  expect(ran.stderr).toContain('cannot discard the hints: change_refused (409): The preview has expired.');
+  const result = await run([...LOSE, '--yes']);
+  expect([result.code, result.stdout.length]).toEqual([EXIT.failure, 0]);
+  expect(result.stderr).toContain('500 of 1,200 hints were discarded; the rest remain.');
+  expect(result.stderr).toContain('cannot discard the hints: change_refused (409): The preview has expired.');
 });
 
 test('hints for a stopped replica are listed, and lose-data discards them', async () => {
@@ -175,8 +175,8 @@ test('hints for a stopped replica are listed, and lose-data discards them', asyn
   const held = async () => ((await (await fetch(`${cluster.adminUrl}/v1/hints`)).json()) as HintList).hints;
   await expect.poll(held, { timeout: 20_000 }).not.toEqual([]);
   const [, holder = ''] = /^(storage-\d) +storage-1 +\d/m.exec((await run([])).stdout.toString()) ?? [];
-  const ran = await run(['lose-data', '--holder', holder, '--target', 'storage-1'], 'storage-1\n');
-  expect([ran.code, ran.stdout.toString()]).toEqual([
+  const result = await run(['lose-data', '--holder', holder, '--target', 'storage-1'], 'storage-1\n');
+  expect([result.code, result.stdout.toString()]).toEqual([
     0,
     expect.stringMatching(/^discarded \d hints?, \d+ B\n$/),
   ]);

@@ -19,12 +19,12 @@ const fromStdin = (): string[] => [
 
 test('import of truncated gzip data from stdin stores only the complete rows, and fails', async () => {
   const compressed = gzipSync(Buffer.from('id;price\r\n1;5 \u0080\r\n2;1000\r\n', 'latin1'), { level: 0 });
-  const ran = await runCli([...fromStdin(), '--value', 'price', '--encoding', 'windows-1252'], {
+  const result = await runCli([...fromStdin(), '--value', 'price', '--encoding', 'windows-1252'], {
     stdin: compressed.subarray(0, -12),
   });
-  expect(ran.code).toBe(1);
-  expect(ran.stderr).toContain('Took ";" as the separator.');
-  expect(ran.stderr).toContain('its gzip data is cut off');
+  expect(result.code).toBe(1);
+  expect(result.stderr).toContain('Took ";" as the separator.');
+  expect(result.stderr).toContain('its gzip data is cut off');
   expect(await stored()).toEqual(new Map([['1', [Buffer.from('5 €')]]]));
 });
 

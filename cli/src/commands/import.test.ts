@@ -52,13 +52,13 @@ function people(count: number): string[] {
 }
 
 async function importFile(file: string, ...args: string[]): Promise<CliResult> {
-  const ran = await callCli(['import', bucket, file, '--key', 'id', '--url', proxy.url, ...args]);
+  const result = await callCli(['import', bucket, file, '--key', 'id', '--url', proxy.url, ...args]);
   // On a busy machine an import takes long enough to report its progress.
-  return { ...ran, stderr: ran.stderr.replace(/^\d+% {2}[\d,]+ records? .*\n/gm, '') };
+  return { ...result, stderr: result.stderr.replace(/^\d+% {2}[\d,]+ records? .*\n/gm, '') };
 }
 
-function reportIn(ran: CliResult): Report {
-  const report: Report = JSON.parse(ran.stdout.toString());
+function reportIn(result: CliResult): Report {
+  const report: Report = JSON.parse(result.stdout.toString());
   return report;
 }
 
@@ -72,9 +72,9 @@ const firstAttempt = (headers: IncomingHttpHeaders): boolean =>
 
 test('import stores each NDJSON line byte for byte under its key, and prints a report', async () => {
   const file = input('people.ndjson', [...people(200), '{"id":"ü/x",  "n":1.0}']);
-  const ran = await importFile(file, '-o', 'json');
-  expect([ran.code, ran.stderr]).toEqual([0, '']);
-  expect(reportIn(ran)).toMatchObject({
+  const result = await importFile(file, '-o', 'json');
+  expect([result.code, result.stderr]).toEqual([0, '']);
+  expect(reportIn(result)).toMatchObject({
     bucket,
     source: file,
     ending: 'finished',
@@ -100,13 +100,13 @@ test('import stores CSV rows as JSON, and handles quotes, newlines and a byte or
 });
 
 test('import reads stdin and stores one field with --value', async () => {
-  const ran = await runCli(
+  const result = await runCli(
     ['import', bucket, '-', '--format', 'ndjson', '--key', 'id', '--value', 'name', '--url', proxy.url],
     { stdin: people(3).join('\n') },
   );
-  expect(ran.code).toBe(0);
+  expect(result.code).toBe(0);
   expect(await texts('p2')).toEqual(['Person 2']);
-  expect(ran.stdout.toString()).toMatch(/^records +3 read from -\n/);
+  expect(result.stdout.toString()).toMatch(/^records +3 read from -\n/);
 });
 
 test('importing the same file again stores nothing twice, even with repeated records', async () => {
@@ -136,9 +136,9 @@ test('import retries 503, 429, lost responses and unknown outcomes until each re
   ];
   proxy.fault = ({ path, headers }) =>
     firstAttempt(headers) ? faults[Number(/\d+$/.exec(path)) % 6] : undefined;
-  const ran = await importFile(input('people.ndjson', people(60)), '-o', 'json');
-  expect([ran.code, ran.stderr]).toEqual([0, '']);
-  const report = reportIn(ran);
+  const result = await importFile(input('people.ndjson', people(60)), '-o', 'json');
+  expect([result.code, result.stderr]).toEqual([0, '']);
+  const report = reportIn(result);
   expect(report).toMatchObject({
     stored: 60,
     failed: 0,
@@ -160,7 +160,7 @@ test('a batched import settles each record separately, and retries only transien
   const busy = { status: 429, problem: problemBody('overloaded', { outcome: 'none' }) };
   proxy.next(edit<BatchAnswer>(({ results }) => ({ results: results.with(4, busy) })));
   const tooLarge = JSON.stringify({ id: 'p3', blob: 'x'.repeat(VALUE_BYTES_MAX) });
-  const ran = await importFile(
+  const result = await importFile(
     input('people.ndjson', people(25).with(3, tooLarge)),
     '--w',
     'all',
@@ -171,8 +171,8 @@ test('a batched import settles each record separately, and retries only transien
     '-o',
     'json',
   );
-  expect(ran.code).toBe(1);
-  expect(reportIn(ran)).toMatchObject({
+  expect(result.code).toBe(1);
+  expect(reportIn(result)).toMatchObject({
     records: 25,
     stored: 24,
     failed: 1,
@@ -196,8 +196,8 @@ test('the batches of an import stay within the size limit', async () => {
   const lines = Array.from({ length: 20 }, (_, i) =>
     JSON.stringify({ id: `p${i}`, blob: 'x'.repeat(400_000) }),
   );
-  const ran = await importFile(input('big.ndjson', lines), '--batch', '256', '-o', 'json');
-  expect(reportIn(ran)).toMatchObject({ stored: 20, failed: 0 });
+  const result = await importFile(input('big.ndjson', lines), '--batch', '256', '-o', 'json');
+  expect(reportIn(result)).toMatchObject({ stored: 20, failed: 0 });
   expect(await valueCount()).toBe(20);
 });
 
@@ -207,7 +207,7 @@ test('a batch that a proxy answers with 413 is halved until it fits, and later b
   const lines = Array.from({ length: 48 }, (_, i) =>
     JSON.stringify({ id: `p${i + 10}`, blob: 'x'.repeat(i === 47 ? 60_000 : 9_000) }),
   );
-  const ran = await importFile(
+  const result = await importFile(
     input('big.ndjson', lines),
     '--batch',
     '16',
@@ -216,7 +216,7 @@ test('a batch that a proxy answers with 413 is halved until it fits, and later b
     '-o',
     'json',
   );
-  expect(reportIn(ran)).toMatchObject({ stored: 47, failed: 1, failures: { http_413: 1 } });
+  expect(reportIn(result)).toMatchObject({ stored: 47, failed: 1, failures: { http_413: 1 } });
   expect(await valueCount()).toBe(47);
   // 16 records, 8 records, the last two records, and the last one, which is too large alone.
   expect(proxy.seen.filter(isTooLarge).map(({ method }) => method)).toEqual(['POST', 'POST', 'POST', 'PUT']);
@@ -226,20 +226,20 @@ test('import counts and prints failed records, and writes them with their reason
   const big = JSON.stringify({ id: 'big', blob: 'x'.repeat(VALUE_BYTES_MAX) });
   const file = input('mixed.ndjson', ['{"id":"a"}', '{"id":', big, '{"name":"no key"}', '{"id":"b"}']);
   const errors = folder.file('errors.ndjson');
-  const ran = await importFile(file, '--errors', errors, '-o', 'json');
-  expect(ran.code).toBe(1);
-  expect(reportIn(ran)).toMatchObject({
+  const result = await importFile(file, '--errors', errors, '-o', 'json');
+  expect(result.code).toBe(1);
+  expect(reportIn(result)).toMatchObject({
     records: 5,
     stored: 2,
     failed: 3,
     failures: { malformed: 2, value_too_large: 1 },
   });
-  expect(ran.stderr).toContain('circlet: line 2: not valid JSON: ');
-  expect(ran.stderr).toContain(
+  expect(result.stderr).toContain('circlet: line 2: not valid JSON: ');
+  expect(result.stderr).toContain(
     'circlet: line 4: field "id" is missing, or is neither a string nor a number.\n',
   );
-  expect(ran.stderr).toContain('circlet: cannot store line 3: value_too_large (413)');
-  expect(ran.stderr).toContain(`3 records of ${file} failed. Run the import again to retry them: `);
+  expect(result.stderr).toContain('circlet: cannot store line 3: value_too_large (413)');
+  expect(result.stderr).toContain(`3 records of ${file} failed. Run the import again to retry them: `);
   expect(entriesIn(errors).toSorted((a, b) => a.line - b.line)).toMatchObject([
     { line: 2, record: 2, key: null, code: 'malformed', status: null, outcome: 'none', input: '{"id":' },
     {
@@ -261,9 +261,9 @@ test('a failed CSV row is written to the errors file as JSON, and importing that
   writeFileSync(csv, 'id,name\n1,Anna\n2,Ben\n');
   const errors = folder.file('errors.ndjson');
   proxy.fault = ({ path }) => (path.endsWith('/1') ? timedOut : undefined);
-  const ran = await importFile(csv, '--errors', errors, '--retry-for', '0s');
-  expect(ran.code).toBe(1);
-  expect(ran.stderr).toContain('The write may have happened, or appear later.');
+  const result = await importFile(csv, '--errors', errors, '--retry-for', '0s');
+  expect(result.code).toBe(1);
+  expect(result.stderr).toContain('The write may have happened, or appear later.');
   proxy.next();
   const inputs = entriesIn(errors).map((entry) => entry.input);
   expect(inputs).toEqual(['{"id":"1","name":"Anna"}']);
@@ -278,15 +278,15 @@ test('a failed CSV row is written to the errors file as JSON, and importing that
 });
 
 test('import prints only the first five failures', async () => {
-  const ran = await importFile(
+  const result = await importFile(
     input(
       'bad.ndjson',
       Array.from({ length: 30 }, () => '?'),
     ),
   );
-  expect(ran.code).toBe(1);
-  expect(ran.stderr.split('\n').filter((line) => line.includes('not valid JSON')).length).toBe(5);
-  expect(ran.stderr).toContain('Further failures are only counted; --errors FILE keeps them all.');
+  expect(result.code).toBe(1);
+  expect(result.stderr.split('\n').filter((line) => line.includes('not valid JSON')).length).toBe(5);
+  expect(result.stderr).toContain('Further failures are only counted; --errors FILE keeps them all.');
 });
 
 test('import --if-absent counts keys with another value, and acknowledges its own earlier writes again', async () => {
@@ -304,9 +304,9 @@ test('import --if-absent counts keys with another value, and acknowledges its ow
 test('import finishes its work, then fails in one line if stdout is on a full disk', async () => {
   const full = openSync('/dev/full', 'w');
   const args = ['import', bucket, input('people.ndjson', people(3)), '--key', 'id', '--url', proxy.url];
-  const ran = await runCli(args, { stdout: full });
+  const result = await runCli(args, { stdout: full });
   closeSync(full);
-  expect([ran.code, ran.stderr]).toEqual([
+  expect([result.code, result.stderr]).toEqual([
     1,
     'circlet: cannot write to stdout: no space left on the device.\n',
   ]);
@@ -336,9 +336,9 @@ test('Ctrl-C lets an import finish its requests in flight, and resuming stores e
   running.child.kill('SIGINT');
   await expect.poll(() => running.stderrSoFar(), { timeout: 20_000 }).toContain('Stopping');
   release();
-  const ran = await running.done;
-  expect(ran.code).toBe(130);
-  const report = reportIn(ran);
+  const result = await running.done;
+  expect(result.code).toBe(130);
+  const report = reportIn(result);
   expect(report).toMatchObject({
     ending: 'stopped',
     // The 109th was read and waited for a free slot.
@@ -348,7 +348,7 @@ test('Ctrl-C lets an import finish its requests in flight, and resuming stores e
     unsettled: 1,
     settledUpTo: 108,
   });
-  expect(ran.stderr).toContain(
+  expect(result.stderr).toContain(
     `To resume: circlet import ${bucket} ${file} --key id --concurrency 8 --url ${proxy.url} -o json --skip 108\n`,
   );
   expect(await valueCount()).toBe(108);
@@ -386,9 +386,9 @@ test('Ctrl-C stops an import from an idle pipe at once', async () => {
   running.child.stdin?.write('{"id":"p1"}\n');
   await expect.poll(() => proxy.forwarded, { timeout: 20_000 }).toBe(2);
   running.child.kill('SIGINT');
-  const ran = await running.done;
-  expect(ran.code).toBe(130);
-  expect(ran.stderr).toContain(`To resume (give it the same input): circlet import ${bucket} - `);
+  const result = await running.done;
+  expect(result.code).toBe(130);
+  expect(result.stderr).toContain(`To resume (give it the same input): circlet import ${bucket} - `);
 });
 
 test('records that await a retry at SIGTERM count as neither stored nor failed', async () => {
@@ -407,16 +407,16 @@ test('records that await a retry at SIGTERM count as neither stored nor failed',
   await expect.poll(() => proxy.puts().length, { timeout: 20_000 }).toBe(5);
   await expect.poll(() => proxy.forwarded, { timeout: 20_000 }).toBe(5);
   running.child.kill('SIGTERM');
-  const ran = await running.done;
-  expect(ran.code).toBe(143);
-  expect(reportIn(ran)).toMatchObject({ ending: 'stopped', records: 5, failed: 0, settledUpTo: 1 });
-  expect(ran.stderr).toContain('--skip 1\n');
+  const result = await running.done;
+  expect(result.code).toBe(143);
+  expect(reportIn(result)).toMatchObject({ ending: 'stopped', records: 5, failed: 0, settledUpTo: 1 });
+  expect(result.stderr).toContain('--skip 1\n');
 });
 
 test('an invalid option that affects all records ends the import at once', async () => {
-  const ran = await importFile(input('people.ndjson', people(500)), '--w', '9');
-  expect(ran.code).toBe(2);
-  expect(ran.stderr).toMatch(/invalid_parameter \(400, w\): .* Nothing was written\./);
+  const result = await importFile(input('people.ndjson', people(500)), '--w', '9');
+  expect(result.code).toBe(2);
+  expect(result.stderr).toMatch(/invalid_parameter \(400, w\): .* Nothing was written\./);
   expect(proxy.puts().length).toBeLessThanOrEqual(64);
 });
 
@@ -429,7 +429,7 @@ test('an import spreads over two coordinators, and survives the loss of one', as
     return drop;
   };
   const file = input('people.ndjson', people(300));
-  const ran = await callCli([
+  const result = await callCli([
     'import',
     bucket,
     file,
@@ -442,9 +442,9 @@ test('an import spreads over two coordinators, and survives the loss of one', as
     '--concurrency',
     '4',
   ]);
-  expect(ran.code).toBe(0);
+  expect(result.code).toBe(0);
   expect(both).toBe(true);
-  expect(reportIn(ran)).toMatchObject({ stored: 300, failed: 0, retries: 0 });
+  expect(reportIn(result)).toMatchObject({ stored: 300, failed: 0, retries: 0 });
   expect(other.forwarded).toBeGreaterThan(200);
   expect(await valueCount()).toBe(300);
 });
@@ -475,22 +475,22 @@ test.each([
   [['', 'f.csv', '--key', 'id'], 2, 'the bucket is empty. Give another.'],
   [['b', 'f.csv'], 2, "required option '--key <field>' not specified (see --help)"],
 ])('import %j fails with the reason', async (args, code, message) => {
-  const ran = await (args.includes('-') ? runCli : callCli)(['import', ...args]);
-  expect([ran.code, ran.stderr]).toEqual([code, `circlet: ${message}\n`]);
+  const result = await (args.includes('-') ? runCli : callCli)(['import', ...args]);
+  expect([result.code, result.stderr]).toEqual([code, `circlet: ${message}\n`]);
 });
 
 test('import advises correcting the input when every failed record is malformed', async () => {
-  const ran = await importFile(input('bad.ndjson', ['{"id":"a"}', '{"id":"b" "x"}']));
-  expect(ran.code).toBe(1);
-  expect(ran.stderr).toContain('1 record of ');
-  expect(ran.stderr).toContain(' failed. Correct them and run the import again: ');
+  const result = await importFile(input('bad.ndjson', ['{"id":"a"}', '{"id":"b" "x"}']));
+  expect(result.code).toBe(1);
+  expect(result.stderr).toContain('1 record of ');
+  expect(result.stderr).toContain(' failed. Correct them and run the import again: ');
 });
 
 test('import --errors refuses a link to the input file', async () => {
   const file = input('people.ndjson', people(3));
   symlinkSync(file, folder.file('link.ndjson'));
-  const ran = await importFile(file, '--errors', folder.file('link.ndjson'));
-  expect([ran.code, ran.stderr]).toEqual([
+  const result = await importFile(file, '--errors', folder.file('link.ndjson'));
+  expect([result.code, result.stderr]).toEqual([
     2,
     'circlet: --errors would overwrite the input. Name another file.\n',
   ]);
@@ -498,9 +498,9 @@ test('import --errors refuses a link to the input file', async () => {
 });
 
 test('an import of no records warns', async () => {
-  const ran = await importFile(input('empty.ndjson', []), '-o', 'json');
-  expect(reportIn(ran)).toMatchObject({ records: 0, stored: 0, failed: 0 });
-  expect([ran.code, ran.stderr]).toEqual([
+  const result = await importFile(input('empty.ndjson', []), '-o', 'json');
+  expect(reportIn(result)).toMatchObject({ records: 0, stored: 0, failed: 0 });
+  expect([result.code, result.stderr]).toEqual([
     0,
     'circlet: the input holds no records, so nothing was imported.\n',
   ]);

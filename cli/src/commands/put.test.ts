@@ -107,9 +107,9 @@ test('put --if-absent writes only the first value', async () => {
 test('put reports after a 429 that nothing was written, and with --retry-for stores the value once', async () => {
   const busy = problem('overloaded', { outcome: 'none' });
   proxy.next(busy, busy);
-  const ran = await put([bucket, 'k', 'v']);
-  expect(ran.code).toBe(5);
-  expect(ran.stderr).toMatch(
+  const result = await put([bucket, 'k', 'v']);
+  expect(result.code).toBe(5);
+  expect(result.stderr).toMatch(
     /^circlet: cannot write b\d+\/k: overloaded \(429\).* Nothing was written\. .*\n$/,
   );
   expect((await put([bucket, 'k', 'v', '--retry-for', '30s'])).code).toBe(0);
@@ -118,12 +118,12 @@ test('put reports after a 429 that nothing was written, and with --retry-for sto
 
 test('put reports an unknown outcome, and the suggested repeat stores the value only once', async () => {
   proxy.next(timedOut, undefined, timedOut);
-  const ran = await put([bucket, 'k', 'v']);
-  expect(ran.code).toBe(5);
-  expect(ran.stderr).toMatch(
+  const result = await put([bucket, 'k', 'v']);
+  expect(result.code).toBe(5);
+  expect(result.stderr).toMatch(
     /The write may have happened, or appear later\. Run it again with --idempotency-key \S+: all repeats count as one write/,
   );
-  const key = /--idempotency-key ([\w-]+)/.exec(ran.stderr)?.[1] ?? '';
+  const key = /--idempotency-key ([\w-]+)/.exec(result.stderr)?.[1] ?? '';
   expect((await put([bucket, 'k', 'v', '--idempotency-key', key])).code).toBe(0);
   expect([proxy.puts().length, await valueCount()]).toEqual([2, 1]);
   // The same holds for a retry within one run.
@@ -133,28 +133,34 @@ test('put reports an unknown outcome, and the suggested repeat stores the value 
 
 test('put exits with 5 when two of three replicas are stopped', async () => {
   await using _ = await stopped('storage-1', 'storage-2');
-  const ran = await put([bucket, 'k', 'v']);
-  expect([ran.code, ran.stderr]).toEqual([5, expect.stringContaining('quorum_unavailable (503')]);
+  const result = await put([bucket, 'k', 'v']);
+  expect([result.code, result.stderr]).toEqual([5, expect.stringContaining('quorum_unavailable (503')]);
 });
 
 test('a refusal by the second coordinator does not hide that the first may have stored the value', async () => {
   proxy.next(afterForwarding(drop), problem('overloaded', { outcome: 'none' }));
-  const ran = await put([bucket, 'k', 'v', '--url', `${proxy.url}/second`]);
-  expect([ran.code, await texts('k')]).toEqual([5, ['v']]);
-  expect(ran.stderr).toContain('The write may have happened');
+  const result = await put([bucket, 'k', 'v', '--url', `${proxy.url}/second`]);
+  expect([result.code, await texts('k')]).toEqual([5, ['v']]);
+  expect(result.stderr).toContain('The write may have happened');
 });
 
 test('put --no-idempotency-key sends no key, and does not retry after an unknown outcome', async () => {
   proxy.fault = () => timedOut;
-  const ran = await put([bucket, 'k', 'v', '--no-idempotency-key', '--retry-for', '5s']);
-  expect([ran.code, proxy.puts().map(({ headers }) => headers['idempotency-key'])]).toEqual([5, [undefined]]);
-  expect(ran.stderr).toContain('running it again is a second write');
+  const result = await put([bucket, 'k', 'v', '--no-idempotency-key', '--retry-for', '5s']);
+  expect([result.code, proxy.puts().map(({ headers }) => headers['idempotency-key'])]).toEqual([
+    5,
+    [undefined],
+  ]);
+  expect(result.stderr).toContain('running it again is a second write');
 });
 
 test('put --sequence is sent with its --idempotency-key, and refused without one', async () => {
   expect((await put([bucket, 'k', 'v', '--idempotency-key', 'job', '--sequence', '7'])).code).toBe(0);
-  const ran = await put([bucket, 'k', 'v', '--sequence', '8']);
-  expect([ran.code, ran.stderr]).toEqual([2, expect.stringContaining('--sequence needs --idempotency-key')]);
+  const result = await put([bucket, 'k', 'v', '--sequence', '8']);
+  expect([result.code, result.stderr]).toEqual([
+    2,
+    expect.stringContaining('--sequence needs --idempotency-key'),
+  ]);
   expect(proxy.puts()).toMatchObject([{ headers: { 'idempotency-key': 'job', 'circlet-sequence': '7' } }]);
 });
 
@@ -163,9 +169,9 @@ test('Ctrl-C during a put warns that the write may have happened', async () => {
   const running = startCli(['put', '--url', proxy.url, bucket, 'k', 'v']);
   await expect.poll(() => proxy.seen.length, { timeout: 20_000 }).toBe(1);
   running.child.kill('SIGINT');
-  const ran = await running.done;
-  expect(ran.code).toBe(130);
-  expect(ran.stderr).toMatch(
+  const result = await running.done;
+  expect(result.code).toBe(130);
+  expect(result.stderr).toMatch(
     /^circlet: interrupted\. The write may have happened, or appear later\. .*--idempotency-key/,
   );
 });
@@ -177,36 +183,36 @@ test.each([
   'put that gets an internal error with the outcome %s exits with %i',
   async (outcome, code, message) => {
     proxy.next(problem('internal', { outcome }));
-    const ran = await put([bucket, 'k', 'v']);
-    expect(ran.code).toBe(code);
-    expect(ran.stderr).toContain(message);
+    const result = await put([bucket, 'k', 'v']);
+    expect(result.code).toBe(code);
+    expect(result.stderr).toContain(message);
   },
 );
 
 test('put still reports an unknown outcome when a later attempt fails its condition', async () => {
   await put([bucket, 'k', 'existing']);
   proxy.next(drop);
-  const ran = await put([bucket, 'k', 'v', '--if-absent', '--retry-for', '30s']);
-  expect(ran.code).toBe(5);
-  expect(ran.stderr).toContain('The write may have happened, or appear later. Read the key to find out.');
+  const result = await put([bucket, 'k', 'v', '--if-absent', '--retry-for', '30s']);
+  expect(result.code).toBe(5);
+  expect(result.stderr).toContain('The write may have happened, or appear later. Read the key to find out.');
 });
 
 test('a retried put --if-absent does not fail on its own first attempt', async () => {
   proxy.next(afterForwarding(drop));
-  const ran = await put([bucket, 'k', 'v', '--if-absent', '--retry-for', '30s']);
-  expect([ran.code, await valueCount()]).toEqual([0, 1]);
+  const result = await put([bucket, 'k', 'v', '--if-absent', '--retry-for', '30s']);
+  expect([result.code, await valueCount()]).toEqual([0, 1]);
 });
 
 test('the same idempotency key with another value is refused', async () => {
   expect((await put([bucket, 'k', 'one', '--idempotency-key', 'i'])).code).toBe(0);
-  const ran = await put([bucket, 'k', 'two', '--idempotency-key', 'i']);
-  expect(ran.code).toBe(1);
-  expect(ran.stderr).toMatch(/idempotency_mismatch \(422\).*; nothing was written\./);
+  const result = await put([bucket, 'k', 'two', '--idempotency-key', 'i']);
+  expect(result.code).toBe(1);
+  expect(result.stderr).toMatch(/idempotency_mismatch \(422\).*; nothing was written\./);
 });
 
 test('put reports in one line that the cluster refused a value over the limit', async () => {
-  const ran = await put([bucket, 'k', '-'], Buffer.alloc(VALUE_BYTES_MAX + 1));
-  expect([ran.code, ran.stderr]).toEqual([
+  const result = await put([bucket, 'k', '-'], Buffer.alloc(VALUE_BYTES_MAX + 1));
+  expect([result.code, result.stderr]).toEqual([
     1,
     expect.stringMatching(
       /^circlet: cannot write b\d+\/k: value_too_large \(413\): The body is larger than 524288 bytes\. .* Nothing was written\. \[trace \w{32}\]\n$/,
@@ -218,9 +224,9 @@ test('put with the context of another key is refused', async () => {
   const { context }: { context: string } = JSON.parse(
     String((await put([bucket, 'k', 'v', '-o', 'json'])).stdout),
   );
-  const ran = await put([bucket, 'other', 'v', '--context', context]);
-  expect(ran.code).toBe(2);
-  expect(ran.stderr).toMatch(/invalid_context \(400, forged\): .* another key .* Nothing was written\./);
+  const result = await put([bucket, 'other', 'v', '--context', context]);
+  expect(result.code).toBe(2);
+  expect(result.stderr).toMatch(/invalid_context \(400, forged\): .* another key .* Nothing was written\./);
 });
 
 test.each([
@@ -259,8 +265,8 @@ test.each([
 
 test('put --replace creates a key, and replaces one value, siblings or a tombstone', async () => {
   const replace = async (value: string): Promise<unknown[]> => {
-    const ran = await put([bucket, 'k', value, '--replace']);
-    return [ran.code, ran.stderr, await texts('k')];
+    const result = await put([bucket, 'k', value, '--replace']);
+    return [result.code, result.stderr, await texts('k')];
   };
   expect(await replace('one')).toEqual([0, '', ['one']]);
   expect(await replace('two')).toEqual([0, '', ['two']]);
@@ -287,15 +293,15 @@ test('put --replace repeats while siblings are omitted, and succeeds only when n
 
 test('put --replace writes nothing when its read fails', async () => {
   proxy.next(problem('quorum_unavailable'));
-  const ran = await put([bucket, 'k', 'v', '--replace']);
-  expect([ran.code, proxy.puts()]).toEqual([5, []]);
-  expect(ran.stderr).toContain(`cannot read ${bucket}/k to replace it: quorum_unavailable (503)`);
+  const result = await put([bucket, 'k', 'v', '--replace']);
+  expect([result.code, proxy.puts()]).toEqual([5, []]);
+  expect(result.stderr).toContain(`cannot read ${bucket}/k to replace it: quorum_unavailable (503)`);
 });
 
 test('put --replace writes nothing when its read returns no context', async () => {
   proxy.next(respond(200, 'old', { 'circlet-trace-id': 'feed' }));
-  const ran = await put([bucket, 'k', 'v', '--replace']);
-  expect([ran.code, ran.stderr, proxy.puts()]).toEqual([1, expect.stringContaining('no context'), []]);
+  const result = await put([bucket, 'k', 'v', '--replace']);
+  expect([result.code, result.stderr, proxy.puts()]).toEqual([1, expect.stringContaining('no context'), []]);
 });
 
 test('put --replace retries a lost response as the same write, without reading again', async () => {
@@ -307,8 +313,8 @@ test('put --replace retries a lost response as the same write, without reading a
 });
 
 test('put --file fails with the reason when the file cannot be read', async () => {
-  const ran = await put([bucket, 'k', '--file', '/no/such/file']);
-  expect([ran.code, ran.stderr]).toEqual([
+  const result = await put([bucket, 'k', '--file', '/no/such/file']);
+  expect([result.code, result.stderr]).toEqual([
     1,
     'circlet: cannot read /no/such/file: no such file or directory.\n',
   ]);

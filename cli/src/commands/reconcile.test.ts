@@ -7,9 +7,9 @@ const CART = join(import.meta.dirname, '../../../examples/reconcilers/cart.ts');
 const FIRST = 'export const samples = ["tea", "cup"]; export const merge = ([first]) => first.value;';
 
 test('reconcile check accepts a valid module and prints the number of cases', async () => {
-  const ran = await runCli(['reconcile', 'check', CART]);
-  expect(ran).toMatchObject({ code: 0, stderr: '' });
-  expect(ran.stdout.toString()).toMatch(
+  const result = await runCli(['reconcile', 'check', CART]);
+  expect(result).toMatchObject({ code: 0, stderr: '' });
+  expect(result.stdout.toString()).toMatch(
     /^cart: commutative, associative and idempotent in \d+ cases \([\d,]+ merges\)\.\n$/,
   );
 });
@@ -25,8 +25,8 @@ test('reconcile check refuses a non-commutative module with a counter-example', 
     '  merge([a, b]) = tea',
     '  merge([b, a]) = cup',
   ].join('\n');
-  const ran = await runCli(['reconcile', 'check', file]);
-  expect({ ...ran, stdout: ran.stdout.toString() }).toEqual({
+  const result = await runCli(['reconcile', 'check', file]);
+  expect({ ...result, stdout: result.stdout.toString() }).toEqual({
     code: 1,
     stdout: `${refused}\n`,
     stderr: 'circlet: a coordinator would refuse first, and leave siblings as they are.\n',
@@ -47,14 +47,17 @@ test('reconcile check warns when merge throws on most generated values', async (
       return pairs.reduce((a, b) => (b.n > a.n ? b : a));
     };`,
   );
-  const ran = await runCli(['reconcile', 'check', file]);
-  expect(ran.code).toBe(0);
-  expect(ran.stderr).toMatch(/^circlet: merge threw in \d+ of \d+ cases .* Add more samples\.\n$/);
+  const result = await runCli(['reconcile', 'check', file]);
+  expect(result.code).toBe(0);
+  expect(result.stderr).toMatch(/^circlet: merge threw in \d+ of \d+ cases .* Add more samples\.\n$/);
 });
 
 test('reconcile check fails for a missing file and for a file that is not a module', async () => {
   using folder = temporaryFolder();
-  const ran = await runCli(['reconcile', 'check', folder.file('gone.ts')]);
-  expect([ran.code, ran.stderr]).toEqual([1, expect.stringMatching(/gone\.ts: no such file or directory/)]);
+  const result = await runCli(['reconcile', 'check', folder.file('gone.ts')]);
+  expect([result.code, result.stderr]).toEqual([
+    1,
+    expect.stringMatching(/gone\.ts: no such file or directory/),
+  ]);
   expect((await runCli(['reconcile', 'check', 'cart.json'])).code).toBe(2);
 });

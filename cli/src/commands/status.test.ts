@@ -51,8 +51,8 @@ test('status prints a header and a line for each node', async () => {
       hints: { held: null, owed: null, oldestAgeMs: null },
     }),
   ]);
-  const ran = await run('status');
-  expect(ran).toEqual({
+  const result = await run('status');
+  expect(result).toEqual({
     code: 0,
     stderr: '',
     stdout: Buffer.from(
@@ -81,9 +81,9 @@ test('status shows weights if a node has a non-default one', async () => {
 
 test('status exits with 6 when a node is down', async () => {
   show([node('storage-0', 'a'), node('storage-1', 'b', { status: 'down', keys: null, bytes: null })]);
-  const ran = await run('status');
-  expect([ran.code, ran.stderr]).toEqual([6, 'circlet: 1 node is down: storage-1.\n']);
-  expect(ran.stdout.toString()).toContain('DN     storage-1  b        256        -         -');
+  const result = await run('status');
+  expect([result.code, result.stderr]).toEqual([6, 'circlet: 1 node is down: storage-1.\n']);
+  expect(result.stdout.toString()).toContain('DN     storage-1  b        256        -         -');
   const asJson = await run('status', '-o', 'json');
   expect(asJson.code).toBe(6);
   expect(jsonOf(asJson)).toMatchObject({
@@ -107,12 +107,12 @@ test('status shows a node that responds but is not ready as W, and explains why'
       node(name, 'a', name === 's2' ? {} : { status: 'suspect', ready: false }),
     ),
   );
-  const ran = await run('status');
-  expect(ran.code).toBe(6);
-  expect(ran.stderr).toMatch(
+  const result = await run('status');
+  expect(result.code).toBe(6);
+  expect(result.stderr).toMatch(
     /^circlet: 2 nodes are up but not ready: s0, s1\. .*docs\/operations\/backup\.md\)\.\n$/,
   );
-  const [, , ...lines] = ran.stdout.toString().split('\n');
+  const [, , ...lines] = result.stdout.toString().split('\n');
   expect(lines.slice(0, 3).map((line) => line.slice(0, 9))).toEqual(['WN     s0', 'WN     s1', 'UN     s2']);
   expect(lines[3]).toContain('The next round waits for s0 (not ready), s1 (not ready).');
 });
@@ -184,29 +184,35 @@ test('status reports a coordinator without NATS, and shows its nodes as unknown 
     ['s0', 's1', 's2'].map((name) => node(name, 'a', { status: 'down' })),
     { outage: NO_NATS },
   );
-  const ran = await run('status');
-  expect([ran.code, ran.stderr]).toEqual([6, 'circlet: Writes fail (bus_down). No NATS.\n']);
-  expect(ran.stdout.toString().match(/^\?N /gm)).toHaveLength(3);
-  expect(ran.stdout.toString()).not.toContain('down');
+  const result = await run('status');
+  expect([result.code, result.stderr]).toEqual([6, 'circlet: Writes fail (bus_down). No NATS.\n']);
+  expect(result.stdout.toString().match(/^\?N /gm)).toHaveLength(3);
+  expect(result.stdout.toString()).not.toContain('down');
   expect(jsonOf(await run('status', '-o', 'json'))).toMatchObject({ cluster: { outage: NO_NATS } });
 });
 
 test('status exits with 6 when writes fail although every node is up', async () => {
   show([node('s0', 'a')], { outage: { reason: 'too_few_members', detail: 'One pod.' } });
-  const ran = await run('status');
-  expect([ran.code, ran.stderr]).toEqual([6, 'circlet: Writes fail (too_few_members). One pod.\n']);
+  const result = await run('status');
+  expect([result.code, result.stderr]).toEqual([6, 'circlet: Writes fail (too_few_members). One pod.\n']);
 });
 
 test('status names a node whose disk is full and exits with 6', async () => {
   show(['s0', 's1', 's2'].map((name) => node(name, 'a', name === 's1' ? { diskFull: true } : {})));
-  const ran = await run('status');
-  expect([ran.code, ran.stderr]).toEqual([6, expect.stringContaining('1 node is out of disk space: s1.')]);
+  const result = await run('status');
+  expect([result.code, result.stderr]).toEqual([
+    6,
+    expect.stringContaining('1 node is out of disk space: s1.'),
+  ]);
 });
 
 test('status warns of fewer nodes than replicas, and exits with 0 while default writes succeed', async () => {
   show([node('s0', 'a'), node('s1', 'a')]);
-  const ran = await run('status');
-  expect([ran.code, ran.stderr]).toEqual([0, expect.stringContaining('fewer nodes than its 3 replicas')]);
+  const result = await run('status');
+  expect([result.code, result.stderr]).toEqual([
+    0,
+    expect.stringContaining('fewer nodes than its 3 replicas'),
+  ]);
 });
 
 test('locate shows nodes as unknown when the coordinator has no NATS, and explains why', async () => {
@@ -214,9 +220,9 @@ test('locate shows nodes as unknown when the coordinator has no NATS, and explai
     ['s0', 's1', 's2'].map((name) => node(name, 'a', { status: 'down' })),
     { outage: NO_NATS },
   );
-  const ran = await run('locate', 'b', 'k');
-  expect([ran.code, ran.stderr]).toEqual([0, 'circlet: No NATS.\n']);
-  expect(ran.stdout.toString().match(/ unknown$/gm)).toHaveLength(3);
+  const result = await run('locate', 'b', 'k');
+  expect([result.code, result.stderr]).toEqual([0, 'circlet: No NATS.\n']);
+  expect(result.stdout.toString().match(/ unknown$/gm)).toHaveLength(3);
   expect(jsonOf(await run('locate', 'b', 'k', '-o', 'json'))).toMatchObject({
     preferenceList: cluster.replicas.map(() => ({ status: 'unknown' })),
   });
@@ -228,8 +234,8 @@ test('status and locate show a replica that was stopped', async () => {
   await expect
     .poll(summary, { timeout: 30_000, interval: 250 })
     .toMatchObject({ nodes: [{}, { status: 'down' }, {}] });
-  const ran = await run('status');
-  expect([ran.code, ran.stderr]).toEqual([6, 'circlet: 1 node is down: storage-1.\n']);
-  expect(ran.stdout.toString().match(/^\w\w(?= +storage)/gm)).toEqual(['UN', 'DN', 'UN']);
+  const result = await run('status');
+  expect([result.code, result.stderr]).toEqual([6, 'circlet: 1 node is down: storage-1.\n']);
+  expect(result.stdout.toString().match(/^\w\w(?= +storage)/gm)).toEqual(['UN', 'DN', 'UN']);
   expect((await run('locate', 'b', 'k')).stdout.toString()).toMatch(/^\d +storage-1 +primary +down$/m);
 });
