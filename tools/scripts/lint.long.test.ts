@@ -61,13 +61,13 @@ for (const file of PURE) {
 }
 
 it.each([
-  ['storage/src/core/lint-probe.ts', '@circlet/coordinator/core/quorum.ts'],
+  ['storage/src/core/lint-probe.ts', '@circlet/coordinator/core/request/quorum.ts'],
   ['storage/src/lint-probe.ts', '@circlet/coordinator/pod.ts'],
   ['coordinator/src/lint-probe.ts', '@circlet/storage/pod.ts'],
   ['coordinator/src/core/lint-probe.ts', '../http/app.ts'],
   ['storage/src/core/lint-probe.ts', '../sqlite/sqlite-store.ts'],
   ['shared/src/lint-probe.ts', '@circlet/otel/log.ts'],
-  ['otel/src/lint-probe.ts', '@circlet/shared/machine.ts'],
+  ['otel/src/lint-probe.ts', '@circlet/shared/host/machine.ts'],
   ['api/src/lint-probe.ts', '@circlet/coordinator/pod.ts'],
   ['coordinator/src/core/lint-probe.ts', '@circlet/api/codes.ts'],
   ['cli/src/lint-probe.ts', '@circlet/storage/pod.ts'],
@@ -77,9 +77,9 @@ it.each([
   ['shared/src/lint-probe.ts', '../../storage/src/pod.ts'],
   ['shared/src/adapters/lint-probe.ts', '../../../storage/src/pod.ts'],
   ['shared/src/adapters/lint-probe.ts', '@circlet/storage/pod.ts'],
-  ['otel/src/lint-probe.ts', '../../shared/src/machine.ts'],
+  ['otel/src/lint-probe.ts', '../../shared/src/host/machine.ts'],
   ['coordinator/src/lint-probe.ts', '../../cluster/src/start.ts'],
-  ['storage/src/lint-probe.ts', '../../shared/src/machine.ts'],
+  ['storage/src/lint-probe.ts', '../../shared/src/host/machine.ts'],
   ['storage/src/sqlite/lint-probe.ts', '../pod.ts'],
   ['coordinator/src/http/lint-probe.ts', '../pod.ts'],
   ['coordinator/src/http/lint-probe.ts', 'node:zlib'],
