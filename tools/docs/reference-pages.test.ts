@@ -3,6 +3,8 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { CONFIGURATION_PAGE, configurationPage } from './configuration.ts';
 import { METRICS_PAGE, metricsPage } from './metrics.ts';
+import { protocolRules } from './protocol-page.ts';
+import { ruleTags, TEST_MAP_PAGE, testMapPage } from './test-map.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 
@@ -20,6 +22,16 @@ it('docs/reference/configuration.md is up to date (npm run docs:configuration)',
 
 it('docs/reference/metrics.md is up to date (npm run docs:metrics)', () => {
   expect(readFileSync(METRICS_PAGE, 'utf8')).toBe(metricsPage());
+});
+
+it('docs/internals/test-map.md is up to date (npm run docs:test-map)', () => {
+  expect(readFileSync(TEST_MAP_PAGE, 'utf8')).toBe(testMapPage());
+});
+
+it('every rule of the protocol has a tagged test, and every tag names a rule', () => {
+  const rules = protocolRules().map(({ number }) => number);
+  expect(rules).not.toEqual([]);
+  expect(new Set(ruleTags().map(({ rule }) => rule))).toEqual(new Set(rules));
 });
 
 it('the configuration reference lists every variable that the CLI and the tracing code name', () => {

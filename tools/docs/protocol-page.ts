@@ -1,0 +1,27 @@
+/** Reads the numbered rules and invariants from the protocol page. */
+import { readFileSync } from 'node:fs';
+
+const PROTOCOL_PAGE = new URL('../../docs/internals/protocol.md', import.meta.url);
+
+export interface Rule {
+  readonly number: number;
+  readonly title: string;
+}
+
+export function protocolRules(): readonly Rule[] {
+  const headings = readFileSync(PROTOCOL_PAGE, 'utf8').matchAll(/^## (\d+)\. (.+)$/gm);
+  return Array.from(headings, ([, number, title = '']) => ({ number: Number(number), title }));
+}
+
+export function invariantNumbers(): readonly number[] {
+  const [, section = ''] = readFileSync(PROTOCOL_PAGE, 'utf8').split(/^## Invariants$/m);
+  return Array.from(section.matchAll(/^(\d+)\. /gm), ([, number]) => Number(number));
+}
+
+/** Returns the anchor that GitHub gives a heading. */
+export function anchorOf(heading: string): string {
+  return heading
+    .toLowerCase()
+    .replaceAll(/[^\p{L}\p{N} _-]/gu, '')
+    .replaceAll(' ', '-');
+}
