@@ -71,8 +71,5 @@ export const rowsResponse = struct({
   entries: list(statePart, FRAME_MESSAGES_MAX),
 });
 
-export type TreeRoots = Infer<typeof treeRoots>;
 export type TreeNodes = Infer<typeof treeNodes>;
-export type TreeRows = Infer<typeof treeRows>;
-export type RowsRequest = Infer<typeof rowsRequest>;
 export type RowsResponse = Infer<typeof rowsResponse>;

@@ -61,5 +61,4 @@ export const filling = struct({
 export type Candidate = Infer<typeof candidate>;
 export type ChangeRequestMessage = Infer<typeof changeRequest>;
 export type ChangeResponse = Infer<typeof changeResponse>;
-export type Moved = Infer<typeof moved>;
 export type Filling = Infer<typeof filling>;

@@ -1,4 +1,4 @@
-import { type Infer, bytes, struct } from '../codec/schema.ts';
+import { bytes, struct } from '../codec/schema.ts';
 import { presence } from '../ring/founding.ts';
 import { FRAME_BYTES_MAX } from './limits.ts';
 
@@ -13,7 +13,3 @@ export const topologyResponse = struct({ document: bytes(FRAME_BYTES_MAX) });
 /** Announces the sender's disk and signature. The receiver responds with its own, or with a topology. */
 export const foundingRequest = struct({ presence });
 export const foundingResponse = struct({ presence });
-
-export type TopologyResponse = Infer<typeof topologyResponse>;
-export type FoundingRequest = Infer<typeof foundingRequest>;
-export type FoundingResponse = Infer<typeof foundingResponse>;

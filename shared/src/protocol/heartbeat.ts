@@ -55,5 +55,4 @@ export const heartbeatAck = struct({
  */
 export const rerouted = struct({});
 
-export type Heartbeat = Infer<typeof heartbeat>;
 export type HeartbeatAck = Infer<typeof heartbeatAck>;

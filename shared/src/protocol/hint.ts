@@ -48,7 +48,6 @@ export const hintFailureReason = word('away', 'silent', 'full', 'unmerged', 'hol
 export const hintRefused = struct({ why: word('full', 'unmerged') });
 
 export type HintFailureReason = Infer<typeof hintFailureReason>;
-export type HintOffer = Infer<typeof hintOffer>;
 export type HintPull = Infer<typeof hintPull>;
 export type HintPage = Infer<typeof hintPage>;
 export type HintAck = Infer<typeof hintAck>;

@@ -46,4 +46,3 @@ export const refillResponse = struct({
 });
 
 export type RefillRequest = Infer<typeof refillRequest>;
-export type RefillResponse = Infer<typeof refillResponse>;

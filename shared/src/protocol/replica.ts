@@ -184,7 +184,6 @@ export const sequencePassed = struct({ id: varint });
 export type Lead = Infer<typeof lead>;
 export type LeadReply = Infer<typeof leadReply>;
 export type Merge = Infer<typeof merge>;
-export type MergeReply = Infer<typeof mergeReply>;
 export type Read = Infer<typeof read>;
 export type ReadReply = Infer<typeof readReply>;
 export type Refused = Infer<typeof refused>;

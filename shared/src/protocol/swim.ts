@@ -1,5 +1,5 @@
 import { nodeName } from '../causality/dot.ts';
-import { bool, type Infer, list, struct, varint, word } from '../codec/schema.ts';
+import { bool, list, struct, varint, word } from '../codec/schema.ts';
 import { liveness } from './heartbeat.ts';
 
 /** SWIM gossip among storage nodes. It tracks reachability and never affects ownership. */
@@ -13,5 +13,3 @@ export const swim = struct({
   reached: bool,
   updates: list(struct({ name: nodeName, status: liveness, incarnation: varint }), 16),
 });
-
-export type SwimWire = Infer<typeof swim>;

@@ -1,4 +1,4 @@
-import { id, type Infer, struct } from '../codec/schema.ts';
+import { id, struct } from '../codec/schema.ts';
 
 /**
  * Precedes a traced message in a frame and names its span (W3C Trace Context; both ids as bytes). Hosts add
@@ -8,5 +8,3 @@ export const traced = struct({
   traceId: id(16),
   spanId: id(8),
 });
-
-export type Traced = Infer<typeof traced>;

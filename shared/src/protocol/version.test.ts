@@ -167,7 +167,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '2f9145c10773bd662f0df32d7a52485a988415a9a758e52bced6d2843cf8e8bc',
+      'd0aa5eabbbb9e5e686c98dffef1ba55db17b515e2beca5b6fe812ba431e1a3ab',
     );
   });
 
