@@ -15,53 +15,56 @@ export interface Mutant {
   readonly and?: { readonly file: string; readonly from: string; readonly to: string };
 }
 
-const HOST = 'shared/src/host/host.ts';
-const RECEIVED = 'shared/src/host/replay-window.ts';
-const KEY_STATE = 'shared/src/causality/key-state.ts';
-const HISTORY = 'shared/src/causality/history.ts';
-const CONTEXT = 'shared/src/causality/context.ts';
-const REPLICA = 'storage/src/core/replica/replica.ts';
-const REPLICA_REQUESTS = 'storage/src/core/replica/replica-requests.ts';
-const REPLICAS = 'storage/src/core/replica/replicas.ts';
-const NODE = 'storage/src/core/node.ts';
-const LEDGER = 'storage/src/core/hints/hint-ledger.ts';
-const CHOICE = 'storage/src/core/paxos/topology-paxos.ts';
-const EXCHANGE = 'storage/src/core/hints/hint-exchange.ts';
-const TREES = 'storage/src/core/anti-entropy/trees.ts';
-const PLACES = 'storage/src/core/transfer/positions.ts';
-const WALK = 'storage/src/core/anti-entropy/merkle-exchange.ts';
-const REPAIRS = 'storage/src/core/scrub/repairs.ts';
-const ANTI_ENTROPY = 'storage/src/core/anti-entropy/anti-entropy.ts';
-const REFILL = 'storage/src/core/refill/refill.ts';
-const SUCCESSION = 'storage/src/core/reconfiguration/reconfiguration.ts';
-const MOVES = 'storage/src/core/reconfiguration/move-progress.ts';
-const SOURCES = 'storage/src/core/refill/sources.ts';
-const CLEARING = 'storage/src/core/refill/throttled-scan.ts';
-const OWN_HINTS = 'storage/src/core/hints/own-hints.ts';
-const LEFTOVERS = 'storage/src/core/refill/range-cleanup.ts';
-const REAPER = 'storage/src/core/reaping/reaper.ts';
-const MEMORY = 'storage/src/core/reaping/round-record.ts';
-const FOLDS = 'storage/src/core/reaping/pruner.ts';
-const EXPIRY = 'shared/src/causality/expiry.ts';
-const FOLD = 'shared/src/causality/prune.ts';
-const RESTORED_ROWS = 'storage/src/core/refill/restored-rows.ts';
-const COPIES = 'coordinator/src/core/write/copies.ts';
-const WRITE = 'coordinator/src/core/write/write.ts';
-const PLACEMENT = 'coordinator/src/core/write/placement.ts';
-const MINTED = 'coordinator/src/core/write/minted.ts';
+const NODE_VIEW = 'coordinator/src/core/cluster/node-view.ts';
+const LISTING = 'coordinator/src/core/list/listing.ts';
+const READ_REPAIR = 'coordinator/src/core/read/read-repair.ts';
 const READ = 'coordinator/src/core/read/read.ts';
 const REPLIES = 'coordinator/src/core/read/replies.ts';
-const READ_REPAIR = 'coordinator/src/core/read/read-repair.ts';
-const QUORUM = 'coordinator/src/core/request/quorum.ts';
-const LISTING = 'coordinator/src/core/list/listing.ts';
-const REQUESTS = 'coordinator/src/core/request/requests.ts';
 const PRECONDITION = 'coordinator/src/core/request/precondition.ts';
-const CLOSED = 'shared/src/causality/superseded-ids.ts';
-const COMPARISON = 'storage/src/core/reaping/comparison.ts';
-const NODE_VIEW = 'coordinator/src/core/cluster/node-view.ts';
+const QUORUM = 'coordinator/src/core/request/quorum.ts';
+const REQUESTS = 'coordinator/src/core/request/requests.ts';
+const COPIES = 'coordinator/src/core/write/copies.ts';
+const MINTED = 'coordinator/src/core/write/minted.ts';
+const PAGES = 'shared/src/protocol/pages.ts';
+const PLACEMENT = 'coordinator/src/core/write/placement.ts';
+const WRITE = 'coordinator/src/core/write/write.ts';
 const BUCKETS = 'coordinator/src/service/buckets/buckets.ts';
 const LAST_WRITE = 'coordinator/src/service/buckets/last-write.ts';
 const OBJECT_REQUESTS = 'coordinator/src/service/object-requests.ts';
+const CONTEXT = 'shared/src/causality/context.ts';
+const EXPIRY = 'shared/src/causality/expiry.ts';
+const HISTORY = 'shared/src/causality/history.ts';
+const KEY_STATE = 'shared/src/causality/key-state.ts';
+const PRUNE = 'shared/src/causality/prune.ts';
+const SUPERSEDED_IDS = 'shared/src/causality/superseded-ids.ts';
+const HOST = 'shared/src/host/host.ts';
+const REPLAY_WINDOW = 'shared/src/host/replay-window.ts';
+const ANTI_ENTROPY = 'storage/src/core/anti-entropy/anti-entropy.ts';
+const MERKLE_EXCHANGE = 'storage/src/core/anti-entropy/merkle-exchange.ts';
+const TREES = 'storage/src/core/anti-entropy/trees.ts';
+const COMPONENTS = 'storage/src/core/components.ts';
+const HINT_EXCHANGE = 'storage/src/core/hints/hint-exchange.ts';
+const HINT_LEDGER = 'storage/src/core/hints/hint-ledger.ts';
+const OWN_HINTS = 'storage/src/core/hints/own-hints.ts';
+const TOPOLOGY_PAXOS = 'storage/src/core/paxos/topology-paxos.ts';
+const COMPARISON = 'storage/src/core/reaping/comparison.ts';
+const PRUNER = 'storage/src/core/reaping/pruner.ts';
+const REAPER = 'storage/src/core/reaping/reaper.ts';
+const ROUND_RECORD = 'storage/src/core/reaping/round-record.ts';
+const MOVE_PROGRESS = 'storage/src/core/reconfiguration/move-progress.ts';
+const RECONFIGURATION = 'storage/src/core/reconfiguration/reconfiguration.ts';
+const RANGE_CLEANUP = 'storage/src/core/refill/range-cleanup.ts';
+const REFILL_SERVER = 'storage/src/core/refill/refill-server.ts';
+const REFILL = 'storage/src/core/refill/refill.ts';
+const RESTORED_ROWS = 'storage/src/core/refill/restored-rows.ts';
+const SOURCES = 'storage/src/core/refill/sources.ts';
+const THROTTLED_SCAN = 'storage/src/core/refill/throttled-scan.ts';
+const REPLICA_REQUESTS = 'storage/src/core/replica/replica-requests.ts';
+const REPLICA = 'storage/src/core/replica/replica.ts';
+const REPLICAS = 'storage/src/core/replica/replicas.ts';
+const ROUTES = 'storage/src/core/routes.ts';
+const REPAIRS = 'storage/src/core/scrub/repairs.ts';
+const POSITIONS = 'storage/src/core/transfer/positions.ts';
 
 export const MUTANTS: readonly Mutant[] = [
   // ---- the host ----
@@ -69,31 +72,28 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'ack-before-commit',
     breaks: 'rule 20: effects are sent before the commit is durable',
     file: HOST,
-    from: `      this.options.transaction?.commit(batch.length);
-    } catch (error) {`,
-    to: `      this.perform(effects.splice(0), now);
-      this.options.transaction?.commit(batch.length);
-    } catch (error) {`,
+    from: 'this.options.transaction?.commit(events.length);\n    } catch (error) {',
+    to: 'this.perform(effects.splice(0), now);\n      this.options.transaction?.commit(events.length);\n    } catch (error) {',
   },
   {
     name: 'duplicates-handled',
     breaks: 'rule 14: a duplicated frame is handled twice',
-    file: RECEIVED,
-    from: '    return (before & bit) === 0;',
-    to: '    return true;',
+    file: REPLAY_WINDOW,
+    from: 'return (before & bit) === 0;',
+    to: 'return true;',
   },
   {
     name: 'late-frames-handled',
     breaks: 'rule 15: a request is served after its deadline',
     file: REPLICA_REQUESTS,
-    from: "    if (leftMs < 0 || leftMs > TIMEOUT_MS_MAX + CLOCK_ERROR_MS) return 'expired';",
+    from: "if (leftMs < 0 || leftMs > TIMEOUT_MS_MAX + CLOCK_ERROR_MS) return 'expired';",
     to: '',
   },
   {
     name: 'other-life-answers',
     breaks: 'rule 15: a node serves a request that was sent to another boot',
     file: REPLICA_REQUESTS,
-    from: "    if (from.toBoot !== this.options.boot) return 'wrong_boot';",
+    from: "if (from.toBoot !== this.options.boot) return 'wrong_boot';",
     to: '',
   },
   // ---- key states ----
@@ -101,89 +101,92 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'dead-writes-live-again',
     breaks: 'rule 1: a superseded write survives a merge if either side has it',
     file: KEY_STATE,
-    from: '      return { died: true, doubleDots };',
-    to: '      return { died: false, doubleDots };',
+    from: 'return { died: true, doubleDots };',
+    to: 'return { died: false, doubleDots };',
   },
   {
     name: 'concurrent-tombstone-dropped',
     breaks: 'rule 1: a merge drops a tombstone that is concurrent with a value',
     file: KEY_STATE,
-    from: '  const closed = unionOfSorted(alreadyClosed, closing);',
-    to: '  const closed = unionOfSorted(alreadyClosed, closing);\n  if (siblings.some((s) => !s.deleted)) siblings.splice(0, Infinity, ...siblings.filter((s) => !s.deleted));',
+    from: 'const supersededIds = unionOfSorted(alreadySuperseded, newlySuperseded);',
+    to: 'const supersededIds = unionOfSorted(alreadySuperseded, newlySuperseded);\n  if (siblings.some((s) => !s.deleted)) siblings.splice(0, Infinity, ...siblings.filter((s) => !s.deleted));',
   },
   {
     name: 'last-writer-wins',
     breaks: 'design principle 2: one of two concurrent writes is dropped',
     file: KEY_STATE,
-    from: '  const closed = unionOfSorted(alreadyClosed, closing);',
-    to: '  const closed = unionOfSorted(alreadyClosed, closing);\n  siblings.sort((x, y) => y.writtenAtMs - x.writtenAtMs).splice(1);',
+    from: 'const supersededIds = unionOfSorted(alreadySuperseded, newlySuperseded);',
+    to: 'const supersededIds = unionOfSorted(alreadySuperseded, newlySuperseded);\n  siblings.sort((x, y) => y.writtenAtMs - x.writtenAtMs).splice(1);',
   },
   {
     name: 'closed-writes-forgotten',
     breaks: 'rule 2: a duplicate attempt brings a superseded write back',
     file: KEY_STATE,
-    from: '      if (!wasClosed && !sole.has(sibling.writeId)) closing.push(sibling.writeId);',
+    from: 'if (!wasSuperseded && !singleAttempt.has(sibling.writeId)) newlySuperseded.push(sibling.writeId);',
     to: '',
-    and: { file: CONTEXT, from: '    closed: closedBy(context, sibling.writeId),', to: '    closed: [],' },
+    and: {
+      file: CONTEXT,
+      from: 'supersededIds: idsSupersededBy(context, sibling.writeId),',
+      to: 'supersededIds: [],',
+    },
   },
   {
     name: 'one-dot-of-a-twin-kept',
     breaks: 'rule 2: a write that was led twice keeps only one of its dots',
     file: KEY_STATE,
-    from: '  return dots.length === kept.dots.length ? kept : { ...kept, dots };',
-    to: '  return kept;',
+    from: 'return dots.length === kept.dots.length ? kept : { ...kept, dots };',
+    to: 'return kept;',
   },
   {
     name: 'gaps-are-filled',
     breaks: 'design principle 4: a history with dot 7 also claims dots 1 to 6',
     file: HISTORY,
-    from: '    if (dot.counter < (ranges[i] as number)) return false;',
+    from: 'if (dot.counter < (ranges[i] as number)) return false;',
     to: '',
   },
   {
     name: 'history-is-a-vector',
     breaks: 'design principle 4: the union of two histories covers the gap between them',
     file: HISTORY,
-    from: '    if (end > 0 && first <= (merged[end] as number) + 1) {',
-    to: '    if (end > 0) {',
+    from: 'if (end > 0 && first <= (merged[end] as number) + 1) {',
+    to: 'if (end > 0) {',
   },
   {
     name: 'put-context-covers-all',
     breaks: 'design principle 4: the context of a put covers writes that its client never saw',
     file: MINTED,
-    from: '        : contextWith(sent, write.writeId, dots, isSole);',
-    to: '        : contextWith({ ...sent, history: this.state?.history ?? sent.history }, write.writeId, dots, isSole);',
+    from: ': contextWith(sent, write.writeId, dots, isSingleAttempt);',
+    to: ': contextWith({ ...sent, history: this.state?.history ?? sent.history }, write.writeId, dots, isSingleAttempt);',
   },
   {
     name: 'lead-tells-its-history',
     breaks:
       'design principle 4: the delta sent to other replicas claims dots beyond the write and its context',
     file: MINTED,
-    from: '    return delta(this.context, sibling);',
-    to: `    const spread = this.dots.map((dot) => ({ ...dot, counter: dot.counter + 1 }));
-    return delta(this.context, { ...sibling, dots: [...this.dots, ...spread] });`,
+    from: 'return delta(this.context, sibling);',
+    to: 'const spread = this.dots.map((dot) => ({ ...dot, counter: dot.counter + 1 }));\n    return delta(this.context, { ...sibling, dots: [...this.dots, ...spread] });',
   },
   {
     name: 'context-forgets-its-write',
     breaks: 'design principle 4: the context of a put does not cover the put itself',
     file: MINTED,
-    from: '        : contextWith(sent, write.writeId, dots, isSole);',
-    to: '        : sent;',
+    from: ': contextWith(sent, write.writeId, dots, isSingleAttempt);',
+    to: ': sent;',
   },
   // ---- one replica ----
   {
     name: 'serial-reused',
     breaks: 'design principle 3: a row that was lost reuses its old actor',
     file: REPLICA,
-    from: '  const serial = minter.serial + 1;',
-    to: '  const serial = 1;',
+    from: 'const serial = minter.serial + 1;',
+    to: 'const serial = 1;',
   },
   {
     name: 'actor-outlives-its-life',
     breaks: 'design principle 3: a restarted node keeps using the actor of its previous boot',
     file: REPLICA,
-    from: '    isActorOf(own.actor, minter.node, minter.boot) &&\n    lastCounter(state',
-    to: '    lastCounter(state',
+    from: 'isActorOf(own.actor, minter.node, minter.boot) &&\n    lastCounter(state',
+    to: 'lastCounter(state',
   },
   {
     name: 'birth-without-boot',
@@ -196,180 +199,179 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'twin-mints-again',
     breaks: 'rule 22: a lead that already has the write mints another dot for it',
     file: REPLICA,
-    from: "    return { kind: 'led', outcome: 'held', dots, writtenAtMs, ttlSeconds, serial, doubleDots: 0 };",
-    to: '    void dots;\n    void writtenAtMs;\n    void ttlSeconds;',
+    from: "return { kind: 'led', outcome: 'held', dots, writtenAtMs, ttlSeconds, serial, doubleDots: 0 };",
+    to: 'void dots;\n    void writtenAtMs;\n    void ttlSeconds;',
   },
   {
     name: 'closed-write-led-again',
     breaks: 'rule 22: a retry of a superseded write brings it back',
     file: REPLICA,
-    from: '  if (isAmong(state.closed, writeId)) {',
-    to: '  if (isAmong(state.closed, `${writeId}x`)) {',
+    from: 'if (isAmong(state.supersededIds, writeId)) {',
+    to: 'if (isAmong(state.supersededIds, `${writeId}x`)) {',
   },
   {
     name: 'corrupt-row-is-absent',
     breaks: 'I14: a corrupt row is treated as absent',
     file: REPLICAS,
-    from: "    return lookup.kind === 'corrupt' ? 'corrupt' : decodeRow(lookup.value);",
-    to: "    return lookup.kind === 'corrupt' ? undefined : decodeRow(lookup.value);",
+    from: "return lookup.kind === 'corrupt' ? 'corrupt' : decodeRow(lookup.value);",
+    to: "return lookup.kind === 'corrupt' ? undefined : decodeRow(lookup.value);",
   },
   {
     name: 'suspect-row-vouches',
     breaks: 'I14: the replacement of a corrupt row is authoritative at once',
     file: REPLICA,
-    from: "  if (before !== 'corrupt' && since === undefined) return undefined;",
-    to: '  if (since === undefined) return undefined;',
+    from: "if (before !== 'corrupt' && since === undefined) return undefined;",
+    to: 'if (since === undefined) return undefined;',
   },
   {
     name: 'lead-without-merge',
     breaks: 'design principle 2: a lead replaces its siblings with the new write',
     file: REPLICA,
-    from: 'merge(state, delta(context, sibling), sole);',
-    to: 'merge({ ...emptyState, history: state.history }, delta(context, sibling), sole);',
+    from: 'merge(state, delta(context, sibling), singleAttempt);',
+    to: 'merge({ ...emptyState, history: state.history }, delta(context, sibling), singleAttempt);',
   },
   {
     name: 'merge-replaces',
     breaks: 'design principle 2: a replica replaces its state with the incoming one',
     file: REPLICA,
-    from: '  const merged = merge(state, incoming, allSole);',
-    to: '  const merged = merge(incoming, incoming, allSole);\n  void state;',
+    from: 'const merged = merge(state, incoming, singleAttemptIds);',
+    to: 'const merged = merge(incoming, incoming, singleAttemptIds);\n  void state;',
   },
   {
     name: 'merged-but-not-stored',
     breaks: 'design principle 1: a merge is acknowledged but not stored',
     file: REPLICAS,
-    from: '    if (result.row !== undefined) this.write(turn, isOwner, at, before, result.row);\n    alarm',
-    to: '    if (result.row !== undefined && before === undefined) this.write(turn, isOwner, at, before, result.row);\n    alarm',
+    from: 'if (result.row !== undefined) this.write(step, isWriteReplica, at, before, result.row);\n    alarmOnDoubleDots',
+    to: 'if (result.row !== undefined && before === undefined) this.write(step, isWriteReplica, at, before, result.row);\n    alarmOnDoubleDots',
   },
   // ---- hints ----
   {
     name: 'hint-discharged-unseen',
     breaks: 'rule 6: a hint is deleted although it changed after it was sent',
-    file: LEDGER,
-    from: '    if (row.digest !== digest) return;\n    if (this.isOwedTo',
-    to: '    void digest;\n    if (this.isOwedTo',
+    file: HINT_LEDGER,
+    from: 'if (row.digest !== digest) return;\n    if (this.isFor',
+    to: 'void digest;\n    if (this.isFor',
   },
   {
     name: 'hint-gone-when-sent',
     breaks: 'rule 6: a hint is deleted before its owner has acknowledged it',
-    file: EXCHANGE,
-    from: "          turn.effects.push(toPeer(from, { kind: 'hintPage', id: message.id, ...page }));",
-    to: `          turn.effects.push(toPeer(from, { kind: 'hintPage', id: message.id, ...page }));
-          for (const { key, digest } of page.entries) this.hints?.discharge(from, key, digest);`,
+    file: HINT_EXCHANGE,
+    from: "step.effects.push(toPeer(from, { kind: 'hintPage', id: message.id, ...page }));",
+    to: "step.effects.push(toPeer(from, { kind: 'hintPage', id: message.id, ...page }));\n          for (const { key, digest } of page.entries) this.hints?.markDelivered(from, key, digest);",
   },
   {
     name: 'hint-acked-unmerged',
     breaks: 'rule 6: a page of hints is acknowledged without being merged',
-    file: EXCHANGE,
-    from: '    const taken = this.replicas.takeStates(turn, from, page.entries);',
-    to: '    const taken = page.entries.map((entry) => ({ entry }));',
+    file: HINT_EXCHANGE,
+    from: 'const merged = this.replicas.mergeFromPeer(step, from, page.entries);',
+    to: 'const merged = page.entries.map((entry) => ({ entry }));',
   },
   {
     name: 'hint-for-the-last-write-only',
     breaks: 'rule 5: a hint forgets its earlier target slots',
     file: REPLICA,
-    from: '    owed: (row?.owed ?? 0) | owed,',
-    to: '    owed,',
+    from: 'hintSlots: (row?.hintSlots ?? 0) | hintSlots,',
+    to: 'hintSlots,',
   },
   {
     name: 'hints-never-offered',
     breaks: 'rule 6: an owner never learns that a hint is held for it',
-    file: EXCHANGE,
-    from: "    turn.effects.push(toPeer(target, { kind: 'hintOffer', keys }));",
+    file: HINT_EXCHANGE,
+    from: "step.effects.push(toPeer(target, { kind: 'hintOffer', keys }));",
     to: '',
   },
   {
     name: 'no-hint-taken',
     breaks: 'rule 5: a fallback acknowledges a write without storing a hint',
     file: REPLICAS,
-    from: "      assert(this.hints !== undefined, 'a ready node has a hint ledger');\n      this.hints.put(at, before, row);",
-    to: "      assert(this.hints !== undefined, 'a ready node has a hint ledger');",
+    from: "assert(this.hints !== undefined, 'a ready node has a hint ledger');\n      this.hints.put(at, before, row);",
+    to: "assert(this.hints !== undefined, 'a ready node has a hint ledger');",
   },
   {
     name: 'full-fallback-acks',
     breaks: 'rule 6: a full fallback acknowledges a write that it does not store',
     file: REPLICA_REQUESTS,
-    from: "before, result.row)) {\n      refuse(turn, from, message, 'busy');\n      return;\n    }\n    this.replicas.mutations++;\n    this.replicas.keep",
-    to: "before, result.row)) {\n      turn.effects.push(send(addressOf(from), { kind: 'merged', id: message.id }));\n      return;\n    }\n    this.replicas.mutations++;\n    this.replicas.keep",
+    from: "before, result.row)) {\n      refuse(step, from, message, 'busy');\n      return;\n    }\n    this.replicas.mutations++;\n    this.replicas.storeMerged",
+    to: "before, result.row)) {\n      step.effects.push(send(addressOf(from), { kind: 'mergeReply', id: message.id }));\n      return;\n    }\n    this.replicas.mutations++;\n    this.replicas.storeMerged",
   },
   // ---- quorums ----
   {
     name: 'one-fewer-for-w',
     breaks: 'design principle 1: a write is acknowledged with W - 1 copies',
     file: QUORUM,
-    from: '  return verdict(w, pw, sloppy, tally);',
-    to: '  return verdict(Math.max(1, w - 1), pw, sloppy, tally);',
+    from: 'return verdict(w, pw, sloppy, tally);',
+    to: 'return verdict(Math.max(1, w - 1), pw, sloppy, tally);',
   },
   {
     name: 'one-fewer-for-r',
     breaks: 'I6: a read is answered by R - 1 replicas',
     file: QUORUM,
-    from: '  return verdict(r, pr, sloppy, tally);',
-    to: '  return verdict(Math.max(1, r - 1), pr, sloppy, tally);',
+    from: 'return verdict(r, pr, sloppy, tally);',
+    to: 'return verdict(Math.max(1, r - 1), pr, sloppy, tally);',
   },
   {
     name: 'fallbacks-count-as-owners',
     breaks: 'I6: a strict quorum counts fallbacks',
     file: QUORUM,
-    from: '  const got = tally.owners + (sloppy ? tally.others : 0);',
-    to: '  const got = tally.owners + tally.others;',
+    from: 'const got = tally.owners + (sloppy ? tally.others : 0);',
+    to: 'const got = tally.owners + tally.others;',
   },
   {
     name: 'pw-ignored',
     breaks: 'I6: PW and PR are ignored',
     file: QUORUM,
-    from: '  return got >= any && tally.owners >= owners ? MET : PENDING;',
-    to: '  return got >= any ? MET : PENDING;',
+    from: 'return got >= any && tally.owners >= owners ? MET : PENDING;',
+    to: 'return got >= any ? MET : PENDING;',
   },
   {
     name: 'counted-by-node',
     breaks: 'I6: an owner and its fallback count as two copies',
     file: COPIES,
-    from: '  return tally;',
-    to: "  for (const { isHint, status } of copies) if (isHint && status === 'acked') tally.others++;\n  return tally;",
+    from: 'return tally;',
+    to: "for (const { isHint, status } of copies) if (isHint && status === 'acked') tally.others++;\n  return tally;",
   },
   {
     name: 'sent-is-acked',
     breaks: 'design principle 1: a copy counts as soon as it is sent',
     file: WRITE,
-    from: "    target.status = 'open';\n    target.sentMs = desk.nowMs;\n    target.unacked.clear();",
-    to: "    target.status = 'acked';\n    target.sentMs = desk.nowMs;\n    target.unacked.clear();",
+    from: "target.status = 'open';\n    target.sentMs = env.nowMs;\n    target.unacked.clear();",
+    to: "target.status = 'acked';\n    target.sentMs = env.nowMs;\n    target.unacked.clear();",
   },
   {
     name: 'silence-is-refusal',
     breaks: 'I12: a write whose lead did not reply gets outcome "none"',
     file: WRITE,
-    from: "    return this.options.found === undefined && this.attempts.every(isUndone) ? 'none' : 'unknown';",
-    to: "    return 'none';",
+    from: "return this.options.found === undefined && this.attempts.every(hadNoEffect) ? 'none' : 'unknown';",
+    to: "return 'none';",
   },
   {
     name: 'no-stand-in',
     breaks: 'I12: no fallback is used for a dead owner',
     file: PLACEMENT,
-    from: '    if (next === undefined) return undefined;',
-    to: '    if (next === undefined || slot >= 0) return undefined;',
+    from: 'if (next === undefined) return undefined;',
+    to: 'if (next === undefined || slot >= 0) return undefined;',
   },
   {
     name: 'twin-is-another-write',
     breaks: 'design principle 5: every attempt is a separate write',
     file: WRITE,
-    from: '        writeId: write.writeId,\n        keyed',
-    to: '        writeId: this.attempts.length === 0 ? write.writeId : `${write.writeId.slice(0, 15)}!`,\n        keyed',
+    from: 'writeId: write.writeId,\n        keyed',
+    to: 'writeId: this.attempts.length === 0 ? write.writeId : `${write.writeId.slice(0, 15)}!`,\n        keyed',
   },
   {
     name: 'sole-though-led-twice',
     breaks: 'rule 2: a write that may have a duplicate attempt is marked single-attempt',
     file: WRITE,
-    from: "      const isOnlyMint = this.attempts.length === 1 && !attempt.mayBeDone && reply.outcome === 'minted';",
-    to: "      const isOnlyMint = reply.outcome === 'minted';",
+    from: "const isOnlyMint = this.attempts.length === 1 && !attempt.possiblyDone && reply.outcome === 'minted';",
+    to: "const isOnlyMint = reply.outcome === 'minted';",
   },
   // ---- reads ----
   {
     name: 'absent-without-owners',
     breaks: 'rule 7: "not found" is returned without R owners',
     file: READ,
-    from: '      if (owners < quorum.r) {',
-    to: '      if (owners < 0) {',
+    from: 'if (owners < quorum.r) {',
+    to: 'if (owners < 0) {',
   },
   {
     name: 'pr-ignored',
@@ -382,161 +384,161 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'strangers-vouch',
     breaks: 'rule 7: a node that is not an owner and has no hint counts towards the read quorum',
     file: REPLIES,
-    from: "      vouches: what !== 'suspect' && (as === 'owner' ? contact.isOwner : as === 'holder'),",
-    to: "      vouches: what !== 'suspect',",
+    from: "isAuthoritative: content !== 'suspect' && (role === 'owner' ? contact.isOwner : role === 'holder'),",
+    to: "isAuthoritative: content !== 'suspect',",
   },
   {
     name: 'suspects-vouch',
     breaks: 'I14: a suspect row counts towards the read quorum',
     file: REPLIES,
-    from: "      vouches: what !== 'suspect' && (",
-    to: "      vouches: what === 'suspect' || (",
+    from: "isAuthoritative: content !== 'suspect' && (",
+    to: "isAuthoritative: content === 'suspect' || (",
   },
   {
     name: 'first-state-wins',
     breaks: 'I6: a read returns the state of one replica instead of the merge',
     file: REPLIES,
-    from: '    for (const state of states.slice(1)) merged = merge(merged, state, this.sole).state;',
-    to: '    merged = states.at(-1) ?? merged;',
+    from: 'for (const state of states.slice(1)) merged = merge(merged, state, this.singleAttempt).state;',
+    to: 'merged = states.at(-1) ?? merged;',
   },
   {
     name: 'digests-by-length',
     breaks: 'I3: a read treats states with different digests as equal',
     file: REPLIES,
-    from: '      if (reply?.vouches === true && reply.state !== undefined) known.add(reply.digest);\n    return known;',
-    to: "      if (reply?.vouches === true && reply.state !== undefined) known.add(reply.digest);\n    return { has: (digest: string) => known.size > 0 && digest !== '' } as unknown as ReadonlySet<string>;",
+    from: 'if (reply?.isAuthoritative === true && reply.state !== undefined) known.add(reply.digest);\n    return known;',
+    to: "if (reply?.isAuthoritative === true && reply.state !== undefined) known.add(reply.digest);\n    return { has: (digest: string) => known.size > 0 && digest !== '' } as unknown as ReadonlySet<string>;",
   },
   {
     name: 'session-forgotten',
     breaks: 'I5: a read may be older than the context that its client sent',
     file: READ,
-    from: '    if (atLeast !== undefined && !isAtLeast(state, atLeast) && !this.isForgotten(desk, atLeast)) {',
-    to: '    if (atLeast === undefined && state === undefined) {',
+    from: 'if (atLeast !== undefined && !isAtLeast(state, atLeast) && !this.isReaped(env, atLeast)) {',
+    to: 'if (atLeast === undefined && state === undefined) {',
   },
   {
     name: 'no-read-repair',
     breaks: 'I3: a read does not repair a stale owner',
     file: READ_REPAIR,
-    from: '  if (digests.size <= 1 && !hasSuspect && !hasHolder) return undefined;',
-    to: '  if (digests.size >= 0) return undefined;',
+    from: 'if (digests.size <= 1 && !hasSuspect && !hasHolder) return undefined;',
+    to: 'if (digests.size >= 0) return undefined;',
   },
   {
     name: 'heals-at-once',
     breaks: 'I14: any read makes a suspect row authoritative',
     file: READ_REPAIR,
-    from: 'inTime && !isMoving && replies.haveAllShown(node);',
+    from: 'inTime && !isMoving && replies.haveOtherOwnersSentState(node);',
     to: 'inTime && !isMoving;',
   },
   {
     name: 'heals-without-waiting',
     breaks: 'I14: a suspect row becomes authoritative while its earlier acknowledgements may still count',
     file: REPLICA,
-    from: 'othersReadMs !== undefined && othersReadMs > since.monoMs + HEALABLE_MS;',
+    from: 'othersReadMs !== undefined && othersReadMs > since.monoMs + IN_FLIGHT_MS_MAX;',
     to: 'othersReadMs !== undefined;',
   },
   {
     name: 'read-context-covers-less',
     breaks: 'I4: the context of a read omits an actor, so superseded values remain as siblings',
     file: READ,
-    from: 'const context = { ...contextOf(state, this.replies.sole), epoch',
-    to: 'const context = { ...contextOf({ ...state, history: { actors: state.history.actors.slice(1), ranges: state.history.ranges.slice(1) } }, this.replies.sole), epoch',
+    from: 'const context = { ...contextOf(state, this.replies.singleAttempt), epoch',
+    to: 'const context = { ...contextOf({ ...state, history: { actors: state.history.actors.slice(1), ranges: state.history.ranges.slice(1) } }, this.replies.singleAttempt), epoch',
   },
   {
     name: 'parts-of-two-answers',
     breaks: 'rule 3: parts of two different replies from one node are joined',
-    file: REPLIES,
-    from: 'if (requestId !== contact.partsAnswer || found.part',
-    to: 'if (found.part',
+    file: PAGES,
+    from: 'if (response !== this.response || count !== this.count) this.received.clear();',
+    to: '',
   },
   // ---- the coordinator ----
   {
     name: 'repeat-checks-again',
     breaks: 'rule 17: a retry fails its condition because of its own first attempt',
     file: REQUESTS,
-    from: '    if (knows(reading.state, request.write.writeId)) {',
-    to: '    if (knows(reading.state, `${request.write.writeId}x`)) {',
+    from: 'if (knowsWrite(read.state, request.write.writeId)) {',
+    to: 'if (knowsWrite(read.state, `${request.write.writeId}x`)) {',
   },
   {
     name: 'conditions-always-hold',
     breaks: 'rule 17: a condition is not checked',
     file: PRECONDITION,
-    from: '  return holds ? undefined :',
-    to: '  return holds || !holds ? undefined :',
+    from: 'return holds ? undefined :',
+    to: 'return holds || !holds ? undefined :',
   },
   {
     name: 'delete-covers-nothing',
     breaks: 'rule 17: a conditional write does not supersede the values that it checked',
     file: REQUESTS,
-    from: '      this.write(request, request.context ?? reading.context, deadlineMs);',
-    to: '      this.write(request, request.context ?? emptyContext, deadlineMs);',
+    from: 'this.write(request, request.context ?? read.context, deadlineMs);',
+    to: 'this.write(request, request.context ?? emptyContext, deadlineMs);',
   },
   {
     name: 'context-covers-its-future',
     breaks: 'design principle 4: a context covers dots that were never issued',
     file: CONTEXT,
-    from: '  const own = historyOf(dots);',
-    to: '  const own = historyOf(dots.flatMap((dot) => [dot, { ...dot, counter: dot.counter + 1 }]));',
+    from: 'const own = historyOf(dots);',
+    to: 'const own = historyOf(dots.flatMap((dot) => [dot, { ...dot, counter: dot.counter + 1 }]));',
   },
   // ---- anti-entropy ----
   {
     name: 'tree-misses-writes',
     breaks: 'I3: writing a row does not update the Merkle tree',
     file: TREES,
-    from: '    this.toggle(at.prefix, xor(was, is));',
+    from: 'this.toggle(at.prefix, xor(oldHash, newHash));',
     to: '',
   },
   {
     name: 'tree-keeps-what-was',
     breaks: 'I3: the old hash of a row stays in the Merkle tree beside the new one',
     file: TREES,
-    from: '    this.toggle(at.prefix, xor(was, is));',
-    to: '    this.toggle(at.prefix, is);',
+    from: 'this.toggle(at.prefix, xor(oldHash, newHash));',
+    to: 'this.toggle(at.prefix, newHash);',
   },
   {
     name: 'tree-counts-twice',
     breaks: 'I3: a row written ahead of the scan that builds the tree is counted twice',
     file: TREES,
-    from: '    return this.built !== undefined && isUpTo(at, this.built);',
-    to: '    return true;',
+    from: 'return this.built !== undefined && isUpTo(at, this.built);',
+    to: 'return true;',
   },
   {
     name: 'saved-trees-stay',
     breaks: 'I3: Merkle trees saved at a clean stop are trusted after a later crash',
     file: TREES,
-    from: '    this.store.writeMeta(RECORD, new Uint8Array(0));',
+    from: 'this.store.writeMeta(RECORD, new Uint8Array(0));',
     to: '',
   },
   {
     name: 'replaced-rows-uncounted',
     breaks: 'I3: the old hash of a corrupt row stays in the tree beside its replacement',
     file: TREES,
-    from: '    if (this.isCounted(at)) this.recount(rangeOf(at.prefix, TREE_DEPTH, this.vnodes));',
+    from: 'if (this.isCounted(at)) this.recount(rangeOf(at.prefix, TREE_DEPTH, this.vnodes));',
     to: '',
   },
   {
     name: 'rows-that-differ-stay',
     breaks: 'I3: anti-entropy sends only missing rows, not those that differ',
-    file: WALK,
-    from: '      if (has?.hash === shortHash(hash)) continue;',
-    to: '      if (has !== undefined) continue;',
+    file: MERKLE_EXCHANGE,
+    from: 'if (peerRow?.hash === shortHash(hash)) continue;',
+    to: 'if (peerRow !== undefined) continue;',
   },
   {
     name: 'last-place-skipped',
     breaks: 'I3: the last row of each page is never sent',
-    file: PLACES,
-    from: 'return { places: placesIn(entries), reached: end };',
-    to: 'return { places: placesIn(entries).slice(0, -1), reached: end };',
+    file: POSITIONS,
+    from: 'return { positions: groupByPosition(entries), reached: end };',
+    to: 'return { positions: groupByPosition(entries).slice(0, -1), reached: end };',
   },
   {
     name: 'no-scrub',
     breaks: 'I14: a corrupt row that no client reads is never repaired',
     file: ANTI_ENTROPY,
+    from: 'const { suspects, vanished, unindexed } = scrub.runSlice(scrubRowsPerSecond, step.now);',
+    to: 'const [suspects, vanished, unindexed] = [[] as number[], 0, [] as never[]];',
     // Otherwise anti-entropy would find the corrupt row when it rehashes its leaf.
-    from: 'const { suspects, vanished, unnamed } = scrub.step(scrubRowsPerSecond, turn.now);',
-    to: 'const [suspects, vanished, unnamed] = [[scrub, scrubRowsPerSecond].slice(2), 0, [scrub].slice(1)];',
     and: {
       file: ANTI_ENTROPY,
-      from: '    for (const entry of entries) if (isSuspect(entry)) this.found(entry.at.prefix, turn.now.monoMs);',
+      from: 'for (const entry of entries) if (isSuspect(entry)) this.onCorruptRow(entry.at.prefix, step.now.monoMs);',
       to: '',
     },
   },
@@ -544,14 +546,14 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'heals-by-one',
     breaks: 'I14: a suspect row becomes authoritative after a response from only one other owner',
     file: REPAIRS,
-    from: '    return repair.waiting.size === 0;',
-    to: '    return true;',
+    from: 'return repair.waiting.size === 0;',
+    to: 'return true;',
   },
   {
     name: 'gives-up-at-once',
     breaks: 'I14: a corrupt row that no other owner has is declared lost while a write may be in flight',
     file: REPLICAS,
-    from: '    if (askedMs <= lostMs + HEALABLE_MS) return lostMs;',
+    from: 'if (requestedMs <= lostMs + IN_FLIGHT_MS_MAX) return lostMs;',
     to: '',
   },
   // ---- refills and topology ----
@@ -559,95 +561,86 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'refilling-vouches',
     breaks: 'rule 13: a node with an empty disk is authoritative during its refill',
     file: REPLICAS,
-    from: '    const isRead = ring.isOwner(vnode, name) && !this.isRefilling;',
-    to: '    const isRead = ring.isOwner(vnode, name);',
+    from: 'const isAuthoritative = ring.isOwner(vnode, name) && !this.isRefilling;',
+    to: 'const isAuthoritative = ring.isOwner(vnode, name);',
   },
   {
     name: 'refilled-by-one',
     breaks: 'rule 13: a refill copies from only one other owner',
     file: SOURCES,
-    from: 'return ring.keepers(vnode).filter((keeper) => keeper !== name);',
-    to: 'return ring.keepers(vnode).filter((keeper) => keeper !== name).slice(0, 1);',
+    from: 'return ring.writeReplicas(vnode).filter((replica) => replica !== name);',
+    to: 'return ring.writeReplicas(vnode).filter((replica) => replica !== name).slice(0, 1);',
   },
   {
     name: 'refill-skips-a-stretch',
     breaks: 'rule 13: a refill treats a partial response as covering the whole range',
     file: REFILL,
-    from: '    source.first = reached;',
-    to: '    source.first = open.end;',
+    from: 'source.first = reached;',
+    to: 'source.first = open.end;',
     and: { file: REFILL, from: 'if (reached >= source.end)', to: 'if (open.end >= source.end)' },
   },
   {
     name: 'refill-forgets-rows-that-differ',
     breaks: 'rule 13: a refill sends only missing rows, not those that differ',
-    file: 'storage/src/core/refill/refill-server.ts',
-    from: '    if (have.get(prefix) === shortHash(hash)) continue;',
-    to: '    if (have.has(prefix)) continue;',
+    file: REFILL_SERVER,
+    from: 'if (have.get(prefix) === shortHash(hash)) continue;',
+    to: 'if (have.has(prefix)) continue;',
   },
   {
     name: 'disk-not-checked',
     breaks: 'rule 11: a node is a member by its name alone, whatever disk it has',
-    file: NODE,
-    from: '    return this.ring?.member(this.options.name)?.disk === this.store.disk;',
-    to: '    return this.ring?.member(this.options.name) !== undefined;',
-    and: {
-      file: SUCCESSION,
-      from: '    return this.self?.disk === this.options.store.disk;',
-      to: '    return this.self !== undefined;',
-    },
+    file: COMPONENTS,
+    from: 'const self = entry?.disk === store.disk ? entry : undefined;',
+    to: 'const self = entry;',
   },
   {
     name: 'epoch-ignored',
     breaks: 'rule 11: a request sent under another topology is served',
     file: REPLICA_REQUESTS,
-    from: "    if (!this.topologies.isShared(turn, from)) return 'wrong_epoch';\n    if (!this.readiness",
-    to: '    if (!this.readiness',
+    from: "if (!this.topologies.isShared(step, from)) return 'wrong_epoch';\n    if (!this.readiness",
+    to: 'if (!this.readiness',
   },
   // ---- moves ----
   {
     name: 'half-a-slot-counts',
     breaks: 'rule 10: a moving slot counts when only one of its nodes has the write',
     file: COPIES,
-    from: "  const second = bestOf(slot, 'second', copies);",
-    to: '  const second = owner;',
+    from: "const transition = bestOf(slot, 'transition', copies);",
+    to: 'const transition = owner;',
   },
   {
     name: 'seconds-not-written',
     breaks: 'rule 10: transition replicas get no writes while they are being filled',
     file: WRITE,
-    from: "    this.choose(desk, preferences.seconds, 'second');",
+    from: "this.addTargets(env, preferences.transitionReplicas, 'transition');",
     to: '',
-    and: {
-      file: COPIES,
-      from: '  if (!isMoving) return owner;',
-      to: '  return owner;',
-    },
+    and: { file: COPIES, from: 'if (!isMoving) return owner;', to: 'if (slot >= 0) return owner;' },
   },
   {
     name: 'owners-to-be-vouch',
     breaks: 'rule 10: a transition replica serves reads before it is filled',
     file: REPLICAS,
-    from: '    const isRead = ring.isOwner(vnode, name) && !this.isRefilling;',
-    to: '    const isRead = !this.isRefilling;',
+    from: 'const isAuthoritative = ring.isOwner(vnode, name) && !this.isRefilling;',
+    to: 'const isAuthoritative = !this.isRefilling;',
     and: {
       file: READ,
-      from: '    this.replies.owners = owners;',
-      to: '    this.replies.owners = owners.map((name, slot) => seconds[slot] ?? name);',
+      from: 'this.replies.owners = owners;',
+      to: 'this.replies.owners = owners.map((name, slot) => transitionReplicas[slot] ?? name);',
     },
   },
   {
     name: 'switched-to-unfilled',
     breaks: 'rule 10: reads switch to new owners before they are filled',
-    file: SUCCESSION,
-    from: 'const isFilled = refill?.isDone !== false &&',
-    to: "const isFilled = (this.self?.state !== 'refilling' || refill?.isDone !== false) &&",
+    file: RECONFIGURATION,
+    from: 'const isFilled = refillClient.isDone &&',
+    to: "const isFilled = (self.state !== 'refilling' || refillClient.isDone) &&",
   },
   {
     name: 'one-is-enough-to-go-on',
     breaks: 'rule 10: a move advances when one member is ready instead of all',
-    file: MOVES,
-    from: "    if (!topology.members.every((of) => of.state !== 'refilling' && isReady(of.name))) return undefined;",
-    to: '    if (!topology.members.some((of) => isReady(of.name))) return undefined;',
+    file: MOVE_PROGRESS,
+    from: "if (!topology.members.every((each) => each.state !== 'refilling' && isReady(each.name))) return undefined;",
+    to: 'if (!topology.members.some((each) => isReady(each.name))) return undefined;',
   },
   {
     name: 'filled-from-one',
@@ -661,75 +654,75 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'filled-from-nobody',
     breaks: 'rule 10: a new owner is not filled and has only the new writes',
     file: SOURCES,
-    from: "  return phase === 'filling' ? ",
-    to: '  return phase === undefined ? ',
+    from: "return phase === 'filling' ?",
+    to: 'return phase === undefined ?',
   },
   {
     name: 'dropped-while-written',
     breaks: 'rule 10: an old owner drops its rows while it still takes writes',
-    file: LEFTOVERS,
+    file: RANGE_CLEANUP,
     from: '(vnode) => ring.slotOf(vnode, name) < 0',
     to: '(vnode) => !ring.isOwner(vnode, name)',
   },
   {
     name: 'dropped-by-mistake',
     breaks: 'I10: rows of the next vnode are dropped too',
-    file: CLEARING,
+    file: THROTTLED_SCAN,
     from: 'prefixesOf(wholeVnode(vnode), this.ring.vnodes)',
     to: 'prefixesOf(wholeVnode((vnode + 1) % this.ring.vnodes), this.ring.vnodes)',
   },
   {
     name: 'hint-goes-with-one-half',
     breaks: 'rule 6: a hint for a moving slot is deleted when only one of its two nodes has it',
-    file: LEDGER,
-    from: '[owners[slot], seconds[slot]].filter',
+    file: HINT_LEDGER,
+    from: '[owners[slot], transitionReplicas[slot]].filter',
     to: '[owners[slot]].filter',
   },
   {
     name: 'hints-left-behind',
     breaks: 'rule 6: a node leaves with undelivered hints',
-    file: SUCCESSION,
-    from: "(this.self?.state !== 'leaving' || hints.held === 0)",
-    to: 'true',
+    file: RECONFIGURATION,
+    from: ' || wouldStrandHints',
+    to: '',
   },
   {
     name: 'hints-of-new-owners-ignored',
     breaks: 'rule 10: a move ends while a new owner also holds a hint, so two copies are on one disk',
-    file: LEDGER,
-    from: 'return this.tally.places.some(isSecondCopy);',
+    file: HINT_LEDGER,
+    from: 'return this.tally.slotIds.some(isSecondCopy);',
     to: 'return isSecondCopy === undefined;',
   },
   {
     name: 'old-plans-are-chosen',
     breaks: 'rule 11: a member that is back is replaced by a proposal made while it was down',
-    file: CHOICE,
+    file: TOPOLOGY_PAXOS,
     from: 'if (nowMs - this.plannedMs > PLAN_MS) this.giveUpPlan();',
     to: 'void nowMs;',
   },
   {
     name: 'hints-for-seconds-ignored',
     breaks: 'rule 10: reads switch to new owners while hints for them are undelivered',
-    file: SUCCESSION,
-    from: '!hints.holdsUpMove &&',
+    file: RECONFIGURATION,
+    from: 'hints.blocksMove(self.name) || ',
     to: '',
   },
   {
     name: 'own-hints-taken-for-delivered',
     breaks: 'rule 6: a node drops its hints for a slot that it now owns without merging them',
     file: OWN_HINTS,
-    from: 'const taken = this.replicas.takeStates(turn, this.name, parts);',
-    to: 'const taken = parts;',
+    from: 'const merged = this.replicas.mergeFromPeer(step, this.name, parts);',
+    to: 'const merged = parts;',
   },
   {
     name: 'leavers-asked-for-ever',
     breaks: 'I14: the repair of a corrupt row waits forever for a former owner',
     file: ANTI_ENTROPY,
-    from: '    this.repairs.askAnew();',
+    from: 'this.repairs.restartRequests();',
     to: '',
     and: {
       file: ANTI_ENTROPY,
-      from: 'if (others.length === 0) this.heal(',
-      to: 'if (othersOf(prefix)?.length === 0) this.heal(',
+      from: 'if (others.length === 0) this.completeRepair(',
+      to: 'if (othersOf(prefix)?.length === 0) this.completeRepair(',
     },
   },
   // ---- reap rounds ----
@@ -737,7 +730,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'reaped-beside-hints',
     breaks: 'rule 8: a superseded write is pruned while a hint still has it',
     file: COMPARISON,
-    from: 'hinted.has(vnode) || ',
+    from: 'hinted.has(vnode) ||',
     to: '',
   },
   {
@@ -751,57 +744,57 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'reaped-before-all-have-told',
     breaks: 'rule 8: a reap round ends without the reports of members that are down',
     file: REAPER,
-    from: '    if (topology.members.some(({ name }) => !this.told.has(name))) return undefined;',
+    from: 'if (topology.members.some(({ name }) => !this.reports.has(name))) return undefined;',
     to: '',
   },
   {
     name: 'reaped-while-written',
     breaks: 'rule 8: a row is pruned although it was written after the round began',
-    file: FOLDS,
-    from: 'if (changedIn < cut) return',
+    file: PRUNER,
+    from: 'if (changedIn < reapEpoch) return',
     to: 'if (changedIn > 0) return',
   },
   {
     name: 'sent-on-behind-a-round',
     breaks: 'rule 8: a coordinator sends a state that it read before a reap round after that round',
     file: WRITE,
-    from: 'if (this.minted.state !== undefined && this.readIn < desk.ring.fence) this.forget();',
+    from: 'if (this.minted.state !== undefined && this.readEpoch < env.ring.fence) this.discardMintedState();',
     to: '',
   },
   {
     name: 'repeats-forgotten-at-once',
     breaks: 'rule 8: a write id is pruned in the first round, so a prompt retry is not recognised',
-    file: FOLD,
-    from: 'folded === undefined || !isAmong(folded.closed, writeId)',
+    file: PRUNE,
+    from: 'pruned === undefined || !isAmong(pruned.agedIds, writeId)',
     to: 'writeId === undefined',
   },
   {
     name: 'deletions-stay',
     breaks: 'rule 8: a deleted key is never reaped',
-    file: FOLD,
-    from: '  if (isStill && siblings.every(({ deleted }) => deleted)) return undefined;',
-    to: '  void isStill;',
+    file: PRUNE,
+    from: 'if (isUnchanged && siblings.every(({ deleted }) => deleted)) return undefined;',
+    to: 'void isUnchanged;',
   },
   {
     name: 'values-reaped',
     breaks: 'rule 8: a live value is reaped if it has not changed since the previous round',
-    file: FOLD,
-    from: '  if (isStill && siblings.every(({ deleted }) => deleted)) return undefined;',
-    to: '  if (isStill) return undefined;',
+    file: PRUNE,
+    from: 'if (isUnchanged && siblings.every(({ deleted }) => deleted)) return undefined;',
+    to: 'if (isUnchanged) return undefined;',
   },
   // ---- key listing ----
   {
     name: 'listing-hurries',
     breaks: 'listing: a page omits keys that only a slower owner has',
     file: LISTING,
-    from: 'if (first === undefined || this.isBefore(first)) {',
+    from: 'if (first === undefined || this.isAnySourceBefore(first)) {',
     to: 'if (first === undefined) {',
   },
   {
     name: 'deleted-keys-listed',
     breaks: 'listing: a page includes deleted keys',
     file: LISTING,
-    from: "return first.lives === 'no' || hasExpired",
+    from: "return first.isLive === 'no' || hasExpired",
     to: 'return hasExpired',
   },
   // ---- expiry ----
@@ -816,15 +809,15 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'reaped-before-it-expires',
     breaks: 'rule 21: a reap round removes values that have not expired yet',
     file: REAPER,
-    from: 'reaped: { atMs, expiredMs, cuts }',
-    to: 'reaped: { atMs, expiredMs: Number.MAX_SAFE_INTEGER, cuts }',
+    from: 'reaped: { atMs, expiredMs, epochs }',
+    to: 'reaped: { atMs, expiredMs: Number.MAX_SAFE_INTEGER, epochs }',
   },
   {
     name: 'expired-stay',
     breaks: 'rule 21: an expired value is never reaped',
-    file: FOLD,
-    from: '(hasExpired(each, expiredMs) ? deletionOf(each) : each)',
-    to: '(each.deleted ? deletionOf(each) : each)',
+    file: PRUNE,
+    from: 'hasExpired(sibling, expiredMs) ? deletionOf(sibling) : sibling',
+    to: 'sibling.deleted ? deletionOf(sibling) : sibling',
   },
   {
     name: 'hints-for-others-not-owned',
@@ -837,7 +830,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'backup-brings-back',
     breaks: 'rule 8: a restored backup brings back values that were deleted and reaped',
     file: RESTORED_ROWS,
-    from: 'origin.epoch < ring.cutOf(vnode) &&',
+    from: 'origin.epoch < ring.reapEpochOf(vnode) &&',
     to: 'vnode < 0 &&',
   },
   {
@@ -845,39 +838,39 @@ export const MUTANTS: readonly Mutant[] = [
     breaks:
       'rule 8: a backup made after the last round is dropped as outdated, with a write that only it has',
     file: RESTORED_ROWS,
-    from: 'origin.epoch < ring.cutOf(vnode) &&',
-    to: '0 < ring.cutOf(vnode) &&',
+    from: 'origin.epoch < ring.reapEpochOf(vnode) &&',
+    to: '0 < ring.reapEpochOf(vnode) &&',
   },
   {
     name: 'unsorted-backups-are-told',
     breaks: 'rule 8: restored rows are sent to other nodes before the outdated ones are removed',
-    file: NODE,
-    from: 'if (this.succession.isClosed && isAboutRows(message)) return;',
-    to: '',
+    file: ROUTES,
+    from: '(node) => !node.hasOutdatedRows;',
+    to: '() => true;',
   },
   {
     name: 'cut-logs-vouch',
     breaks: 'I6: an owner with a truncated WAL counts towards read quorums',
     file: REPLICAS,
-    from: 'return this.mayLack || this.ring?.member',
+    from: 'return this.mayHaveLostCommits || this.ring?.member',
     to: 'return this.ring?.member',
   },
   {
     name: 'old-copies-stay',
     breaks: 'rule 8: a node keeps using a reattached disk from before a reap round',
-    file: MEMORY,
-    from: 'if (ring.lastCut > known)',
+    file: ROUND_RECORD,
+    from: 'if (ring.lastReapEpoch > known)',
     to: 'if (known < 0)',
   },
   {
     name: 'one-fallback-for-two-owners',
     breaks: 'I6: one fallback for two owners counts as two copies',
     file: PLACEMENT,
-    from: '(name) => this.of(name) === undefined && desk.node(name).isWritable(desk.nowMs),',
-    to: "(name) => !this.targets.some((t) => t.node === name && (!t.isHint || t.status === 'failed')) && desk.node(name).isWritable(desk.nowMs),",
+    from: '(name) => this.targetOf(name) === undefined && env.node(name).isWritable(env.nowMs),',
+    to: "(name) => !this.targets.some((t) => t.node === name && (!t.isHint || t.status === 'failed')) && env.node(name).isWritable(env.nowMs),",
     and: {
       file: WRITE,
-      from: 'const target = this.placement.of(node);\n    if (target === undefined || !target.unacked.delete(requestId) || target.unacked.size > 0) return;\n    this.acked(node);',
+      from: 'const target = this.placement.targetOf(node);\n    if (target === undefined || !target.unacked.delete(requestId) || target.unacked.size > 0) return;\n    this.markAcked(node);',
       to: "const target = this.placement.targets.find((t) => t.node === node && t.unacked.has(requestId));\n    if (target === undefined || !target.unacked.delete(requestId) || target.unacked.size > 0) return;\n    target.status = 'acked';",
     },
   },
@@ -885,34 +878,34 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'repairs-whom-it-needed',
     breaks: 'I3: read repair reaches only the replicas that replied before the quorum was met',
     file: READ,
-    from: 'if (this.replies.isRepairAwaited && desk.nowMs < this.options.deadlineMs) {',
-    to: 'if (desk.nowMs < 0) {',
+    from: 'if (this.replies.isRepairAwaited && env.nowMs < this.options.deadlineMs) {',
+    to: 'if (env.nowMs < 0) {',
   },
   {
     name: 'busy-key-forgets-at-once',
     breaks: 'rule 8: a row that was written during a round loses all its superseded ids',
-    file: FOLD,
-    from: 'state.closed.filter((id) => !isAmong(old, id))',
-    to: 'state.closed.filter((id) => !isAmong(all, id))',
+    file: PRUNE,
+    from: 'state.supersededIds.filter((id) => !isAmong(old, id))',
+    to: 'state.supersededIds.filter((id) => !isAmong(all, id))',
   },
   {
     name: 'busy-on-one-owner-is-enough',
     breaks: 'rule 8: a round ignores a row that only some owners have written since it began',
     file: COMPARISON,
-    from: '    return new Set(roots).size === 1 ?',
-    to: '    return new Set(roots).size === 1 || owners.some(({ rows }) => rows.size > 0) ?',
+    from: 'return new Set(roots).size === 1 ?',
+    to: 'return new Set(roots).size === 1 || owners.some(({ rows }) => rows.size > 0) ?',
   },
   {
     name: 'run-spans-a-gap',
     breaks: "rule 2: a writer's higher sequence number supersedes a lower one that is still live",
-    file: CLOSED,
+    file: SUPERSEDED_IDS,
     from: 'run.last < above.first - 1',
     to: 'run.last < 0',
   },
   {
     name: 'runs-close-nothing',
     breaks: "rule 2: a duplicate attempt brings a writer's older write back",
-    file: CLOSED,
+    file: SUPERSEDED_IDS,
     from: '(isRun(other) && covers(runOf(other)))',
     to: 'false',
   },
@@ -920,15 +913,15 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'passed-sequence-is-led',
     breaks: 'rule 2: a retry with a lower sequence number is written again',
     file: REPLICA,
-    from: '  if (highest < sequenceOf(writeId)) return undefined;',
-    to: '  if (highest !== sequenceOf(writeId)) return undefined;',
-    and: { file: CLOSED, from: '(isRun(other) && covers(runOf(other)))', to: 'false' },
+    from: 'if (highest < sequenceOf(writeId)) return undefined;',
+    to: 'if (highest !== sequenceOf(writeId)) return undefined;',
+    and: { file: SUPERSEDED_IDS, from: '(isRun(other) && covers(runOf(other)))', to: 'false' },
   },
   {
     name: 'twinned-write-is-settled',
     breaks: 'rule 1: the id of a write that two leads accepted is forgotten',
     file: REQUESTS,
-    from: 'operation.mayHaveTwin && !write.keyed',
+    from: 'operation.mayHaveDuplicateAttempt && !write.keyed',
     to: 'false',
   },
   {
@@ -936,8 +929,8 @@ export const MUTANTS: readonly Mutant[] = [
     breaks:
       'rule 1: a context that omits superseded ids is not marked as truncated, so any replica leads a put with it',
     file: CONTEXT,
-    from: '  return cut === true || writes.length',
-    to: '  return writes.length',
+    from: 'return truncated === true || writes.length',
+    to: 'return writes.length',
     and: {
       file: CONTEXT,
       from: 'export const PAST_BYTES_MAX = 640;',
@@ -948,8 +941,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'purges-what-will-expire',
     breaks: 'rule 21: a write removes values that have not expired yet',
     file: REPLICA,
-    from: '  const nowMs = expiryTime(state, hinting);',
-    to: '  const nowMs = expiryTime(state, hinting) + 60_000;',
+    from: 'const nowMs = expiryTime(state, hinting);',
+    to: 'const nowMs = expiryTime(state, hinting) + 60_000;',
   },
   {
     name: 'expired-values-count',
@@ -960,29 +953,29 @@ export const MUTANTS: readonly Mutant[] = [
     and: {
       file: REPLICA,
       from: 'if (oldest === undefined || expired.length === 0) return state;',
-      to: 'return state;',
+      to: 'if (oldest === undefined || expired.length >= 0) return state;',
     },
   },
   {
     name: 'delay-is-skew',
     breaks: 'rule 21: a delayed heartbeat is mistaken for clock skew',
     file: NODE_VIEW,
-    from: 'pulse.wallMs - pulse.monoMs + clock.best.offsetMs',
-    to: 'pulse.wallMs - pulse.sentMs',
+    from: 'lastReport.wallMs - lastReport.monoMs + clock.best.offsetMs',
+    to: 'lastReport.wallMs - lastReport.sentMs',
   },
   {
     name: 'lww-trusts-its-clock',
     breaks: 'lww: a write with an earlier timestamp loses to one that was acknowledged before it',
     file: LAST_WRITE,
-    from: '  if (aheadMs <= 0) return write;',
-    to: '  return write;',
+    from: 'if (aheadMs <= 0) return write;',
+    to: 'if (aheadMs <= Infinity) return write;',
   },
   {
     name: 'lww-context-needs-no-read',
     breaks: 'lww: a write with an old context does not read first',
     file: OBJECT_REQUESTS,
-    from: "(sent !== undefined || (method === 'PUT' && condition === undefined))",
-    to: "sent === undefined && method === 'PUT' && condition === undefined",
+    from: "(clientContext !== undefined || (method === 'PUT' && condition === undefined))",
+    to: "clientContext === undefined && method === 'PUT' && condition === undefined",
   },
   {
     name: 'lww-first-write-wins',
@@ -995,7 +988,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'bucket-ttl-ignored',
     breaks: 'rule 23: a put does not get the TTL of its bucket',
     file: OBJECT_REQUESTS,
-    from: 'ttlSeconds ?? write.presetTtlSeconds ?? 0',
+    from: 'ttlSeconds ?? write.defaultTtlSeconds ?? 0',
     to: 'ttlSeconds ?? 0',
   },
   {
@@ -1005,6 +998,6 @@ export const MUTANTS: readonly Mutant[] = [
     file: BUCKETS,
     from: 'const REFRESH_MS = 2_000;',
     to: 'const REFRESH_MS = 60_000;',
-    and: { file: BUCKETS, from: 'monotonicMs() - this.sureMs > STALE_MS', to: 'false' },
+    and: { file: BUCKETS, from: 'monotonicMs() - this.lastMajorityReadMs > STALE_MS', to: 'false' },
   },
 ];
