@@ -5,7 +5,6 @@ import type { KeyState, Sibling, WriteId } from '@circlet/shared/causality/key-s
 import { digestOf, encodeState } from '@circlet/shared/causality/state-codec.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
-import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { NO_DIGEST, NO_STATE } from '@circlet/shared/protocol/replica.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
@@ -16,6 +15,7 @@ import type {
   OutgoingRequest,
   Reply,
   RequestFailure,
+  StateReply,
 } from '../src/core/rpc/operation.ts';
 import { NodeView } from '../src/core/cluster/node-view.ts';
 import { nodeReport } from './node-report.ts';
@@ -160,7 +160,7 @@ export class ScriptedEnv implements OperationEnv {
     );
   }
 
-  replyToLead(operation: Operation, node: string, fields: Partial<MessageOf<'leadReply'>> = {}): void {
+  replyToLead(operation: Operation, node: string, fields: Partial<StateReply<'leadReply'>> = {}): void {
     const { id } = this.lastRequest(node, 'lead');
     const defaults = {
       outcome: 'minted' as const,
@@ -188,7 +188,7 @@ export class ScriptedEnv implements OperationEnv {
     operation: Operation,
     node: string,
     state: KeyState | undefined,
-    fields: Partial<MessageOf<'readReply'>> = {},
+    fields: Partial<StateReply<'readReply'>> = {},
   ): void {
     const { id, request } = this.lastRequest(node, 'read');
     const wantsState = request.kind === 'read' && request.want === 'state';

@@ -1,6 +1,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import { historyOf } from '@circlet/shared/causality/history.ts';
 import type { KeyState, Sibling } from '@circlet/shared/causality/key-state.ts';
+import { partsOf } from '@circlet/shared/causality/parts.ts';
 import { decodeState, encodeState } from '@circlet/shared/causality/state-codec.ts';
 import { EVERY_STORAGE } from '@circlet/shared/host/machine.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
@@ -304,6 +305,41 @@ describe('routing of replies', () => {
     expect(rig.responses.get(id)).toBeUndefined();
     rig.receive('a', { kind: 'hintOffer', keys: 3 });
     expect(rig.logEvents).toContain('unexpected_message');
+  });
+
+  // @rule 3
+  it('a reply in parts counts once one boot has sent them all, in any order', () => {
+    const rig = Rig.up();
+    const id = rig.request({ ...get, quorum: { ...QUORUM, r: 1 } });
+    const large = stateWith(...['A', 'B', 'C'].map((letter, i) => sibling(letter, 'a', i + 1, 400_000)));
+    const parts = partsOf(large, 500_000).map((part) => encodeState(part.state));
+    const reply = {
+      id: rig.lastTo('a', 'read').id,
+      digest: NO_DIGEST,
+      singleAttempt: '',
+      contextEpoch: 1,
+      hintHolders: [],
+      parts: 3,
+    };
+    const deliver = (part: number, boot: string) =>
+      rig.receive(
+        'a',
+        {
+          kind: 'readReply',
+          role: 'owner',
+          content: 'state',
+          ...reply,
+          part,
+          state: parts[part] ?? NO_STATE,
+        },
+        { boot },
+      );
+
+    deliver(0, 'earlier');
+    for (const part of [2, 1, 2]) deliver(part, 'boot-a');
+    expect(rig.responses.get(id)).toBeUndefined();
+    deliver(0, 'boot-a');
+    expect(rig.responses.get(id)).toMatchObject({ kind: 'read', read: { state: large } });
   });
 
   it('a reply that cannot be decoded is logged and does not count', () => {

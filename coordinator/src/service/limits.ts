@@ -1,8 +1,4 @@
-import {
-  BATCH_BYTES_MAX,
-  BATCH_OPERATIONS_MAX,
-  VALUE_BYTES_MAX,
-} from '@circlet/shared/src/protocol/limits.ts';
+import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 
 /** Configurable limits of the HTTP API. The wire protocol's own limits are in `shared/src/protocol/limits.ts`. */
 export interface HttpLimits {

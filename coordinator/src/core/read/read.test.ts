@@ -343,30 +343,10 @@ describe('states in parts', () => {
   const large = stateWith(...['A', 'B', 'C'].map((letter, i) => sibling(letter, 'a', i + 1, 400_000)));
   const parts = partsOf(large, 500_000).map((part) => encodeState(part.state));
 
-  const deliver = (read: ScriptedRead, order: readonly number[]) => {
-    for (const part of order) {
-      read.env.replyToRead(read.operation, 'a', large, {
-        part,
-        parts: parts.length,
-        state: parts[part] ?? NO_STATE,
-      });
-    }
-  };
-
-  it('a read assembles a state when its last part arrives', () => {
+  it('a read assembles a state from the parts of a reply', () => {
     const read = begin({ r: 1 });
     expect(parts).toHaveLength(3);
-    deliver(read, [0, 1]);
-    expect(answers(read)).toEqual([]);
-    deliver(read, [2]);
-    expect(answers(read)).toEqual(['ABC']);
-  });
-
-  it('a read ignores a state with a missing part, and starts over at the next first part', () => {
-    const read = begin({ r: 1 });
-    deliver(read, [0, 2, 1]);
-    expect(answers(read)).toEqual([]);
-    deliver(read, [0, 1, 2]);
+    read.env.replyToRead(read.operation, 'a', large, { stateParts: parts });
     expect(answers(read)).toEqual(['ABC']);
   });
 });

@@ -122,13 +122,12 @@ export class ReadOperation implements Operation {
     this.begin(env);
   }
 
-  onReply(env: OperationEnv, node: string, requestId: number, reply: Reply): void {
+  onReply(env: OperationEnv, node: string, _requestId: number, reply: Reply): void {
     const contact = this.replies.contactOf(node);
     if (reply.kind === 'oversize') this.onOversize(env, reply.bytes);
     if (contact === undefined || reply.kind !== 'readReply') return;
     // An estimate: all parts are about the same size.
     this.stateBytes = Math.max(this.stateBytes, reply.state.length * reply.parts);
-    if (!this.replies.addPart(contact, requestId, reply)) return;
     if (settle(contact) === 'late') this.lateReplyMs = env.nowMs;
     this.replies.recordReply(contact, reply);
     for (const holder of reply.hintHolders) this.hintHolders.add(holder);

@@ -1,9 +1,9 @@
 import { emptyState, type KeyState, merge, type WriteId } from '@circlet/shared/causality/key-state.ts';
 import { assemble } from '@circlet/shared/causality/parts.ts';
 import { type SingleAttemptMask, idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
-import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import { type ReadReply, NO_DIGEST } from '@circlet/shared/protocol/replica.ts';
 import type { Tally } from '../request/quorum.ts';
+import { type StateReply, statePartsOf } from '../rpc/operation.ts';
 
 /** One node that a read has contacted. */
 export interface Contact {
@@ -18,12 +18,6 @@ export interface Contact {
   failed: boolean;
   wasRetried: boolean;
   reply: ReplicaReply | undefined;
-  /**
-   * The state parts received so far, all for one request: two replies may describe two different states (rule
-   * 3).
-   */
-  parts: KeyState[];
-  partsRequestId: number;
 }
 
 interface ReplicaReply {
@@ -45,7 +39,7 @@ export class Replies {
   owners: readonly string[] = [];
   /** In the order of first contact. There are so few that scanning them is faster than building a map. */
   contacts: Contact[] = [];
-  /** Writes that any replica has reported as single-attempt (rule 2). */
+  /** Writes that any replica has reported as single-attempt (rule 1). */
   readonly singleAttempt = new Set<WriteId>();
 
   contactOf(node: string): Contact | undefined {
@@ -66,8 +60,6 @@ export class Replies {
         failed: false,
         wasRetried: false,
         reply: undefined,
-        parts: [],
-        partsRequestId: 0,
       };
       this.contacts.push(contact);
     }
@@ -76,24 +68,10 @@ export class Replies {
     contact.sentMs = nowMs;
   }
 
-  /** Adds one message of a reply, and returns false while parts of the state are still missing. */
-  addPart(contact: Contact, requestId: number, reply: ReadReply): boolean {
-    if (reply.state.length === 0) return true;
-    if (reply.part === 0) {
-      contact.parts = [];
-      contact.partsRequestId = requestId;
-    }
-    if (requestId !== contact.partsRequestId || reply.part !== contact.parts.length) return false;
-    const part = decodeState(reply.state);
-    if (reply.parts === 1) this.addSingleAttemptFlags(part, reply.singleAttempt);
-    contact.parts.push(part);
-    return contact.parts.length === reply.parts;
-  }
-
-  recordReply(
-    contact: Contact,
-    { content, digest, singleAttempt, role, contextEpoch, state }: ReadReply,
-  ): void {
+  recordReply(contact: Contact, reply: StateReply<'readReply'>): void {
+    const { content, digest, singleAttempt, role, contextEpoch } = reply;
+    const parts = statePartsOf(reply);
+    if (parts.length === 1) this.addSingleAttemptFlags(parts[0] as KeyState, singleAttempt);
     // A digest that arrives after the node's state adds nothing.
     if (contact.reply?.state !== undefined && content !== 'state') return;
     contact.reply = {
@@ -103,7 +81,7 @@ export class Replies {
       isAuthoritative: content !== 'suspect' && (role === 'owner' ? contact.isOwner : role === 'holder'),
       isHolder: role === 'holder',
       contextEpoch,
-      state: state.length > 0 ? assemble(contact.parts) : undefined,
+      state: parts.length > 0 ? assemble(parts) : undefined,
     };
   }
 

@@ -1,3 +1,5 @@
+import type { KeyState } from '@circlet/shared/causality/key-state.ts';
+import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { List } from '@circlet/shared/protocol/listing.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
@@ -37,10 +39,23 @@ export type OutgoingRequest =
   | ({ readonly kind: 'read' } & Omit<Read, 'id' | 'deadlineMs'>)
   | ({ readonly kind: 'list' } & Omit<List, 'id' | 'deadlineMs'>);
 
+/** A reply that can carry a state. If the state came in several messages, `stateParts` has them all. */
+export type StateReply<Kind extends 'leadReply' | 'readReply'> = MessageOf<Kind> & {
+  readonly stateParts?: readonly Uint8Array[];
+};
+
+/** Decodes the parts of a reply's state. Returns none if it carries no state. */
+export function statePartsOf({
+  state,
+  stateParts,
+}: StateReply<'leadReply'> | StateReply<'readReply'>): readonly KeyState[] {
+  return state.length === 0 ? [] : (stateParts ?? [state]).map((part) => decodeState(part));
+}
+
 export type Reply =
-  | MessageOf<'leadReply'>
+  | StateReply<'leadReply'>
   | MessageOf<'mergeReply'>
-  | MessageOf<'readReply'>
+  | StateReply<'readReply'>
   | MessageOf<'oversize'>
   | MessageOf<'listReply'>;
 

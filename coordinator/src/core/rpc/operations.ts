@@ -2,6 +2,7 @@ import { must } from '@circlet/shared/assert.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
+import { PageAssembler } from '@circlet/shared/protocol/pages.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { OperationReport, SentRequest, OperationEvent, OperationSubject } from './report.ts';
@@ -21,8 +22,8 @@ interface OutstandingRequest extends SentRequest {
   readonly knownAs: number;
   /** This is the one retry after a refusal for a wrong boot, clock or epoch. */
   readonly isRetry: boolean;
-  /** The boot that sent the first part of the reply. */
-  replyBoot: string | undefined;
+  /** The parts received so far of a reply in several messages. */
+  parts: PageAssembler<Uint8Array> | undefined;
   /** The lead has reported that the row is heavy (`protocol/allowance.ts`). */
   isHeavy: boolean;
 }
@@ -170,7 +171,7 @@ export class Operations implements OperationEnv {
       sentMs,
       isRetry,
       knownAs,
-      replyBoot: undefined,
+      parts: undefined,
       isHeavy: false,
       repliedMs: undefined,
       outcome: undefined,
@@ -199,18 +200,13 @@ export class Operations implements OperationEnv {
       }
       if (!sent.isHeavy && this.largeKeys.isHeavy(key)) this.largeKeys.forget(key);
     }
-    const hasParts = message.kind === 'leadReply' || message.kind === 'readReply';
-    if (hasParts && message.parts > 1) {
-      // A duplicated request may reach two boots of the node, whose parts belong to two different states.
-      if (message.part === 0) sent.replyBoot = from.boot;
-      else if (sent.replyBoot !== from.boot) return;
-    }
-    const isLast = !hasParts || message.part === message.parts - 1;
-    if (isLast) this.complete(sent, message);
+    const reply = joinParts(sent, from.boot, message);
+    if (reply === undefined) return;
+    this.complete(sent, reply);
     const view = this.node(from.name);
     const { kind } = sent.request;
     if (kind !== 'list') (kind === 'read' ? view.reads : view.writes).add(this.nowMs - sent.sentMs);
-    sent.operation.onReply(this, from.name, sent.knownAs, message);
+    sent.operation.onReply(this, from.name, sent.knownAs, reply);
   }
 
   onRefused(from: FrameHeader, { id, reason, monoMs }: MessageOf<'refused'>): void {
@@ -340,3 +336,16 @@ export const TRACED_LATE_MS = 10_000;
 
 type WithoutKind<S> = S extends OperationEvent ? Omit<S, 'kind'> : never;
 type TraceEvent = WithoutKind<OperationEvent>;
+
+/**
+ * Returns the reply once all its parts have arrived. Each boot of a node answers a request once, because the host
+ * drops duplicate frames, so the boot identifies the state to which a part belongs (rule 3).
+ */
+function joinParts(sent: OutstandingRequest, boot: string, message: Reply): Reply | undefined {
+  if (!('parts' in message) || message.parts <= 1) return message;
+  sent.parts ??= new PageAssembler();
+  if (!sent.parts.add(boot, message.part, message.parts, message.state)) return undefined;
+  const reply = { ...message, stateParts: sent.parts.contents };
+  sent.parts = undefined;
+  return reply;
+}

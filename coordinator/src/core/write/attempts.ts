@@ -1,7 +1,5 @@
 import type { Dot } from '@circlet/shared/causality/dot.ts';
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
-import { decodeState } from '@circlet/shared/causality/state-codec.ts';
-import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { RequestFailure } from '../rpc/operation.ts';
 
 /**
@@ -33,13 +31,11 @@ export interface Attempt {
    * superseded it.
    */
   dots: readonly Dot[];
-  /** The parts of the lead's state received so far, if its reply carries the state. */
-  parts: KeyState[];
 }
 
 export function newAttempt(node: string, requestId: number, sentMs: number): Attempt {
   const initial = { wasSilent: false, possiblyDone: false, failure: undefined, dots: [] };
-  return { node, requestId, sentMs, status: 'open', ...initial, parts: [] };
+  return { node, requestId, sentMs, status: 'open', ...initial };
 }
 
 export function markNoReply(attempt: Attempt, status: 'silent' | 'past'): void {
@@ -58,25 +54,11 @@ export function hadNoEffect({ status, wasSilent, possiblyDone, failure }: Attemp
 }
 
 /**
- * Adds one part of a lead's state, and returns true if it was the last. A lead sends its state when the
- * write's context is truncated, or when the write is already superseded there, because the superseding state
- * must then reach W copies instead (rule 22).
- * Parts are collected per attempt. If the parts of two leads were mixed, a sibling that only one lead holds
- * would look superseded.
- */
-export function addPart(attempt: Attempt, { part, parts, state }: MessageOf<'leadReply'>): boolean {
-  if (part === 0) attempt.parts = [];
-  if (part !== attempt.parts.length) return false;
-  attempt.parts.push(decodeState(state));
-  return attempt.parts.length === parts;
-}
-
-/**
  * Returns the dots of the sibling that superseded the write at its lead, or none if there are several
  * siblings. A single sibling has superseded everything before it. One of several may be concurrent with the
  * write, so a node that has seen it may never have seen the write.
  */
-export function dotsOfSuccessor({ parts }: Attempt): readonly Dot[] {
+export function dotsOfSuccessor(parts: readonly KeyState[]): readonly Dot[] {
   const [successor, ...others] = parts.flatMap(({ siblings }) => siblings);
   return successor === undefined || others.length > 0 ? [] : successor.dots;
 }

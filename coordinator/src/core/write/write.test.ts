@@ -1,5 +1,5 @@
 import { historyOf, withDot } from '@circlet/shared/causality/history.ts';
-import { stateOfOnly } from '@circlet/shared/causality/key-state.ts';
+import { type KeyState, stateOfOnly } from '@circlet/shared/causality/key-state.ts';
 import { encodeState } from '@circlet/shared/causality/state-codec.ts';
 import { describe, expect, it } from 'vitest';
 import type { Quorum } from '../client.ts';
@@ -16,6 +16,12 @@ import { begin, contexts, failure, merges } from '../../../testing/scripted-writ
 
 /** The epoch and cluster generation that every returned context carries. */
 const STAMP = { epoch: 1, generation: TOPOLOGY.generation };
+
+/** The reply of a lead at which the write is already superseded, with its state in parts. */
+function supersededReply(parts: readonly KeyState[]) {
+  const stateParts = parts.map((part) => encodeState(part));
+  return { outcome: 'closed' as const, dots: [], state: stateParts[0] as Uint8Array, stateParts };
+}
 
 describe('quorum writes', () => {
   it('a write is led by the first owner, copied to the others, and answered once W have it', () => {
@@ -366,13 +372,7 @@ describe('leads that already know the write', () => {
       supersededIds: [idOf('X')],
     };
     const parts = [stateOfOnly([sibling('Y', 'a', 2)]), { ...superseder, siblings: [sibling('Z', 'b')] }];
-    const superseded = { outcome: 'closed' as const, dots: [], parts: 2 };
-    // A part that arrives out of order is ignored. In order, the parts form the state.
-    env.replyToLead(operation, 'a', { ...superseded, part: 1, state: encodeState(parts[1] ?? superseder) });
-    expect(env.sent).toHaveLength(1);
-    parts.forEach((part, i) =>
-      env.replyToLead(operation, 'a', { ...superseded, part: i, state: encodeState(part) }),
-    );
+    env.replyToLead(operation, 'a', supersededReply(parts));
     expect(env.requests(1)).toEqual(['b merge', 'c merge']);
     for (const { state } of merges(write)) expect(state).toEqual(superseder);
     expect(write.results).toEqual([]);
@@ -397,15 +397,7 @@ describe('copies in several parts', () => {
     const large = Array.from({ length: 4 }, (_, i) => sibling('ABCD'.charAt(i), 'c', i + 1, 400_000));
     const state = { ...stateWith(...large), supersededIds: [idOf('X')] };
     const parts = [...large.map((each) => stateOfOnly([each])), { ...state, siblings: [] }];
-    parts.forEach((part, i) =>
-      env.replyToLead(operation, 'a', {
-        outcome: 'closed',
-        dots: [],
-        part: i,
-        parts: parts.length,
-        state: encodeState(part),
-      }),
-    );
+    env.replyToLead(operation, 'a', supersededReply(parts));
     const sent = env.sent.filter(({ node }) => node === 'b');
     expect(sent.length).toBeGreaterThan(1);
     for (const { id } of sent.slice(1)) operation.onReply(env, 'b', id, { kind: 'mergeReply', id });

@@ -1,19 +1,17 @@
 import { type Context, singleAttemptWrites } from '@circlet/shared/causality/context.ts';
-import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import {
-  type Attempt,
-  dotsOfSuccessor,
-  isBroken,
-  hadNoEffect,
-  markNoReply,
-  newAttempt,
-  addPart,
-} from './attempts.ts';
+import { type Attempt, dotsOfSuccessor, isBroken, hadNoEffect, markNoReply, newAttempt } from './attempts.ts';
 import type { Failure, FinalRefusal, NewWrite, Outcome, Quorum, ReadResult } from '../client.ts';
 import type { Copy } from './copies.ts';
-import type { OperationEnv, Operation, Reply, RequestFailure } from '../rpc/operation.ts';
+import {
+  type Operation,
+  type OperationEnv,
+  type Reply,
+  type RequestFailure,
+  type StateReply,
+  statePartsOf,
+} from '../rpc/operation.ts';
 import { mergeRequests } from '../rpc/merge-requests.ts';
 import { MintedWrite } from './minted.ts';
 import { Placement, hintSlotsOf, type Target } from './placement.ts';
@@ -289,15 +287,17 @@ export class WriteOperation implements Operation {
     return this.options.quorum.sloppy ? open.find(({ isHint }) => isHint) : undefined;
   }
 
-  private onLeadReply(env: OperationEnv, requestId: number, reply: MessageOf<'leadReply'>): void {
+  private onLeadReply(env: OperationEnv, requestId: number, reply: StateReply<'leadReply'>): void {
     const attempt = this.attempts.find((each) => each.requestId === requestId);
     if (attempt === undefined || this.isOver) return;
-    if (reply.state.length > 0 && !addPart(attempt, reply)) return;
+    // A lead sends its state if the write's context is truncated, or if the write is already superseded there,
+    // because the superseding state must then reach W copies instead (rule 22).
+    const parts = statePartsOf(reply);
     attempt.status = 'led';
-    attempt.dots = reply.outcome === 'closed' ? dotsOfSuccessor(attempt) : reply.dots;
+    attempt.dots = reply.outcome === 'closed' ? dotsOfSuccessor(parts) : reply.dots;
     this.markAcked(attempt.node);
     const isFirst = this.minted.state === undefined;
-    this.minted.addReply(attempt.parts, reply);
+    this.minted.addReply(parts, reply);
     this.readEpoch = env.ring.topology.epoch;
     if (!isFirst) {
       this.sendDuplicateDot(env);

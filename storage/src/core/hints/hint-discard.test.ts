@@ -149,7 +149,9 @@ describe('outdated previews', () => {
   it('a preview is outdated once more hints were written than it can track', () => {
     const { net, e } = holding(KEYS.slice(0, 10));
     const { previewId } = request(net, e);
-    const { hints } = e.node as unknown as { hints: { observer: { onWrite(at: object): void } } };
+    const { hints } = e.node['components'] as unknown as {
+      hints: { observer: { onWrite(at: object): void } };
+    };
     for (let prefix = 0; prefix < 100_000; prefix++) hints.observer.onWrite({ prefix, key: FIRST });
     expect(request(net, e, previewId)).toMatchObject(outdated);
   });

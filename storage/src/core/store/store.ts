@@ -41,10 +41,10 @@ export interface Store {
   bytes(): number;
 
   /** Reads a metadata record. Throws if it is corrupt, because nothing else in the store can replace it. */
-  readMeta(reindex: string): Uint8Array | undefined;
+  readMeta(name: string): Uint8Array | undefined;
   /** Reads a metadata record that can be rebuilt from the tables. A corrupt one reads as absent. */
-  readDerived(reindex: string): Uint8Array | undefined;
-  writeMeta(reindex: string, value: Uint8Array): void;
+  readDerived(name: string): Uint8Array | undefined;
+  writeMeta(name: string, value: Uint8Array): void;
 
   /**
    * True if the last acknowledged commits may be missing, with no trace of what they held. It stays true
