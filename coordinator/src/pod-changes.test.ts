@@ -61,13 +61,16 @@ it('a coordinator pod carries operator requests to a member over the bus, and re
     () => host.stop(),
   );
   const change = { verb: 'weight', names: ['a'], weight: 2 } as const;
-  expect(await pod.change(change, undefined)).toEqual({ kind: 'untold', why: 'not_ready' });
+  expect(await pod.change(change, undefined)).toEqual({ kind: 'noResponse', why: 'not_ready' });
   await vi.waitFor(() => expect(pod.cluster.node('b').lastReport).toBeDefined(), 5_000);
   const discard = { holder: 'b', target: 'a', previewId: undefined };
-  expect(await pod.discardHints(discard)).toMatchObject({ kind: 'loss', status: 'shown', keys: 1 });
-  expect(await pod.discardHints({ ...discard, holder: 'c' })).toEqual({ kind: 'untold', why: 'unreachable' });
+  expect(await pod.discardHints(discard)).toMatchObject({ kind: 'discard', status: 'shown', keys: 1 });
+  expect(await pod.discardHints({ ...discard, holder: 'c' })).toEqual({
+    kind: 'noResponse',
+    why: 'unreachable',
+  });
   const [first, second] = await Promise.all([pod.change(change, undefined), pod.change(change, undefined)]);
-  expect(first).toMatchObject({ kind: 'told', status: 'planned', document: TOPOLOGY });
-  expect(second).toEqual({ kind: 'untold', why: 'overloaded' });
+  expect(first).toMatchObject({ kind: 'changeStatus', status: 'planned', document: TOPOLOGY });
+  expect(second).toEqual({ kind: 'noResponse', why: 'overloaded' });
   expect(member.changeRequests).toMatchObject([{ ...change, commits: undefined }]);
 });

@@ -58,9 +58,9 @@ type OtherResponse = OperatorResponse | ListResponse;
 function isOtherResponse(response: Exclude<CoordinatorResponse, OperationEvent>): response is OtherResponse {
   return (
     response.kind === 'listed' ||
-    response.kind === 'told' ||
-    response.kind === 'loss' ||
-    response.kind === 'untold'
+    response.kind === 'changeStatus' ||
+    response.kind === 'discard' ||
+    response.kind === 'noResponse'
   );
 }
 
@@ -118,7 +118,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
       fatal: () => undefined,
       dropped: (event) => {
         if (event.kind === 'request') this.settle(event.request.id, INTERNAL_UNSENT);
-        if (event.kind === 'list' || event.kind === 'change' || event.kind === 'loss')
+        if (event.kind === 'list' || event.kind === 'change' || event.kind === 'discard')
           this.settle(event.request.id, FAILED);
       },
       observer: this.traces,
@@ -187,7 +187,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
 
   discardHints(request: Omit<HintDiscardRequest, 'id'>): Promise<HintDiscardResponse> {
     const id = ++this.lastId;
-    return this.submitOther<HintDiscardResponse>({ kind: 'loss', request: { ...request, id } });
+    return this.submitOther<HintDiscardResponse>({ kind: 'discard', request: { ...request, id } });
   }
 
   backUp(node: string): void {
@@ -260,4 +260,4 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
  */
 const INTERNAL_UNSENT: ClientResponse = { kind: 'failed', failure: { code: 'internal', outcome: 'none' } };
 const INTERNAL: ClientResponse = { kind: 'failed', failure: { code: 'internal', outcome: 'unknown' } };
-const FAILED: NoResponse = { kind: 'untold', why: 'internal' };
+const FAILED: NoResponse = { kind: 'noResponse', why: 'internal' };

@@ -72,8 +72,8 @@ export class AdminTest implements AdminPort {
 }
 
 export function changeResponse(
-  status: Extract<TopologyChangeResponse, { kind: 'told' }>['status'],
-  parts: Partial<Extract<TopologyChangeResponse, { kind: 'told' }>> = {},
+  status: Extract<TopologyChangeResponse, { kind: 'changeStatus' }>['status'],
+  parts: Partial<Extract<TopologyChangeResponse, { kind: 'changeStatus' }>> = {},
 ): TopologyChangeResponse {
-  return { kind: 'told', status, digest: '', document: undefined, reason: '', epoch: 3, ...parts };
+  return { kind: 'changeStatus', status, digest: '', document: undefined, reason: '', epoch: 3, ...parts };
 }

@@ -31,7 +31,7 @@ export interface ChangeEvent {
 
 /** An operator previews or discards hints. */
 export interface HintDiscardEvent {
-  readonly kind: 'loss';
+  readonly kind: 'discard';
   readonly request: HintDiscardRequest;
 }
 
@@ -111,7 +111,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
       case 'change':
         this.changes.begin(event.request);
         break;
-      case 'loss':
+      case 'discard':
         this.hintDiscards.begin(event.request);
         break;
       case 'backup':
@@ -195,7 +195,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
       case 'change':
         this.changes.onTimer(onTimer.number);
         break;
-      case 'loss':
+      case 'discard':
         this.hintDiscards.expire(onTimer.messageId);
         break;
       case 'admission':

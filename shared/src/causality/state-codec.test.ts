@@ -175,7 +175,7 @@ describe('non-canonical bytes', () => {
     [
       'a sibling whose id is superseded',
       richWith({ supersededIds: [PLAIN.writeId] }),
-      'a closed write among the siblings',
+      'a superseded write among the siblings',
     ],
     ['a sibling without a dot', richWith({ siblings: [{ ...PLAIN, dots: [] }] }), 'a sibling without a dot'],
     [

@@ -114,7 +114,7 @@ function readPruneMark(reader: Reader, supersededIds: readonly WriteId[]): Prune
   for (let i = 0; i < n; i++) {
     next += reader.varint();
     const writeId = supersededIds[next++];
-    if (writeId === undefined) throw new DecodeError('a fold that names a write which is not closed');
+    if (writeId === undefined) throw new DecodeError('a pruned id that is not superseded');
     agedIds.push(writeId);
   }
   return { at, agedIds };
@@ -161,13 +161,13 @@ function readHeads(
   for (let i = 0; i < n; i++) {
     const writeId = reader.latin1(WRITE_ID_BYTES);
     if (i > 0 && writeId <= (heads[i - 1] as Head).writeId) throw new DecodeError('write-ids out of order');
-    if (isAmong(supersededIds, writeId)) throw new DecodeError('a closed write among the siblings');
+    if (isAmong(supersededIds, writeId)) throw new DecodeError('a superseded write among the siblings');
     const flags = reader.u8();
     if (flags > DELETED + EXPIRES) throw new DecodeError('unknown sibling flag');
     const dots = readDots(reader, history);
     const writtenAtMs = reader.varint();
     const ttlSeconds = (flags & EXPIRES) !== 0 ? reader.varint() : undefined;
-    if (ttlSeconds === 0) throw new DecodeError('a value that never was');
+    if (ttlSeconds === 0) throw new DecodeError('a TTL of zero');
     const check = reader.u32();
     bodyLengths.push(reader.count(1, BODY_BYTES_MAX));
     const deleted = (flags & DELETED) !== 0;

@@ -82,7 +82,7 @@ export function id(length: number): Schema<string> {
   return {
     write: (writer, value) => {
       if (value.length !== length)
-        throw new RangeError(`an id of ${value.length} bytes where ${length} are due`);
+        throw new RangeError(`an id of ${value.length} bytes instead of ${length}`);
       writer.latin1(value);
     },
     read: (reader) => reader.latin1(length),

@@ -76,7 +76,7 @@ describe('a cluster with fewer members than replicas', () => {
 
   it('no member may leave an undersized cluster', () => {
     expect(reasonOf(() => beginChange(clusterOf(2), { kind: 'leave', names: ['a'] }))).toBe(
-      '1 member would be left for 2 copies of each key: let others join first',
+      '1 member would be left for 2 copies of each key: add other nodes first',
     );
   });
 });
@@ -261,19 +261,19 @@ describe('refused changes', () => {
       'too many members leave',
       four,
       leave('a', 'b'),
-      '2 members would be left for 3 copies of each key: let others join first',
+      '2 members would be left for 3 copies of each key: add other nodes first',
     ],
     [
       'all members leave',
       four,
       leave('a', 'b', 'c', 'd'),
-      'no members would be left for 3 copies of each key: let others join first',
+      'no members would be left for 3 copies of each key: add other nodes first',
     ],
     [
       'the last member leaves',
       clusterOf(1),
       leave('a'),
-      'no members would be left for 1 copy of each key: let others join first',
+      'no members would be left for 1 copy of each key: add other nodes first',
     ],
     ['a non-member is replaced', four, replace('x', pod('n')), 'x is not a member'],
     ['a dead non-member is replaced', four, replace('x', pod('n'), true), 'x is not a member'],
@@ -281,13 +281,13 @@ describe('refused changes', () => {
       'a member is replaced by itself',
       four,
       replace('a', pod('a', { disk: disk(9) })),
-      'a cannot take its own place',
+      'a cannot replace itself',
     ],
     [
       'a dead member is replaced by itself',
       four,
       replace('a', pod('a', { disk: disk(9) }), true),
-      'a cannot take its own place',
+      'a cannot replace itself',
     ],
     ['a member is replaced by another member', four, replace('a', pod('b')), 'b is a member already'],
     [
@@ -345,7 +345,7 @@ describe('refused changes', () => {
       'another change is switching',
       switchReads(filling),
       leave('a'),
-      'another change is under way: wait until it is done, and replace whoever is down for good',
+      'another change is under way: wait until it is done, and replace any member that is permanently down',
     ],
     [
       'a dead member is replaced while the other owner of its keys is refilling',
@@ -361,7 +361,8 @@ describe('refused changes', () => {
 
   it('a cancel is refused when no change is running or reads have already switched', () => {
     expect(reasonOf(() => cancelChange(four))).toBe('no change is under way');
-    const late = 'the new owners are read already: wait until it is done, and turn it back by another change';
+    const late =
+      'the new owners already serve reads: wait until the change is done, and undo it with another change';
     expect(reasonOf(() => cancelChange(switchReads(filling)))).toBe(late);
     expect(throughWire(late)).toBe(late);
   });

@@ -47,7 +47,9 @@ export function beginChange(topology: Topology, change: Change): Topology {
   const { move, members } = topology;
   if (move?.phase === 'filling') refuse('another change is under way: wait until it is done, or cancel it');
   if (move !== undefined)
-    refuse('another change is under way: wait until it is done, and replace whoever is down for good');
+    refuse(
+      'another change is under way: wait until it is done, and replace any member that is permanently down',
+    );
   const refilling = members.find(({ state }) => state === 'refilling');
   if (refilling !== undefined) refuse(`${refilling.name} is being refilled: wait until it is done`);
   switch (change.kind) {
@@ -122,7 +124,9 @@ export function cancelChange(topology: Topology): Topology {
   const { move, members } = topology;
   if (move === undefined) return refuse('no change is under way');
   if (move.phase === 'switching')
-    refuse('the new owners are read already: wait until it is done, and turn it back by another change');
+    refuse(
+      'the new owners already serve reads: wait until the change is done, and undo it with another change',
+    );
   const lost = ownerWithoutCopy(topology);
   if (lost !== undefined)
     refuse(`${lost} lost its disk, and only the new owners have some of its keys: wait until it is refilled`);
@@ -254,7 +258,7 @@ function beginLeave(topology: Topology, names: readonly string[]): Topology {
   const copies = topology.owners[0]?.length ?? 0;
   if (rest < copies)
     refuse(
-      `${rest === 1 ? '1 member' : `${rest === 0 ? 'no' : rest} members`} would be left for ${copies === 1 ? '1 copy' : `${copies} copies`} of each key: let others join first`,
+      `${rest === 1 ? '1 member' : `${rest === 0 ? 'no' : rest} members`} would be left for ${copies === 1 ? '1 copy' : `${copies} copies`} of each key: add other nodes first`,
     );
   return beginMove(topology, members, planOwners(topology, members));
 }
@@ -442,7 +446,7 @@ function checkDistinct(names: readonly string[]): void {
 
 function checkReplacement(topology: Topology, name: string, by: Candidate): void {
   memberOf(topology, name);
-  if (by.name === name) refuse(`${name} cannot take its own place`);
+  if (by.name === name) refuse(`${name} cannot replace itself`);
   checkCandidate(topology, by);
 }
 

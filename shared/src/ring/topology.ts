@@ -178,25 +178,26 @@ function validateOwners({ members, owners, replicas, move }: Topology): string |
 function validateMove({ epoch, members, owners, replicas, move }: Topology): string | undefined {
   if (move === undefined) return undefined;
   const { phase, since, transitionReplicas, later, weights } = move;
-  if (since < 1 || since > epoch) return 'a move of another time';
+  if (since < 1 || since > epoch) return "the move's start epoch is out of range";
   if (weights.length !== members.length || weights.some((weight) => weight > WEIGHT_MAX))
-    return 'not a weight for each member';
+    return 'the move lacks a weight for some member';
   if (phase === 'filling' && owners.some((row) => row.some((index) => weights[index] === 0)))
-    return 'an owner that was no member';
-  if (transitionReplicas.length !== owners.length) return 'not all vnodes have second nodes';
+    return 'an owner was not a member before the move';
+  if (transitionReplicas.length !== owners.length)
+    return 'transition replicas are not listed for every vnode';
   const slots = transitionReplicas[0]?.length ?? 0;
   const owned = owners[0]?.length ?? 0;
   // Slots are only ever added: the owners of a removed slot would have no successor.
   if (slots < owned || slots > replicas || transitionReplicas.some((row) => row.length !== slots))
-    return 'not N second nodes';
+    return 'wrong number of transition replicas';
   if (later.length !== 0 && (later.length !== owners.length || later.some((row) => row.length !== slots)))
-    return 'not N later owners';
+    return 'wrong number of owners for later waves';
   for (const [vnode, row] of transitionReplicas.entries()) {
     const waiting = later[vnode] ?? [];
     if (row.some((index, slot) => index !== NO_NODE && (waiting[slot] ?? NO_NODE) !== NO_NODE))
       return 'a slot that moves twice';
     const moving = [...row, ...waiting].filter((index) => index !== NO_NODE);
-    if (moving.some((index) => index >= members.length)) return 'second node outside the members';
+    if (moving.some((index) => index >= members.length)) return 'transition replica outside the members';
     if (new Set([...moving, ...(owners[vnode] ?? [])]).size !== moving.length + owned)
       return 'a node has two slots of a vnode';
   }
@@ -208,18 +209,18 @@ function validateMove({ epoch, members, owners, replicas, move }: Topology): str
 function validateReaping({ epoch, members, owners, move, reaping: round, reaped: rounds }: Topology) {
   if (round !== undefined && move !== undefined) return 'a reap round while vnodes move';
   if (round !== undefined && !members.some(({ name }) => name === round.by))
-    return 'a reap round of no member';
+    return "the reap round's initiator is not a member";
   if (rounds === undefined) return undefined;
   const isInRange =
     rounds.epochs.length === owners.length && rounds.epochs.every((reapEpoch) => reapEpoch < epoch);
-  return isInRange ? undefined : 'reap rounds of other vnodes or another time';
+  return isInRange ? undefined : 'reap epochs do not match the vnodes or the epoch';
 }
 
 function validateLosses({ epoch, owners, lost }: Topology): string | undefined {
   const isInRange = lost.every((since) => since <= epoch);
   return (lost.length === 0 || lost.length === owners.length) && isInRange
     ? undefined
-    : 'losses of other vnodes or another time';
+    : 'loss epochs do not match the vnodes or the epoch';
 }
 
 /**

@@ -139,7 +139,7 @@ export class World {
   }
 
   private onResponse(id: number, response: CoordinatorResponse): void {
-    if (response.kind === 'listed' || response.kind === 'untold') {
+    if (response.kind === 'listed' || response.kind === 'noResponse') {
       this.trace.add(this.nowMs, `answer ${id} ${response.kind}`);
       this.listings.get(id)?.(response);
       this.listings.delete(id);

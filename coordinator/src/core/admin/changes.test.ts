@@ -81,7 +81,7 @@ describe('planning a topology change', () => {
     ]);
     expect(step.respondFrom('a', planned)).toBe(true);
     expect(step.responses.get(7)).toEqual({
-      kind: 'told',
+      kind: 'changeStatus',
       status: 'planned',
       digest: DIGEST,
       document: NEXT,
@@ -117,18 +117,18 @@ describe('planning a topology change', () => {
   it('a change request fails when all members are gone, when none is usable, and after 10 s without a response', () => {
     const gone = startChange();
     for (const name of ['a', 'b', 'c']) gone.changes.onUndelivered(name, [gone.messageId]);
-    expect(gone.responses.get(7)).toEqual({ kind: 'untold', why: 'unreachable' });
+    expect(gone.responses.get(7)).toEqual({ kind: 'noResponse', why: 'unreachable' });
 
     const alone = new FakeStep();
     alone.proposers = [];
     alone.changes.begin({ id: 7, change: JOIN, commits: undefined });
-    expect(alone.responses.get(7)).toEqual({ kind: 'untold', why: 'unreachable' });
+    expect(alone.responses.get(7)).toEqual({ kind: 'noResponse', why: 'unreachable' });
 
     const silent = startChange();
     silent.advance(9_999);
     expect([silent.recipients, silent.responses.size]).toEqual([['a', 'b', 'c'], 0]);
     silent.advance(1);
-    expect(silent.responses.get(7)).toEqual({ kind: 'untold', why: 'silent' });
+    expect(silent.responses.get(7)).toEqual({ kind: 'noResponse', why: 'silent' });
   });
 
   it('a pending change request is also sent to a member that comes back meanwhile', () => {
@@ -145,7 +145,7 @@ describe('planning a topology change', () => {
     const step = new FakeStep();
     step.proposers = undefined;
     step.changes.begin({ id: 7, change: JOIN, commits: undefined });
-    expect(step.responses.get(7)).toEqual({ kind: 'untold', why: 'not_ready' });
+    expect(step.responses.get(7)).toEqual({ kind: 'noResponse', why: 'not_ready' });
   });
 });
 
@@ -153,7 +153,7 @@ describe('concurrent topology changes', () => {
   it('a second change request is refused until the first has ended', () => {
     const step = startChange();
     step.changes.begin({ id: 8, change: JOIN, commits: undefined });
-    expect(step.responses.get(8)).toEqual({ kind: 'untold', why: 'overloaded' });
+    expect(step.responses.get(8)).toEqual({ kind: 'noResponse', why: 'overloaded' });
     step.respondFrom('a', planned);
     step.changes.begin({ id: 9, change: JOIN, commits: DIGEST });
     expect(step.responses.has(9)).toBe(false);
@@ -195,7 +195,7 @@ describe('invalid change responses', () => {
     step.advance(2_000);
     expect(step.recipients).toEqual(['a', 'b']);
     step.respondFrom('b', planned);
-    expect(step.responses.get(7)?.kind).toBe('told');
+    expect(step.responses.get(7)?.kind).toBe('changeStatus');
   });
 });
 
@@ -204,6 +204,11 @@ it.each(['proposed', 'chosen', 'refused'] as const)(
   (status) => {
     const step = startChange(DIGEST);
     step.respondFrom('a', { status });
-    expect(step.responses.get(7)).toMatchObject({ kind: 'told', status, document: undefined, epoch: 1 });
+    expect(step.responses.get(7)).toMatchObject({
+      kind: 'changeStatus',
+      status,
+      document: undefined,
+      epoch: 1,
+    });
   },
 );

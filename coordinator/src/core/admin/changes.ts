@@ -45,9 +45,9 @@ export class TopologyChanges {
   begin(request: TopologyChangeRequest): void {
     const { step } = this;
     if (this.pending !== undefined) {
-      step.respond(request.id, { kind: 'untold', why: 'overloaded' });
+      step.respond(request.id, { kind: 'noResponse', why: 'overloaded' });
     } else if (this.clusterState.proposers === undefined) {
-      step.respond(request.id, { kind: 'untold', why: 'not_ready' });
+      step.respond(request.id, { kind: 'noResponse', why: 'not_ready' });
     } else {
       const deadlineMs = step.nowMs + TIMEOUT_MS;
       const noMembers = { tried: new Set<string>(), awaited: new Set<string>() };
@@ -68,7 +68,7 @@ export class TopologyChanges {
     const planned = status === 'planned' ? decodeTopology(document) : undefined;
     if (planned !== undefined && planned.cluster !== this.clusterState.cluster) return false;
     this.lastResponder = from;
-    this.end(pending, { kind: 'told', status, digest, document: planned, reason, epoch });
+    this.end(pending, { kind: 'changeStatus', status, digest, document: planned, reason, epoch });
     return true;
   }
 
@@ -90,7 +90,7 @@ export class TopologyChanges {
     const usable = this.clusterState.proposers?.filter((name) => !pending.tried.has(name)) ?? [];
     const next = usable.find((name) => name === this.lastResponder) ?? usable[0];
     if (leftMs <= 0 || (next === undefined && pending.awaited.size === 0)) {
-      this.end(pending, { kind: 'untold', why: pending.awaited.size === 0 ? 'unreachable' : 'silent' });
+      this.end(pending, { kind: 'noResponse', why: pending.awaited.size === 0 ? 'unreachable' : 'silent' });
       return;
     }
     if (next !== undefined) {

@@ -70,7 +70,7 @@ it('a coordinator sends a change request only to usable, active members', () => 
   handle({ kind: 'undelivered', to: { role: 'storage', name: 'a' }, ids: [id] });
   expect(sentRequests().map(({ name }) => name)).toEqual(['a', 'c']);
   handle({ kind: 'undelivered', to: { role: 'storage', name: 'c' }, ids: [id] });
-  expect(responses()).toEqual([{ kind: 'untold', why: 'unreachable' }]);
+  expect(responses()).toEqual([{ kind: 'noResponse', why: 'unreachable' }]);
 });
 
 // Such a member cannot persist a proposal, so retrying it would never succeed.
@@ -103,11 +103,11 @@ it('a coordinator returns a member’s response with its epoch, and logs a respo
   expect(responses()).toEqual([]);
   expect(effects.some((each) => each.kind === 'log' && each.entry.event === 'unexpected_answer')).toBe(true);
   receive('a', { ...response, status: 'chosen' });
-  expect(responses()).toMatchObject([{ kind: 'told', status: 'chosen', epoch: 9 }]);
+  expect(responses()).toMatchObject([{ kind: 'changeStatus', status: 'chosen', epoch: 9 }]);
 });
 
 it('a change request fails as unreachable while the bus is down', () => {
   handle({ kind: 'bus', up: false });
   requestChange();
-  expect(responses()).toEqual([{ kind: 'untold', why: 'unreachable' }]);
+  expect(responses()).toEqual([{ kind: 'noResponse', why: 'unreachable' }]);
 });

@@ -25,7 +25,7 @@ class FakeStep extends Step {
   }
 
   override wake(_: number, timer: CoordinatorTimer): void {
-    if (timer.kind === 'loss') this.woken.push(timer.messageId);
+    if (timer.kind === 'discard') this.woken.push(timer.messageId);
   }
 
   override respond(id: number, response: CoordinatorResponse): void {
@@ -62,7 +62,7 @@ it('a hint discard request goes only to the holder, whose response is returned o
   discards.onResponse('d', RESPONSE);
   discards.expire(1);
   const { id: _, ...fields } = RESPONSE;
-  expect(step.responses).toEqual([[1, { kind: 'loss', ...fields }]]);
+  expect(step.responses).toEqual([[1, { kind: 'discard', ...fields }]]);
 });
 
 it('a hint discard request that gets no response reports why', () => {
@@ -81,13 +81,16 @@ it('a hint discard request that gets no response reports why', () => {
   expect(step.woken).toEqual([1, 2]);
   discards.expire(2);
   expect(step.responses).toEqual(
-    ['not_ready', 'unreachable', 'unreachable', 'silent'].map((why, i) => [i + 1, { kind: 'untold', why }]),
+    ['not_ready', 'unreachable', 'unreachable', 'silent'].map((why, i) => [
+      i + 1,
+      { kind: 'noResponse', why },
+    ]),
   );
 });
 
 it('a coordinator has at most 16 hint discard requests in flight', () => {
   for (let id = 0; id < 17; id++) discard(id);
-  expect(step.responses).toEqual([[16, { kind: 'untold', why: 'overloaded' }]]);
+  expect(step.responses).toEqual([[16, { kind: 'noResponse', why: 'overloaded' }]]);
   discards.onResponse('d', RESPONSE);
   discard(17);
   expect(step.sent).toHaveLength(17);

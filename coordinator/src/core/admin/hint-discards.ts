@@ -29,7 +29,7 @@ export class HintDiscards {
     const { step } = this;
     const why = this.refusalReason(holder);
     if (why !== undefined) {
-      step.respond(id, { kind: 'untold', why });
+      step.respond(id, { kind: 'noResponse', why });
       return;
     }
     const messageId = step.nextId();
@@ -38,21 +38,21 @@ export class HintDiscards {
       { role: 'storage', name: holder },
       { kind: 'discardRequest', id: messageId, target, previewId },
     );
-    step.wake(TIMEOUT_MS, { kind: 'loss', messageId });
+    step.wake(TIMEOUT_MS, { kind: 'discard', messageId });
   }
 
   onResponse(from: string, { id, status, previewId, keys, bytes, oldestAgeMs }: DiscardResponse): void {
     if (this.pending.get(id)?.holder === from)
-      this.end(id, { kind: 'loss', status, previewId, keys, bytes, oldestAgeMs });
+      this.end(id, { kind: 'discard', status, previewId, keys, bytes, oldestAgeMs });
   }
 
   onUndelivered(node: string, ids: readonly number[]): void {
     for (const id of ids)
-      if (this.pending.get(id)?.holder === node) this.end(id, { kind: 'untold', why: 'unreachable' });
+      if (this.pending.get(id)?.holder === node) this.end(id, { kind: 'noResponse', why: 'unreachable' });
   }
 
   expire(messageId: number): void {
-    this.end(messageId, { kind: 'untold', why: 'silent' });
+    this.end(messageId, { kind: 'noResponse', why: 'silent' });
   }
 
   private refusalReason(holder: string): NoResponse['why'] | undefined {

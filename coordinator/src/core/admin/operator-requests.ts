@@ -14,7 +14,7 @@ export interface TopologyChangeRequest {
 
 export type TopologyChangeResponse =
   | {
-      readonly kind: 'told';
+      readonly kind: 'changeStatus';
       readonly status: ChangeResponse['status'];
       readonly digest: TopologyDigest;
       /** The planned topology, if the status is `planned`. */
@@ -30,7 +30,7 @@ export type TopologyChangeResponse =
  * `unreachable`: no member received it. `silent`: a member may have received it, but did not respond.
  */
 export interface NoResponse {
-  readonly kind: 'untold';
+  readonly kind: 'noResponse';
   readonly why: 'not_ready' | 'overloaded' | 'unreachable' | 'silent' | 'internal';
 }
 
@@ -46,4 +46,4 @@ export interface HintDiscardRequest {
   readonly previewId: number | undefined;
 }
 
-export type HintDiscardResponse = ({ readonly kind: 'loss' } & Omit<DiscardResponse, 'id'>) | NoResponse;
+export type HintDiscardResponse = ({ readonly kind: 'discard' } & Omit<DiscardResponse, 'id'>) | NoResponse;

@@ -303,7 +303,7 @@ export class Listings {
     const { step, clusterState } = this;
     const isKnown = clusterState.ring !== undefined && clusterState.isConnected;
     if (!isKnown || this.active >= LISTINGS_MAX) {
-      step.respond(request.id, { kind: 'untold', why: isKnown ? 'overloaded' : 'not_ready' });
+      step.respond(request.id, { kind: 'noResponse', why: isKnown ? 'overloaded' : 'not_ready' });
       return;
     }
     this.active++;

@@ -173,7 +173,7 @@ describe('no response from the members', () => {
     'a change that fails as %s gets %i, with an outcome only for a commit',
     async (why, status, code, outcome) => {
       const test = new AdminTest();
-      test.changeResponses.push({ kind: 'untold', why }, { kind: 'untold', why });
+      test.changeResponses.push({ kind: 'noResponse', why }, { kind: 'noResponse', why });
       const plan = await problemOfResponse(await test.send('POST', '/v1/changes', JOIN));
       expect(plan).toMatchObject({ status, code });
       expect(plan.outcome).toBeUndefined();
@@ -223,7 +223,7 @@ describe('replacing a dead member that holds hints', () => {
 
   it('a replacement is not committed if planning it times out', async () => {
     const test = new AdminTest();
-    test.changeResponses.push({ kind: 'untold', why: 'silent' });
+    test.changeResponses.push({ kind: 'noResponse', why: 'silent' });
     expect((await commit(test, REPLACE)).status).toBe(504);
     expect(test.changeRequests).toHaveLength(1);
   });

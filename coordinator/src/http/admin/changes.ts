@@ -44,7 +44,7 @@ export class ChangeRequests {
     const { change, losesData } = await parseChange(request);
     if (change.verb === 'replace' && !losesData) {
       const planned = await this.port.change(change, undefined);
-      if (planned.kind === 'untold') return this.respond(planned, digest);
+      if (planned.kind === 'noResponse') return this.respond(planned, digest);
       // No document means that the change can no longer be planned, for example because it was already
       // committed.
       const lost = planned.document === undefined ? [] : this.givenUp(planned.document);
@@ -57,7 +57,8 @@ export class ChangeRequests {
   async cancel(request: HttpRequest): Promise<HandlerResult> {
     checkOrigin(request);
     const planned = await this.port.change(CANCEL, undefined);
-    if (planned.kind !== 'told' || planned.status !== 'planned') return this.respond(planned, undefined);
+    if (planned.kind !== 'changeStatus' || planned.status !== 'planned')
+      return this.respond(planned, undefined);
     return this.respond(await this.port.change(CANCEL, planned.digest), planned.digest);
   }
 
@@ -116,7 +117,7 @@ export class ChangeRequests {
   }
 
   private respond(response: TopologyChangeResponse, planDigest: TopologyDigest | undefined): HandlerResult {
-    if (response.kind === 'untold')
+    if (response.kind === 'noResponse')
       return { problem: noResponseProblem(response.why, planDigest !== undefined), headers: {} };
     const { status, document, epoch, reason } = response;
     switch (status) {
@@ -212,7 +213,7 @@ function refused(reason: string): Problem {
   return { code: 'change_refused', detail: `The cluster refuses this change: ${why}.` };
 }
 
-type NoResponseReason = Extract<TopologyChangeResponse, { readonly kind: 'untold' }>['why'];
+type NoResponseReason = Extract<TopologyChangeResponse, { readonly kind: 'noResponse' }>['why'];
 
 function noResponseProblem(why: NoResponseReason, isCommit: boolean): Problem {
   const none = isCommit ? { outcome: 'none' as const } : {};

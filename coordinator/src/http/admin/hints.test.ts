@@ -75,7 +75,7 @@ describe('GET /v1/hints', () => {
 });
 
 const PAIR = { holder: 'node-1', target: 'node-2' };
-const DISCARD = { kind: 'loss', previewId: 5, keys: 3, bytes: 30, oldestAgeMs: 300 } as const;
+const DISCARD = { kind: 'discard', previewId: 5, keys: 3, bytes: 30, oldestAgeMs: 300 } as const;
 
 describe('POST /v1/hints/losses', () => {
   it('a hint discard is previewed, and then removes the previewed hints', async () => {
@@ -102,11 +102,11 @@ describe('POST /v1/hints/losses', () => {
   it.each<[HintDiscardResponse, number, string, string | undefined]>([
     [{ ...DISCARD, status: 'outdated' }, 409, 'change_refused', 'outdated'],
     [{ ...DISCARD, status: 'read_only' }, 409, 'change_refused', 'read_only'],
-    [{ kind: 'untold', why: 'not_ready' }, 503, 'not_ready', undefined],
-    [{ kind: 'untold', why: 'overloaded' }, 429, 'overloaded', undefined],
-    [{ kind: 'untold', why: 'unreachable' }, 503, 'quorum_unavailable', undefined],
-    [{ kind: 'untold', why: 'silent' }, 504, 'timeout', undefined],
-    [{ kind: 'untold', why: 'internal' }, 500, 'internal', undefined],
+    [{ kind: 'noResponse', why: 'not_ready' }, 503, 'not_ready', undefined],
+    [{ kind: 'noResponse', why: 'overloaded' }, 429, 'overloaded', undefined],
+    [{ kind: 'noResponse', why: 'unreachable' }, 503, 'quorum_unavailable', undefined],
+    [{ kind: 'noResponse', why: 'silent' }, 504, 'timeout', undefined],
+    [{ kind: 'noResponse', why: 'internal' }, 500, 'internal', undefined],
   ])('the discard result %j becomes a problem', async (response, status, code, reason) => {
     test.discardResponses.push(response);
     const problem = await problemOfResponse(await test.send('POST', '/v1/hints/losses/5', PAIR));

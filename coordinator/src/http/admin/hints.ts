@@ -103,7 +103,7 @@ function parsePreviewId(path: string): number {
 }
 
 function respond(response: HintDiscardResponse): HandlerResult {
-  if (response.kind === 'untold') return { problem: noResponseProblem(response.why), headers: {} };
+  if (response.kind === 'noResponse') return { problem: noResponseProblem(response.why), headers: {} };
   const { status, previewId, keys, bytes, oldestAgeMs } = response;
   switch (status) {
     case 'shown':

@@ -188,7 +188,7 @@ class Page {
     // Leave half of the time for reading the keys that the listing is unsure about.
     const timeoutMs = Math.max(TIMEOUT_MS_MIN, Math.floor(this.leftMs / 2));
     const listing = await port.list({ ...range, r: quorum.r, atMs: nowMs(), timeoutMs });
-    if (listing.kind === 'untold') throw new Refused(LISTING_PROBLEMS[listing.why]);
+    if (listing.kind === 'noResponse') throw new Refused(LISTING_PROBLEMS[listing.why]);
     for (const vnode of listing.missing) this.missing.add(vnode);
     this.next = listing.next;
     const toRead = listing.names.filter(({ isUnsure }) => isUnsure || values);

@@ -29,7 +29,7 @@ describe('a member that is down (rule 10)', () => {
     const replace = () => world.operator.change('n1', { verb: 'replace', names: ['n2', 'n9'] });
     world.crash('n2');
     world.run(4_000);
-    expect(replace()).toMatch(/^n2 does not answer, .*ask again in some seconds/);
+    expect(replace()).toMatch(/^n2 does not answer, .*try again in a few seconds/);
     expect(world.newest?.epoch).toBe(1);
     world.run(10_000);
     expect(replace()).toBeUndefined();
@@ -50,7 +50,7 @@ describe('a member that is down (rule 10)', () => {
     // A node that has just restarted has no confirmed status for n2 yet.
     world.restart('n1');
     world.run(500);
-    expect(leave()).toMatch(/^n2 does not answer, .*ask again in some seconds/);
+    expect(leave()).toMatch(/^n2 does not answer, .*try again in a few seconds/);
     world.start('n2');
     world.run(5_000);
     expect(leave()).toBeUndefined();

@@ -88,7 +88,9 @@ describe('a cluster founded under the name of one that had reached epoch 3 (rule
     expect(world.alarms.filter(({ notice }) => notice.event === 'disk_of_former_cluster')).toMatchObject([
       {
         pod: A,
-        notice: { fields: { reason: expect.stringContaining('start it with an empty data directory') } },
+        notice: {
+          fields: { reason: expect.stringContaining('start this pod with an empty data directory') },
+        },
       },
     ]);
     for (const id of [B, C]) expect(world.node(id).readiness.ready).toBe(true);

@@ -192,7 +192,7 @@ describe('membership changes (rule 10)', () => {
     expect(world.until(() => world.newest?.members.length === 1, MOVE_MS_MAX)).toBeDefined();
     world.run(5_000);
     expect(world.isRunning('n1')).toBe(true);
-    expect(world.node('n1').draining).toBe('has left, and waits until most members know');
+    expect(world.node('n1').draining).toBe('has left, and waits until a majority has the new topology');
     lostTopology.stop();
     expect(world.until(() => !world.isRunning('n1'), 30_000)).toBeDefined();
     expect(world.node('n2').readiness.ready).toBe(true);
@@ -207,11 +207,11 @@ describe('membership changes (rule 10)', () => {
     world.run(30_000);
     world.drain('n1');
     world.run(3_000);
-    expect(world.node('n1').draining).toBe('2 of 4 members are down, and most have to agree: start them');
+    expect(world.node('n1').draining).toBe('2 of 4 members are down, and a majority must agree: start them');
     expect(world.newest).toEqual(newest);
     world.start('n3');
     world.run(30_000);
-    expect(world.node('n1').draining).toBe('waits for n4: start what is down');
+    expect(world.node('n1').draining).toBe('waits for n4: start the members that are down');
     world.start('n4');
     expect(world.until(() => !world.isRunning('n1'), MOVE_MS_MAX)).toBeDefined();
   });
@@ -238,7 +238,7 @@ describe('membership changes (rule 10)', () => {
     world.drain(holder);
     world.run(30_000);
     expect(world.isRunning(holder)).toBe(true);
-    expect(world.node(holder).draining).toMatch(/nobody fetched its hints \(1\)/);
+    expect(world.node(holder).draining).toMatch(/its hints \(1\) were not delivered/);
   });
 
   it('a node that is stopped without a drain remains a member', () => {

@@ -106,7 +106,7 @@ export class Founding {
     const { config, roster } = signature.read(new Reader(stored));
     if (config !== this.configDigest) {
       throw new FoundingRefused(
-        'this store has signed for another list of initial members (or other vnodes, replicas or secret): ' +
+        'this store was created with other initial members, vnodes, replicas or cluster key: ' +
           'restore that configuration, or start with an empty data directory',
       );
     }

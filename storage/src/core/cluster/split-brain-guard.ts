@@ -98,5 +98,5 @@ export class SplitBrainGuard {
  */
 const RECENT_MS = 2_000;
 const FORMER_CLUSTER_ADVICE =
-  'this disk is of a cluster that was wiped, and another one of its name was founded since: ' +
-  'to have this pod join that one, start it with an empty data directory';
+  'this disk belongs to an earlier cluster of the same name, which was wiped and founded again: ' +
+  'to join the new cluster, start this pod with an empty data directory';

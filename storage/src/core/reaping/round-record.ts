@@ -34,7 +34,7 @@ export class RoundRecord {
     if (this.isMemberOf(before) && ring.topology.replicas > 1) {
       if (ring.lastReapEpoch > known)
         throw new StoreOutdated(
-          'the store is an older copy of itself: deletions that the cluster has forgotten since are not in it',
+          'the store is an older copy of itself: it lacks deletions that the cluster has since reaped',
         );
     } else if (ring.lastReapEpoch !== known) {
       // The disk has only just become a member, or there is one replica per key. Record the round as done,

@@ -99,7 +99,8 @@ export class ChangePlanner {
     if (ring === undefined) return refusal('this pod has no topology yet');
     const { commits } = request;
     const known = this.adopted.find(({ digest }) => digest === commits);
-    if (known?.isCancelled === true) return refusal('it was begun, and cancelled since: plan it again');
+    if (known?.isCancelled === true)
+      return refusal('this change was started and then cancelled: plan it again');
     if (commits !== undefined && known !== undefined)
       return { response: { ...responseOf('chosen'), digest: commits }, proposal: undefined };
     if (commits !== undefined && isProposing)
@@ -145,7 +146,7 @@ export class ChangePlanner {
 
   private replacement([name, next, ...more]: readonly string[], nowMs: number, status: StatusOf): Change {
     if (name === undefined || next === undefined || more.length > 0)
-      throw new ChangeRefused('name the member that goes and the pod that comes');
+      throw new ChangeRefused('name the member to replace and the pod that replaces it');
     const by = this.candidate(next, nowMs);
     const liveness = status(name);
     if (liveness === 'suspect') throw mayBeDown(name);
@@ -159,7 +160,7 @@ export class ChangePlanner {
       throw new ChangeRefused(
         isMember
           ? `${name} is a member already`
-          : `no pod called ${name} with an empty disk has asked to join: start it so, unless its disk, or the backup on it, has what nobody else has`,
+          : `no pod called ${name} has asked to join: start it with an empty disk, unless its disk or restored backup has the only copy of some data`,
       );
     }
     const { disk, zone, weight } = announcement;
@@ -187,7 +188,7 @@ type StatusOf = (name: string) => Liveness | undefined;
 
 /** If a dead node were treated as alive, the change would wait forever for it to hand over its data. */
 const mayBeDown = (name: string) =>
-  new ChangeRefused(`${name} does not answer, and may be down: ask again in some seconds`);
+  new ChangeRefused(`${name} does not answer, and may be down: try again in a few seconds`);
 
 function checkUp(names: readonly string[], status: StatusOf): void {
   const suspect = names.find((name) => status(name) === 'suspect');
@@ -195,7 +196,7 @@ function checkUp(names: readonly string[], status: StatusOf): void {
   const dead = names.find((name) => status(name) === 'down');
   if (dead === undefined) return;
   throw new ChangeRefused(
-    `${dead} is down, and has to hand over what it has before it leaves: start it, or replace it by a pod with an empty disk`,
+    `${dead} is down, and must hand over its data before it leaves: start it, or replace it with a pod that has an empty disk`,
   );
 }
 

@@ -46,11 +46,15 @@ export class Drain {
     if (2 * down.length >= members.length) {
       this.report(
         step,
-        `${down.length} of ${members.length} members are down, and most have to agree: start them`,
+        `${down.length} of ${members.length} members are down, and a majority must agree: start them`,
       );
     } else if (self.state === 'leaving') {
-      const phase = move?.phase === 'filling' ? 'others fetch what it has' : 'the others take over';
-      this.report(step, down.length === 0 ? phase : `waits for ${down.join(', ')}: start what is down`);
+      const phase =
+        move?.phase === 'filling' ? 'the new owners are fetching its data' : 'the new owners are taking over';
+      this.report(
+        step,
+        down.length === 0 ? phase : `waits for ${down.join(', ')}: start the members that are down`,
+      );
     } else {
       return this.propose(step, reconfiguration);
     }
@@ -81,7 +85,7 @@ export class Drain {
     if (hintsHeld > 0) {
       this.report(
         step,
-        `is no member, and nobody fetched its hints (${hintsHeld}): stop it, and keep its disk`,
+        `is no member, and its hints (${hintsHeld}) were not delivered: stop it, and keep its disk`,
       );
       return;
     }
@@ -92,7 +96,7 @@ export class Drain {
       step.effects.push(log('info', 'drained'));
       return;
     }
-    this.report(step, 'has left, and waits until most members know');
+    this.report(step, 'has left, and waits until a majority has the new topology');
     const sentMs = Math.floor(step.now.monoMs);
     for (const { name } of uninformed) step.effects.push(toPeer(name, { kind: 'heartbeat', id: 0, sentMs }));
   }

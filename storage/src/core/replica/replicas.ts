@@ -201,11 +201,11 @@ export class Replicas {
     try {
       checkFullKey(entry.key);
       const { at, isWriteReplica } = this.place(entry.key);
-      if (!isWriteReplica) throw new DecodeError('a state of a key that is not ours');
+      if (!isWriteReplica) throw new DecodeError('a state of a key that this node does not replicate');
       const state = decodeState(entry.state);
       // The sender treats an acknowledged digest as proof of delivery, so the digest must match the state.
       if (entry.parts === 1 && latin1(digestOf(this.options.clusterKey, state)) !== entry.digest) {
-        throw new DecodeError('a state that is not what its digest says');
+        throw new DecodeError('a state that does not match its digest');
       }
       return { entry, at, part: { state, requires: entry.requires } };
     } catch (error) {
