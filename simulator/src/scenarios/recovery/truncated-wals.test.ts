@@ -75,7 +75,10 @@ describe('an owner whose WAL was truncated by a bit flip', () => {
       const { world, A, B, C } = story;
       const context = story.written(story.put('p', 'old', { w: 3 }));
       story.settle();
-      const full = vi.spyOn(WalWatermark.prototype as unknown as { isBroughtIn(): boolean }, 'isBroughtIn');
+      const full = vi.spyOn(
+        WalWatermark.prototype as unknown as { tryCheckpoint(): boolean },
+        'tryCheckpoint',
+      );
       full.mockReturnValue(false);
       world.restart(A);
       world.run(5_000);
