@@ -166,7 +166,7 @@ it('a join that is cancelled during the transfer leaves the owners unchanged, an
   await cluster.supervisor.kill('n5');
   await until('nothing moves', async () => (await move()).phase === null);
   await expect(circlet(cluster, 'cluster', 'commit', digest, 'join', 'n5')).rejects.toThrow(
-    /cancelled since/,
+    /started and then cancelled/,
   );
   expect((await nodes(url)).map(({ name }) => name)).toEqual(STORAGE);
   expect(await Promise.all(range(32).map(async (i) => await ownersOf(`k${i}`)))).toEqual(before);
