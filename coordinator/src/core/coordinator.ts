@@ -3,7 +3,7 @@ import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { HostEvent } from '@circlet/shared/host/host.ts';
 import { type Address, EVERY_STORAGE, type Machine, type Now } from '@circlet/shared/host/machine.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
-import { logNameOf } from '@circlet/shared/protocol/log-names.ts';
+import { publicNameOf } from '@circlet/shared/protocol/public-names.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { NO_TOPOLOGY } from '@circlet/shared/ring/topology.ts';
 import { TopologyChanges } from './admin/changes.ts';
@@ -159,7 +159,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           break;
         case 'changeResponse':
           if (!this.changes.onResponse(from.name, from.epoch, message))
-            this.step.log('warn', 'unexpected_answer', { kind: logNameOf(message.kind), from: from.name });
+            this.step.log('warn', 'unexpected_answer', { kind: publicNameOf(message.kind), from: from.name });
           break;
         case 'discardResponse':
           this.hintDiscards.onResponse(from.name, message);
@@ -179,7 +179,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           clusterState.sendTopology(from);
           break;
         default:
-          this.step.log('warn', 'unexpected_message', { kind: logNameOf(message.kind), from: from.name });
+          this.step.log('warn', 'unexpected_message', { kind: publicNameOf(message.kind), from: from.name });
       }
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;

@@ -1,7 +1,7 @@
 import { DecodeError, Reader } from '../codec/bytes.ts';
 import type { Address, Machine, LogEvent, Log, Now, Schedule, Send } from './machine.ts';
 import { addressOf, type FrameHeader, readHeader, readMessages } from '../protocol/frame.ts';
-import { logNameOf } from '../protocol/log-names.ts';
+import { publicNameOf } from '../protocol/public-names.ts';
 import { isReplicaRequest, type Message, type ReplicaRequest } from '../protocol/message.ts';
 import { type Channel, mayPublishOn } from '../protocol/subjects.ts';
 import type { HostObserver } from './observer.ts';
@@ -361,7 +361,7 @@ export class Host<Event, Timer, Answer> {
     try {
       this.outbox.add(to, message, this.options.observer?.traceFor(message));
     } catch (error) {
-      const fields = { kind: logNameOf(message.kind), to: to.name, error: describe(error) };
+      const fields = { kind: publicNameOf(message.kind), to: to.name, error: describe(error) };
       this.options.log({ level: 'alarm', event: 'message_unsendable', fields });
       if (to.role !== 'coordinator' || !('id' in message)) return;
       this.outbox.add(to, {

@@ -1,7 +1,7 @@
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import type { Machine, Now } from '@circlet/shared/host/machine.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
-import { logNameOf } from '@circlet/shared/protocol/log-names.ts';
+import { publicNameOf } from '@circlet/shared/protocol/public-names.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { decodeTopology, NO_TOPOLOGY, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { Readiness } from './cluster/readiness.ts';
@@ -133,7 +133,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
     const route = ROUTES[message.kind] as Route<Message> | undefined;
     if (route === undefined || (route.from !== 'any' && route.from !== from.role)) {
       this.effects.push(
-        log('warn', 'unexpected_message', { kind: logNameOf(message.kind), from: from.name }),
+        log('warn', 'unexpected_message', { kind: publicNameOf(message.kind), from: from.name }),
       );
       return;
     }
@@ -143,9 +143,9 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
       const chosen = route.handle(components, this, from, message);
       if (chosen) components.adoptIfNewer(chosen);
     } catch (error) {
-      // The host decides about an uncounted message, because it may have changed rows before it threw.
-      if (!(error instanceof DecodeError) || route.isUncounted) throw error;
-      const fields = { kind: logNameOf(message.kind), from: from.name, reason: error.message };
+      // Handlers of these routes decode stored rows and may have changed some, so the host must decide.
+      if (!(error instanceof DecodeError) || route.isUncounted || route.from === 'coordinator') throw error;
+      const fields = { kind: publicNameOf(message.kind), from: from.name, reason: error.message };
       this.effects.push(log('warn', 'bad_message', fields));
     }
   }

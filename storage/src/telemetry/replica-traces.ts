@@ -14,6 +14,7 @@ import type { Tracer } from '@circlet/otel/traces/tracing.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { HostObserver, CommitGroup } from '@circlet/shared/host/observer.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
+import { publicNameOf } from '@circlet/shared/protocol/public-names.ts';
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import { type Attributes, SpanKind } from '@opentelemetry/api';
 import type { StorageEffect, StorageEvent } from '../core/effects.ts';
@@ -108,15 +109,16 @@ export class ReplicaTraces implements HostObserver<StorageEvent, StorageEffect> 
     message: Message,
     { parent, atMs }: Arrival,
   ): void {
+    const name = publicNameOf(message.kind);
     const isHint = 'hintSlots' in message && message.hintSlots !== 0;
     const attributes: Attributes = {
       'rpc.system.name': 'circlet',
-      'rpc.method': message.kind,
+      'rpc.method': name,
       'circlet.node': this.node,
       'circlet.queue.duration': Math.max(0, group.beganMs - atMs) / 1000,
       'circlet.hint': isHint || undefined,
     };
-    const span = begin(message.kind, SpanKind.SERVER, parent, attributes, atMs);
+    const span = begin(name, SpanKind.SERVER, parent, attributes, atMs);
     const refusal = 'id' in message ? refusalOf(group.effects, from, message.id) : undefined;
     if (refusal !== undefined) {
       span.attributes['circlet.outcome'] = refusal;

@@ -1,7 +1,7 @@
 import type { MessageKind } from './message.ts';
 
-/** Log events are a public interface, so they keep the names under which these messages were released. */
-const LOG_NAMES: Partial<Record<MessageKind, string>> = {
+/** Logs and spans are public, so they keep the names under which these messages were released. */
+const PUBLIC_NAMES: Partial<Record<MessageKind, string>> = {
   leadReply: 'led',
   mergeReply: 'merged',
   readReply: 'found',
@@ -25,7 +25,7 @@ const LOG_NAMES: Partial<Record<MessageKind, string>> = {
   reapReport: 'reapTold',
 };
 
-/** Returns the value of the `kind` field in a log event about a message. */
-export function logNameOf(kind: MessageKind): string {
-  return LOG_NAMES[kind] ?? kind;
+/** Returns the name of a message in log events and spans. */
+export function publicNameOf(kind: MessageKind): string {
+  return PUBLIC_NAMES[kind] ?? kind;
 }
