@@ -349,6 +349,12 @@ describe('states in parts', () => {
     read.env.replyToRead(read.operation, 'a', large, { stateParts: parts });
     expect(answers(read)).toEqual(['ABC']);
   });
+
+  it('a read reports the size of all parts of a state, so that the next read reserves enough memory', () => {
+    const read = begin({ r: 1 });
+    read.env.replyToRead(read.operation, 'a', large, { state: Uint8Array.of(1), stateParts: parts });
+    expect(read.operation.stateBytes).toBe(Buffer.concat(parts).length);
+  });
 });
 
 describe('suspect rows', () => {

@@ -126,8 +126,8 @@ export class ReadOperation implements Operation {
     const contact = this.replies.contactOf(node);
     if (reply.kind === 'oversize') this.onOversize(env, reply.bytes);
     if (contact === undefined || reply.kind !== 'readReply') return;
-    // An estimate: all parts are about the same size.
-    this.stateBytes = Math.max(this.stateBytes, reply.state.length * reply.parts);
+    const bytes = reply.stateParts?.reduce((sum, part) => sum + part.length, 0) ?? reply.state.length;
+    this.stateBytes = Math.max(this.stateBytes, bytes);
     if (settle(contact) === 'late') this.lateReplyMs = env.nowMs;
     this.replies.recordReply(contact, reply);
     for (const holder of reply.hintHolders) this.hintHolders.add(holder);

@@ -167,3 +167,10 @@ it('a holder discards no hints on a full disk, or at the request of a storage no
   expect(request(net, e, previewId)).toMatchObject({ status: 'read_only', keys: 0 });
   expect(e.store.get('hints', locate(FIRST)).kind).toBe('found');
 });
+
+it('a discard that meets an undecodable hint throws, so that the host rolls back its deletions', () => {
+  const { net, e } = holding(KEYS.slice(0, 10));
+  const { previewId } = request(net, e);
+  e.store.put('hints', locate(FIRST), Uint8Array.of(255));
+  expect(() => request(net, e, previewId)).toThrow('unknown row version');
+});
