@@ -353,7 +353,7 @@ describe('states in parts', () => {
   it('a read reports the size of all parts of a state, so that the next read reserves enough memory', () => {
     const read = begin({ r: 1 });
     read.env.replyToRead(read.operation, 'a', large, { state: Uint8Array.of(1), stateParts: parts });
-    expect(read.operation.stateBytes).toBe(Buffer.concat(parts).length);
+    expect(read.operation).toMatchObject({ stateBytes: Buffer.concat(parts).length });
   });
 });
 

@@ -67,8 +67,8 @@ describe('a refill source', () => {
     fc.assert(
       fc.property(fc.array(row, { maxLength: KEYS.length }), (rows) => {
         // A position is sent as a whole, because its hash covers all its rows.
-        const lacks = new Set(rows.filter(({ has }) => !has).map(({ position: position }) => position));
-        const wanted = rows.flatMap(({ position: position }, i) =>
+        const lacks = new Set(rows.filter(({ has }) => !has).map(({ position }) => position));
+        const wanted = rows.flatMap(({ position }, i) =>
           lacks.has(position) ? [Buffer.from(KEYS[i] as Uint8Array).toString('hex')] : [],
         );
         expect(refillFrom(rows).sent.toSorted()).toEqual(wanted.toSorted());
@@ -78,7 +78,7 @@ describe('a refill source', () => {
   });
 
   it('a refill source reads about as much as it sends when rows are large', () => {
-    const rows = KEYS.map((_, position) => ({ position: position, bytes: 400_000, has: false }));
+    const rows = KEYS.map((_, position) => ({ position, bytes: 400_000, has: false }));
     const { sent, mostAtOnce } = refillFrom(rows);
     expect(sent).toHaveLength(KEYS.length);
     expect(mostAtOnce).toBeLessThan(1_000_000);
