@@ -30,7 +30,7 @@ describe('backup', () => {
     const result = await run();
     expect(result).toMatchObject({ code: 0, stderr: '' });
     expect(result.stdout.toString()).toBe(
-      `NAME  STATUS  KEYS  LAST WHOLE ONE\na     none       -  ${EARLIER}\nb     off        -  -\n`,
+      `NAME  STATUS  KEYS  LAST COMPLETE\na     none       -  ${EARLIER}\nb     off        -  -\n`,
     );
   });
 

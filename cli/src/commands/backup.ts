@@ -98,5 +98,5 @@ const COLUMNS: readonly Column<Backup>[] = [
     value: ({ begun, copied }) => (begun === null ? '-' : formatCount(copied)),
     align: 'right',
   },
-  { title: 'LAST WHOLE ONE', value: ({ whole }) => whole ?? '-' },
+  { title: 'LAST COMPLETE', value: ({ whole }) => whole ?? '-' },
 ];

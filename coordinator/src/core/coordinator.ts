@@ -187,22 +187,22 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     }
   }
 
-  private onTimer(onTimer: CoordinatorTimer): void {
-    switch (onTimer.kind) {
+  private onTimer(timer: CoordinatorTimer): void {
+    switch (timer.kind) {
       case 'heartbeat':
         this.tick();
         break;
       case 'change':
-        this.changes.onTimer(onTimer.number);
+        this.changes.onTimer(timer.number);
         break;
       case 'discard':
-        this.hintDiscards.expire(onTimer.messageId);
+        this.hintDiscards.expire(timer.messageId);
         break;
       case 'admission':
-        this.requests.admission.expire(onTimer.id);
+        this.requests.admission.expire(timer.id);
         break;
       case 'operations':
-        this.operations.onTimer(onTimer.atMs);
+        this.operations.onTimer(timer.atMs);
         break;
     }
   }

@@ -125,8 +125,8 @@ export class RequestTraces implements HostObserver<unknown, unknown> {
     };
   }
 
-  private startCall(operation: TracedOperation, startCall: SentRequest): void {
-    const { request, node, id } = startCall;
+  private startCall(operation: TracedOperation, sent: SentRequest): void {
+    const { request, node, id } = sent;
     const isRepair = operation.report.does === 'read' && request.kind === 'merge';
     const parent = isRepair ? repairSpanOf(operation) : operation.span;
     const attempt = (operation.attempts.get(node) ?? 0) + 1;
@@ -135,7 +135,7 @@ export class RequestTraces implements HostObserver<unknown, unknown> {
       nameOf(request.kind, node),
       SpanKind.CLIENT,
       parent,
-      callAttributes(operation, startCall, attempt),
+      callAttributes(operation, sent, attempt),
     );
     const call = { id, span, timer: undefined };
     operation.calls.set(id, call);

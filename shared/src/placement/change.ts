@@ -73,7 +73,7 @@ export function switchReads(topology: Topology): Topology {
   const { move, owners } = topology;
   assert(move?.phase === 'filling', 'reads switch only from the filling phase');
   const pairs = move.transitionReplicas.map((replicas, vnode) =>
-    replicas.map((transition, slot) => ({ first: owners[vnode]?.[slot] ?? NO_NODE, second: transition })),
+    replicas.map((transition, slot) => ({ owner: owners[vnode]?.[slot] ?? NO_NODE, transition })),
   );
   return {
     ...successorOf(topology),
@@ -81,13 +81,13 @@ export function switchReads(topology: Topology): Topology {
       member.state === 'joining' ? { ...member, state: 'active' as const } : member,
     ),
     owners: pairs.map((row) =>
-      row.map(({ first: owner, second: transition }) => (transition === NO_NODE ? owner : transition)),
+      row.map(({ owner, transition }) => (transition === NO_NODE ? owner : transition)),
     ),
     move: {
       ...move,
       phase: 'switching',
       transitionReplicas: pairs.map((row) =>
-        row.map(({ first: owner, second: transition }) => (transition === NO_NODE ? NO_NODE : owner)),
+        row.map(({ owner, transition }) => (transition === NO_NODE ? NO_NODE : owner)),
       ),
     },
   };

@@ -87,11 +87,11 @@ export type MessageOf<K extends MessageKind> = { readonly kind: K } & Infer<Sche
 export type Message = { [K in MessageKind]: MessageOf<K> }[MessageKind];
 
 /** The requests that a coordinator waits on. Each gets its own kind of reply, or `refused`. */
-export type ReplicaRequest = MessageOf<'lead'> | MessageOf<'merge'> | MessageOf<'read'> | MessageOf<'list'>;
+const REPLICA_REQUESTS = ['lead', 'merge', 'read', 'list'] as const;
+export type ReplicaRequest = Extract<Message, { readonly kind: (typeof REPLICA_REQUESTS)[number] }>;
 
 export function isReplicaRequest(message: Message): message is ReplicaRequest {
-  const { kind } = message;
-  return kind === 'lead' || kind === 'merge' || kind === 'read' || kind === 'list';
+  return (REPLICA_REQUESTS as readonly string[]).includes(message.kind);
 }
 
 const byTag = new Map<number, { kind: MessageKind; schema: Schema<unknown> }>();

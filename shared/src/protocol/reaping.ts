@@ -2,17 +2,17 @@ import { type Infer, id, list, struct, varint, word } from '../codec/schema.ts';
 import { VNODES_MAX } from '../ring/position.ts';
 
 /**
- * Reap rounds (rule 8), driven by one storage node, the caller:
+ * Reap rounds (rule 8), driven by one storage node, the initiator:
  *
- *     caller -> member   reapRequest  are you ready for a round?
- *     member -> caller   reapReady    yes, or what I am waiting for
+ *     initiator -> member   reapRequest  are you ready for a round?
+ *     member -> initiator   reapReady    yes, or what I am waiting for
  *               an epoch is chosen; each member records its state when it adopts that epoch
- *     member -> caller   reapReport   the state that I recorded
- *     member -> caller   reapBusy     the rows that I have written since
+ *     member -> initiator   reapReport   the state that I recorded
+ *     member -> initiator   reapBusy     the rows that I have written since
  *               an epoch is chosen that names the vnodes on which all owners agreed
  */
 export const reapRequest = struct({
-  /** The caller's wall clock, milliseconds since 1970. */
+  /** The initiator's wall clock, milliseconds since 1970. */
   atMs: varint,
 });
 

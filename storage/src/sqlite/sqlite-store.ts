@@ -60,8 +60,8 @@ export class SqliteStore implements Store {
   private readonly statementRollback: StatementSync;
   private readonly statementScanKeys: StatementSync;
   private readonly statementIsIndexed: StatementSync;
-  private readonly statementIndex: StatementSync;
-  private readonly statementUnindex: StatementSync;
+  private readonly statementIndexKey: StatementSync;
+  private readonly statementUnindexKey: StatementSync;
   private readonly statementReadMeta: StatementSync;
   private readonly statementWriteMeta: StatementSync;
   private readonly statementCount: StatementSync;
@@ -119,8 +119,8 @@ export class SqliteStore implements Store {
       );
       this.statementScanKeys.setReturnArrays(true);
       this.statementIsIndexed = this.database.prepare('SELECT 1 FROM names WHERE key = ? AND h = ?');
-      this.statementIndex = this.database.prepare('INSERT OR REPLACE INTO names (key, h) VALUES (?, ?)');
-      this.statementUnindex = this.database.prepare('DELETE FROM names WHERE key = ?');
+      this.statementIndexKey = this.database.prepare('INSERT OR REPLACE INTO names (key, h) VALUES (?, ?)');
+      this.statementUnindexKey = this.database.prepare('DELETE FROM names WHERE key = ?');
       this.statementReadMeta = this.database.prepare('SELECT value FROM meta WHERE name = ?');
       this.statementWriteMeta = this.database.prepare(
         'INSERT INTO meta (name, value) VALUES (?, ?) ON CONFLICT (name) DO UPDATE SET value = excluded.value',
@@ -190,7 +190,7 @@ export class SqliteStore implements Store {
     this.statements[table].put.run(at.prefix, encodeChain(at.prefix, next));
     if (chain !== 'corrupt') this.adjustCount(table, at, next.length - chain.length);
     const isNew = chain === 'corrupt' || next.length > chain.length;
-    if (isNew && table === 'rows') this.statementIndex.run(at.key, at.prefix);
+    if (isNew && table === 'rows') this.statementIndexKey.run(at.key, at.prefix);
   }
 
   delete(table: Table, at: Locator): void {
@@ -202,7 +202,7 @@ export class SqliteStore implements Store {
     if (rest.length === 0) this.statements[table].delete.run(at.prefix);
     else this.statements[table].put.run(at.prefix, encodeChain(at.prefix, rest));
     this.adjustCount(table, at, chain === 'corrupt' ? -1 : rest.length - chain.length);
-    if (table === 'rows') this.statementUnindex.run(at.key);
+    if (table === 'rows') this.statementUnindexKey.run(at.key);
   }
 
   scan(table: Table, after: Locator | undefined, limit: number, end = RING_END): readonly Entry[] {
@@ -262,7 +262,7 @@ export class SqliteStore implements Store {
 
   reindex({ key, prefix }: Locator): void {
     this.ensureTransaction();
-    this.statementIndex.run(key, prefix);
+    this.statementIndexKey.run(key, prefix);
   }
 
   count(table: Table): number {

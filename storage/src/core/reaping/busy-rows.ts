@@ -11,7 +11,7 @@ import type { Locator } from '../store/store.ts';
 interface RowAtRoundStart {
   readonly vnode: number;
   readonly hash: string;
-  readonly closed: IdsAtReapEpoch;
+  readonly superseded: IdsAtReapEpoch;
 }
 
 /**
@@ -44,25 +44,25 @@ export class BusyRows {
       return;
     if (before !== undefined && (before.changedIn >= epoch || before.suspectSince !== undefined)) return;
     const state = before && stateOf(before);
-    const closed = { all: state?.supersededIds ?? [], old: state?.pruned?.agedIds ?? [] };
-    if (closed.all.length === 0 && this.rows.size >= BUSY_ROWS_MAX) return;
+    const superseded = { all: state?.supersededIds ?? [], old: state?.pruned?.agedIds ?? [] };
+    if (superseded.all.length === 0 && this.rows.size >= BUSY_ROWS_MAX) return;
     const hash = before === undefined ? EMPTY_FULL_HASH : fullHash(rowHash(prefix, before.digest));
-    this.rows.set(latin1(key), { vnode: rangeOf(prefix, 0, this.vnodes).vnode, hash, closed });
-    this.ids += closed.all.length;
+    this.rows.set(latin1(key), { vnode: rangeOf(prefix, 0, this.vnodes).vnode, hash, superseded });
+    this.ids += superseded.all.length;
   }
 
   supersededAtStart({ key }: Locator): IdsAtReapEpoch | undefined {
-    const closed = this.rows.get(latin1(key))?.closed;
-    return closed?.all.length === 0 ? undefined : closed;
+    const superseded = this.rows.get(latin1(key))?.superseded;
+    return superseded?.all.length === 0 ? undefined : superseded;
   }
 
   report(clusterKey: SipKey): readonly BusyRow[] {
     const digest = (text: string): string => latin1(siphash(clusterKey, fromLatin1(text)));
-    return [...this.rows].slice(0, BUSY_ROWS_MAX).map(([key, { vnode, hash, closed }]) => ({
+    return [...this.rows].slice(0, BUSY_ROWS_MAX).map(([key, { vnode, hash, superseded }]) => ({
       vnode,
       key: digest(key),
       hash,
-      old: digest(closed.old.join('')),
+      old: digest(superseded.old.join('')),
     }));
   }
 }

@@ -62,8 +62,8 @@ export class Pruner {
     if (changedIn < reapEpoch) return this.isDone ? undefined : (state) => prune(state, reapEpoch, expiredMs);
     // Repeated on every access, because a write that was in flight when the round ended can bring the old ids
     // back.
-    const closed = this.busy?.epoch === reapEpoch ? this.busy.supersededAtStart(at) : undefined;
-    return closed && ((state) => pruneBusy(state, closed));
+    const superseded = this.busy?.epoch === reapEpoch ? this.busy.supersededAtStart(at) : undefined;
+    return superseded && ((state) => pruneBusy(state, superseded));
   }
 
   /**
