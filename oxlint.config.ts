@@ -64,7 +64,8 @@ function ladder(workspace: keyof typeof LADDER): readonly Forbidden[] {
     },
     { regex: '^\\./(.*/)?\\.\\./', message: 'Put all "../" segments at the start of the path.' },
     {
-      regex: '/testing/|\\.test\\.ts$',
+      // The simulator is a test tool itself, so it may use test helpers.
+      regex: workspace === 'simulator' ? '\\.test\\.ts$' : '/testing/|\\.test\\.ts$',
       message: 'Product code must not import tests or test helpers, which are exempt from these rules.',
     },
   ];
