@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { atExit } from '@circlet/shared/adapters/at-exit.ts';
+import { atExit } from '@circlet/shared/testing/at-exit.ts';
 import { freePorts } from '../src/free-ports.ts';
 import { type ClusterShape, type Layout, planLayout } from '../src/layout.ts';
 import { findNatsServer, NATS_SERVER_MISSING } from '../src/nats-server.ts';

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
 import { connect } from '@circlet/client/index.ts';
 import { startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
-import { atExit } from '@circlet/shared/adapters/at-exit.ts';
+import { atExit } from '@circlet/shared/testing/at-exit.ts';
 import { cityRows, excelCsv, type Row } from './spreadsheet.ts';
 
 /**

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { CircletError, connect, type NodeInfo, type RawClient } from '@circlet/client/index.ts';
 import { type LocalCluster, startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
-import { atExit } from '@circlet/shared/adapters/at-exit.ts';
+import { atExit } from '@circlet/shared/testing/at-exit.ts';
 import { type CityRecord, cities } from './dataset.ts';
 
 /**

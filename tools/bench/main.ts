@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { Command } from 'commander';
 import { startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
-import { atExit } from '@circlet/shared/adapters/at-exit.ts';
+import { atExit } from '@circlet/shared/testing/at-exit.ts';
 import { peakMiB } from './cpu.ts';
 import { Client, type PhaseResult, measure } from './load.ts';
 

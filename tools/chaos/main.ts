@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '@circlet/cluster/testing/until.ts';
-import { atExit } from '@circlet/shared/adapters/at-exit.ts';
+import { atExit } from '@circlet/shared/testing/at-exit.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { program } from 'commander';
 import { Faults, KINDS } from './faults.ts';

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { findNatsServer, NATS_SERVER_MISSING } from '@circlet/cluster/nats-server.ts';
-import { atExit } from '@circlet/shared/adapters/at-exit.ts';
+import { atExit } from '@circlet/shared/testing/at-exit.ts';
 
 /** `npm test` and `npm run test:long`. The projects are described in vitest.config.ts. */
 const isLong = process.argv[2] === '--long';

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs, promisify } from 'node:util';
-import { atExit } from '@circlet/shared/adapters/at-exit.ts';
+import { atExit } from '@circlet/shared/testing/at-exit.ts';
 import { type Mutant, MUTANTS } from './mutants.ts';
 import type { Trial } from './trial.ts';
 

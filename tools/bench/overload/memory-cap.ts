@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { atExit } from '@circlet/shared/adapters/at-exit.ts';
+import { atExit } from '@circlet/shared/testing/at-exit.ts';
 
 /** One memory cgroup for each pod, below the cgroup of this process. The kernel kills a pod that needs more than its limit. */
 export interface MemoryCap {
