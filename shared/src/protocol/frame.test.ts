@@ -271,7 +271,7 @@ describe('frame headers', () => {
   ])('a header with %s that is invalid cannot be written and read back: %j', (_, wrong) => {
     const write = () => frameOf({ ...HEADER, ...wrong } as FrameHeader);
     const read = () => decodeFrame(write());
-    expect(read).toThrow(/bytes where|text outside|unknown word|characters where/);
+    expect(read).toThrow(/bytes where|bytes instead of|text outside|unknown word|characters where/);
   });
 
   it('a header with a flipped bit is refused or decodes to a different header', () => {
