@@ -42,3 +42,12 @@ describe('comparing owners that differed in one row when a reap round began', ()
     expect(verdict({ a: 'old', b: 'old', c: 'old' }, { c: 8 })).toBe('differ');
   });
 });
+
+// @rule 8
+it('a reap round skips a vnode for which a member holds a hint, even if its owners are equal', () => {
+  const roots = [0, 1].map((vnode) => ({ vnode, hash: hash(1) }));
+  const reports = new Map(
+    ['a', 'b', 'c'].map((name) => [name, { atMs: 0, hinted: name === 'c' ? [0] : [], roots }]),
+  );
+  expect(compareOwners(ring, reports, new Map()).slice(0, 2)).toEqual(['skipped', 'equal']);
+});
