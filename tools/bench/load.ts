@@ -1,11 +1,17 @@
+import { setTimeout } from 'node:timers/promises';
 import { Pool } from 'undici';
 import { cpuUs, deviceFlushes } from './cpu.ts';
 
-/** A closed loop: `clients` callers with one request in flight each, over keep-alive connections. */
+/** `clients` callers with one request in flight each, over keep-alive connections. */
 export interface Phase {
   readonly name: string;
   readonly clients: number;
+  /** How often `run` is called. */
   readonly operations: number;
+  /** The operations in one call of `run`, if it sends a batch. */
+  readonly operationsPerRun?: number;
+  /** Spaces the calls as Poisson arrivals at this rate. By default each caller sends as fast as it can. */
+  readonly perSecond?: number;
   readonly run: (client: number, n: number) => Promise<void>;
   /** Server processes whose CPU counts, by role. */
   readonly servers: Readonly<Record<string, readonly number[]>>;
@@ -25,7 +31,8 @@ export interface PhaseResult {
 }
 
 /** Runs a phase and returns its throughput, latency and server CPU per successful operation. */
-export async function measure({ name, clients, operations, run, servers }: Phase): Promise<PhaseResult> {
+export async function measure(phase: Phase): Promise<PhaseResult> {
+  const { name, clients, operations, operationsPerRun = 1, perSecond, run, servers } = phase;
   const latencies: number[] = [];
   let next = 0;
   let errors = 0;
@@ -33,8 +40,13 @@ export async function measure({ name, clients, operations, run, servers }: Phase
   const cpuBefore = new Map(used());
   const flushesBefore = deviceFlushes();
   const startMs = performance.now();
+  let arrivalMs = startMs;
   const client = async (number: number): Promise<void> => {
     for (let n = next++; n < operations; n = next++) {
+      if (perSecond !== undefined) {
+        arrivalMs -= (1000 * Math.log(1 - Math.random())) / perSecond;
+        await setTimeout(Math.max(0, arrivalMs - performance.now()));
+      }
       const sentMs = performance.now();
       try {
         await run(number, n);
@@ -49,13 +61,13 @@ export async function measure({ name, clients, operations, run, servers }: Phase
   latencies.sort((a, b) => a - b);
   const quantile = (q: number) =>
     latencies[Math.min(latencies.length - 1, Math.floor(q * latencies.length))] ?? 0;
-  const done = Math.max(1, latencies.length);
+  const done = Math.max(1, latencies.length) * operationsPerRun;
   const byRole = used().map(([role, us]) => [role, (us - (cpuBefore.get(role) ?? 0)) / done] as const);
   return {
     name,
     operations: latencies.length,
     errors,
-    perSecond: latencies.length / seconds,
+    perSecond: (latencies.length * operationsPerRun) / seconds,
     serverCpuUs: byRole.reduce((sum, [, us]) => sum + us, 0),
     cpuUsByRole: Object.fromEntries(byRole),
     flushesPerOperation: (deviceFlushes() - flushesBefore) / done,
@@ -83,7 +95,7 @@ export class Client {
 
   async request(
     client: number,
-    method: 'GET' | 'PUT',
+    method: 'GET' | 'PUT' | 'POST',
     path: string,
     body: Buffer | null = null,
     headers: Record<string, string> = {},

@@ -1,146 +1,106 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { fileURLToPath } from 'node:url';
-import { Command } from 'commander';
-import { startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
-import { atExit } from '@circlet/shared/testing/at-exit.ts';
+import { resolve } from 'node:path';
+import { Command, InvalidArgumentError } from 'commander';
+import { findProgram } from '../scripts/ensure-programs.ts';
 import { peakMiB } from './cpu.ts';
-import { Client, type PhaseResult, measure } from './load.ts';
+import { measure, type Phase, type PhaseResult } from './load.ts';
+import { startCirclet } from './peers/circlet.ts';
+import { startEtcd } from './peers/etcd.ts';
+import type { Target } from './peers/target.ts';
+import { loadsOf, type Sizes, type Workload, workloadsOf } from './peers/workloads.ts';
 
 /**
- * `npm run bench`: server CPU per put and per get (3 storage pods, 1 coordinator, 1 nats-server, N=3, R=W=2,
- * fsync on), interleaved with the same requests to a Hono server that stores nothing. Compare the ratios: on
- * a shared machine the absolute figures vary by 40 % from hour to hour.
+ * `npm run bench`: server CPU per operation of Circlet, beside etcd and beside another checkout. The stores take
+ * turns in each round. Compare only ratios within one run: absolute figures vary threefold between machines.
  */
-const options = new Command('bench')
-  .option('--clients <n>', 'callers in the closed loop', Number, 64)
-  .option('--keys <n>', 'keys that are loaded first', Number, 100_000)
-  .option('--operations <n>', 'operations per phase', Number, 30_000)
-  .option('--value-bytes <n>', 'size of a value', Number, 256)
-  .option('--rounds <n>', 'repetitions of the phases', Number, 3)
-  .parse()
-  .opts<{ clients: number; keys: number; operations: number; valueBytes: number; rounds: number }>();
+const command = new Command('bench')
+  .option('--clients <n>', 'callers in the closed loop', positive, 64)
+  .option('--keys <n>', 'keys that are loaded first', positive, 100_000)
+  .option('--operations <n>', 'operations per phase; slower workloads run a share', positive, 30_000)
+  .option('--value-bytes <n>', 'size of a value', positive, 256)
+  .option('--rounds <n>', 'repetitions of the phases', positive, 3)
+  .option('--only <names...>', 'workloads to run')
+  .option('--against <dir>', 'another checkout, with its dependencies installed, to measure too')
+  .option('--no-etcd', 'leave out etcd')
+  .parse();
+const options = command.opts<Sizes & { rounds: number; only?: string[]; against?: string; etcd: boolean }>();
+
+const all = workloadsOf(options);
+const names = all.map(({ name }) => name);
+const unknown = options.only?.find((name) => !names.includes(name));
+if (unknown !== undefined)
+  command.error(`there is no workload "${unknown}": choose from ${names.join(', ')}`);
+const workloads = all.filter(({ name }) => options.only?.includes(name) ?? true);
 
 const print = (line: string) => process.stdout.write(`${line}\n`);
-const { clients, keys, operations, valueBytes, rounds } = options;
+const results = new Map<string, PhaseResult[]>();
+const targets: Target[] = [];
+try {
+  const circlet = await startCirclet('circlet', options.clients);
+  targets.push(circlet);
+  if (options.against !== undefined)
+    targets.push(await startCirclet('other', options.clients, resolve(options.against)));
+  const etcd = options.etcd ? findProgram('etcd') : undefined;
+  if (etcd !== undefined) targets.push(await startEtcd(etcd));
+  else if (options.etcd) print('etcd is not installed (Debian: etcd-server), so it is left out.');
 
-const nullServer = spawn(process.execPath, [fileURLToPath(new URL('null-server.ts', import.meta.url))], {
-  stdio: ['ignore', 'pipe', 'inherit'],
-});
-atExit(() => nullServer.kill());
-const [banner] = (await once(nullServer.stdout, 'data')) as [Buffer];
-const cluster = await startLocalCluster({ storage: 3, coordinators: 1 });
-const circletClient = new Client(cluster.urls, clients);
-const nullClient = new Client([`http://127.0.0.1:${banner.toString().trim()}`], clients);
-
-const path = (n: number) => `/v1/kv/bench/k${String(n).padStart(8, '0')}`;
-const random = (n: number) => Math.floor(Math.random() * n);
-const values = Array.from({ length: 256 }, (_, i) => Buffer.alloc(valueBytes, i + 1));
-/** The context from each key's last put response. Without it, every put would add a sibling. */
-const contexts = new Map<number, string>();
-
-async function put(client: number, n: number): Promise<void> {
-  const context = contexts.get(n);
-  const headers = {
-    'content-type': 'application/octet-stream',
-    ...(context === undefined ? {} : { 'circlet-context': context }),
-  };
-  const response = await circletClient.request(client, 'PUT', path(n), values[random(256)] ?? null, headers);
-  if (response.status !== 204) throw new Error(`PUT ${response.status}`);
-  contexts.set(n, String(response.headers['circlet-context']));
-}
-
-async function get(client: number, n: number): Promise<void> {
-  const response = await circletClient.request(client, 'GET', path(n));
-  if (response.status !== 200 && response.status !== 300) throw new Error(`GET ${response.status}`);
-}
-
-async function nullRequest(client: number, method: 'GET' | 'PUT'): Promise<void> {
-  const response = await nullClient.request(
-    client,
-    method,
-    '/kv/x',
-    method === 'PUT' ? (values[0] ?? null) : null,
+  print(`loading ${options.keys} keys of ${options.valueBytes} bytes`);
+  for (const target of targets) for (const load of loadsOf(options, target)) await run(target, load);
+  for (let round = 1; round <= options.rounds; round++) {
+    print(`round ${round} of ${options.rounds}`);
+    for (const workload of workloads) {
+      for (const target of round % 2 === 1 ? targets : targets.toReversed()) {
+        const phase = workload.phaseOf(target);
+        if (phase !== undefined) await run(target, { ...phase, name: workload.name });
+      }
+    }
+  }
+  print(
+    '\nServer CPU per operation, or latency: the median of the rounds, and the median ratio within a round.',
   );
-  if (response.status >= 300) throw new Error(`${method} ${response.status}`);
+  for (const workload of workloads) print(summaryOf(workload, circlet));
+  for (const [role, pids] of Object.entries(circlet.servers))
+    print(`${role}: peak ${Math.max(...pids.map(peakMiB)).toFixed(0)} MiB`);
+} finally {
+  for (const target of targets) await target.stop();
 }
 
-function row({
-  name,
-  perSecond,
-  serverCpuUs,
-  cpuUsByRole,
-  p50Ms,
-  p99Ms,
-  p999Ms,
-  flushesPerOperation,
-  errors,
-}: PhaseResult): string {
+async function run(target: Target, phase: Omit<Phase, 'servers'>): Promise<void> {
+  const result = await measure({ ...phase, servers: target.servers });
+  const key = `${target.name} ${phase.name}`;
+  results.set(key, [...(results.get(key) ?? []), result]);
+  const { serverCpuUs, perSecond, p50Ms, p99Ms, p999Ms, flushesPerOperation, errors, cpuUsByRole } = result;
   const cells = [
-    name.padEnd(10),
+    key.padEnd(18),
     `${serverCpuUs.toFixed(0).padStart(5)} µs CPU`,
-    `${perSecond.toFixed(0).padStart(7)}/s`,
+    `${perSecond.toFixed(0).padStart(6)}/s`,
     `p50 ${p50Ms.toFixed(1)} p99 ${p99Ms.toFixed(1)} p99.9 ${p999Ms.toFixed(1)} ms`,
     `${flushesPerOperation.toFixed(2)} flushes`,
     `${errors} errors`,
-    Object.entries(cpuUsByRole)
-      .map(([role, us]) => `${role} ${us.toFixed(0)}`)
-      .join(' '),
+    ...Object.entries(cpuUsByRole).map(([role, us]) => `${role} ${us.toFixed(0)}`),
   ];
-  return cells.join('   ');
+  print(cells.join('  '));
+  if (errors > 0) process.exitCode = 1;
 }
 
-type Servers = Readonly<Record<string, readonly number[]>>;
-const cpuUs = new Map<string, number[]>();
-const median = (name: string) => {
-  const sorted = (cpuUs.get(name) ?? []).toSorted((a, b) => a - b);
-  return sorted[Math.floor(sorted.length / 2)] ?? Number.NaN;
-};
-async function phase(
-  name: string,
-  servers: Servers,
-  count: number,
-  run: (client: number, n: number) => Promise<void>,
-  callers = clients,
-) {
-  const measured = await measure({ name, clients: callers, operations: count, run, servers });
-  print(row(measured));
-  cpuUs.set(name, [...(cpuUs.get(name) ?? []), measured.serverCpuUs]);
+function summaryOf({ name, title, metric, comparedWith = name }: Workload, circlet: Target): string {
+  const figures = (key: string) => results.get(key)?.map((result) => result[metric]);
+  const own = figures(`${circlet.name} ${name}`) ?? [];
+  const ratios = targets.slice(1).flatMap((target) => {
+    const theirs = figures(`${target.name} ${name}`) ?? figures(`${target.name} ${comparedWith}`);
+    if (theirs === undefined) return [];
+    return `${median(own.map((figure, round) => figure / (theirs[round] ?? Number.NaN))).toFixed(2)} of ${target.name}`;
+  });
+  const figure = metric === 'p50Ms' ? `${median(own).toFixed(2)} ms` : `${median(own).toFixed(0)} µs`;
+  return [title.padEnd(30), figure.padStart(9), ...ratios].join('   ');
 }
 
-try {
-  const { coordinators, storage, nats } = cluster.layout;
-  const pidsOf = (pods: readonly { readonly name: string }[]) => pods.map(({ name }) => cluster.pid(name));
-  const pids = { coordinator: pidsOf(coordinators), storage: pidsOf(storage), nats: pidsOf(nats) };
-  const nullPid = { null: [nullServer.pid ?? 0] };
-  print(`loading ${keys} keys of ${valueBytes} bytes`);
-  await phase('load', pids, keys, put);
-  for (let round = 1; round <= rounds; round++) {
-    print(`round ${round}`);
-    await phase('null put', nullPid, operations, (client) => nullRequest(client, 'PUT'));
-    await phase('put', pids, operations, (client) => put(client, random(keys)));
-    await phase('null get', nullPid, operations, (client) => nullRequest(client, 'GET'));
-    await phase('get', pids, operations, (client) => get(client, random(keys)));
-  }
-  print('one client');
-  await phase('put1', pids, 2_000, (client) => put(client, random(keys)), 1);
-  await phase('get1', pids, 2_000, (client) => get(client, random(keys)), 1);
-  print('\nserver CPU per operation, median of the rounds');
-  for (const [name, budgetUs] of [
-    ['put', 300],
-    ['get', 150],
-  ] as const) {
-    const ratio = (median(name) / median(`null ${name}`)).toFixed(1);
-    print(
-      `${name} ${median(name).toFixed(0)} µs, ${ratio} times a null Hono ${name} (budget ${budgetUs} µs on a quiet machine)`,
-    );
-  }
-  for (const { name } of [...cluster.layout.coordinators, ...cluster.layout.storage]) {
-    print(`${name}: peak ${peakMiB(cluster.pid(name)).toFixed(0)} MiB`);
-  }
-} finally {
-  await circletClient.close();
-  await nullClient.close();
-  nullServer.kill();
-  await cluster.down();
+function median(values: readonly number[]): number {
+  const sorted = values.toSorted((a, b) => a - b);
+  const middle = (sorted.length - 1) / 2;
+  return ((sorted[Math.floor(middle)] ?? Number.NaN) + (sorted[Math.ceil(middle)] ?? Number.NaN)) / 2;
+}
+
+function positive(text: string): number {
+  if (!/^[1-9]\d*$/.test(text)) throw new InvalidArgumentError('expected a whole number from 1 on');
+  return Number(text);
 }

@@ -16,8 +16,8 @@ const DEBIAN = {
 const CONDA = ['deno', 'bun'] as const;
 const CONDA_PREFIX = join(import.meta.dirname, '../../.tools');
 
-/** Python and Go are optional: if installed, they run two snippets of the docs. */
-type Program = keyof typeof DEBIAN | (typeof CONDA)[number] | 'python3' | 'go';
+/** Optional: Python and Go run two examples of the docs, and the benchmark compares Circlet with etcd. */
+type Program = keyof typeof DEBIAN | (typeof CONDA)[number] | 'python3' | 'go' | 'etcd';
 
 /**
  * Looks for a program on the PATH, then in /usr/sbin (where Debian puts servers), then among those that this
