@@ -7,6 +7,8 @@ interface BatchResult {
   readonly context?: string;
 }
 
+const pathOf = (key: number) => `/v1/kv/bench/${keyName(key)}`;
+
 /** Starts three storage nodes, a coordinator and NATS with default settings, from `root` or this checkout. */
 export async function startCirclet(name: string, connections: number, root?: string): Promise<Target> {
   const cluster = await startLocalCluster({ storage: 3, coordinators: 1, ...(root && { root }) });
@@ -15,7 +17,6 @@ export async function startCirclet(name: string, connections: number, root?: str
   const pidsOf = (pods: readonly { readonly name: string }[]) => pods.map((pod) => cluster.pid(pod.name));
   /** The context from each key's last put. Without it, every put would add a sibling. */
   const contexts = new Map<number, string | undefined>();
-  const pathOf = (key: number) => `/v1/kv/bench/${keyName(key)}`;
 
   async function batch(client: number, operations: readonly object[]): Promise<readonly BatchResult[]> {
     const body = Buffer.from(JSON.stringify({ operations }));

@@ -47,7 +47,6 @@ export function workloadsOf(sizes: Sizes): readonly Workload[] {
   // Values differ, because SQLite skips a write that changes no byte.
   const values = Array.from({ length: 256 }, () => randomBytes(valueBytes));
   const largeValues = Array.from({ length: 16 }, () => randomBytes(LARGE_BYTES));
-  const pick = (pool: readonly Buffer[]) => pool[randomInt(pool.length)] as Buffer;
   const put = (target: Target) => (client: number) => target.put(client, randomInt(keys), pick(values));
   const get = (target: Target) => (client: number) => target.get(client, randomInt(keys));
   const batchKeys = () => Array.from({ length: BATCH_OPERATIONS }, () => randomInt(keys));
@@ -127,6 +126,8 @@ export function workloadsOf(sizes: Sizes): readonly Workload[] {
     },
   ];
 }
+
+const pick = (pool: readonly Buffer[]) => pool[randomInt(pool.length)] as Buffer;
 
 /** About a hundredth of the keys, and the same number for each client. */
 function largeKeysOf({ keys }: Sizes): number {
