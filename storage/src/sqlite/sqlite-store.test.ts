@@ -140,11 +140,12 @@ describe('durability', () => {
 
   it('a store reads its pragmas back, and refuses to open unless it is durable', () => {
     const store = open(freshPath());
-    const assertDurable: unknown = Reflect.get(store, 'assertDurable');
+    const commits = Reflect.get(store, 'commits') as object;
+    const assertDurable: unknown = Reflect.get(commits, 'assertDurable');
     assert(typeof assertDurable === 'function', 'a store asserts that it is durable');
-    expect(() => Reflect.apply(assertDurable, store, ['file'])).not.toThrow();
+    expect(() => Reflect.apply(assertDurable, commits, [])).not.toThrow();
     connectionOf(store).exec('PRAGMA synchronous = NORMAL');
-    expect(() => Reflect.apply(assertDurable, store, ['file'])).toThrow(
+    expect(() => Reflect.apply(assertDurable, commits, [])).toThrow(
       'PRAGMA synchronous is 1 where 2 is needed',
     );
     store.close();

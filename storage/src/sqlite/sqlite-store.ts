@@ -7,7 +7,6 @@ import {
   ABSENT,
   CORRUPT,
   type Entry,
-  MIRRORED_RECORDS,
   type ScanLimits,
   type Locator,
   type Lookup,
@@ -17,13 +16,12 @@ import {
   type Table,
 } from '../core/store/store.ts';
 import { type ChainEntry, decodeChain, encodeChain, withEntry, withoutKey } from './chain.ts';
-import { asStoreError, isDiskFull, quotaAsFull, StoreDamaged, StoreUnusable, toOpenError } from './errors.ts';
+import { CommitPath } from './commit-path.ts';
+import { isDiskFull, quotaAsFull, StoreDamaged, toOpenError } from './errors.ts';
 import { FileSize } from './file-size.ts';
-import { MetaMirror, mirrorPathOf } from './integrity/meta-mirror.ts';
 import { WalWatermark } from './integrity/wal-watermark.ts';
 import { BtreeOrderCheck } from './integrity/btree-order-check.ts';
-import { withChecksum, verifyChecksum } from './integrity/checksum.ts';
-import { isNewStore, markStore, pragma } from './store-format.ts';
+import { isNewStore, markStore } from './store-format.ts';
 import { StoreLock } from './store-lock.ts';
 
 export interface SqliteOptions {
@@ -38,12 +36,6 @@ export interface SqliteOptions {
 }
 
 /**
- * A 16 MB WAL: large enough to merge rewrites of a page, and small enough that a checkpoint stalls the thread
- * for only tens of ms.
- */
-const CHECKPOINT_FRAMES = 4_000;
-
-/**
  * The default store: one SQLite file in WAL mode with `synchronous=FULL`, used by one connection on one
  * thread. In the tables of rows and hints, the rowid is the key's 52-bit prefix and the only other column is
  * a packed blob (`chain.ts`). The folder `integrity/` detects the corruption that SQLite itself would miss. A
@@ -55,29 +47,20 @@ export class SqliteStore implements Store {
   readOnly = false;
   private readonly database: DatabaseSync;
   private readonly statements: Record<Table, Statements>;
-  private readonly statementBegin: StatementSync;
-  private readonly statementCommit: StatementSync;
-  private readonly statementRollback: StatementSync;
+  private readonly commits: CommitPath;
   private readonly statementScanKeys: StatementSync;
   private readonly statementIsIndexed: StatementSync;
   private readonly statementIndexKey: StatementSync;
   private readonly statementUnindexKey: StatementSync;
-  private readonly statementReadMeta: StatementSync;
-  private readonly statementWriteMeta: StatementSync;
   private readonly statementCount: StatementSync;
   private readonly size: FileSize;
-  /** Undefined for an in-memory database, as are `lock`, `watermark` and `mirror`. */
+  /** Undefined for an in-memory database, as is `lock`. */
   private readonly file: string | undefined;
   private readonly lock: StoreLock | undefined;
-  private readonly watermark: WalWatermark | undefined;
-  /** The WAL was found truncated, and no committed record in the store says so yet. */
-  private isTruncationUnrecorded: boolean;
-  private readonly mirror: MetaMirror | undefined;
   private readonly counts: Record<Table, number> = { rows: 0, hints: 0 };
   private readonly countsAtBegin: Record<Table, number> = { rows: 0, hints: 0 };
   /** The last prefix that has been counted. Later rows are not in `counts` yet. */
   private countedTo = -1;
-  private inTransaction = false;
   /**
    * The last row read, cached until the next write. A write looks up the row it replaces right after its
    * caller did, and that read would cost a third as much CPU as the write.
@@ -90,19 +73,14 @@ export class SqliteStore implements Store {
    * Throws {@link StoreUnusable} if the file is not a store of this format, or if another process has it
    * open.
    */
-  constructor({
-    path,
-    cacheKiB,
-    newDisk = () => randomBytes(16),
-    checkpointFrames = CHECKPOINT_FRAMES,
-  }: SqliteOptions) {
+  constructor({ path, cacheKiB, newDisk = () => randomBytes(16), checkpointFrames }: SqliteOptions) {
     const isFile = path !== ':memory:';
     this.file = isFile ? path : undefined;
     if (isFile) mkdirSync(dirname(path), { recursive: true });
     this.lock = isFile ? new StoreLock(path) : undefined;
-    this.isTruncationUnrecorded = isFile && this.isWalTruncated(path);
-    this.mirror = isFile ? new MetaMirror(mirrorPathOf(path)) : undefined;
+    const isWalTruncated = isFile && this.isWalTruncated(path);
     this.database = new DatabaseSync(path);
+    let commits: CommitPath | undefined;
     try {
       // Exclusive mode saves six system calls per commit, and keeps other connections out.
       this.database.exec('PRAGMA locking_mode = EXCLUSIVE');
@@ -110,9 +88,6 @@ export class SqliteStore implements Store {
       this.configure(isNew, cacheKiB);
       if (isNew) this.createTables();
       this.statements = { rows: this.prepare('rows'), hints: this.prepare('hints') };
-      this.statementBegin = this.database.prepare('BEGIN IMMEDIATE');
-      this.statementCommit = this.database.prepare('COMMIT');
-      this.statementRollback = this.database.prepare('ROLLBACK');
       this.size = new FileSize(this.database);
       this.statementScanKeys = this.database.prepare(
         'SELECT key, h FROM names WHERE key >= ? AND key < ? ORDER BY key LIMIT ?',
@@ -121,39 +96,30 @@ export class SqliteStore implements Store {
       this.statementIsIndexed = this.database.prepare('SELECT 1 FROM names WHERE key = ? AND h = ?');
       this.statementIndexKey = this.database.prepare('INSERT OR REPLACE INTO names (key, h) VALUES (?, ?)');
       this.statementUnindexKey = this.database.prepare('DELETE FROM names WHERE key = ?');
-      this.statementReadMeta = this.database.prepare('SELECT value FROM meta WHERE name = ?');
-      this.statementWriteMeta = this.database.prepare(
-        'INSERT INTO meta (name, value) VALUES (?, ?) ON CONFLICT (name) DO UPDATE SET value = excluded.value',
-      );
       this.statementCount = this.database.prepare(
         `SELECT count(*) AS n, max(h) AS last FROM (SELECT h FROM rows WHERE h > ? AND h < ${RING_END} ORDER BY h LIMIT ?)`,
       );
-      this.tryWrite();
+      this.commits = commits = new CommitPath({
+        database: this.database,
+        file: this.file,
+        isWalTruncated,
+        committed: () => this.committed(),
+      });
       this.disk = this.loadOrCreateDiskId(newDisk);
-      // Checked after a transaction, because only then does `synchronous` report the mode in effect.
-      this.assertDurable(path);
       this.counts.hints = this.countHints();
       this.countMoreRows(COUNTED_ON_OPEN);
-      this.syncMirror();
-      this.watermark = isFile ? new WalWatermark(path, this.database, checkpointFrames) : undefined;
-      if (isNew) this.watermark?.checkpoint();
+      commits.start(isNew, checkpointFrames);
     } catch (error) {
       this.database.close();
-      if (isFile && !this.isTruncationUnrecorded) WalWatermark.afterClose(path);
+      if (isFile && !(commits?.isWatermarkEvidence ?? isWalTruncated)) WalWatermark.afterClose(path);
       this.lock?.release();
       throw toOpenError(path, quotaAsFull(error, this.file));
     }
   }
 
-  /**
-   * Returns whether the WAL lost commits. Throws {@link StoreDamaged} if that happened during a checkpoint.
-   */
   private isWalTruncated(path: string): boolean {
     try {
-      const wal = WalWatermark.examine(path);
-      if (wal === 'inconsistent')
-        throw new StoreDamaged(`${path}: its WAL was truncated during a checkpoint`);
-      return wal === 'truncated';
+      return CommitPath.isWalTruncated(path);
     } catch (error) {
       this.lock?.release();
       throw error;
@@ -180,7 +146,7 @@ export class SqliteStore implements Store {
   }
 
   put(table: Table, at: Locator, value: Uint8Array): void {
-    this.ensureTransaction();
+    this.commits.ensureTransaction();
     const chain = this.chain(table, at.prefix);
     this.lastRead = undefined;
     const entry = { key: at.key, value };
@@ -196,7 +162,7 @@ export class SqliteStore implements Store {
   delete(table: Table, at: Locator): void {
     const chain = this.chain(table, at.prefix);
     if (chain.length === 0) return;
-    this.ensureTransaction();
+    this.commits.ensureTransaction();
     this.lastRead = undefined;
     const rest = chain === 'corrupt' ? [] : withoutKey(chain, at.key);
     if (rest.length === 0) this.statements[table].delete.run(at.prefix);
@@ -261,7 +227,7 @@ export class SqliteStore implements Store {
   }
 
   reindex({ key, prefix }: Locator): void {
-    this.ensureTransaction();
+    this.commits.ensureTransaction();
     this.statementIndexKey.run(key, prefix);
   }
 
@@ -270,30 +236,25 @@ export class SqliteStore implements Store {
   }
 
   bytes(): number {
-    if (this.inTransaction) this.size.invalidate();
+    if (this.commits.isWriting) this.size.invalidate();
     return this.size.bytes;
   }
 
   readMeta(name: string): Uint8Array | undefined {
-    const record = this.record(name);
-    if (record === 'corrupt') throw new StoreDamaged(`the record "${name}" fails its checksum`);
-    return record;
+    return this.commits.readMeta(name);
   }
 
   readDerived(name: string): Uint8Array | undefined {
-    const record = this.record(name);
-    return record === 'corrupt' ? undefined : record;
+    return this.commits.readDerived(name);
   }
 
   writeMeta(name: string, value: Uint8Array): void {
-    this.ensureTransaction();
-    this.statementWriteMeta.run(name, withChecksum(value));
-    if (MIRRORED_RECORDS.includes(name)) this.mirror?.put(name, value);
+    this.commits.writeMeta(name, value);
   }
 
   /** Whether the current commit group has written anything. */
   get isWriting(): boolean {
-    return this.inTransaction;
+    return this.commits.isWriting;
   }
 
   begin(): void {
@@ -302,54 +263,24 @@ export class SqliteStore implements Store {
   }
 
   commit(): void {
-    if (!this.inTransaction) return;
-    try {
-      this.watermark?.beforeCommit();
-      this.statementCommit.run();
-    } catch (error) {
-      throw asStoreError(error, this.file);
-    }
-    this.inTransaction = false;
-    this.isTruncationUnrecorded = false;
+    this.commits.commit();
+  }
+
+  private committed(): void {
     this.size.invalidate();
     this.begin();
-    try {
-      // The commit has happened, so the watermark and the mirror must both learn of it, even if one of them
-      // hits a full disk.
-      try {
-        this.watermark?.afterCommit();
-      } finally {
-        this.mirror?.afterCommit();
-      }
-    } catch (error) {
-      throw asStoreError(error, this.file);
-    }
   }
 
   rollback(): void {
     this.lastRead = undefined;
     this.size.invalidate();
-    if (this.inTransaction) this.mirror?.undo();
-    if (this.inTransaction && this.database.isTransaction) this.statementRollback.run();
-    this.inTransaction = false;
+    this.commits.rollback();
     Object.assign(this.counts, this.countsAtBegin);
   }
 
   close(): void {
-    if (this.inTransaction) this.rollback();
-    // Until the truncation is recorded in the store, the watermark is the only evidence of it and must not
-    // move.
-    try {
-      if (!this.isTruncationUnrecorded) this.watermark?.checkpoint();
-    } catch (error) {
-      // On a full disk, leave the checkpoint to the next boot.
-      if (!isDiskFull(asStoreError(error, this.file))) throw error;
-    }
-    this.watermark?.close();
-    this.mirror?.close();
-    this.database.close();
-    // On closing, SQLite may have completed a checkpoint for which there was no space a moment ago.
-    if (this.file !== undefined && !this.isTruncationUnrecorded) WalWatermark.afterClose(this.file);
+    if (this.isWriting) this.rollback();
+    this.commits.close();
     this.lock?.release();
   }
 
@@ -368,29 +299,18 @@ export class SqliteStore implements Store {
   }
 
   get mayHaveLostCommits(): boolean {
-    const record = this.record(TRUNCATION_RECORD);
-    return this.isTruncationUnrecorded || (record !== undefined && record.length > 0);
+    return this.commits.mayHaveLostCommits;
   }
 
   markRecovered(): void {
-    this.writeMeta(TRUNCATION_RECORD, NO_KEY);
+    this.commits.markRecovered();
   }
 
   /**
    * Returns some free pages to the file system, if there are many. Must not be called inside a commit group.
    */
   shrink(): void {
-    // The first commit after a WAL truncation must be the one that records it.
-    if (this.isTruncationUnrecorded) return;
-    try {
-      this.watermark?.beforeCommit();
-      const result = this.size.shrink();
-      if (result === 'moved') this.watermark?.afterCommit();
-      else if (result === 'checkpointDue') this.watermark?.checkpoint();
-    } catch (error) {
-      // Vacuuming writes to the WAL and the watermark, either of which can fail on a full disk.
-      if (!isDiskFull(asStoreError(error, this.file))) throw error;
-    }
+    this.commits.shrink(this.size);
   }
 
   /** Returns whether the disk accepts a sizeable write again. Must not be called inside a commit group. */
@@ -406,45 +326,6 @@ export class SqliteStore implements Store {
       if (isDiskFull(quotaAsFull(error, this.file))) return false;
       throw error;
     }
-  }
-
-  /**
-   * Brings the store and its mirror into agreement. After a WAL truncation the mirror is copied into the
-   * store. Otherwise the store is copied into the mirror, in case the last process died between writing the
-   * two. On a full disk, this is deferred to the first commit that succeeds.
-   */
-  private syncMirror(): void {
-    for (const name of MIRRORED_RECORDS) {
-      const value = this.isTruncationUnrecorded ? undefined : this.readMeta(name);
-      if (value !== undefined) this.mirror?.put(name, value);
-    }
-    try {
-      this.mirror?.afterCommit();
-      if (!this.isTruncationUnrecorded) return;
-      this.ensureTransaction();
-      this.commit();
-    } catch (error) {
-      this.rollback();
-      const cause = asStoreError(error, this.file);
-      if (!isDiskFull(cause)) throw cause;
-    }
-  }
-
-  private record(name: string): Uint8Array | 'corrupt' | undefined {
-    const row = this.statementReadMeta.get(name);
-    return row === undefined ? undefined : (verifyChecksum(row['value']) ?? 'corrupt');
-  }
-
-  private ensureTransaction(): void {
-    if (this.inTransaction) return;
-    this.statementBegin.run();
-    this.inTransaction = true;
-    if (!this.isTruncationUnrecorded) return;
-    // Record the truncation and restore the mirrored records in the first commit, because that commit moves
-    // the watermark.
-    this.writeMeta(TRUNCATION_RECORD, TRUNCATED);
-    const mirrored = Object.entries(this.mirror?.all ?? {});
-    for (const [name, value] of mirrored) this.writeMeta(name, Buffer.from(value, 'base64'));
   }
 
   /** Returns the entries of one row, or an empty list if there is no such row. */
@@ -500,30 +381,8 @@ export class SqliteStore implements Store {
     // This too must be set before the first table. Without it the file never shrinks, and it has no
     // measurable cost.
     if (isNew) database.exec('PRAGMA auto_vacuum = INCREMENTAL');
-    database.exec('PRAGMA journal_mode = WAL');
-    database.exec('PRAGMA synchronous = FULL');
+    CommitPath.configure(database);
     database.exec(`PRAGMA cache_size = -${cacheKiB}`);
-    // `WalWatermark` runs the checkpoints, so that it can record their start and end.
-    database.exec('PRAGMA wal_autocheckpoint = 0');
-  }
-
-  /**
-   * Reads the pragmas back, because SQLite ignores a misspelled pragma and a reopened file can revert a
-   * setting.
-   */
-  private assertDurable(path: string): void {
-    const expected = {
-      synchronous: 2,
-      journal_mode: path === ':memory:' ? 'memory' : 'wal',
-      locking_mode: 'exclusive',
-    };
-    for (const [name, value] of Object.entries(expected)) {
-      if (pragma(this.database, name) !== value) {
-        throw new StoreUnusable(
-          `PRAGMA ${name} is ${String(pragma(this.database, name))} where ${value} is needed`,
-        );
-      }
-    }
   }
 
   private createTables(): void {
@@ -536,13 +395,6 @@ export class SqliteStore implements Store {
     this.database.exec('CREATE TABLE meta (name TEXT PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID');
     markStore(this.database);
     this.database.exec('COMMIT');
-  }
-
-  /** Fails early if a flipped header bit has made the file readable but not writable. */
-  private tryWrite(): void {
-    this.statementBegin.run();
-    this.statementWriteMeta.run('room', withChecksum(NO_KEY));
-    this.statementRollback.run();
   }
 
   private loadOrCreateDiskId(newDisk: () => Uint8Array): string {
@@ -585,10 +437,3 @@ const COUNTED_ON_OPEN = 2_000;
 const COUNTED_PER_SLICE = 250;
 
 const NO_KEY = new Uint8Array(0);
-
-/**
- * The meta record that marks a truncated WAL. It stays set until the lost commits have been recovered from
- * peers.
- */
-const TRUNCATION_RECORD = 'cut';
-const TRUNCATED = Uint8Array.of(1);
