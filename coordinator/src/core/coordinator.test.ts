@@ -284,6 +284,27 @@ describe('request limits', () => {
   });
 });
 
+describe('the owners that a read queries', () => {
+  it.each([
+    ['a plain read queries R owners', {}, 0],
+    ['an explained read queries all owners', { isExplained: true }, 1],
+    ['an internal read queries all owners', { isInternal: true }, 1],
+  ])('%s when no sample is due', (_, flags, expected) => {
+    const rig = Rig.up();
+    rig.request(get);
+    rig.sent.length = 0;
+    rig.request({ ...get, ...flags });
+    expect(['a', 'b', 'c'].map((name) => rig.to(name, 'read').length)).toEqual([1, 1, expected]);
+  });
+
+  it('a read that restarts for a large row on a sampled owner queries that owner again', () => {
+    const rig = Rig.up({ bytesMax: 100_000 });
+    rig.request(get);
+    rig.receive('c', { kind: 'oversize', id: rig.lastTo('c', 'read').id, bytes: 20_000 });
+    expect(rig.to('c', 'read')).toHaveLength(2);
+  });
+});
+
 describe('routing of replies', () => {
   // @rule 14
   it('a reply counts only from the node that was sent the request, and only once', () => {

@@ -423,6 +423,13 @@ export const MUTANTS: readonly Mutant[] = [
     to: 'if (digests.size >= 0) return undefined;',
   },
   {
+    name: 'spares-count-as-replies',
+    breaks: 'I6: a read that queries R owners counts the others as if they had agreed',
+    file: READ,
+    from: 'const verdict = readVerdict(this.options.quorum, this.replies.tally());',
+    to: 'const tally = this.replies.tally();\n    const assumed = this.replies.hasState ? this.spares.length : 0;\n    const verdict = readVerdict(this.options.quorum, { ...tally, owners: tally.owners + assumed });',
+  },
+  {
     name: 'heals-at-once',
     breaks: 'I14: any read makes a suspect row authoritative',
     file: READ_REPAIR,

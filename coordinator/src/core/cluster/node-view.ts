@@ -3,6 +3,7 @@ import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
 import { ClockOffset, type Offset } from './clock-offset.ts';
 import { Latencies } from './latency.ts';
+import { ReadShare } from './read-share.ts';
 
 /**
  * The coordinator's failure detector for one storage node. It uses the coordinator's own exchanges with the
@@ -16,6 +17,7 @@ export class NodeView {
   readonly name: string;
   readonly reads = new Latencies();
   readonly writes = new Latencies();
+  readonly readShare = new ReadShare();
   readonly clock = new ClockOffset();
   /** The node's current boot id. Undefined until its first message. */
   boot: string | undefined;

@@ -1,30 +1,35 @@
-import type { OperationEnv } from '../rpc/operation.ts';
+import type { NodeView } from './node-view.ts';
+
+type Kind = 'reads' | 'writes';
 
 /**
  * Picks the replica to try first, like Cassandra's dynamic snitch: the vnode's preferred lead, unless another
- * node has been clearly faster. With a small margin, all load would chase noise.
+ * node has been clearly faster.
  */
-export function pickFastest(
-  env: OperationEnv,
-  names: readonly string[],
-  lead: string,
-  kind: 'reads' | 'writes',
-): string | undefined {
-  const assumedMs = ASSUMED_MS[kind];
-  let best = names.includes(lead) ? lead : names[0];
+export function pickFastest(views: readonly NodeView[], lead: string, kind: Kind): NodeView | undefined {
+  let best = views.find(({ name }) => name === lead) ?? views[0];
   if (best === undefined) return undefined;
-  let bestMs = env.node(best)[kind].quantile(0.5, assumedMs);
-  for (const name of names) {
-    const ms = env.node(name)[kind].quantile(0.5, assumedMs);
-    if (ms * 2 + assumedMs < bestMs) {
-      best = name;
+  let bestMs = medianMs(best, kind);
+  for (const view of views) {
+    const ms = medianMs(view, kind);
+    if (isClearlySlower(bestMs, ms, kind)) {
+      best = view;
       bestMs = ms;
     }
   }
   return best;
 }
 
-/**
- * The latencies assumed until there are samples: a nearby replica reads within 1 ms and commits within 2 ms.
- */
-const ASSUMED_MS = { reads: 1, writes: 2 };
+export function medianMs({ reads, writes }: NodeView, kind: Kind): number {
+  return (kind === 'reads' ? reads : writes).quantile(0.5, assumedMs(kind));
+}
+
+/** The margin is wide, because with a small one all load would chase noise. */
+export function isClearlySlower(ms: number, thanMs: number, kind: Kind): boolean {
+  return ms > 2 * thanMs + assumedMs(kind);
+}
+
+/** The latency assumed until there are samples: a nearby replica reads within 1 ms and commits within 2 ms. */
+function assumedMs(kind: Kind): number {
+  return kind === 'reads' ? 1 : 2;
+}

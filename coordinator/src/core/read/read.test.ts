@@ -22,7 +22,7 @@ import { dotOf, idOf, ScriptedEnv, sibling, stateWith } from '../../../testing/s
 const SUSPECT = { content: 'suspect' as const, digest: NO_DIGEST, state: NO_STATE };
 
 describe('quorum reads', () => {
-  it('a read requests the state from one owner and digests from the others, and answers once R agree', () => {
+  it('a read on a quiet coordinator requests one state and the other owners’ digests, and answers once R agree', () => {
     const read = begin();
     const { env, operation } = read;
     expect(env.requests()).toEqual(['a state', 'b digest', 'c digest']);
@@ -460,7 +460,7 @@ describe('reads during a topology change', () => {
     const { env, operation } = read;
     env.replyToRead(operation, 'a', X);
     operation.restart(env);
-    expect(env.requests(3)).toEqual(['a state', 'b digest', 'c digest']);
+    expect(env.requests(3)).toEqual(['a state', 'b digest']);
     env.replyToRead(operation, 'a', X);
     env.replyToRead(operation, 'b', X);
     expect(answers(read)).toEqual(['X']);

@@ -8,7 +8,7 @@ import type { OperationEnv, Operation, Reply, RequestFailure } from '../rpc/oper
 import { readVerdict, type Shortfall } from '../request/quorum.ts';
 import { readRepair, planRepair } from './read-repair.ts';
 import { type Contact, Replies, settle } from './replies.ts';
-import { pickFastest } from '../cluster/snitch.ts';
+import { NO_SPARES, planRead } from './read-plan.ts';
 
 export type ReadOperationResult =
   | {
@@ -32,6 +32,8 @@ export interface ReadOptions {
    * unreachable for clients.
    */
   readonly isInternal?: boolean | undefined;
+  /** Queries all owners from the start, whatever R is. */
+  readonly queriesAll?: boolean | undefined;
   readonly tracedFor?: number | undefined;
   readonly allowance?: number | undefined;
   readonly done: (env: OperationEnv, result: ReadOperationResult) => void;
@@ -44,18 +46,16 @@ export interface ReadOptions {
 
 /** How long read repair waits for the remaining replies after the client is answered. */
 const REPAIR_WAIT_MS = 1_000;
-/** The hedge delay until there are latency samples. A replica on the local network replies well within it. */
-const HEDGE_DEFAULT_MS = 20;
-const HEDGE_MIN_MS = 4;
 /** How long a hint holder may delay "not found". */
 const HOLDER_WAIT_MS = 100;
 
 const NO_NODES: readonly string[] = [];
 
 /**
- * Runs one quorum read (Dynamo, section 4.5). It requests the state from one owner and digests from the
+ * Runs one quorum read (Dynamo, section 4.5). It requests the state from one owner and digests from R - 1
  * others, answers as soon as R authoritative replies agree or have been merged, and then repairs the owners
- * that are behind.
+ * that are behind. The remaining owners, the spares, are queried as soon as anything is amiss: a reply is
+ * late, refused, suspect or different from another, or there is no value.
  *
  *    reading --R authoritative replies--> answered --the others replied, or 1 s passed--> repaired
  *       |  \--R cannot be met--> escalated: query every node that may hold the key --> answered | failed
@@ -77,6 +77,8 @@ export class ReadOperation implements Operation {
   /** Normally not read, but a transition replica may hold a hint from its time as a fallback. */
   private transitionReplicas: readonly (string | undefined)[] = [];
   private readonly hintHolders = new Set<string>();
+  private spares = NO_SPARES;
+  private hedgeMs = 0;
   private hedged = false;
   /** A replica refused the read because it is overloaded. */
   private isShed = false;
@@ -94,19 +96,27 @@ export class ReadOperation implements Operation {
     this.options = options;
   }
 
+  /** Whether some usable owner has not been queried. */
+  get hasSpares(): boolean {
+    return this.spares.length > 0;
+  }
+
   begin(env: OperationEnv): void {
-    const vnode = vnodeOf(positionOf(this.options.key), env.ring.vnodes);
-    const { owners, lead, transitionReplicas, fallbacks } = env.preferences(vnode);
+    const { key, quorum, queriesAll, deadlineMs } = this.options;
+    const preferences = env.preferences(vnodeOf(positionOf(key), env.ring.vnodes));
+    const { owners, transitionReplicas, fallbacks } = preferences;
     this.replies.owners = owners;
     this.fallbacks = fallbacks;
     this.transitionReplicas = transitionReplicas;
-    const usable = owners.filter((name) => env.node(name).isUsable(env.nowMs));
-    const best = pickFastest(env, usable, lead, 'reads');
-    for (const name of usable) this.query(env, name, name === best ? 'state' : 'digest');
-    for (let missing = owners.length - usable.length; missing > 0; missing--) this.useFallback(env);
-    const hedgeMs =
-      best === undefined ? HEDGE_DEFAULT_MS : env.node(best).reads.quantile(0.95, HEDGE_DEFAULT_MS);
-    env.wake(this, Math.min(this.options.deadlineMs, env.nowMs + Math.max(HEDGE_MIN_MS, hedgeMs)));
+    const need = queriesAll === true ? owners.length : Math.max(quorum.r, quorum.pr);
+    const { queried, source, spares, hedgeMs } = planRead(env, preferences, need);
+    this.spares = spares;
+    for (const view of queried) this.query(env, view.name, view === source ? 'state' : 'digest');
+    const unusable = owners.length - queried.length - spares.length;
+    for (let i = 0; i < unusable; i++) this.useFallback(env);
+    // However short the timeout, the spares must have time to reply.
+    this.hedgeMs = this.hasSpares ? Math.min(hedgeMs, (deadlineMs - env.nowMs) / 4) : hedgeMs;
+    env.wake(this, Math.min(deadlineMs, env.nowMs + this.hedgeMs));
     this.evaluate(env);
   }
 
@@ -131,6 +141,8 @@ export class ReadOperation implements Operation {
     if (settle(contact) === 'late') this.lateReplyMs = env.nowMs;
     this.replies.recordReply(contact, reply);
     for (const holder of reply.hintHolders) this.hintHolders.add(holder);
+    if (reply.content === 'suspect') env.node(node).readShare.recordLag(env.nowMs);
+    if (!this.replies.isUnanimous) this.querySpares(env, 'digest');
     this.evaluate(env);
   }
 
@@ -148,7 +160,8 @@ export class ReadOperation implements Operation {
     contact.failed = true;
     if (failure === 'busy') this.isShed = true;
     if (failure === 'unreachable') env.count('read_unreachable');
-    if (this.answeredMs === undefined) this.useFallback(env);
+    env.node(node).readShare.recordLag(env.nowMs);
+    if (this.answeredMs === undefined) this.replace(env);
     this.evaluate(env);
   }
 
@@ -170,10 +183,12 @@ export class ReadOperation implements Operation {
       this.decideAtDeadline(env);
       return;
     }
+    // The spares that are queried now may be slow too, so they get a hedge of their own.
+    const hedgeAgainMs = this.hasSpares ? env.nowMs + this.hedgeMs : deadlineMs;
     this.hedge(env);
     for (const contact of this.replies.contacts)
       if (env.nowMs >= contact.sentMs + this.nodeTimeoutMs) this.giveUpOn(env, contact);
-    env.wake(this, Math.min(deadlineMs, this.nextWakeMs(env.nowMs)));
+    env.wake(this, Math.min(deadlineMs, hedgeAgainMs, this.nextWakeMs(env.nowMs)));
     this.evaluate(env);
   }
 
@@ -194,6 +209,21 @@ export class ReadOperation implements Operation {
     env.sendRequest(this, name, { kind: 'read', key: this.options.key, want }, this.options.deadlineMs);
   }
 
+  /** Queries the spare owners: the first for `want`, and the others for their digests. */
+  private querySpares(env: OperationEnv, want: 'digest' | 'state'): void {
+    const { spares } = this;
+    if (spares.length === 0 || env.nowMs >= this.options.deadlineMs) return;
+    this.spares = NO_SPARES;
+    env.count('read_widened');
+    for (const view of spares) this.query(env, view.name, view === spares[0] ? want : 'digest');
+  }
+
+  /** Makes up for a node that refused its request or let it time out. */
+  private replace(env: OperationEnv): void {
+    this.querySpares(env, this.replies.hasState || this.replies.isStateInFlight ? 'digest' : 'state');
+    this.useFallback(env);
+  }
+
   /** Queries one more fallback in place of an unavailable owner: it may hold writes that the owner missed. */
   private useFallback(env: OperationEnv): void {
     if (!this.options.quorum.sloppy) return;
@@ -203,17 +233,34 @@ export class ReadOperation implements Operation {
     if (next !== undefined) this.query(env, next, 'state');
   }
 
-  /** Requests the state from a second owner when the first is slow. */
+  /**
+   * Routes around slow owners: queries the spares, and requests the state from a second owner if none has
+   * arrived. Only that second state needs the hedge budget, since digests add at most N - R small replies.
+   */
   private hedge(env: OperationEnv): void {
-    if (this.hedged || this.replies.knownDigests().size > 0) return;
+    for (const contact of this.replies.contacts) {
+      if (contact.isOverdue || contact.reply !== undefined) continue;
+      contact.isOverdue = true;
+      env.node(contact.node).readShare.recordLag(env.nowMs);
+    }
+    const lacksState = !this.hedged && !this.replies.hasState;
+    if (this.hasSpares) {
+      this.querySpares(env, lacksState && this.spendHedge(env) ? 'state' : 'digest');
+      return;
+    }
     const other = this.replies.contacts.find(
       ({ isOwner, wants, failed, reply }) =>
         isOwner && wants === 'digest' && !failed && (reply === undefined || reply.content === 'digest'),
     );
-    if (other === undefined || !env.mayHedge()) return;
+    if (!lacksState || other === undefined || !this.spendHedge(env)) return;
     this.hedged = true;
-    env.count('read_hedged');
     this.query(env, other.node, 'state');
+  }
+
+  private spendHedge(env: OperationEnv): boolean {
+    if (!env.mayHedge()) return false;
+    env.count('read_hedged');
+    return true;
   }
 
   private get nodeTimeoutMs(): number {
@@ -240,7 +287,7 @@ export class ReadOperation implements Operation {
     contact.open = 0;
     if (this.options.isInternal !== true) env.node(contact.node).recordTimeout(contact.sentMs, env.nowMs);
     env.count('read_unanswered');
-    this.useFallback(env);
+    this.replace(env);
     this.retry(env, contact);
   }
 
@@ -264,6 +311,7 @@ export class ReadOperation implements Operation {
    */
   private escalate(env: OperationEnv): void {
     this.escalatedMs = env.nowMs;
+    this.spares = NO_SPARES;
     const { sloppy } = this.options.quorum;
     // Hint offers and heartbeats reveal hints only up to a second after a recovery. Until then, assume that
     // the first fallbacks hold them.
@@ -318,6 +366,8 @@ export class ReadOperation implements Operation {
       return;
     }
     if (!this.hasValue(state)) {
+      // The client does not wait for the spares, but read repair spreads a write that only they have.
+      this.querySpares(env, 'digest');
       // "Not found" needs R owners, and no hint holder may have a write for them.
       const { owners } = this.replies.tally();
       if (owners < quorum.r) {

@@ -17,6 +17,8 @@ export interface Contact {
   sentMs: number;
   failed: boolean;
   wasRetried: boolean;
+  /** The node had not replied when the hedge delay passed. */
+  isOverdue: boolean;
   reply: ReplicaReply | undefined;
 }
 
@@ -59,6 +61,7 @@ export class Replies {
         sentMs: 0,
         failed: false,
         wasRetried: false,
+        isOverdue: false,
         reply: undefined,
       };
       this.contacts.push(contact);
@@ -167,11 +170,33 @@ export class Replies {
     });
   }
 
-  private get isStateInFlight(): boolean {
+  /** Whether to wait for an owner's state. An overdue one is not worth it once another state has arrived. */
+  get isStateInFlight(): boolean {
     return this.contacts.some(
-      ({ isOwner, wants, open, reply, failed }) =>
-        isOwner && wants === 'state' && open > 0 && reply === undefined && !failed,
+      ({ isOwner, wants, open, reply, failed, isOverdue }) =>
+        isOwner &&
+        wants === 'state' &&
+        open > 0 &&
+        reply === undefined &&
+        !failed &&
+        !(isOverdue && this.hasState),
     );
+  }
+
+  /** Whether an authoritative state has arrived. */
+  get hasState(): boolean {
+    return this.contacts.some(({ reply }) => reply?.isAuthoritative === true && reply.state !== undefined);
+  }
+
+  /** Whether all replies so far are authoritative, come from owners' rows and have the same digest. */
+  get isUnanimous(): boolean {
+    let digest: string | undefined;
+    for (const { reply } of this.contacts) {
+      if (reply === undefined) continue;
+      digest ??= reply.digest;
+      if (!reply.isAuthoritative || reply.isHolder || reply.digest !== digest) return false;
+    }
+    return true;
   }
 
   // ---- merging the states ----

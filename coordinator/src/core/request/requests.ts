@@ -50,6 +50,7 @@ interface PendingRead {
   readonly request: ClientRequest;
   readonly atLeast: Context | undefined;
   readonly deadlineMs: number;
+  readonly queriesAll: boolean;
   /** Undefined if the client already has its response, and the read continues only for read repair. */
   readonly done: ((result: ReadOperationResult) => void) | undefined;
 }
@@ -244,7 +245,8 @@ export class Requests {
     done: (result: ReadOperationResult) => void,
   ): void {
     this.operations.hedges.earn();
-    const read = { request, atLeast, deadlineMs, done };
+    const queriesAll = request.isExplained === true || request.isInternal === true;
+    const read = { request, atLeast, deadlineMs, queriesAll, done };
     const bytes = this.operations.largeKeys.bytesOf(request.key);
     if (bytes === undefined) this.startRead(read, undefined, undefined);
     else this.admitRead(read, bytes);
@@ -264,7 +266,7 @@ export class Requests {
 
   /** Starts a read operation. `bytes` is the memory reserved for a large row. */
   private startRead(read: PendingRead, bytes: number | undefined, onFinish: (() => void) | undefined): void {
-    const { request, atLeast, deadlineMs, done } = read;
+    const { request, atLeast, deadlineMs, queriesAll, done } = read;
     const { key, quorum } = request;
     const subject = { does: 'read' as const, key, quorum };
     let isAnswered = done === undefined;
@@ -276,6 +278,7 @@ export class Requests {
       atLeast,
       deadlineMs,
       isInternal: request.isInternal,
+      queriesAll,
       tracedFor: isAnswered ? undefined : tracedFor(request),
       // Leave room for growth, or a read of a key that is being written might never catch up with its size.
       allowance: bytes === undefined ? undefined : 2 * bytes,
@@ -290,7 +293,11 @@ export class Requests {
       onOversize: (larger) => {
         this.operations.largeKeys.learn(key, larger);
         if (!isAnswered) this.recordResult(request, operation, subject, 'oversize');
-        this.admitRead(isAnswered ? { ...read, done: undefined } : read, larger);
+        // The large row may be on an owner that only a sample or a disagreement brought in.
+        this.admitRead(
+          { ...read, queriesAll: !operation.hasSpares, done: isAnswered ? undefined : done },
+          larger,
+        );
       },
     });
     this.start(operation, subject, onFinish);

@@ -281,9 +281,10 @@ export class WriteOperation implements Operation {
     const isTried = (name: string) =>
       this.attempts.some(({ node, status }) => node === name && status !== 'past');
     const open = this.placement.targets.filter(({ node, status }) => status !== 'failed' && !isTried(node));
-    const owners = open.flatMap(({ node, role, isHint }) => (role === 'owner' && !isHint ? [node] : []));
-    const best = pickFastest(env, owners, this.placement.preferences.lead, 'writes');
-    if (best !== undefined) return this.placement.targetOf(best);
+    const owners = open.filter(({ role, isHint }) => role === 'owner' && !isHint);
+    const views = owners.map(({ node }) => env.node(node));
+    const best = pickFastest(views, this.placement.preferences.lead, 'writes');
+    if (best !== undefined) return this.placement.targetOf(best.name);
     return this.options.quorum.sloppy ? open.find(({ isHint }) => isHint) : undefined;
   }
 

@@ -86,6 +86,64 @@ describe('read repair', () => {
   });
 });
 
+describe('reads of a busy coordinator', () => {
+  /** Returns three nodes that all hold X, and a coordinator `q` that knows their latencies. */
+  function busy(seed: number): Story {
+    const story = new Story({ seed, storage: 3 });
+    story.written(story.put('p', 'X', { w: 3 }));
+    story.settle();
+    for (let i = 0; i < 60; i++) story.found(story.get('q'));
+    return story;
+  }
+
+  /** Starts a read every 2 ms, and returns how long each took. All must find X. */
+  function readSteadily(story: Story, count: number): readonly number[] {
+    const reads = Array.from({ length: count }, () => {
+      story.world.run(2);
+      return story.get('q', { r: 2 });
+    });
+    for (const read of reads) expect(story.found(read).values).toEqual(['X']);
+    return reads.map(({ tookMs }) => tookMs ?? Number.POSITIVE_INFINITY);
+  }
+
+  it('steady reads query little more than R owners each, and load the owners evenly', () => {
+    const story = busy(50);
+    const taps = story.owners.map((to) => story.world.tap({ to, kind: 'read' }, 'watch'));
+    readSteadily(story, 300);
+    for (const { seen } of taps) expect(Math.abs(seen - 210)).toBeLessThan(30);
+  });
+
+  for (const slot of [0, 1, 2]) {
+    it.each([
+      ['crashes', (story: Story, node: string) => story.world.crash(node)],
+      ['freezes', (story: Story, node: string) => story.world.freeze(node)],
+      ['replies 300 ms late', (story: Story, from: string) => story.world.tap({ from }, { delayMs: 300 })],
+    ])(`steady reads stay fast when the owner in slot ${slot} %s`, (_, fault) => {
+      const story = busy(51 + slot);
+      fault(story, story.owners[slot] ?? '');
+      const tookMs = readSteadily(story, 400);
+      expect(Math.max(...tookMs)).toBeLessThan(50);
+      expect(story.world.logCount('read_widened')).toBeLessThan(40);
+    });
+  }
+
+  it('read repair reaches a stale owner that reads avoid because it is slow', () => {
+    const story = busy(55);
+    const { world, C } = story;
+    world.tap({ from: C, kind: 'readReply' }, { delayMs: 50 });
+    readSteadily(story, 100);
+    const key = story.anotherKey();
+    const copies = world.tap({ to: C, kind: 'merge' }, 'drop');
+    story.written(story.put('p', 'Y', { key }));
+    readSteadily(story, 10);
+    copies.stop();
+    expect(story.holds(C, key)).toEqual([]);
+    const untilMs = world.nowMs + 300;
+    while (world.nowMs < untilMs) story.found(story.get('q', { key }));
+    expect(story.holds(C, key)).toEqual(['Y']);
+  });
+});
+
 describe('digests and hedges', () => {
   it('a read fetches the state of a replica whose digest matches no state received so far', () => {
     const story = new Story({ seed: 10, storage: 3 });

@@ -26,7 +26,7 @@ describe('hinted handoff with corrupt rows', () => {
     // The corrupt hints are discarded with an alarm, because their targets can no longer be read.
     expect([story.hints(), world.logCount('hint_lost') > 0]).toEqual([0, true]);
     // The other owners still have those writes, and read repair delivers them.
-    for (const key of bad) expect(story.found(story.get('q', { key, r: 2 })).values).toEqual(['X']);
+    for (const key of bad) expect(story.found(story.get('q', { key, r: 3 })).values).toEqual(['X']);
     story.settle();
     for (const key of bad) expect(story.ownersAgree(key)).toBe(true);
   });

@@ -1,0 +1,101 @@
+import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
+import type { NodeView } from '../cluster/node-view.ts';
+import { isClearlySlower, medianMs, pickFastest } from '../cluster/snitch.ts';
+import type { OperationEnv } from '../rpc/operation.ts';
+
+/** How a read begins. */
+export interface ReadPlan {
+  /** The owners to query at once, in slot order. */
+  readonly queried: readonly NodeView[];
+  /** The one of them that sends the state. The others send digests. */
+  readonly source: NodeView | undefined;
+  /** The usable owners that are queried only if the others do not settle the read. */
+  readonly spares: readonly NodeView[];
+  /** How long to wait for the queried owners before hedging. */
+  readonly hedgeMs: number;
+}
+
+/** The hedge delay until there are latency samples. A replica on the local network replies well within it. */
+const HEDGE_DEFAULT_MS = 20;
+const HEDGE_MIN_MS = 4;
+
+export const NO_SPARES: readonly NodeView[] = [];
+
+/**
+ * Chooses the `need` owners that a read queries, and adds those that are due for a sample. Samples let read
+ * repair reach an owner that reads avoid, and show when a slow one has recovered. While any owner is
+ * unusable, all others are queried.
+ */
+export function planRead(env: OperationEnv, { owners, lead }: PreferenceList, need: number): ReadPlan {
+  const { nowMs } = env;
+  const usable = owners.map((name) => env.node(name)).filter((view) => view.isUsable(nowMs));
+  const prompt = withoutSlow(usable, nowMs);
+  let queried = usable;
+  let spares = NO_SPARES;
+  if (usable.length === owners.length && need < usable.length) {
+    const chosen = takeTurns(prompt.length < need ? usable : prompt, need, nowMs);
+    queried = usable.filter((view) => chosen.includes(view) || view.readShare.takeSample(nowMs));
+    spares = usable.filter((view) => !queried.includes(view));
+  }
+  const sources = queried.filter((view) => prompt.includes(view));
+  const source = pickFastest(sources.length > 0 ? sources : queried, lead, 'reads');
+  const usualMs = spares.length > 0 ? quorumLatencyMs(usable, need) : p95(source);
+  return { queried, source, spares, hedgeMs: Math.max(HEDGE_MIN_MS, usualMs) };
+}
+
+/** Leaves out the nodes that are lagging, and those that are clearly slower than the fastest. */
+function withoutSlow(views: readonly NodeView[], nowMs: number): readonly NodeView[] {
+  let fastestMs = Number.POSITIVE_INFINITY;
+  for (const view of views) fastestMs = Math.min(fastestMs, medianMs(view, 'reads'));
+  return views.filter(
+    (view) =>
+      !view.readShare.isLagging(nowMs, view.heardMs) &&
+      !isClearlySlower(medianMs(view, 'reads'), fastestMs, 'reads'),
+  );
+}
+
+/**
+ * Chooses `need` nodes. Those that this commit group already reads from come first, because its requests to
+ * one node share a frame. Then come those that have rested longest, which balances the load over time and
+ * compares each owner with the others.
+ */
+function takeTurns(views: readonly NodeView[], need: number, nowMs: number): readonly NodeView[] {
+  let lastTurn = 0;
+  for (const { readShare } of views) lastTurn = Math.max(lastTurn, readShare.turn);
+  const chosen: NodeView[] = [];
+  while (chosen.length < need) {
+    let next: NodeView | undefined;
+    for (const view of views)
+      if (!chosen.includes(view) && (next === undefined || goesBefore(view, next, nowMs))) next = view;
+    if (next === undefined) break;
+    chosen.push(next);
+    if (next.readShare.chosenMs === nowMs) continue;
+    next.readShare.chosenMs = nowMs;
+    next.readShare.turn = ++lastTurn;
+  }
+  return chosen;
+}
+
+function goesBefore({ readShare: a }: NodeView, { readShare: b }: NodeView, nowMs: number): boolean {
+  const isInGroup = a.chosenMs === nowMs;
+  return isInGroup === (b.chosenMs === nowMs) ? a.turn < b.turn : isInGroup;
+}
+
+/**
+ * Returns the time within which the `need` fastest nodes usually reply. The latencies of the queried nodes
+ * would not do: one that has become slow would postpone the hedge that routes around it.
+ */
+function quorumLatencyMs(views: readonly NodeView[], need: number): number {
+  const latencies = views.map(p95);
+  let quorumMs = Number.POSITIVE_INFINITY;
+  for (const ms of latencies) {
+    let within = 0;
+    for (const other of latencies) if (other <= ms) within++;
+    if (within >= need) quorumMs = Math.min(quorumMs, ms);
+  }
+  return quorumMs;
+}
+
+function p95(view: NodeView | undefined): number {
+  return view === undefined ? HEDGE_DEFAULT_MS : view.reads.quantile(0.95, HEDGE_DEFAULT_MS);
+}
