@@ -1,6 +1,6 @@
 import { assert } from '../assert.ts';
 import type { Reader, Writer } from '../codec/bytes.ts';
-import { bool, id, list, optional, struct, varint } from '../codec/schema.ts';
+import { bool, id, list, optional, unrolled, varint } from '../codec/schema.ts';
 import { CONTEXT_BYTES_MAX, SIBLINGS_MAX } from '../protocol/limits.ts';
 import { type SupersededIds, compact, isSuperseded, sortedIds } from './superseded-ids.ts';
 import type { Dot } from './dot.ts';
@@ -101,8 +101,9 @@ export function contextWith(
 
 /** Returns the ids that a write with this context adds to the key's superseded ids. */
 function idsSupersededBy({ writes }: Context, writeId: WriteId): SupersededIds {
-  const supersededIds = writes.filter((seen) => !seen.singleAttempt && seen.writeId !== writeId);
-  return compact(sortedIds(supersededIds.map((seen) => seen.writeId)));
+  const ids: WriteId[] = [];
+  for (const seen of writes) if (!seen.singleAttempt && seen.writeId !== writeId) ids.push(seen.writeId);
+  return compact(sortedIds(ids));
 }
 
 /**
@@ -123,6 +124,7 @@ function bounded(
   dotsOfAlive: () => History,
 ): Context {
   const bytes = historyBytes(history);
+  if (supersededIds.length === 0 && bytes <= PAST_BYTES_MAX) return { history, writes: alive };
   if (bytes + supersededIds.length * SEEN_WRITE_BYTES <= PAST_BYTES_MAX)
     return {
       history,
@@ -191,7 +193,10 @@ export function delta(context: Context, sibling: Sibling): KeyState {
 
 /** Returns the context's single-attempt writes, whose ids need not be recorded when they are superseded. */
 export function singleAttemptWrites(context: Context): readonly WriteId[] {
-  return context.writes.filter((seen) => seen.singleAttempt).map((seen) => seen.writeId);
+  const { writes } = context;
+  const first = writes[0];
+  if (writes.length === 1 && first?.singleAttempt === true) return [first.writeId];
+  return writes.filter((seen) => seen.singleAttempt).map((seen) => seen.writeId);
 }
 
 const SEEN_MAX = CONTEXT_BYTES_MAX / WRITE_ID_BYTES;
@@ -199,7 +204,14 @@ assert(
   4 * SIBLINGS_MAX + LEGACY_TRUNCATION_WRITES <= SEEN_MAX,
   'a context can cover the siblings written on four sides of a partition',
 );
-const seenWrites = list(struct({ writeId: id(WRITE_ID_BYTES), singleAttempt: bool }), SEEN_MAX);
+const seenWrite = unrolled({ writeId: id(WRITE_ID_BYTES), singleAttempt: bool }, (f) => ({
+  write: (writer, value) => {
+    f.writeId.write(writer, value.writeId);
+    f.singleAttempt.write(writer, value.singleAttempt);
+  },
+  read: (reader) => ({ writeId: f.writeId.read(reader), singleAttempt: f.singleAttempt.read(reader) }),
+}));
+const seenWrites = list(seenWrite, SEEN_MAX);
 
 const supersededWrite = optional(id(WRITE_ID_BYTES));
 const epochField = optional(varint);

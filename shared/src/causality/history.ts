@@ -55,6 +55,13 @@ export function withDot(history: History, dot: Dot): History {
 export function union(a: History, b: History): History {
   if (b.actors.length === 0) return a;
   if (a.actors.length === 0) return b;
+  // A write adds one dot, usually of an actor that the key already has.
+  const known = b.actors.length === 1 ? a.actors.indexOf(b.actors[0] as Actor) : -1;
+  if (known >= 0) {
+    const ranges = a.ranges.slice();
+    ranges[known] = unionRanges(ranges[known] as readonly number[], b.ranges[0] as readonly number[]);
+    return { actors: a.actors, ranges };
+  }
   const actors: Actor[] = [];
   const ranges: (readonly number[])[] = [];
   let i = 0;
@@ -91,11 +98,11 @@ export function intersection(a: History, b: History): History {
 
 /** Returns whether every dot of `b` is in `a`. */
 export function covers(a: History, b: History): boolean {
-  return b.actors.every((actor, i) => {
-    const wanted = b.ranges[i] as readonly number[];
-    const have = rangesOf(a, actor);
-    return have !== undefined && rangesCover(have, wanted);
-  });
+  for (let i = 0; i < b.actors.length; i++) {
+    const have = rangesOf(a, b.actors[i] as Actor);
+    if (have === undefined || !rangesCover(have, b.ranges[i] as readonly number[])) return false;
+  }
+  return true;
 }
 
 export function sameHistory(a: History, b: History): boolean {

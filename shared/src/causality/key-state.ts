@@ -1,6 +1,6 @@
 import { type SupersededIds, compact, isAmong, isSuperseded, unionOfSorted } from './superseded-ids.ts';
 import { type Dot, compareDots } from './dot.ts';
-import { emptyHistory, hasDot, type History, historyOf, union } from './history.ts';
+import { covers, emptyHistory, hasDot, type History, historyOf, union } from './history.ts';
 import type { WriteId } from './write-id.ts';
 
 export { isAmong, sortedIds } from './superseded-ids.ts';
@@ -73,7 +73,19 @@ export type WriteIds = Pick<ReadonlySet<WriteId>, 'has'>;
  * faster than a set.
  */
 export function idsOf(ids: readonly WriteId[]): WriteIds {
-  return ids.length > 8 ? new Set(ids) : { has: (id) => ids.includes(id) };
+  return ids.length > 8 ? new Set(ids) : new FewIds(ids);
+}
+
+class FewIds {
+  private readonly ids: readonly WriteId[];
+
+  constructor(ids: readonly WriteId[]) {
+    this.ids = ids;
+  }
+
+  has(id: WriteId): boolean {
+    return this.ids.includes(id);
+  }
 }
 
 export const emptyState: KeyState = { siblings: [], history: emptyHistory, supersededIds: [] };
@@ -100,8 +112,29 @@ export interface MergeResult {
  * does not hold it. The id of a dead write is recorded as superseded, unless the write is single-attempt (its
  * coordinator got a dot from the first lead it tried and will never try another). Such a write has no
  * duplicate attempt that could arrive later.
+ *
+ * If `b` simply {@link replaces} `a`, the result is `b` itself, so a caller that has its encoding can keep that.
  */
 export function merge(a: KeyState, b: KeyState, singleAttempt: WriteIds): MergeResult {
+  return replaces(b, a, singleAttempt) ? { state: b, doubleDots: 0 } : mergeSiblings(a, b, singleAttempt);
+}
+
+/**
+ * Recognises the ordinary write: one new sibling that has seen all of `old`, and leaves no id to remember.
+ * `false` only means that the general merge must decide.
+ */
+function replaces(next: KeyState, old: KeyState, singleAttempt: WriteIds): boolean {
+  if (next.siblings.length !== 1 || old.pruned !== undefined) return false;
+  if (next.supersededIds.length > 0 || old.supersededIds.length > 0) return false;
+  const { writeId, dots } = next.siblings[0] as Sibling;
+  for (const dot of dots) if (hasDot(old.history, dot)) return false;
+  for (const sibling of old.siblings)
+    if (sibling.writeId === writeId || !singleAttempt.has(sibling.writeId)) return false;
+  return covers(next.history, old.history);
+}
+
+/** The general case of {@link merge}, which gives the same result without its shortcut. */
+export function mergeSiblings(a: KeyState, b: KeyState, singleAttempt: WriteIds): MergeResult {
   const history = union(a.history, b.history);
   const alreadySuperseded = unionOfSorted(a.supersededIds, b.supersededIds);
   const newlySuperseded: WriteId[] = [];

@@ -15,6 +15,7 @@ export function singleAttemptMask(
   { siblings }: Pick<KeyState, 'siblings'>,
   singleAttempt: WriteIds,
 ): SingleAttemptMask {
+  if (siblings.length === 1) return singleAttempt.has((siblings[0] as Sibling).writeId) ? '\x01' : '';
   const marked = siblings.findLastIndex(({ writeId }) => singleAttempt.has(writeId));
   const bytes = new Uint8Array(Math.min(SINGLE_ATTEMPT_MASK_BYTES_MAX, (marked + 8) >>> 3));
   for (let i = 0; i < bytes.length * 8 && i <= marked; i++) {
@@ -38,6 +39,7 @@ export function idsInMask(
   mask: SingleAttemptMask,
 ): readonly WriteId[] {
   if (mask === '') return [];
+  if (mask === '\x01' && siblings.length > 0) return [(siblings[0] as Sibling).writeId];
   const isMarked = (i: number) => (mask.charCodeAt(i >>> 3) & (1 << (i & 7))) !== 0;
   return siblings.filter((_, i) => isMarked(i)).map(({ writeId }) => writeId);
 }

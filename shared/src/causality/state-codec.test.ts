@@ -112,7 +112,9 @@ describe('state encoding', () => {
 
   it('decoded bodies are views, not copies', () => {
     const bytes = encodeState(RICH);
-    expect(decodeState(bytes).siblings.every(({ body }) => body.buffer === bytes.buffer)).toBe(true);
+    expect(
+      decodeState(bytes).siblings.every(({ body }) => body.length === 0 || body.buffer === bytes.buffer),
+    ).toBe(true);
   });
 });
 

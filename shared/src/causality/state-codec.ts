@@ -46,8 +46,9 @@ export function encodeWithDigest(
 
 /** Appends the bodies to the head that is already in the writer. */
 function withBodies(state: KeyState): Uint8Array {
-  for (const sibling of state.siblings) writer.bytes(sibling.body);
-  return writer.finish();
+  const { siblings } = state;
+  for (let i = 0; i < siblings.length - 1; i++) writer.bytes((siblings[i] as Sibling).body);
+  return writer.finishWith(siblings.at(-1)?.body ?? NO_BODY);
 }
 
 /**
@@ -60,6 +61,13 @@ export function digestOf(key: SipKey, state: KeyState): Uint8Array {
   return siphash(key, writer.view());
 }
 
+/** Returns the {@link digestOf} a state from `bytes`, its encoding, without encoding it again. */
+export function digestOfEncoded(key: SipKey, state: KeyState, bytes: Uint8Array): Uint8Array {
+  let headBytes = bytes.length;
+  for (const { body } of state.siblings) headBytes -= body.length;
+  return siphash(key, bytes, 0, headBytes);
+}
+
 /** Bodies are views into `bytes`. Throws {@link DecodeError} unless `bytes` is the canonical encoding of a valid state. */
 export function decodeState(bytes: Uint8Array): KeyState {
   const reader = new Reader(bytes);
@@ -68,7 +76,7 @@ export function decodeState(bytes: Uint8Array): KeyState {
   const history = readHistory(reader);
   const supersededIds = readIds(reader);
   const pruned = version === PRUNED ? readPruneMark(reader, supersededIds) : undefined;
-  const bodyLengths: number[] = [];
+  const bodyLengths = new Array<number>(reader.count(WRITE_ID_BYTES + 8));
   const siblings = readHeads(reader, history, supersededIds, bodyLengths);
   for (let i = 0; i < siblings.length; i++)
     (siblings[i] as Head).body = reader.bytes(bodyLengths[i] as number);
@@ -150,15 +158,15 @@ function readIds(reader: Reader): readonly WriteId[] {
 type Head = Omit<Sibling, 'body'> & { body: Uint8Array };
 const NO_BODY = new Uint8Array(0);
 
+/** Reads as many heads as `bodyLengths` has room for, and fills it. */
 function readHeads(
   reader: Reader,
   history: History,
   supersededIds: readonly WriteId[],
   bodyLengths: number[],
 ): readonly Head[] {
-  const n = reader.count(WRITE_ID_BYTES + 8);
-  const heads: Head[] = [];
-  for (let i = 0; i < n; i++) {
+  const heads = new Array<Head>(bodyLengths.length);
+  for (let i = 0; i < heads.length; i++) {
     const writeId = reader.latin1(WRITE_ID_BYTES);
     if (i > 0 && writeId <= (heads[i - 1] as Head).writeId) throw new DecodeError('write-ids out of order');
     if (isAmong(supersededIds, writeId)) throw new DecodeError('a superseded write among the siblings');
@@ -169,9 +177,9 @@ function readHeads(
     const ttlSeconds = (flags & EXPIRES) !== 0 ? reader.varint() : undefined;
     if (ttlSeconds === 0) throw new DecodeError('a TTL of zero');
     const check = reader.u32();
-    bodyLengths.push(reader.count(1, BODY_BYTES_MAX));
+    bodyLengths[i] = reader.count(1, BODY_BYTES_MAX);
     const deleted = (flags & DELETED) !== 0;
-    heads.push({ writeId, dots, deleted, writtenAtMs, ttlSeconds, check, body: NO_BODY });
+    heads[i] = { writeId, dots, deleted, writtenAtMs, ttlSeconds, check, body: NO_BODY };
   }
   return heads;
 }
@@ -179,14 +187,14 @@ function readHeads(
 function readDots(reader: Reader, history: History): readonly Dot[] {
   const n = reader.count(2, DOTS_PER_WRITE_MAX);
   if (n === 0) throw new DecodeError('a sibling without a dot');
-  const dots: Dot[] = [];
+  const dots = new Array<Dot>(n);
   for (let i = 0; i < n; i++) {
     const actor = history.actors[reader.varint()];
     if (actor === undefined) throw new DecodeError('a dot of an actor outside the history');
     const dot = { actor, counter: reader.varint() };
     if (!hasDot(history, dot)) throw new DecodeError('a sibling whose dot is not in the history');
     if (i > 0 && compareDots(dots[i - 1] as Dot, dot) >= 0) throw new DecodeError('dots out of order');
-    dots.push(dot);
+    dots[i] = dot;
   }
   return dots;
 }

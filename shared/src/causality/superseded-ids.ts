@@ -100,7 +100,7 @@ export function idsStartingWith(sorted: SupersededIds, prefix: string): Supersed
 
 /** Returns whether a sorted list contains exactly this id. */
 export function isAmong(sorted: SupersededIds, id: WriteId): boolean {
-  return sorted[lowerBound(sorted, id)] === id;
+  return sorted.length > 0 && sorted[lowerBound(sorted, id)] === id;
 }
 
 export function sortedIds(ids: readonly WriteId[]): SupersededIds {

@@ -31,7 +31,25 @@ export function sequencedId(writer: string, sequence: number, content: string): 
 
 /** `settledBelow` promises that no write of this issuer with a lower number has, or will get, a second dot. */
 export function numberedId(issuer: string, number: number, settledBelow: number): WriteId {
-  return NUMBERED + issuer + bytesOf(number, 4) + bytesOf(settledBelow, 4);
+  // Built in one call: concatenation would give a rope, which every comparison and lookup has to follow.
+  return String.fromCharCode(
+    NUMBERED.charCodeAt(0),
+    issuer.charCodeAt(0),
+    issuer.charCodeAt(1),
+    issuer.charCodeAt(2),
+    issuer.charCodeAt(3),
+    issuer.charCodeAt(4),
+    issuer.charCodeAt(5),
+    issuer.charCodeAt(6),
+    number >>> 24,
+    (number >>> 16) & 0xff,
+    (number >>> 8) & 0xff,
+    number & 0xff,
+    settledBelow >>> 24,
+    (settledBelow >>> 16) & 0xff,
+    (settledBelow >>> 8) & 0xff,
+    settledBelow & 0xff,
+  );
 }
 
 /** Returns the prefix that all ids of one writer, or of one issuer, share. */

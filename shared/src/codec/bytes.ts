@@ -12,12 +12,17 @@ export class DecodeError extends Error {
   override name = 'DecodeError';
 }
 
+const NO_BYTES = new Uint8Array(0);
+
 export class Writer {
+  /** The memory of `buffer`. Asking a typed array for it, as `subarray` does, is a call into V8's runtime. */
+  private memory: ArrayBuffer;
   private buffer: Uint8Array;
   private length = 0;
 
   constructor(initialBytes = 256) {
-    this.buffer = new Uint8Array(initialBytes);
+    this.memory = new ArrayBuffer(initialBytes);
+    this.buffer = new Uint8Array(this.memory);
   }
 
   get size(): number {
@@ -40,26 +45,33 @@ export class Writer {
   }
 
   varint(value: number): void {
+    if (value >= 0 && value < 0x80) this.u8(value);
+    else this.longVarint(value);
+  }
+
+  private longVarint(value: number): void {
     if (!(value >= 0 && value <= Number.MAX_SAFE_INTEGER))
       throw new RangeError(`varint out of range: ${value}`);
     this.reserve(8);
+    const { buffer } = this;
+    let at = this.length;
     let rest = value;
     while (rest >= 0x80) {
-      this.buffer[this.length++] = (rest & 0x7f) | 0x80;
+      buffer[at++] = (rest & 0x7f) | 0x80;
       rest = Math.floor(rest / 0x80);
     }
-    this.buffer[this.length++] = rest;
+    buffer[at] = rest;
+    this.length = at + 1;
   }
 
   bytes(value: Uint8Array): void {
-    this.reserve(value.length);
+    const { length } = value;
+    this.reserve(length);
+    const { buffer, length: at } = this;
     // A loop beats `set` for the short fields that make up most of a frame.
-    if (value.length <= 24) {
-      for (let i = 0; i < value.length; i++) this.buffer[this.length + i] = value[i] as number;
-    } else {
-      this.buffer.set(value, this.length);
-    }
-    this.length += value.length;
+    if (length <= 24) for (let i = 0; i < length; i++) buffer[at + i] = value[i] as number;
+    else buffer.set(value, at);
+    this.length = at + length;
   }
 
   /** Writes a string of char codes 0-255, one byte each, without a length. */
@@ -74,14 +86,20 @@ export class Writer {
   /** Returns a copy of the bytes written. */
   finish(): Uint8Array {
     if (this.length > SHARED_BYTES_MAX) return this.buffer.slice(0, this.length);
-    const copy = allocate(this.length);
-    copy.set(this.buffer.subarray(0, this.length));
+    return this.finishWith(NO_BYTES);
+  }
+
+  /** Returns a copy of the bytes written followed by `tail`, which is copied only this once. */
+  finishWith(tail: Uint8Array): Uint8Array {
+    const copy = allocate(this.length + tail.length);
+    copy.set(this.view());
+    if (tail.length > 0) copy.set(tail, this.length);
     return copy;
   }
 
   /** Returns a view of the bytes written, which the next write may change. */
   view(): Uint8Array {
-    return this.buffer.subarray(0, this.length);
+    return new Uint8Array(this.memory, 0, this.length);
   }
 
   reset(): void {
@@ -102,11 +120,14 @@ export class Writer {
   }
 
   private reserve(bytes: number): void {
-    const need = this.length + bytes;
-    if (need <= this.buffer.length) return;
-    const grown = new Uint8Array(Math.max(need, this.buffer.length * 2));
-    grown.set(this.buffer.subarray(0, this.length));
-    this.buffer = grown;
+    if (this.length + bytes > this.buffer.length) this.grow(this.length + bytes);
+  }
+
+  private grow(need: number): void {
+    const written = this.view();
+    this.memory = new ArrayBuffer(Math.max(need, this.buffer.length * 2));
+    this.buffer = new Uint8Array(this.memory);
+    this.buffer.set(written);
   }
 }
 
@@ -120,6 +141,7 @@ let slab = new ArrayBuffer(SLAB_BYTES);
 let slabUsed = 0;
 
 function allocate(bytes: number): Uint8Array {
+  if (bytes > SHARED_BYTES_MAX) return new Uint8Array(bytes);
   if (slabUsed + bytes > SLAB_BYTES) {
     slab = new ArrayBuffer(SLAB_BYTES);
     slabUsed = 0;
@@ -131,8 +153,10 @@ function allocate(bytes: number): Uint8Array {
 
 export class Reader {
   private readonly buffer: Uint8Array;
+  /** The memory of `buffer`, looked up for the first view. */
+  private memory: ArrayBufferLike | undefined;
   private at: number;
-  private readonly end: number;
+  private end: number;
 
   constructor(buffer: Uint8Array, start = 0, end = buffer.length) {
     this.buffer = buffer;
@@ -200,12 +224,25 @@ export class Reader {
     return n;
   }
 
-  /** Returns a view into the underlying buffer, not a copy. */
+  /** Returns a view, not a copy. It is a plain `Uint8Array` even if the reader was given a `Buffer`. */
   bytes(length: number): Uint8Array {
+    if (length === 0) return NO_BYTES;
     if (length > this.left) throw new DecodeError('truncated');
     const start = this.at;
     this.at = start + length;
-    return this.buffer.subarray(start, this.at);
+    this.memory ??= this.buffer.buffer;
+    return new Uint8Array(this.memory, this.buffer.byteOffset + start, length);
+  }
+
+  /** Reads a value that must take exactly the next `length` bytes. */
+  within<T>(length: number, read: (reader: Reader) => T): T {
+    if (length > this.left) throw new DecodeError('truncated');
+    const { end } = this;
+    this.end = this.at + length;
+    const value = read(this);
+    this.finish();
+    this.end = end;
+    return value;
   }
 
   /** Returns a reader over only the next `length` bytes. */
@@ -223,10 +260,15 @@ export class Reader {
     return latin1(this.buffer, start, this.at);
   }
 
-  /** Hashes the next `length` bytes without consuming them. The hash is not collision-resistant. */
+  /**
+   * Hashes the next `length` bytes without consuming them. Only the first byte and the last six count, since
+   * that is where names and actors differ.
+   */
   hashAhead(length: number): number {
-    let hash = 0;
-    for (let i = 0; i < length; i++) hash = (Math.imul(hash, 31) + (this.buffer[this.at + i] as number)) | 0;
+    const { buffer, at } = this;
+    let hash = length === 0 ? 0 : (buffer[at] as number);
+    for (let i = Math.max(1, length - 6); i < length; i++)
+      hash = (Math.imul(hash, 37) + (buffer[at + i] as number)) | 0;
     return hash;
   }
 
@@ -248,6 +290,9 @@ export class Reader {
 
 /** Returns bytes as a string of char codes 0-255: a cheap, exact map key for binary ids. */
 export function latin1(bytes: Uint8Array, start = 0, end = bytes.length): string {
+  if (end - start === 16) return latin1Of16(bytes, start);
+  if (end === start) return '';
+  if (end - start === 1) return String.fromCharCode(bytes[start] as number);
   // Build it in one call: appending creates a rope, which the next use has to flatten.
   const codes = CODES[end - start];
   if (codes === undefined) {
@@ -256,6 +301,28 @@ export function latin1(bytes: Uint8Array, start = 0, end = bytes.length): string
   }
   for (let i = 0; i < codes.length; i++) codes[i] = bytes[start + i] as number;
   return String.fromCharCode(...codes);
+}
+
+/** Write ids and digests have 16 bytes, and a call with fixed arguments is cheaper than a spread. */
+function latin1Of16(bytes: Uint8Array, at: number): string {
+  return String.fromCharCode(
+    bytes[at] as number,
+    bytes[at + 1] as number,
+    bytes[at + 2] as number,
+    bytes[at + 3] as number,
+    bytes[at + 4] as number,
+    bytes[at + 5] as number,
+    bytes[at + 6] as number,
+    bytes[at + 7] as number,
+    bytes[at + 8] as number,
+    bytes[at + 9] as number,
+    bytes[at + 10] as number,
+    bytes[at + 11] as number,
+    bytes[at + 12] as number,
+    bytes[at + 13] as number,
+    bytes[at + 14] as number,
+    bytes[at + 15] as number,
+  );
 }
 
 /** Reusable argument arrays for that call, indexed by length. */

@@ -6,8 +6,8 @@ import { type Reader, type Writer, DecodeError } from './bytes.ts';
  * has a maximum.
  */
 export interface Schema<T> {
-  write(writer: Writer, value: T): void;
-  read(reader: Reader): T;
+  write(this: void, writer: Writer, value: T): void;
+  read(this: void, reader: Reader): T;
   readonly layout: string;
 }
 
@@ -130,17 +130,21 @@ export function word<const W extends readonly string[]>(...words: W): Schema<W[n
   };
 }
 
+const NO_ITEMS: readonly never[] = [];
+
 export function list<T>(item: Schema<T>, max: number): Schema<readonly T[]> {
   return {
     write: (writer, values) => {
       if (values.length > max) throw new RangeError(`${values.length} items where at most ${max} fit`);
       writer.varint(values.length);
-      for (const value of values) item.write(writer, value);
+      for (let i = 0; i < values.length; i++) item.write(writer, values[i] as T);
     },
     read: (reader) => {
       const n = reader.count(1, max);
-      const values: T[] = [];
-      for (let i = 0; i < n; i++) values.push(item.read(reader));
+      if (n === 0) return NO_ITEMS;
+      // Allocate at the final size: V8 reserves 17 elements on the first push to an empty array.
+      const values = new Array<T>(n);
+      for (let i = 0; i < n; i++) values[i] = item.read(reader);
       return values;
     },
     layout: `list<=${max}(${item.layout})`,
@@ -158,8 +162,8 @@ export function optional<T>(item: Schema<T>): Schema<T | undefined> {
   };
 }
 
-type Fields = Record<string, Schema<unknown>>;
-type Struct<F extends Fields> = { readonly [K in keyof F]: Infer<F[K]> };
+export type Fields = Record<string, Schema<unknown>>;
+export type Struct<F extends Fields> = { readonly [K in keyof F]: Infer<F[K]> };
 
 /** Fields in the order given. The names appear in the layout description but not on the wire. */
 export function struct<const F extends Fields>(fields: F): Schema<Struct<F>> {
@@ -181,4 +185,21 @@ export function struct<const F extends Fields>(fields: F): Schema<Struct<F>> {
     },
     layout: `{${names.map((name, i) => `${name}:${(schemas[i] as Schema<unknown>).layout}`).join(',')}}`,
   };
+}
+
+/** A struct with a reader and writer of its own. Tests check that they agree with `struct(fields)`. */
+export interface Unrolled<F extends Fields> extends Schema<Struct<F>> {
+  readonly fields: F;
+}
+
+/**
+ * A {@link struct} for the path of every request. All structs share one loop, in which V8 can predict neither
+ * a field's name nor its schema. Code that names each field is compiled for that struct alone.
+ */
+export function unrolled<const F extends Fields>(
+  fields: F,
+  code: (fields: F) => Omit<Schema<Struct<F>>, 'layout'>,
+): Unrolled<F> {
+  const { write, read } = code(fields);
+  return { write, read, layout: struct(fields).layout, fields };
 }

@@ -144,12 +144,12 @@ export function readMessages(reader: Reader): readonly Message[] {
     if (messages.length === FRAME_MESSAGES_MAX) throw new DecodeError('too many messages');
     const known = schemaByTag(reader.u8());
     const length = reader.u32();
-    if (length > reader.left) throw new DecodeError('truncated');
-    const inner = reader.slice(length);
-    if (known === undefined) continue;
-    const message = known.schema.read(inner) as { kind?: MessageKind };
-    inner.finish();
-    message.kind = known.kind;
+    if (known === undefined) {
+      reader.slice(length);
+      continue;
+    }
+    const message = reader.within(length, known.schema.read) as { kind?: MessageKind };
+    message.kind ??= known.kind;
     messages.push(message as Message);
   }
   return messages;

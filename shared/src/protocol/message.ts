@@ -1,3 +1,4 @@
+import { must } from '../assert.ts';
 import type { Infer, Schema } from '../codec/schema.ts';
 import { allowance, oversize } from './allowance.ts';
 import { rowsRequest, rowsResponse, treeNodes, treeRoots, treeRows } from './anti-entropy.ts';
@@ -94,18 +95,26 @@ export function isReplicaRequest(message: Message): message is ReplicaRequest {
   return (REPLICA_REQUESTS as readonly string[]).includes(message.kind);
 }
 
-const byTag = new Map<number, { kind: MessageKind; schema: Schema<unknown> }>();
+export interface MessageSchema {
+  readonly kind: MessageKind;
+  readonly tag: number;
+  readonly schema: Schema<unknown>;
+}
+
+const byKind = new Map<MessageKind, MessageSchema>();
+const byTag = Array.from<MessageSchema | undefined>({ length: 256 });
 for (const [kind, [tag, schema]] of Object.entries(schemas)) {
-  byTag.set(tag, { kind: kind as MessageKind, schema });
+  const entry = { kind: kind as MessageKind, tag, schema };
+  byKind.set(entry.kind, entry);
+  byTag[tag] = entry;
 }
 
-export function schemaOf(kind: MessageKind): { readonly tag: number; readonly schema: Schema<unknown> } {
-  const [tag, schema] = schemas[kind];
-  return { tag, schema };
+export function schemaOf(kind: MessageKind): MessageSchema {
+  return must(byKind.get(kind), 'every message has a schema');
 }
 
-export function schemaByTag(tag: number) {
-  return byTag.get(tag);
+export function schemaByTag(tag: number): MessageSchema | undefined {
+  return byTag[tag];
 }
 
 /** Returns all layouts in tag order, for the version test to hash. */

@@ -26,7 +26,7 @@ import {
 } from './replicas.ts';
 import { type Row, stateOf } from '../store/row.ts';
 import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
-import type { Locator, Table } from '../store/store.ts';
+import type { Locator } from '../store/store.ts';
 import type { TopologyExchange } from '../cluster/topology-exchange.ts';
 
 type WriteRequest = MessageOf<'lead'> | MessageOf<'merge'>;
@@ -108,46 +108,36 @@ export class ReplicaRequests {
       return;
     }
     const { role, row } = this.loadForRead(step, placement);
-    const defaults = {
-      kind: 'readReply' as const,
-      id: message.id,
-      role,
-      content: 'absent' as const,
-      digest: NO_DIGEST,
-      singleAttempt: '',
-      part: 0,
-      parts: 1,
-      state: NO_STATE,
-      contextEpoch: this.replicas.epoch,
-      hintHolders: role === 'owner' ? this.hintExchange.hintHolders(step) : [],
-    };
-    const reply = (fields: Partial<MessageOf<'readReply'>>) =>
-      step.effects.push(send(addressOf(from), { ...defaults, ...fields }));
     // A refilling owner or a transition replica may still be missing writes, so neither a row nor its absence
     // is authoritative.
     const mayLackWrites = role === 'owner' && !placement.isAuthoritative;
-    if (row === undefined) {
-      reply(role === 'owner' ? { content: mayLackWrites ? 'suspect' : 'absent' } : { role: 'stranger' });
-      return;
-    }
-    const needsRepair = row === 'corrupt' || row.suspectSince !== undefined;
+    const needsRepair = row === 'corrupt' || row?.suspectSince !== undefined;
     if (needsRepair) {
       step.effects.push(log('alarm', 'row_suspect', { table: role === 'owner' ? 'rows' : 'hints' }));
       if (role === 'owner') this.replicas.rows?.suspect(placement.at, step.now);
     }
-    if (row === 'corrupt') {
-      reply({ content: 'suspect' });
-      return;
-    }
     // A suspect reply does not count towards the quorum. It still carries the row, which may hold what
     // another corrupt row has lost.
-    const content = needsRepair || mayLackWrites ? 'suspect' : message.want;
-    const { digest, singleAttempt } = row;
-    const contextEpoch = this.replicas.contextEpoch(row);
-    const states = message.want === 'digest' ? [NO_STATE] : inParts(row.state);
-    states.forEach((state, part) => {
-      reply({ content, digest, singleAttempt, part, parts: states.length, state, contextEpoch });
-    });
+    const found = isRow(row) ? row : undefined;
+    const content = needsRepair || mayLackWrites ? 'suspect' : found === undefined ? 'absent' : message.want;
+    const states = found === undefined || message.want === 'digest' ? NO_STATES : inParts(found.state);
+    const hintHolders = role === 'owner' ? this.hintExchange.hintHolders(step) : [];
+    for (let part = 0; part < states.length; part++) {
+      const reply: MessageOf<'readReply'> = {
+        kind: 'readReply',
+        id: message.id,
+        role: role === 'holder' && row === undefined ? 'stranger' : role,
+        content,
+        digest: found?.digest ?? NO_DIGEST,
+        singleAttempt: found?.singleAttempt ?? '',
+        part,
+        parts: states.length,
+        state: states[part] as Uint8Array,
+        contextEpoch: this.replicas.contextEpoch(row),
+        hintHolders,
+      };
+      step.effects.push(send(addressOf(from), reply));
+    }
   }
 
   /** Loads the row or hint that a read returns, and chooses the role in which this node replies. */
@@ -178,9 +168,11 @@ export class ReplicaRequests {
   ): number | undefined {
     const bytesMax = this.allowances.bytesFor(from.boot, id);
     if (bytesMax === undefined) return undefined;
-    const excess = (table: Table) => this.options.store.sizeAbove(table, placement.at, bytesMax);
-    if (!placement.isWriteReplica) return excess('hints');
-    return (this.mayHoldEarlierHint(placement) ? excess('hints') : undefined) ?? excess('rows');
+    const { store } = this.options;
+    const { at } = placement;
+    if (!placement.isWriteReplica) return store.sizeAbove('hints', at, bytesMax);
+    const hintBytes = this.mayHoldEarlierHint(placement) ? store.sizeAbove('hints', at, bytesMax) : undefined;
+    return hintBytes ?? store.sizeAbove('rows', at, bytesMax);
   }
 
   /**
@@ -241,21 +233,24 @@ export class ReplicaRequests {
     else if (!isWriteReplica) this.addTargetSlots(step, at, before, hintSlots);
     alarmOnDoubleDots(step, result.doubleDots);
     const after = result.row ?? before;
-    const reply = {
-      kind: 'leadReply' as const,
-      id: message.id,
-      outcome: result.outcome,
-      context: result.context,
-      dots: result.dots,
-      writtenAtMs: result.writtenAtMs,
-      ttlSeconds: result.ttlSeconds,
-      contextEpoch: this.replicas.contextEpoch(after),
-    };
     const includesState = result.outcome === 'closed' || isTruncated(message.context);
-    const states = includesState && isRow(after) ? inParts(after.state) : [NO_STATE];
-    states.forEach((state, part) => {
-      step.effects.push(send(addressOf(from), { ...reply, part, parts: states.length, state }));
-    });
+    const states = includesState && isRow(after) ? inParts(after.state) : NO_STATES;
+    for (let part = 0; part < states.length; part++) {
+      const reply: MessageOf<'leadReply'> = {
+        kind: 'leadReply',
+        id: message.id,
+        outcome: result.outcome,
+        context: result.context,
+        dots: result.dots,
+        writtenAtMs: result.writtenAtMs,
+        ttlSeconds: result.ttlSeconds,
+        contextEpoch: this.replicas.contextEpoch(after),
+        part,
+        parts: states.length,
+        state: states[part] as Uint8Array,
+      };
+      step.effects.push(send(addressOf(from), reply));
+    }
   }
 
   /** Handles the second phase of a write, or a read repair: merges the state that the coordinator sent. */
@@ -269,7 +264,7 @@ export class ReplicaRequests {
     const hintSlots = isWriteReplica ? 0 : this.targetSlots(message, before);
     const incoming = decodeState(message.state);
     const hinting = { hintSlots, wallMs: step.now.wallMs };
-    const part = { state: incoming, requires: message.requires };
+    const part = { state: incoming, requires: message.requires, encoded: message.state };
     // The deadline is that of the read that collected the other owners' states, so that read began no earlier
     // than this.
     const readMs = message.deadlineMs - TIMEOUT_MS_MAX - CLOCK_ERROR_MS;
@@ -379,6 +374,9 @@ function refuse(step: Step, to: FrameHeader, { id }: ReplicaRequest, reason: Ref
   step.effects.push(send(addressOf(to), { kind: 'refused', id, reason, monoMs }));
   step.effects.push(log('debug', 'request_refused', { reason }));
 }
+
+/** The parts of a reply that carries no state. */
+const NO_STATES: readonly Uint8Array[] = [NO_STATE];
 
 /** Splits a state that does not fit a frame into parts, which the coordinator reassembles (rule 3). */
 function inParts(state: Uint8Array): readonly Uint8Array[] {

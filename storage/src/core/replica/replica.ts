@@ -33,7 +33,7 @@ import {
   TIMEOUT_MS_MAX,
 } from '@circlet/shared/protocol/limits.ts';
 import type { Lead, LeadReply, RefusalReason } from '@circlet/shared/protocol/replica.ts';
-import { type Row, stateFields, stateOf } from '../store/row.ts';
+import { type Row, type StateFields, stateFields, stateOf } from '../store/row.ts';
 import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 
 /**
@@ -103,10 +103,7 @@ export function lead(before: StoredRow, request: Lead, minter: Minter, hinting: 
       : mint(row, state, request.context.history, minter);
   const { writeId, deleted, writtenAtMs, ttlSeconds, check, body } = request;
   const sibling: Sibling = { writeId, dots: [dot], deleted, writtenAtMs, ttlSeconds, check, body };
-  const singleAttempt = idsOf([
-    ...singleAttemptWrites(context),
-    ...idsInMask(state, row?.singleAttempt ?? ''),
-  ]);
+  const singleAttempt = withMarked(singleAttemptWrites(context), row, state);
   const { state: written, doubleDots } = merge(state, delta(context, sibling), singleAttempt);
   const reason = exceededLimit(state, written, request, expiryTime(written, hinting));
   if (reason !== undefined) return { kind: 'refused', reason };
@@ -114,6 +111,8 @@ export function lead(before: StoredRow, request: Lead, minter: Minter, hinting: 
   const next = isExpired(sibling, expiryTime(written, hinting))
     ? written
     : withoutExpired(written, hinting, singleAttempt);
+  const fields = stateFields(minter.digestKey, next, singleAttempt);
+  const own = { actor: dot.actor, last: dot.counter };
   return {
     kind: 'led',
     outcome: 'minted',
@@ -121,16 +120,16 @@ export function lead(before: StoredRow, request: Lead, minter: Minter, hinting: 
     writtenAtMs,
     ttlSeconds,
     context: prunedContext,
-    row: {
-      ...stateFields(minter.digestKey, next, singleAttempt),
-      own: { actor: dot.actor, last: dot.counter },
-      suspectSince: nextSuspectSince(before, undefined, minter),
-      changedIn: minter.epoch,
-      ...hintFields(row, hinting),
-    },
+    row: nextRow(row, fields, own, nextSuspectSince(before, undefined, minter), minter, hinting),
     serial,
     doubleDots,
   };
+}
+
+/** Returns the single-attempt writes that a request names, together with those that the row marks. */
+function withMarked(named: readonly WriteId[], row: Row | undefined, state: KeyState): WriteIds {
+  const marked = idsInMask(state, row?.singleAttempt ?? '');
+  return idsOf(marked.every((id) => id === named[0]) ? named : named.concat(marked));
 }
 
 /**
@@ -143,19 +142,25 @@ function exceededLimit(
   request: Lead,
   nowMs: number,
 ): RefusalReason | undefined {
-  const live = ({ siblings }: KeyState): readonly Sibling[] =>
-    siblings.filter((sibling) => !isExpired(sibling, nowMs));
-  const [liveBefore, liveAfter] = [live(before), live(after)];
-  // Every copy, repair and hint of the key carries all siblings, and each part of it rewrites the row.
-  const isTooLarge = (): boolean => bytesOf(liveAfter) > Math.max(bytesOf(liveBefore), SIBLINGS_BYTES_MAX);
-  if (liveAfter.length > liveBefore.length && (liveAfter.length > request.siblingsMax || isTooLarge()))
-    return 'too_many_siblings';
+  if (hasTooManySiblings(before, after, request, nowMs)) return 'too_many_siblings';
   // Recovering from a full history supersedes one more id, so deletes and writes without a plain
   // Idempotency-Key get a reserve.
   const reserve = request.deleted ? SUPERSEDED_IDS_RESERVE : request.keyed ? 0 : SUPERSEDED_IDS_RESERVE / 2;
   return after.supersededIds.length > Math.max(before.supersededIds.length, SUPERSEDED_IDS_MAX + reserve)
     ? 'history_full'
     : undefined;
+}
+
+function hasTooManySiblings(before: KeyState, after: KeyState, request: Lead, nowMs: number): boolean {
+  const live = ({ siblings }: KeyState): readonly Sibling[] =>
+    siblings.filter((sibling) => !isExpired(sibling, nowMs));
+  // One body is always within the limit on bytes.
+  if (after.siblings.length === 1 && request.siblingsMax > 0) return false;
+  const [liveBefore, liveAfter] = [live(before), live(after)];
+  if (liveAfter.length <= liveBefore.length) return false;
+  if (liveAfter.length > request.siblingsMax) return true;
+  // Every copy, repair and hint of the key carries all siblings, and each part of it rewrites the row.
+  return bytesOf(liveAfter) > Math.max(bytesOf(liveBefore), SIBLINGS_BYTES_MAX);
 }
 
 /**
@@ -372,24 +377,17 @@ export function mergeInto(
   const state = row === undefined ? emptyState : stateOf(row);
   const incoming = completePart(state, part);
   if (incoming === undefined) return { kind: 'incomplete' };
-  const singleAttemptIds = idsOf([...singleAttempt, ...idsInMask(state, row?.singleAttempt ?? '')]);
+  const singleAttemptIds = withMarked(singleAttempt, row, state);
   const merged = merge(state, incoming, singleAttemptIds);
   if (merged.state.siblings.some(({ dots }) => dots.length > DOTS_PER_WRITE_MAX)) {
     return { kind: 'overfull' };
   }
   const suspectSince = nextSuspectSince(before, othersReadMs, minter);
   if (isEmptyState(merged.state) && suspectSince === undefined) return { kind: 'vacant' };
-  const next: Row = {
-    ...stateFields(
-      minter.digestKey,
-      withoutExpired(merged.state, hinting, singleAttemptIds),
-      singleAttemptIds,
-    ),
-    own: row?.own,
-    suspectSince,
-    changedIn: minter.epoch,
-    ...hintFields(row, hinting),
-  };
+  const kept = withoutExpired(merged.state, hinting, singleAttemptIds);
+  const encoded = kept === part.state ? part.encoded : undefined;
+  const fields = stateFields(minter.digestKey, kept, singleAttemptIds, encoded);
+  const next = nextRow(row, fields, row?.own, suspectSince, minter, hinting);
   if (row !== undefined && sameRow(row, next)) return { kind: 'merged', doubleDots: merged.doubleDots };
   return { kind: 'merged', row: next, doubleDots: merged.doubleDots };
 }
@@ -442,6 +440,29 @@ function sameRow(a: Row, b: Row): boolean {
     a.suspectSince?.monoMs === b.suspectSince?.monoMs &&
     a.hintSlots === b.hintSlots
   );
+}
+
+/** Returns the row that replaces `row`. */
+function nextRow(
+  row: Row | undefined,
+  { state, digest, singleAttempt }: StateFields,
+  own: Row['own'],
+  suspectSince: Row['suspectSince'],
+  { epoch }: Minter,
+  hinting: Hinting,
+): Row {
+  const { hintSlots, covered, hintedAtMs } = hintFields(row, hinting);
+  return {
+    state,
+    digest,
+    own,
+    singleAttempt,
+    suspectSince,
+    changedIn: epoch,
+    hintSlots,
+    covered,
+    hintedAtMs,
+  };
 }
 
 /**

@@ -1,6 +1,6 @@
 import { assert } from '@circlet/shared/assert.ts';
 import { emptyState, idsOf } from '@circlet/shared/causality/key-state.ts';
-import { decodeState, digestOf } from '@circlet/shared/causality/state-codec.ts';
+import { decodeState, digestOfEncoded } from '@circlet/shared/causality/state-codec.ts';
 import { DecodeError, latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { Now } from '@circlet/shared/host/machine.ts';
@@ -204,10 +204,13 @@ export class Replicas {
       if (!isWriteReplica) throw new DecodeError('a state of a key that this node does not replicate');
       const state = decodeState(entry.state);
       // The sender treats an acknowledged digest as proof of delivery, so the digest must match the state.
-      if (entry.parts === 1 && latin1(digestOf(this.options.clusterKey, state)) !== entry.digest) {
+      if (
+        entry.parts === 1 &&
+        latin1(digestOfEncoded(this.options.clusterKey, state, entry.state)) !== entry.digest
+      ) {
         throw new DecodeError('a state that does not match its digest');
       }
-      return { entry, at, part: { state, requires: entry.requires } };
+      return { entry, at, part: { state, requires: entry.requires, encoded: entry.state } };
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       step.effects.push(log('warn', 'bad_state', { from, reason: error.message }));

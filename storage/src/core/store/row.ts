@@ -5,7 +5,7 @@ import {
   type SingleAttemptMask,
   singleAttemptMask,
 } from '@circlet/shared/causality/single-attempt-mask.ts';
-import { decodeState, encodeWithDigest } from '@circlet/shared/causality/state-codec.ts';
+import { decodeState, digestOfEncoded, encodeWithDigest } from '@circlet/shared/causality/state-codec.ts';
 import { DecodeError, latin1, Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import { binary, list } from '@circlet/shared/codec/schema.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
@@ -73,8 +73,7 @@ export function encodeRow(row: Row): Uint8Array {
   }
   singleAttempt.write(writer, row.singleAttempt);
   writer.latin1(row.digest);
-  writer.bytes(row.state);
-  return writer.finish();
+  return writer.finishWith(row.state);
 }
 
 /**
@@ -100,12 +99,18 @@ export function stateOf(row: Row): KeyState {
   return decodeState(row.state);
 }
 
-/** Encodes a state and returns it with the row fields derived from it. */
+export type StateFields = Pick<Row, 'state' | 'digest' | 'singleAttempt'>;
+
+/** Returns the row fields derived from a state. It encodes the state, unless the caller has it `encoded`. */
 export function stateFields(
   key: SipKey,
   state: KeyState,
   singleAttemptIds: WriteIds,
-): Pick<Row, 'state' | 'digest' | 'singleAttempt'> {
-  const { bytes, digest } = encodeWithDigest(key, state);
+  encoded?: Uint8Array,
+): StateFields {
+  const { bytes, digest } =
+    encoded === undefined
+      ? encodeWithDigest(key, state)
+      : { bytes: encoded, digest: digestOfEncoded(key, state, encoded) };
   return { state: bytes, digest: latin1(digest), singleAttempt: singleAttemptMask(state, singleAttemptIds) };
 }
