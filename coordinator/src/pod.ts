@@ -171,7 +171,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
       const isSampled = serverSpan !== undefined && !isInternal;
       if (isSampled) this.traces?.follow(id, serverSpan);
       const isTraced = isSampled || begun !== undefined;
-      this.deliver({ kind: 'request', request: { ...request, id, isTraced } as ClientRequest });
+      this.deliver({ kind: 'request', request: clientRequestOf(request, id, isTraced) });
     });
   }
 
@@ -252,6 +252,17 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
     const reports = response.reports?.map((ended, i) => withInitialSkipReasons(ended, pending?.begun?.[i]));
     pending?.resolve(reports === undefined ? response : { ...response, reports });
   }
+}
+
+/** Lists the fields, because a spread is slower and would give the machine requests of many shapes. */
+function clientRequestOf(request: Submission, id: number, isTraced: boolean): ClientRequest {
+  const { key, quorum, isExplained = false, isInternal = false } = request;
+  if (request.kind === 'get') {
+    const { kind, atMs, atLeast } = request;
+    return { kind, id, key, quorum, isExplained, isTraced, isInternal, atMs, atLeast };
+  }
+  const { kind, write, context, condition, returnValue } = request;
+  return { kind, id, key, quorum, isExplained, isTraced, isInternal, write, context, condition, returnValue };
 }
 
 /**

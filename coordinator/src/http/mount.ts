@@ -1,24 +1,31 @@
 import { newTraceId } from '@circlet/otel/traces/span.ts';
 import { requestSpan, type Tracer } from '@circlet/otel/traces/tracing.ts';
 import { type Context, Hono } from 'hono';
+import type { IncomingMessage, ServerResponse } from '../node/builtins.ts';
 import { NO_ROOM_FOR_RESPONSE } from '../service/byte-budget.ts';
-import { type Bindings, type HttpRequest, requestOf, routedPath } from './request.ts';
+import { type Bindings, type HttpRequest, requestOf, routedPath, SocketRequest } from './request.ts';
 import type { Authenticator } from '../auth/authenticator.ts';
 import type { Cors } from './cors.ts';
 import type { ProblemReporter } from './problem-reporter.ts';
 import { type Problem, problemOf, Refused } from '../service/problems.ts';
 import type { HandlerResult } from './problem-response.ts';
-import { toResponse } from './reply.ts';
+import { type Reply, toResponse } from './reply.ts';
 import type { BodyReader } from './parse/request-body.ts';
 import { isBucketPath } from './kv/keys.ts';
-import { type AnyRoute, patternOf, ROUTES } from './routes.ts';
+import { type AnyRoute, patternOf, routeFinder, ROUTES } from './routes.ts';
 import { ServerSpans } from './server-spans.ts';
 import { TRACE_HEADER, traceIdOf } from './parse/trace-id.ts';
 import type { UnsentResponses } from './unsent.ts';
 import { unrouted } from './unrouted.ts';
 
-/** A function from Request to Response, as Hono provides it. */
-export type App = Hono<{ Bindings: Bindings }>;
+/** A function from Request to Response, as Hono provides it, with a shortcut for Node's server. */
+export type App = Hono<{ Bindings: Bindings }> & {
+  /**
+   * Serves a request without building a `Request`, a `Response` or Hono's context. The caller sends the reply
+   * and may add to its headers. Returns undefined, having done nothing, if only `fetch` can route the request.
+   */
+  replyTo(incoming: IncomingMessage, outgoing: ServerResponse): Promise<Reply> | undefined;
+};
 export type Handler = (request: HttpRequest) => HandlerResult | Promise<HandlerResult>;
 
 export interface MountOptions<Id extends string> {
@@ -48,8 +55,7 @@ export interface ResponseObserver {
 const LISTING: AnyRoute | undefined = ROUTES.find(({ id }) => id === 'listKeys');
 
 /**
- * Builds an app from a route table. Hono matches the raw path to exactly one handler and runs no middleware,
- * so a request costs one match and one promise.
+ * Builds an app from a route table. The raw path matches exactly one handler, and there is no middleware.
  *
  * `serve` does the work common to all requests: it starts the trace, authenticates the client, runs the
  * handler, turns errors into problem responses, records metrics, and adds the trace and CORS headers.
@@ -67,17 +73,17 @@ export function mount<Id extends string>({
   cors,
 }: MountOptions<Id>): App {
   const spans = tracer && new ServerSpans(tracer);
-  const app: App = new Hono({
+  const hono = new Hono<{ Bindings: Bindings }>({
     getPath: (request, options) => routedPath(request, options?.env),
   });
 
   const serve = async (
-    c: Context<{ Bindings: Bindings }>,
+    request: HttpRequest,
+    outgoing: ServerResponse | undefined,
     matched: AnyRoute | undefined,
     handler: Handler,
-  ): Promise<Response> => {
+  ): Promise<Reply> => {
     const beganMs = observer?.nowMs() ?? 0;
-    const request = requestOf(c, bodyReader);
     const route = matched?.id === 'getObject' && isBucketPath(request.path) ? LISTING : matched;
     const traceparent = request.header('traceparent');
     const clientTraceId = traceIdOf(traceparent);
@@ -92,7 +98,6 @@ export function mount<Id extends string>({
       result = { problem: problemFrom(error, request, reporter), headers: {} };
     }
     request.release();
-    const outgoing = request.method === 'HEAD' ? undefined : (c.env as Bindings | undefined)?.outgoing;
     // Only a GET can be rejected after its handler has run, because it changed nothing.
     if (
       outgoing !== undefined &&
@@ -108,22 +113,42 @@ export function mount<Id extends string>({
         : result;
     if (span !== undefined) spans?.end(span, reply.status, problem?.code);
     observer?.served(route?.id ?? 'none', reply.status, observer.nowMs() - beganMs);
-    const tracedHeaders = { ...reply.headers, [TRACE_HEADER]: request.traceId };
-    const headers = cors?.addHeaders(request, tracedHeaders) ?? tracedHeaders;
-    const heldReply = outgoing === undefined || unsent === undefined ? reply : unsent.hold(reply, outgoing);
-    return toResponse({ ...heldReply, headers }, request.method === 'HEAD', draining());
+    // A handler's headers may be shared between replies, so add to a copy.
+    const traced = Object.assign({}, reply.headers);
+    traced[TRACE_HEADER] = request.traceId;
+    const headers = cors?.addHeaders(request, traced) ?? traced;
+    if (draining()) headers['Connection'] = 'close';
+    const { body } = outgoing === undefined || unsent === undefined ? reply : unsent.hold(reply, outgoing);
+    return { status: reply.status, headers, body };
   };
 
+  const serveFetch = async (
+    c: Context<{ Bindings: Bindings }>,
+    matched: AnyRoute | undefined,
+    handler: Handler,
+  ): Promise<Response> => {
+    const request = requestOf(c, bodyReader);
+    const isHead = request.method === 'HEAD';
+    const outgoing = isHead ? undefined : (c.env as Bindings | undefined)?.outgoing;
+    return toResponse(await serve(request, outgoing, matched, handler), isHead);
+  };
   for (const route of routes) {
     const { id, method } = route;
     const handler = handlers[id];
     if (method === 'HEAD') continue;
-    app.on(method, patternOf(route), (c) => serve(c, route, handler));
+    hono.on(method, patternOf(route), (c) => serveFetch(c, route, handler));
   }
-  app.notFound((c) =>
-    serve(c, undefined, (request) => cors?.preflight(request, routes) ?? unrouted(request.path, routes)),
+  hono.notFound((c) =>
+    serveFetch(c, undefined, (request) => cors?.preflight(request, routes) ?? unrouted(request.path, routes)),
   );
-  return app;
+
+  const findRoute = routeFinder(routes);
+  const replyTo: App['replyTo'] = (incoming, outgoing) => {
+    const request = new SocketRequest(incoming, bodyReader);
+    const route = findRoute(request.method, request.path);
+    return route && serve(request, outgoing, route, handlers[route.id]);
+  };
+  return Object.assign(hono, { replyTo });
 }
 
 function problemFrom(error: unknown, { method, traceId }: HttpRequest, reporter: ProblemReporter): Problem {

@@ -23,10 +23,8 @@ export const NO_STORE: HeaderFields = { 'Cache-Control': 'no-store' };
  * path: no Headers object, no stream, and a Content-Length. A HEAD response states the length of the omitted
  * body.
  */
-export function toResponse(reply: Reply, isHead: boolean, closesConnection: boolean): Response {
-  const { status, body } = reply;
-  let { headers } = reply;
-  if (closesConnection) headers = { ...headers, Connection: 'close' };
+export function toResponse(reply: Reply, isHead: boolean): Response {
+  const { status, headers, body } = reply;
   if (!isHead || body === null)
     return new Response(body as string | Uint8Array<ArrayBuffer> | null, { status, headers });
   const length = typeof body === 'string' ? Buffer.byteLength(body) : body.length;

@@ -3,7 +3,7 @@ import type { Context } from 'hono';
 import { ANONYMOUS, type Principal } from '../auth/principal.ts';
 import type { IncomingMessage } from '../node/builtins.ts';
 import type { BudgetShare } from '../service/byte-budget.ts';
-import type { BodyReader } from './parse/request-body.ts';
+import type { BodyOptions, BodyReader } from './parse/request-body.ts';
 
 /** The Node objects that the server passes to Hono. A request made with `app.request()` has none. */
 export type Bindings = Partial<HttpBindings>;
@@ -27,11 +27,8 @@ export interface HttpRequest {
   header(name: string): string | undefined;
   /** Returns the headers whose names start with the prefix, with the prefix removed. */
   headersWithPrefix(prefix: string): [name: string, value: string][];
-  /**
-   * Reads the body, or throws Refused if it exceeds `bytesMax` or the budget. `copies` is how many copies the
-   * handler will hold.
-   */
-  body(bytesMax: number, copies?: number): Promise<Uint8Array>;
+  /** Reads the body, or throws Refused if it exceeds `bytesMax` or the budget. */
+  body(bytesMax: number, options: BodyOptions): Promise<Uint8Array>;
   /** Returns the body's bytes to the budget once the handler is done. */
   release(): void;
 }
@@ -52,7 +49,7 @@ export function routedPath(request: Request, bindings: Bindings | undefined): st
   return pathOf(bindings?.incoming?.url ?? targetOf(request.url));
 }
 
-class SocketRequest implements HttpRequest {
+export class SocketRequest implements HttpRequest {
   traceId = '';
   principal = ANONYMOUS;
   readonly path: string;
@@ -94,9 +91,9 @@ class SocketRequest implements HttpRequest {
     return found;
   }
 
-  body(bytesMax: number, copies = 1): Promise<Uint8Array> {
+  body(bytesMax: number, options: BodyOptions): Promise<Uint8Array> {
     this.share ??= this.bodyReader.share();
-    return this.bodyReader.fromSocket(this.incoming, bytesMax, this.share, copies);
+    return this.bodyReader.fromSocket(this.incoming, bytesMax, this.share, options);
   }
 
   release(): void {
@@ -138,8 +135,8 @@ class FetchRequest implements HttpRequest {
       .map(([name, value]) => [name.slice(prefix.length), value]);
   }
 
-  body(bytesMax: number): Promise<Uint8Array> {
-    return this.bodyReader.fromStream(this.request.body, bytesMax);
+  body(bytesMax: number, options: BodyOptions): Promise<Uint8Array> {
+    return this.bodyReader.fromStream(this.request.body, bytesMax, options);
   }
 
   /** Only bodies from sockets are counted. */

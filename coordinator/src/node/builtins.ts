@@ -3,7 +3,7 @@
  * afford. Deno and Bun provide all of them.
  */
 export { isUtf8 } from 'node:buffer';
-export { hash, randomBytes, timingSafeEqual } from 'node:crypto';
+export { hash, randomBytes } from 'node:crypto';
 export { existsSync, readFileSync } from 'node:fs';
 export { readFile } from 'node:fs/promises';
 export type { IncomingMessage, ServerResponse } from 'node:http';

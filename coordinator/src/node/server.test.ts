@@ -1,8 +1,11 @@
 import { Agent, request as httpRequest } from 'node:http';
 import { connect } from 'node:net';
+import { crc32 } from 'node:zlib';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { serveHealth } from '@circlet/otel/health-server.ts';
 import { Telemetry } from '@circlet/otel/metrics/telemetry.ts';
+import { encodeBody } from '../core/request/body.ts';
+import { keyOfText } from '../http/parse/key-path.ts';
 import type { AppOptions } from '../http/app.ts';
 import { Health } from '../http/cluster/health.ts';
 import { type TestApp, testApp } from '../../testing/app.ts';
@@ -82,6 +85,54 @@ describe('values over a socket', () => {
     expect(raw.received).toMatch(/^HTTP\/1\.1 200 OK\r\n/);
     expect(raw.received).toMatch(/\r\nContent-Length: 5\r\n/i);
     expect(raw.received.endsWith('\r\n\r\n')).toBe(true);
+  });
+
+  it.each([
+    ['no Content-Length', ''],
+    ['a Content-Length of 0', 'Content-Length: 0\r\n'],
+  ])('a put with %s stores an empty value', async (_, length) => {
+    const running = await start();
+    const put = await exchange(
+      running,
+      `PUT /v1/kv/b/k HTTP/1.1\r\n${HOST}Content-Type: a/b\r\n${length}\r\n`,
+    );
+    expect(put.status).toBe(204);
+    expect(await exchange(running, `GET /v1/kv/b/k HTTP/1.1\r\n${HOST}\r\n`)).toMatchObject({
+      status: 200,
+      body: '',
+      headers: { 'content-type': 'a/b', 'content-length': '0' },
+    });
+  });
+
+  it.each(['/v1/kv/b/small', '/v1/kv/b/large', '/v1/kv/b/none', '/v1/kv/b', '/v1/cluster', '/v1/clusters'])(
+    "GET %s gets the same response with and without Hono's adapter",
+    async (path) => {
+      const running = await start();
+      for (const [name, length] of Object.entries({ small: 300, large: 30_000 })) {
+        const body = Uint8Array.from({ length }, (_, i) => i);
+        await running.app.request(`/v1/kv/b/${name}`, { method: 'PUT', body });
+      }
+      const traceparent = `traceparent: 00-${'1'.repeat(32)}-${'2'.repeat(16)}-00\r\n`;
+      const get = async (host: string) => {
+        const request = `GET ${path} HTTP/1.1\r\nHost: ${host}\r\n${traceparent}\r\n`;
+        const { status, headers, body } = await exchange(running, request);
+        return { status, headers: { ...headers, date: undefined }, body };
+      };
+      // A Host in upper case takes the request through the adapter.
+      expect(await get('x')).toEqual(await get('X'));
+    },
+  );
+
+  it('a reply that Node refuses to send gets 500 and raises an alarm', async () => {
+    const running = await start();
+    await running.app.request('/v1/kv/b/k', { method: 'PUT', body: 'x' });
+    const body = encodeBody({ contentType: 'a\r\nb', meta: [], value: Uint8Array.of(1) });
+    running.port.alter(keyOfText('b', 'k'), (state) => ({
+      ...state,
+      siblings: state.siblings.map((sibling) => ({ ...sibling, body, check: crc32(body) })),
+    }));
+    expect(problemIn(await exchange(running, `GET /v1/kv/b/k HTTP/1.1\r\n${HOST}\r\n`))).toBe('500 internal');
+    expect(running.log).toContainEqual(expect.objectContaining({ level: 'alarm', event: 'http_failed' }));
   });
 
   it('a value may be sent with chunked encoding', async () => {

@@ -20,6 +20,8 @@ import { problemReply, type ProblemWithHeaders } from '../http/problem-response.
 import { type HeaderFields, type Reply, toResponse } from '../http/reply.ts';
 import { continueSenders } from '../http/parse/request-body.ts';
 import { RequestCount } from '../service/request-count.ts';
+import { isOrdinary, send } from './direct.ts';
+import { OpenResponses } from './open-responses.ts';
 import { enforceBounds, IS_BUN, IS_NODE, joinRepeatedHeaders } from './other-runtimes.ts';
 import { RequestPacer } from './request-pacer.ts';
 import { TRACE_HEADER, traceIdOf } from '../http/parse/trace-id.ts';
@@ -142,6 +144,8 @@ function nodeOptions(bounds: ServerBounds): ServerOptions {
     insecureHTTPParser: false,
     // Checked in `refusalOf` instead, because Node's own response has no body.
     requireHostHeader: false,
+    // Spares a request without a body the events of a stream.
+    optimizeEmptyRequests: IS_NODE,
   };
 }
 
@@ -157,28 +161,38 @@ function listenTo(server: Server, app: App, options: ServeOptions, bounds: Serve
     getRequestListener(app.fetch, {
       // For HTTP/1.0 requests without a Host header.
       hostname: 'localhost',
-      errorHandler: (error) => toResponse(refuse(adapterErrorProblem(error, log), 'target'), false, true),
+      errorHandler: (error) => toResponse(refuse(adapterErrorProblem(error, log), 'target'), false),
       autoCleanupIncoming,
     });
   // Hono's cleanup closes a connection whose body has not ended 500 ms after the response, which suits an
   // oversized body. But a client that sends a valid body before it reads would get a reset instead of its
   // 429, so Node drains such bodies.
   const [forBounded, forUnbounded] = [listenerOf(false), listenerOf(true)];
-  /** The requests in progress on each connection. */
-  const open = new WeakMap<Socket, Map<IncomingMessage, ServerResponse>>();
+  const sendWhenReady = async (outgoing: ServerResponse, reply: Promise<Reply>): Promise<void> => {
+    try {
+      send(outgoing, await reply);
+    } catch (error) {
+      const failure = refuse(adapterErrorProblem(error, log), 'target');
+      if (outgoing.headersSent) outgoing.destroy();
+      else send(outgoing, failure);
+    }
+  };
+  const serve = (incoming: IncomingMessage, outgoing: ServerResponse): void => {
+    const bytesMax = incoming.method === 'POST' ? BATCH_BYTES_MAX : VALUE_BYTES_MAX;
+    const reply = IS_NODE && isOrdinary(incoming, bytesMax) ? app.replyTo(incoming, outgoing) : undefined;
+    if (reply !== undefined) void sendWhenReady(outgoing, reply);
+    else if (Number(incoming.headers['content-length']) <= bytesMax) void forBounded(incoming, outgoing);
+    else void forUnbounded(incoming, outgoing);
+  };
+  const open = new OpenResponses();
   const pacer = new RequestPacer(options.requests ?? new RequestCount(Number.POSITIVE_INFINITY));
   server.on('connection', () => pacer.onConnection());
   server.on('request', (incoming, outgoing) => {
-    const { socket } = incoming;
     if (IS_BUN) joinRepeatedHeaders(incoming);
-    const responses = open.get(socket) ?? new Map<IncomingMessage, ServerResponse>();
-    open.set(socket, responses.set(incoming, outgoing));
-    outgoing.once('close', () => responses.delete(incoming));
+    open.add(incoming.socket, outgoing);
     const refused = refusalOf(incoming, bounds);
     if (refused === undefined) {
-      const bytesMax = incoming.method === 'POST' ? BATCH_BYTES_MAX : VALUE_BYTES_MAX;
-      const listener = Number(incoming.headers['content-length']) <= bytesMax ? forBounded : forUnbounded;
-      pacer.enqueue(() => void listener(incoming, outgoing));
+      pacer.enqueue(() => serve(incoming, outgoing));
     } else {
       const reply = refuse(refused.response, refused.cause, incoming.headers['traceparent']?.toString());
       outgoing.writeHead(reply.status, withContentLength(reply)).end(reply.body);
@@ -196,9 +210,7 @@ function listenTo(server: Server, app: App, options: ServeOptions, bounds: Serve
   server.on('clientError', (error: ParserError, socket: Socket) => {
     // Send no error while a complete request awaits its response. The client would take it for the result of
     // that request, maybe a write.
-    const isResponsePending = [...(open.get(socket) ?? [])].some(
-      ([{ complete }, { writableEnded }]) => complete && !writableEnded,
-    );
+    const isResponsePending = open.isAwaited(socket);
     if (IS_BUN) {
       // Bun sends its own response, without a body, so this call only logs.
       refuse(parseErrorProblem(error), error.code ?? 'unknown');

@@ -38,6 +38,14 @@ const CONTEXT: Context = {
   ],
 };
 
+it('an accepted context does not change when other tokens are issued and accepted', () => {
+  const shared = tokens();
+  const accepted = shared.accept(KEY, shared.issue(KEY, CONTEXT) ?? '');
+  const other = keyOf('b', 'k'.repeat(1024));
+  shared.accept(other, shared.issue(other, emptyContext) ?? '');
+  expect(accepted).toMatchObject(CONTEXT);
+});
+
 /** Returns a correctly signed token with arbitrary content. */
 function signed(body: Uint8Array, { keyId = 'k1', version = 2 } = {}): string {
   const writer = new Writer();

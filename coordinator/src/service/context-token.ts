@@ -1,8 +1,8 @@
 import { type Context, contextSchema } from '@circlet/shared/causality/context.ts';
-import { DecodeError, Reader, Writer } from '@circlet/shared/codec/bytes.ts';
+import { DecodeError, latin1, Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import { type SipKey, siphash } from '@circlet/shared/hash/siphash.ts';
+import { FULL_KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import { timingSafeEqual } from '../node/builtins.ts';
 import { Refused } from './problems.ts';
 
 /**
@@ -29,6 +29,8 @@ const MAC_BYTES = 16;
 /** 12 KiB as base64url, which keeps a request's headers below the 16 KiB that servers accept. */
 export const TOKEN_BYTES_MAX = 9 * 1024;
 const TOKEN_CHARS_MAX = Math.ceil((TOKEN_BYTES_MAX * 4) / 3);
+/** The lengths of the cluster id and the key in the MAC input. */
+const LENGTHS_BYTES_MAX = 4;
 /** The least that one sibling adds to a context: a write id and a flag. */
 const SEEN_WRITE_BYTES = 17;
 
@@ -37,12 +39,17 @@ export class ContextTokens {
   private readonly options: ContextTokenOptions;
   private readonly signKey: SipKey;
   private readonly writer = new Writer(2048);
+  /** Holds the MAC input followed by the MAC, so that a token needs no buffer of its own. */
+  private readonly scratch: Buffer;
 
   constructor(options: ContextTokenOptions) {
     const signKey = options.contextKeys.get(options.signWith);
     if (signKey === undefined) throw new RangeError('the signing key is not among the context keys');
     this.options = options;
     this.signKey = signKey;
+    this.scratch = Buffer.alloc(
+      options.clusterId.length + FULL_KEY_BYTES_MAX + LENGTHS_BYTES_MAX + TOKEN_BYTES_MAX,
+    );
   }
 
   /**
@@ -51,36 +58,36 @@ export class ContextTokens {
    */
   issue(key: FullKey, context: Context): string | undefined {
     if (context.writes.length * SEEN_WRITE_BYTES > TOKEN_BYTES_MAX) return undefined;
-    const { writer } = this;
+    const { writer, scratch } = this;
     const start = this.startMacInput(key);
     writer.u8(VERSION);
     writer.u8(this.options.signWith.length);
     writer.latin1(this.options.signWith);
     contextSchema.write(writer, context);
     if (writer.size - start + MAC_BYTES > TOKEN_BYTES_MAX) return undefined;
-    writer.bytes(siphash(this.signKey, writer.view()));
-    const token = writer.view().subarray(start);
-    return Buffer.from(token.buffer, token.byteOffset, token.length).toString('base64url');
+    scratch.set(writer.view());
+    scratch.set(siphash(this.signKey, scratch, 0, writer.size), writer.size);
+    return scratch.toString('base64url', start, writer.size + MAC_BYTES);
   }
 
   /** Verifies and decodes a token. Throws {@link Refused} unless this cluster issued it for this key. */
   accept(key: FullKey, text: string): Context {
     if (text.length > TOKEN_CHARS_MAX) throw invalidContext('malformed');
-    const token = Buffer.from(text, 'base64url');
+    const { scratch } = this;
+    const start = this.startMacInput(key);
+    scratch.set(this.writer.view());
+    const end = start + scratch.write(text, start, 'base64url');
     // Buffer's decoder skips invalid characters and ignores spare bits, so accept only the canonical
     // encoding.
-    if (token.toString('base64url') !== text) throw invalidContext('malformed');
-    const signedBytes = token.length - MAC_BYTES;
-    if (signedBytes < 2 || token[0] !== VERSION) throw invalidContext('malformed');
-    const contextAt = 2 + token.readUInt8(1);
-    if (contextAt > signedBytes) throw invalidContext('malformed');
-    const macKey = this.options.contextKeys.get(token.toString('latin1', 2, contextAt));
+    if (scratch.toString('base64url', start, end) !== text) throw invalidContext('malformed');
+    const macAt = end - MAC_BYTES;
+    if (macAt < start + 2 || scratch[start] !== VERSION) throw invalidContext('malformed');
+    const contextAt = start + 2 + scratch.readUInt8(start + 1);
+    if (contextAt > macAt) throw invalidContext('malformed');
+    const macKey = this.options.contextKeys.get(latin1(scratch, start + 2, contextAt));
     if (macKey === undefined) throw invalidContext('unknown_key');
-    this.startMacInput(key);
-    this.writer.bytes(token.subarray(0, signedBytes));
-    const mac = siphash(macKey, this.writer.view());
-    if (!timingSafeEqual(mac, token.subarray(signedBytes))) throw invalidContext('forged');
-    return decodeContext(token, contextAt, signedBytes);
+    if (!hasMacAt(scratch, macAt, siphash(macKey, scratch, 0, macAt))) throw invalidContext('forged');
+    return decodeContext(scratch, contextAt, macAt);
   }
 
   /**
@@ -96,6 +103,13 @@ export class ContextTokens {
     writer.bytes(key);
     return writer.size;
   }
+}
+
+/** Compares in constant time. `timingSafeEqual` would need a view and a native buffer for each token. */
+function hasMacAt(bytes: Uint8Array, at: number, mac: Uint8Array): boolean {
+  let difference = 0;
+  for (let i = 0; i < MAC_BYTES; i++) difference |= (bytes[at + i] as number) ^ (mac[i] as number);
+  return difference === 0;
 }
 
 function decodeContext(token: Uint8Array, start: number, end: number): Context {

@@ -9,7 +9,6 @@ import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { contextOfLosers, lastWritten, laterThan } from './buckets/last-write.ts';
 import type { Reconcile, Resolution } from './buckets/reconcile.ts';
 import type { OperationReport } from '../core/rpc/report.ts';
-import { type Body, encodeBody } from '../core/request/body.ts';
 import { type Condition, overloaded, type Quorum, type ReadResult } from '../core/client.ts';
 import type { ClientResponse } from '../core/responses.ts';
 import { etagOf } from '../core/request/etag.ts';
@@ -48,8 +47,8 @@ export interface ObjectWrite extends Explainable {
   readonly key: FullKey;
   readonly quorum: Quorum;
   readonly method: 'PUT' | 'DELETE';
-  /** Undefined for a delete. */
-  readonly body: Body | undefined;
+  /** The value in its stored form (`core/request/body.ts`). Undefined for a delete. */
+  readonly body: Uint8Array | undefined;
   /** The TTL that the client sent: 0 means no expiry, undefined means the bucket's default. */
   readonly ttlSeconds: number | undefined;
   /**
@@ -125,7 +124,8 @@ export class ObjectRequests {
     const response = await this.submit(request, get);
     if (response.kind !== 'read') return this.resultOfOutcome(key, response, 'get');
     const { read } = response;
-    const result = await this.resultOfRead(get, read, 'get');
+    const found = this.resultOfRead(get, read, 'get');
+    const result = found instanceof Promise ? await found : found;
     const isConfirmedByOwners = quorum.rIsExplicit && quorum.pr >= quorum.r;
     const isNotFound = result.kind === 'representation' && result.representation.status === 404;
     if (!isNotFound || isConfirmedByOwners || liveSiblings(asOf(read.state, read.atMs)).length === 0)
@@ -140,13 +140,19 @@ export class ObjectRequests {
    * Writes or deletes a key. Throws Refused if the write has an Idempotency-Key but could not be retried
    * safely.
    */
-  async write(write: ObjectWrite): Promise<ObjectResult> {
+  write(write: ObjectWrite): Promise<ObjectResult> {
+    const isResolvedCondition = write.condition !== undefined && write.reconcile !== undefined;
+    return isResolvedCondition ? this.writeOnResolvedCondition(write) : this.submitWrite(write);
+  }
+
+  /** In a bucket that resolves siblings, a condition applies to what readers see, not to what is stored. */
+  private async writeOnResolvedCondition(write: ObjectWrite): Promise<ObjectResult> {
     const beganMs = this.options.monotonicMs();
     if (await this.ifMatchTargetIsDeleted(write))
       return { kind: 'failed', problem: problemOf(NOTHING_TO_MATCH, 'write') };
     const result = await this.submitWrite({ ...write, quorum: this.withTimeLeft(write.quorum, beganMs) });
     const isConditionFailed = result.kind === 'failed' && result.problem.code === 'precondition_failed';
-    return isConditionFailed && write.condition?.kind === 'absent' && write.reconcile !== undefined
+    return isConditionFailed && write.condition?.kind === 'absent'
       ? await this.retryIfDeleted(write, result, beganMs)
       : result;
   }
@@ -195,17 +201,17 @@ export class ObjectRequests {
    * still be stored.
    */
   private async ifMatchTargetIsDeleted(write: ObjectWrite): Promise<boolean> {
-    const { condition, reconcile, idempotency } = write;
-    if (condition?.kind !== 'matches' || reconcile === undefined || idempotency !== undefined) return false;
+    const { condition, idempotency } = write;
+    if (condition?.kind !== 'matches' || idempotency !== undefined) return false;
     const current = await this.get({ ...write, clientContext: undefined });
     return current.kind === 'representation' && current.representation.status === 404;
   }
 
-  /** Encodes the body, assigns the write id, submits the write and converts the outcome. */
+  /** Assigns the write id, submits the write and converts the outcome. */
   private async submitWrite(write: ObjectWrite): Promise<ObjectResult> {
     checkRetryable(write);
     const { key } = write;
-    const body = write.body === undefined ? NO_BODY : encodeBody(write.body);
+    const body = write.body ?? NO_BODY;
     const { writeId, complete } = this.ticketFor(write, body);
     const request = this.writeRequest(write, body, writeId);
     const response = needsLastWriteRead(write)
@@ -361,25 +367,30 @@ export class ObjectRequests {
     }
   }
 
-  /** Converts a read into its representation, resolving siblings as the bucket specifies. */
-  private async resultOfRead(
-    objectRequest: ObjectGet | ObjectWrite,
+  /**
+   * Converts a read into its representation, resolving siblings as the bucket specifies. Only a reconciler
+   * makes this asynchronous.
+   */
+  private resultOfRead(
+    { key, bytesMax, reconcile }: ObjectGet | ObjectWrite,
     read: ReadResult,
     request: 'get' | 'write',
-  ): Promise<ObjectResult> {
-    const { key, bytesMax, reconcile } = objectRequest;
+  ): ObjectResult | Promise<ObjectResult> {
     try {
-      if (reconcile === LAST_WRITE_WINS)
-        return { kind: 'representation', representation: representLast(this.options, key, read) };
+      if (reconcile === LAST_WRITE_WINS) return resultWith(representLast(this.options, key, read));
       const all = represent(this.options, key, read, bytesMax);
-      return {
-        kind: 'representation',
-        representation: reconcile ? await applyReconciler(key, all, reconcile) : all,
-      };
+      if (reconcile === undefined || all.status !== 300) return resultWith(all);
+      return applyReconciler(key, all, reconcile).then(resultWith, (error: unknown) =>
+        this.unreadable(error, request),
+      );
     } catch (error) {
-      this.options.alarm(error instanceof CorruptValueError ? 'value_damaged' : 'value_unreadable', error);
-      return { kind: 'failed', problem: problemOf({ code: 'internal', outcome: undefined }, request) };
+      return this.unreadable(error, request);
     }
+  }
+
+  private unreadable(error: unknown, request: 'get' | 'write'): ObjectResult {
+    this.options.alarm(error instanceof CorruptValueError ? 'value_damaged' : 'value_unreadable', error);
+    return { kind: 'failed', problem: problemOf({ code: 'internal', outcome: undefined }, request) };
   }
 
   /** Converts an outcome that carries no value. */
@@ -395,7 +406,7 @@ export class ObjectRequests {
         const etag = hasOwnEtag ? etagOf(etagKey, [response.writeId]) : undefined;
         const token = tokens.issue(key, response.context);
         const isSuperseded = response.context.superseded === response.writeId || response.hasLost === true;
-        return { kind: 'done', token, etag, ...(isSuperseded && { isSuperseded }) };
+        return { kind: 'done', token, etag, isSuperseded };
       }
       case 'nothing': {
         // The key was never written, or holds only tombstones, whose context the client can send when it
@@ -416,6 +427,10 @@ export class ObjectRequests {
         return unreachable(response);
     }
   }
+}
+
+function resultWith(representation: Representation): ObjectResult {
+  return { kind: 'representation', representation };
 }
 
 /**
@@ -452,8 +467,7 @@ async function applyReconciler(
   representation: Representation,
   reconcile: Reconcile,
 ): Promise<Representation> {
-  const { status, parts, etag, token } = representation;
-  if (status !== 300) return representation;
+  const { parts, etag, token } = representation;
   // Without an ETag, some siblings were omitted. Without a token, the next write could not replace them.
   if (etag === undefined || token === undefined) return { ...representation, unmerged: 'too_large' };
   const merged = (await reconcile(key, parts)) ?? 'threw';

@@ -73,7 +73,7 @@ export function represent(
     read.state.siblings.map(({ writeId }) => writeId),
   );
   if (siblings.length === 1) {
-    const part = { ...partOf(etagKey, first, read.atMs), etag };
+    const part = partOf(first, etag, read.atMs);
     return { status: first.deleted ? 404 : 200, etag, token, parts: [part], omitted: 0, mayDifferUnderEtag };
   }
   const omitted = siblings.length - shown.length;
@@ -81,7 +81,7 @@ export function represent(
     status: siblings.every((sibling) => sibling.deleted) ? 404 : 300,
     etag: omitted > 0 ? undefined : etag,
     token,
-    parts: shown.map((sibling) => partOf(etagKey, sibling, read.atMs)),
+    parts: shown.map((sibling) => partOf(sibling, etagOf(etagKey, [sibling.writeId]), read.atMs)),
     omitted,
     mayDifferUnderEtag,
   };
@@ -110,7 +110,7 @@ export function representLast(
     status: last.deleted ? 404 : 200,
     etag,
     token: tokens.issue(key, context),
-    parts: [{ ...partOf(etagKey, last, read.atMs), etag }],
+    parts: [partOf(last, etag, read.atMs)],
     omitted: 0,
     mayDifferUnderEtag: siblings.length > 1,
   };
@@ -122,6 +122,7 @@ const NAMED_EXPIRED_MAX = 4;
 
 /** Hides expired values unless the key has no other siblings. */
 function visibleSiblings(siblings: readonly Sibling[], atMs: number): readonly Sibling[] {
+  if (!siblings.some((sibling) => isExpired(sibling, atMs))) return siblings;
   const others = siblings.filter((sibling) => !isExpired(sibling, atMs));
   return others.length > 0 ? others : siblings.slice(0, NAMED_EXPIRED_MAX);
 }
@@ -171,12 +172,11 @@ function howManyFit(siblings: readonly Sibling[], bytesMax: number): number {
 /** Estimated size of a part's headers, excluding metadata. */
 const PART_HEAD_BYTES = 200;
 
-function partOf(etagKey: SipKey, sibling: Sibling, atMs: number): Part {
-  const { writeId, deleted, writtenAtMs, check, body } = sibling;
+function partOf(sibling: Sibling, etag: string, atMs: number): Part {
+  const { deleted, writtenAtMs, check, body } = sibling;
   // The checksum dates from when the body entered the cluster, so it detects corruption on any disk or link
   // since then.
   if (crc32(body) !== check) throw new CorruptValueError('a body does not match its checksum');
-  const etag = etagOf(etagKey, [writeId]);
   if (deleted) return { etag, deleted, writtenAtMs, contentType: '', meta: NO_META, value: body };
   const { contentType, meta, value } = decodeBody(body);
   return { etag, deleted, writtenAtMs, ttlSeconds: secondsLeft(sibling, atMs), contentType, meta, value };

@@ -16,18 +16,27 @@ export interface Body {
 const VERSION = 1;
 
 export function encodeBody({ contentType, meta, value }: Body): Uint8Array {
-  const writer = new Writer(value.length + contentType.length + 64);
-  writer.u8(VERSION);
-  writeText(writer, contentType);
-  writer.varint(meta.length);
-  for (const [name, text] of meta) {
-    writeText(writer, name);
-    writeText(writer, text);
-  }
-  writer.bytes(value);
-  // The writer is not reused, so its buffer needs no copy.
-  return writer.view();
+  const head = encodeBodyHead(contentType, meta);
+  const body = new Uint8Array(head.length + value.length);
+  body.set(head);
+  body.set(value, head.length);
+  return body;
 }
+
+/** Encodes all that precedes the value, so that a caller can receive the value directly behind it. */
+export function encodeBodyHead(contentType: string, meta: Body['meta']): Uint8Array {
+  headWriter.reset();
+  headWriter.u8(VERSION);
+  writeText(headWriter, contentType);
+  headWriter.varint(meta.length);
+  for (const [name, text] of meta) {
+    writeText(headWriter, name);
+    writeText(headWriter, text);
+  }
+  return headWriter.finish();
+}
+
+const headWriter = new Writer();
 
 /**
  * Decodes a body whose value is a view into `bytes`. Throws DecodeError if the body is corrupt or from a

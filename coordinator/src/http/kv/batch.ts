@@ -12,10 +12,11 @@ import type { Principal } from '../../auth/principal.ts';
 import type { BucketRules, Buckets } from '../../service/buckets/buckets.ts';
 import type { WallClock } from '../../service/buckets/wall-clock.ts';
 import type { Quorum } from '../../core/client.ts';
+import { encodeBodyHead } from '../../core/request/body.ts';
 import { type ByteBudget, NO_ROOM_FOR_RESPONSE, BudgetShare } from '../../service/byte-budget.ts';
 import type { HttpRequest } from '../request.ts';
 import { conflictOf } from './conflict.ts';
-import { dateOf } from '../parse/http-date.ts';
+import { isoDate } from '../parse/http-date.ts';
 import { jsonBody } from '../parse/json-body.ts';
 import { EncodedItem, listReply } from './json-list.ts';
 import { bucketOf, keyOfText } from '../parse/key-path.ts';
@@ -48,12 +49,22 @@ import { checkedIdempotency } from '../../service/write-id.ts';
  * A batch is not atomic: each operation has its own write id and outcome. All share one deadline, so the
  * response arrives within the requested timeout.
  */
-type OperationResult = Omit<BatchResult, 'problem' | 'status'> & {
-  readonly status?: number;
-  readonly problem?: Problem;
+type OperationResult =
+  | Omit<BatchResult, 'problem'>
   /** The whole result as JSON bytes, used when its values are large. */
-  readonly encoded?: EncodedItem;
-};
+  | EncodedItem
+  | Failed;
+
+/** A failed operation. Its problem becomes JSON when all problems of the batch have been logged. */
+class Failed {
+  readonly problem: Problem;
+  readonly context: string | undefined;
+
+  constructor(problem: Problem, context?: string) {
+    this.problem = problem;
+    this.context = context;
+  }
+}
 
 export interface BatchOptions {
   readonly requests: ObjectRequests;
@@ -99,12 +110,12 @@ export class BatchHandler {
       monotonicMs() + quorumFor(NO_QUORUM_DEFAULTS).timeoutMs,
     );
     const results = await run.runAll(operations).finally(() => share.release());
-    const problems = results.flatMap(({ problem }) => problem ?? []);
+    const problems = results.filter((result) => result instanceof Failed).map(({ problem }) => problem);
     const bodies = problemBodies(request, problems).values();
-    const items = results.map(({ problem, encoded, ...rest }) => {
-      if (encoded !== undefined) return encoded;
-      const body = problem === undefined ? undefined : bodies.next().value;
-      return body === undefined ? rest : { status: body.status, ...rest, problem: body };
+    const items = results.map((result) => {
+      if (!(result instanceof Failed)) return result;
+      const problem = bodies.next().value;
+      return { status: problem?.status, context: result.context, problem };
     });
     const reply = listReply('results', items);
     const isRefused = problems.some(({ code }) => code === 'overloaded');
@@ -147,6 +158,8 @@ class BatchRun {
    * being tried.
    */
   private refusal: Problem | undefined;
+  /** Operations that start in the same millisecond with the same defaults share one quorum. */
+  private last: { readonly defaults: QuorumDefaults; readonly quorum: Quorum } | undefined;
 
   constructor(
     options: BatchOptions,
@@ -163,18 +176,18 @@ class BatchRun {
   }
 
   async runAll(operations: readonly unknown[]): Promise<readonly OperationResult[]> {
-    const results: OperationResult[] = [];
+    const results = new Array<OperationResult>(operations.length);
     const byKey = new Map<string, Task[]>();
     operations.forEach((each, index) => {
       try {
-        const task = { index, ...parseOperation(each) };
-        this.principal.authorize(task.operation.op === 'get' ? 'read' : 'write', bucketOf(task.key));
+        const task = parseTask(index, each);
+        this.principal.authorize(task.operation.op === 'get' ? 'read' : 'write', task.operation.bucket);
         const name = latin1(task.key);
         const queue = byKey.get(name);
         if (queue === undefined) byKey.set(name, [task]);
         else queue.push(task);
       } catch (error) {
-        results[index] = { problem: problemIn(error) };
+        results[index] = new Failed(problemIn(error));
       }
     });
     const queues = byKey.values();
@@ -183,11 +196,11 @@ class BatchRun {
     const deferred: Task[] = [];
     const lanes = Array.from({ length: Math.min(BATCH_LANES, byKey.size) }, async () => {
       for (const tasks of queues) {
-        for (const [at, task] of tasks.entries()) {
+        for (const task of tasks) {
           const result = await this.runTask(task);
           results[task.index] = result;
           if (byKey.size === 1 || !isRefusedGet(task, result)) continue;
-          deferred.push(...tasks.slice(at));
+          deferred.push(...tasks.slice(tasks.indexOf(task)));
           break;
         }
       }
@@ -202,59 +215,69 @@ class BatchRun {
   }
 
   private async runTask(task: Task): Promise<OperationResult> {
-    const rules = await this.options.buckets.rulesFor(task.key);
-    const leftMs = Math.floor(this.deadlineMs - this.options.monotonicMs());
-    if (leftMs < TIMEOUT_MS_MIN) return { problem: OUT_OF_TIME[task.operation.op] };
+    const { buckets, monotonicMs } = this.options;
+    const rules = buckets.cachedRulesFor(task.key) ?? (await buckets.rulesFor(task.key));
+    const leftMs = Math.floor(this.deadlineMs - monotonicMs());
+    if (leftMs < TIMEOUT_MS_MIN) return new Failed(OUT_OF_TIME[task.operation.op]);
     try {
-      const quorum = this.quorumFor(rules.quorumDefaults);
-      const remaining = { ...quorum, timeoutMs: Math.min(leftMs, quorum.timeoutMs) };
-      const result = await this.run(task, remaining, rules);
+      const result = await this.start(task, this.quorumWithin(rules.quorumDefaults, leftMs), rules);
       return result.kind === 'failed'
-        ? { problem: this.filterReports(task, result.problem) }
+        ? new Failed(this.filterReports(task, result.problem))
         : this.resultOf(result);
     } catch (error) {
-      return { problem: problemIn(error) };
+      return new Failed(problemIn(error));
     }
   }
 
-  private async run({ key, operation }: Task, quorum: Quorum, rules: BucketRules): Promise<ObjectResult> {
+  private quorumWithin(defaults: QuorumDefaults, leftMs: number): Quorum {
+    if (this.last?.defaults === defaults && this.last.quorum.timeoutMs === leftMs) return this.last.quorum;
+    const full = this.quorumFor(defaults);
+    this.last = { defaults, quorum: { ...full, timeoutMs: Math.min(leftMs, full.timeoutMs) } };
+    return this.last.quorum;
+  }
+
+  /** Throws Refused if the operation is invalid. */
+  private start(
+    { key, operation }: Task,
+    quorum: Quorum,
+    rules: BucketRules,
+  ): ObjectResult | Promise<ObjectResult> {
     const { requests, limits, clock } = this.options;
     const clientContext = requests.verifyContext(key, operation.context);
-    const { reconcile, isLastWriteWins, valueBytesMax } = rules;
+    const { reconcile } = rules;
     // Resolving siblings to one value needs all of them, so use the larger limit.
     const bytesMax = reconcile === undefined ? BATCH_SIBLINGS_BYTES_MAX : SIBLINGS_RESPONSE_BYTES_MAX;
-    const common = { key, quorum, clientContext, bytesMax, reconcile };
     if (operation.op === 'get') {
-      if (this.responseBytes > BATCH_RESPONSE_BYTES_MAX)
-        return { kind: 'failed', problem: RESPONSE_TOO_LARGE };
-      if (this.refusal !== undefined) return { kind: 'failed', problem: this.refusal };
-      if (this.responseBytes > SMALL_BYTES_MAX && !this.share.hasRoom(0))
-        return { kind: 'failed', problem: NO_ROOM_FOR_RESPONSE };
-      return await requests.get(common);
+      const problem = this.obstacleToGet();
+      if (problem !== undefined) return { kind: 'failed', problem };
+      return requests.get({ key, quorum, clientContext, bytesMax, reconcile, reports: undefined });
     }
-    const write = {
-      ...common,
+    const idempotency = checkedIdempotency(operation.idempotencyKey, operation.sequence);
+    if (rules.isLastWriteWins) clock.check();
+    const put = operation.op === 'put' ? operation : undefined;
+    return requests.write({
       principal: this.principal.name,
-      ttlSeconds: undefined,
-      idempotency: checkedIdempotency(operation.idempotencyKey, operation.sequence),
+      key,
+      quorum,
+      method: put === undefined ? 'DELETE' : 'PUT',
+      body: put && bodyOf(put, Math.min(limits.valueBytes, rules.valueBytesMax)),
+      ttlSeconds: put?.ttlSeconds,
+      defaultTtlSeconds: put && rules.ttlSeconds,
+      clientContext,
+      idempotency,
       condition: undefined,
       returnValue: false,
-    };
-    if (isLastWriteWins) clock.check();
-    if (operation.op === 'delete') {
-      return await requests.write({ ...write, method: 'DELETE', body: undefined });
-    }
-    const contentType = checkedContentType(operation.contentType);
-    const value = valueOf(operation.valueBase64, Math.min(limits.valueBytes, valueBytesMax));
-    const body = { contentType, meta: metaOfFields(operation.meta ?? {}), value };
-    return await requests.write({
-      ...write,
-      method: 'PUT',
-      body,
-      ttlSeconds: operation.ttlSeconds,
-      defaultTtlSeconds: rules.ttlSeconds,
-      mayOverwrite: rules.mayOverwrite,
+      bytesMax,
+      reconcile,
+      mayOverwrite: put !== undefined && rules.mayOverwrite,
+      reports: undefined,
     });
+  }
+
+  private obstacleToGet(): Problem | undefined {
+    if (this.responseBytes > BATCH_RESPONSE_BYTES_MAX) return RESPONSE_TOO_LARGE;
+    if (this.refusal !== undefined) return this.refusal;
+    return this.responseBytes > SMALL_BYTES_MAX && !this.share.hasRoom(0) ? NO_ROOM_FOR_RESPONSE : undefined;
   }
 
   /**
@@ -270,32 +293,32 @@ class BatchRun {
   }
 
   private resultOf(result: Exclude<ObjectResult, { kind: 'failed' }>): OperationResult {
-    if (result.kind === 'done')
-      return {
-        status: 204,
-        ...contextAndEtag(result.token, result.etag),
-        ...(result.isSuperseded && { superseded: true }),
-      };
+    if (result.kind === 'done') {
+      const superseded = result.isSuperseded === true ? true : undefined;
+      return { status: 204, context: result.token, etag: result.etag, superseded };
+    }
     const { representation } = result;
     const bytes = representation.parts.reduce((sum, { value }) => sum + value.length, 0);
     this.responseBytes += bytes;
-    if (representation.status === 404)
-      return { ...contextAndEtag(representation.token, undefined), problem: NOTHING_STORED };
+    if (representation.status === 404) return new Failed(NOTHING_STORED, representation.token);
     if (bytes <= BATCH_OPERATION_BYTES / 4 && representation.status === 200) {
       this.share.add(bytes + (representation.token?.length ?? 0));
       return valueJson(representation);
     }
     const encoded = new EncodedItem(valueJson(representation));
     this.share.add(encoded.json.length);
-    return { encoded };
+    return encoded;
   }
 }
 
-function isRefusedGet({ operation }: Task, { problem }: OperationResult): boolean {
-  return operation.op === 'get' && problem?.code === 'overloaded';
+function isRefusedGet({ operation }: Task, result: OperationResult): result is Failed {
+  return operation.op === 'get' && result instanceof Failed && result.problem.code === 'overloaded';
 }
 
-/** Converts a representation to the JSON of a batch result or a listed object. */
+/**
+ * Converts a representation to the JSON of a batch result or a listed object. An absent field is undefined,
+ * which `JSON.stringify` omits, so that all results have one shape.
+ */
 export function valueJson({
   status,
   token,
@@ -309,32 +332,27 @@ export function valueJson({
     const siblings = parts.map(siblingJson);
     return {
       status,
-      ...contextAndEtag(token, etag),
+      context: token,
+      etag,
       conflict: conflictOf(unmerged),
       siblings,
-      ...(omitted > 0 ? { siblingsOmitted: omitted } : {}),
+      siblingsOmitted: omitted > 0 ? omitted : undefined,
     };
   }
   const { contentType, meta, value, writtenAtMs, ttlSeconds } = part;
   return {
     status,
-    ...contextAndEtag(token, etag),
+    context: token,
+    etag,
     contentType,
-    lastModified: dateOf(writtenAtMs).toISOString(),
-    ...(meta.length > 0 ? { meta: Object.fromEntries(meta) } : {}),
-    ...(ttlSeconds === undefined ? {} : { ttlSeconds }),
+    lastModified: isoDate(writtenAtMs),
+    meta: meta.length > 0 ? Object.fromEntries(meta) : undefined,
+    ttlSeconds,
     valueBase64: base64(value),
   };
 }
 
-function contextAndEtag(
-  token: string | undefined,
-  etag: string | undefined,
-): { context?: string; etag?: string } {
-  return { ...(token === undefined ? {} : { context: token }), ...(etag === undefined ? {} : { etag }) };
-}
-
-function parseOperation(input: unknown): { readonly key: FullKey; readonly operation: BatchOperation } {
+function parseTask(index: number, input: unknown): Task {
   const parsed = operationSchema.safeParse(input);
   if (!parsed.success) {
     // An issue's path contains only schema field names, so this never repeats client input.
@@ -349,16 +367,23 @@ function parseOperation(input: unknown): { readonly key: FullKey; readonly opera
   // Zod's copy drops the name `__proto__`, which is valid metadata.
   if (operation.op === 'put' && operation.meta !== undefined)
     operation.meta = (input as typeof operation).meta;
-  return { key: keyOfText(operation.bucket, operation.key), operation };
+  return { index, key: keyOfText(operation.bucket, operation.key), operation };
 }
 
-function valueOf(text: string, bytesMax: number): Uint8Array {
-  const value = Buffer.from(text, 'base64');
+/** Returns the stored form of a put's value, which is decoded directly behind its head. */
+function bodyOf(
+  { contentType, meta, valueBase64 }: Extract<BatchOperation, { op: 'put' }>,
+  bytesMax: number,
+): Uint8Array {
+  const head = encodeBodyHead(checkedContentType(contentType), metaOfFields(meta));
+  const valueBytes = Buffer.byteLength(valueBase64, 'base64');
+  const body = Buffer.allocUnsafe(head.length + valueBytes);
+  body.set(head);
+  const written = body.write(valueBase64, head.length, 'base64');
   // Buffer's decoder skips invalid characters, so accept only text that encodes back to itself.
-  if (value.toString('base64') !== text) {
+  if (written !== valueBytes || body.toString('base64', head.length) !== valueBase64)
     throw invalidParameter('value', 'valueBase64 must be padded base64.');
-  }
-  if (value.length <= bytesMax) return value;
+  if (valueBytes <= bytesMax) return body;
   throw new Refused({ code: 'value_too_large', detail: `The value is larger than ${bytesMax} bytes.` });
 }
 

@@ -5,6 +5,7 @@ import type { BucketRules, Buckets } from '../../service/buckets/buckets.ts';
 import type { WallClock } from '../../service/buckets/wall-clock.ts';
 import { prefersJson } from '../parse/accept.ts';
 import type { HttpRequest } from '../request.ts';
+import { encodeBodyHead } from '../../core/request/body.ts';
 import type { OperationReport } from '../../core/rpc/report.ts';
 import { CONFLICT_HEADER, conflictOf } from './conflict.ts';
 import { EXPLAIN_HEADER, explanationOf } from './explanation.ts';
@@ -45,7 +46,11 @@ export interface ObjectHandlerOptions {
 
 const OBJECTS_PREFIX = '/v1/kv/';
 
-type WriteHead = Omit<ObjectWrite, 'method' | 'body' | 'ttlSeconds'>;
+/** What a write's query and headers ask for. */
+type WriteHead = Pick<
+  ObjectWrite,
+  'key' | 'quorum' | 'principal' | 'clientContext' | 'condition' | 'idempotency' | 'returnValue' | 'reports'
+>;
 
 /**
  * Handles `/v1/kv/{bucket}/{key}`. Each method validates the request, cheapest checks first, passes it to
@@ -61,7 +66,8 @@ export class ObjectHandler {
   async get(request: HttpRequest): Promise<HandlerResult> {
     const key = keyInPath(request.path, OBJECTS_PREFIX);
     authorize(request, 'read', key);
-    const { quorumDefaults, reconcile } = await this.options.buckets.rulesFor(key);
+    const { buckets } = this.options;
+    const { quorumDefaults, reconcile } = buckets.cachedRulesFor(key) ?? (await buckets.rulesFor(key));
     const { quorum, isExplained } = this.params(request, quorumDefaults);
     if (isExplained) authorize(request, 'admin', key);
     const reports = isExplained ? [] : undefined;
@@ -86,24 +92,34 @@ export class ObjectHandler {
   async put(request: HttpRequest): Promise<HandlerResult> {
     const key = keyInPath(request.path, OBJECTS_PREFIX);
     authorize(request, 'write', key);
-    const rules = await this.options.buckets.rulesFor(key);
+    const { buckets, limits, clock, requests } = this.options;
+    const rules = buckets.cachedRulesFor(key) ?? (await buckets.rulesFor(key));
     const head = this.parseWriteHead(request, key, rules);
     checkBodyEncoding(request);
     const contentType = checkedContentType(request.header('content-type'));
     const meta = metaOf(request);
-    const ttl = { ttlSeconds: ttlOf(request), defaultTtlSeconds: rules.ttlSeconds };
-    const value = await request.body(Math.min(this.options.limits.valueBytes, rules.valueBytesMax));
-    const body = { contentType, meta, value };
+    const ttlSeconds = ttlOf(request);
+    const prefix = encodeBodyHead(contentType, meta);
+    const body = await request.body(Math.min(limits.valueBytes, rules.valueBytesMax), { prefix });
     // Look the bucket up again: its properties may have changed while a slow body arrived.
-    const { mayOverwrite, isLastWriteWins, reconcile } = await this.options.buckets.rulesFor(key);
-    if (isLastWriteWins) this.options.clock.check();
-    const result = await this.options.requests.write({
-      ...head,
+    const latest = buckets.cachedRulesFor(key) ?? (await buckets.rulesFor(key));
+    if (latest.isLastWriteWins) clock.check();
+    const result = await requests.write({
+      principal: head.principal,
+      key,
+      quorum: head.quorum,
       method: 'PUT',
       body,
-      ...ttl,
-      reconcile,
-      mayOverwrite,
+      ttlSeconds,
+      defaultTtlSeconds: rules.ttlSeconds,
+      clientContext: head.clientContext,
+      idempotency: head.idempotency,
+      condition: head.condition,
+      returnValue: head.returnValue,
+      bytesMax: SIBLINGS_RESPONSE_BYTES_MAX,
+      reconcile: latest.reconcile,
+      mayOverwrite: latest.mayOverwrite,
+      reports: head.reports,
     });
     return withWarning(
       metaWarning(meta),
@@ -116,15 +132,17 @@ export class ObjectHandler {
     // happened.
     const key = keyInPath(request.path, OBJECTS_PREFIX);
     authorize(request, 'write', key);
-    const head = {
-      ...this.parseWriteHead(request, key, await this.options.buckets.rulesFor(key)),
-      returnValue: false,
-    };
-    const result = await this.options.requests.write({
+    const { buckets, requests } = this.options;
+    const rules = buckets.cachedRulesFor(key) ?? (await buckets.rulesFor(key));
+    const head = this.parseWriteHead(request, key, rules);
+    const result = await requests.write({
       ...head,
       method: 'DELETE',
       body: undefined,
       ttlSeconds: undefined,
+      returnValue: false,
+      bytesMax: SIBLINGS_RESPONSE_BYTES_MAX,
+      reconcile: rules.reconcile,
     });
     return withExplanation(request, head.reports, this.respond(request, result));
   }
@@ -133,7 +151,7 @@ export class ObjectHandler {
   private parseWriteHead(
     request: HttpRequest,
     key: FullKey,
-    { quorumDefaults, reconcile, isLastWriteWins }: BucketRules,
+    { quorumDefaults, isLastWriteWins }: BucketRules,
   ): WriteHead {
     const { quorum, returnValue, isExplained } = this.params(request, quorumDefaults);
     const condition = writeCondition(request);
@@ -147,20 +165,8 @@ export class ObjectHandler {
       request.header('circlet-sequence'),
     );
     if (isLastWriteWins) this.options.clock.check();
-    const bytesMax = SIBLINGS_RESPONSE_BYTES_MAX;
     const principal = request.principal.name;
-    return {
-      key,
-      quorum,
-      clientContext,
-      condition,
-      idempotency,
-      returnValue,
-      bytesMax,
-      reconcile,
-      reports,
-      principal,
-    };
+    return { key, quorum, clientContext, condition, idempotency, returnValue, reports, principal };
   }
 
   private params(request: HttpRequest, quorumDefaults: QuorumDefaults): ObjectParams {
@@ -244,19 +250,19 @@ const NOT_MATCHED: Problem = {
  * Values and their content types come from clients, so a browser must neither sniff the type nor run a value
  * as a page of this origin. Caches must revalidate, or a client would not read its own writes.
  */
-const VALUE_SAFETY_HEADERS: HeaderFields = {
-  'Cache-Control': 'no-cache',
-  'X-Content-Type-Options': 'nosniff',
-  'Content-Security-Policy': 'sandbox',
-};
+function addSafetyHeaders(headers: HeaderFields): void {
+  headers['Cache-Control'] = 'no-cache';
+  headers['X-Content-Type-Options'] = 'nosniff';
+  headers['Content-Security-Policy'] = 'sandbox';
+}
 
 function valueHeaders(part: Part, token: string | undefined): HeaderFields {
   const headers: HeaderFields = {
     'Content-Type': part.contentType,
     ETag: part.etag,
     'Last-Modified': httpDate(part.writtenAtMs),
-    ...VALUE_SAFETY_HEADERS,
   };
+  addSafetyHeaders(headers);
   if (part.ttlSeconds !== undefined) headers[TTL_HEADER] = `${part.ttlSeconds}`;
   for (const [name, value] of part.meta) headers[META_HEADER + name] = value;
   return withToken(headers, token);
@@ -272,8 +278,8 @@ function siblingsHeaders(
     [CONFLICT_HEADER]: `${reason}: ${detail}`,
     ...etagHeader(etag),
     Vary: 'Accept',
-    ...VALUE_SAFETY_HEADERS,
   };
+  addSafetyHeaders(headers);
   if (omitted > 0) headers['Circlet-Siblings-Omitted'] = `${omitted}`;
   return withToken(headers, token);
 }

@@ -1,5 +1,5 @@
 import type { Sibling } from '@circlet/api/objects.ts';
-import { dateOf } from '../parse/http-date.ts';
+import { isoDate } from '../parse/http-date.ts';
 import type { Part } from '../../service/part.ts';
 
 /** Converts a sibling to JSON, for a 300 or a batch result. */
@@ -8,7 +8,7 @@ export function siblingJson(part: Part): Sibling {
   return {
     etag,
     contentType,
-    lastModified: dateOf(writtenAtMs).toISOString(),
+    lastModified: isoDate(writtenAtMs),
     // Metadata may be named `__proto__`, which `fromEntries` handles and an assignment would not.
     meta: Object.fromEntries(meta),
     deleted,

@@ -7,6 +7,7 @@ export const WARNING_HEADER = 'Circlet-Warning';
 const PORTABLE_META_NAMES_MAX = 64;
 
 export function metaWarning(meta: Body['meta']): string | undefined {
+  if (meta.length === 0) return undefined;
   const warnings = [];
   if (meta.some(([name]) => !/^[a-z0-9-]+$/.test(name)))
     warnings.push('meta_name: nginx drops metadata whose name has anything but letters, digits and dashes');

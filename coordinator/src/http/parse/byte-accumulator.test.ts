@@ -15,6 +15,18 @@ it('ByteAccumulator concatenates any chunks and does not modify them', () => {
   );
 });
 
+it('ByteAccumulator puts the chunks behind its prefix, whatever length it expected', () => {
+  const bytes = fc.uint8Array({ maxLength: 50 });
+  fc.assert(
+    fc.property(bytes, fc.array(bytes), fc.nat(200), (prefix, pieces, expected) => {
+      const accumulator = new ByteAccumulator(expected, prefix);
+      for (const piece of pieces) accumulator.add(piece);
+      expect(Buffer.from(accumulator.toBytes())).toEqual(Buffer.concat([prefix, ...pieces]));
+      expect(accumulator.length).toBe(Buffer.concat(pieces).length);
+    }),
+  );
+});
+
 it('ByteAccumulator stores half a million one-byte chunks in at most twice their size', () => {
   const accumulator = new ByteAccumulator();
   const piece = Uint8Array.of(7);

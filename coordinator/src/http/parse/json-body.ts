@@ -5,15 +5,15 @@ import { Refused, invalidParameter } from '../../service/problems.ts';
 export async function jsonBody(request: HttpRequest, bytesMax: number): Promise<unknown> {
   checkMediaType(request);
   // Budget for two copies: the parsed text, and the values decoded from it.
-  const bytes = await request.body(bytesMax, 2);
-  if (isDeeperThan(bytes, DEPTH_MAX))
-    throw invalidParameter('body', `JSON may be nested at most ${DEPTH_MAX} levels deep.`);
+  const bytes = await request.body(bytesMax, { copies: 2 });
   try {
-    return JSON.parse(utf8.decode(bytes));
+    const text = utf8.decode(bytes);
+    if (!isDeeperThan(text, DEPTH_MAX)) return JSON.parse(text);
   } catch {
     // The parser's error would quote part of the body.
     throw invalidParameter('body', 'The body is not valid JSON in UTF-8.');
   }
+  throw invalidParameter('body', `JSON may be nested at most ${DEPTH_MAX} levels deep.`);
 }
 
 /** Twice the depth of any valid request. */
@@ -51,14 +51,13 @@ const CLOSE_BRACE = 0x7d;
 /**
  * Checks the depth before parsing, because 200,000 nested arrays take far more memory than their brackets.
  */
-export function isDeeperThan(bytes: Uint8Array, depthMax: number): boolean {
-  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+export function isDeeperThan(text: string, depthMax: number): boolean {
   let depth = 0;
-  for (let i = 0; i < buffer.length; i++) {
-    const byte = buffer.readUInt8(i);
-    if (byte === QUOTE) i = endOfString(buffer, i);
-    else if (byte === CLOSE_BRACKET || byte === CLOSE_BRACE) depth--;
-    else if ((byte === OPEN_BRACKET || byte === OPEN_BRACE) && ++depth > depthMax) return true;
+  for (let i = 0; i < text.length; i++) {
+    const code = text.charCodeAt(i);
+    if (code === QUOTE) i = endOfString(text, i);
+    else if (code === CLOSE_BRACKET || code === CLOSE_BRACE) depth--;
+    else if ((code === OPEN_BRACKET || code === OPEN_BRACE) && ++depth > depthMax) return true;
   }
   return false;
 }
@@ -67,16 +66,16 @@ export function isDeeperThan(bytes: Uint8Array, depthMax: number): boolean {
  * Returns the end of the string that starts at `start`. Strings make up most of a batch, so they are skipped
  * quickly.
  */
-function endOfString(buffer: Buffer, start: number): number {
+function endOfString(text: string, start: number): number {
   let end = start;
   do {
-    end = buffer.indexOf(QUOTE, end + 1);
-  } while (end > 0 && isEscaped(buffer, end));
-  return end < 0 ? buffer.length : end;
+    end = text.indexOf('"', end + 1);
+  } while (end > 0 && isEscaped(text, end));
+  return end < 0 ? text.length : end;
 }
 
-function isEscaped(buffer: Buffer, at: number): boolean {
+function isEscaped(text: string, at: number): boolean {
   let backslashes = 0;
-  while (buffer[at - 1 - backslashes] === BACKSLASH) backslashes++;
+  while (text.charCodeAt(at - 1 - backslashes) === BACKSLASH) backslashes++;
   return backslashes % 2 === 1;
 }

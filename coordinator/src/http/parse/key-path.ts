@@ -1,5 +1,6 @@
+import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { BUCKET_BYTES_MAX, FULL_KEY_BYTES_MAX, KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
-import { type FullKey, fullKey, splitKey } from '@circlet/shared/ring/key.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { isUtf8 } from '../../node/builtins.ts';
 import { escapedByte } from './percent.ts';
 import { Refused } from '../../service/problems.ts';
@@ -26,12 +27,17 @@ export function bucketInPath(path: string, prefix: string): string {
 
 /** Returns the bucket name of a key as text. Bucket names are always valid UTF-8. */
 export function bucketOf(key: FullKey): string {
-  return Buffer.from(splitKey(key).bucket).toString();
+  // No view of the key is taken: V8 would have to move the key's bytes out of the heap.
+  const bytes = latin1(key, 1, 1 + (key[0] ?? 0));
+  return NOT_ASCII.test(bytes) ? Buffer.from(bytes, 'latin1').toString() : bytes;
 }
 
 /** Validates a bucket and a key given as text, as in a batch. */
 export function keyOfText(bucket: string, key: string): FullKey {
-  return fullKey(checkedBytes(bucket, BUCKET_BYTES_MAX, 'bucket'), checkedBytes(key, KEY_BYTES_MAX, 'key'));
+  const bucketBytes = encodeSegment(bucket, 1, BUCKET_BYTES_MAX, 'bucket');
+  scratch[0] = bucketBytes;
+  const keyBytes = encodeSegment(key, 1 + bucketBytes, KEY_BYTES_MAX, 'key');
+  return scratch.slice(0, 1 + bucketBytes + keyBytes);
 }
 
 function invalidKey(reason: InvalidKeyReason, detail: string): Refused {
@@ -51,6 +57,7 @@ export type InvalidKeyReason =
 /** Decoding never yields, so one buffer serves all requests. */
 const scratch = new Uint8Array(FULL_KEY_BYTES_MAX);
 
+const NOT_ASCII = /[\u0080-\uffff]/;
 const NUL = 0;
 const HASH = 0x23;
 const PERCENT = 0x25;
@@ -88,26 +95,29 @@ function decodeSegment(
     if (byte > 0x7e) isAscii = false;
     scratch[at + length++] = byte;
   }
-  checkSegment(scratch.subarray(at, at + length), isAscii, segment);
+  checkSegment(at, length, isAscii, segment);
   return length;
 }
 
-function checkedBytes(text: string, max: number, segment: Segment): Uint8Array {
+/** Encodes text as UTF-8 into the scratch buffer at `at`, and returns the number of bytes. */
+function encodeSegment(text: string, at: number, max: number, segment: Segment): number {
   if (text.includes('\0')) throw invalidKey('nul', `The ${segment} contains a NUL byte.`);
   if (!text.isWellFormed()) throw invalidKey('not_utf8', `The ${segment} contains half of a surrogate pair.`);
-  const bytes = Buffer.from(text);
+  const bytes = NOT_ASCII.test(text) ? Buffer.from(text).toString('latin1') : text;
   if (bytes.length > max) throw tooLong(segment, max);
-  checkSegment(bytes, true, segment);
-  return bytes;
+  for (let i = 0; i < bytes.length; i++) scratch[at + i] = bytes.charCodeAt(i);
+  checkSegment(at, bytes.length, true, segment);
+  return bytes.length;
 }
 
-function checkSegment(bytes: Uint8Array, isKnownUtf8: boolean, segment: Segment): void {
-  if (bytes.length === 0) throw invalidKey('empty', `The ${segment} is empty.`);
-  if (bytes[0] === DOT && (bytes.length === 1 || (bytes.length === 2 && bytes[1] === DOT))) {
+function checkSegment(at: number, length: number, isKnownUtf8: boolean, segment: Segment): void {
+  if (length === 0) throw invalidKey('empty', `The ${segment} is empty.`);
+  if (scratch[at] === DOT && (length === 1 || (length === 2 && scratch[at + 1] === DOT))) {
     // Clients and proxies remove such segments in transit, so the key could be written but never read.
     throw invalidKey('dot_segment', `The ${segment} must not be "." or "..".`);
   }
-  if (!isKnownUtf8 && !isUtf8(bytes)) throw invalidKey('not_utf8', `The ${segment} is not valid UTF-8.`);
+  if (!isKnownUtf8 && !isUtf8(scratch.subarray(at, at + length)))
+    throw invalidKey('not_utf8', `The ${segment} is not valid UTF-8.`);
 }
 
 function tooLong(segment: Segment, max: number): Refused {

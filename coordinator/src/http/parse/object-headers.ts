@@ -20,7 +20,8 @@ export function metaOf(request: HttpRequest): Body['meta'] {
  * Validates the `meta` of a batch operation. The HTTP parser has not checked these names, which become header
  * names on a read.
  */
-export function metaOfFields(fields: object): Body['meta'] {
+export function metaOfFields(fields: object | undefined): Body['meta'] {
+  if (fields === undefined) return NO_META;
   const meta = Object.entries(fields).map(([name, value]: [string, unknown]) => {
     if (!HEADER_NAME.test(name) || typeof value !== 'string')
       throw invalidParameter(

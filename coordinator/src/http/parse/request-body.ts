@@ -1,7 +1,7 @@
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { IncomingMessage } from '../../node/builtins.ts';
 import { ByteBudget, BudgetShare } from '../../service/byte-budget.ts';
-import { ByteAccumulator } from './byte-accumulator.ts';
+import { ByteAccumulator, NO_PREFIX } from './byte-accumulator.ts';
 import { Refused } from '../../service/problems.ts';
 
 /**
@@ -9,6 +9,13 @@ import { Refused } from '../../service/problems.ts';
  * after the headers have passed every check, so a rejected body is never sent.
  */
 export const continueSenders = new WeakMap<IncomingMessage, () => void>();
+
+export interface BodyOptions {
+  /** How many copies of the body the handler will hold. Default: 1. */
+  readonly copies?: number;
+  /** Bytes to put before the body, which saves the handler a copy. They do not count against any limit. */
+  readonly prefix?: Uint8Array;
+}
 
 /**
  * Reads request bodies, with a limit for each body and a budget for all large bodies together. Beyond either,
@@ -37,10 +44,13 @@ export class BodyReader {
     incoming: IncomingMessage,
     bytesMax: number,
     share: BudgetShare,
-    copies: number,
+    { copies = 1, prefix }: BodyOptions,
   ): Promise<Uint8Array> {
     const announced = Number(incoming.headers['content-length'] ?? 0);
     if (announced > bytesMax) return Promise.reject(tooLarge(bytesMax));
+    // Node ends a request without a body before it is read (`optimizeEmptyRequests`).
+    if (announced === 0 && incoming.headers['transfer-encoding'] === undefined && incoming.readableEnded)
+      return Promise.resolve(prefix ?? NO_PREFIX);
     // The connection closed while the request was queued, so no `close` event will follow.
     if (incoming.destroyed) return Promise.reject(connectionClosed());
     const reserve = (bytes: number): boolean => {
@@ -53,7 +63,7 @@ export class BodyReader {
     if (!reserve(announced)) return Promise.reject(this.overloaded(announced));
     continueSenders.get(incoming)?.();
     return new Promise((resolve, reject) => {
-      let body: ByteAccumulator | undefined = new ByteAccumulator(announced);
+      let body: ByteAccumulator | undefined = new ByteAccumulator(announced, prefix);
       const settle = (makeError: (() => Refused) | undefined) => {
         // Every message eventually emits `close`, and an Error is costly, so create one only when it is
         // needed.
@@ -93,8 +103,12 @@ export class BodyReader {
     });
   }
 
-  async fromStream(stream: ReadableStream<Uint8Array> | null, bytesMax: number): Promise<Uint8Array> {
-    const body = new ByteAccumulator();
+  async fromStream(
+    stream: ReadableStream<Uint8Array> | null,
+    bytesMax: number,
+    { prefix }: BodyOptions,
+  ): Promise<Uint8Array> {
+    const body = new ByteAccumulator(0, prefix);
     const reader = stream?.getReader();
     for (let part = await reader?.read(); part?.value !== undefined; part = await reader?.read()) {
       body.add(part.value);

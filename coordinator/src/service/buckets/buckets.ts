@@ -3,7 +3,7 @@ import { LAST_WRITE_WINS, SIBLINGS } from '@circlet/api/codes.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { TIMEOUT_MS_DEFAULT, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
-import { type FullKey, splitKey } from '@circlet/shared/ring/key.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { Refused } from '../problems.ts';
 import { NO_QUORUM_DEFAULTS, type QuorumDefaults } from './quorum-defaults.ts';
 import { StoredRegistry, type StoredRegistryOptions } from './stored-registry.ts';
@@ -85,15 +85,24 @@ export class Buckets {
 
   /** Returns the rules of the key's bucket, refreshing the cache when it is due. */
   async rulesFor(key: FullKey): Promise<BucketRules> {
-    const { monotonicMs } = this.options;
-    const ageMs = monotonicMs() - this.lastRefreshMs;
+    const cached = this.cachedRulesFor(key);
+    if (cached !== undefined) return cached;
+    await this.refreshing;
+    return this.lookUp(key);
+  }
+
+  /** Does the same without a promise. Returns undefined if the cache is stale, so that the caller must wait. */
+  cachedRulesFor(key: FullKey): BucketRules | undefined {
+    const ageMs = this.options.monotonicMs() - this.lastRefreshMs;
     // Until a read has succeeded, every request starts a refresh, but only the first waits for it.
-    if (ageMs > (this.hasFailed ? RETRY_MS : REFRESH_MS) || !this.hasRead) {
-      this.refreshing ??= this.refresh();
-      if (ageMs > STALE_MS) await this.refreshing;
-    }
+    if (ageMs > (this.hasFailed ? RETRY_MS : REFRESH_MS) || !this.hasRead) this.refreshing ??= this.refresh();
+    return ageMs > STALE_MS ? undefined : this.lookUp(key);
+  }
+
+  private lookUp(key: FullKey): BucketRules {
     if (this.rules.size === 0) return NO_RULES;
-    const rules = this.rules.get(latin1(splitKey(key).bucket)) ?? NO_RULES;
+    const { monotonicMs } = this.options;
+    const rules = this.rules.get(latin1(key, 1, 1 + (key[0] ?? 0))) ?? NO_RULES;
     const isOutdated = rules.mayOverwrite && monotonicMs() - this.lastMajorityReadMs > STALE_MS;
     return isOutdated ? { ...rules, mayOverwrite: false } : rules;
   }

@@ -2,7 +2,7 @@ import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import type { Quorum } from '../../core/client.ts';
 import { SIBLINGS_RESPONSE_BYTES_MAX } from '../limits.ts';
-import { NO_META } from '../../core/request/body.ts';
+import { encodeBody, NO_META } from '../../core/request/body.ts';
 import type { ObjectRequests, ClientContext } from '../object-requests.ts';
 import { type Problem, Refused } from '../problems.ts';
 import {
@@ -77,7 +77,7 @@ export class StoredRegistry {
       quorum: this.quorum(timeoutMs, true),
       method: 'PUT',
       ttlSeconds: undefined,
-      body: { contentType: 'application/json', meta: NO_META, value },
+      body: encodeBody({ contentType: 'application/json', meta: NO_META, value }),
       clientContext,
       idempotency: undefined,
       condition: undefined,

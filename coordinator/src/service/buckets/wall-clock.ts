@@ -46,7 +46,8 @@ export class WallClock {
    * Milliseconds since the Unix epoch: by this clock, or by the storage pods' clocks while this one is off.
    */
   get nowMs(): number {
-    const [wallMs, monoMs] = [this.options.wallClockMs(), this.options.monotonicMs()];
+    const wallMs = this.options.wallClockMs();
+    const monoMs = this.options.monotonicMs();
     const hasJumped = Math.abs(wallMs - monoMs - this.ownZeroMs) > JUMP_MS;
     if (hasJumped || monoMs - this.comparedMs >= COMPARE_MS) {
       const comparisons = this.comparisons();
