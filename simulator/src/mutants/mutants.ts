@@ -334,8 +334,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'sent-is-acked',
     breaks: 'design principle 1: a copy counts as soon as it is sent',
     file: WRITE,
-    from: "target.status = 'open';\n    target.sentMs = env.nowMs;\n    target.unacked.clear();",
-    to: "target.status = 'acked';\n    target.sentMs = env.nowMs;\n    target.unacked.clear();",
+    from: "target.status = 'open';\n    target.sentMs = env.nowMs;",
+    to: "target.status = 'acked';\n    target.sentMs = env.nowMs;",
   },
   {
     name: 'silence-is-refusal',
@@ -398,15 +398,15 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'first-state-wins',
     breaks: 'I6: a read returns the state of one replica instead of the merge',
     file: REPLIES,
-    from: 'for (const state of states.slice(1)) merged = merge(merged, state, this.singleAttempt).state;',
-    to: 'merged = states.at(-1) ?? merged;',
+    from: 'return merged === undefined ? state : merge(merged, state, this.singleAttempt).state;',
+    to: 'return state;',
   },
   {
     name: 'digests-by-length',
     breaks: 'I3: a read treats states with different digests as equal',
     file: REPLIES,
-    from: 'if (reply?.isAuthoritative === true && reply.state !== undefined) known.add(reply.digest);\n    return known;',
-    to: "if (reply?.isAuthoritative === true && reply.state !== undefined) known.add(reply.digest);\n    return { has: (digest: string) => known.size > 0 && digest !== '' } as unknown as ReadonlySet<string>;",
+    from: 'carriesState(reply) && reply.digest === digest',
+    to: "carriesState(reply) && digest !== ''",
   },
   {
     name: 'session-forgotten',
@@ -419,8 +419,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'no-read-repair',
     breaks: 'I3: a read does not repair a stale owner',
     file: READ_REPAIR,
-    from: 'if (digests.size <= 1 && !hasSuspect && !hasHolder) return undefined;',
-    to: 'if (digests.size >= 0) return undefined;',
+    from: 'if (!replies.callsForRepair) return undefined;',
+    to: 'if (replies.contacts.length >= 0) return undefined;',
   },
   {
     name: 'spares-count-as-replies',
@@ -447,8 +447,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'read-context-covers-less',
     breaks: 'I4: the context of a read omits an actor, so superseded values remain as siblings',
     file: READ,
-    from: 'const context = { ...contextOf(state, this.replies.singleAttempt), epoch',
-    to: 'const context = { ...contextOf({ ...state, history: { actors: state.history.actors.slice(1), ranges: state.history.ranges.slice(1) } }, this.replies.singleAttempt), epoch',
+    from: 'contextOf(state, this.replies.singleAttempt), epoch',
+    to: 'contextOf({ ...state, history: { actors: state.history.actors.slice(1), ranges: state.history.ranges.slice(1) } }, this.replies.singleAttempt), epoch',
   },
   {
     name: 'parts-of-two-answers',
@@ -877,8 +877,8 @@ export const MUTANTS: readonly Mutant[] = [
     to: "(name) => !this.targets.some((t) => t.node === name && (!t.isHint || t.status === 'failed')) && env.node(name).isWritable(env.nowMs),",
     and: {
       file: WRITE,
-      from: 'const target = this.placement.targetOf(node);\n    if (target === undefined || !target.unacked.delete(requestId) || target.unacked.size > 0) return;\n    this.markAcked(node);',
-      to: "const target = this.placement.targets.find((t) => t.node === node && t.unacked.has(requestId));\n    if (target === undefined || !target.unacked.delete(requestId) || target.unacked.size > 0) return;\n    target.status = 'acked';",
+      from: 'const target = this.placement.targetOf(node);\n    if (target === undefined || !target.unacked.includes(requestId)) return;\n    target.unacked = target.unacked.filter((id) => id !== requestId);\n    if (target.unacked.length > 0) return;\n    this.markAcked(node);',
+      to: "const target = this.placement.targets.find((t) => t.node === node && t.unacked.includes(requestId));\n    if (target === undefined) return;\n    target.unacked = target.unacked.filter((id) => id !== requestId);\n    if (target.unacked.length > 0) return;\n    target.status = 'acked';",
     },
   },
   {

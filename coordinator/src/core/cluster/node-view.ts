@@ -21,6 +21,8 @@ export class NodeView {
   readonly clock = new ClockOffset();
   /** The node's current boot id. Undefined until its first message. */
   boot: string | undefined;
+  /** The address of that boot. */
+  address: Address;
   lastReport: HeartbeatAck | undefined;
   heardMs = Number.NEGATIVE_INFINITY;
   heartbeatSentMs = Number.NEGATIVE_INFINITY;
@@ -38,11 +40,8 @@ export class NodeView {
   /** `bus` holds the time of the last message from any storage node. */
   constructor(name: string, bus = { heardMs: Number.POSITIVE_INFINITY }) {
     this.name = name;
+    this.address = { role: 'storage', name, boot: undefined };
     this.bus = bus;
-  }
-
-  get address(): Address {
-    return { role: 'storage', name: this.name, boot: this.boot };
   }
 
   /** Whether to send the node requests: it is reachable and reports that it is ready. */
@@ -118,6 +117,7 @@ export class NodeView {
     // A restarted node has a new monotonic clock, and will execute nothing that was addressed to its earlier
     // boot.
     this.boot = boot;
+    this.address = { role: 'storage', name: this.name, boot };
     this.clock.reset();
     this.lastReport = undefined;
   }

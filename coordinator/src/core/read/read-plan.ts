@@ -28,7 +28,8 @@ export const NO_SPARES: readonly NodeView[] = [];
  */
 export function planRead(env: OperationEnv, { owners, lead }: PreferenceList, need: number): ReadPlan {
   const { nowMs } = env;
-  const usable = owners.map((name) => env.node(name)).filter((view) => view.isUsable(nowMs));
+  const views = owners.map((name) => env.node(name));
+  const usable = only(views, (view) => view.isUsable(nowMs));
   const prompt = withoutSlow(usable, nowMs);
   let queried = usable;
   let spares = NO_SPARES;
@@ -37,17 +38,23 @@ export function planRead(env: OperationEnv, { owners, lead }: PreferenceList, ne
     queried = usable.filter((view) => chosen.includes(view) || view.readShare.takeSample(nowMs));
     spares = usable.filter((view) => !queried.includes(view));
   }
-  const sources = queried.filter((view) => prompt.includes(view));
+  const sources = prompt === usable ? queried : queried.filter((view) => prompt.includes(view));
   const source = pickFastest(sources.length > 0 ? sources : queried, lead, 'reads');
   const usualMs = spares.length > 0 ? quorumLatencyMs(usable, need) : p95(source);
   return { queried, source, spares, hedgeMs: Math.max(HEDGE_MIN_MS, usualMs) };
+}
+
+/** Like `filter`, but returns the same array in the usual case that all nodes pass. */
+function only(views: readonly NodeView[], passes: (view: NodeView) => boolean): readonly NodeView[] {
+  return views.every(passes) ? views : views.filter(passes);
 }
 
 /** Leaves out the nodes that are lagging, and those that are clearly slower than the fastest. */
 function withoutSlow(views: readonly NodeView[], nowMs: number): readonly NodeView[] {
   let fastestMs = Number.POSITIVE_INFINITY;
   for (const view of views) fastestMs = Math.min(fastestMs, medianMs(view, 'reads'));
-  return views.filter(
+  return only(
+    views,
     (view) =>
       !view.readShare.isLagging(nowMs, view.heardMs) &&
       !isClearlySlower(medianMs(view, 'reads'), fastestMs, 'reads'),

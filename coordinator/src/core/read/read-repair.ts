@@ -51,13 +51,7 @@ export function planRepair(
   { key, deadlineMs }: RepairOptions,
   replies: Replies,
 ): RepairPlan | undefined {
-  const answered = replies.contacts.filter(({ reply }) => reply !== undefined);
-  const digests = new Set(answered.filter(({ isOwner }) => isOwner).map(({ reply }) => reply?.digest));
-  const hasSuspect = answered.some(({ reply }) => reply?.content === 'suspect');
-  const hasHolder = answered.some(
-    ({ isOwner, reply }) => !isOwner && reply?.isAuthoritative === true && reply.state !== undefined,
-  );
-  if (digests.size <= 1 && !hasSuspect && !hasHolder) return undefined;
+  if (!replies.callsForRepair) return undefined;
   const state = replies.mergedWithSuspects();
   const isVacant = state.siblings.length + state.history.actors.length + state.supersededIds.length === 0;
   const digest = isVacant ? undefined : latin1(digestOf(env.digestKey, state));
@@ -65,7 +59,7 @@ export function planRepair(
   // node itself can query all replicas.
   const { transitionReplicas } = env.preferences(vnodeOf(positionOf(key), env.ring.vnodes));
   const isMoving = transitionReplicas.some((name) => name !== undefined);
-  const to = answered.flatMap(({ node, isOwner, reply }) => {
+  const to = replies.contacts.flatMap(({ node, isOwner, reply }) => {
     if (!isOwner || reply === undefined) return [];
     const isSuspect = reply.content === 'suspect';
     // The state is as old as the read, and the receiver judges that age by the deadline.

@@ -1,10 +1,11 @@
 import { type Context, contextOf, isAtLeast } from '@circlet/shared/causality/context.ts';
-import { asOf } from '@circlet/shared/causality/expiry.ts';
-import { type KeyState, liveSiblings } from '@circlet/shared/causality/key-state.ts';
+import { hasExpired } from '@circlet/shared/causality/expiry.ts';
+import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { type Failure, overloaded, type Quorum, type ReadResult } from '../client.ts';
 import type { OperationEnv, Operation, Reply, RequestFailure } from '../rpc/operation.ts';
+import { issuedIn } from '../request/issued-context.ts';
 import { readVerdict, type Shortfall } from '../request/quorum.ts';
 import { readRepair, planRepair } from './read-repair.ts';
 import { type Contact, Replies, settle } from './replies.ts';
@@ -76,7 +77,7 @@ export class ReadOperation implements Operation {
   private fallbacks: readonly string[] = [];
   /** Normally not read, but a transition replica may hold a hint from its time as a fallback. */
   private transitionReplicas: readonly (string | undefined)[] = [];
-  private readonly hintHolders = new Set<string>();
+  private hintHolders = NO_NODES;
   private spares = NO_SPARES;
   private hedgeMs = 0;
   private hedged = false;
@@ -126,7 +127,7 @@ export class ReadOperation implements Operation {
       return;
     }
     this.replies.contacts = [];
-    this.hintHolders.clear();
+    this.hintHolders = NO_NODES;
     this.escalatedMs = undefined;
     this.lateReplyMs = undefined;
     this.begin(env);
@@ -140,7 +141,7 @@ export class ReadOperation implements Operation {
     this.stateBytes = Math.max(this.stateBytes, bytes);
     if (settle(contact) === 'late') this.lateReplyMs = env.nowMs;
     this.replies.recordReply(contact, reply);
-    for (const holder of reply.hintHolders) this.hintHolders.add(holder);
+    if (reply.hintHolders.length > 0) this.hintHolders = [...this.hintHolders, ...reply.hintHolders];
     if (reply.content === 'suspect') env.node(node).readShare.recordLag(env.nowMs);
     if (!this.replies.isUnanimous) this.querySpares(env, 'digest');
     this.evaluate(env);
@@ -333,7 +334,7 @@ export class ReadOperation implements Operation {
       env.node(name).lastReport?.hintsHeld.some(({ target }) => this.replies.owners.includes(target));
     return [...this.replies.owners, ...this.fallbacks, ...this.transitionReplicas].filter(
       (name): name is string =>
-        name !== undefined && (this.hintHolders.has(name) || holdsHints(name) === true),
+        name !== undefined && (this.hintHolders.includes(name) || holdsHints(name) === true),
     );
   }
 
@@ -341,7 +342,7 @@ export class ReadOperation implements Operation {
 
   /** Whether the client would see a value. An expired value counts as deleted. */
   private hasValue(state: KeyState): boolean {
-    return liveSiblings(asOf(state, this.options.atMs)).length > 0;
+    return state.siblings.some((sibling) => !sibling.deleted && !hasExpired(sibling, this.options.atMs));
   }
 
   private evaluate(env: OperationEnv): void {
@@ -504,7 +505,7 @@ export class ReadOperation implements Operation {
     this.replies.collectSingleAttemptFlags();
     const epoch = this.replies.contextEpoch() ?? env.ring.topology.epoch;
     const { generation } = env.ring.topology;
-    const context = { ...contextOf(state, this.replies.singleAttempt), epoch, generation };
+    const context = issuedIn(contextOf(state, this.replies.singleAttempt), epoch, generation);
     this.options.done(env, {
       kind: 'read',
       read: { state, context, atMs: this.options.atMs },

@@ -22,6 +22,9 @@ export interface Contact {
   reply: ReplicaReply | undefined;
 }
 
+/** Which requests count as pending: the open ones, or also those that timed out. */
+type Waiting = 'open' | 'late';
+
 interface ReplicaReply {
   readonly content: ReadReply['content'];
   readonly digest: string;
@@ -94,33 +97,46 @@ export class Replies {
    * Counts the authoritative replies and the pending ones. With `late`, requests that timed out count as
    * pending too.
    */
-  tally(awaited: 'open' | 'late' = 'open'): Tally {
-    const known = this.knownDigests();
-    const isAwaited = ({ open, late }: Contact) => open > 0 || (awaited === 'late' && late > 0);
-    const isStateOpen = this.contacts.some((each) => each.wants === 'state' && isAwaited(each));
+  tally(awaited: Waiting = 'open'): Tally {
     const tally = { owners: 0, others: 0, ownersOpen: 0, othersOpen: 0 };
     for (const contact of this.contacts) {
       const { reply } = contact;
       const isSettled =
         reply?.isAuthoritative === true &&
-        (reply.content === 'absent' || reply.state !== undefined || known.has(reply.digest));
+        (reply.content === 'absent' || reply.state !== undefined || this.hasStateWith(reply.digest));
       // A digest counts only once a state with that digest has arrived, and another node may be sending it.
       const isOpen =
-        isAwaited(contact) || (reply?.content === 'digest' && reply.isAuthoritative && isStateOpen);
+        isAwaited(contact, awaited) ||
+        (reply?.content === 'digest' && reply.isAuthoritative && this.isStateAwaited(awaited));
       // A node that has just become an owner may hold only a hint for the key so far.
       const isOwner = contact.isOwner && reply?.isHolder !== true;
-      if (isSettled) tally[isOwner ? 'owners' : 'others']++;
-      else if (isOpen) tally[contact.isOwner ? 'ownersOpen' : 'othersOpen']++;
+      if (isSettled && isOwner) tally.owners++;
+      else if (isSettled) tally.others++;
+      else if (isOpen && contact.isOwner) tally.ownersOpen++;
+      else if (isOpen) tally.othersOpen++;
     }
     return tally;
   }
 
-  /** Returns the digests of the authoritative states received. */
-  knownDigests(): ReadonlySet<string> {
-    const known = new Set<string>();
-    for (const { reply } of this.contacts)
-      if (reply?.isAuthoritative === true && reply.state !== undefined) known.add(reply.digest);
-    return known;
+  private isStateAwaited(awaited: Waiting): boolean {
+    return this.contacts.some((contact) => contact.wants === 'state' && isAwaited(contact, awaited));
+  }
+
+  /** Whether an authoritative state with this digest has arrived. */
+  private hasStateWith(digest: string): boolean {
+    return this.contacts.some(({ reply }) => carriesState(reply) && reply.digest === digest);
+  }
+
+  /** Whether the owners differ, a row is suspect, or a fallback holds the key. */
+  get callsForRepair(): boolean {
+    let digest: string | undefined;
+    for (const { isOwner, reply } of this.contacts) {
+      if (reply === undefined) continue;
+      if (isOwner) digest ??= reply.digest;
+      if (reply.content === 'suspect' || (isOwner ? reply.digest !== digest : carriesState(reply)))
+        return true;
+    }
+    return false;
   }
 
   get isAnyOpen(): boolean {
@@ -144,12 +160,13 @@ export class Replies {
    * other.
    */
   haveOtherOwnersSentState(except: string): boolean {
-    const known = this.knownDigests();
     return this.owners.every((name) => {
       if (name === except) return true;
       const reply = this.contactOf(name)?.reply;
-      if (reply?.content === 'suspect') return !isDigestOnly(reply) || known.has(reply.digest);
-      return reply?.isAuthoritative === true && (reply.content === 'absent' || known.has(reply.digest));
+      if (reply?.content === 'suspect') return !isDigestOnly(reply) || this.hasStateWith(reply.digest);
+      return (
+        reply?.isAuthoritative === true && (reply.content === 'absent' || this.hasStateWith(reply.digest))
+      );
     });
   }
 
@@ -158,14 +175,15 @@ export class Replies {
    * owners are included, since their state can repair owners that are behind.
    */
   differing(): readonly Contact[] {
-    const known = this.knownDigests();
-    const awaited = new Set<string>();
-    return this.contacts.filter(({ reply, wants, open }) => {
-      if (reply === undefined || !isDigestOnly(reply) || known.has(reply.digest) || awaited.has(reply.digest))
-        return false;
+    const isUnmatched = ({ reply }: Contact) =>
+      reply !== undefined && isDigestOnly(reply) && !this.hasStateWith(reply.digest);
+    if (!this.contacts.some(isUnmatched)) return NO_CONTACTS;
+    const awaited: string[] = [];
+    return this.contacts.filter(isUnmatched).filter(({ reply, wants, open }) => {
+      if (reply === undefined || awaited.includes(reply.digest)) return false;
       // The state that another owner is still sending may have this digest.
       const needsState = wants === 'digest' && !this.isStateInFlight;
-      if (needsState || (wants === 'state' && open > 0)) awaited.add(reply.digest);
+      if (needsState || (wants === 'state' && open > 0)) awaited.push(reply.digest);
       return needsState;
     });
   }
@@ -185,7 +203,7 @@ export class Replies {
 
   /** Whether an authoritative state has arrived. */
   get hasState(): boolean {
-    return this.contacts.some(({ reply }) => reply?.isAuthoritative === true && reply.state !== undefined);
+    return this.contacts.some(({ reply }) => carriesState(reply));
   }
 
   /** Whether all replies so far are authoritative, come from owners' rows and have the same digest. */
@@ -202,7 +220,10 @@ export class Replies {
   // ---- merging the states ----
 
   merged(): KeyState {
-    return this.mergeAll(this.repliesWithState().flatMap(({ state }) => state ?? []));
+    let merged: KeyState | undefined;
+    for (const { reply } of this.contacts)
+      if (carriesState(reply)) merged = this.mergeWith(merged, reply.state);
+    return merged ?? emptyState;
   }
 
   /**
@@ -210,18 +231,21 @@ export class Replies {
    * them.
    */
   mergedWithSuspects(): KeyState {
-    const suspects = this.contacts.flatMap(({ reply }) =>
-      reply?.content === 'suspect' && reply.state !== undefined ? [reply.state] : [],
-    );
-    return this.mergeAll([this.merged(), ...suspects]);
+    let merged = this.merged();
+    for (const { reply } of this.contacts)
+      if (reply?.content === 'suspect' && reply.state !== undefined)
+        merged = this.mergeWith(merged, reply.state);
+    return merged;
   }
 
   /**
    * Returns the highest epoch that a reply with an authoritative state reported, for the client's context.
    */
   contextEpoch(): number | undefined {
-    const epochs = this.repliesWithState().map(({ contextEpoch }) => contextEpoch);
-    return epochs.length === 0 ? undefined : Math.max(...epochs);
+    let highest: number | undefined;
+    for (const { reply } of this.contacts)
+      if (carriesState(reply)) highest = Math.max(highest ?? 0, reply.contextEpoch);
+    return highest;
   }
 
   /**
@@ -237,21 +261,25 @@ export class Replies {
   }
 
   private addSingleAttemptFlags(state: KeyState, mask: SingleAttemptMask): void {
+    // Replicas nearly always repeat each other's flags.
+    if (state.siblings.every(({ writeId }) => this.singleAttempt.has(writeId))) return;
     for (const writeId of idsInMask(state, mask)) this.singleAttempt.add(writeId);
   }
 
-  /** Returns the authoritative replies that carry a state. */
-  private repliesWithState(): readonly ReplicaReply[] {
-    return this.contacts.flatMap(({ reply }) =>
-      reply?.isAuthoritative === true && reply.state !== undefined ? [reply] : [],
-    );
+  private mergeWith(merged: KeyState | undefined, state: KeyState): KeyState {
+    return merged === undefined ? state : merge(merged, state, this.singleAttempt).state;
   }
+}
 
-  private mergeAll(states: readonly KeyState[]): KeyState {
-    let merged = states[0] ?? emptyState;
-    for (const state of states.slice(1)) merged = merge(merged, state, this.singleAttempt).state;
-    return merged;
-  }
+const NO_CONTACTS: readonly Contact[] = [];
+
+/** Whether the reply is authoritative and has a state. */
+function carriesState(reply: ReplicaReply | undefined): reply is ReplicaReply & { state: KeyState } {
+  return reply !== undefined && reply.isAuthoritative && reply.state !== undefined;
+}
+
+function isAwaited({ open, late }: Contact, awaited: Waiting): boolean {
+  return open > 0 || (awaited === 'late' && late > 0);
 }
 
 /** Whether the node holds a state of which only the digest has arrived. */
@@ -261,7 +289,10 @@ function isDigestOnly({ content, digest, state }: ReplicaReply): boolean {
 
 /** Marks one request to the node as replied to or refused, and returns whether that request had timed out. */
 export function settle(contact: Contact): 'open' | 'late' {
-  const counter = contact.late > 0 ? 'late' : 'open';
-  contact[counter] = Math.max(0, contact[counter] - 1);
-  return counter;
+  if (contact.late > 0) {
+    contact.late--;
+    return 'late';
+  }
+  contact.open = Math.max(0, contact.open - 1);
+  return 'open';
 }

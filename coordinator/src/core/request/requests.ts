@@ -72,7 +72,7 @@ export class Requests {
   private readonly smallBytesMax: number;
   /** The bytes of the writes in flight that bypassed `admission`. */
   private smallBytes = 0;
-  private readonly unanswered = new Set<number>();
+  private unanswered = 0;
   /** The unanswered requests that use the internal reserve. */
   private readonly reserved = new Set<number>();
   /** The unanswered requests whose write may have a second dot. */
@@ -91,7 +91,7 @@ export class Requests {
 
   /** The number of requests that await their response. */
   get active(): number {
-    return this.unanswered.size;
+    return this.unanswered;
   }
 
   get bytesHeld(): number {
@@ -101,17 +101,18 @@ export class Requests {
   begin(request: ClientRequest): void {
     if (request.isInternal === true && this.reserved.size < INTERNAL_RESERVE) this.reserved.add(request.id);
     const refusal = this.refusal(request);
+    this.unanswered++;
     if (refusal !== undefined) {
       this.fail(request, refusal);
       return;
     }
-    this.unanswered.add(request.id);
     const deadlineMs = this.step.nowMs + request.quorum.timeoutMs;
     if (request.kind === 'get') {
-      this.get({ ...request, atLeast: this.withoutForeignEpoch(request.atLeast) }, deadlineMs);
+      this.get(request, deadlineMs);
       return;
     }
-    const write = { ...request, context: this.withoutForeignEpoch(request.context) };
+    const context = this.withoutForeignEpoch(request.context);
+    const write = context === request.context ? request : { ...request, context };
     if (readsFirst(write)) this.readThenWrite(write, deadlineMs);
     else this.write(write, write.context ?? emptyContext, deadlineMs);
   }
@@ -139,7 +140,7 @@ export class Requests {
     const { requestsMax, bytesMax } = this.limits;
     // Large transfers are not counted here, so that they cannot crowd out small ones.
     const bytes = request.kind === 'write' ? bytesOf(request) : 0;
-    const isFull = this.unanswered.size >= requestsMax || this.smallBytes + bytes > bytesMax;
+    const isFull = this.unanswered >= requestsMax || this.smallBytes + bytes > bytesMax;
     return isFull && !this.reserved.has(request.id) ? this.overloaded(outcome) : undefined;
   }
 
@@ -149,7 +150,8 @@ export class Requests {
   }
 
   private get(request: GetRequest, deadlineMs: number): void {
-    this.read(request, request.atLeast, deadlineMs, (result) => this.respond(request, result));
+    const atLeast = this.withoutForeignEpoch(request.atLeast);
+    this.read(request, atLeast, deadlineMs, (result) => this.respond(request, result));
   }
 
   /** Reads the key first, to check a condition or to find what a delete without context must replace. */
@@ -343,7 +345,7 @@ export class Requests {
   }
 
   private respond({ id }: ClientRequest, response: ClientResponse): void {
-    this.unanswered.delete(id);
+    this.unanswered--;
     this.reserved.delete(id);
     const reports = this.reports.get(id);
     this.reports.delete(id);

@@ -46,8 +46,9 @@ export class InFlight<T extends { readonly id: number }> {
       const held = this.table[id % SLOTS];
       if (held !== undefined) all.push(held);
     }
-    if (all.length === 0) this.lowest = this.highest + 1;
-    return all.toSorted((a, b) => a.id - b.id);
+    const sorted = all.toSorted((a, b) => a.id - b.id);
+    this.lowest = sorted[0]?.id ?? this.highest + 1;
+    return sorted;
   }
 }
 

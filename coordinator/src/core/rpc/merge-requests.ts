@@ -10,6 +10,8 @@ import type { OutgoingRequest } from './operation.ts';
  */
 const SINGLE_ATTEMPT_IDS_MAX = 4_096;
 
+export type MergeRequest = Extract<OutgoingRequest, { kind: 'merge' }>;
+
 /** Encodes a state as merge requests: one, or several if the state does not fit in a frame. */
 export function mergeRequests(
   key: Uint8Array,
@@ -17,16 +19,16 @@ export function mergeRequests(
   singleAttempt: readonly WriteId[],
   hintSlots: number,
   clearsSuspect: boolean,
-): readonly Extract<OutgoingRequest, { kind: 'merge' }>[] {
+): readonly MergeRequest[] {
   const parts = partsOf(state, STATE_PART_BYTES_MAX);
-  const last = lastPartProvesAll(parts) ? parts.at(-1) : undefined;
+  const last = clearsSuspect && lastPartProvesAll(parts) ? parts.at(-1) : undefined;
   return parts.map((part) => ({
     kind: 'merge',
     key,
     hintSlots,
     singleAttempt: singleAttempt.slice(0, SINGLE_ATTEMPT_IDS_MAX),
     // Only a part that the receiver refuses without all the others may clear the suspect flag.
-    clearsSuspect: clearsSuspect && part === last,
+    clearsSuspect: part === last,
     requires: part.requires,
     state: encodeState(part.state),
   }));

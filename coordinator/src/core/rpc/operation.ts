@@ -49,8 +49,11 @@ export function statePartsOf({
   state,
   stateParts,
 }: StateReply<'leadReply'> | StateReply<'readReply'>): readonly KeyState[] {
-  return state.length === 0 ? [] : (stateParts ?? [state]).map((part) => decodeState(part));
+  if (state.length === 0) return NO_PARTS;
+  return stateParts === undefined ? [decodeState(state)] : stateParts.map((part) => decodeState(part));
 }
+
+const NO_PARTS: readonly KeyState[] = [];
 
 export type Reply =
   | StateReply<'leadReply'>

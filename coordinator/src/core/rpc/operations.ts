@@ -11,6 +11,7 @@ import { LargeKeys } from './admission.ts';
 import type { OperationEnv, Operation, OutgoingRequest, Reply, RequestFailure } from './operation.ts';
 import { HedgeBudget } from '../read/hedge-budget.ts';
 import { InFlight } from './in-flight.ts';
+import { requestMessage } from './request-message.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { NodeView } from '../cluster/node-view.ts';
 import type { Step } from '../step.ts';
@@ -182,7 +183,7 @@ export class Operations implements OperationEnv {
       this.emit(operation, { type: 'sent', operation: operation.id, sent });
     if (request.kind === 'read' && operation.allowance !== undefined)
       this.step.send(view.address, { kind: 'allowance', readId: id, bytes: operation.allowance });
-    this.step.send(view.address, { ...request, id, deadlineMs: view.toNodeClock(deadlineMs) });
+    this.step.send(view.address, requestMessage(request, id, view.toNodeClock(deadlineMs)));
     return id;
   }
 
@@ -342,7 +343,7 @@ type TraceEvent = WithoutKind<OperationEvent>;
  * drops duplicate frames, so the boot identifies the state to which a part belongs (rule 3).
  */
 function joinParts(sent: OutstandingRequest, boot: string, message: Reply): Reply | undefined {
-  if (!('parts' in message) || message.parts <= 1) return message;
+  if ((message.kind !== 'readReply' && message.kind !== 'leadReply') || message.parts <= 1) return message;
   sent.parts ??= new PageAssembler();
   if (!sent.parts.add(boot, message.part, message.parts, message.state)) return undefined;
   const reply = { ...message, stateParts: sent.parts.contents };

@@ -34,8 +34,16 @@ export interface Attempt {
 }
 
 export function newAttempt(node: string, requestId: number, sentMs: number): Attempt {
-  const initial = { wasSilent: false, possiblyDone: false, failure: undefined, dots: [] };
-  return { node, requestId, sentMs, status: 'open', ...initial };
+  return {
+    node,
+    requestId,
+    sentMs,
+    status: 'open',
+    wasSilent: false,
+    possiblyDone: false,
+    failure: undefined,
+    dots: [],
+  };
 }
 
 export function markNoReply(attempt: Attempt, status: 'silent' | 'past'): void {

@@ -33,7 +33,10 @@ export function tallyOf(copies: readonly Copy[], nodes: Nodes): Tally {
   const tally = { owners: 0, others: 0, ownersOpen: 0, othersOpen: 0 };
   for (let slot = 0; slot < nodes.owners.length; slot++) {
     const status = slotStatus(slot, copies, nodes.transitionReplicas[slot] !== undefined);
-    if (status !== undefined) tally[status]++;
+    if (status === 'owners') tally.owners++;
+    else if (status === 'ownersOpen') tally.ownersOpen++;
+    else if (status === 'others') tally.others++;
+    else if (status === 'othersOpen') tally.othersOpen++;
   }
   return tally;
 }

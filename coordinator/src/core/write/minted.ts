@@ -16,6 +16,7 @@ import {
 import { assemble } from '@circlet/shared/causality/parts.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { NewWrite, ReadResult } from '../client.ts';
+import { issuedIn } from '../request/issued-context.ts';
 
 /**
  * Accumulates the leads' replies to one write: its dots, and the state that the other replicas must merge.
@@ -56,16 +57,19 @@ export class MintedWrite {
     if (reply.outcome === 'closed') {
       this.state = merge(this.state ?? emptyState, assemble(parts), NONE).state;
     } else {
-      for (const state of [this.deltaWith(reply), ...(parts.length === 0 ? [] : [assemble(parts)])])
-        this.state = this.state === undefined ? state : merge(this.state, state, NONE).state;
+      this.add(this.deltaWith(reply));
+      if (parts.length > 0) this.add(assemble(parts));
     }
     this.contextEpoch = Math.max(this.contextEpoch, reply.contextEpoch);
   }
 
+  private add(state: KeyState): void {
+    this.state = this.state === undefined ? state : merge(this.state, state, NONE).state;
+  }
+
   /** Returns the write as a delta with all dots known so far, including the reply's. */
   private deltaWith(reply: MessageOf<'leadReply'>): KeyState {
-    const fresh = reply.dots.filter((dot) => !this.dots.some((own) => compareDots(own, dot) === 0));
-    this.dots = [...this.dots, ...fresh].toSorted(compareDots);
+    this.dots = unionOf(this.dots, reply.dots);
     const { writeId, deleted, check, body } = this.write;
     const { writtenAtMs, ttlSeconds } = reply;
     const sibling = { writeId, dots: this.dots, deleted, writtenAtMs, ttlSeconds, check, body };
@@ -87,14 +91,21 @@ export class MintedWrite {
    * The context returned to the client: what it sent plus this write, never anything else that the lead knows
    * (design principle 4).
    */
-  get responseContext(): Context {
+  responseContext(generation: string): Context {
     const { context: sent, dots, isSingleAttempt, write } = this;
     const context =
       dots.length === 0
         ? contextOfSuperseded(sent, write.writeId)
         : contextWith(sent, write.writeId, dots, isSingleAttempt);
-    return { ...context, epoch: this.contextEpoch };
+    return issuedIn(context, this.contextEpoch, generation);
   }
+}
+
+/** Returns the dots of both lists, in order. */
+function unionOf(known: readonly Dot[], reported: readonly Dot[]): readonly Dot[] {
+  if (known.length === 0 && reported.length === 1) return reported;
+  const fresh = reported.filter((dot) => !known.some((own) => compareDots(own, dot) === 0));
+  return [...known, ...fresh].toSorted(compareDots);
 }
 
 const NONE: ReadonlySet<string> = new Set();

@@ -8,15 +8,18 @@ export interface Target extends Copy {
   readonly node: string;
   sentMs: number;
   /** The ids of the merge requests, one per state part, that the node has not acknowledged yet. */
-  readonly unacked: Set<number>;
+  unacked: readonly number[];
 }
+
+export const NO_REQUESTS: readonly number[] = [];
+const NO_PREFERENCES: PreferenceList = { owners: [], lead: '', transitionReplicas: [], fallbacks: [] };
 
 /**
  * Tracks where a write's copies go (Dynamo, section 4.6): to the owners, and to a fallback for each
  * unavailable owner.
  */
 export class Placement {
-  preferences: PreferenceList = { owners: [], lead: '', transitionReplicas: [], fallbacks: [] };
+  preferences: PreferenceList = NO_PREFERENCES;
   /** In the order chosen. There are so few that scanning them is faster than building a map. */
   targets: Target[] = [];
 
@@ -34,7 +37,7 @@ export class Placement {
       isRefilling,
       status: 'idle',
       sentMs: 0,
-      unacked: new Set(),
+      unacked: NO_REQUESTS,
     };
     this.targets.push(target);
     return target;
@@ -69,7 +72,7 @@ export class Placement {
   get isAnyLate(): boolean {
     return this.targets.some(
       ({ slot, status, unacked }) =>
-        status === 'failed' && unacked.size > 0 && isCounted(slot, this.preferences),
+        status === 'failed' && unacked.length > 0 && isCounted(slot, this.preferences),
     );
   }
 }

@@ -494,3 +494,9 @@ describe('writes during a topology change', () => {
     expect(write.results).toHaveLength(1);
   });
 });
+
+it('a write encodes its state once for all owners', () => {
+  const { env, operation } = begin();
+  env.replyToLead(operation, 'a');
+  expect(env.lastRequest('b', 'merge').request).toBe(env.lastRequest('c', 'merge').request);
+});

@@ -12,10 +12,11 @@ import {
   type StateReply,
   statePartsOf,
 } from '../rpc/operation.ts';
-import { mergeRequests } from '../rpc/merge-requests.ts';
+import { type MergeRequest, mergeRequests } from '../rpc/merge-requests.ts';
 import { MintedWrite } from './minted.ts';
-import { Placement, hintSlotsOf, type Target } from './placement.ts';
+import { Placement, hintSlotsOf, NO_REQUESTS, type Target } from './placement.ts';
 import { type Shortfall, shortfall, writeVerdict } from '../request/quorum.ts';
+import type { NodeView } from '../cluster/node-view.ts';
 import { pickFastest } from '../cluster/snitch.ts';
 
 export type WriteOperationResult =
@@ -276,16 +277,22 @@ export class WriteOperation implements Operation {
       return this.placement.targets.find(
         ({ node, status }) => node === this.originalLead?.node && status === 'idle',
       );
-    // An attempt that a topology change interrupted does not rule out its node, which may be the only
-    // possible lead.
-    const isTried = (name: string) =>
-      this.attempts.some(({ node, status }) => node === name && status !== 'past');
-    const open = this.placement.targets.filter(({ node, status }) => status !== 'failed' && !isTried(node));
-    const owners = open.filter(({ role, isHint }) => role === 'owner' && !isHint);
-    const views = owners.map(({ node }) => env.node(node));
-    const best = pickFastest(views, this.placement.preferences.lead, 'writes');
+    const { targets, preferences } = this.placement;
+    const owners: NodeView[] = [];
+    for (const target of targets)
+      if (target.role === 'owner' && !target.isHint && this.mayLead(target))
+        owners.push(env.node(target.node));
+    const best = pickFastest(owners, preferences.lead, 'writes');
     if (best !== undefined) return this.placement.targetOf(best.name);
-    return this.options.quorum.sloppy ? open.find(({ isHint }) => isHint) : undefined;
+    return this.options.quorum.sloppy ? targets.find((each) => each.isHint && this.mayLead(each)) : undefined;
+  }
+
+  /**
+   * Whether the target has neither failed nor been tried. An attempt that a topology change interrupted does
+   * not rule out its node, which may be the only possible lead.
+   */
+  private mayLead({ node, status }: Target): boolean {
+    return status !== 'failed' && !this.attempts.some((each) => each.node === node && each.status !== 'past');
   }
 
   private onLeadReply(env: OperationEnv, requestId: number, reply: StateReply<'leadReply'>): void {
@@ -338,23 +345,36 @@ export class WriteOperation implements Operation {
   // ---- phase 2: the other replicas merge the write ----
 
   private sendToIdle(env: OperationEnv): void {
-    for (const target of this.placement.targets) if (target.status === 'idle') this.sendState(env, target);
+    // The owners get the same requests, so the state is encoded once for all of them.
+    let forOwners: readonly MergeRequest[] | undefined;
+    for (const target of this.placement.targets) {
+      if (target.status !== 'idle') continue;
+      if (target.isHint) this.sendState(env, target);
+      else this.sendState(env, target, (forOwners ??= this.requestsFor(target)));
+    }
   }
 
-  private sendState(env: OperationEnv, target: Target): void {
-    const { state, singleAttempt } = this.minted;
-    if (state === undefined) return;
+  /** Returns the requests that give the target its copy, or undefined until a lead has replied. */
+  private requestsFor(target: Target): readonly MergeRequest[] | undefined {
+    const { state } = this.minted;
+    if (state === undefined) return undefined;
+    return mergeRequests(this.options.key, state, this.minted.singleAttempt, hintSlotsOf(target), false);
+  }
+
+  private sendState(env: OperationEnv, target: Target, requests = this.requestsFor(target)): void {
+    if (requests === undefined) return;
     target.status = 'open';
     target.sentMs = env.nowMs;
-    target.unacked.clear();
-    for (const request of mergeRequests(this.options.key, state, singleAttempt, hintSlotsOf(target), false)) {
-      target.unacked.add(env.sendRequest(this, target.node, request, this.options.deadlineMs));
-    }
+    target.unacked = requests.map((request) =>
+      env.sendRequest(this, target.node, request, this.options.deadlineMs),
+    );
   }
 
   private onMergeReply(env: OperationEnv, node: string, requestId: number): void {
     const target = this.placement.targetOf(node);
-    if (target === undefined || !target.unacked.delete(requestId) || target.unacked.size > 0) return;
+    if (target === undefined || !target.unacked.includes(requestId)) return;
+    target.unacked = target.unacked.filter((id) => id !== requestId);
+    if (target.unacked.length > 0) return;
     this.markAcked(node);
     this.evaluate(env);
   }
@@ -372,7 +392,7 @@ export class WriteOperation implements Operation {
     if (this.minted.state !== undefined) {
       // Another node has led the write meanwhile. A node that cannot lead may still accept its copy.
       const target = this.placement.targetOf(attempt.node);
-      if (target?.status === 'open' && target.unacked.size === 0) this.sendState(env, target);
+      if (target?.status === 'open' && target.unacked.length === 0) this.sendState(env, target);
       return;
     }
     if (isFinal(failure)) {
@@ -390,8 +410,8 @@ export class WriteOperation implements Operation {
 
   private onCopyRefused(env: OperationEnv, node: string, requestId: number): void {
     const target = this.placement.targetOf(node);
-    if (target === undefined || !target.unacked.has(requestId)) return;
-    target.unacked.clear();
+    if (target === undefined || !target.unacked.includes(requestId)) return;
+    target.unacked = NO_REQUESTS;
     this.failTarget(env, node);
   }
 
@@ -475,7 +495,7 @@ export class WriteOperation implements Operation {
     const { generation } = env.ring.topology;
     this.options.done(env, {
       kind: 'written',
-      context: { ...this.minted.responseContext, generation },
+      context: this.minted.responseContext(generation),
     });
   }
 

@@ -1,0 +1,32 @@
+import type { Message } from '@circlet/shared/protocol/message.ts';
+import type { OutgoingRequest } from './operation.ts';
+
+/**
+ * Adds the id and deadline to a request. The frequent kinds list their fields, because one spread over
+ * several shapes is slow, and so is encoding what it yields.
+ */
+export function requestMessage(request: OutgoingRequest, id: number, deadlineMs: number): Message {
+  if (request.kind === 'read') return { kind: 'read', id, deadlineMs, key: request.key, want: request.want };
+  if (request.kind === 'merge') {
+    const { key, hintSlots, singleAttempt, clearsSuspect, requires, state } = request;
+    return { kind: 'merge', id, deadlineMs, key, hintSlots, singleAttempt, clearsSuspect, requires, state };
+  }
+  if (request.kind === 'list') return { ...request, id, deadlineMs };
+  return {
+    kind: 'lead',
+    id,
+    deadlineMs,
+    key: request.key,
+    hintSlots: request.hintSlots,
+    writeId: request.writeId,
+    keyed: request.keyed,
+    context: request.context,
+    reconfirms: request.reconfirms,
+    deleted: request.deleted,
+    writtenAtMs: request.writtenAtMs,
+    ttlSeconds: request.ttlSeconds,
+    check: request.check,
+    body: request.body,
+    siblingsMax: request.siblingsMax,
+  };
+}
