@@ -21,6 +21,7 @@ import { isDiskFull, quotaAsFull, StoreDamaged, toOpenError } from './errors.ts'
 import { FileSize } from './file-size.ts';
 import { WalWatermark } from './integrity/wal-watermark.ts';
 import { BtreeOrderCheck } from './integrity/btree-order-check.ts';
+import { RowScanner } from './row-scanner.ts';
 import { isNewStore, markStore } from './store-format.ts';
 import { StoreLock } from './store-lock.ts';
 
@@ -186,7 +187,7 @@ export class SqliteStore implements Store {
     let last = (after?.prefix ?? 0) - 1;
     const start = last;
     this.checkOrderAround(table, start);
-    for (const [prefix, blob] of this.iterateRows(table, last + 1, end)) {
+    for (const [prefix, blob] of this.statements[table].scanner.scan(start, end, limit)) {
       // SQLite silently follows a page that has corrupt keys or is linked into the wrong part of the tree.
       if (!(prefix > last && prefix < end)) throw new StoreDamaged(`${table} out of order`);
       last = prefix;
@@ -207,14 +208,6 @@ export class SqliteStore implements Store {
     }
     if (last !== start) this.checkOrderAround(table, last);
     return { entries, isAll: true };
-  }
-
-  /**
-   * Iterates lazily, so that a caller that stops early reads no more rows. With `LIMIT ?`, SQLite would
-   * replan the query on every call.
-   */
-  private iterateRows(table: Table, first: number, end: number): Iterable<ScannedRow> {
-    return this.statements[table].scan.iterate(first, end) as unknown as Iterable<ScannedRow>;
   }
 
   scanKeys(from: Uint8Array, end: Uint8Array, limit: number): readonly Locator[] {
@@ -352,19 +345,16 @@ export class SqliteStore implements Store {
 
   private prepare(table: Table): Statements {
     const get = this.database.prepare(`SELECT d FROM ${table} WHERE h = ?`);
-    // Read the key as a float: the binding would throw on a corrupt key beyond the safe integer range.
-    const scan = this.database.prepare(`SELECT h + 0.0, d FROM ${table} WHERE h >= ? AND h < ? ORDER BY h`);
     // SQLite takes the length of a blob from the record header, without reading its overflow pages.
     const getWithin = this.database.prepare(
       `SELECT length(d), CASE WHEN length(d) <= ? THEN d END FROM ${table} WHERE h = ?`,
     );
     get.setReturnArrays(true);
     getWithin.setReturnArrays(true);
-    scan.setReturnArrays(true);
     return {
       get,
       getWithin,
-      scan,
+      scanner: new RowScanner(this.database, table, (prefix) => this.checkOrderAround(table, prefix)),
       orderCheck: new BtreeOrderCheck(this.database, table),
       put: this.database.prepare(
         `INSERT INTO ${table} (h, d) VALUES (?, ?) ON CONFLICT (h) DO UPDATE SET d = excluded.d`,
@@ -418,13 +408,11 @@ export class SqliteStore implements Store {
 interface Statements {
   readonly get: StatementSync;
   readonly getWithin: StatementSync;
-  readonly scan: StatementSync;
+  readonly scanner: RowScanner;
   readonly orderCheck: BtreeOrderCheck;
   readonly put: StatementSync;
   readonly delete: StatementSync;
 }
-
-type ScannedRow = readonly [prefix: number, blob: unknown];
 
 /** Enough for a commit group of small writes. A disk with less free space still counts as full. */
 const ROOM_BYTES = 1024 * 1024;
