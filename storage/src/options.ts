@@ -64,7 +64,7 @@ export const storageOptions = {
     min: 1,
     max: 1024 * 1024,
     fallback: 8 * 1024,
-    help: 'Rate limit for anti-entropy, in KiB per second. Moves and refills have a separate budget of the same size, so this also sets how fast a node joins or is refilled.',
+    help: 'Rate limit for anti-entropy, in KiB per second. Moves and refills have a separate budget of the same size. Unless you set this option, they exceed it while the node serves no clients.',
   }),
   scrubRowsPerSecond: integer({
     min: 1,

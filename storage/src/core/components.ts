@@ -3,7 +3,7 @@ import { Prng } from '@circlet/shared/prng.ts';
 import { NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
-import { AntiEntropy, type AntiEntropyOptions } from './anti-entropy/anti-entropy.ts';
+import { AntiEntropy, type AntiEntropyOptions, type RepairOptions } from './anti-entropy/anti-entropy.ts';
 import type { Backups } from './backup/backups.ts';
 import { Bootstrap, type BootstrapOptions } from './cluster/bootstrap.ts';
 import { Coordinators } from './cluster/coordinators.ts';
@@ -23,12 +23,13 @@ import { isEmpty, JoinAnnouncer, type JoinOptions } from './reconfiguration/join
 import { Reconfiguration } from './reconfiguration/reconfiguration.ts';
 import { TopologyProposer } from './reconfiguration/topology-proposer.ts';
 import { RefillClient } from './refill/refill-client.ts';
-import { RefillScheduler } from './refill/refill-scheduler.ts';
+import { type RefillRates, RefillScheduler } from './refill/refill-scheduler.ts';
 import { RefillServer } from './refill/refill-server.ts';
 import { RestoredRows } from './refill/restored-rows.ts';
 import { ReplicaRequests } from './replica/replica-requests.ts';
 import { Replicas, type ReplicasOptions } from './replica/replicas.ts';
 import type { Store } from './store/store.ts';
+import { ClientActivity } from './transfer/client-activity.ts';
 
 export interface NodeOptions extends ReplicasOptions, AntiEntropyOptions, BootstrapOptions, JoinOptions {
   readonly cluster: string;
@@ -44,7 +45,10 @@ export interface NodeOptions extends ReplicasOptions, AntiEntropyOptions, Bootst
 /** The status that a node reports in every heartbeat. */
 export type NodeReport = Omit<HeartbeatAck, 'id' | 'sentMs'>;
 
-const REFILL_BYTES_PER_SECOND = 8 * 1024 * 1024;
+function refillRatesOf(repair: RepairOptions | undefined): RefillRates {
+  if (repair === undefined) return { busy: 8 * 1024 * 1024, idle: Number.POSITIVE_INFINITY };
+  return { busy: repair.bytesPerSecond, idle: repair.idleRefillBytesPerSecond ?? repair.bytesPerSecond };
+}
 
 /** The parts of a storage node: wires them together, and switches them all to a new topology. */
 export class Components {
@@ -52,6 +56,7 @@ export class Components {
   readonly name: string;
   readonly store: Store;
   readonly coordinators = new Coordinators();
+  readonly clients = new ClientActivity();
   readonly gossip: Gossip;
   readonly bootstrap: Bootstrap;
   readonly splitBrain: SplitBrainGuard;
@@ -104,17 +109,19 @@ export class Components {
     this.handoff = new HintExchange(store, replicas, Math.floor(random() * 2 ** 40));
     this.hintDiscard = new HintDiscard(store, Math.floor(discardRandom() * 2 ** 40));
     this.requests = new ReplicaRequests(options, replicas, this.handoff, this.topologies, this.readiness);
-    this.antiEntropy = new AntiEntropy(options, replicas, pruner, random);
+    this.antiEntropy = new AntiEntropy(options, replicas, pruner, this.clients, random);
     this.reaper = new Reaper({ ...options, pruner, everyMs: options.repair?.reapEveryMs });
 
     this.planner = new ChangePlanner(options.clusterKey);
     this.proposer = new TopologyProposer(name, store, changeRandom);
     this.announcer = new JoinAnnouncer(options);
     this.drain = new Drain(name);
-    const bytesPerSecond = options.repair?.bytesPerSecond ?? REFILL_BYTES_PER_SECOND;
-    const scheduler = (this.refillScheduler = new RefillScheduler(bytesPerSecond));
+    const scheduler = (this.refillScheduler = new RefillScheduler(
+      refillRatesOf(options.repair),
+      this.clients,
+    ));
     this.refillClient = new RefillClient({ name, store, replicas, scheduler, random: changeRandom });
-    this.refillServer = new RefillServer({ name, store, pruner, scheduler, bytesPerSecond });
+    this.refillServer = new RefillServer({ name, store, pruner, scheduler });
   }
 
   get isMember(): boolean {

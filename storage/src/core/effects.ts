@@ -9,6 +9,8 @@ export type StorageTimer =
   | { readonly kind: 'tick' }
   /** A slice of background work, with the monotonic time at which it was due. */
   | { readonly kind: 'repair' | 'refill'; readonly dueMs: number }
+  /** The next rows of a tree build that runs at full speed. */
+  | { readonly kind: 'build' }
   | { readonly kind: 'readiness' };
 
 export type StorageEvent =

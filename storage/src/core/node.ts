@@ -2,7 +2,7 @@ import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import type { Machine, Now } from '@circlet/shared/host/machine.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { publicNameOf } from '@circlet/shared/protocol/public-names.ts';
-import type { Message } from '@circlet/shared/protocol/message.ts';
+import { isReplicaRequest, type Message } from '@circlet/shared/protocol/message.ts';
 import { decodeTopology, NO_TOPOLOGY, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { Readiness } from './cluster/readiness.ts';
 import { Components, type NodeOptions, type NodeReport } from './components.ts';
@@ -138,6 +138,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
       return;
     }
     if (!route.isUncounted) this.countedEvents++;
+    else if (isReplicaRequest(message)) components.clients.onRequest(this.now.monoMs);
     try {
       for (const holds of route.requires) if (!holds(components, this, from)) return;
       const chosen = route.handle(components, this, from, message);
@@ -173,6 +174,9 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
         break;
       case 'repair':
         antiEntropy.runSlice(this, timer.dueMs);
+        break;
+      case 'build':
+        antiEntropy.buildWhileIdle(this);
         break;
     }
   }

@@ -337,7 +337,13 @@ describe('a change of cluster generation', () => {
     const store = storeWith('a', ABC);
     fill(store, KEYS);
     const options = { name: 'a', store, repair: REPAIR };
-    const antiEntropy = new AntiEntropy(options, undefined as never, undefined as never, () => 0);
+    const antiEntropy = new AntiEntropy(
+      options,
+      undefined as never,
+      undefined as never,
+      undefined as never,
+      () => 0,
+    );
     const before = antiEntropy.adopt(ring(ABC));
     expect(antiEntropy.adopt(ring({ ...ABC, epoch: ABC.epoch + 1 }))).toBe(before);
     const owners = Array.from({ length: 4 }, () => ABC.owners[0] ?? []);

@@ -6,8 +6,9 @@ import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { after, log, toPeer, type Step } from '../effects.ts';
 import type { Pruner } from '../reaping/pruner.ts';
 import type { Replicas } from '../replica/replicas.ts';
-import { RING_END, type Store } from '../store/store.ts';
+import { type Entry, RING_END, type Store, valueBytes } from '../store/store.ts';
 import { Budget, SLICE_MS } from '../transfer/budget.ts';
+import type { ClientActivity } from '../transfer/client-activity.ts';
 import { rowsAt } from '../transfer/positions.ts';
 import { type RepairRequest, Repairs } from '../scrub/repairs.ts';
 import { isSuspect, Scrub } from '../scrub/scrub.ts';
@@ -20,8 +21,10 @@ export type AntiEntropyMessage = TreeMessage | MessageOf<'rowsRequest'> | Messag
 export interface RepairOptions {
   /** Interval between rounds. Each round sends Merkle roots to one other owner. */
   readonly everyMs: number;
-  /** Bandwidth for repairing other owners. */
+  /** Bandwidth for repairing other owners. Refills have as much again. */
   readonly bytesPerSecond: number;
+  /** Bandwidth for refills while the node serves no clients, if that differs. May be infinite. */
+  readonly idleRefillBytesPerSecond?: number | undefined;
   /** Rate at which the scrub verifies stored rows. */
   readonly scrubRowsPerSecond: number;
   /** Minimum interval between reap rounds. If undefined, this node starts none. */
@@ -49,7 +52,7 @@ interface TopologyState {
  * Every few seconds this node sends the Merkle roots of the shared vnodes to one peer, and a
  * {@link MerkleExchange} descends the trees to the rows that differ. Those rows are sent as states and
  * merged. This class also drives the scrub, the repair of corrupt rows, and pruning after a reap round. All
- * of it runs in small slices within a {@link Budget}.
+ * of it runs in small slices within a {@link Budget}, except that an idle node builds its trees at full speed.
  */
 export class AntiEntropy {
   /** Rows compared individually since boot, and rows that gained something from a peer. */
@@ -57,10 +60,12 @@ export class AntiEntropy {
   private readonly options: AntiEntropyOptions;
   private readonly replicas: Replicas;
   private readonly pruner: Pruner;
+  private readonly clients: ClientActivity;
   private readonly budget: Budget;
   private readonly repairs: Repairs;
   private state: TopologyState | undefined;
   private isSliceScheduled = false;
+  private isBuildScheduled = false;
   /** Whether the last unit of work was an exchange task rather than building the trees. */
   private didExchangeLast = false;
   /** A random fraction of the round interval, so that nodes that start together do not stay in step. */
@@ -70,10 +75,17 @@ export class AntiEntropy {
   private readonly lastRoundMs = new Map<string, number>();
 
   /** `random` returns numbers in [0, 1). */
-  constructor(options: AntiEntropyOptions, replicas: Replicas, pruner: Pruner, random: () => number) {
+  constructor(
+    options: AntiEntropyOptions,
+    replicas: Replicas,
+    pruner: Pruner,
+    clients: ClientActivity,
+    random: () => number,
+  ) {
     this.options = options;
     this.replicas = replicas;
     this.pruner = pruner;
+    this.clients = clients;
     this.budget = new Budget(options.repair?.bytesPerSecond ?? RESPONSE_BYTES_PER_SECOND);
     this.repairs = new Repairs(Math.floor(random() * 2 ** 40));
     this.firstRoundFraction = random();
@@ -169,13 +181,30 @@ export class AntiEntropy {
     while (!budget.isSpent && this.isBusy(state)) {
       // Alternate, so that vnodes whose trees are built can be repaired while the others are being built.
       const builds = !state.trees.isComplete && (this.didExchangeLast || !state.exchange.isBusy);
-      if (builds) this.build(step, state);
+      if (builds) budget.read(this.build(step, state));
       else if (this.pruner.isRunning)
         budget.read(this.pruner.runSlice(BUILD_ROWS, (at) => this.replicas.pruneIfDue(at)));
       else state.exchange.runTask(step);
       this.didExchangeLast = !builds;
     }
     this.scheduleSlice(step, state);
+    this.scheduleBuild(step, state);
+  }
+
+  /** Builds the trees outside the budget, in steps that follow each other until a client request arrives. */
+  buildWhileIdle(step: Step): void {
+    this.isBuildScheduled = false;
+    const { state } = this;
+    if (state === undefined || !this.clients.isIdle(step.now.monoMs)) return;
+    for (
+      let rows = 0, bytes = 0;
+      !state.trees.isComplete && rows < IDLE_BUILD_ROWS && bytes < IDLE_BUILD_BYTES;
+    ) {
+      const entries = this.build(step, state);
+      rows += entries.length;
+      bytes += valueBytes(entries);
+    }
+    this.scheduleBuild(step, state);
   }
 
   /** Handles a message from a member. Throws {@link DecodeError} before changing anything. */
@@ -234,16 +263,22 @@ export class AntiEntropy {
     step.effects.push(after(SLICE_MS, { kind: 'repair', dueMs: step.now.monoMs + SLICE_MS }));
   }
 
+  private scheduleBuild(step: Step, { trees }: TopologyState): void {
+    if (this.isBuildScheduled || trees.isComplete || !this.clients.isIdle(step.now.monoMs)) return;
+    this.isBuildScheduled = true;
+    step.effects.push(after(0, { kind: 'build' }));
+  }
+
   private isBusy({ trees, exchange }: TopologyState): boolean {
     return exchange.isBusy || !trees.isComplete || this.pruner.isRunning;
   }
 
-  private build(step: Step, { trees }: TopologyState): void {
+  private build(step: Step, { trees }: TopologyState): readonly Entry[] {
     const entries = trees.build(BUILD_ROWS);
-    this.budget.read(entries);
     for (const entry of entries) if (isSuspect(entry)) this.onCorruptRow(entry.at.prefix, step.now.monoMs);
     if (trees.isComplete)
       step.effects.push(log('info', 'trees_built', { rows: this.options.store.count('rows') }));
+    return entries;
   }
 
   /** Merges rows from another owner, and sends back those of which this node has more. */
@@ -349,3 +384,6 @@ function validate(message: AntiEntropyMessage, vnodes: number): void {
 
 const RESPONSE_BYTES_PER_SECOND = 1024 * 1024;
 const BUILD_ROWS = 128;
+/** One step of a build at full speed takes about 10 ms. */
+const IDLE_BUILD_ROWS = 4_096;
+const IDLE_BUILD_BYTES = 2 * 1024 * 1024;

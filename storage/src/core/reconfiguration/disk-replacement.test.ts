@@ -49,18 +49,6 @@ const carriesRows = ({ kind }: Message) => kind === 'refillResponse' || kind ===
 const readDigest = (net: Net, pod: Pod) =>
   net.fromCoordinator(pod, read(net, { key: KEY, want: 'digest' }))[0];
 
-/** Returns a counter of the rows that the store's scans have returned. */
-function rowsReadOf(store: Store): () => number {
-  let rows = 0;
-  const scanWithin = store.scanWithin.bind(store);
-  store.scanWithin = (...args) => {
-    const part = scanWithin(...args);
-    rows += part.entries.length;
-    return part;
-  };
-  return () => rows;
-}
-
 describe('replacing a lost disk (rule 13)', () => {
   // @rule 13
   it('an empty disk joins in one epoch, is refilled, and becomes active in the next', () => {
@@ -152,27 +140,6 @@ describe('replacing a lost disk (rule 13)', () => {
     expect(net.messages('refillRequest').reduce((sum, { rows }) => sum + rows.length, 0)).toBe(0);
     const entries = net.messages('refillResponse').reduce((sum, { entries: page }) => sum + page.length, 0);
     expect(entries).toBe(KEYS.length);
-  });
-
-  it('a refill reads a bounded number of rows per second from each source', () => {
-    const topology = { ...ABC, owners: ABC.owners.slice(0, 1) };
-    const net = readyNet(topology, {}, []);
-    const many = keysOf(12_000);
-    const stores = ['b', 'c'].map((name) => {
-      const store = storeWith(name, topology);
-      fill(store, many);
-      net.start(name, { store, seed: name.charCodeAt(0) });
-      return store;
-    });
-    net.run(20_000);
-    const counts = stores.map(rowsReadOf);
-    const a = startNew(net);
-    while (a.store.count('rows') < 1_000) net.run(1);
-    const before = counts.map((count) => count());
-    net.run(250);
-    counts.forEach((count, i) => expect(count() - (before[i] ?? 0)).toBeLessThanOrEqual(11 * 512));
-    net.run(30_000);
-    expect(a.store.count('rows')).toBe(many.length);
   });
 
   it.each(['a', 'b', 'c'])('a refill resumes where it was after %s restarts', (dies) => {

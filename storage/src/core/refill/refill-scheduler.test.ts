@@ -1,20 +1,38 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Step } from '../effects.ts';
+import { ClientActivity } from '../transfer/client-activity.ts';
 import { RefillScheduler } from './refill-scheduler.ts';
 
 describe('the refill scheduler', () => {
   let scheduler: RefillScheduler;
+  let clients: ClientActivity;
   let step: Step;
   let done: string[];
 
   beforeEach(() => {
-    scheduler = new RefillScheduler(1024 * 1024);
+    clients = new ClientActivity();
+    scheduler = new RefillScheduler({ busy: 1024 * 1024, idle: Number.POSITIVE_INFINITY }, clients);
     step = { now: { monoMs: 10_000, wallMs: 0 }, effects: [] };
     done = [];
   });
 
   const submit = (node: string, label = node) => scheduler.submit(step, node, () => void done.push(label));
-  const runSlice = (lateMs: number) => scheduler.runSlice(step, step.now.monoMs - lateMs);
+  const runIdleSlice = (lateMs: number) => scheduler.runSlice(step, step.now.monoMs - lateMs);
+  const runSlice = (lateMs: number) => {
+    clients.onRequest(step.now.monoMs);
+    runIdleSlice(lateMs);
+  };
+
+  it('an idle node runs refill jobs without a limit, and stops at the first client request', () => {
+    runIdleSlice(100);
+    scheduler.budget.transferred(1e6, 1e9);
+    submit('b');
+    clients.onRequest(step.now.monoMs);
+    submit('c');
+    expect(done).toEqual(['b']);
+    runSlice(0);
+    expect(done).toEqual(['b', 'c']);
+  });
 
   it('refill jobs pause while slices run late, but are not starved indefinitely', () => {
     runSlice(100);

@@ -39,7 +39,7 @@ function refillFrom(rows: readonly Owned[]): {
   const [trees, requesterTrees] = [new Trees(store, VNODES), new Trees(requester, VNODES)];
   for (const each of [trees, requesterTrees]) each.build(1_000);
   const budget = new Budget(BYTES_PER_SECOND);
-  const source = { store, trees, vnodes: VNODES, budget, bytesPerSecond: BYTES_PER_SECOND };
+  const source = { store, trees, vnodes: VNODES, budget };
   const reads = readsOf(store);
   const sent: string[] = [];
   const have = groupByPosition(requester.scan('rows', undefined, 1_000));
@@ -47,7 +47,7 @@ function refillFrom(rows: readonly Owned[]): {
     const positions = have.filter(({ prefix }) => prefix >= first);
     const listed = positions.map(({ prefix, hash }) => ({ offset: prefix - first, hash: shortHash(hash) }));
     const request = { id: 1, vnode: 0, first, end: END, rows: listed, parts: partHashes(requesterTrees, 0) };
-    const pages = refillPages(source, request);
+    const pages = refillPages(source, request, { rows: 512, bytes: 128 * 1024 });
     sent.push(...pages.flatMap(({ entries }) => entries.map(({ key }) => Buffer.from(key).toString('hex'))));
     const [{ reached }] = pages as readonly [(typeof pages)[number]];
     expect(reached).toBeGreaterThan(first);

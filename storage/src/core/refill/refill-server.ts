@@ -14,14 +14,13 @@ import { paginate, partBytes } from '../transfer/state-parts.ts';
 import type { Store } from '../store/store.ts';
 import { type Step, toPeer } from '../effects.ts';
 import type { Pruner } from '../reaping/pruner.ts';
-import type { RefillScheduler } from './refill-scheduler.ts';
+import type { JobSize, RefillScheduler } from './refill-scheduler.ts';
 
 export interface RefillServerOptions {
   readonly name: string;
   readonly store: Store;
   readonly pruner: Pruner;
   readonly scheduler: RefillScheduler;
-  readonly bytesPerSecond: number;
 }
 
 /** Responds to the refill requests of other replicas, once each and within the scheduler's budget. */
@@ -40,15 +39,16 @@ export class RefillServer {
 
   /** Throws {@link DecodeError} before changing anything. */
   onRequest(step: Step, from: string, request: RefillRequest): void {
-    const { name, store, pruner, scheduler, bytesPerSecond } = this.options;
+    const { name, store, pruner, scheduler } = this.options;
     const { ring, trees } = must(this.current, 'only a member serves refills');
     validate(ring, name, from, request);
     // Unpruned rows would bring back what the other owners have reaped. The requester retries.
     if (pruner.isRunning) return;
-    const source = { store, trees, vnodes: ring.vnodes, budget: scheduler.budget, bytesPerSecond };
-    scheduler.submit(step, from, (later) => {
+    const source = { store, trees, vnodes: ring.vnodes, budget: scheduler.budget };
+    scheduler.submit(step, `to ${from}`, (later) => {
       if (!this.answered.add(from, request.id)) return;
-      for (const page of refillPages(source, request)) later.effects.push(toPeer(from, page));
+      const size = scheduler.jobSize(later.now.monoMs);
+      for (const page of refillPages(source, request, size)) later.effects.push(toPeer(from, page));
     });
   }
 }
@@ -67,25 +67,25 @@ interface RefillSource {
   readonly trees: Trees;
   readonly vnodes: number;
   readonly budget: Budget;
-  readonly bytesPerSecond: number;
 }
 
-/** Returns the rows that the requester lacks, from the start of the key range up to a few frames. */
+/** Returns the rows that the requester lacks, from the start of the key range up to about `size`. */
 export function refillPages(
-  { store, trees, vnodes, budget, bytesPerSecond }: RefillSource,
+  { store, trees, vnodes, budget }: RefillSource,
   { id, vnode, first, end, rows, parts }: RefillRequest,
+  size: JobSize,
 ): readonly MessageOf<'refillResponse'>[] {
   const have = new Map(rows.map(({ offset, hash }) => [first + offset, hash]));
   const entries: WireStatePart[] = [];
   let bytes = 0;
   let reached = skipEqual(trees, vnodes, vnode, parts, first);
   if (reached < end) {
-    const range = scanRange(store, reached, end, { entries: ROWS_READ_MAX, bytes: BYTES_READ_MAX });
+    const bytesRead = have.size === 0 ? size.bytes : BYTES_COMPARED_MAX;
+    const range = scanRange(store, reached, end, { entries: size.rows, bytes: bytesRead });
     ({ reached } = range);
-    const bytesMax = Math.min(BYTES_MAX, bytesPerSecond / RESPONSES_PER_SECOND);
     for (const { prefix, hash, entries: stored } of range.positions) {
       budget.read(stored);
-      if (bytes > bytesMax) {
+      if (bytes > size.bytes) {
         reached = prefix;
         break;
       }
@@ -97,7 +97,7 @@ export function refillPages(
     }
     reached = skipEqual(trees, vnodes, vnode, parts, reached);
   }
-  budget.bytes -= bytes;
+  budget.transferred(entries.length, bytes);
   return paginate(entries).map((page) => ({ kind: 'refillResponse', id, reached, ...page }));
 }
 
@@ -125,9 +125,5 @@ function skipEqual(
   }
 }
 
-const BYTES_MAX = 128 * 1024;
-/** A low rate gets small responses, because a response is sent in one burst. */
-const RESPONSES_PER_SECOND = 32;
-const ROWS_READ_MAX = 512;
-/** Larger than a response, because rows that the requester already has are read but not sent. */
-export const BYTES_READ_MAX = 4 * BYTES_MAX;
+/** Rows that the requester already has are read but not sent, so the size of a response does not limit them. */
+export const BYTES_COMPARED_MAX = 512 * 1024;

@@ -14,8 +14,8 @@ import type { Replicas } from '../replica/replicas.ts';
 import { AdaptiveTimeout } from '../transfer/adaptive-timeout.ts';
 import { partBytes } from '../transfer/state-parts.ts';
 import type { Store } from '../store/store.ts';
-import { BYTES_READ_MAX, partHashes } from './refill-server.ts';
-import { type Source, sourcesOf } from './sources.ts';
+import { BYTES_COMPARED_MAX, partHashes } from './refill-server.ts';
+import { sourcesOf } from './sources.ts';
 import type { RefillScheduler } from './refill-scheduler.ts';
 
 /**
@@ -25,25 +25,22 @@ import type { RefillScheduler } from './refill-scheduler.ts';
  * One pass is enough. A source that responds in this epoch refuses writes of earlier epochs, and writes of
  * this epoch are sent to this node too.
  *
- * One request is outstanding at a time, and a response has 100 to 200 kB. A vnode that already has local rows
- * is first compared by the hashes of its children, because the second source usually has only what the first
- * one sent. Progress is therefore not stored: after a restart, the comparison skips what has arrived.
+ * Several owners are asked at once, so that they read while this node writes. Each has one request outstanding,
+ * and no two work on the same vnode, or both would send its rows. A vnode that already has local rows is first
+ * compared by the hashes of its children, because the second source usually has only what the first one sent.
+ * Progress is therefore not stored: after a restart, the comparison skips what has arrived.
  */
 export class Refill {
   private readonly store: Store;
   private readonly replicas: Replicas;
-  private readonly name: string;
   private readonly trees: Trees;
   private readonly scheduler: RefillScheduler;
-  private readonly remaining: PendingSource[];
+  /** The owners that still have something to send, in the order in which they get a turn. */
+  private readonly streams = new Map<string, Stream>();
   private readonly total: number;
+  private left: number;
   private bytes = 0;
-  private open: OpenRequest | undefined;
-  /** The next request is waiting for budget. */
-  private isWaiting = false;
   private lastId: number;
-  /** The response timeout of each source. */
-  private readonly timeouts = new Map<string, AdaptiveTimeout>();
 
   constructor(
     options: {
@@ -59,63 +56,72 @@ export class Refill {
     firstId: number,
   ) {
     this.store = options.store;
-    this.name = options.name;
     this.trees = options.trees;
     this.scheduler = options.scheduler;
     this.replicas = replicas;
-    this.remaining = sourcesOf(ring, options.name, options.fromAll).map((source) => {
-      const [first, end] = prefixesOf(wholeVnode(source.vnode), ring.vnodes);
-      return { ...source, first, end, isCompared: false };
-    });
-    this.total = this.remaining.length;
+    const sources = sourcesOf(ring, options.name, options.fromAll);
+    for (const { owner, vnode } of sources) {
+      const [first, end] = prefixesOf(wholeVnode(vnode), ring.vnodes);
+      const stream = this.streams.get(owner) ?? newStream(owner);
+      stream.remaining.push({ vnode, first, end, isCompared: false });
+      this.streams.set(owner, stream);
+    }
+    this.total = this.left = sources.length;
     this.lastId = firstId;
   }
 
   get isDone(): boolean {
-    return this.remaining.length === 0;
+    return this.left === 0;
   }
 
   /** Progress for status reports. */
   get progress(): Filling {
-    return { left: this.remaining.length, total: this.total, bytes: this.bytes };
+    return { left: this.left, total: this.total, bytes: this.bytes };
   }
 
-  /** Runs once a second: sends the first request, and retries after a timeout. */
+  /** Runs once a second: sends the first requests, and retries after a timeout. */
   tick(step: Step, isAlive: (name: string) => boolean): void {
-    if (this.isWaiting || this.store.readOnly) return;
-    const silent = this.open === undefined ? undefined : this.remaining[0]?.owner;
-    if (this.open !== undefined && silent !== undefined) {
-      const timeouts = this.timeoutOf(silent);
-      if (step.now.monoMs - this.open.lastActiveMs < timeouts.ms) return;
-      timeouts.onTimeout(this.open.id);
+    if (this.store.readOnly) return;
+    for (const stream of Array.from(this.streams.values())) {
+      const { owner, open, timeout } = stream;
+      stream.isAlive = isAlive(owner);
+      if (open === undefined || step.now.monoMs - open.lastActiveMs < timeout.ms) continue;
+      timeout.onTimeout(open.id);
+      stream.open = stream.current = undefined;
+      // Move an unresponsive owner to the back, so that the others can take its turn and its vnode.
+      this.streams.delete(owner);
+      this.streams.set(owner, stream);
     }
-    // Move an unresponsive source to the back, so that it does not delay the others.
-    if (silent !== undefined)
-      this.remaining.sort((a, b) => Number(a.owner === silent) - Number(b.owner === silent));
-    this.open = undefined;
-    // Skip sources that are down.
-    const next = this.remaining.findIndex(({ owner }) => isAlive(owner));
-    if (next < 0) return;
-    this.remaining.unshift(...this.remaining.splice(next, 1));
-    this.requestNext(step);
+    this.startStreams(step);
   }
 
-  private requestNext(step: Step): void {
-    this.isWaiting = true;
-    this.scheduler.submit(step, this.name, (later) => {
-      this.isWaiting = false;
-      const [source] = this.remaining;
-      if (source !== undefined) this.request(later, source);
-    });
+  /** Gives a vnode to live owners that have none, up to {@link STREAMS_MAX}. */
+  private startStreams(step: Step): void {
+    const streams = [...this.streams.values()];
+    const taken = new Set(streams.flatMap(({ current }) => current?.vnode ?? []));
+    for (const stream of streams) {
+      if (taken.size >= STREAMS_MAX) return;
+      if (stream.current !== undefined || !stream.isAlive) continue;
+      const source = stream.remaining.find(({ vnode }) => !taken.has(vnode));
+      if (source === undefined) continue;
+      taken.add(source.vnode);
+      stream.current = source;
+      this.requestNext(step, stream, source);
+    }
+  }
+
+  private requestNext(step: Step, stream: Stream, source: PendingSource): void {
+    this.scheduler.submit(step, `from ${stream.owner}`, (later) => this.request(later, stream, source));
   }
 
   /** Merges one page of a response. Throws {@link DecodeError} before changing anything. */
   onResponse(step: Step, from: string, boot: string, message: MessageOf<'refillResponse'>): void {
     const { id, page, pages, reached, entries } = message;
-    const { open } = this;
-    const [source] = this.remaining;
-    if (open?.id !== id || source?.owner !== from) {
-      this.timeouts.get(from)?.onLateResponse(id);
+    const stream = this.streams.get(from);
+    if (stream === undefined) return;
+    const { open, current: source } = stream;
+    if (open?.id !== id || source === undefined) {
+      stream.timeout.onLateResponse(id);
       return;
     }
     if (this.store.readOnly) return;
@@ -131,40 +137,61 @@ export class Refill {
     // Restart the timeout on every page, because a large row can take longer than one timeout.
     open.lastActiveMs = step.now.monoMs;
     const bytes = entries.reduce((sum, entry) => sum + partBytes(entry), 0);
-    this.scheduler.budget.bytes -= bytes;
+    this.scheduler.budget.transferred(entries.length, bytes);
     this.bytes += bytes;
     if (!isComplete) return;
-    this.open = undefined;
-    this.timeouts.get(from)?.onResponse();
+    stream.open = undefined;
+    stream.timeout.onResponse();
     source.first = reached;
     source.isCompared = true;
-    if (reached >= source.end) this.remaining.shift();
-    if (!this.isDone) this.requestNext(step);
+    if (reached >= source.end) this.finish(step, stream, source);
+    else this.requestNext(step, stream, source);
   }
 
-  private timeoutOf(owner: string): AdaptiveTimeout {
-    const timeouts = this.timeouts.get(owner) ?? new AdaptiveTimeout(TIMEOUT_MS, TIMEOUT_MS_MAX);
-    this.timeouts.set(owner, timeouts);
-    return timeouts;
+  private finish(step: Step, stream: Stream, source: PendingSource): void {
+    this.left--;
+    stream.current = undefined;
+    stream.remaining.splice(stream.remaining.indexOf(source), 1);
+    if (stream.remaining.length === 0) this.streams.delete(stream.owner);
+    this.startStreams(step);
   }
 
-  private request(step: Step, source: PendingSource): void {
+  private request(step: Step, stream: Stream, source: PendingSource): void {
     const { vnode, first } = source;
     const parts = partHashes(this.trees, vnode);
     const isListed = source.isCompared || parts.every((hash) => hash === EMPTY_SHORT_HASH);
-    const limits = { entries: ROWS_COMPARED_MAX, bytes: BYTES_READ_MAX };
+    const entries = Math.min(ROWS_COMPARED_MAX, this.scheduler.jobSize(step.now.monoMs).rows);
+    const limits = { entries, bytes: BYTES_COMPARED_MAX };
     const { positions, reached: end } = isListed
       ? scanRange(this.store, first, source.end, limits)
       : { positions: [], reached: first };
     for (const position of positions) this.scheduler.budget.read(position.entries);
     const id = ++this.lastId;
-    this.open = { id, first, end, lastActiveMs: step.now.monoMs, pages: new PageAssembler() };
+    stream.open = { id, first, end, lastActiveMs: step.now.monoMs, pages: new PageAssembler() };
     const rows = positions.map(({ prefix, hash }) => ({ offset: prefix - first, hash: shortHash(hash) }));
-    step.effects.push(toPeer(source.owner, { kind: 'refillRequest', id, vnode, first, end, rows, parts }));
+    step.effects.push(toPeer(stream.owner, { kind: 'refillRequest', id, vnode, first, end, rows, parts }));
   }
 }
 
-interface PendingSource extends Source {
+/** What is fetched from one owner. */
+interface Stream {
+  readonly owner: string;
+  readonly remaining: PendingSource[];
+  readonly timeout: AdaptiveTimeout;
+  /** As of the last tick. */
+  isAlive: boolean;
+  /** The remaining source that is being fetched. Its next request is either open or waiting for budget. */
+  current: PendingSource | undefined;
+  open: OpenRequest | undefined;
+}
+
+function newStream(owner: string): Stream {
+  const timeout = new AdaptiveTimeout(TIMEOUT_MS, TIMEOUT_MS_MAX);
+  return { owner, remaining: [], timeout, isAlive: false, current: undefined, open: undefined };
+}
+
+interface PendingSource {
+  readonly vnode: number;
   /** The next position to fetch. */
   first: number;
   readonly end: number;
@@ -181,5 +208,7 @@ interface OpenRequest {
   readonly pages: PageAssembler;
 }
 
+/** Enough to keep the receiver busy. More would only queue responses in its memory. */
+const STREAMS_MAX = 3;
 const TIMEOUT_MS = 3_000;
 const TIMEOUT_MS_MAX = 48_000;

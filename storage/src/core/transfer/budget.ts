@@ -18,7 +18,8 @@ export class Budget {
 
   /** Starts the slice that was due at `dueMs`. */
   begin(nowMs: number, dueMs: number): void {
-    this.rows = 0;
+    // Carry over an overdraft, but not one that would stop all work for long.
+    this.rows = Math.min(0, Math.max(this.rows, -OVERDRAFT_ROWS_MAX));
     let slices = 1;
     if (nowMs - dueMs > LATE_MS) {
       const starvedMs = nowMs - (this.lateSinceMs ??= dueMs);
@@ -30,8 +31,24 @@ export class Budget {
     } else {
       this.lateSinceMs = undefined;
     }
-    this.rows = slices * ROWS_PER_SLICE;
-    const bytes = (slices * this.bytesPerSecond * SLICE_MS) / 1000;
+    this.rows += slices * ROWS_PER_SLICE;
+    this.grantBytes(slices * SLICE_MS, this.bytesPerSecond);
+  }
+
+  /** Starts a slice on a node that serves no clients. Only its own work can have made the slice late. */
+  beginIdle(nowMs: number, dueMs: number, bytesPerSecond: number): void {
+    this.lateSinceMs = undefined;
+    this.rows = Number.POSITIVE_INFINITY;
+    this.grantBytes(SLICE_MS + Math.min(nowMs - dueMs, SLICE_MS), bytesPerSecond);
+  }
+
+  /** Takes back the rest of the slice. */
+  revoke(): void {
+    this.rows = 0;
+  }
+
+  private grantBytes(forMs: number, bytesPerSecond: number): void {
+    const bytes = (forMs * bytesPerSecond) / 1000;
     // Carry over any overdraft from a large state.
     this.bytes = Math.min(bytes, this.bytes + bytes);
   }
@@ -39,6 +56,12 @@ export class Budget {
   /** Charges rows that were read. */
   read(entries: readonly Entry[]): void {
     this.rows -= entries.length + valueBytes(entries) / BYTES_PER_ROW;
+  }
+
+  /** Charges rows that were sent or received, and their bytes. */
+  transferred(rows: number, bytes: number): void {
+    this.rows -= rows * TRANSFER_COST;
+    this.bytes -= bytes;
   }
 
   get isSpent(): boolean {
@@ -50,5 +73,8 @@ export const SLICE_MS = 25;
 /** At 5 µs a row, a tenth of a slice. Reading and verifying `BYTES_PER_ROW` costs as much as one row. */
 const ROWS_PER_SLICE = 512;
 const BYTES_PER_ROW = 8 * 1024;
+/** Encoding or storing a row costs as much as reading this many. */
+const TRANSFER_COST = 3;
+const OVERDRAFT_ROWS_MAX = 4 * ROWS_PER_SLICE;
 const LATE_MS = 20;
 const STARVED_MS = 1_000;

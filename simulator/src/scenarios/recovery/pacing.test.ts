@@ -1,0 +1,116 @@
+// Refills and tree builds run at full speed on a node that serves no clients, and in small steps on one that
+// does. Work takes no virtual time, so these scenarios show the pace that a node allows itself.
+
+import { must } from '@circlet/shared/assert.ts';
+import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
+import type { RepairOptions } from '@circlet/storage/core/anti-entropy/anti-entropy.ts';
+import { encodeRow } from '@circlet/storage/core/store/row.ts';
+import { describe, expect, it } from 'vitest';
+import { keyNamed, Story } from '../story.ts';
+
+const ROWS = 12_000;
+const DEFAULTS: RepairOptions = {
+  everyMs: 5_000,
+  bytesPerSecond: 8 * 1024 * 1024,
+  idleRefillBytesPerSecond: Number.POSITIVE_INFINITY,
+  scrubRowsPerSecond: 1,
+};
+
+/** Three nodes that hold the same `ROWS` rows. */
+function filled(repair = DEFAULTS): Story {
+  const story = new Story({ seed: 1, storage: 3, vnodes: 8, repair });
+  const { world } = story;
+  story.written(story.put('p', 'v'.repeat(256), { w: 3 }));
+  const value = encodeRow(must(story.row(story.B), 'the row is written'));
+  const keys = Array.from({ length: ROWS - 1 }, (_, i) => keyNamed(`k${i}`));
+  for (const node of story.owners) {
+    const store = world.store(node);
+    store.begin();
+    for (const key of keys) store.put('rows', { prefix: prefixOf(positionOf(key)), key }, value);
+    store.commit();
+    // The trees lack these rows until a crash has them rebuilt.
+    world.crash(node);
+  }
+  for (const node of story.owners) world.start(node);
+  world.run(5_000);
+  return story;
+}
+
+/** Runs until a condition holds, beside a client that writes to all nodes or beside none. Returns how long. */
+function runUntil(story: Story, clients: 'busy' | 'idle', holds: () => boolean): number {
+  const { world } = story;
+  const beganMs = world.nowMs;
+  while (!holds()) {
+    if (clients === 'busy') story.put('p', 'v', { key: keyNamed(`at ${world.nowMs}`) });
+    world.until(holds, 100);
+    if (world.nowMs - beganMs > 60_000) throw new Error('the condition never held');
+  }
+  return world.nowMs - beganMs;
+}
+
+/** Wipes A, and returns once its refill has brought the first rows. */
+function beginRefill(story: Story, clients: 'busy' | 'idle') {
+  const { world, A } = story;
+  const responses = world.tap({ to: A, kind: 'refillResponse' }, 'watch');
+  world.crash(A);
+  world.wipe(A);
+  world.start(A);
+  runUntil(story, clients, () => responses.seen > 0);
+  const pages = () =>
+    responses.frames.flatMap(({ messages }) =>
+      messages.flatMap((message) => (message.kind === 'refillResponse' ? message.entries.length : [])),
+    );
+  const rows = () => pages().reduce((sum, length) => sum + length, 0);
+  return { pages, rows, isDone: () => world.store(A).count('rows') >= ROWS };
+}
+
+describe('the pace of a refill', () => {
+  it('an idle cluster refills a node without pauses, and sends each row once', () => {
+    const story = filled();
+    const refill = beginRefill(story, 'idle');
+    expect(runUntil(story, 'idle', refill.isDone)).toBeLessThan(100);
+    runUntil(story, 'idle', () => story.world.memberState(story.A) === 'active');
+    expect(refill.rows()).toBe(ROWS);
+  });
+
+  it('beside clients, a refill has small responses and a bounded rate, and speeds up when they leave', () => {
+    const story = filled();
+    const refill = beginRefill(story, 'busy');
+    expect(runUntil(story, 'busy', () => refill.rows() >= 2_000)).toBeGreaterThan(250);
+    expect(Math.max(...refill.pages())).toBeLessThanOrEqual(100);
+    runUntil(story, 'idle', refill.isDone);
+    expect(Math.max(...refill.pages())).toBeGreaterThan(500);
+  });
+
+  it('a refill of an idle cluster keeps to a rate that the operator has set', () => {
+    const story = filled({ ...DEFAULTS, bytesPerSecond: 1_000_000, idleRefillBytesPerSecond: undefined });
+    const refill = beginRefill(story, 'idle');
+    const seconds = runUntil(story, 'idle', refill.isDone) / 1000;
+    const rate = story.world.node(story.A).report.filling.bytes / seconds;
+    expect(rate).toBeGreaterThan(900_000);
+    expect(rate).toBeLessThan(1_050_000);
+  });
+
+  it('a silent owner does not keep a refill from fetching every vnode from another', () => {
+    const story = filled();
+    story.world.tap({ from: story.B, kind: 'refillResponse' }, 'drop');
+    const refill = beginRefill(story, 'idle');
+    expect(runUntil(story, 'idle', refill.isDone)).toBeLessThan(5_000);
+    expect(story.world.memberState(story.A)).toBe('refilling');
+  });
+});
+
+describe('the pace of a tree build', () => {
+  it('after a crash, an idle node builds its trees without pauses, and a busy one in slices', () => {
+    const story = filled();
+    const { world, A } = story;
+    const buildMs = (clients: 'busy' | 'idle') => {
+      const builds = world.logCount('trees_built');
+      world.crash(A);
+      world.start(A);
+      return runUntil(story, clients, () => world.logCount('trees_built') > builds);
+    };
+    const idleMs = buildMs('idle');
+    expect(buildMs('busy') - idleMs).toBeGreaterThan(400);
+  });
+});
