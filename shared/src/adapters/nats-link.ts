@@ -3,6 +3,7 @@ import { errors, type NatsConnection, type Status, type Subscription } from '@na
 import type { TransportListener } from '../host/ports.ts';
 import { channelOf, listenSubjects, undeliveredPrefix } from '../protocol/subjects.ts';
 import type { Dialled, NatsOptions } from './nats-dial.ts';
+import { FrameSocket, socketOf } from './nats-socket.ts';
 
 /** Why a process should switch servers although its connection is still open. */
 export type Trouble = 'lame_duck' | 'stalled';
@@ -39,6 +40,8 @@ export class Link {
   /** The other servers of the NATS cluster, as this server last advertised them. */
   others: readonly string[];
   private readonly connection: NatsConnection;
+  /** Undefined if the connection was already lost. */
+  private readonly frames: FrameSocket | undefined;
   private readonly listener: LinkListener;
   private readonly undelivered: string;
   private readonly subscriptions: readonly Subscription[];
@@ -61,6 +64,10 @@ export class Link {
     this.prober = setInterval(() => this.probe(), PROBE_MS).unref();
     void connection.closed().then(() => this.close());
     // The first connection may be lost before the host starts listening.
+    const socket = socketOf(connection);
+    const failed = ({ message }: Error) =>
+      options.log?.({ level: 'warn', event: 'nats_unreachable', fields: { reason: message } });
+    this.frames = socket && new FrameSocket(socket, failed);
     this.subscriptions = connection.isClosed() ? [] : this.subscribe(options);
     if (!connection.isClosed()) void this.watch();
   }
@@ -79,7 +86,7 @@ export class Link {
   }
 
   publish(subject: string, frame: Uint8Array, token: number): void {
-    this.connection.publish(subject, frame, { reply: `${this.undelivered}${token}` });
+    this.frames?.publish(subject, `${this.undelivered}${token}`, frame);
   }
 
   /** Unsubscribes. Frames that have already arrived are still delivered. */
@@ -92,6 +99,7 @@ export class Link {
 
   /** Flushes queued frames and delivers those that have arrived, then disconnects. */
   async leave(): Promise<void> {
+    this.frames?.flush();
     if (!this.isLost) await this.withLeaveTimeout(this.connection.drain());
     await this.close();
   }
@@ -121,13 +129,15 @@ export class Link {
     });
     return listenSubjects(cluster, role, name).map((subject) => {
       const channel = channelOf(subject);
-      return connection.subscribe(subject, {
+      const subscription = connection.subscribe(subject, {
         callback: (error, message) => {
           // The frame header names the sender; a reply subject chosen by a peer is never used.
           if (error === null) listener.frame(message.data, channel);
           else this.subscriptionFailed(error);
         },
       });
+      this.frames?.divert(subscription.getID(), (frame) => listener.frame(frame, channel));
+      return subscription;
     });
   }
 
@@ -159,7 +169,7 @@ export class Link {
       void this.close();
       return;
     }
-    const { inMsgs } = this.connection.stats();
+    const inMsgs = this.connection.stats().inMsgs + (this.frames?.received ?? 0);
     this.silentProbes = inMsgs === this.received ? this.silentProbes + 1 : 0;
     this.received = inMsgs;
     if (this.silentProbes > 0 && !this.isPinging) void this.ping();

@@ -57,6 +57,7 @@ const ALARM_AGAIN_MS = 60_000;
 class FailoverTransport implements NatsTransport {
   /** A server with a smaller `max_payload` is not used. */
   readonly payloadBytesMax = PAYLOAD_BYTES_MAX;
+  readonly copiesFrames = true;
   readonly reached: Promise<void>;
   private readonly options: NatsOptions;
   /** Resolves to undefined if the process was refused, or the transport was closed first. */

@@ -119,7 +119,8 @@ export class Writer {
     this.length = end;
   }
 
-  private reserve(bytes: number): void {
+  /** Makes room for this many more bytes. */
+  reserve(bytes: number): void {
     if (this.length + bytes > this.buffer.length) this.grow(this.length + bytes);
   }
 

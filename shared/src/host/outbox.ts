@@ -56,7 +56,7 @@ export class Outbox {
 
   /** Queues a message. `ahead`, if given, goes directly before it in the same frame. */
   add(to: Address, message: Message, ahead?: Message): void {
-    let pending = this.open.find((other) => isSame(other.to, to));
+    let pending = this.openTo(to);
     if (pending === undefined) {
       pending = this.begin(to, this.spare.pop() ?? new FrameBuilder());
       this.open.push(pending);
@@ -75,6 +75,7 @@ export class Outbox {
   }
 
   flush(): void {
+    if (this.open.length === 0) return;
     for (const pending of this.open) {
       this.dispatch(pending);
       this.spare.push(pending.builder);
@@ -92,6 +93,11 @@ export class Outbox {
   sent(number: number): SentFrame | undefined {
     const entry = this.recent[number % RECENT_FRAMES];
     return entry?.number === number ? entry : undefined;
+  }
+
+  private openTo(to: Address): OpenFrame | undefined {
+    for (const pending of this.open) if (isSame(pending.to, to)) return pending;
+    return undefined;
   }
 
   private begin(to: Address, builder: FrameBuilder): OpenFrame {
@@ -112,7 +118,8 @@ export class Outbox {
   private dispatch({ number, to, builder, ids }: OpenFrame): void {
     if (builder.isEmpty) return;
     this.recent[number % RECENT_FRAMES] = { number, to, ids };
-    this.transport.send(subjectOf(this.identity.cluster, this.identity.role, to), builder.finish(), number);
+    const frame = this.transport.copiesFrames === true ? builder.view() : builder.finish();
+    this.transport.send(subjectOf(this.identity.cluster, this.identity.role, to), frame, number);
   }
 }
 

@@ -28,6 +28,8 @@ export interface Transport {
   readonly payloadBytesMax: number;
   /** Used for error messages and health checks; machines rely on `connected` alone. */
   readonly fault?: BusFault | undefined;
+  /** Set if `send` is done with the frame when it returns, so that the sender may reuse the memory. */
+  readonly copiesFrames?: boolean;
   listen(listener: TransportListener): void;
   /** `token` comes back through `undelivered` if the bus finds no subscriber. */
   send(subject: string, frame: Uint8Array, token: number): void;

@@ -101,6 +101,11 @@ export class FrameBuilder {
   finish(): Uint8Array {
     return this.writer.finish();
   }
+
+  /** Returns the frame without a copy. It is valid until the next `begin`. */
+  view(): Uint8Array {
+    return this.writer.view();
+  }
 }
 
 /**
