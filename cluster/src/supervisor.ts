@@ -212,8 +212,13 @@ export class Supervisor {
     }
   }
 
+  /** The founders and the pods that were added. */
+  get storage(): readonly StoragePlan[] {
+    return [...this.layout.storage, ...this.added];
+  }
+
   private get storageNames(): readonly string[] {
-    return [...this.layout.storage, ...this.added].map(({ name }) => name);
+    return this.storage.map(({ name }) => name);
   }
 
   /**

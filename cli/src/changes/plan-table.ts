@@ -6,9 +6,9 @@ import { type Column, formatTable } from '../output/table.ts';
 /** Formats the plan of a topology change, with an estimate of its duration. */
 
 /**
- * Measured with the default configuration. A node fetches at 8 MiB/s, then compares the data with the other
- * owners, and compares it again after reads switch to it. Each pass costs a request per vnode, even an empty
- * one.
+ * For a cluster with the default configuration that serves clients; an idle one is faster. A node fetches at up
+ * to 8 MiB/s, then compares the data with the other owners, and compares it again after reads switch to it. Each
+ * pass costs a request per vnode, even an empty one.
  */
 const BYTES_PER_SECOND = 5 * 1024 * 1024;
 const SECONDS_PER_VNODE = 0.025;
