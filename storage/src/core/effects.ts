@@ -11,6 +11,8 @@ export type StorageTimer =
   | { readonly kind: 'repair' | 'refill'; readonly dueMs: number }
   /** The next rows of a tree build that runs at full speed. */
   | { readonly kind: 'build' }
+  /** The next deletions of rows that have moved away. */
+  | { readonly kind: 'cleanup' }
   | { readonly kind: 'readiness' };
 
 export type StorageEvent =

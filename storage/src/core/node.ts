@@ -175,6 +175,9 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
       case 'repair':
         antiEntropy.runSlice(this, timer.dueMs);
         break;
+      case 'cleanup':
+        if (!this.components.splitBrain.isConflicted) this.components.reconfiguration?.continueCleanup();
+        break;
       case 'build':
         antiEntropy.buildWhileIdle(this);
         break;

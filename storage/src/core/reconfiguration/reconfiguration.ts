@@ -97,6 +97,10 @@ export class Reconfiguration {
     return automatic === undefined ? proposer.tick(step) : proposer.propose(step, automatic);
   }
 
+  continueCleanup(): void {
+    if (this.cleanup instanceof RangeCleanup) this.cleanup.runSlice();
+  }
+
   onMoveReport(step: Step, from: string, isReady: boolean): void {
     this.move.onReport(from, isReady, step.now.monoMs);
   }

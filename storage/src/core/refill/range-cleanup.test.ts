@@ -5,6 +5,7 @@ import { readyNet, storeWith } from '../../../testing/pods.ts';
 import { ownersOf, ringOf, topologyOf } from '../../../testing/ring.ts';
 
 const NAMES = ['a', 'b', 'c', 'd'];
+const RING = ringOf(NAMES);
 const KEYS = keysOf(240);
 
 describe('range cleanup', () => {
@@ -19,5 +20,22 @@ describe('range cleanup', () => {
     expect(isKept.length).toBeLessThan(KEYS.length - 30);
     expect(KEYS.filter((key) => store.get('rows', locate(key)).kind === 'found')).toEqual(isKept);
     expect(reads.mostInATransaction).toBeLessThan(8_000_000);
+  });
+
+  it('a member drops at most a hundred rows at a time, and over a thousand a second', () => {
+    const net = readyNet(topologyOf(NAMES), {}, []);
+    const store = storeWith('a', topologyOf(NAMES));
+    const foreign = keysOf(6_000).filter((key) => !ownersOf(RING, key).includes('a'));
+    fill(store, foreign);
+    net.start('a', { store, repair: { ...REPAIR, everyMs: 1e9 } });
+    const drops: number[] = [];
+    while (store.count('rows') > 0 && drops.length < 300) {
+      const before = store.count('rows');
+      net.run(10);
+      drops.push(before - store.count('rows'));
+    }
+    expect(foreign.length).toBeGreaterThan(1_000);
+    expect(store.count('rows')).toBe(0);
+    expect(Math.max(...drops)).toBeLessThanOrEqual(100);
   });
 });

@@ -1,4 +1,5 @@
 import type { Ring } from '@circlet/shared/ring/topology.ts';
+import { after, type Step } from '../effects.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import type { Store } from '../store/store.ts';
 import { ThrottledScan } from './throttled-scan.ts';
@@ -20,8 +21,18 @@ export class RangeCleanup {
     this.scan = new ThrottledScan(store, ring, (vnode) => ring.slotOf(vnode, name) < 0);
   }
 
-  /** Runs once a second. */
-  tick(): void {
-    if (!this.store.readOnly) this.scan.runSlice((entries) => this.replicas.drop(entries));
+  /** Runs once a second, and spreads that second's deletions over it so that requests wait little. */
+  tick(step: Step): void {
+    this.runSlice();
+    if (this.scan.isDone || this.store.readOnly) return;
+    for (let slice = 1; slice < SLICES_PER_SECOND; slice++)
+      step.effects.push(after((slice * 1000) / SLICES_PER_SECOND, { kind: 'cleanup' }));
+  }
+
+  runSlice(): void {
+    if (!this.store.readOnly)
+      this.scan.runSlice((entries) => this.replicas.drop(entries), 1 / SLICES_PER_SECOND);
   }
 }
+
+const SLICES_PER_SECOND = 20;

@@ -27,8 +27,8 @@ export class ThrottledScan {
   }
 
   /**
-   * Scans the next slice; call it once a second. Pass a `share` below 1 if `visit` costs more than a
-   * deletion.
+   * Scans the next slice, which is `share` of one second's work. Let the shares of a second add up to less than
+   * 1 if `visit` costs more than a deletion.
    */
   runSlice(visit: (entries: readonly Entry[], vnode: number) => void, share = 1): void {
     const [rowsMax, bytesMax] = [ROWS_PER_SLICE * share, BYTES_PER_SLICE * share];
