@@ -5,7 +5,7 @@ import type { Message, MessageOf } from '../src/protocol/message.ts';
 import { NO_TOPOLOGY } from '../src/ring/topology.ts';
 import { Host, type HostEffect, type HostEvent, type HostOptions } from '../src/host/host.ts';
 import type { Identity } from '../src/host/outbox.ts';
-import type { TransportListener } from '../src/host/ports.ts';
+import type { PendingSync, TransportListener } from '../src/host/ports.ts';
 
 /** The events of the scripted machine. */
 export type Event = HostEvent<string> | { readonly kind: 'asked'; readonly id: number };
@@ -48,6 +48,8 @@ export class Rig {
   script: (event: Event, machine: Scripted, now: Now) => readonly Effect[] = () => [];
   /** Called on each commit; throw from it to make the commit fail. */
   commits: () => void = () => undefined;
+  /** The sync that the next commit leaves to the host, if the host allows that. */
+  nextSync: PendingSync | undefined;
   isFatal: (error: unknown) => boolean = () => false;
   readonly host: Host<Event, string, string>;
   readonly boots: string[] = [];
@@ -83,9 +85,12 @@ export class Rig {
       },
       transaction: {
         begin: () => this.log.push('begin'),
-        commit: () => {
+        commit: (_events, mayDefer) => {
           this.commits();
           this.log.push('commit');
+          const sync = mayDefer ? this.nextSync : undefined;
+          this.nextSync = undefined;
+          return sync;
         },
         rollback: () => this.log.push('rollback'),
       },

@@ -7,7 +7,7 @@ import { systemClock, systemScheduler } from '@circlet/shared/adapters/system-cl
 import type { Secrets } from '@circlet/shared/adapters/secrets.ts';
 import { AMOUNTS, DURATIONS, Histogram } from '@circlet/shared/histogram.ts';
 import { Host } from '@circlet/shared/host/host.ts';
-import type { Transport } from '@circlet/shared/host/ports.ts';
+import type { PendingSync, Transport } from '@circlet/shared/host/ports.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { FoundingConfig } from '@circlet/shared/ring/founding.ts';
 import { clusterMarkOf } from './backup/manifest.ts';
@@ -15,6 +15,7 @@ import { PodBackups, type PodBackupsOptions } from './backup/pod-backups.ts';
 import type { RepairOptions } from './core/anti-entropy/anti-entropy.ts';
 import type { StorageEvent, StorageTimer } from './core/effects.ts';
 import { StorageNode } from './core/node.ts';
+import { Overtaking } from './core/replica/overtaking.ts';
 import type { Engine, OpenEngine } from './engines/engine.ts';
 import { nodeMetrics } from './telemetry/metrics.ts';
 import { ReplicaTraces } from './telemetry/replica-traces.ts';
@@ -118,7 +119,7 @@ export class StoragePod {
       scheduler: systemScheduler(),
       transaction: {
         begin: () => store.begin(),
-        commit: (events) => this.commit(events),
+        commit: (events, mayDefer) => this.commit(events, mayDefer),
         rollback: () => store.rollback(),
       },
       respond: () => undefined,
@@ -184,13 +185,33 @@ export class StoragePod {
    * Commits the store. Groups that only read are left out of the metrics, since they do not wait for the
    * disk.
    */
-  private commit(events: number): void {
-    const { engine, commits } = this;
-    const { isWriting } = engine;
+  private commit(events: number, mayDefer: boolean): PendingSync | undefined {
+    const { engine } = this;
+    if (!engine.isWriting) {
+      engine.store.commit();
+      return undefined;
+    }
     const beganMs = performance.now();
-    engine.store.commit();
-    if (!isWriting) return;
-    commits.durations.add((performance.now() - beganMs) / 1000);
-    commits.events.add(events);
+    if (!mayDefer) engine.store.commit();
+    const unsynced = mayDefer ? engine.commitWithoutWaiting() : undefined;
+    if (unsynced === undefined) {
+      this.recordCommit(beganMs, events);
+      return undefined;
+    }
+    const overtaking = new Overtaking(unsynced.prefixes);
+    return {
+      start: (done) =>
+        unsynced.syncInBackground((error) => {
+          this.recordCommit(beganMs, events);
+          done(error);
+        }),
+      finish: () => unsynced.sync(),
+      mayOvertake: (message) => overtaking.allows(message),
+    };
+  }
+
+  private recordCommit(beganMs: number, events: number): void {
+    this.commits.durations.add((performance.now() - beganMs) / 1000);
+    this.commits.events.add(events);
   }
 }

@@ -4,9 +4,10 @@ import { addressOf, type FrameHeader, readHeader, readMessages } from '../protoc
 import { publicNameOf } from '../protocol/public-names.ts';
 import { isReplicaRequest, type Message, type ReplicaRequest } from '../protocol/message.ts';
 import { type Channel, mayPublishOn } from '../protocol/subjects.ts';
-import type { HostObserver } from './observer.ts';
+import { HeldGroup } from './held-group.ts';
+import type { CommitGroup, HostObserver } from './observer.ts';
 import { type Identity, Outbox } from './outbox.ts';
-import type { Clock, Scheduler, Transaction, Transport } from './ports.ts';
+import type { Clock, PendingSync, Scheduler, Transaction, Transport } from './ports.ts';
 import { ReplayWindow } from './replay-window.ts';
 import { TimerQueue } from './timer-queue.ts';
 import { Traffic } from './traffic.ts';
@@ -19,6 +20,9 @@ import { Traffic } from './traffic.ts';
  *
  * A commit group is whatever arrived since the previous one. The host never waits for more, so it gets group
  * commit under load and adds no delay when idle.
+ *
+ * On a slow disk the commit returns before its sync. The host then holds the group's effects until the sync
+ * ends, and meanwhile handles only the messages that may overtake it (`held-group.ts`).
  */
 
 /** Events that every pod's machine understands besides its own. */
@@ -104,6 +108,7 @@ export class Host<Event, Timer, Answer> {
   private inboxBytes = 0;
   /** Whether the last commit group ran out of time before it ran out of events. */
   private isBehind = false;
+  private held: HeldGroup | undefined;
   private readonly replayWindow = new ReplayWindow();
   private readonly timers = new TimerQueue<Timer>();
   private alarmAtMs = Number.POSITIVE_INFINITY;
@@ -144,7 +149,10 @@ export class Host<Event, Timer, Answer> {
   /** Handles the events already queued and ignores any that arrive later. */
   stop(): void {
     this.deliver({ kind: 'stop' });
-    while (this.inbox.length > 0 && !this.stopped) this.runGroup();
+    while (!this.stopped && (this.held !== undefined || this.inbox.length > 0)) {
+      if (this.held === undefined) this.runGroup();
+      else this.finishSync(this.held);
+    }
     this.stopped = true;
   }
 
@@ -223,9 +231,15 @@ export class Host<Event, Timer, Answer> {
     this.groupScheduled = true;
     this.options.scheduler.defer(() => {
       this.groupScheduled = false;
-      if (!this.stopped) this.runGroup();
-      if (this.inbox.length > 0) this.wake();
+      this.work();
     });
+  }
+
+  private work(): void {
+    if (this.stopped) return;
+    if (this.held === undefined) this.runGroup();
+    else this.overtake(this.held);
+    if (this.inbox.length > (this.held?.waiting ?? 0)) this.wake();
   }
 
   private runGroup(): void {
@@ -233,35 +247,89 @@ export class Host<Event, Timer, Answer> {
     for (let timer = this.timers.pop(now.monoMs); timer !== undefined; timer = this.timers.pop(now.monoMs)) {
       this.inbox.push({ kind: 'timer', timer });
     }
-    let events: readonly (Event | HostEvent<Timer>)[];
+    const events = this.inbox;
+    this.inbox = [];
+    this.run(events, now);
+  }
+
+  /** Runs a commit group of the messages that need not wait for the held group's sync. */
+  private overtake(held: HeldGroup): void {
+    const now = this.options.clock.now();
+    const events = held.takeOvertaking(this.inbox, now.monoMs, messageOf);
+    if (events.length === 0) return;
+    // The waiting events still hold their frames, and are as far behind as they were.
+    const { inboxBytes, isBehind } = this;
+    this.run(events, now);
+    if (held.release !== undefined) {
+      this.inboxBytes = inboxBytes;
+      this.isBehind ||= isBehind;
+    }
+    held.waiting = this.inbox.length;
+  }
+
+  /** Runs one commit group from the front of `events`, and returns the rest of them to the inbox. */
+  private run(events: (Event | HostEvent<Timer>)[], now: Now): void {
     const effects: HostEffect<Timer, Answer>[] = [];
-    const observer = this.options.observer?.isInterested === true ? this.options.observer : undefined;
-    let handledMs = now.monoMs;
+    const { transaction, observer, clock } = this.options;
+    let observed: ObservedGroup<Event, Timer, Answer> | undefined;
+    const isObserved = observer?.isInterested === true;
+    let sync: PendingSync | void;
     try {
-      this.options.transaction?.begin();
-      events = this.handleSome(now, effects);
-      if (observer !== undefined) handledMs = this.options.clock.now().monoMs;
-      this.options.transaction?.commit(events.length);
+      transaction?.begin();
+      this.handleSome(events, now, effects);
+      if (isObserved) observed = { events, effects, beganMs: now.monoMs, handledMs: clock.now().monoMs };
+      // Only one group is held at a time. Overtaking replies must carry the epoch that the machine is in.
+      sync = transaction?.commit(events.length, this.held === undefined && !effects.some(isEpoch));
     } catch (error) {
       this.discard(error);
       return;
     }
+    if (sync === undefined) this.complete(effects, now, observed);
+    else this.hold(new HeldGroup(sync, now.monoMs, () => this.complete(effects, now, observed)));
+  }
+
+  private hold(held: HeldGroup): void {
+    this.held = held;
+    held.sync.start((error) => this.onSynced(held, error));
+  }
+
+  private finishSync(held: HeldGroup): void {
+    try {
+      held.sync.finish();
+    } catch (error) {
+      this.onSynced(held, error);
+      return;
+    }
+    this.onSynced(held, undefined);
+  }
+
+  private onSynced(held: HeldGroup, error: unknown): void {
+    if (this.stopped) return;
+    this.held = undefined;
+    if (error === undefined) held.release?.();
+    else this.discard(error);
+    if (this.inbox.length > 0) this.wake();
+  }
+
+  /** Reports a durable commit group and performs its effects. */
+  private complete(
+    effects: readonly HostEffect<Timer, Answer>[],
+    now: Now,
+    observed: ObservedGroup<Event, Timer, Answer> | undefined,
+  ): void {
     this.failures = 0;
-    observer?.onCommit({
-      events,
-      effects,
-      beganMs: now.monoMs,
-      handledMs,
-      committedMs: this.options.clock.now().monoMs,
-    });
+    if (observed !== undefined)
+      this.options.observer?.onCommit({ ...observed, committedMs: this.options.clock.now().monoMs });
     this.perform(effects, now);
   }
 
-  /** Handles events from the inbox until the commit group is full, and returns them. */
-  private handleSome(now: Now, effects: HostEffect<Timer, Answer>[]): readonly (Event | HostEvent<Timer>)[] {
-    const events = this.inbox;
+  /** Handles events until the commit group is full, and moves the others from `events` to the inbox. */
+  private handleSome(
+    events: (Event | HostEvent<Timer>)[],
+    now: Now,
+    effects: HostEffect<Timer, Answer>[],
+  ): void {
     const queued = events.length;
-    this.inbox = [];
     let handled = 0;
     let isLate = false;
     for (const event of events) {
@@ -282,7 +350,6 @@ export class Host<Event, Timer, Answer> {
     // Scale the byte count by the share of events left. It cannot simply be reset, as the inbox never empties
     // under load.
     this.inboxBytes = queued === 0 ? 0 : (this.inboxBytes * (queued - handled)) / queued;
-    return events;
   }
 
   /**
@@ -317,6 +384,11 @@ export class Host<Event, Timer, Answer> {
       return;
     }
     transaction?.rollback();
+    if (this.held !== undefined) {
+      // The new machine would read the unsynced commit, so it too starts only after the sync.
+      this.held.release = undefined;
+      this.held.waiting = 0;
+    }
     this.timers.clear();
     this.inbox = [];
     this.inboxBytes = 0;
@@ -375,16 +447,25 @@ export class Host<Event, Timer, Answer> {
 
   private arm(now: Now): void {
     const next = this.timers.nextMs;
-    if (next === undefined || next >= this.alarmAtMs) return;
+    // Timers wait for a held group, whose release arms the alarm again.
+    if (next === undefined || next >= this.alarmAtMs || this.held !== undefined) return;
     this.alarmAtMs = next;
     this.options.scheduler.alarm(Math.max(0, next - now.monoMs), () => {
       this.alarmAtMs = Number.POSITIVE_INFINITY;
       if (this.stopped) return;
-      this.runGroup();
-      if (this.inbox.length > 0) this.wake();
+      this.work();
       this.arm(this.options.clock.now());
     });
   }
+}
+
+type ObservedGroup<Event, Timer, Answer> = Omit<
+  CommitGroup<Event | HostEvent<Timer>, HostEffect<Timer, Answer>>,
+  'committedMs'
+>;
+
+function isEpoch({ kind }: { readonly kind: string }): boolean {
+  return kind === 'epoch';
 }
 
 function messageOf(event: unknown): Message | undefined {

@@ -1,4 +1,5 @@
 import type { Now } from './machine.ts';
+import type { Message } from '../protocol/message.ts';
 import type { Channel } from '../protocol/subjects.ts';
 
 /**
@@ -55,7 +56,23 @@ export interface TransportListener {
 /** The store's transaction around one commit group. */
 export interface Transaction {
   begin(): void;
-  /** Makes the writes of `events` events durable before it returns, or throws. */
-  commit(events: number): void;
+  /**
+   * Makes the writes of `events` events durable before it returns, or throws. With `mayDefer`, it may instead
+   * return the sync that will make them durable.
+   */
+  commit(events: number, mayDefer: boolean): PendingSync | void;
   rollback(): void;
+}
+
+/** The sync that a commit still needs. */
+export interface PendingSync {
+  /** Syncs in the background, and calls `done` later. `error` is undefined if the commit is durable. */
+  start(done: (error: unknown) => void): void;
+  /** Makes the commit durable now, or throws. */
+  finish(): void;
+  /**
+   * Returns whether a message may be handled and responded to before the sync ends, ahead of the queued
+   * events. The host asks once about each message, in order of arrival.
+   */
+  mayOvertake(message: Message): boolean;
 }

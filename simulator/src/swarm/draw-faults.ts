@@ -234,6 +234,18 @@ export function strandedHints(draw: Draw, shape: Shape, busyMs: number): FaultSt
   ];
 }
 
+/** Kills nodes between a commit and its sync, a window that other crashes rarely hit. */
+export function crashesInSync(draw: Draw, shape: Shape, busyMs: number): FaultStep[] {
+  return Array.from({ length: draw.between(0, 4) }, () =>
+    step(draw.share() * busyMs, 2_000, {
+      fault: 'crashInTurn',
+      pod: `n${draw.between(1, shape.storage - shape.spares)}`,
+      on: draw.pick(['lead', 'merge']),
+      point: 'afterCommit',
+    }),
+  );
+}
+
 /**
  * In some seeds with reap rounds, restores several pods in turn from early backups. Each holds reaped data
  * for only about a second.

@@ -1,6 +1,6 @@
 import { DAY_MS } from '../world/world.ts';
 import { Draw } from './draw.ts';
-import { avoidSparesOnly, oldBackups, strandedHints, themeAt } from './draw-faults.ts';
+import { avoidSparesOnly, crashesInSync, oldBackups, strandedHints, themeAt } from './draw-faults.ts';
 import type { BucketWorkload, ClientStep, FaultStep, Network, Plan, Shape, Verb } from './plan.ts';
 
 /**
@@ -29,7 +29,10 @@ export function drawPlan(seed: number): Plan {
   const replays = oldFrames(new Draw(seed ^ 0x01d), workload.busyMs);
   const stranded = strandedHints(new Draw(seed ^ 0x57a9d), shape, workload.busyMs);
   const backups = oldBackups(new Draw(seed ^ 0xbac4), shape, workload.busyMs);
-  const steps = [...operations, ...faults, ...replays, ...stranded, ...backups].toSorted(
+  const disks = new Draw(seed ^ 0xf5d15c);
+  const slowDisks = disks.chance(0.25) && { syncMs: disks.pick([2, 5, 10]) };
+  const crashes = slowDisks ? crashesInSync(disks, shape, workload.busyMs) : [];
+  const steps = [...operations, ...faults, ...replays, ...stranded, ...backups, ...crashes].toSorted(
     (a, b) => a.atMs - b.atMs,
   );
   const network = { ...drawNetwork(draw), ...theme.network?.(draw) };
@@ -37,7 +40,7 @@ export function drawPlan(seed: number): Plan {
   const admission = new Draw(seed ^ 0xad317).chance(0.2) && { smallBytesMax: 150 };
   return {
     seed,
-    shape: { ...shape, ...admission },
+    shape: { ...shape, ...admission, ...slowDisks },
     network,
     steps,
     busyMs: workload.busyMs,

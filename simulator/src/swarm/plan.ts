@@ -55,6 +55,8 @@ export interface Shape {
   readonly requestsMax: number;
   /** Rows above this size are read in two round trips. A low value makes ordinary rows take that path. */
   readonly smallBytesMax?: number;
+  /** How long a sync takes, if the disks are slow enough for it to run in the background. */
+  readonly syncMs?: number;
   /** How far a wall clock may be from the true time, in milliseconds. */
   readonly wallSkewMs: number;
   /** The largest drift of a pod's clocks: 0.0002 is 200 ppm. */

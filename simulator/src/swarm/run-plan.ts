@@ -108,7 +108,8 @@ class Run {
       blame: (invariant, what) => this.blame(invariant, what),
       nowMs: this.nowMs,
       leadsUntilMs: (pod, writeId) => bus.leadsUntilMs(pod, writeId),
-      monoMs: (pod) => story?.world.monoMs(pod) ?? 0,
+      // The checks see a change only when it is durable, up to one sync after the node made it.
+      monoMs: (pod) => (story?.world.monoMs(pod) ?? 0) - (plan.shape.syncMs ?? 0),
       bootOf: (pod) => `${pod}/${story?.world.deathsOf(pod)}`,
       transfers,
       coordinators: () => story?.world.coordinators ?? [],

@@ -2,7 +2,7 @@ import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { RESTORED_DISK } from '@circlet/shared/ring/topology.ts';
 import { piecesOf, putPiece } from '@circlet/storage/core/backup/pieces.ts';
 import { MemoryStore } from '@circlet/storage/core/store/memory-store.ts';
-import type { Store } from '@circlet/storage/core/store/store.ts';
+import type { Store, UnsyncedCommit } from '@circlet/storage/core/store/store.ts';
 import { isCorruption } from '@circlet/storage/sqlite/errors.ts';
 
 /** A pod's persistent storage. It is reopened after each crash and holds only what was committed. */
@@ -14,6 +14,10 @@ export interface Disk {
   markWal?(): void;
   /** Simulates a power failure while the last commit was being synced. */
   tearLastCommit?(random: () => number): boolean;
+  /** Commits the open store's transaction, and leaves it unsynced if the engine allows that. */
+  commitUnsynced?(): UnsyncedCommit | undefined;
+  /** Simulates a power failure that loses the commit that `commitUnsynced` left. */
+  loseUnsynced?(): void;
   /** Flips one bit near the end of the WAL, which makes the engine truncate the WAL there. */
   flipWalBit?(random: () => number): boolean;
   /** Flips one bit of one row in the closed database file. */

@@ -20,6 +20,11 @@ export interface WorldOptions {
   readonly repair?: RepairOptions | undefined;
   readonly siblingsMax?: number;
   readonly disks?: NewDisk;
+  /**
+   * How long the sync of a commit takes, in the background, as on a slow disk. By default, and on a
+   * memory disk, a commit is durable at once.
+   */
+  readonly syncMs?: number;
   /** The number of zones, to which members are assigned round-robin. Default 1. */
   readonly zones?: number;
   /** The settings with which a storage pod joins when it is not a founding member. */

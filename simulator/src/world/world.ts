@@ -243,7 +243,9 @@ export class World {
 
   /** Returns a backup of the pod's store, made by the production backup code. */
   takeBackup(id: string): readonly Uint8Array[] {
-    return backupOf(this.storagePod(id).store);
+    const { store } = this.storagePod(id);
+    store.sync();
+    return backupOf(store);
   }
 
   /** Replaces the pod's disk with a new one, restored from a backup. */
@@ -255,6 +257,7 @@ export class World {
   /** Returns a copy of the pod's disk with the same disk id. */
   cloneDisk(id: string): Disk {
     const { disk, store } = this.storagePod(id);
+    store.sync();
     return disk.snapshot?.() ?? copyOf(store, this.newDisk);
   }
 
@@ -279,6 +282,19 @@ export class World {
       store.commitFails = undefined;
       return hasFailed;
     };
+  }
+
+  /** Returns whether the pod has a commit that is not durable yet. */
+  isSyncing(id: string): boolean {
+    return this.storagePod(id).store.isUnsynced;
+  }
+
+  /** Kills the process by a power failure, which loses a commit that is not synced yet. */
+  cutPower(id: string): void {
+    const pod = this.storagePod(id);
+    pod.losesUnsynced = true;
+    pod.crash();
+    pod.losesUnsynced = undefined;
   }
 
   /** Makes an entry fail its checksum from now on. */

@@ -1,5 +1,5 @@
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
-import type { Store } from '../core/store/store.ts';
+import type { Store, UnsyncedCommit } from '../core/store/store.ts';
 
 /**
  * The interface between a storage pod and its engine: the store that the core uses, plus the operations
@@ -11,6 +11,11 @@ export interface Engine {
   readonly store: Store;
   /** Whether the open transaction has written anything. */
   readonly isWriting: boolean;
+  /**
+   * Commits like `store.commit`, but on a slow disk it may return before the sync, and leave that to the
+   * caller.
+   */
+  commitWithoutWaiting(): UnsyncedCommit | undefined;
   /** Free space on the engine's disk, in bytes; undefined if it uses no disk. */
   availableBytes(): number | undefined;
   /**

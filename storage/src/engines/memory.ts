@@ -18,6 +18,10 @@ export function memoryEngine(): OpenEngine {
       get isWriting() {
         return store.isWriting;
       },
+      commitWithoutWaiting: () => {
+        store.commit();
+        return undefined;
+      },
       availableBytes: () => undefined,
       isFatal: (error) => error instanceof StoreOutdated,
       onFatalError: (error) => {

@@ -1,6 +1,7 @@
 import { statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
+import type { UnsyncedCommit } from '../core/store/store.ts';
 import { isDiskFull, isFatalStoreError, quotaAsFull } from '../sqlite/errors.ts';
 import { availableBytes } from '../sqlite/disk-space.ts';
 import { openOrQuarantine, markIfCorrupt } from '../sqlite/integrity/quarantine.ts';
@@ -54,6 +55,13 @@ class SqliteEngine implements Engine {
 
   get isWriting(): boolean {
     return this.store.isWriting;
+  }
+
+  commitWithoutWaiting(): UnsyncedCommit | undefined {
+    const { commits } = this.store;
+    if (commits.isDiskSlow) return commits.commitUnsynced();
+    commits.commit();
+    return undefined;
   }
 
   availableBytes(): number {

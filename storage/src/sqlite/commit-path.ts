@@ -1,11 +1,12 @@
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
-import { MIRRORED_RECORDS } from '../core/store/store.ts';
-import { asStoreError, isDiskFull, StoreDamaged, StoreUnusable } from './errors.ts';
+import { MIRRORED_RECORDS, type UnsyncedCommit } from '../core/store/store.ts';
+import { asFailedSync, asStoreError, isDiskFull, StoreDamaged, StoreUnusable } from './errors.ts';
 import type { FileSize } from './file-size.ts';
 import { MetaMirror, mirrorPathOf } from './integrity/meta-mirror.ts';
-import { WalWatermark } from './integrity/wal-watermark.ts';
+import { walPathOf, WalWatermark } from './integrity/wal-watermark.ts';
 import { MetaTable } from './meta-table.ts';
 import { pragma } from './store-format.ts';
+import { WalSync } from './wal-sync.ts';
 
 export interface CommitPathOptions {
   readonly database: DatabaseSync;
@@ -20,21 +21,28 @@ export interface CommitPathOptions {
 /**
  * Makes a store's writes durable. It runs the transaction, and keeps three things in step with every commit:
  * the WAL watermark, the mirror of the meta records, and the record that the WAL was once found truncated.
+ *
+ *     COMMIT, which does not sync  ->  sync the WAL  ->  watermark, checkpoint if due  ->  mirror
  */
 export class CommitPath {
   private readonly database: DatabaseSync;
-  /** Undefined for an in-memory database, as are `watermark` and `mirror`. */
+  /** Undefined for an in-memory database, as are `walSync`, `watermark` and `mirror`. */
   private readonly file: string | undefined;
   private readonly committed: () => void;
   private readonly meta: MetaTable;
   private readonly statementBegin: StatementSync;
   private readonly statementCommit: StatementSync;
   private readonly statementRollback: StatementSync;
+  private readonly walSync: WalSync | undefined;
   private readonly mirror: MetaMirror | undefined;
   private watermark: WalWatermark | undefined;
   /** The WAL was found truncated, and no committed record in the store says so yet. */
   private isTruncationUnrecorded: boolean;
   private inTransaction = false;
+  /** The prefixes of the entries that the transaction wrote, or undefined if it wrote anything else too. */
+  private written: number[] | undefined;
+  /** Whether the last commit was left unsynced, and no sync has ended since. */
+  private isUnsynced = false;
 
   /**
    * Returns whether the WAL lost commits. Throws {@link StoreDamaged} if that happened during a checkpoint.
@@ -49,7 +57,8 @@ export class CommitPath {
   /** Sets the pragmas that durability depends on. */
   static configure(database: DatabaseSync): void {
     database.exec('PRAGMA journal_mode = WAL');
-    database.exec('PRAGMA synchronous = FULL');
+    // SQLite then syncs the WAL's header and the checkpoints, and leaves the sync of each commit to us.
+    database.exec('PRAGMA synchronous = NORMAL');
     // `WalWatermark` runs the checkpoints, so that it can record their start and end.
     database.exec('PRAGMA wal_autocheckpoint = 0');
   }
@@ -61,6 +70,7 @@ export class CommitPath {
     this.committed = committed;
     this.isTruncationUnrecorded = isWalTruncated;
     this.mirror = file === undefined ? undefined : new MetaMirror(mirrorPathOf(file));
+    this.walSync = file === undefined ? undefined : new WalSync(walPathOf(file));
     this.meta = new MetaTable(database);
     this.statementBegin = database.prepare('BEGIN IMMEDIATE');
     this.statementCommit = database.prepare('COMMIT');
@@ -81,6 +91,11 @@ export class CommitPath {
   /** Whether a transaction is open. */
   get isWriting(): boolean {
     return this.inTransaction;
+  }
+
+  /** Whether recent syncs took so long that reads should not wait for them. */
+  get isDiskSlow(): boolean {
+    return this.walSync?.isSlow === true;
   }
 
   get mayHaveLostCommits(): boolean {
@@ -116,9 +131,21 @@ export class CommitPath {
     if (MIRRORED_RECORDS.includes(name)) this.mirror?.put(name, value);
   }
 
-  /** Call it before every write. */
+  /** Call it before writing or deleting the row or hint at `prefix`. */
+  beforeWrite(prefix: number): void {
+    this.begin();
+    this.written?.push(prefix);
+  }
+
+  /** Call it before any other write. The commit is then always synced at once. */
   ensureTransaction(): void {
+    this.begin();
+    this.written = undefined;
+  }
+
+  private begin(): void {
     if (this.inTransaction) return;
+    this.written = [];
     this.statementBegin.run();
     this.inTransaction = true;
     if (!this.isTruncationUnrecorded) return;
@@ -129,22 +156,82 @@ export class CommitPath {
     for (const [name, value] of mirrored) this.writeMeta(name, Buffer.from(value, 'base64'));
   }
 
+  /** Makes the transaction durable, or throws. */
   commit(): void {
     if (!this.inTransaction) return;
+    this.commitToWal();
+    this.sync();
+  }
+
+  /**
+   * Commits, and leaves the sync to the caller if only rows and hints were written. Otherwise it acts like
+   * `commit`, and returns undefined. Call it again only after that sync has ended.
+   */
+  commitUnsynced(): UnsyncedCommit | undefined {
+    if (!this.inTransaction) return undefined;
+    const { written, walSync } = this;
+    const hasGrown = this.commitToWal();
+    if (!hasGrown || written === undefined || walSync === undefined) {
+      this.sync();
+      return undefined;
+    }
+    this.isUnsynced = true;
+    return {
+      prefixes: written,
+      sync: () => this.sync(),
+      syncInBackground: (done) => walSync.inBackground((error) => done(this.afterBackgroundSync(error))),
+    };
+  }
+
+  /** Returns whether the commit is known to have added frames to the WAL. */
+  private commitToWal(): boolean {
     try {
       this.watermark?.beforeCommit();
       this.statementCommit.run();
+      this.inTransaction = false;
+      this.isTruncationUnrecorded = false;
+      this.committed();
     } catch (error) {
       throw asStoreError(error, this.file);
     }
-    this.inTransaction = false;
-    this.isTruncationUnrecorded = false;
-    this.committed();
+    return this.findCommit();
+  }
+
+  private findCommit(): boolean {
+    try {
+      return this.watermark?.findCommit() === true;
+    } catch (error) {
+      // The commit is visible and will not be synced, so the process must not go on.
+      throw asFailedSync(error);
+    }
+  }
+
+  /** Makes all commits durable. */
+  private sync(): void {
+    this.isUnsynced = false;
+    this.walSync?.blocking();
+    this.afterSync();
+  }
+
+  /** Returns the error, if the sync or the work after it failed. */
+  private afterBackgroundSync(syncError: unknown): unknown {
+    // A blocking sync may have done the work meanwhile.
+    const isDue = this.isUnsynced && syncError === undefined;
+    this.isUnsynced = false;
+    try {
+      if (isDue) this.afterSync();
+      return syncError;
+    } catch (error) {
+      return error;
+    }
+  }
+
+  private afterSync(): void {
     try {
       // The commit has happened, so the watermark and the mirror must both learn of it, even if one of them
       // hits a full disk.
       try {
-        this.watermark?.afterCommit();
+        this.watermark?.afterSync();
       } finally {
         this.mirror?.afterCommit();
       }
@@ -167,8 +254,9 @@ export class CommitPath {
     try {
       this.watermark?.beforeCommit();
       const result = size.shrink();
-      if (result === 'moved') this.watermark?.afterCommit();
-      else if (result === 'checkpointDue') this.watermark?.checkpoint();
+      if (result === 'moved') this.findCommit();
+      if (result !== undefined) this.sync();
+      if (result === 'checkpointDue') this.watermark?.checkpoint();
     } catch (error) {
       // Vacuuming writes to the WAL and the watermark, either of which can fail on a full disk.
       if (!isDiskFull(asStoreError(error, this.file))) throw error;
@@ -178,11 +266,13 @@ export class CommitPath {
   /** Checkpoints the WAL and closes the database. */
   close(): void {
     try {
+      if (this.isUnsynced) this.sync();
       if (!this.isWatermarkEvidence) this.watermark?.checkpoint();
     } catch (error) {
       // On a full disk, leave the checkpoint to the next boot.
       if (!isDiskFull(asStoreError(error, this.file))) throw error;
     }
+    this.walSync?.close();
     this.watermark?.close();
     this.mirror?.close();
     this.database.close();
@@ -225,7 +315,7 @@ export class CommitPath {
    */
   private assertDurable(): void {
     const expected = {
-      synchronous: 2,
+      synchronous: 1,
       journal_mode: this.file === undefined ? 'memory' : 'wal',
       locking_mode: 'exclusive',
     };

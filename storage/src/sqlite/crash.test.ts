@@ -4,13 +4,13 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Prng } from '@circlet/shared/prng.ts';
 import { describe, expect, it } from 'vitest';
-import { ackedIn, storedWrites } from '../../testing/sqlite/committer.ts';
+import { ackedIn, storedWrites, type SyncMode } from '../../testing/sqlite/committer.ts';
 import { COMMITTER, scratch, works } from '../../testing/sqlite/scratch.ts';
 import { SqliteStore } from './sqlite-store.ts';
 
 const directory = scratch();
 
-function syncs(name: string, count: number, pragmas: readonly string[]): number {
+function syncs(name: string, count: number, sync: SyncMode): number {
   const log = join(directory, `${name}.syncs`);
   const child = [
     process.execPath,
@@ -19,7 +19,7 @@ function syncs(name: string, count: number, pragmas: readonly string[]): number 
     '0',
     String(count),
     '4000',
-    ...pragmas,
+    sync,
   ];
   const strace = ['-f', '-qq', '-e', 'trace=fsync,fdatasync', '-o', log];
   const { stdout, stderr } = spawnSync('strace', [...strace, ...child], { encoding: 'utf8' });
@@ -29,11 +29,11 @@ function syncs(name: string, count: number, pragmas: readonly string[]): number 
 
 describe.skipIf(!works('syncs are not counted', 'strace', '-V'))('syncing of commits', () => {
   it('every commit is synced to disk before it returns', () => {
-    expect(syncs('full', 100, [])).toBeGreaterThanOrEqual(100);
+    expect(syncs('full', 100, 'blocking')).toBeGreaterThanOrEqual(100);
   });
 
-  it('negative control: commits are not synced with synchronous=NORMAL', () => {
-    expect(syncs('normal', 100, ['synchronous=NORMAL'])).toBeLessThan(50);
+  it('negative control: SQLite alone does not sync the commits', () => {
+    expect(syncs('normal', 100, 'never')).toBeLessThan(50);
   });
 });
 

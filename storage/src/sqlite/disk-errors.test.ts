@@ -60,7 +60,7 @@ describe.skipIf(!canMount)('a full disk', () => {
   it('a committed record stays in the meta mirror although writing the WAL watermark hit a full disk', () => {
     const store = open(join(directory, 'e', 's.sqlite'));
     const full = Object.assign(new Error('ENOSPC: no space left'), { code: 'ENOSPC' });
-    const spy = vi.spyOn(WalWatermark.prototype, 'afterCommit').mockImplementationOnce(() => {
+    const spy = vi.spyOn(WalWatermark.prototype, 'afterSync').mockImplementationOnce(() => {
       throw full;
     });
     expect(() => inTransaction(store, () => store.writeMeta('topology', bytes('agreed')))).toThrow('ENOSPC');
@@ -145,10 +145,14 @@ describe.skipIf(!canMount)('a full disk', () => {
 
 describe.skipIf(!works('failing syncs are not tried', 'strace', '-V'))('a sync that fails', () => {
   // @rule 20
-  it('a failed sync is not acknowledged, and is fatal', () => {
-    const path = join(directory, 'eio', 's.sqlite');
-    const inject = 'inject=fsync,fdatasync:error=EIO:when=40';
-    const child = [process.execPath, COMMITTER, path, '0', '100'];
+  it.each([
+    ['blocking', 'EIO'],
+    ['blocking', 'ENOSPC'],
+    ['background', 'EIO'],
+  ])('a %s sync that fails with %s is not acknowledged, and is fatal', (sync, errno) => {
+    const path = join(directory, `${sync}-${errno}`, 's.sqlite');
+    const inject = `inject=fsync,fdatasync:error=${errno}:when=40`;
+    const child = [process.execPath, COMMITTER, path, '0', '100', '4000', sync];
     const strace = [
       '-f',
       '-qq',
@@ -159,7 +163,9 @@ describe.skipIf(!works('failing syncs are not tried', 'strace', '-V'))('a sync t
       '-o',
       join(directory, 'eio.trace'),
     ];
-    const { stdout } = spawnSync('strace', [...strace, ...child], { encoding: 'utf8' });
+    // strace counts the calls of each thread separately.
+    const env = { ...process.env, UV_THREADPOOL_SIZE: '1' };
+    const { stdout } = spawnSync('strace', [...strace, ...child], { encoding: 'utf8', env });
     const acked = ackedIn(stdout);
     expect(stdout).toMatch(/failed fatal=true full=false .*disk I\/O error/);
     expect(acked.length).toBeGreaterThan(20);

@@ -19,6 +19,8 @@ const CORRUPTION_CODES = new Set([
 const SHORT_READ = 522;
 /** IOERR_WRITE: SQLite's code for every failed write except ENOSPC, including EDQUOT (quota exceeded). */
 const FAILED_WRITE = 778;
+/** IOERR_FSYNC. */
+const FAILED_SYNC = 1034;
 const SQLITE_ERROR = 1;
 const SQLITE_BUSY = 5;
 const SQLITE_READONLY = 8;
@@ -57,6 +59,15 @@ export function asStoreError(error: unknown, file: string | undefined): unknown 
   if (!(error instanceof Error) || 'errcode' in error) return quotaAsFull(error, file);
   const errcode = isOutOfSpace(error) ? SQLITE_FULL : 10;
   return Object.assign(new Error(error.message, { cause: error }), { errcode });
+}
+
+/**
+ * Makes the error of a failed sync fatal, even if it reports a full disk: the commit cannot be rolled back, and
+ * the kernel may have dropped its pages.
+ */
+export function asFailedSync(error: unknown): Error {
+  const reason = error instanceof Error ? error.message : String(error);
+  return Object.assign(new Error(`disk I/O error: ${reason}`, { cause: error }), { errcode: FAILED_SYNC });
 }
 
 /**

@@ -45,19 +45,25 @@ function simulatePowerCuts(calls: readonly TracedCall[], images: number, seed: n
 }
 
 describe.skipIf(!works('power cuts are not simulated', 'strace', '-V'))('a power cut', () => {
-  it('a power cut at any moment neither loses nor corrupts an acknowledged write', () => {
-    const calls = traced(directory, WRITES, []);
-    expect(calls.filter((call) => call.kind === 'ack')).toHaveLength(WRITES);
-    expect(simulatePowerCuts(calls, 600, 1)).toEqual({
-      images: 600,
-      withLoss: 0,
-      mayHaveLostCommits: 0,
-      unusable: [],
-    });
-  });
+  it.each([
+    ['blocking', 600],
+    ['background', 200],
+  ] as const)(
+    'a power cut at any moment neither loses nor corrupts a write acknowledged after a %s sync',
+    (sync, images) => {
+      const calls = traced(join(directory, sync), WRITES, sync);
+      expect(calls.filter((call) => call.kind === 'ack')).toHaveLength(WRITES);
+      expect(simulatePowerCuts(calls, images, 1)).toEqual({
+        images,
+        withLoss: 0,
+        mayHaveLostCommits: 0,
+        unusable: [],
+      });
+    },
+  );
 
-  it('negative control: a power cut loses acknowledged writes without synchronous=FULL', () => {
-    const calls = traced(directory, WRITES, ['synchronous=NORMAL']);
+  it('negative control: a power cut loses acknowledged writes that were not synced', () => {
+    const calls = traced(join(directory, 'never'), WRITES, 'never');
     const found = simulatePowerCuts(calls, 60, 2);
     expect(found.withLoss).toBeGreaterThan(20);
   });

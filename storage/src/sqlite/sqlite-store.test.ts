@@ -107,7 +107,7 @@ describe('corrupt rows', () => {
 
 describe('durability', () => {
   const SETTINGS = {
-    synchronous: 2,
+    synchronous: 1,
     journal_mode: 'wal',
     locking_mode: 'exclusive',
     wal_autocheckpoint: 0,
@@ -144,9 +144,9 @@ describe('durability', () => {
     const assertDurable: unknown = Reflect.get(commits, 'assertDurable');
     assert(typeof assertDurable === 'function', 'a store asserts that it is durable');
     expect(() => Reflect.apply(assertDurable, commits, [])).not.toThrow();
-    connectionOf(store).exec('PRAGMA synchronous = NORMAL');
+    connectionOf(store).exec('PRAGMA synchronous = OFF');
     expect(() => Reflect.apply(assertDurable, commits, [])).toThrow(
-      'PRAGMA synchronous is 1 where 2 is needed',
+      'PRAGMA synchronous is 0 where 1 is needed',
     );
     store.close();
   });

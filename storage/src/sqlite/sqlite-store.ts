@@ -37,7 +37,7 @@ export interface SqliteOptions {
 }
 
 /**
- * The default store: one SQLite file in WAL mode with `synchronous=FULL`, used by one connection on one
+ * The default store: one SQLite file in WAL mode, synced at each commit, used by one connection on one
  * thread. In the tables of rows and hints, the rowid is the key's 52-bit prefix and the only other column is
  * a packed blob (`chain.ts`). The folder `integrity/` detects the corruption that SQLite itself would miss. A
  * transaction opens at the first write of a commit group, so a group that only reads costs no commit.
@@ -46,9 +46,9 @@ export class SqliteStore implements Store {
   readonly disk: string;
   /** Set by the engine when a write finds the disk full. */
   readOnly = false;
+  readonly commits: CommitPath;
   private readonly database: DatabaseSync;
   private readonly statements: Record<Table, Statements>;
-  private readonly commits: CommitPath;
   private readonly statementScanKeys: StatementSync;
   private readonly statementIsIndexed: StatementSync;
   private readonly statementIndexKey: StatementSync;
@@ -147,7 +147,7 @@ export class SqliteStore implements Store {
   }
 
   put(table: Table, at: Locator, value: Uint8Array): void {
-    this.commits.ensureTransaction();
+    this.commits.beforeWrite(at.prefix);
     const chain = this.chain(table, at.prefix);
     this.lastRead = undefined;
     const entry = { key: at.key, value };
@@ -163,7 +163,7 @@ export class SqliteStore implements Store {
   delete(table: Table, at: Locator): void {
     const chain = this.chain(table, at.prefix);
     if (chain.length === 0) return;
-    this.commits.ensureTransaction();
+    this.commits.beforeWrite(at.prefix);
     this.lastRead = undefined;
     const rest = chain === 'corrupt' ? [] : withoutKey(chain, at.key);
     if (rest.length === 0) this.statements[table].delete.run(at.prefix);

@@ -1,7 +1,6 @@
 import { writeSync } from 'node:fs';
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import type { Locator } from '../../src/core/store/store.ts';
-import { connectionOf } from './connection.ts';
 import { isDiskFull, isFatalStoreError } from '../../src/sqlite/errors.ts';
 import { SqliteStore } from '../../src/sqlite/sqlite-store.ts';
 
@@ -9,10 +8,10 @@ import { SqliteStore } from '../../src/sqlite/sqlite-store.ts';
  * This file also runs as a child process that commits one write after another, for tests that kill it, trace
  * it or make its disk fail:
  *
- *     node committer.ts FILE FIRST COUNT [CHECKPOINT-FRAMES [PRAGMA]*]
+ *     node committer.ts FILE FIRST COUNT [CHECKPOINT-FRAMES [SYNC]]
  *
- * It prints "acked I" once write I is committed, when a node would acknowledge it. The pragmas bypass the
- * store's own checks: `synchronous=NORMAL` simulates a store that is not durable.
+ * It prints "acked I" once write I is committed, when a node would acknowledge it. SYNC is `blocking`
+ * (the default), `background`, or `never`, which simulates a store that is not durable.
  */
 export function locatorOf(i: number): Locator {
   const key = fullKey(Uint8Array.of(98), new TextEncoder().encode(`key ${i}`));
@@ -42,15 +41,28 @@ export function ackedIn(output: string): readonly number[] {
   return [...output.matchAll(/acked (\d+)\n/g)].map((match) => Number(match[1]));
 }
 
+async function commit(store: SqliteStore, sync: string): Promise<void> {
+  if (sync === 'blocking') {
+    store.commit();
+    return;
+  }
+  const unsynced = store.commits.commitUnsynced();
+  if (unsynced === undefined || sync === 'never') return;
+  const error = await new Promise((resolve) => unsynced.syncInBackground(resolve));
+  if (error instanceof Error) throw error;
+}
+
+export type SyncMode = 'blocking' | 'background' | 'never';
+
 if (import.meta.main) {
-  const [path = '', first = '0', count = '0', checkpointFrames = '4000', ...pragmas] = process.argv.slice(2);
+  const [path = '', first = '0', count = '0', checkpointFrames = '4000', sync = 'blocking'] =
+    process.argv.slice(2);
   const store = new SqliteStore({ path, cacheKiB: 1024, checkpointFrames: Number(checkpointFrames) });
-  for (const pragma of pragmas) connectionOf(store).exec(`PRAGMA ${pragma}`);
   try {
     for (let i = Number(first); i < Number(first) + Number(count); i++) {
       store.begin();
       store.put('rows', locatorOf(i), valueOf(i));
-      store.commit();
+      await commit(store, sync);
       writeSync(1, `acked ${i}\n`);
     }
   } catch (error) {

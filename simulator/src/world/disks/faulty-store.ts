@@ -7,7 +7,9 @@ import {
   type ScanResult,
   type Store,
   type Table,
+  type UnsyncedCommit,
 } from '@circlet/storage/core/store/store.ts';
+import { assert } from '@circlet/shared/assert.ts';
 import { equalBytes, latin1 } from '@circlet/shared/codec/bytes.ts';
 
 /** An observer of the changes in each commit, called once they are durable. */
@@ -56,6 +58,10 @@ export class FaultyStore implements Store {
     [];
   /** The transaction's meta writes. `after` is the number of table writes that preceded each. */
   private meta: { readonly name: string; readonly value: Uint8Array; readonly after: number }[] = [];
+  /** The commit that is not durable yet. The observer has not seen its writes. */
+  private unsynced: { readonly commit: UnsyncedCommit; readonly writes: FaultyStore['writes'] } | undefined;
+  /** Whether the open transaction has read an entry of that commit. */
+  private hasReadUnsynced = false;
   /** The writes of a torn commit. */
   private torn: typeof this.writes = [];
 
@@ -85,6 +91,7 @@ export class FaultyStore implements Store {
   }
 
   get(table: Table, at: Locator): Lookup {
+    this.hasReadUnsynced ||= this.unsynced?.writes.some((write) => write.at.prefix === at.prefix) === true;
     const lookup = this.engine.get(table, at);
     // WAL truncation may have removed the entry, and then there is nothing left to be corrupt.
     return lookup.kind === 'found' && this.isCorrupt(table, at) ? CORRUPT : lookup;
@@ -155,20 +162,54 @@ export class FaultyStore implements Store {
   }
 
   begin(): void {
+    this.hasReadUnsynced = false;
     this.resetTransaction();
     this.engine.begin();
   }
 
   commit(): void {
+    this.beforeCommit();
+    this.engine.commit();
+    this.report();
+  }
+
+  /** Commits through `commit`, which may leave the sync to a later call of `sync`. */
+  commitUnsynced(commit: () => UnsyncedCommit | undefined): UnsyncedCommit | undefined {
+    this.beforeCommit();
+    const unsynced = commit();
+    if (unsynced === undefined) this.report();
+    else this.unsynced = { commit: unsynced, writes: this.writes };
+    this.resetTransaction();
+    return unsynced;
+  }
+
+  get isUnsynced(): boolean {
+    return this.unsynced !== undefined;
+  }
+
+  /** Makes the unsynced commit durable, if there is one. */
+  sync(): void {
+    const { unsynced } = this;
+    if (unsynced === undefined) return;
+    this.unsynced = undefined;
+    unsynced.commit.sync();
+    for (const { table, at, value } of unsynced.writes) {
+      this.corrupted.delete(entryId(table, at));
+      this.watch?.changed(table, at, value);
+    }
+  }
+
+  /** Throws the injected faults, and checks that the commit group has shown nothing that is not durable. */
+  private beforeCommit(): void {
+    assert(!this.hasReadUnsynced, 'a commit group reads no entry of an unsynced commit');
     const wrote = this.writes.length > 0 || this.meta.length > 0;
     if (wrote && this.isFull) throw new InjectedError('injected: database or disk is full', FULL);
     if (wrote && this.commitFails !== undefined) {
       const how = this.commitFails;
       this.commitFails = undefined;
-      if (how === 'kept') this.commitNow();
+      if (how === 'kept') this.commit();
       throw new InjectedError('injected: disk I/O error', IOERR);
     }
-    this.commitNow();
   }
 
   /**
@@ -193,13 +234,15 @@ export class FaultyStore implements Store {
 
   /** Makes the entry fail its checksum until it is overwritten. Returns false if there is no such entry. */
   corrupt(table: Table, at: Locator): boolean {
+    this.sync();
     if (this.engine.get(table, at).kind !== 'found') return false;
     this.corrupted.add(entryId(table, at));
     return true;
   }
 
-  private commitNow(): void {
-    this.engine.commit();
+  /** Reports the transaction, which has become durable together with any commit before it. */
+  private report(): void {
+    if (this.writes.length > 0) this.sync();
     this.clearOverwritten();
     if (this.watch !== undefined) {
       // Report in write order: a topology determines what the tables may hold from the point where it was

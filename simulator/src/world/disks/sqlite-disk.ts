@@ -1,8 +1,16 @@
-import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { assert, must } from '@circlet/shared/assert.ts';
-import type { Store } from '@circlet/storage/core/store/store.ts';
+import type { Store, UnsyncedCommit } from '@circlet/storage/core/store/store.ts';
 import { decodeChain } from '@circlet/storage/sqlite/chain.ts';
 import { type CommittedWal, FRAME_HEADER, WAL_HEADER } from '@circlet/storage/sqlite/integrity/wal.ts';
 import { committedWal } from './committed-wal.ts';
@@ -132,6 +140,17 @@ export class SqliteDisk implements Disk {
     tearSectors(log, before, { start, end }, random);
     writeFileSync(this.path(WAL), log);
     return true;
+  }
+
+  commitUnsynced(): UnsyncedCommit | undefined {
+    return must(this.store, 'the store is open').commits.commitUnsynced();
+  }
+
+  /** Cuts off the frame that completes the last commit. */
+  loseUnsynced(): void {
+    this.kill();
+    const { end, frame } = committedWal(this.log());
+    truncateSync(this.path(WAL), end - frame);
   }
 
   /**

@@ -1,9 +1,10 @@
 import { Host } from '@circlet/shared/host/host.ts';
-import type { Transaction } from '@circlet/shared/host/ports.ts';
+import type { PendingSync, Transaction } from '@circlet/shared/host/ports.ts';
 import { fullHash } from '@circlet/shared/merkle/hash.ts';
 import { wholeVnode } from '@circlet/shared/merkle/range.ts';
 import type { StorageEvent, StorageTimer } from '@circlet/storage/core/effects.ts';
 import { StorageNode } from '@circlet/storage/core/node.ts';
+import { Overtaking } from '@circlet/storage/core/replica/overtaking.ts';
 import { isCorruption, isDiskFull, isFatalStoreError } from '@circlet/storage/sqlite/errors.ts';
 import type { Disk } from '../disk.ts';
 import { FaultyStore } from '../disks/faulty-store.ts';
@@ -21,6 +22,8 @@ export class StoragePod extends Pod {
   store: FaultyStore;
   host: Host<StorageEvent, StorageTimer, never> | undefined;
   node: StorageNode | undefined;
+  /** Whether a crash during a sync loses the commit. By default every other one does. */
+  losesUnsynced: boolean | undefined;
 
   constructor(around: PodEnv, id: string, name: string, disk: Disk) {
     super(around, id, name);
@@ -101,7 +104,7 @@ export class StoragePod extends Pod {
     return new Host<StorageEvent, StorageTimer, never>({
       ...this.hostOptions(process, identity),
       build,
-      transaction: this.transaction(),
+      transaction: this.transaction(process),
       respond: () => undefined,
       isFatal: (error) => {
         if (isDiskFull(error)) this.onDiskFull(process);
@@ -122,25 +125,51 @@ export class StoragePod extends Pod {
 
   protected override onExit(): void {
     this.host = this.node = undefined;
+    if (this.store.isUnsynced && (this.losesUnsynced ?? this.env.random.next() < 0.5))
+      this.disk.loseUnsynced?.();
+    else this.store.sync();
     this.store = this.open(this.store);
   }
 
-  private transaction(): Transaction {
+  private transaction(process: Process): Transaction {
     return {
       begin: () => this.store.begin(),
-      commit: () => {
-        const { crashPoint } = this;
+      commit: (_events, mayDefer) => {
+        const { crashPoint, store, disk } = this;
+        const { syncMs } = this.env.options;
+        let sync: PendingSync | undefined;
         if (crashPoint === 'beforeCommit') this.die();
         if (crashPoint === 'inCommit') {
-          this.disk.markWal?.();
-          this.store.commitUnobserved();
-          this.disk.tearLastCommit?.(this.env.random.next);
+          store.sync();
+          disk.markWal?.();
+          store.commitUnobserved();
+          disk.tearLastCommit?.(this.env.random.next);
+        } else if (mayDefer && syncMs !== undefined && disk.commitUnsynced !== undefined) {
+          sync = this.commitSlowly(process, syncMs);
         } else {
-          this.store.commit();
+          store.commit();
         }
         if (crashPoint !== undefined) this.die();
+        return sync;
       },
       rollback: () => this.store.rollback(),
+    };
+  }
+
+  /** Commits without the sync, which takes `syncMs` and goes on while the process is frozen. */
+  private commitSlowly(process: Process, syncMs: number): PendingSync | undefined {
+    const { store, disk } = this;
+    const unsynced = store.commitUnsynced(() => disk.commitUnsynced?.());
+    if (unsynced === undefined) return undefined;
+    const overtaking = new Overtaking(unsynced.prefixes);
+    return {
+      start: (done) =>
+        this.env.time.after(syncMs, () => {
+          if (!process.isDead) store.sync();
+          process.run(() => done(undefined));
+        }),
+      finish: () => store.sync(),
+      mayOvertake: (message) => overtaking.allows(message),
     };
   }
 

@@ -60,6 +60,16 @@ export interface Store {
   close(): void;
 }
 
+/** A commit that reads already see, but that a power cut can still undo. It wrote only rows and hints. */
+export interface UnsyncedCommit {
+  /** The prefixes of the entries that it wrote or deleted. */
+  readonly prefixes: readonly number[];
+  /** Makes it durable on another thread. `error` is undefined if that succeeded. */
+  syncInBackground(done: (error: unknown) => void): void;
+  /** Makes it durable now, or throws. */
+  sync(): void;
+}
+
 /**
  * The metadata records that hold what this node has agreed to. Engines must preserve them even if a corrupt
  * WAL loses commits.

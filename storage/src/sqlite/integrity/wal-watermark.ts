@@ -45,6 +45,8 @@ export class WalWatermark {
   /** The WAL offset just after the last commit. */
   private end = 0;
   private frame = 0;
+  /** `end` has moved since the watermark was last written. */
+  private isEndUnrecorded = false;
   /** A checkpoint has completed, but the watermark does not record it yet (the disk may be full). */
   private isCheckpointUnrecorded = false;
 
@@ -86,18 +88,30 @@ export class WalWatermark {
   }
 
   /**
-   * Advances the watermark. Call it after every commit, before acknowledging it. A commit that changed no
-   * bytes is not in the WAL.
+   * Finds the end of the commit that was just made, and writes nothing. Call it after every commit. Returns
+   * false if the commit changed no bytes, or if the WAL is not tracked yet.
    */
-  afterCommit(): void {
+  findCommit(): boolean {
+    if (this.state === undefined) return false;
+    this.wal ??= openSync(this.walPath, 'r');
+    if (this.state === CHECKPOINTED && !this.hasRestarted(this.wal)) return false;
+    if (!this.hasGrown(this.wal)) return false;
+    this.isEndUnrecorded = true;
+    return true;
+  }
+
+  /**
+   * Advances the watermark. Call it once all commits are synced, before acknowledging them: a watermark ahead
+   * of the synced WAL would report a mere power cut as lost commits.
+   */
+  afterSync(): void {
     // The WAL holds frames of the previous boot. Checkpoint them instead of tracking a position after them.
     if (this.state === undefined) {
       this.checkpoint();
       return;
     }
-    this.wal ??= openSync(this.walPath, 'r');
-    if (this.state === CHECKPOINTED && !this.hasRestarted(this.wal)) return;
-    if (!this.hasGrown(this.wal)) return;
+    if (!this.isEndUnrecorded) return;
+    this.isEndUnrecorded = false;
     // After a partial checkpoint (on a full disk), the whole WAL is needed, including new frames, so stay in
     // CHECKPOINTING and retry.
     if (this.state === CHECKPOINTING || this.end >= WAL_HEADER + this.checkpointFrames * this.frame)
@@ -105,7 +119,7 @@ export class WalWatermark {
     else this.writeState(GROWING);
   }
 
-  /** Copies the whole WAL into the database. */
+  /** Copies the whole WAL, which must be synced, into the database. */
   checkpoint(): void {
     if (this.state === undefined) {
       const { end, frame, salts } = scanWal(this.walPath);
@@ -156,6 +170,7 @@ export class WalWatermark {
     salts.copy(this.record);
     this.frame = FRAME_HEADER + this.head.readUInt32BE(PAGE_SIZE_AT);
     this.end = WAL_HEADER;
+    this.state = GROWING;
     return true;
   }
 
@@ -185,7 +200,7 @@ export class WalWatermark {
 }
 
 export const watermarkPathOf = (path: string) => `${path}.log-end`;
-const walPathOf = (path: string) => `${path}-wal`;
+export const walPathOf = (path: string) => `${path}-wal`;
 
 type State = typeof GROWING | typeof CHECKPOINTING | typeof CHECKPOINTED;
 const GROWING = 1;
