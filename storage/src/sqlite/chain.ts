@@ -16,20 +16,27 @@ export interface ChainEntry {
   readonly value: Uint8Array;
 }
 
+/** The entries of one row. A row that does not exist has none. */
+export type Chain = readonly ChainEntry[] | 'corrupt';
+export const NO_CHAIN: Chain = [];
+
 const HEADER = 10;
 
+/** Holds the result of `encodeChain`, so that a write allocates no buffer unless its row is very large. */
+const scratch = new ArrayBuffer(256 * 1024);
+
+/** The result is valid until the next call. SQLite copies a blob when it is bound to a statement. */
 export function encodeChain(prefix: number, entries: readonly ChainEntry[]): Uint8Array {
   const size = entries.reduce((sum, { key, value }) => sum + HEADER + key.length + value.length, 0);
-  // Every byte is written below.
-  const bytes = Buffer.allocUnsafe(size);
+  const bytes = size <= scratch.byteLength ? new Uint8Array(scratch, 0, size) : Buffer.allocUnsafeSlow(size);
   let at = 0;
   for (const { key, value } of entries) {
-    bytes.writeUInt16BE(key.length, at + 4);
-    bytes.writeUInt32BE(value.length, at + 6);
+    writeNumber(bytes, at + 4, 2, key.length);
+    writeNumber(bytes, at + 6, 4, value.length);
     bytes.set(key, at + HEADER);
     bytes.set(value, at + HEADER + key.length);
     const end = at + HEADER + key.length + value.length;
-    bytes.writeUInt32BE(checksum(prefix, bytes.subarray(at + 4, end)), at);
+    writeNumber(bytes, at, 4, checksum(prefix, bytes.subarray(at + 4, end)));
     at = end;
   }
   return bytes;
@@ -39,23 +46,33 @@ export function encodeChain(prefix: number, entries: readonly ChainEntry[]): Uin
  * Returns `corrupt` for the whole chain if any checksum or length is wrong: a corrupt key must not be
  * mistaken for an absent one.
  */
-export function decodeChain(prefix: number, bytes: unknown): readonly ChainEntry[] | 'corrupt' {
+export function decodeChain(prefix: number, bytes: unknown): Chain {
   if (!(bytes instanceof Uint8Array)) return 'corrupt';
-  const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const entries: ChainEntry[] = [];
   let at = 0;
   do {
     if (bytes.length - at < HEADER) return 'corrupt';
-    const keyLength = view.getUint16(at + 4);
-    const valueLength = view.getUint32(at + 6);
+    const keyLength = readNumber(bytes, at + 4, 2);
+    const valueLength = readNumber(bytes, at + 6, 4);
     const end = at + HEADER + keyLength + valueLength;
     if (keyLength > FULL_KEY_BYTES_MAX || end > bytes.length) return 'corrupt';
-    if (view.getUint32(at) !== checksum(prefix, bytes.subarray(at + 4, end))) return 'corrupt';
+    if (readNumber(bytes, at, 4) !== checksum(prefix, bytes.subarray(at + 4, end))) return 'corrupt';
     const valueAt = at + HEADER + keyLength;
     entries.push({ key: bytes.subarray(at + HEADER, valueAt), value: bytes.subarray(valueAt, end) });
     at = end;
   } while (at < bytes.length);
   return entries;
+}
+
+/** Reads an unsigned big-endian number. A `DataView` for each row would cost more than its checksum. */
+function readNumber(bytes: Uint8Array, at: number, length: number): number {
+  let number = 0;
+  for (let i = 0; i < length; i++) number = (number << 8) | (bytes[at + i] ?? 0);
+  return number >>> 0;
+}
+
+function writeNumber(bytes: Uint8Array, at: number, length: number, number: number): void {
+  for (let i = 0; i < length; i++) bytes[at + i] = number >>> (8 * (length - 1 - i));
 }
 
 /** The prefix is the seed, so prefixes that differ in one bit give different checksums. */

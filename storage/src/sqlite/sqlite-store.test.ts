@@ -255,8 +255,8 @@ describe('unusable files and corrupt meta records', () => {
   it.each([
     [
       'a later format',
-      `${DROP_FORMAT_RECORD} PRAGMA user_version = 6`,
-      'not a Circlet store of format 5 (it says 6)',
+      `${DROP_FORMAT_RECORD} PRAGMA user_version = 7`,
+      'not a Circlet store of format 5 or 6 (it says 7)',
     ],
     [
       'another application id',

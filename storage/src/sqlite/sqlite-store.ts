@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { mkdirSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { DatabaseSync, type StatementSync } from 'node:sqlite';
+import { DatabaseSync } from 'node:sqlite';
 import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import {
   ABSENT,
@@ -15,13 +15,15 @@ import {
   type Store,
   type Table,
 } from '../core/store/store.ts';
-import { type ChainEntry, decodeChain, encodeChain, withEntry, withoutKey } from './chain.ts';
+import { type Chain, decodeChain, encodeChain, withEntry, withoutKey } from './chain.ts';
+import { type Chains, ChainTable } from './chain-table.ts';
 import { CommitPath } from './commit-path.ts';
-import { isDiskFull, quotaAsFull, StoreDamaged, toOpenError } from './errors.ts';
+import { isDiskFull, quotaAsFull, toOpenError } from './errors.ts';
 import { FileSize } from './file-size.ts';
 import { WalWatermark } from './integrity/wal-watermark.ts';
-import { BtreeOrderCheck } from './integrity/btree-order-check.ts';
-import { RowScanner } from './row-scanner.ts';
+import { type JournalPolicy, SizeBasedPolicy } from './journal/journal-policy.ts';
+import { JournaledRows } from './journal/journaled-rows.ts';
+import { KeyIndex } from './key-index.ts';
 import { isNewStore, markStore } from './store-format.ts';
 import { StoreLock } from './store-lock.ts';
 
@@ -34,13 +36,16 @@ export interface SqliteOptions {
   readonly newDisk?: () => Uint8Array;
   /** The WAL size, in pages, that triggers a checkpoint. */
   readonly checkpointFrames?: number;
+  /** Decides which writes go through the journal. By default, those for which it saves page writes. */
+  readonly journalPolicy?: JournalPolicy;
 }
 
 /**
  * The default store: one SQLite file in WAL mode, synced at each commit, used by one connection on one
  * thread. In the tables of rows and hints, the rowid is the key's 52-bit prefix and the only other column is
- * a packed blob (`chain.ts`). The folder `integrity/` detects the corruption that SQLite itself would miss. A
- * transaction opens at the first write of a commit group, so a group that only reads costs no commit.
+ * a packed blob (`chain.ts`). Small new rows reach their table through a journal (`journal/`). The folder
+ * `integrity/` detects the corruption that SQLite itself would miss. A transaction opens at the first write of
+ * a commit group, so a group that only reads costs no commit.
  */
 export class SqliteStore implements Store {
   readonly disk: string;
@@ -48,12 +53,9 @@ export class SqliteStore implements Store {
   readOnly = false;
   readonly commits: CommitPath;
   private readonly database: DatabaseSync;
-  private readonly statements: Record<Table, Statements>;
-  private readonly statementScanKeys: StatementSync;
-  private readonly statementIsIndexed: StatementSync;
-  private readonly statementIndexKey: StatementSync;
-  private readonly statementUnindexKey: StatementSync;
-  private readonly statementCount: StatementSync;
+  private readonly rows: JournaledRows;
+  private readonly hints: ChainTable;
+  private readonly keys: KeyIndex;
   private readonly size: FileSize;
   /** Undefined for an in-memory database, as is `lock`. */
   private readonly file: string | undefined;
@@ -66,15 +68,19 @@ export class SqliteStore implements Store {
    * The last row read, cached until the next write. A write looks up the row it replaces right after its
    * caller did, and that read would cost a third as much CPU as the write.
    */
-  private lastRead:
-    | { readonly table: Table; readonly prefix: number; readonly chain: readonly ChainEntry[] | 'corrupt' }
-    | undefined;
+  private lastRead: { readonly table: Table; readonly prefix: number; readonly chain: Chain } | undefined;
 
   /**
    * Throws {@link StoreUnusable} if the file is not a store of this format, or if another process has it
    * open.
    */
-  constructor({ path, cacheKiB, newDisk = () => randomBytes(16), checkpointFrames }: SqliteOptions) {
+  constructor({
+    path,
+    cacheKiB,
+    newDisk = () => randomBytes(16),
+    checkpointFrames,
+    journalPolicy,
+  }: SqliteOptions) {
     const isFile = path !== ':memory:';
     this.file = isFile ? path : undefined;
     if (isFile) mkdirSync(dirname(path), { recursive: true });
@@ -88,22 +94,15 @@ export class SqliteStore implements Store {
       const isNew = isNewStore(path, this.database);
       this.configure(isNew, cacheKiB);
       if (isNew) this.createTables();
-      this.statements = { rows: this.prepare('rows'), hints: this.prepare('hints') };
       this.size = new FileSize(this.database);
-      this.statementScanKeys = this.database.prepare(
-        'SELECT key, h FROM names WHERE key >= ? AND key < ? ORDER BY key LIMIT ?',
-      );
-      this.statementScanKeys.setReturnArrays(true);
-      this.statementIsIndexed = this.database.prepare('SELECT 1 FROM names WHERE key = ? AND h = ?');
-      this.statementIndexKey = this.database.prepare('INSERT OR REPLACE INTO names (key, h) VALUES (?, ?)');
-      this.statementUnindexKey = this.database.prepare('DELETE FROM names WHERE key = ?');
-      this.statementCount = this.database.prepare(
-        `SELECT count(*) AS n, max(h) AS last FROM (SELECT h FROM rows WHERE h > ? AND h < ${RING_END} ORDER BY h LIMIT ?)`,
-      );
+      this.rows = new JournaledRows(this.database, journalPolicy ?? new SizeBasedPolicy(() => this.bytes()));
+      this.hints = new ChainTable(this.database, 'hints', () => this.counts.hints === 0);
+      this.keys = new KeyIndex(this.database);
       this.commits = commits = new CommitPath({
         database: this.database,
         file: this.file,
         isWalTruncated,
+        flush: () => this.rows.flush(),
         committed: () => this.committed(),
       });
       this.disk = this.loadOrCreateDiskId(newDisk);
@@ -137,12 +136,9 @@ export class SqliteStore implements Store {
 
   /** The same statement loads a row that is within the limit, for the `get` that follows. */
   sizeAbove(table: Table, { prefix }: Locator, bytesMax: number): number | undefined {
-    const row = this.statements[table].getWithin.get(bytesMax, prefix) as unknown as
-      | [number | null, unknown]
-      | undefined;
-    if (row === undefined) this.checkOrderAround(table, prefix);
-    else if (row[0] !== null && row[0] > bytesMax) return row[0];
-    this.lastRead = { table, prefix, chain: row === undefined ? [] : decodeChain(prefix, row[1]) };
+    const chain = this.chains(table).readWithin(prefix, bytesMax);
+    if (typeof chain === 'number') return chain;
+    this.lastRead = { table, prefix, chain };
     return undefined;
   }
 
@@ -154,10 +150,10 @@ export class SqliteStore implements Store {
     // A corrupt chain is overwritten. The caller has seen the corruption through `get`, and marks the new row
     // suspect.
     const next = chain === 'corrupt' || chain.length === 0 ? [entry] : withEntry(chain, entry);
-    this.statements[table].put.run(at.prefix, encodeChain(at.prefix, next));
+    this.chains(table).write(at.prefix, encodeChain(at.prefix, next), chain.length === 0);
     if (chain !== 'corrupt') this.adjustCount(table, at, next.length - chain.length);
     const isNew = chain === 'corrupt' || next.length > chain.length;
-    if (isNew && table === 'rows') this.statementIndexKey.run(at.key, at.prefix);
+    if (isNew && table === 'rows') this.keys.add(at);
   }
 
   delete(table: Table, at: Locator): void {
@@ -166,10 +162,10 @@ export class SqliteStore implements Store {
     this.commits.beforeWrite(at.prefix);
     this.lastRead = undefined;
     const rest = chain === 'corrupt' ? [] : withoutKey(chain, at.key);
-    if (rest.length === 0) this.statements[table].delete.run(at.prefix);
-    else this.statements[table].put.run(at.prefix, encodeChain(at.prefix, rest));
+    if (rest.length === 0) this.chains(table).delete(at.prefix);
+    else this.chains(table).write(at.prefix, encodeChain(at.prefix, rest), false);
     this.adjustCount(table, at, chain === 'corrupt' ? -1 : rest.length - chain.length);
-    if (table === 'rows') this.statementUnindexKey.run(at.key);
+    if (table === 'rows') this.keys.delete(at.key);
   }
 
   scan(table: Table, after: Locator | undefined, limit: number, end = RING_END): readonly Entry[] {
@@ -184,44 +180,36 @@ export class SqliteStore implements Store {
     const entries: Entry[] = [];
     let size = 0;
     const isFull = () => entries.length >= limit || size >= bytes;
-    let last = (after?.prefix ?? 0) - 1;
-    const start = last;
-    this.checkOrderAround(table, start);
-    for (const [prefix, blob] of this.statements[table].scanner.scan(start, end, limit)) {
-      // SQLite silently follows a page that has corrupt keys or is linked into the wrong part of the tree.
-      if (!(prefix > last && prefix < end)) throw new StoreDamaged(`${table} out of order`);
-      last = prefix;
+    const isAll = this.chains(table).scan(after?.prefix ?? 0, end, limit, (prefix, blob) => {
       const chain = decodeChain(prefix, blob);
       const isResumedRow = after !== undefined && prefix === after.prefix;
       if (chain === 'corrupt') {
         // The keys are unreadable, so report one entry with an empty key, which sorts before any real key.
         if (!isResumedRow) entries.push({ kind: 'corrupt', at: { prefix, key: NO_KEY } });
-        if (isFull()) return { entries, isAll: false };
-        continue;
+        return !isFull();
       }
       for (const { key, value } of chain) {
         if (isResumedRow && Buffer.compare(key, after.key) <= 0) continue;
         entries.push({ kind: 'found', at: { prefix, key }, value });
         size += value.length;
-        if (isFull()) return { entries, isAll: false };
+        if (isFull()) return false;
       }
-    }
-    if (last !== start) this.checkOrderAround(table, last);
-    return { entries, isAll: true };
+      return true;
+    });
+    return { entries, isAll };
   }
 
   scanKeys(from: Uint8Array, end: Uint8Array, limit: number): readonly Locator[] {
-    const found = this.statementScanKeys.all(from, end, limit) as unknown as [Uint8Array, number][];
-    return found.map(([key, prefix]) => ({ prefix, key }));
+    return this.keys.scan(from, end, limit);
   }
 
-  isIndexed({ key, prefix }: Locator): boolean {
-    return this.statementIsIndexed.get(key, prefix) !== undefined;
+  isIndexed(at: Locator): boolean {
+    return this.keys.has(at);
   }
 
-  reindex({ key, prefix }: Locator): void {
+  reindex(at: Locator): void {
     this.commits.ensureTransaction();
-    this.statementIndexKey.run(key, prefix);
+    this.keys.add(at);
   }
 
   count(table: Table): number {
@@ -260,6 +248,7 @@ export class SqliteStore implements Store {
   }
 
   private committed(): void {
+    this.rows.committed();
     this.size.invalidate();
     this.begin();
   }
@@ -268,13 +257,33 @@ export class SqliteStore implements Store {
     this.lastRead = undefined;
     this.size.invalidate();
     this.commits.rollback();
+    this.rows.rolledBack();
     Object.assign(this.counts, this.countsAtBegin);
   }
 
   close(): void {
     if (this.isWriting) this.rollback();
-    this.commits.close();
-    this.lock?.release();
+    try {
+      if (this.rows.hasJournal) this.dropJournal();
+    } finally {
+      this.commits.close();
+      this.lock?.release();
+    }
+  }
+
+  /** Leaves a file that a release without the journal can open. On a full disk the journal stays. */
+  private dropJournal(): void {
+    try {
+      this.commits.ensureTransaction();
+      this.rows.dropJournal(() => {
+        this.commit();
+        this.commits.ensureTransaction();
+      });
+      this.commit();
+    } catch (error) {
+      this.rollback();
+      if (!isDiskFull(quotaAsFull(error, this.file))) throw error;
+    }
   }
 
   /**
@@ -284,9 +293,9 @@ export class SqliteStore implements Store {
    */
   countMoreRows(rows = COUNTED_PER_SLICE): boolean {
     if (this.countedTo === RING_END) return false;
-    const { n, last } = this.statementCount.get(this.countedTo, rows) as { n: number; last: number | null };
-    this.counts.rows += n;
-    this.countedTo = n < rows || last === null ? RING_END : last;
+    const counted = this.rows.countAfter(this.countedTo, rows);
+    this.counts.rows += counted.rows;
+    this.countedTo = counted.to;
     this.begin();
     return true;
   }
@@ -321,46 +330,16 @@ export class SqliteStore implements Store {
     }
   }
 
-  /** Returns the entries of one row, or an empty list if there is no such row. */
-  private chain(table: Table, prefix: number): readonly ChainEntry[] | 'corrupt' {
+  private chain(table: Table, prefix: number): Chain {
     const last = this.lastRead;
     if (last !== undefined && last.table === table && last.prefix === prefix) return last.chain;
-    const row = this.statements[table].get.get(prefix) as unknown as [unknown] | undefined;
-    if (row === undefined) this.checkOrderAround(table, prefix);
-    // A corrupt row may hold something other than a blob.
-    const chain = row === undefined ? [] : decodeChain(prefix, row[0]);
+    const chain = this.chains(table).read(prefix);
     this.lastRead = { table, prefix, chain };
     return chain;
   }
 
-  /**
-   * Verifies the B-tree order around `prefix`. Called before trusting that a row is absent, or that a scan
-   * has skipped nothing.
-   */
-  private checkOrderAround(table: Table, prefix: number): void {
-    if (table === 'hints' && this.counts.hints === 0) return;
-    if (!this.statements[table].orderCheck.areInOrder(prefix))
-      throw new StoreDamaged(`${table} out of order`);
-  }
-
-  private prepare(table: Table): Statements {
-    const get = this.database.prepare(`SELECT d FROM ${table} WHERE h = ?`);
-    // SQLite takes the length of a blob from the record header, without reading its overflow pages.
-    const getWithin = this.database.prepare(
-      `SELECT length(d), CASE WHEN length(d) <= ? THEN d END FROM ${table} WHERE h = ?`,
-    );
-    get.setReturnArrays(true);
-    getWithin.setReturnArrays(true);
-    return {
-      get,
-      getWithin,
-      scanner: new RowScanner(this.database, table, (prefix) => this.checkOrderAround(table, prefix)),
-      orderCheck: new BtreeOrderCheck(this.database, table),
-      put: this.database.prepare(
-        `INSERT INTO ${table} (h, d) VALUES (?, ?) ON CONFLICT (h) DO UPDATE SET d = excluded.d`,
-      ),
-      delete: this.database.prepare(`DELETE FROM ${table} WHERE h = ?`),
-    };
+  private chains(table: Table): Chains {
+    return table === 'rows' ? this.rows : this.hints;
   }
 
   private configure(isNew: boolean, cacheKiB: number): void {
@@ -403,15 +382,6 @@ export class SqliteStore implements Store {
   private adjustCount(table: Table, { prefix }: Locator, by: number): void {
     if (table === 'hints' || prefix <= this.countedTo) this.counts[table] += by;
   }
-}
-
-interface Statements {
-  readonly get: StatementSync;
-  readonly getWithin: StatementSync;
-  readonly scanner: RowScanner;
-  readonly orderCheck: BtreeOrderCheck;
-  readonly put: StatementSync;
-  readonly delete: StatementSync;
 }
 
 /** Enough for a commit group of small writes. A disk with less free space still counts as full. */

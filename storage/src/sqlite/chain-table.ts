@@ -1,0 +1,126 @@
+import type { DatabaseSync, StatementSync } from 'node:sqlite';
+import { RING_END, type Table } from '../core/store/store.ts';
+import { type Chain, decodeChain, NO_CHAIN } from './chain.ts';
+import { StoreDamaged } from './errors.ts';
+import { BtreeOrderCheck } from './integrity/btree-order-check.ts';
+import { RowScanner } from './row-scanner.ts';
+
+/** Maps prefixes to chains. The caller opens the transaction for a write. */
+export interface Chains {
+  read(prefix: number): Chain;
+  /** Returns the size of a row that exceeds `bytesMax`, without loading it, and otherwise its chain. */
+  readWithin(prefix: number, bytesMax: number): Chain | number;
+  /** `isNew` says that the prefix has no row yet. */
+  write(prefix: number, blob: Uint8Array, isNew: boolean): void;
+  delete(prefix: number): void;
+  /**
+   * Visits the rows from `first` up to but excluding `end`, and returns false if `visit` ended the scan.
+   * `expected` is about how many rows it will take.
+   */
+  scan(first: number, end: number, expected: number, visit: VisitRow): boolean;
+}
+
+/** Returns whether to continue. A corrupt row may hold something other than a blob. */
+export type VisitRow = (prefix: number, blob: unknown) => boolean;
+
+/**
+ * A table whose rowid is the prefix and whose only other column is the chain, updated in place. It verifies
+ * the B-tree's order before it trusts that a row is absent, or that a scan has skipped nothing.
+ */
+export class ChainTable implements Chains {
+  private readonly name: Table;
+  private readonly isKnownEmpty: () => boolean;
+  private readonly orderCheck: BtreeOrderCheck;
+  private readonly statementRead: StatementSync;
+  private readonly statementReadWithin: StatementSync;
+  private readonly statementHas: StatementSync;
+  private readonly scanner: RowScanner;
+  private readonly statementCount: StatementSync;
+  private readonly statementWrite: StatementSync;
+  private readonly statementDelete: StatementSync;
+
+  /** While `isKnownEmpty` returns true, a miss needs no order check. */
+  constructor(database: DatabaseSync, name: Table, isKnownEmpty = () => false) {
+    this.name = name;
+    this.isKnownEmpty = isKnownEmpty;
+    this.orderCheck = new BtreeOrderCheck(database, name);
+    this.statementRead = prepareQuery(database, `SELECT d FROM ${name} WHERE h = ?`);
+    // SQLite takes the length of a blob from the record header, without reading its overflow pages.
+    this.statementReadWithin = prepareQuery(
+      database,
+      `SELECT CASE WHEN length(d) > ? THEN length(d) WHEN typeof(d) = 'blob' THEN d END FROM ${name} WHERE h = ?`,
+    );
+    this.statementHas = prepareQuery(database, `SELECT 1 FROM ${name} WHERE h = ?`);
+    this.scanner = new RowScanner(database, name, (prefix) => this.checkOrderAround(prefix));
+    this.statementCount = database.prepare(
+      `SELECT count(*) AS n, max(h) AS last FROM (SELECT h FROM ${name} WHERE h > ? AND h < ${RING_END} ORDER BY h LIMIT ?)`,
+    );
+    this.statementWrite = database.prepare(
+      `INSERT INTO ${name} (h, d) VALUES (?, ?) ON CONFLICT (h) DO UPDATE SET d = excluded.d`,
+    );
+    this.statementDelete = database.prepare(`DELETE FROM ${name} WHERE h = ?`);
+  }
+
+  read(prefix: number): Chain {
+    const row = this.statementRead.get(prefix) as unknown as [unknown] | undefined;
+    return row === undefined ? this.absent(prefix) : decodeChain(prefix, row[0]);
+  }
+
+  readWithin(prefix: number, bytesMax: number): Chain | number {
+    const row = this.statementReadWithin.get(bytesMax, prefix) as unknown as [unknown] | undefined;
+    if (row === undefined) return this.absent(prefix);
+    return typeof row[0] === 'number' ? row[0] : decodeChain(prefix, row[0]);
+  }
+
+  /** For counting only: a miss is not checked. */
+  has(prefix: number): boolean {
+    return this.statementHas.get(prefix) !== undefined;
+  }
+
+  write(prefix: number, blob: Uint8Array): void {
+    this.statementWrite.run(prefix, blob);
+  }
+
+  delete(prefix: number): void {
+    this.statementDelete.run(prefix);
+  }
+
+  scan(first: number, end: number, expected: number, visit: VisitRow): boolean {
+    let last = first - 1;
+    let isAll = true;
+    this.checkOrderAround(last);
+    for (const [prefix, blob] of this.scanner.scan(last, end, expected)) {
+      // SQLite silently follows a page that has corrupt keys or is linked into the wrong part of the tree.
+      if (!(prefix > last && prefix < end)) throw new StoreDamaged(`${this.name} out of order`);
+      isAll = visit(prefix, blob);
+      if (!isAll) break;
+      last = prefix;
+    }
+    // This covers the row at which the scan stopped: if its key is corrupt, the next scan would start too late.
+    if (last >= first) this.checkOrderAround(last);
+    return isAll;
+  }
+
+  /** Counts at most `limit` rows after a prefix. Returns their number, and the last prefix that it covers. */
+  countAfter(prefix: number, limit: number): { readonly rows: number; readonly to: number } {
+    const { n, last } = this.statementCount.get(prefix, limit) as { n: number; last: number | null };
+    return { rows: n, to: n < limit || last === null ? RING_END : last };
+  }
+
+  private absent(prefix: number): Chain {
+    this.checkOrderAround(prefix);
+    return NO_CHAIN;
+  }
+
+  private checkOrderAround(prefix: number): void {
+    if (!this.isKnownEmpty() && !this.orderCheck.areInOrder(prefix))
+      throw new StoreDamaged(`${this.name} out of order`);
+  }
+}
+
+/** Prepares a query that returns each row as an array, which is cheaper than an object. */
+export function prepareQuery(database: DatabaseSync, sql: string): StatementSync {
+  const statement = database.prepare(sql);
+  statement.setReturnArrays(true);
+  return statement;
+}
