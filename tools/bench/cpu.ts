@@ -34,3 +34,14 @@ export function deviceFlushes(): number {
     .filter((fields) => /^(?:[sv]d[a-z]+|nvme\d+n\d+)$/.test(fields[2] ?? ''))
     .reduce((sum, fields) => sum + Number(fields[18] ?? 0), 0);
 }
+
+/**
+ * Returns the bytes that the processes have written to files and sockets, and those of their ended children.
+ * The kernel's count of bytes sent to storage is of no use: it adds a whole folio for each dirtied page.
+ */
+export function writtenBytes(pids: readonly number[]): number {
+  let bytes = 0;
+  for (const pid of pids)
+    bytes += Number(/^wchar: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1]);
+  return bytes;
+}

@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { setImmediate } from 'node:timers/promises';
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
@@ -43,5 +44,21 @@ export async function fillStore(dataDir: string, keys: number): Promise<number> 
     return store.count('rows');
   } finally {
     store.close();
+  }
+}
+
+/** Gives a stopped pod the rows of another stopped pod, which is much faster again than `fillStore`. */
+export function copyRows(fromDataDir: string, toDataDir: string): void {
+  const path = join(toDataDir, 'store.sqlite');
+  const database = new DatabaseSync(path);
+  try {
+    database.prepare('ATTACH ? AS source').run(join(fromDataDir, 'store.sqlite'));
+    database.exec('PRAGMA main.journal_mode = MEMORY');
+    for (const table of ['rows', 'names'])
+      database.exec(`DELETE FROM main.${table}; INSERT INTO main.${table} SELECT * FROM source.${table}`);
+    // As in `fillStore`, the saved Merkle trees lack these rows.
+    database.exec("DELETE FROM main.meta WHERE name = 'trees'");
+  } finally {
+    database.close();
   }
 }

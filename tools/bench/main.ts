@@ -1,8 +1,9 @@
 import { resolve } from 'node:path';
-import { Command, InvalidArgumentError } from 'commander';
+import { Command } from 'commander';
 import { findProgram } from '../scripts/ensure-programs.ts';
 import { peakMiB } from './cpu.ts';
 import { measure, type Phase, type PhaseResult } from './load.ts';
+import { median, positive } from './numbers.ts';
 import { startCirclet } from './peers/circlet.ts';
 import { startEtcd } from './peers/etcd.ts';
 import type { Target } from './peers/target.ts';
@@ -92,15 +93,4 @@ function summaryOf({ name, title, metric, comparedWith = name }: Workload, circl
   });
   const figure = metric === 'p50Ms' ? `${median(own).toFixed(2)} ms` : `${median(own).toFixed(0)} µs`;
   return [title.padEnd(30), figure.padStart(9), ...ratios].join('   ');
-}
-
-function median(values: readonly number[]): number {
-  const sorted = values.toSorted((a, b) => a - b);
-  const middle = (sorted.length - 1) / 2;
-  return ((sorted[Math.floor(middle)] ?? Number.NaN) + (sorted[Math.ceil(middle)] ?? Number.NaN)) / 2;
-}
-
-function positive(text: string): number {
-  if (!/^[1-9]\d*$/.test(text)) throw new InvalidArgumentError('expected a whole number from 1 on');
-  return Number(text);
 }
