@@ -108,7 +108,8 @@ export class ChainTable implements Chains {
   }
 
   private absent(prefix: number): Chain {
-    this.checkOrderAround(prefix);
+    if (!this.isKnownEmpty() && !this.orderCheck.confirmsMiss(prefix))
+      throw new StoreDamaged(`${this.name} out of order`);
     return NO_CHAIN;
   }
 

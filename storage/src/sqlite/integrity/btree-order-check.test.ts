@@ -82,6 +82,16 @@ describe.each([
     });
   });
 
+  it('a corrupt B-tree key makes no other row appear absent after a miss just before it', () => {
+    withEachFlip(keys, (store) => {
+      const absent = ROWS.filter((at) => {
+        unlessCorrupt(() => store.get('rows', { ...at, prefix: at.prefix - 1 }));
+        return unlessCorrupt(() => store.get('rows', at))?.kind === 'absent';
+      });
+      expect(absent.length).toBeLessThanOrEqual(mayMiss);
+    });
+  });
+
   it('a corrupt B-tree key makes no scan start late or end early', () => {
     withEachFlip(keys, (store) => {
       for (const [i, { prefix }] of ROWS.entries()) {

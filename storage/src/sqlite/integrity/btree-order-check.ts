@@ -9,6 +9,9 @@ import type { Table } from '../../core/store/store.ts';
  */
 export class BtreeOrderCheck {
   private readonly statement: StatementSync;
+  /** The last check found no row between these keys. */
+  private gapAfter = 0;
+  private gapBefore = 0;
 
   constructor(database: DatabaseSync, table: Table) {
     // Read keys as floats, because a corrupt key can exceed the safe integer range.
@@ -22,12 +25,29 @@ export class BtreeOrderCheck {
   }
 
   areInOrder(prefix: number): boolean {
+    this.gapBefore = 0;
+    const keys = this.statement.get(prefix) as unknown as readonly (number | null)[];
     let last = Number.NEGATIVE_INFINITY;
-    for (const key of this.statement.get(prefix) as unknown as readonly (number | null)[]) {
+    for (const key of keys) {
       if (key === null) continue;
       if (key <= last) return false;
       last = key;
     }
+    this.gapAfter = prefix;
+    this.gapBefore = keys[NEXT_ROW] ?? Number.POSITIVE_INFINITY;
+    return true;
+  }
+
+  /**
+   * Returns whether a search that found no row can be trusted. A refill misses thousands of ascending keys in one
+   * gap between rows, which one check covers. The gap then starts after this key, where a row may be inserted.
+   */
+  confirmsMiss(prefix: number): boolean {
+    if (prefix <= this.gapAfter || prefix >= this.gapBefore) return this.areInOrder(prefix);
+    this.gapAfter = prefix;
     return true;
   }
 }
+
+/** The column of the first row after the search key. */
+const NEXT_ROW = 3;
