@@ -1,4 +1,6 @@
-#!/usr/bin/env node
+#!/usr/bin/env -S node --max-semi-space-size=4
+// A small nursery frees the buffers of large values sooner, and costs small values nothing (2 MiB cost them a tenth more).
+// Its size can only be given when Node starts; src/heap.ts sets the other flags.
 import { requireNode } from '../../shared/bin/require-node.mjs';
 
 requireNode();

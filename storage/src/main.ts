@@ -15,6 +15,7 @@ import { BackupUnusable } from './backup/manifest.ts';
 import { leftFileOf, restore, RESTORE_HELP } from './backup/restore-command.ts';
 import { chosenEngine } from './chosen-engine.ts';
 import { depart, DEPARTED_FILE, hasDeparted } from './departure.ts';
+import { tuneHeap } from './heap.ts';
 import { ignoredAtStart, topologyWarnings } from './ignored-settings.ts';
 import { storageOptions } from './options.ts';
 import { StoragePod } from './pod.ts';
@@ -138,6 +139,7 @@ async function main(): Promise<void> {
     options.metricsHost,
     options.metricsPort,
   );
+  tuneHeap();
   logger.info({ metricsPort: health.port }, 'started');
   const stop = stopOnSignal(async () => {
     await transport.quiesce();
