@@ -102,7 +102,7 @@ export class FaultyStore implements Store {
   }
 
   put(table: Table, at: Locator, value: Uint8Array): void {
-    this.writes.push({ table, at, value });
+    this.writes.push({ table, at, value: value.slice() });
     this.engine.put(table, at, value);
   }
 

@@ -20,7 +20,7 @@ import {
   type Minter,
 } from './replica.ts';
 import type { PruneState, Pruner } from '../reaping/pruner.ts';
-import { decodeRow, encodeRow, type Row, stateFields, stateOf } from '../store/row.ts';
+import { decodeRow, encodeRow, encodeRowBriefly, type Row, stateFields, stateOf } from '../store/row.ts';
 import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 import type { Entry, Locator, Lookup, Store, Table } from '../store/store.ts';
 
@@ -251,7 +251,7 @@ export class Replicas {
   /** Stores a row in `rows` or `hints`, and notifies the observers. */
   write({ now }: Step, isWriteReplica: boolean, at: Locator, before: StoredRow, row: Row): void {
     if (isWriteReplica) {
-      this.store.put('rows', at, encodeRow(row));
+      this.store.put('rows', at, encodeRowBriefly(row));
       this.pruner.busy?.recordWrite(at, before, this.epoch);
       if (before === 'corrupt') this.rows?.replaced(at);
       else this.rows?.changed(at, before, row);

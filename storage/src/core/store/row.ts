@@ -55,6 +55,22 @@ const disks = list(diskId, REPLICAS_MAX);
 const writer = new Writer(4096);
 
 export function encodeRow(row: Row): Uint8Array {
+  writeLocalFields(row);
+  return writer.finishWith(row.state);
+}
+
+/** Like {@link encodeRow}, but allocates no memory for the result, which is valid only until the next call of either. */
+export function encodeRowBriefly(row: Row): Uint8Array {
+  if (row.state.length > REUSED_BYTES_MAX) return encodeRow(row);
+  writeLocalFields(row);
+  writer.bytes(row.state);
+  return writer.view();
+}
+
+/** The writer keeps its memory for good, so it is not used for rows of many large siblings. */
+const REUSED_BYTES_MAX = 1024 * 1024;
+
+function writeLocalFields(row: Row): void {
   writer.reset();
   writer.u8(VERSION);
   writer.u8(row.suspectSince === undefined ? 0 : 1);
@@ -73,7 +89,6 @@ export function encodeRow(row: Row): Uint8Array {
   }
   singleAttempt.write(writer, row.singleAttempt);
   writer.latin1(row.digest);
-  return writer.finishWith(row.state);
 }
 
 /**

@@ -14,6 +14,7 @@ export interface Store {
   get(table: Table, at: Locator): Lookup;
   /** Returns about how many bytes `get` would load, if that exceeds `bytesMax`, without loading them. */
   sizeAbove(table: Table, at: Locator, bytesMax: number): number | undefined;
+  /** Copies the key and the value: the caller may reuse their memory. */
   put(table: Table, at: Locator, value: Uint8Array): void;
   delete(table: Table, at: Locator): void;
   /**
