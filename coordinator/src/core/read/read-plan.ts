@@ -30,7 +30,9 @@ export function planRead(env: OperationEnv, { owners, lead }: PreferenceList, ne
   const { nowMs } = env;
   const views = owners.map((name) => env.node(name));
   const usable = only(views, (view) => view.isUsable(nowMs));
-  const prompt = withoutSlow(usable, nowMs);
+  // A refilling owner is busy, and its reply would not count.
+  const intact = only(usable, ({ name }) => env.ring.member(name)?.state !== 'refilling');
+  const prompt = withoutSlow(intact, nowMs);
   let queried = usable;
   let spares = NO_SPARES;
   if (usable.length === owners.length && need < usable.length) {

@@ -91,6 +91,22 @@ describe('the pace of a refill', () => {
     expect(rate).toBeLessThan(1_050_000);
   });
 
+  it('reads do not wait for a refilling node', () => {
+    const story = filled();
+    const { world, A, B } = story;
+    world.tap({ from: B, kind: 'refillResponse' }, 'drop');
+    beginRefill(story, 'idle');
+    world.run(3_000);
+    world.slow(A, 50);
+    const latencies = Array.from({ length: 10 }, () => {
+      world.run(300);
+      const beganMs = world.nowMs;
+      story.found(story.get('p'));
+      return world.nowMs - beganMs;
+    });
+    expect(Math.max(...latencies)).toBeLessThan(4);
+  });
+
   it('a silent owner does not keep a refill from fetching every vnode from another', () => {
     const story = filled();
     story.world.tap({ from: story.B, kind: 'refillResponse' }, 'drop');
