@@ -1,5 +1,6 @@
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
 import type { Reply } from '../http/reply.ts';
+import { countBodyBytes } from './heap.ts';
 
 /**
  * Returns whether a request may bypass Hono's adapter for Node. The adapter remains in charge of rejecting an
@@ -23,6 +24,7 @@ export function send(outgoing: ServerResponse, { status, headers, body }: Reply)
   if (body === null) outgoing.end();
   else if (typeof body === 'string' || body.length > INLINE_BYTES_MAX) outgoing.end(body);
   else outgoing.end(Buffer.from(body.buffer, body.byteOffset, body.length).toString('latin1'), 'latin1');
+  countBodyBytes(Number(outgoing.req.headers['content-length'] ?? 0) + (body?.length ?? 0));
 }
 
 /** Node joins a string to the headers and writes once. Bytes need a vectored write, which costs more to set up. */

@@ -1,3 +1,4 @@
+import { BufferCollector } from './buffer-collector.ts';
 import { IS_NODE } from './other-runtimes.ts';
 
 /**
@@ -13,4 +14,27 @@ export function tuneHeap(): void {
   const v8 = process.getBuiltinModule('node:v8');
   v8.setFlagsFromString('--heap-growing-percent=100');
   v8.setFlagsFromString('--no-allocation-site-pretenuring');
+  collector = new BufferCollector({
+    bufferBytes: () => v8.getHeapStatistics().external_memory,
+    collectNursery,
+  });
+}
+
+/** Undefined unless the coordinator has the process to itself and has called `tuneHeap`. */
+let collector: BufferCollector | undefined;
+
+/** Reports the size of a request's or a response's body, so that large buffers are freed early. */
+export function countBodyBytes(bytes: number): void {
+  collector?.onBodyBytes(bytes);
+}
+
+let gc: NodeJS.GCFunction | undefined;
+
+/** V8 gives `gc` only to a new context, which is created on first use to keep it out of the startup time. */
+function collectNursery(): void {
+  if (gc === undefined) {
+    process.getBuiltinModule('node:v8').setFlagsFromString('--expose-gc');
+    gc = process.getBuiltinModule('node:vm').runInNewContext('gc') as NodeJS.GCFunction;
+  }
+  gc({ type: 'minor' });
 }
