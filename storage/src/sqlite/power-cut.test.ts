@@ -2,7 +2,13 @@ import { join } from 'node:path';
 import { Prng } from '@circlet/shared/prng.ts';
 import { describe, expect, it } from 'vitest';
 import { storedWrites } from '../../testing/sqlite/committer.ts';
-import { afterCut, type TracedCall, restore, traced } from '../../testing/sqlite/power-cut.ts';
+import {
+  afterCut,
+  joinSplitCalls,
+  type TracedCall,
+  restore,
+  traced,
+} from '../../testing/sqlite/power-cut.ts';
 import { scratch, works } from '../../testing/sqlite/scratch.ts';
 import { SqliteStore } from './sqlite-store.ts';
 
@@ -67,4 +73,13 @@ describe.skipIf(!works('power cuts are not simulated', 'strace', '-V'))('a power
     const found = simulatePowerCuts(calls, 60, 2);
     expect(found.withLoss).toBeGreaterThan(20);
   });
+});
+
+it('a traced call that another thread interrupts is read as one call', () => {
+  const lines = [
+    '7 fdatasync(3<wal> <unfinished ...>',
+    '8 write(4<pipe>) = 8',
+    '7 <... fdatasync resumed>) = 0',
+  ];
+  expect(joinSplitCalls(lines)).toEqual(['8 write(4<pipe>) = 8', '7 fdatasync(3<wal>) = 0']);
 });

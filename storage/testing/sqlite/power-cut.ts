@@ -34,9 +34,21 @@ export function traced(directory: string, count: number, sync: SyncMode): readon
   const child = [process.execPath, COMMITTER, join(data, 's.sqlite'), '0', String(count), '40', sync];
   const { status, stderr } = spawnSync('strace', [...strace, ...child], { encoding: 'utf8' });
   if (status !== 0) throw new Error(`the traced process failed: ${stderr}`);
-  return readFileSync(log, 'latin1')
-    .split('\n')
-    .flatMap((line) => parse(line, `${data}/`));
+  return joinSplitCalls(readFileSync(log, 'latin1').split('\n')).flatMap((line) => parse(line, `${data}/`));
+}
+
+/** strace splits a call over two lines when another thread makes one meanwhile. It counts where it ends. */
+export function joinSplitCalls(lines: readonly string[]): readonly string[] {
+  const unfinished = new Map<string, string>();
+  return lines.flatMap((line) => {
+    const [, start, startedBy = ''] = /^((\d+) .*) <unfinished \.\.\.>$/.exec(line) ?? [];
+    if (start !== undefined) {
+      unfinished.set(startedBy, start);
+      return [];
+    }
+    const [, resumedBy = '', end] = /^(\d+) +<\.\.\. \w+ resumed>(.*)$/.exec(line) ?? [];
+    return end === undefined ? [line] : [`${unfinished.get(resumedBy)}${end}`];
+  });
 }
 
 const FD = String.raw`\d+<([^>]*)>`;
