@@ -8,6 +8,7 @@ import type { Message } from '@circlet/shared/protocol/message.ts';
 import { NO_TOPOLOGY } from '@circlet/shared/ring/topology.ts';
 import { TopologyChanges } from './admin/changes.ts';
 import type { TopologyChangeRequest, HintDiscardRequest } from './admin/operator-requests.ts';
+import type { AtomicRequest } from './atomic/contract.ts';
 import type { ClientRequest } from './client.ts';
 import { Listings } from './list/listing.ts';
 import type { ListRequest } from './list/page.ts';
@@ -21,6 +22,11 @@ import { type CoordinatorEffect, type CoordinatorTimer, Step } from './step.ts';
 export interface RequestEvent {
   readonly kind: 'request';
   readonly request: ClientRequest;
+}
+
+export interface AtomicEvent {
+  readonly kind: 'atomic';
+  readonly request: AtomicRequest;
 }
 
 /** An operator plans or commits a topology change. */
@@ -47,7 +53,7 @@ export interface ListEvent {
   readonly request: ListRequest;
 }
 
-export type ApiEvent = RequestEvent | ListEvent | ChangeEvent | HintDiscardEvent | BackupEvent;
+export type ApiEvent = RequestEvent | AtomicEvent | ListEvent | ChangeEvent | HintDiscardEvent | BackupEvent;
 export type CoordinatorEvent = HostEvent<CoordinatorTimer> | ApiEvent;
 
 export interface CoordinatorOptions extends RequestLimits {

@@ -2,11 +2,17 @@ import type { Context } from '@circlet/shared/causality/context.ts';
 import type { WriteId } from '@circlet/shared/causality/key-state.ts';
 import type { OperationReport, OperationEvent } from './rpc/report.ts';
 import type { TopologyChangeResponse, HintDiscardResponse } from './admin/operator-requests.ts';
+import type { AtomicResponse } from './atomic/contract.ts';
 import type { ListResponse } from './list/page.ts';
 import type { ReadResult, Failure } from './client.ts';
 
 /** Everything that the coordinator's state machine returns to its pod. */
-export type CoordinatorResponse = ClientResponse | ListResponse | OperatorResponse | OperationEvent;
+export type CoordinatorResponse =
+  | ClientResponse
+  | AtomicResponse
+  | ListResponse
+  | OperatorResponse
+  | OperationEvent;
 
 export type OperatorResponse = TopologyChangeResponse | HintDiscardResponse;
 

@@ -9,6 +9,7 @@ import type {
   HintDiscardResponse,
   HintDiscardRequest,
 } from '../core/admin/operator-requests.ts';
+import type { AtomicRequest, AtomicResponse } from '../core/atomic/contract.ts';
 import type { ClientRequest } from '../core/client.ts';
 import type { ClientResponse } from '../core/responses.ts';
 import type { Offset } from '../core/cluster/clock-offset.ts';
@@ -22,6 +23,8 @@ import type { ListResponse, ListRequest } from '../core/list/page.ts';
 export interface CoordinatorPort {
   /** Runs a read or write. Resolves within the request's timeout; a rejection is a bug. */
   submit(request: Submission): Promise<ClientResponse>;
+  /** Runs an operation on an atomic key. Resolves within the request's timeout; a rejection is a bug. */
+  atomic(request: Omit<AtomicRequest, 'id'>): Promise<AtomicResponse>;
   /** Lists keys in byte order. Always resolves. */
   list(request: Omit<ListRequest, 'id'>): Promise<ListResponse | NoResponse>;
   readonly cluster: ClusterView;

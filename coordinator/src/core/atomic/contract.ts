@@ -1,0 +1,115 @@
+import type { FullKey } from '@circlet/shared/ring/key.ts';
+import type { Condition, Failure } from '../client.ts';
+import type { OperationReport } from '../rpc/report.ts';
+
+/** A linearizable operation on one atomic key. It needs a majority of N among the key's owners. */
+export interface AtomicRequest {
+  /** Unique within this process. The response carries the same id. */
+  readonly id: number;
+  /** Built by `atomicKey`. */
+  readonly key: FullKey;
+  readonly action: AtomicAction;
+  /** The time of the request, in whole milliseconds since 1970. A TTL starts then, and expiry is judged by it. */
+  readonly atMs: number;
+  readonly timeoutMs: number;
+  /** The response includes operation reports. A request that fails for lack of replicas gets them anyway. */
+  readonly isExplained?: boolean;
+  /** The machine emits an event for each thing that the request's operations do. */
+  readonly isTraced?: boolean;
+}
+
+export type AtomicAction = { readonly kind: 'get' } | AtomicPut | AtomicDelete | AtomicPatch;
+
+interface AtomicWrite {
+  /** `etags` holds quoted tags as responses carry them, or `*`, which matches any live value. */
+  readonly condition: Condition | undefined;
+  /** Undefined without an Idempotency-Key. The coordinator then identifies its own retries. */
+  readonly identity: RequestIdentity | undefined;
+}
+
+export interface AtomicPut extends AtomicWrite {
+  readonly kind: 'put';
+  /** Content type, metadata and value, as `encodeBody` returns them. The caller has checked their size. */
+  readonly body: Uint8Array;
+  /** Undefined for a value that never expires. */
+  readonly ttlSeconds: number | undefined;
+}
+
+/** Deleting an absent key succeeds, unless a condition fails. */
+export interface AtomicDelete extends AtomicWrite {
+  readonly kind: 'delete';
+}
+
+/** A patch keeps the content type and metadata. A key that it creates is `application/json`. */
+export interface AtomicPatch extends AtomicWrite {
+  readonly kind: 'patch';
+  /** The operations in the form that `applyPatch` takes, at most `VALUE_BYTES_MAX` long. */
+  readonly patch: Uint8Array;
+  /** Applies only if the patch creates the key. */
+  readonly ttlSeconds: number | undefined;
+  /** The largest value that the patch may produce. A patch that does not grow the value is exempt. */
+  readonly valueBytesMax: number;
+}
+
+/** Identifies all attempts at one request, through any coordinator. Both hashes are 8-byte binary strings. */
+export interface RequestIdentity {
+  /** A hash of the principal, the key and the Idempotency-Key. */
+  readonly writer: string;
+  /** `Circlet-Sequence`. Without it, `writer` identifies a single request. */
+  readonly sequence: number | undefined;
+  /** A hash of the method, body, condition and the TTL that the client sent. */
+  readonly fingerprint: string;
+}
+
+export interface AtomicResponse {
+  readonly kind: 'atomic';
+  readonly result: AtomicResult;
+  /** One report per operation, in order. Unless the request is explained, only the failed one. */
+  readonly reports?: readonly OperationReport[];
+}
+
+export type AtomicResult =
+  | ({ readonly kind: 'found' } & AtomicValue)
+  /** A get of a key that was never written, is deleted or has expired. */
+  | { readonly kind: 'absent' }
+  | AtomicWritten
+  | { readonly kind: 'failed'; readonly failure: AtomicFailure };
+
+export interface AtomicValue {
+  /** For `decodeBody`. Its checksum has been verified. */
+  readonly body: Uint8Array;
+  /** Quoted. It identifies the operation that last changed the value. */
+  readonly etag: string;
+  /** Grows with every change of the key, also across a delete. It can exceed 2^53. */
+  readonly revision: bigint;
+  /** In milliseconds since 1970. Undefined for a value that never expires. */
+  readonly expiresAtMs: number | undefined;
+}
+
+/** A repeated request gets the `etag`, `revision`, `counter` and `existed` of its first execution. */
+export interface AtomicWritten {
+  readonly kind: 'written';
+  /** Undefined for a delete. */
+  readonly etag: string | undefined;
+  readonly revision: bigint;
+  /** The result of a patch's first increment. */
+  readonly counter: number | undefined;
+  /** The key had a live value before. A put or patch with `false` created the key. */
+  readonly existed: boolean;
+  /** An earlier attempt had already applied the request. */
+  readonly isRepeat: boolean;
+  /** The value that the request wrote. Undefined for a delete, and for a repeat whose value has been replaced. */
+  readonly value: AtomicValue | undefined;
+}
+
+/**
+ * A failure without an `outcome` field changed nothing and never will. Of `Failure`, atomic requests use
+ * `quorum_unavailable`, `timeout`, `overloaded`, `internal`, `precondition_failed`, `idempotency_mismatch`,
+ * `sequence_passed` and `history_full` (too many receipts).
+ */
+export type AtomicFailure =
+  | Failure
+  /** `index` is the position of the patch operation that was refused. */
+  | { readonly code: 'wrong_type' | 'out_of_range'; readonly index: number }
+  /** The patch would produce a value of `bytes`, which exceeds `valueBytesMax`. */
+  | { readonly code: 'value_too_large'; readonly bytes: number };
