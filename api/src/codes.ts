@@ -19,6 +19,8 @@ export const PROBLEMS = {
   change_refused: { status: 409, title: 'The cluster refuses this change' },
   history_full: { status: 409, title: 'The key has been overwritten too often under Idempotency-Keys' },
   sequence_passed: { status: 409, title: 'The writer has already sent a higher sequence number' },
+  wrong_type: { status: 409, title: 'The stored value has the wrong type for the operation' },
+  out_of_range: { status: 409, title: 'The counter would leave its range' },
   precondition_failed: { status: 412, title: 'The precondition does not hold' },
   value_too_large: { status: 413, title: 'The value or body is too large' },
   unsupported_media_type: { status: 415, title: 'The encoding or media type is not supported' },
@@ -54,3 +56,8 @@ export const OUTAGE_REASONS = [
 export const SIBLINGS = 'siblings';
 /** `reconcile=lww`: the last write wins, by the clocks of the coordinators. */
 export const LAST_WRITE_WINS = 'lww';
+
+/** The path under which atomic keys live, followed by `{bucket}/{key}`. */
+export const ATOMIC_PREFIX = '/v1/atomic/';
+/** An atomic key's revision: a decimal number below 2^64 that grows with every change. Parse it as a BigInt. */
+export const REVISION_HEADER = 'Circlet-Revision';

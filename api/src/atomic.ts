@@ -1,0 +1,75 @@
+import { PATCH_DEPTH_MAX, PATCH_OPERATIONS_MAX } from '@circlet/shared/atomic/patch-codec.ts';
+import * as z from 'zod';
+import { keysSchema } from './objects.ts';
+
+/** The JSON of `/v1/atomic`: the body and response of a PATCH, and the listing. */
+const path = z
+  .array(z.string())
+  .max(PATCH_DEPTH_MAX)
+  .describe('Member names, from the outermost object inwards. `[]` is the whole value.');
+const values = z.array(z.string());
+
+export const patchOperationSchema = z
+  .discriminatedUnion('op', [
+    z
+      .strictObject({
+        op: z.literal('increment'),
+        path,
+        by: z.int().optional().describe('May be negative. Default 1.'),
+        min: z.int().optional().describe('The request fails if the result would be lower.'),
+        max: z.int().optional().describe('The request fails if the result would be higher.'),
+      })
+      .describe('Adds to an integer. An absent one counts as 0.'),
+    z
+      .strictObject({ op: z.literal('add'), path, values })
+      .describe('Adds strings to a set, which is a sorted array. An absent set counts as empty.'),
+    z.strictObject({ op: z.literal('remove'), path, values }).describe('Removes strings from a set.'),
+    z
+      .strictObject({ op: z.literal('set'), path, value: z.unknown() })
+      .describe('Replaces a member, or the whole value, with any JSON.'),
+    z.strictObject({ op: z.literal('unset'), path: path.min(1) }).describe('Removes a member of an object.'),
+  ])
+  .meta({ id: 'PatchOperation' });
+
+export const patchSchema = z
+  .strictObject({ operations: z.array(patchOperationSchema).min(1).max(PATCH_OPERATIONS_MAX) })
+  .meta({ id: 'Patch', description: 'Operations that are applied in order: all of them, or none.' });
+
+export const patchResultSchema = z
+  .object({
+    counter: z.int().optional().describe('The result of the first `increment`. Absent if there was none.'),
+  })
+  .meta({ id: 'PatchResult' });
+
+export const atomicObjectSchema = z
+  .object({
+    key: z.string(),
+    status: z.literal(200),
+    etag: z.string(),
+    revision: z
+      .string()
+      .regex(/^\d+$/)
+      .describe('As `Circlet-Revision`. It is a string because it can exceed 2^53.'),
+    contentType: z.string(),
+    lastModified: z.string().meta({ format: 'date-time' }),
+    meta: z.record(z.string(), z.string()),
+    ttlSeconds: z
+      .int()
+      .optional()
+      .describe('The remaining lifetime in seconds. Absent if the value does not expire.'),
+    valueBase64: z.string(),
+  })
+  .meta({ id: 'AtomicObject' });
+
+export const atomicKeysSchema = z
+  .object({
+    ...keysSchema.shape,
+    objects: z.array(atomicObjectSchema).optional().describe('With `values=1`, in place of `keys`.'),
+  })
+  .meta({ id: 'AtomicKeys' });
+
+export type PatchOperation = z.infer<typeof patchOperationSchema>;
+export type Patch = z.infer<typeof patchSchema>;
+export type PatchResult = z.infer<typeof patchResultSchema>;
+export type AtomicObject = z.infer<typeof atomicObjectSchema>;
+export type AtomicKeyPage = z.infer<typeof atomicKeysSchema>;
