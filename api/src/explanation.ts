@@ -8,9 +8,9 @@ import * as z from 'zod';
 const callSchema = z.object({
   node: z.string(),
   asked: z
-    .enum(['lead', 'merge', 'digest', 'state'])
+    .enum(['lead', 'merge', 'digest', 'state', 'propose', 'vote'])
     .describe(
-      '`lead` assigns a version to a write and stores it, and `merge` replicates it. `state` reads the value, and `digest` only a hash.',
+      '`lead` assigns a version to a write and stores it, and `merge` replicates it. `state` reads the value, and `digest` only a hash. For an atomic key, `propose` asks the lead to apply an operation, and `vote` asks another owner to accept the result.',
     ),
   hint: z
     .literal(true)

@@ -5,7 +5,7 @@ import * as z from 'zod';
 export const KEYS_DEFAULT = 1_000;
 export const KEYS_MAX = 10_000;
 
-/** Returns the query schemas of object requests, batches and listings. The valid quorums depend on N. */
+/** Returns the query schemas of all routes. The valid quorums depend on N. */
 export function querySchemas(replicas: number) {
   const numbers = Array.from({ length: replicas }, (_, i) => `${i + 1}`);
   const count = (meaning: string) =>
@@ -55,5 +55,10 @@ export function querySchemas(replicas: number) {
     r: count('Owners of each key to contact. Default `one`.'),
     timeout: batch.shape.timeout,
   });
-  return { batch, object, list };
+  const atomic = object.pick({ timeout: true, explain: true });
+  const atomicList = list.omit({ r: true });
+  const locate = z.object({
+    atomic: z.enum(['0', '1']).optional().describe('`1` locates the atomic key of this name.'),
+  });
+  return { batch, object, list, atomic, atomicList, locate };
 }

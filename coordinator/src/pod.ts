@@ -17,7 +17,8 @@ import type {
   HintDiscardResponse,
   HintDiscardRequest,
 } from './core/admin/operator-requests.ts';
-import { type ClientRequest, overloaded } from './core/client.ts';
+import type { AtomicRequest, AtomicResponse } from './core/atomic/contract.ts';
+import { type ClientRequest, type Failure, type Outcome, overloaded } from './core/client.ts';
 import type { CoordinatorResponse, ClientResponse, OperatorResponse } from './core/responses.ts';
 import {
   type ApiEvent,
@@ -50,8 +51,13 @@ interface PendingRequest {
   readonly isInternal: boolean;
   /** For an explained request: a report from the start of each of its operations. */
   readonly begun: OperationReport[] | undefined;
-  readonly resolve: (response: ClientResponse) => void;
+  /** Builds the kind of response that this request expects from a failure. */
+  readonly fail: (failure: Failure) => KeyResponse;
+  readonly resolve: (response: KeyResponse) => void;
+  readonly isTraced: boolean;
 }
+
+type KeyResponse = ClientResponse | AtomicResponse;
 
 type OtherResponse = OperatorResponse | ListResponse;
 
@@ -117,14 +123,14 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
       isFatal: () => false,
       fatal: () => undefined,
       dropped: (event) => {
-        if (event.kind === 'request') this.settle(event.request.id, INTERNAL_UNSENT);
+        if (event.kind === 'request' || event.kind === 'atomic') this.abort(event.request.id, 'none');
         if (event.kind === 'list' || event.kind === 'change' || event.kind === 'discard')
           this.settle(event.request.id, FAILED);
       },
       observer: this.traces,
       discarded: () => {
         this.traces?.discarded();
-        for (const { id } of this.pending.values()) this.settle(id, INTERNAL);
+        for (const { id } of this.pending.values()) this.abort(id, 'unknown');
         for (const id of this.pendingOthers.keys()) this.settle(id, FAILED);
       },
     });
@@ -161,17 +167,23 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
 
   submit(request: Submission): Promise<ClientResponse> {
     const isInternal = request.isInternal === true;
-    if (!isInternal && this.requests.isFull) return Promise.resolve(this.refuse(request));
-    const id = ++this.lastId;
-    this.requests.active++;
+    if (!isInternal && this.requests.isFull)
+      return Promise.resolve(this.refuse(failed(overloaded(request.kind === 'write' ? 'none' : undefined))));
     return new Promise((resolve) => {
-      const begun = request.isExplained === true ? [] : undefined;
-      this.pending.set({ id, isInternal, begun, resolve });
-      const serverSpan = this.traces && requestSpan.getStore();
-      const isSampled = serverSpan !== undefined && !isInternal;
-      if (isSampled) this.traces?.follow(id, serverSpan);
-      const isTraced = isSampled || begun !== undefined;
+      const { id, isTraced } = this.track(failed, resolve, request.isExplained === true, isInternal);
       this.deliver({ kind: 'request', request: clientRequestOf(request, id, isTraced) });
+    });
+  }
+
+  atomic(request: Omit<AtomicRequest, 'id'>): Promise<AtomicResponse> {
+    const { key, action, atMs, timeoutMs, isExplained = false } = request;
+    if (this.requests.isFull)
+      return Promise.resolve(
+        this.refuse(atomicFailed(overloaded(action.kind === 'get' ? undefined : 'none'))),
+      );
+    return new Promise((resolve) => {
+      const { id, isTraced } = this.track(atomicFailed, resolve, isExplained, false);
+      this.deliver({ kind: 'atomic', request: { id, key, action, atMs, timeoutMs, isExplained, isTraced } });
     });
   }
 
@@ -199,11 +211,43 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
     this.traces?.discarded();
   }
 
+  /** Registers a request for a key. The machine responds to each kind in kind, which makes the cast safe. */
+  private track<R extends KeyResponse>(
+    fail: (failure: Failure) => R,
+    resolve: (response: R) => void,
+    isExplained: boolean,
+    isInternal: boolean,
+  ): PendingRequest {
+    const id = ++this.lastId;
+    this.requests.active++;
+    const serverSpan = this.traces && requestSpan.getStore();
+    const isSampled = serverSpan !== undefined && !isInternal;
+    if (isSampled) this.traces?.follow(id, serverSpan);
+    const pending: PendingRequest = {
+      id,
+      isInternal,
+      begun: isExplained ? [] : undefined,
+      fail,
+      resolve: resolve as PendingRequest['resolve'],
+      isTraced: isSampled || isExplained,
+    };
+    this.pending.set(pending);
+    return pending;
+  }
+
+  /**
+   * Fails a request because the machine threw: on this request before sending anything (`none`), or while it
+   * was in flight (`unknown`).
+   */
+  private abort(id: number, outcome: Outcome): void {
+    const response = this.pending.get(id)?.fail({ code: 'internal', outcome });
+    if (response !== undefined) this.settle(id, response);
+  }
+
   /**
    * Refuses a request for overload. The machine would do the same, but only after working through its inbox.
    */
-  private refuse({ kind }: Submission): ClientResponse {
-    const response = { kind: 'failed' as const, failure: overloaded(kind === 'write' ? 'none' : undefined) };
+  private refuse<R extends KeyResponse>(response: R): R {
     this.options.log({ level: 'debug', event: 'request_refused_overloaded' });
     this.requestMetrics.recordOutcome(response);
     return response;
@@ -265,10 +309,12 @@ function clientRequestOf(request: Submission, id: number, isTraced: boolean): Cl
   return { kind, id, key, quorum, isExplained, isTraced, isInternal, write, context, condition, returnValue };
 }
 
-/**
- * For a machine that threw: on this request before sending anything (`none`), or while this one was in flight
- * (`unknown`).
- */
-const INTERNAL_UNSENT: ClientResponse = { kind: 'failed', failure: { code: 'internal', outcome: 'none' } };
-const INTERNAL: ClientResponse = { kind: 'failed', failure: { code: 'internal', outcome: 'unknown' } };
+function failed(failure: Failure): ClientResponse {
+  return { kind: 'failed', failure };
+}
+
+function atomicFailed(failure: Failure): AtomicResponse {
+  return { kind: 'atomic', result: { kind: 'failed', failure } };
+}
+
 const FAILED: NoResponse = { kind: 'noResponse', why: 'internal' };

@@ -24,9 +24,11 @@ import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import { keyAfter } from '@circlet/shared/protocol/listing.ts';
 import { PreferenceLists } from '@circlet/shared/ring/preference-list.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
+import type { AtomicFailure, AtomicRequest, AtomicResponse } from '../src/core/atomic/contract.ts';
 import type { Failure, Quorum } from '../src/core/client.ts';
 import type { ClientResponse } from '../src/core/responses.ts';
 import { etagOf } from '../src/core/request/etag.ts';
+import { MemoryAtomicKeys } from './memory-atomic-keys.ts';
 import { nodeReport as pulseOf } from './node-report.ts';
 import type { ListResponse, ListRequest } from '../src/core/list/page.ts';
 import type { CoordinatorPort, NodeStatus, Submission } from '../src/service/port.ts';
@@ -44,6 +46,8 @@ export class MemoryPort implements CoordinatorPort {
    * Client requests, in order. Requests for the bucket registry, whose bucket starts with NUL, are left out.
    */
   readonly submitted: Submission[] = [];
+  readonly atomicSubmitted: Omit<AtomicRequest, 'id'>[] = [];
+  readonly listed: Omit<ListRequest, 'id'>[] = [];
   /** The number of reachable replicas, of N = 3. */
   up = 3;
   siblingsMax = 1_000;
@@ -51,10 +55,12 @@ export class MemoryPort implements CoordinatorPort {
   missing: readonly number[] = [];
   /** Failures to return for the next client requests, in order. */
   readonly failures: Failure[] = [];
+  readonly atomicFailures: AtomicFailure[] = [];
   /** Awaited before each client request is handled. */
   hold: (() => Promise<void>) | undefined;
   readonly cluster = new MemoryCluster();
   private readonly states = new Map<string, KeyState>();
+  private readonly atomicKeys = new MemoryAtomicKeys();
   private counter = 0;
 
   async submit(request: Submission): Promise<ClientResponse> {
@@ -68,18 +74,33 @@ export class MemoryPort implements CoordinatorPort {
       : this.write(request);
   }
 
+  async atomic(request: Omit<AtomicRequest, 'id'>): Promise<AtomicResponse> {
+    this.atomicSubmitted.push(request);
+    const outcome = request.action.kind === 'get' ? undefined : 'none';
+    const failure: AtomicFailure | undefined =
+      this.up < 2
+        ? { code: 'quorum_unavailable', need: 2, got: this.up, from: 'owners', outcome }
+        : this.atomicFailures.shift();
+    if (failure !== undefined) return { kind: 'atomic', result: { kind: 'failed', failure }, reports: [] };
+    return { kind: 'atomic', result: this.atomicKeys.run(request) };
+  }
+
   /** Lists keys as a single up-to-date owner would. */
-  async list({ from, end, limit, atMs }: Omit<ListRequest, 'id'>): Promise<ListResponse> {
+  async list(request: Omit<ListRequest, 'id'>): Promise<ListResponse> {
+    this.listed.push(request);
+    const { from, end, limit, atMs } = request;
     const names = [...this.states]
-      .map(([name, state]) => ({ key: Buffer.from(name, 'latin1'), state: asOf(state, atMs) }))
-      .filter(({ key }) => Buffer.compare(key, from) >= 0 && Buffer.compare(key, end) < 0)
+      .map(([name, state]) => ({ key: Buffer.from(name, 'latin1') as Buffer, state: asOf(state, atMs) }))
       .filter(({ state }) => liveSiblings(state).length > 0)
+      .map(({ key, state }) => ({ key, isUnsure: state.siblings.length > 1 }))
+      .concat(this.atomicKeys.liveKeys(atMs).map((key) => ({ key, isUnsure: false })))
+      .filter(({ key }) => Buffer.compare(key, from) >= 0 && Buffer.compare(key, end) < 0)
       .toSorted((a, b) => Buffer.compare(a.key, b.key));
     const page = names.slice(0, limit);
     const last = page.at(-1);
     return {
       kind: 'listed',
-      names: page.map(({ key, state }) => ({ key, isUnsure: state.siblings.length > 1 })),
+      names: page,
       next: last === undefined || page.length === names.length ? undefined : keyAfter(last.key),
       missing: this.missing,
     };

@@ -10,6 +10,9 @@ import { NO_RECONCILERS, type Reconcilers } from '../service/buckets/reconcile.t
 import { WallClock } from '../service/buckets/wall-clock.ts';
 import { WriteNumbers } from '../core/write/write-numbers.ts';
 import type { OperationName, RequestMetrics } from '../telemetry/request-metrics.ts';
+import { AtomicRequests } from '../service/atomic-requests.ts';
+import { atomicKeySpace } from './atomic/atomic-key-space.ts';
+import { AtomicHandler } from './atomic/atomic.ts';
 import { BatchHandler } from './kv/batch.ts';
 import { BucketPropertiesHandler } from './kv/bucket-properties.ts';
 import { ByteBudget } from '../service/byte-budget.ts';
@@ -17,7 +20,9 @@ import { ClusterHandler } from './cluster/cluster.ts';
 import { ContextTokens } from '../service/context-token.ts';
 import { Cors } from './cors.ts';
 import { Health, healthReply } from './cluster/health.ts';
-import { isBucketPath, KeyListHandler } from './kv/keys.ts';
+import { type KeySpace, objectKeySpace } from './kv/key-space.ts';
+import { KeyListHandler } from './kv/keys.ts';
+import { isBucketPath } from './parse/key-path.ts';
 import { DEFAULT_HTTP_LIMITS, type HttpLimits } from '../service/limits.ts';
 import { type App, type Handler, mount, type ResponseObserver } from './mount.ts';
 import { ObjectRequests, type ObjectRequestsOptions } from '../service/object-requests.ts';
@@ -68,6 +73,8 @@ export interface AppOptions {
  *    kv/objects.ts                validation of the key, query, headers and body
  *    service/object-requests.ts   write id, last-write-wins handling, context token
  *    service/port.ts              the state machine, which contacts the replicas
+ *
+ * For an atomic key, atomic/atomic.ts and service/atomic-requests.ts take the two middle places.
  */
 export function createApp(options: AppOptions): App {
   const reporter = new ProblemReporter(options);
@@ -124,10 +131,11 @@ function handlersOf(
   });
   const cluster = new ClusterHandler(port.cluster, limits.valueBytes);
   let openapi: OpenApi | undefined;
-  const keys = new KeyListHandler({ ...options, requests, buckets, replicas, nowMs: () => clock.nowMs });
-  // One pattern matches both routes. A path with a key reads an object, and a path without one lists the
-  // bucket.
-  const get: Handler = (request) => (isBucketPath(request.path) ? keys.get(request) : objects.get(request));
+  const keys = new KeyListHandler({ ...options, replicas, nowMs: () => clock.nowMs });
+  const get = getOrList(keys, objectKeySpace(requests, buckets), (request) => objects.get(request));
+  const atomicRequests = new AtomicRequests(requestOptions);
+  const atomic = new AtomicHandler({ requests: atomicRequests, buckets, limits });
+  const getAtomic = getOrList(keys, atomicKeySpace(atomicRequests), (request) => atomic.get(request));
   return {
     getObject: get,
     listKeys: get,
@@ -135,6 +143,12 @@ function handlersOf(
     putObject: (request) => objects.put(request),
     deleteObject: (request) => objects.delete(request),
     batch: (request) => batch.post(request),
+    getAtomic,
+    listAtomicKeys: getAtomic,
+    headAtomic: getAtomic,
+    putAtomic: (request) => atomic.put(request),
+    patchAtomic: (request) => atomic.patch(request),
+    deleteAtomic: (request) => atomic.delete(request),
     buckets: (request) => properties.list(request),
     getBucket: (request) => properties.get(request),
     putBucket: (request) => properties.put(request),
@@ -147,6 +161,11 @@ function handlersOf(
     openapi: async () =>
       (openapi ??= new (await import('./openapi/openapi.ts')).OpenApi(port.cluster)).document(),
   };
+}
+
+/** One pattern matches both routes. A path with a key reads it, and a path without one lists the bucket. */
+function getOrList(keys: KeyListHandler, space: KeySpace, get: Handler): Handler {
+  return (request) => (isBucketPath(request.path, space.prefix) ? keys.get(request, space) : get(request));
 }
 
 function healthHandlers(health: Health): Pick<Record<RouteId, Handler>, 'startup' | 'live' | 'ready'> {
@@ -163,6 +182,11 @@ const OPERATIONS: Partial<Record<RouteId, OperationName>> = {
   deleteObject: 'delete',
   listKeys: 'list',
   batch: 'batch',
+  getAtomic: 'atomic_get',
+  putAtomic: 'atomic_put',
+  patchAtomic: 'atomic_patch',
+  deleteAtomic: 'atomic_delete',
+  listAtomicKeys: 'atomic_list',
 };
 
 function metricsObserver(metrics: RequestMetrics, monotonicMs: () => number): ResponseObserver {

@@ -1,3 +1,4 @@
+import { ATOMIC_PREFIX } from '@circlet/api/codes.ts';
 import { newTraceId } from '@circlet/otel/traces/span.ts';
 import { requestSpan, type Tracer } from '@circlet/otel/traces/tracing.ts';
 import { type Context, Hono } from 'hono';
@@ -11,8 +12,8 @@ import { type Problem, problemOf, Refused } from '../service/problems.ts';
 import type { HandlerResult } from './problem-response.ts';
 import { type Reply, toResponse } from './reply.ts';
 import type { BodyReader } from './parse/request-body.ts';
-import { isBucketPath } from './kv/keys.ts';
-import { type AnyRoute, patternOf, routeFinder, ROUTES } from './routes.ts';
+import { isBucketPath } from './parse/key-path.ts';
+import { type AnyRoute, OBJECTS_PREFIX, patternOf, routeFinder, ROUTES } from './routes.ts';
 import { ServerSpans } from './server-spans.ts';
 import { TRACE_HEADER, traceIdOf } from './parse/trace-id.ts';
 import type { UnsentResponses } from './unsent.ts';
@@ -51,8 +52,14 @@ export interface ResponseObserver {
   served(route: string, status: number, ms: number): void;
 }
 
-/** The listing route. It has the same pattern as `getObject`, which matches first. */
 const LISTING: AnyRoute | undefined = ROUTES.find(({ id }) => id === 'listKeys');
+const ATOMIC_LISTING: AnyRoute | undefined = ROUTES.find(({ id }) => id === 'listAtomicKeys');
+
+/** Returns the route that logs and metrics name. A listing shares the pattern of a get, which matches first. */
+function reportedRoute(matched: AnyRoute | undefined, path: string): AnyRoute | undefined {
+  if (matched?.id === 'getObject' && isBucketPath(path, OBJECTS_PREFIX)) return LISTING;
+  return matched?.id === 'getAtomic' && isBucketPath(path, ATOMIC_PREFIX) ? ATOMIC_LISTING : matched;
+}
 
 /**
  * Builds an app from a route table. The raw path matches exactly one handler, and there is no middleware.
@@ -84,7 +91,7 @@ export function mount<Id extends string>({
     handler: Handler,
   ): Promise<Reply> => {
     const beganMs = observer?.nowMs() ?? 0;
-    const route = matched?.id === 'getObject' && isBucketPath(request.path) ? LISTING : matched;
+    const route = reportedRoute(matched, request.path);
     const traceparent = request.header('traceparent');
     const clientTraceId = traceIdOf(traceparent);
     request.traceId = clientTraceId ?? newTraceId();

@@ -1,3 +1,5 @@
+export const OBJECTS_PREFIX = '/v1/kv/';
+
 /**
  * All public routes. The app mounts this table and `/openapi.json` describes it; the compiler rejects a route
  * that lacks a handler or a description. HEAD is served by the GET handler.
@@ -9,6 +11,12 @@ export const ROUTES = [
   { id: 'putObject', method: 'PUT', path: '/v1/kv/{bucket}/{key}' },
   { id: 'deleteObject', method: 'DELETE', path: '/v1/kv/{bucket}/{key}' },
   { id: 'batch', method: 'POST', path: '/v1/batch' },
+  { id: 'getAtomic', method: 'GET', path: '/v1/atomic/{bucket}/{key}' },
+  { id: 'listAtomicKeys', method: 'GET', path: '/v1/atomic/{bucket}' },
+  { id: 'headAtomic', method: 'HEAD', path: '/v1/atomic/{bucket}/{key}' },
+  { id: 'putAtomic', method: 'PUT', path: '/v1/atomic/{bucket}/{key}' },
+  { id: 'patchAtomic', method: 'PATCH', path: '/v1/atomic/{bucket}/{key}' },
+  { id: 'deleteAtomic', method: 'DELETE', path: '/v1/atomic/{bucket}/{key}' },
   { id: 'buckets', method: 'GET', path: '/v1/buckets' },
   { id: 'getBucket', method: 'GET', path: '/v1/buckets/{bucket}' },
   { id: 'putBucket', method: 'PUT', path: '/v1/buckets/{bucket}' },
@@ -37,7 +45,7 @@ export const ADMIN_ROUTES = [
 
 export interface AnyRoute<Id extends string = string> {
   readonly id: Id;
-  readonly method: 'GET' | 'HEAD' | 'PUT' | 'DELETE' | 'POST';
+  readonly method: 'GET' | 'HEAD' | 'PUT' | 'PATCH' | 'DELETE' | 'POST';
   readonly path: string;
   /** The route needs no credentials. */
   readonly isOpen?: true;

@@ -15,7 +15,7 @@ import { etagOf } from '../core/request/etag.ts';
 import type { WriteTicket, WriteNumbers } from '../core/write/write-numbers.ts';
 import { crc32 } from '../node/builtins.ts';
 import type { CoordinatorPort, Submission, WriteSubmission } from './port.ts';
-import { type Problem, problemOf, invalidParameter } from './problems.ts';
+import { type Problem, problemOf, invalidParameter, reportsOfFailure } from './problems.ts';
 import {
   CorruptValueError,
   type Presenter,
@@ -421,7 +421,10 @@ export class ObjectRequests {
       case 'failed':
         return {
           kind: 'failed',
-          problem: { ...problemOf(response.failure, request), ...reportsOfFailure(response) },
+          problem: {
+            ...problemOf(response.failure, request),
+            ...reportsOfFailure(response.failure.code, response.reports),
+          },
         };
       default:
         return unreachable(response);
@@ -431,18 +434,6 @@ export class ObjectRequests {
 
 function resultWith(representation: Representation): ObjectResult {
   return { kind: 'representation', representation };
-}
-
-/**
- * Returns the operation reports of a failure that missing or stale replicas caused. They explain no other
- * failure.
- */
-function reportsOfFailure({
-  failure,
-  reports,
-}: Extract<ClientResponse, { kind: 'failed' }>): Pick<Problem, 'reports'> {
-  const isReplicaFailure = ['quorum_unavailable', 'timeout', 'stale_replicas'].includes(failure.code);
-  return isReplicaFailure && reports !== undefined ? { reports } : {};
 }
 
 /**

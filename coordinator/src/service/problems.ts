@@ -17,6 +17,8 @@ export interface Problem {
   /** For a write: whether it may still take effect. */
   readonly outcome?: Outcome;
   readonly etag?: string;
+  /** For a patch: the index of the operation that was refused. */
+  readonly operation?: number;
   readonly retryAfterMs?: number;
   /** The replica calls that led to the problem, if missing replicas caused it. */
   readonly reports?: readonly OperationReport[] | undefined;
@@ -60,6 +62,15 @@ export function problemOf(failure: Failure, request: 'get' | 'write'): Problem {
   if (request === 'write' && status >= 500 && problem.outcome === undefined)
     return { ...problem, outcome: 'unknown' };
   return problem;
+}
+
+/**
+ * Returns the operation reports of a failure that missing or stale replicas caused. They explain no other
+ * failure.
+ */
+export function reportsOfFailure(code: ProblemCode, reports: Problem['reports']): Pick<Problem, 'reports'> {
+  const isReplicaFailure = ['quorum_unavailable', 'timeout', 'stale_replicas'].includes(code);
+  return isReplicaFailure && reports !== undefined ? { reports } : {};
 }
 
 function describeFailure(failure: Failure): Problem {

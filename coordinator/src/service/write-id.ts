@@ -89,7 +89,7 @@ export function checkedIdempotency(
  * Hashes the inputs to 8 bytes. Each is length-prefixed, so that different lists never encode to the same
  * bytes.
  */
-function digest8(...inputs: readonly (Uint8Array | string)[]): string {
+export function digest8(...inputs: readonly (Uint8Array | string)[]): string {
   const parts = inputs.map((part) => (typeof part === 'string' ? Buffer.from(part) : part));
   const writer = new Writer(parts.reduce((sum, part) => sum + part.length + 8, 0));
   for (const part of parts) {

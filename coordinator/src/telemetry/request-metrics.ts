@@ -1,6 +1,6 @@
 import type { MetricSample } from '@circlet/otel/metrics/instruments.ts';
 import { AMOUNTS, DURATIONS, Histogram } from '@circlet/shared/histogram.ts';
-import type { Failure } from '../core/client.ts';
+import type { AtomicFailure, AtomicResponse } from '../core/atomic/contract.ts';
 import type { ClientResponse } from '../core/responses.ts';
 
 /** The coordinator's metrics of client requests. They are plain counters, read on each scrape. */
@@ -14,6 +14,11 @@ export class RequestMetrics {
     delete: byOutcome(),
     list: byOutcome(),
     batch: byOutcome(),
+    atomic_get: byOutcome(),
+    atomic_put: byOutcome(),
+    atomic_patch: byOutcome(),
+    atomic_delete: byOutcome(),
+    atomic_list: byOutcome(),
     other: byOutcome(),
   };
   private readonly outcomes: Record<QuorumOutcome, number> = {
@@ -34,7 +39,7 @@ export class RequestMetrics {
     this.durations[operation][outcome].add(seconds);
   }
 
-  recordOutcome(response: ClientResponse): void {
+  recordOutcome(response: ClientResponse | AtomicResponse): void {
     this.outcomes[outcomeOf(response)]++;
     if (response.kind === 'read') this.siblings.add(response.read.state.siblings.length);
   }
@@ -58,7 +63,14 @@ export class RequestMetrics {
   }
 }
 
-export type OperationName = 'get' | 'put' | 'delete' | 'list' | 'batch' | 'other';
+export type OperationName =
+  | 'get'
+  | 'put'
+  | 'delete'
+  | 'list'
+  | 'batch'
+  | `atomic_${'get' | 'put' | 'patch' | 'delete' | 'list'}`
+  | 'other';
 
 function byOutcome() {
   return {
@@ -78,13 +90,15 @@ type QuorumOutcome =
   | 'refused'
   | 'internal';
 
-function outcomeOf(response: ClientResponse): QuorumOutcome {
+function outcomeOf(response: ClientResponse | AtomicResponse): QuorumOutcome {
+  if (response.kind === 'atomic')
+    return response.result.kind === 'failed' ? OUTCOMES[response.result.failure.code] : 'met';
   if (response.kind === 'failed') return OUTCOMES[response.failure.code];
   return response.kind === 'read' && response.isDegraded === true ? 'gave_way' : 'met';
 }
 
 /** `refused`: enough replicas replied, and the request was rejected because of what they hold. */
-const OUTCOMES: Readonly<Record<Failure['code'], QuorumOutcome>> = {
+const OUTCOMES: Readonly<Record<AtomicFailure['code'], QuorumOutcome>> = {
   quorum_unavailable: 'quorum_unavailable',
   timeout: 'timeout',
   stale_replicas: 'stale_replicas',
@@ -95,4 +109,7 @@ const OUTCOMES: Readonly<Record<Failure['code'], QuorumOutcome>> = {
   history_full: 'refused',
   idempotency_mismatch: 'refused',
   sequence_passed: 'refused',
+  wrong_type: 'refused',
+  out_of_range: 'refused',
+  value_too_large: 'refused',
 };

@@ -21,7 +21,19 @@ export const INSTRUMENTS = {
     unit: 's',
     description: 'Duration of client requests, from receipt of the headers to the response.',
     attributes: {
-      'circlet.operation': ['get', 'put', 'delete', 'list', 'batch', 'other'],
+      'circlet.operation': [
+        'get',
+        'put',
+        'delete',
+        'list',
+        'batch',
+        'atomic_get',
+        'atomic_put',
+        'atomic_patch',
+        'atomic_delete',
+        'atomic_list',
+        'other',
+      ],
       'circlet.outcome': ['ok', 'refused', 'failed'],
     },
     worry:

@@ -9,11 +9,21 @@ const MAX = Number.MAX_SAFE_INTEGER;
 
 /** Returns the new value, or the reason and index of the refusal. */
 function patched(current: string | undefined, ...operations: PatchOperation[]): string {
-  const result = applyPatch(current === undefined ? undefined : Buffer.from(current), encodePatch(operations));
-  return result.kind === 'applied' ? Buffer.from(result.value).toString() : `${result.reason} ${result.index}`;
+  const result = applyPatch(
+    current === undefined ? undefined : Buffer.from(current),
+    encodePatch(operations),
+  );
+  return result.kind === 'applied'
+    ? Buffer.from(result.value).toString()
+    : `${result.reason} ${result.index}`;
 }
 
-const increment = (path: string[], by = 1, bounds = {}): PatchOperation => ({ op: 'increment', path, by, ...bounds });
+const increment = (path: string[], by = 1, bounds = {}): PatchOperation => ({
+  op: 'increment',
+  path,
+  by,
+  ...bounds,
+});
 const add = (path: string[], ...values: string[]): PatchOperation => ({ op: 'add', path, values });
 const remove = (path: string[], ...values: string[]): PatchOperation => ({ op: 'remove', path, values });
 const set = (path: string[], json: string): PatchOperation => ({ op: 'set', path, json });
@@ -72,7 +82,12 @@ describe('applyPatch', () => {
   });
 
   it('lets an operation see the earlier ones, and returns the result of the first increment', () => {
-    const patch = encodePatch([set([], '{"a":-1}'), increment(['a']), increment(['a'], 5), set(['b'], '"x"')]);
+    const patch = encodePatch([
+      set([], '{"a":-1}'),
+      increment(['a']),
+      increment(['a'], 5),
+      set(['b'], '"x"'),
+    ]);
     const value = new TextEncoder().encode('{"a":5,"b":"x"}');
     expect(applyPatch(undefined, patch)).toEqual({ kind: 'applied', value, counter: 0 });
   });

@@ -26,7 +26,8 @@ export function applyPatch(current: Uint8Array | undefined, patch: Uint8Array): 
   }
   let counter: number | undefined;
   for (const [index, operation] of operations.entries()) {
-    if (!wrapper.has(ROOT) && operation.op === 'remove' && operation.path.length === 0) wrapper.set(ROOT, '[]');
+    if (!wrapper.has(ROOT) && operation.op === 'remove' && operation.path.length === 0)
+      wrapper.set(ROOT, '[]');
     const result = apply(wrapper, operation);
     if (typeof result === 'string') return { kind: 'refused', reason: result, index };
     counter ??= result;

@@ -4,7 +4,8 @@ import { positionHex, positionOf, vnodeOf } from '@circlet/shared/ring/position.
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { HttpRequest } from '../request.ts';
 import { isoTimeOf } from '../parse/http-date.ts';
-import { bucketOf, keyInPath } from '../parse/key-path.ts';
+import { atomicKeyOf, bucketOf, keyInPath } from '../parse/key-path.ts';
+import { locatesAtomicKey } from '../parse/quorum-params.ts';
 import { livenessOf, nodeStats } from './node-stats.ts';
 import { writeOutage } from '../../service/outage.ts';
 import type { ClusterView } from '../../service/port.ts';
@@ -68,9 +69,9 @@ export class ClusterHandler {
 
   locate(request: HttpRequest): Reply {
     const { view } = this;
-    const key = keyInPath(request.path, LOCATE_PREFIX);
-    request.principal.authorize('read', bucketOf(key));
-    const position = positionOf(key);
+    const name = keyInPath(request.path, LOCATE_PREFIX);
+    request.principal.authorize('read', bucketOf(name));
+    const position = positionOf(locatesAtomicKey(request.query) ? atomicKeyOf(name) : name);
     const ring = ringOf(view);
     const vnode = vnodeOf(position, ring.vnodes);
     const { owners, fallbacks } = view.preferences(vnode);

@@ -30,7 +30,12 @@ const otherCoordinator = (
   submit: CoordinatorPort['submit'] = (request) => port.submit(request),
 ) =>
   testApp({
-    port: { cluster: port.cluster, submit, list: async (request) => await port.list(request) },
+    port: {
+      cluster: port.cluster,
+      submit,
+      atomic: async (request) => await port.atomic(request),
+      list: async (request) => await port.list(request),
+    },
     wallClockMs: () => clock.ms,
     monotonicMs: () => clock.ms,
     randomBytes,

@@ -1,8 +1,6 @@
 import type { ExplainedCall, ExplainedOperation, Explanation } from '@circlet/api/explanation.ts';
 import type { OperationReport, ReplicaCall, Candidate } from '../../core/rpc/report.ts';
 
-export const EXPLAIN_HEADER = 'Circlet-Explain';
-
 /** Converts operation reports to the public JSON of `explain=1`. */
 export function explanationOf(traceId: string, reports: readonly OperationReport[]): Explanation {
   const callsMax = Math.floor(CALLS_MAX / Math.max(3, reports.length));

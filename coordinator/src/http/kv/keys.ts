@@ -8,34 +8,22 @@ import {
 } from '@circlet/shared/protocol/limits.ts';
 import { type FullKey, fullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import type { Buckets } from '../../service/buckets/buckets.ts';
-import type { Quorum } from '../../core/client.ts';
 import type { ListedKey } from '../../core/list/page.ts';
 import { isUtf8 } from '../../node/builtins.ts';
-import { valueJson } from './batch.ts';
 import { type ByteBudget, BudgetShare } from '../../service/byte-budget.ts';
 import type { HttpRequest } from '../request.ts';
 import { EncodedItem, listReply } from './json-list.ts';
+import type { KeySpace } from './key-space.ts';
 import { bucketInPath } from '../parse/key-path.ts';
-import { BATCH_LANES, BATCH_SIBLINGS_BYTES_MAX, SIBLINGS_RESPONSE_BYTES_MAX } from '../../service/limits.ts';
-import type { ObjectRequests } from '../../service/object-requests.ts';
+import { BATCH_LANES, SIBLINGS_RESPONSE_BYTES_MAX } from '../../service/limits.ts';
 import type { CoordinatorPort } from '../../service/port.ts';
 import { NOT_READY, type Problem, Refused, invalidParameter } from '../../service/problems.ts';
-import { type ListParams, listParams } from '../parse/quorum-params.ts';
+import type { ListParams } from '../parse/quorum-params.ts';
 import { uncachedReply, type Reply } from '../reply.ts';
 import { prefixWarning } from './warnings.ts';
 
-const PREFIX = '/v1/kv/';
-
-/** Returns whether a path names a bucket and no key. */
-export function isBucketPath(path: string): boolean {
-  return !path.includes('/', PREFIX.length);
-}
-
 export interface KeyListOptions {
   readonly port: CoordinatorPort;
-  readonly requests: ObjectRequests;
-  readonly buckets: Buckets;
   readonly responses: ByteBudget;
   readonly replicas: () => number;
   readonly monotonicMs: () => number;
@@ -56,8 +44,9 @@ interface PageItem {
 type KeyReadResult = PageItem | undefined | 'overloaded';
 
 /**
- * Handles `GET /v1/kv/{bucket}`: lists the live keys in byte order, a page at a time. A cursor is only a
- * position among the keys, so it works on any coordinator, under any topology, and never expires.
+ * Handles `GET /v1/kv/{bucket}` and `GET /v1/atomic/{bucket}`: lists the live keys in byte order, a page at a
+ * time. A cursor is only a position among the keys, so it works on any coordinator, under any topology, and
+ * never expires.
  */
 export class KeyListHandler {
   private readonly options: KeyListOptions;
@@ -69,14 +58,14 @@ export class KeyListHandler {
     this.options = options;
   }
 
-  async get(request: HttpRequest): Promise<Reply> {
-    const name = bucketInPath(request.path, PREFIX);
+  async get(request: HttpRequest, space: KeySpace): Promise<Reply> {
+    const name = bucketInPath(request.path, space.prefix);
     request.principal.authorize('list', name);
-    const bucket = Buffer.from(name);
-    const params = listParams(request.query, this.options.replicas());
+    const bucket = space.storedBucket(Buffer.from(name));
+    const params = space.params(request.query, this.options.replicas());
     if (params.values) request.principal.authorize('read', name);
     const share = new BudgetShare(this.options.responses);
-    const page = new Page(this.options, share, bucket, params);
+    const page = new Page(this.options, space, share, bucket, params);
     const count = params.values ? 1 : 0;
     // Reject early under overload: storage pods load rows to list them, so a page rejected later has already
     // cost megabytes.
@@ -91,15 +80,15 @@ export class KeyListHandler {
       share.release();
       if (page.isCutShort) this.cutShortMs = this.options.monotonicMs();
     }
-    return page.reply(prefixWarning(request.query));
+    return page.reply(name, prefixWarning(request.query));
   }
 }
 
 /** Builds one page of a listing. */
 class Page {
   private readonly options: KeyListOptions;
+  private readonly space: KeySpace;
   private readonly share: BudgetShare;
-  private readonly bucket: Uint8Array;
   private readonly params: ListParams;
   private readonly end: Uint8Array;
   private readonly deadlineMs: number;
@@ -111,10 +100,16 @@ class Page {
   /** Where the next page starts. Undefined after the last page. */
   private next: Uint8Array | undefined;
 
-  constructor(options: KeyListOptions, share: BudgetShare, bucket: Uint8Array, params: ListParams) {
+  constructor(
+    options: KeyListOptions,
+    space: KeySpace,
+    share: BudgetShare,
+    bucket: Uint8Array,
+    params: ListParams,
+  ) {
     this.options = options;
+    this.space = space;
     this.share = share;
-    this.bucket = bucket;
     this.params = params;
     const first = fullKey(bucket, keyBytes('prefix', Buffer.from(params.prefix, 'latin1')));
     this.end = prefixEnd(first);
@@ -126,9 +121,8 @@ class Page {
     this.deadlineMs = options.monotonicMs() + params.quorum.timeoutMs;
   }
 
-  reply(warning: string | undefined): Reply {
+  reply(bucket: string, warning: string | undefined): Reply {
     const { items, missing, next, params } = this;
-    const bucket = textOf(this.bucket);
     const rest = {
       cursor: next === undefined ? null : Buffer.from(splitKey(next).key).toString('base64url'),
       complete: missing.size === 0,
@@ -224,23 +218,18 @@ class Page {
   private async read(key: FullKey): Promise<KeyReadResult> {
     if (this.params.values && this.share.bytes > SMALL_BYTES_MAX && !this.share.hasRoom(0))
       return 'overloaded';
-    const { requests, buckets, port } = this.options;
-    const { reconcile } = await buckets.rulesFor(key);
-    const quorum: Quorum = { ...this.params.readQuorum, timeoutMs: this.leftMs };
-    const bytesMax = reconcile === undefined ? BATCH_SIBLINGS_BYTES_MAX : SIBLINGS_RESPONSE_BYTES_MAX;
-    const result = await requests.get({ key, quorum, clientContext: undefined, bytesMax, reconcile });
-    if (result.kind === 'representation') {
-      const { representation } = result;
-      if (representation.status === 404) return undefined;
+    const result = await this.space.read(key, { ...this.params.readQuorum, timeoutMs: this.leftMs });
+    if (result.kind === 'absent') return undefined;
+    if (result.kind === 'found') {
       // Drop the value: a page without values can have ten thousand keys.
       if (!this.params.values) return { key: keyText(key), bytes: 0 };
-      const object = { key: keyText(key), ...valueJson(representation) };
+      const object = { key: keyText(key), ...result.json() };
       const bytes = bytesOf(object);
       this.share.add(bytes);
       return { key: object.key, bytes, object: bytes > SMALL_BYTES_MAX ? new EncodedItem(object) : object };
     }
-    if (result.kind === 'failed' && result.problem.code === 'overloaded') return 'overloaded';
-    const { ring } = port.cluster;
+    if (result.problem.code === 'overloaded') return 'overloaded';
+    const { ring } = this.options.port.cluster;
     if (ring !== undefined) this.missing.add(vnodeOf(positionOf(key), ring.vnodes));
     return undefined;
   }
@@ -280,8 +269,7 @@ function bytesOf({ valueBase64 = '', siblings = [] }: BatchResult): number {
   return siblings.reduce((sum, sibling) => sum + sibling.valueBase64.length, valueBase64.length);
 }
 
-const keyText = (key: FullKey) => textOf(splitKey(key).key);
-const textOf = (bytes: Uint8Array) => Buffer.from(bytes).toString();
+const keyText = (key: FullKey) => Buffer.from(splitKey(key).key).toString();
 
 function cursorBytes(text: string): Uint8Array {
   const bytes = Buffer.from(text, 'base64url');

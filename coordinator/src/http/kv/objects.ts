@@ -6,32 +6,32 @@ import type { WallClock } from '../../service/buckets/wall-clock.ts';
 import { prefersJson } from '../parse/accept.ts';
 import type { HttpRequest } from '../request.ts';
 import { encodeBodyHead } from '../../core/request/body.ts';
-import type { OperationReport } from '../../core/rpc/report.ts';
 import { CONFLICT_HEADER, conflictOf } from './conflict.ts';
-import { EXPLAIN_HEADER, explanationOf } from './explanation.ts';
-import { httpDate } from '../parse/http-date.ts';
+import { filterReports, withExplanation } from './explained.ts';
 import { bucketOf, keyInPath } from '../parse/key-path.ts';
 import { type HttpLimits, SIBLINGS_RESPONSE_BYTES_MAX } from '../../service/limits.ts';
 import { multipart } from './multipart.ts';
-import { checkedContentType, META_HEADER, metaOf, TTL_HEADER, ttlOf } from '../parse/object-headers.ts';
+import { checkedContentType, metaOf, ttlOf } from '../parse/object-headers.ts';
 import type { ObjectRequests, ObjectResult, ObjectWrite } from '../../service/object-requests.ts';
 import {
   checkBodyEncoding,
   isMatch,
   isUnmodified,
+  NOT_MATCHED,
   type ReadConditions,
   readConditions,
   writeCondition,
 } from '../parse/preconditions.ts';
-import { NOTHING_STORED, type Problem } from '../../service/problems.ts';
+import { NOTHING_STORED } from '../../service/problems.ts';
 import type { HandlerResult } from '../problem-response.ts';
 import { type ObjectParams, objectParams } from '../parse/quorum-params.ts';
 import type { QuorumDefaults } from '../../service/buckets/quorum-defaults.ts';
 import type { HeaderFields, Reply } from '../reply.ts';
 import type { Representation } from '../../service/representation.ts';
-import type { Part } from '../../service/part.ts';
+import { OBJECTS_PREFIX } from '../routes.ts';
 import { siblingJson } from './sibling-json.ts';
-import { metaWarning, WARNING_HEADER } from './warnings.ts';
+import { addSafetyHeaders, valueHeaders } from './value-headers.ts';
+import { metaWarning, withWarning } from './warnings.ts';
 import { checkedIdempotency } from '../../service/write-id.ts';
 
 export interface ObjectHandlerOptions {
@@ -43,8 +43,6 @@ export interface ObjectHandlerOptions {
   readonly replicas: () => number;
   readonly randomBytes: (n: number) => Uint8Array;
 }
-
-const OBJECTS_PREFIX = '/v1/kv/';
 
 /** What a write's query and headers ask for. */
 type WriteHead = Pick<
@@ -85,7 +83,7 @@ export class ObjectHandler {
     return withExplanation(
       request,
       reports,
-      this.conditionalResponse(conditions, result) ?? this.respond(request, result),
+      this.conditionalResponse(conditions, result) ?? this.respond(request, key, result),
     );
   }
 
@@ -123,7 +121,7 @@ export class ObjectHandler {
     });
     return withWarning(
       metaWarning(meta),
-      withExplanation(request, head.reports, this.respond(request, result)),
+      withExplanation(request, head.reports, this.respond(request, key, result)),
     );
   }
 
@@ -144,7 +142,7 @@ export class ObjectHandler {
       bytesMax: SIBLINGS_RESPONSE_BYTES_MAX,
       reconcile: rules.reconcile,
     });
-    return withExplanation(request, head.reports, this.respond(request, result));
+    return withExplanation(request, head.reports, this.respond(request, key, result));
   }
 
   /** Validates the query and headers that puts and deletes share, before any of the body is read. */
@@ -188,8 +186,9 @@ export class ObjectHandler {
       : undefined;
   }
 
-  private respond(request: HttpRequest, result: ObjectResult): HandlerResult {
-    if (result.kind === 'failed') return { problem: filterReports(request, result.problem), headers: {} };
+  private respond(request: HttpRequest, key: FullKey, result: ObjectResult): HandlerResult {
+    if (result.kind === 'failed')
+      return { problem: filterReports(request, key, result.problem), headers: {} };
     if (result.kind === 'representation') return this.respondWithValues(request, result.representation);
     const headers = withToken(etagHeader(result.etag), result.token);
     if (result.isSuperseded === true) headers['Circlet-Superseded'] = 'true';
@@ -201,7 +200,7 @@ export class ObjectHandler {
     if (status === 404) return { problem: NOTHING_STORED, headers: withToken({}, token) };
     const [part] = parts;
     if (status === 200 && part !== undefined) {
-      return { status, headers: valueHeaders(part, token), body: part.value };
+      return { status, headers: withToken(valueHeaders(part), token), body: part.value };
     }
     return prefersJson(request.header('accept'))
       ? siblingsAsJson(representation)
@@ -215,57 +214,8 @@ export class ObjectHandler {
   }
 }
 
-function withExplanation(
-  request: HttpRequest,
-  reports: readonly OperationReport[] | undefined,
-  response: HandlerResult,
-): HandlerResult {
-  if (reports === undefined) return response;
-  const text = JSON.stringify(explanationOf(request.traceId, reports));
-  return { ...response, headers: { ...response.headers, [EXPLAIN_HEADER]: text } };
-}
-
-function withWarning(warning: string | undefined, response: HandlerResult): HandlerResult {
-  if (warning === undefined) return response;
-  return { ...response, headers: { ...response.headers, [WARNING_HEADER]: warning } };
-}
-
 function authorize({ principal }: HttpRequest, right: Right, key: FullKey): void {
   principal.authorize(right, bucketOf(key));
-}
-
-/** Strips the operation reports from a problem unless the client has the `admin` right on the bucket. */
-function filterReports({ path, principal }: HttpRequest, problem: Problem): Problem {
-  if (problem.reports === undefined) return problem;
-  const isAdmin = principal.may('admin', bucketOf(keyInPath(path, OBJECTS_PREFIX)));
-  return isAdmin ? problem : { ...problem, reports: undefined };
-}
-
-const NOT_MATCHED: Problem = {
-  code: 'precondition_failed',
-  detail: 'The current ETag is not listed in If-Match.',
-};
-
-/**
- * Values and their content types come from clients, so a browser must neither sniff the type nor run a value
- * as a page of this origin. Caches must revalidate, or a client would not read its own writes.
- */
-function addSafetyHeaders(headers: HeaderFields): void {
-  headers['Cache-Control'] = 'no-cache';
-  headers['X-Content-Type-Options'] = 'nosniff';
-  headers['Content-Security-Policy'] = 'sandbox';
-}
-
-function valueHeaders(part: Part, token: string | undefined): HeaderFields {
-  const headers: HeaderFields = {
-    'Content-Type': part.contentType,
-    ETag: part.etag,
-    'Last-Modified': httpDate(part.writtenAtMs),
-  };
-  addSafetyHeaders(headers);
-  if (part.ttlSeconds !== undefined) headers[TTL_HEADER] = `${part.ttlSeconds}`;
-  for (const [name, value] of part.meta) headers[META_HEADER + name] = value;
-  return withToken(headers, token);
 }
 
 function siblingsHeaders(

@@ -1,7 +1,8 @@
 import type { Body } from '../../core/request/body.ts';
+import type { HandlerResult } from '../problem-response.ts';
 
 /** Warns of a valid request that common proxies and clients mishandle. No warning repeats client input. */
-export const WARNING_HEADER = 'Circlet-Warning';
+const WARNING_HEADER = 'Circlet-Warning';
 
 /** Python's `http.client` reads at most 100 headers, and a response has others beside its metadata. */
 const PORTABLE_META_NAMES_MAX = 64;
@@ -23,4 +24,9 @@ export function prefixWarning(query: string): string | undefined {
   return /(?:^|&)prefix=[^&]*\+/.test(query)
     ? 'The "+" in prefix was read as a plus, not as a space. Write a space as %20 and a plus as %2B.'
     : undefined;
+}
+
+export function withWarning(warning: string | undefined, response: HandlerResult): HandlerResult {
+  if (warning === undefined) return response;
+  return { ...response, headers: { ...response.headers, [WARNING_HEADER]: warning } };
 }

@@ -1,3 +1,10 @@
+import {
+  atomicKeysSchema,
+  atomicObjectSchema,
+  patchOperationSchema,
+  patchResultSchema,
+  patchSchema,
+} from '@circlet/api/atomic.ts';
 import { bucketSchema, bucketsSchema, propertiesSchema } from '@circlet/api/buckets.ts';
 import { clusterSchema, locationSchema, nodesSchema, ringSchema } from '@circlet/api/cluster.ts';
 import type { ProblemCode } from '@circlet/api/codes.ts';
@@ -21,11 +28,11 @@ import type { RouteId } from '../routes.ts';
  * The OpenAPI description of one route. The prose is here, and the shapes come from the validating schemas.
  */
 export interface OperationDoc {
-  readonly tag: 'objects' | 'buckets' | 'cluster' | 'health';
+  readonly tag: 'objects' | 'atomic' | 'buckets' | 'cluster' | 'health';
   readonly summary: string;
   readonly description?: string;
   /** The query schema that validates the request. */
-  readonly query?: 'object' | 'batch' | 'list';
+  readonly query?: 'object' | 'batch' | 'list' | 'atomic' | 'atomicList' | 'locate';
   readonly requestHeaders?: readonly HeaderName[];
   readonly requestBody?: Content;
   readonly responses: Readonly<Record<number, ResponseDoc>>;
@@ -47,6 +54,8 @@ export const HEADERS = {
   'Circlet-Conflict':
     'Why there are several values and what to do: the `reason` of a `Conflict`, a colon, and its `detail`.',
   'Circlet-Explain': 'With `explain=1`: the replica calls behind the response, as an `Explanation` in JSON.',
+  'Circlet-Revision':
+    'A decimal number below 2^64 that grows with every change of an atomic key, also across a delete. Use it as a fencing token, and parse it as a 64-bit integer: it can exceed 2^53.',
   'Circlet-Trace-Id': 'Identifies the request in logs and traces. Sent with every response.',
   'Circlet-Warning': 'Explains why the metadata of this put may not pass through common proxies or clients.',
   'Circlet-Siblings-Omitted':
@@ -54,17 +63,17 @@ export const HEADERS = {
   'Circlet-Superseded':
     '`true` if the request retried a write that has since been replaced or deleted. The retry changed nothing.',
   'Circlet-TTL':
-    'In seconds. On a put, the lifetime of the value, or 0 for no expiry. On a response, the remaining lifetime.',
+    'In seconds. On a put, or a patch that creates the key, the lifetime of the value, or 0 for no expiry. On a response, the remaining lifetime.',
   'Circlet-Sequence':
     'A whole number up to 2^48 - 1. With it, `Idempotency-Key` identifies a writer, which must have only one write of this key in flight. A higher number is a new write, the same number is a retry, and a lower number is rejected.',
   'Idempotency-Key':
-    '1 to 128 visible ASCII characters. Retries with the same value count as one write. An unconditional delete, or a put with `If-Match: *`, then also needs `Circlet-Context`.',
+    '1 to 128 visible ASCII characters. Retries with the same value count as one write. Under `/v1/kv`, an unconditional delete, or a put with `If-Match: *`, then also needs `Circlet-Context`.',
   'If-Match':
-    'Proceed only if the current ETag is one of these. On a write, this checks what the coordinator reads and is not a compare-and-set.',
+    'Proceed only if the current ETag is one of these. On a write to an atomic key, this is a compare-and-set. Under `/v1/kv`, it only checks what the coordinator reads.',
   'If-None-Match':
     'On a get, respond `304` if the current ETag is one of these. On a write, only `*` is allowed: write if the key has no live value.',
   'Content-Type': 'Stored with the value. Default `application/octet-stream`.',
-  ETag: 'Identifies the set of siblings, including deletes.',
+  ETag: 'Identifies the set of siblings, including deletes. For an atomic key, identifies the write that last changed it.',
   'Last-Modified':
     'The time of the write, by the clock of the coordinator that accepted it. It orders writes only in `lww` buckets.',
   Allow: 'The methods that this path accepts.',
@@ -87,6 +96,11 @@ export const NAMED_SCHEMAS = [
   resultSchema,
   batchAnswerSchema,
   keysSchema,
+  patchOperationSchema,
+  patchSchema,
+  patchResultSchema,
+  atomicObjectSchema,
+  atomicKeysSchema,
   propertiesSchema,
   bucketSchema,
   bucketsSchema,
@@ -147,6 +161,50 @@ const getDoc: OperationDoc = {
     },
   },
   problems: [...KEY_PROBLEMS, 'not_found', 'precondition_failed', ...READ_PROBLEMS],
+};
+
+const ATOMIC_PROBLEMS = [
+  'invalid_key',
+  'invalid_parameter',
+  'precondition_failed',
+  'quorum_unavailable',
+  'overloaded',
+  'timeout',
+  'internal',
+] as const;
+const ATOMIC_WRITE_PROBLEMS = [
+  ...ATOMIC_PROBLEMS,
+  'history_full',
+  'idempotency_mismatch',
+  'sequence_passed',
+] as const;
+const BODY_PROBLEMS = ['request_timeout', 'value_too_large', 'unsupported_media_type'] as const;
+const ATOMIC_WRITE_HEADERS = [
+  'Idempotency-Key',
+  'Circlet-Sequence',
+  'If-Match',
+  'If-None-Match',
+  'traceparent',
+] as const;
+
+const getAtomicDoc: OperationDoc = {
+  tag: 'atomic',
+  summary: 'Get the value of an atomic key',
+  description: "The read is linearizable. It needs a majority of the key's owners, and is a 503 without one.",
+  query: 'atomic',
+  requestHeaders: ['If-None-Match', 'If-Match', 'traceparent'],
+  responses: {
+    200: {
+      description: 'The value, with its stored content type. Its metadata is in `Circlet-Meta-NAME` headers.',
+      headers: ['Circlet-Revision', 'Circlet-TTL', 'ETag', 'Last-Modified'],
+      content: 'bytes',
+    },
+    304: {
+      description: 'The current ETag is listed in If-None-Match.',
+      headers: ['Circlet-Revision', 'ETag'],
+    },
+  },
+  problems: [...ATOMIC_PROBLEMS, 'not_found'],
 };
 
 const healthDoc = (summary: string): OperationDoc => ({
@@ -268,6 +326,52 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
       'internal',
     ],
   },
+  getAtomic: getAtomicDoc,
+  headAtomic: { ...getAtomicDoc, summary: 'Get the headers of an atomic key, without the body' },
+  putAtomic: {
+    tag: 'atomic',
+    summary: 'Put the value of an atomic key',
+    description:
+      'Replaces the value, its content type, its metadata (`Circlet-Meta-NAME` headers) and its lifetime. With `If-Match` or `If-None-Match: *`, it is a compare-and-set.',
+    query: 'atomic',
+    requestHeaders: ['Content-Type', 'Circlet-TTL', ...ATOMIC_WRITE_HEADERS],
+    requestBody: 'bytes',
+    responses: { 204: { description: 'Written.', headers: ['Circlet-Revision', 'Circlet-Warning', 'ETag'] } },
+    problems: [...ATOMIC_WRITE_PROBLEMS, ...BODY_PROBLEMS],
+  },
+  patchAtomic: {
+    tag: 'atomic',
+    summary: 'Apply operations to the JSON value of an atomic key',
+    description:
+      'Applies all operations or none, and creates the key if it has no value. With an `Idempotency-Key`, retries within ten minutes apply them once. Needs the `read` and `write` rights.',
+    query: 'atomic',
+    requestHeaders: ['Circlet-TTL', ...ATOMIC_WRITE_HEADERS],
+    requestBody: patchSchema,
+    responses: {
+      200: { description: 'Applied.', headers: ['Circlet-Revision', 'ETag'], content: patchResultSchema },
+    },
+    problems: [...ATOMIC_WRITE_PROBLEMS, ...BODY_PROBLEMS, 'wrong_type', 'out_of_range'],
+  },
+  deleteAtomic: {
+    tag: 'atomic',
+    summary: 'Delete the value of an atomic key',
+    query: 'atomic',
+    requestHeaders: ATOMIC_WRITE_HEADERS,
+    responses: { 204: { description: 'Deleted, or the key had no value.', headers: ['Circlet-Revision'] } },
+    problems: ATOMIC_WRITE_PROBLEMS,
+  },
+  listAtomicKeys: {
+    tag: 'atomic',
+    summary: 'List the atomic keys of a bucket',
+    description:
+      'Returns pages of keys in byte order, from a majority of their owners. Each value is read linearizably, but a page is not a snapshot. `missing` lists the vnodes without a majority.',
+    query: 'atomicList',
+    requestHeaders: ['traceparent'],
+    responses: {
+      200: { description: 'A page of keys, which is empty for an unused bucket.', content: atomicKeysSchema },
+    },
+    problems: ['invalid_key', 'invalid_parameter', 'not_ready', 'overloaded', 'timeout', 'internal'],
+  },
   buckets: {
     tag: 'buckets',
     summary: 'List the buckets that have properties',
@@ -300,7 +404,10 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
   cluster: clusterDoc('Get a summary of the cluster', clusterSchema),
   nodes: clusterDoc('List the storage nodes', nodesSchema),
   ring: clusterDoc('List the owners of each vnode', ringSchema),
-  locate: clusterDoc('Get the preference list of a key', locationSchema, ['invalid_key']),
+  locate: {
+    ...clusterDoc('Get the preference list of a key', locationSchema, ['invalid_key', 'invalid_parameter']),
+    query: 'locate',
+  },
   startup: healthDoc('Startup probe'),
   live: healthDoc('Liveness probe'),
   ready: healthDoc('Readiness probe'),

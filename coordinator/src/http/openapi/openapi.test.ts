@@ -29,7 +29,7 @@ const documentSchema = z.object({
   security: z.array(z.unknown()),
   paths: z.record(
     z.string().startsWith('/'),
-    z.partialRecord(z.enum(['get', 'head', 'put', 'post', 'delete']), operationSchema),
+    z.partialRecord(z.enum(['get', 'head', 'put', 'patch', 'post', 'delete']), operationSchema),
   ),
   components: z.object({ schemas: z.record(z.string(), z.looseObject({})) }),
 });

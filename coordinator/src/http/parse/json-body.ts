@@ -3,17 +3,35 @@ import { Refused, invalidParameter } from '../../service/problems.ts';
 
 /** Reads and parses a JSON body, or throws Refused. The caller must validate the result. */
 export async function jsonBody(request: HttpRequest, bytesMax: number): Promise<unknown> {
+  const text = await jsonText(request, bytesMax);
+  if (isDeeperThan(text, DEPTH_MAX))
+    throw invalidParameter('body', `JSON may be nested at most ${DEPTH_MAX} levels deep.`);
+  return parseJson(text);
+}
+
+/** Reads the text of a JSON body, or throws Refused. Check its depth before parsing it. */
+export async function jsonText(request: HttpRequest, bytesMax: number): Promise<string> {
   checkMediaType(request);
   // Budget for two copies: the parsed text, and the values decoded from it.
   const bytes = await request.body(bytesMax, { copies: 2 });
   try {
-    const text = utf8.decode(bytes);
-    if (!isDeeperThan(text, DEPTH_MAX)) return JSON.parse(text);
+    return utf8.decode(bytes);
+  } catch {
+    throw notJson();
+  }
+}
+
+export function parseJson(text: string): unknown {
+  try {
+    return JSON.parse(text);
   } catch {
     // The parser's error would quote part of the body.
-    throw invalidParameter('body', 'The body is not valid JSON in UTF-8.');
+    throw notJson();
   }
-  throw invalidParameter('body', `JSON may be nested at most ${DEPTH_MAX} levels deep.`);
+}
+
+function notJson(): Refused {
+  return invalidParameter('body', 'The body is not valid JSON in UTF-8.');
 }
 
 /** Twice the depth of any valid request. */

@@ -1,3 +1,4 @@
+import { ATOMIC_BUCKET_BYTES_MAX, atomicBucket } from '@circlet/shared/atomic/key.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { BUCKET_BYTES_MAX, FULL_KEY_BYTES_MAX, KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
@@ -23,6 +24,30 @@ export function keyInPath(path: string, prefix: string): FullKey {
 export function bucketInPath(path: string, prefix: string): string {
   const bytes = decodeSegment(path, prefix.length, path.length, 0, BUCKET_BYTES_MAX, 'bucket');
   return Buffer.from(scratch.subarray(0, bytes)).toString();
+}
+
+/** Returns whether a path names a bucket and no key. */
+export function isBucketPath(path: string, prefix: string): boolean {
+  return !path.includes('/', prefix.length);
+}
+
+/** Returns the stored form of an atomic key, given the key as the client names it. */
+export function atomicKeyOf(name: FullKey): FullKey {
+  const bucketBytes = name[0] ?? 0;
+  if (bucketBytes > ATOMIC_BUCKET_BYTES_MAX) throw tooLong('bucket', ATOMIC_BUCKET_BYTES_MAX);
+  // The result equals that of `atomicKey`, which would need views of the bucket and the key.
+  const key = new Uint8Array(name.length + 1);
+  key.set(name);
+  key.copyWithin(2 + bucketBytes, 1 + bucketBytes);
+  key[0] = bucketBytes + 1;
+  key[1 + bucketBytes] = NUL;
+  return key;
+}
+
+/** Returns the stored name of a bucket's atomic keys. */
+export function atomicBucketOf(bucket: Uint8Array): Uint8Array {
+  if (bucket.length > ATOMIC_BUCKET_BYTES_MAX) throw tooLong('bucket', ATOMIC_BUCKET_BYTES_MAX);
+  return atomicBucket(bucket);
 }
 
 /** Returns the bucket name of a key as text. Bucket names are always valid UTF-8. */

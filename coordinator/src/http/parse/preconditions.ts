@@ -1,11 +1,11 @@
 import type { Condition } from '../../core/client.ts';
 import type { HttpRequest } from '../request.ts';
-import { Refused, invalidParameter } from '../../service/problems.ts';
+import { type Problem, Refused, invalidParameter } from '../../service/problems.ts';
 
 /**
- * Parses the condition of a write (RFC 9110, section 13). The condition is checked against what the
- * coordinator reads and is not a compare-and-set: two writers that pass at the same moment both write, as
- * siblings. An unsupported condition is rejected, so that a client never mistakes an unguarded write for a
+ * Parses the condition of a write (RFC 9110, section 13). On an atomic key it is a compare-and-set. On other
+ * keys it is checked against what the coordinator reads: two writers that pass at the same moment both write,
+ * as siblings. An unsupported condition is rejected, so that a client never mistakes an unguarded write for a
  * guarded one.
  */
 export function writeCondition(request: HttpRequest): Condition | undefined {
@@ -39,6 +39,11 @@ export function readConditions(request: HttpRequest): ReadConditions | undefined
     ifNoneMatch: ifNoneMatch === undefined ? undefined : entityTags(ifNoneMatch, 'if_none_match'),
   };
 }
+
+export const NOT_MATCHED: Problem = {
+  code: 'precondition_failed',
+  detail: 'The current ETag is not listed in If-Match.',
+};
 
 export function isMatch({ ifMatch }: ReadConditions, etag: string | undefined): boolean {
   return ifMatch === undefined || includes(ifMatch, etag);

@@ -75,6 +75,60 @@ export function listParams(query: string, replicas: number): ListParams {
   return { quorum, readQuorum, prefix, cursor, limit: limit ?? KEYS_DEFAULT, values: values === '1' };
 }
 
+/** The query parameters of a request for an atomic key. */
+export interface AtomicParams {
+  readonly timeoutMs: number;
+  readonly isExplained: boolean;
+}
+
+const ATOMIC_DEFAULTS: AtomicParams = { timeoutMs: TIMEOUT_MS_DEFAULT, isExplained: false };
+
+export function atomicParams(query: string): AtomicParams {
+  if (query === '') return ATOMIC_DEFAULTS;
+  const { timeout = TIMEOUT_MS_DEFAULT, explain } = parseAtomicQuery(query, queryRulesFor(1).atomic);
+  return { timeoutMs: timeout, isExplained: explain === '1' };
+}
+
+/** Parses the query of an atomic listing. It contacts a majority, which has every acknowledged write. */
+export function atomicListParams(query: string, replicas: number): ListParams {
+  const {
+    prefix = '',
+    cursor,
+    limit,
+    values,
+    timeout,
+  } = parseAtomicQuery(query, queryRulesFor(1).atomicList);
+  const quorum = quorumOf({ r: 'quorum', timeout }, replicas);
+  return { quorum, readQuorum: quorum, prefix, cursor, limit: limit ?? KEYS_DEFAULT, values: values === '1' };
+}
+
+/** Returns whether the query of `locate` asks for the atomic key. That route ignores other parameters. */
+export function locatesAtomicKey(query: string): boolean {
+  if (!query.includes('atomic')) return false;
+  const schema = queryRulesFor(1).locate;
+  const parsed = schema.safeParse(parseQuery(query));
+  if (!parsed.success) throw refusalOf(parsed.error.issues[0], schema);
+  return parsed.data.atomic === '1';
+}
+
+/** The schemas of atomic keys have no quorums, so they are the same for every N. */
+function parseAtomicQuery<S extends z.ZodObject>(query: string, schema: S): z.output<S> {
+  const parameters = parseQuery(query);
+  const parsed = schema.safeParse(parameters);
+  if (parsed.success) return parsed.data;
+  const quorum = QUORUM_NAMES.find((name) => name in parameters);
+  if (quorum !== undefined)
+    throw invalidParameter(
+      quorum,
+      `Atomic keys take no ${quorum}: they always use a majority of their owners.`,
+    );
+  if ('returnvalue' in parameters)
+    throw invalidParameter('returnvalue', 'Atomic keys take no returnvalue: a put stores exactly its body.');
+  throw refusalOf(parsed.error.issues[0], schema);
+}
+
+const QUORUM_NAMES = ['r', 'w', 'pr', 'pw', 'sloppy'] as const;
+
 type Parsed = QuorumDefaults & { readonly timeout?: number | undefined };
 
 function quorumOf({ r, w, pr, pw, timeout, sloppy }: Parsed, replicas: number): Quorum {

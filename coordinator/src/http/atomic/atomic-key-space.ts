@@ -1,0 +1,35 @@
+import type { AtomicObject } from '@circlet/api/atomic.ts';
+import { ATOMIC_PREFIX } from '@circlet/api/codes.ts';
+import type { AtomicPart, AtomicRequests } from '../../service/atomic-requests.ts';
+import type { KeySpace } from '../kv/key-space.ts';
+import { base64 } from '../kv/sibling-json.ts';
+import { isoDate } from '../parse/http-date.ts';
+import { atomicBucketOf } from '../parse/key-path.ts';
+import { atomicListParams } from '../parse/quorum-params.ts';
+
+/** The atomic keys, for `GET /v1/atomic/{bucket}`. */
+export function atomicKeySpace(requests: AtomicRequests): KeySpace {
+  return {
+    prefix: ATOMIC_PREFIX,
+    storedBucket: atomicBucketOf,
+    params: atomicListParams,
+    read: async (key, { timeoutMs }) => {
+      const result = await requests.get({ key, timeoutMs });
+      return result.kind === 'found' ? { kind: 'found', json: () => objectOf(result.part) } : result;
+    },
+  };
+}
+
+function objectOf(part: AtomicPart): Omit<AtomicObject, 'key'> {
+  const { etag, revision, contentType, writtenAtMs, meta, ttlSeconds, value } = part;
+  return {
+    status: 200,
+    etag,
+    revision,
+    contentType,
+    lastModified: isoDate(writtenAtMs),
+    meta: Object.fromEntries(meta),
+    ttlSeconds,
+    valueBase64: base64(value),
+  };
+}

@@ -1,0 +1,26 @@
+import type { Part } from '../../service/part.ts';
+import { httpDate } from '../parse/http-date.ts';
+import { META_HEADER, TTL_HEADER } from '../parse/object-headers.ts';
+import type { HeaderFields } from '../reply.ts';
+
+/**
+ * Values and their content types come from clients, so a browser must neither sniff the type nor run a value
+ * as a page of this origin. Caches must revalidate, or a client would not read its own writes.
+ */
+export function addSafetyHeaders(headers: HeaderFields): void {
+  headers['Cache-Control'] = 'no-cache';
+  headers['X-Content-Type-Options'] = 'nosniff';
+  headers['Content-Security-Policy'] = 'sandbox';
+}
+
+export function valueHeaders(part: Part): HeaderFields {
+  const headers: HeaderFields = {
+    'Content-Type': part.contentType,
+    ETag: part.etag,
+    'Last-Modified': httpDate(part.writtenAtMs),
+  };
+  addSafetyHeaders(headers);
+  if (part.ttlSeconds !== undefined) headers[TTL_HEADER] = `${part.ttlSeconds}`;
+  for (const [name, value] of part.meta) headers[META_HEADER + name] = value;
+  return headers;
+}

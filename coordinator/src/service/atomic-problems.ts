@@ -1,0 +1,39 @@
+import type { AtomicFailure } from '../core/atomic/contract.ts';
+import { type Problem, problemOf } from './problems.ts';
+
+export const NO_ATOMIC_VALUE: Problem = {
+  code: 'not_found',
+  detail: 'No value is stored under this atomic key. The keys under /v1/kv are separate.',
+};
+
+/** Maps the failure of an atomic request to the problem that the client receives. */
+export function atomicProblemOf(failure: AtomicFailure, request: 'get' | 'write'): Problem {
+  if ('index' in failure) {
+    const { code, index } = failure;
+    return { code, detail: `Operation ${index} ${PATCH_REFUSALS[code]}`, operation: index };
+  }
+  if (failure.code === 'value_too_large') {
+    return {
+      code: failure.code,
+      detail: `The operations would make the value ${failure.bytes} bytes long, which exceeds the limit of the bucket or cluster; nothing was changed.`,
+    };
+  }
+  const problem = problemOf(failure, request);
+  const detail = DETAILS[failure.code];
+  return detail === undefined ? problem : { ...problem, detail };
+}
+
+const PATCH_REFUSALS = {
+  wrong_type:
+    'does not fit the stored value; nothing was changed. The value must be JSON, a path must lead through objects, "increment" needs an integer, and "add" and "remove" need an array of strings.',
+  out_of_range:
+    'would take the counter below "min", above "max" or beyond the safe integers, ±(2^53 - 1); nothing was changed.',
+} as const;
+
+/** The problems whose cause or remedy differs from that of other keys. */
+const DETAILS: Partial<Record<AtomicFailure['code'], string>> = {
+  history_full:
+    'The key has reached the limit on remembered Idempotency-Keys; nothing was written. Each is kept for ten minutes, which allows about three writes a second. To write more often, use one Idempotency-Key per long-lived writer and add Circlet-Sequence, or send no Idempotency-Key.',
+  idempotency_mismatch:
+    'This Idempotency-Key (and Circlet-Sequence, if sent) was already used on this key with a different body, content type, metadata, TTL or condition; nothing was written. Give each new write a fresh Idempotency-Key or a higher sequence number.',
+};
