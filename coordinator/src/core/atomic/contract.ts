@@ -82,6 +82,8 @@ export interface AtomicValue {
   readonly etag: string;
   /** Grows with every change of the key, also across a delete. It can exceed 2^53. */
   readonly revision: bigint;
+  /** The `atMs` of the request that last changed the value. */
+  readonly writtenAtMs: number;
   /** In milliseconds since 1970. Undefined for a value that never expires. */
   readonly expiresAtMs: number | undefined;
 }
