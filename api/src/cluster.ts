@@ -54,6 +54,12 @@ export const nodesSchema = z
           .literal(true)
           .optional()
           .describe('Present while the disk is full. The node then serves only reads.'),
+        majorityLost: z
+          .object({ at: z.iso.datetime().nullable(), vnodes: z.int(), nodes: z.array(z.string()) })
+          .optional()
+          .describe(
+            'The last time that this node found a majority of the replicas of some vnodes to have lost data, with the nodes that lost it. Atomic keys of those vnodes may have gone back to earlier values.',
+          ),
         weight: z
           .int()
           .describe('The share of the data that the node should own, relative to the other nodes.'),

@@ -188,6 +188,10 @@ export interface NodeInfo {
   readonly status: string;
   readonly ready: boolean | null;
   readonly diskFull?: true | undefined;
+  /** The last time that so many `nodes` had lost data that atomic keys of some vnodes may have gone back. */
+  readonly majorityLost?:
+    | { readonly at: string | null; readonly vnodes: number; readonly nodes: readonly string[] }
+    | undefined;
   readonly weight: number;
   readonly vnodes: number;
   readonly keys: number | null;

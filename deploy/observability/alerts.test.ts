@@ -71,6 +71,12 @@ const CASES: readonly Case[] = [
   },
   { alert: 'CircletMemberDown', when: 'a member is down', series: { [DOWN]: ['1x90', '0x90'] } },
   {
+    alert: 'CircletMajorityLost',
+    when: 'a majority was lost in the last day',
+    series: { circlet_majority_lost_time: ['80000x1500', '0x1500'] },
+    minutes: 1_500,
+  },
+  {
     alert: 'CircletHintsOld',
     when: 'hints wait though all members are up',
     series: { circlet_hint_age: ['4000x90', '4000x90'], [DOWN]: ['0x90', '1x90'] },

@@ -259,6 +259,13 @@ export const ALERTS: Readonly<Record<string, Alert>> = {
     severity: 'ticket',
     summary: 'A storage node is unreachable.',
   },
+  CircletMajorityLost: {
+    // Most nodes report the same loss, and one alert for the cluster is enough.
+    expr: 'time() - max by (namespace) (circlet_majority_lost_time) < 86400',
+    for: '0m',
+    severity: 'page',
+    summary: 'A majority of a vnode’s replicas lost data, so atomic keys may have gone back.',
+  },
   CircletHintsOld: {
     expr: 'max by (namespace) (circlet_hint_age) > 3600 and on (namespace) max by (namespace) (circlet_member_count{circlet_member_state="down"}) == 0',
     for: '10m',

@@ -298,6 +298,13 @@ export function kindsOf(any: Ingredients): Kinds {
     }),
     oversize: fc.record({ kind: fc.constant('oversize'), id, bytes: any.number }),
     rerouted: fc.record({ kind: fc.constant('rerouted') }),
+    walTruncated: fc.record({ kind: fc.constant('walTruncated') }),
+    majorityLost: fc.record({
+      kind: fc.constant('majorityLost'),
+      atMs: any.number,
+      vnodes: any.number,
+      nodes: fc.array(any.name, { maxLength: 4 }),
+    }),
     backupRequest: fc.record({ kind: fc.constant('backupRequest') }),
     changeRequest: fc.record({
       kind: fc.constant('changeRequest'),

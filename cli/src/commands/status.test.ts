@@ -206,6 +206,25 @@ test('status names a node whose disk is full and exits with 6', async () => {
   ]);
 });
 
+test('status warns for a day that atomic keys may have gone back, once for all nodes that report it', async () => {
+  const reporting = (name: string, hoursAgo: number, nodes: string[]) => {
+    const at = new Date(Date.now() - hoursAgo * 3_600_000).toISOString();
+    return node(name, 'a', { majorityLost: { at, vnodes: 77, nodes } });
+  };
+  show([
+    reporting('s0', 23, ['s1', 's2']),
+    reporting('s1', 23, ['s1', 's2']),
+    reporting('s2', 25, ['s0', 's2']),
+  ]);
+  const result = await run('status');
+  expect([result.code, result.stderr]).toEqual([
+    0,
+    expect.stringMatching(
+      /^circlet: Atomic keys of 77 vnodes may have gone back: s1, s2 lost data 23h.* ago\. [^\n]+\n$/,
+    ),
+  ]);
+});
+
 test('status warns of fewer nodes than replicas, and exits with 0 while default writes succeed', async () => {
   show([node('s0', 'a'), node('s1', 'a')]);
   const result = await run('status');

@@ -9,6 +9,7 @@ import { type GlobalOptions, clientFrom } from '../support/settings.ts';
 import { type Column, formatTable } from '../output/table.ts';
 import { paint, sayWarning, writeData, writeJson } from '../output/terminal.ts';
 import { busOutageOf } from '../output/bus-outage.ts';
+import { majorityLossWarnings } from '../output/majority-loss.ts';
 import { reapLine } from '../output/reap-line.ts';
 
 export function addStatus(program: Command): void {
@@ -40,7 +41,7 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
     await writeData(isBusDown ? table : table + reapLine(cluster, nodes, Date.now()));
   }
   const problems = [...outageOf(cluster), ...(isBusDown ? [] : nodeProblemsOf(nodes))];
-  for (const line of problems) sayWarning(line);
+  for (const line of [...problems, ...majorityLossWarnings(nodes, Date.now())]) sayWarning(line);
   if (problems.length === 0 && nodes.length < cluster.replicas)
     sayWarning(`The cluster has fewer nodes than its ${cluster.replicas} replicas: w=all fails.`);
   return problems.length === 0 ? EXIT.ok : EXIT.degraded;
@@ -160,6 +161,7 @@ function documentOf(cluster: ClusterInfo, nodes: readonly NodeInfo[]): unknown {
       state: node.state,
       status: node.status,
       diskFull: node.diskFull === true,
+      majorityLost: node.majorityLost,
       weight: node.weight,
       vnodes: node.vnodes,
       keys: node.keys,

@@ -176,6 +176,9 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         case 'rerouted':
           operations.resend(from.name);
           break;
+        case 'majorityLost':
+          if (view !== undefined) view.majorityLoss = message;
+          break;
         case 'topologyResponse':
           if (!clusterState.onTopologyResponse(from, message.document)) break;
           operations.restart();

@@ -1,5 +1,6 @@
 import type { BusFault } from '@circlet/shared/host/ports.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
+import type { MajorityLoss } from '@circlet/shared/protocol/majority-loss.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Ring, TopologyDigest } from '@circlet/shared/ring/topology.ts';
 import type {
@@ -74,6 +75,8 @@ export interface NodeStatus {
   readonly reachable: boolean;
   /** The node's latest heartbeat ack. Undefined until one arrives. */
   readonly lastReport: HeartbeatAck | undefined;
+  /** The last alarm `majority_lost` that the node has reported. */
+  readonly majorityLoss?: MajorityLoss | undefined;
   /** The node's wall clock minus this process's monotonic clock. Undefined until it is measured. */
   readonly wallClock?: Offset | undefined;
 }

@@ -163,6 +163,14 @@ export const INSTRUMENTS = {
     worry: 'It is above 0 and has not fallen for ten minutes. Run `circlet cluster watch`.',
     of: 'storage pods',
   },
+  'circlet.majority.lost.time': {
+    kind: 'gauge',
+    unit: 's',
+    description:
+      'Unix time at which this node last found that a majority of a vnode’s replicas had lost data, or 0.',
+    worry: 'It is within the last day: atomic keys may have gone back to earlier values.',
+    of: 'storage pods',
+  },
   'circlet.reap.row.count': {
     kind: 'gauge',
     unit: '{row}',

@@ -74,4 +74,6 @@ const NAMES: Readonly<Record<MessageKind, TrafficName>> = {
   discardRequest: 'operators',
   discardResponse: 'operators',
   backupRequest: 'operators',
+  walTruncated: 'membership',
+  majorityLost: 'membership',
 };

@@ -17,6 +17,7 @@ import { heartbeat, heartbeatAck, rerouted } from './heartbeat.ts';
 import { hintAck, hintOffer, hintPage, hintPull, hintRefused } from './hint.ts';
 import { list, listReply } from './listing.ts';
 import { discardRequest, discardResponse } from './hint-discard.ts';
+import { majorityLost, walTruncated } from './majority-loss.ts';
 import { swim } from './swim.ts';
 import { reapBusy, reapRequest, reapReady, reapReport } from './reaping.ts';
 import { refillRequest, refillResponse, replace } from './refill.ts';
@@ -80,6 +81,8 @@ const schemas = {
   allowance: [52, allowance],
   oversize: [53, oversize],
   rerouted: [54, rerouted],
+  walTruncated: [70, walTruncated],
+  majorityLost: [71, majorityLost],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;

@@ -167,7 +167,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      'd0aa5eabbbb9e5e686c98dffef1ba55db17b515e2beca5b6fe812ba431e1a3ab',
+      'f4b20e80e54309d0eca59029458bb66b4ed81d63a583a83f6f13f6817eca1a50',
     );
   });
 
@@ -267,6 +267,8 @@ describe('message tags', () => {
       '52 allowance',
       '53 oversize',
       '54 rerouted',
+      '70 walTruncated',
+      '71 majorityLost',
     ]);
   });
 });

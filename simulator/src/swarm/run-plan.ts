@@ -312,5 +312,7 @@ function isExpected(alarm: string, disks: DiskFaults, { replicas }: Plan['shape'
   if (alarm === 'disk_not_in_topology') return wiped.size > 0;
   // Disks are lost one at a time and refilled in between, so only a single replica can lose all copies.
   if (alarm === 'all_copies_lost') return wiped.size > 0 && replicas === 1;
+  // A WAL, however, can be truncated at any time.
+  if (alarm === 'majority_lost') return hasTruncatedWal || (wiped.size > 0 && replicas === 1);
   return alarm === 'clock_jump';
 }

@@ -8,6 +8,7 @@ import type { Backups } from './backup/backups.ts';
 import { Bootstrap, type BootstrapOptions } from './cluster/bootstrap.ts';
 import { Coordinators } from './cluster/coordinators.ts';
 import { Gossip } from './cluster/gossip.ts';
+import { MajorityLossAlarm } from './cluster/majority-loss-alarm.ts';
 import { Readiness } from './cluster/readiness.ts';
 import { SplitBrainGuard } from './cluster/split-brain-guard.ts';
 import { TopologyExchange } from './cluster/topology-exchange.ts';
@@ -63,6 +64,7 @@ export class Components {
   readonly readiness: Readiness;
   readonly topologies: TopologyExchange;
   readonly replicas: Replicas;
+  readonly majorityLoss: MajorityLossAlarm;
   readonly requests: ReplicaRequests;
   readonly handoff: HintExchange;
   readonly hintDiscard: HintDiscard;
@@ -106,6 +108,7 @@ export class Components {
 
     const pruner = (this.pruner = new Pruner(store));
     const replicas = (this.replicas = new Replicas(options, pruner));
+    this.majorityLoss = new MajorityLossAlarm(name, store, replicas);
     this.handoff = new HintExchange(store, replicas, Math.floor(random() * 2 ** 40));
     this.hintDiscard = new HintDiscard(store, Math.floor(discardRandom() * 2 ** 40));
     this.requests = new ReplicaRequests(options, replicas, this.handoff, this.topologies, this.readiness);
@@ -193,6 +196,7 @@ export class Components {
     step.effects.push(log('info', 'topology_adopted', { epoch, members: members.length }));
     const vnodes = lost.filter((lostIn) => lostIn === epoch).length;
     if (vnodes > 0) step.effects.push(log('alarm', 'all_copies_lost', { vnodes, restore: 'backups' }));
+    this.majorityLoss.adopt(step, ring, isMember);
     if (entry === undefined) step.effects.push(log('warn', 'not_a_member', { epoch }));
     else if (!isMember) step.effects.push(log('alarm', 'disk_not_in_topology', { epoch }));
     // If our name belongs to another disk, do not gossip as that member: peers must see it go down.

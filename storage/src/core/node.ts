@@ -1,6 +1,7 @@
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import type { Machine, Now } from '@circlet/shared/host/machine.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
+import type { MajorityLoss } from '@circlet/shared/protocol/majority-loss.ts';
 import { publicNameOf } from '@circlet/shared/protocol/public-names.ts';
 import { isReplicaRequest, type Message } from '@circlet/shared/protocol/message.ts';
 import { decodeTopology, NO_TOPOLOGY, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
@@ -25,6 +26,8 @@ export interface NodeStats {
   readonly repaired: number;
   /** The number of members that hold hints for this node. */
   readonly hintHolders: number;
+  /** The last alarm `majority_lost` of this node's disk. */
+  readonly majorityLoss?: MajorityLoss | undefined;
 }
 
 /**
@@ -103,8 +106,9 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
   }
 
   get stats(): NodeStats {
-    const { antiEntropy, handoff } = this.components;
-    return { ...antiEntropy.stats, hintHolders: handoff.hintHolders(this).length };
+    const { antiEntropy, handoff, majorityLoss } = this.components;
+    const hintHolders = handoff.hintHolders(this).length;
+    return { ...antiEntropy.stats, hintHolders, majorityLoss: majorityLoss.last };
   }
 
   get topology(): Topology | undefined {
@@ -196,6 +200,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
       handoff.offerAll(this, gossip.isAlive);
       antiEntropy.tick(this, gossip.isAlive);
     }
+    this.components.majorityLoss.tick(this);
     if (!splitBrain.isConflicted) this.tickTopology();
     if (options.backups?.isDue === true) this.components.startBackup();
   }

@@ -126,6 +126,9 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     handle: (node, step, from, { id, sentMs }) => {
       if (from.role === 'coordinator') node.coordinators.onHeartbeat(from.name, step.now.monoMs);
       step.effects.push(send(addressOf(from), { kind: 'heartbeatAck', id, sentMs, ...node.report }));
+      const loss = node.majorityLoss.last;
+      if (from.role === 'coordinator' && loss !== undefined)
+        step.effects.push(send(addressOf(from), { kind: 'majorityLost', ...loss }));
     },
   },
   heartbeatAck: {
@@ -176,6 +179,11 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     from: 'storage',
     requires: [peer, member, noSplitBrain, rowsAreCurrent],
     handle: (node, step, from, message) => node.refillClient.onResponse(step, from, message),
+  },
+  walTruncated: {
+    from: 'storage',
+    requires: [peer, member, senderIsMember],
+    handle: (node, step, from) => node.majorityLoss.onWalTruncated(step, from.name),
   },
 
   // Topology changes and reap rounds. Only a member has a `reconfiguration`.
@@ -232,6 +240,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   sequencePassed: undefined,
   oversize: undefined,
   rerouted: undefined,
+  majorityLost: undefined,
   changeResponse: undefined,
   discardResponse: undefined,
   traced: undefined,

@@ -52,6 +52,13 @@ describe('the metrics of a storage node', () => {
     });
   });
 
+  it('the time of the last lost majority is reported in seconds', () => {
+    const majorityLoss = { atMs: 90_500, vnodes: 3, nodes: ['a', 'b'] };
+    expect(nonZeroMetrics({ stats: { compared: 0, repaired: 0, hintHolders: 0, majorityLoss } })).toEqual({
+      'circlet.majority.lost.time': 90.5,
+    });
+  });
+
   it('the member count includes each member once, an unreachable one as suspect or down', () => {
     const topology = topologyOf(['a', 'b', 'c', 'd', 'e']);
     const [a, b, c, d, e] = topology.members;

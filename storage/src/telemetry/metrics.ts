@@ -34,6 +34,7 @@ export function nodeMetrics({
     { name: 'circlet.store.size', value: report.bytes },
     { name: 'circlet.store.keys', value: report.keys },
     { name: 'circlet.transfer.count', value: filling.left },
+    { name: 'circlet.majority.lost.time', value: (stats.majorityLoss?.atMs ?? 0) / 1000 },
     { name: 'circlet.reap.row.count', value: reaping.dead },
     ...OBSTACLES.map((obstacle) => ({
       name: 'circlet.reap.blocked' as const,

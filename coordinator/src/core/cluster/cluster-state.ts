@@ -55,11 +55,14 @@ export class ClusterState {
   /**
    * Returns a node's status for operators. Unlike `node`, it creates no entry, so any name is safe to pass.
    */
-  statusOf(name: string): Pick<NodeView, 'lastReport' | 'wallClock'> & { readonly reachable: boolean } {
+  statusOf(
+    name: string,
+  ): Pick<NodeView, 'lastReport' | 'wallClock' | 'majorityLoss'> & { readonly reachable: boolean } {
     const view = this.nodes.get(name);
     return {
       reachable: view?.isReachable(this.step.nowMs) ?? false,
       lastReport: view?.lastReport,
+      majorityLoss: view?.majorityLoss,
       wallClock: view?.wallClock,
     };
   }

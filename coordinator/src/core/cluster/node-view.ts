@@ -1,6 +1,7 @@
 import type { Address } from '@circlet/shared/host/machine.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
+import type { MajorityLoss } from '@circlet/shared/protocol/majority-loss.ts';
 import { ClockOffset, type Offset } from './clock-offset.ts';
 import { Latencies } from './latency.ts';
 import { ReadShare } from './read-share.ts';
@@ -24,6 +25,8 @@ export class NodeView {
   /** The address of that boot. */
   address: Address;
   lastReport: HeartbeatAck | undefined;
+  /** The last alarm `majority_lost` that the node has reported. */
+  majorityLoss: MajorityLoss | undefined;
   heardMs = Number.NEGATIVE_INFINITY;
   heartbeatSentMs = Number.NEGATIVE_INFINITY;
   /**

@@ -1,7 +1,9 @@
 import type { Liveness, NodeList } from '@circlet/api/cluster.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
+import type { MajorityLoss } from '@circlet/shared/protocol/majority-loss.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { ClusterView } from '../../service/port.ts';
+import { isoTimeOf } from '../parse/http-date.ts';
 
 /** The status of a storage node, from the topology, its own heartbeat acks and other nodes' reports. */
 export type NodeStats = NodeList['nodes'][number];
@@ -11,7 +13,7 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
   const vnodes = members.map(() => 0);
   for (const indexes of owners) for (const index of indexes) vnodes[index] = (vnodes[index] ?? 0) + 1;
   return members.map(({ name, disk, zone, weight, state }, index) => {
-    const { reachable, lastReport } = view.node(name);
+    const { reachable, lastReport, majorityLoss } = view.node(name);
     return {
       name,
       id: disk,
@@ -21,6 +23,7 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
       // The last report of an unreachable node is out of date.
       ready: reachable ? (lastReport?.ready ?? null) : null,
       ...(reachable && lastReport?.writable === false && { diskFull: true as const }),
+      ...(majorityLoss && { majorityLost: majorityLostOf(majorityLoss) }),
       weight,
       vnodes: vnodes[index] ?? 0,
       keys: lastReport?.keys ?? null,
@@ -37,6 +40,10 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
       version: lastReport?.version ?? null,
     };
   });
+}
+
+function majorityLostOf({ atMs, vnodes, nodes }: MajorityLoss): NonNullable<NodeStats['majorityLost']> {
+  return { at: isoTimeOf(atMs), vnodes, nodes: [...nodes] };
 }
 
 /**
