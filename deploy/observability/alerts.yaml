@@ -21,7 +21,7 @@ groups:
           runbook: docs/operations/alerts.md#circletrequestsfail
           runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletrequestsfail
       - alert: CircletRequestsSlow
-        expr: "histogram_quantile(0.99, sum by (namespace, le) (rate(circlet_request_duration_bucket{circlet_operation=~\"get|put|delete\"}[5m]))) > 0.5"
+        expr: "histogram_quantile(0.99, sum by (namespace, le) (rate(circlet_request_duration_bucket{circlet_operation=~\"get|put|delete|atomic_(get|put|delete|patch)\"}[5m]))) > 0.5"
         for: 10m
         labels:
           severity: page
@@ -38,6 +38,15 @@ groups:
           summary: "A storage node is unreachable."
           runbook: docs/operations/alerts.md#circletmemberdown
           runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletmemberdown
+      - alert: CircletMajorityLost
+        expr: "time() - max by (namespace) (circlet_majority_lost_time) < 86400"
+        for: 0m
+        labels:
+          severity: page
+        annotations:
+          summary: "A majority of a vnode’s replicas lost data, so atomic keys may have gone back."
+          runbook: docs/operations/alerts.md#circletmajoritylost
+          runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletmajoritylost
       - alert: CircletHintsOld
         expr: "max by (namespace) (circlet_hint_age) > 3600 and on (namespace) max by (namespace) (circlet_member_count{circlet_member_state=\"down\"}) == 0"
         for: 10m

@@ -248,7 +248,7 @@ export const ALERTS: Readonly<Record<string, Alert>> = {
     summary: 'More than 0.1% of requests fail.',
   },
   CircletRequestsSlow: {
-    expr: 'histogram_quantile(0.99, sum by (namespace, le) (rate(circlet_request_duration_bucket{circlet_operation=~"get|put|delete"}[5m]))) > 0.5',
+    expr: 'histogram_quantile(0.99, sum by (namespace, le) (rate(circlet_request_duration_bucket{circlet_operation=~"get|put|delete|atomic_(get|put|delete|patch)"}[5m]))) > 0.5',
     for: '10m',
     severity: 'page',
     summary: 'The p99 request latency exceeds 0.5 s.',
