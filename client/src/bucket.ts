@@ -10,10 +10,11 @@ import {
   withOutcome,
 } from './errors.ts';
 import type { KeyQueue } from './writes/key-queue.ts';
+import { listKeys } from './list-keys.ts';
 import { checkName, keyPath } from './names.ts';
 import { withDefaults } from './query.ts';
 import { beforeWrite, type RawClient } from './raw.ts';
-import { pause, type RetryPolicy } from './transport/retry.ts';
+import type { RetryPolicy } from './transport/retry.ts';
 import { asCircletError, type Session, type Write } from './session.ts';
 import type { CallOptions, QuorumOptions, ReadResult, Replicas, RequestOptions } from './types.ts';
 
@@ -159,29 +160,9 @@ export class BucketHandle<T> implements Bucket<T> {
     await this.#enqueueWrite([key], options, () => this.#replace(key, options, () => undefined));
   }
 
-  async *keys(given: KeysOptions = {}): AsyncGenerator<string, void, undefined> {
-    const { raw, retry } = this.#client;
+  keys(given: KeysOptions = {}): AsyncGenerator<string, void, undefined> {
     const options = { ...withDefaults(this.#options, given), r: given.r ?? 'quorum' };
-    let cursor: string | undefined;
-    for (let failures = 0; ; ) {
-      const page = await raw.keyPage(this.name, { ...options, cursor });
-      if (page.complete) {
-        yield* page.keys;
-        if (page.cursor === undefined) return;
-        cursor = page.cursor;
-        failures = 0;
-        continue;
-      }
-      const delayMs = retry.delayMs(++failures);
-      if (delayMs === undefined) {
-        throw new CircletError(
-          `The listing of bucket ${JSON.stringify(this.name)} is incomplete: too few replicas of ${page.missing.length} vnodes answered. ` +
-            'Try again later, or pass r: 1 to accept the keys that one replica knows.',
-          { code: 'incomplete_listing', traceId: page.traceId, retryable: true },
-        );
-      }
-      await pause(delayMs, options.signal);
-    }
+    return listKeys(this.#client.raw, this.#client.retry, this.name, options);
   }
 
   async getMany(keys: Iterable<string>, options: CallOptions = {}): Promise<Map<string, T>> {

@@ -47,7 +47,8 @@ const FORMATS = {
 const LOSSY_OBJECTS =
   /^\[object (Map|Set|WeakMap|WeakSet|Promise|RegExp|Error|Blob|File|ArrayBuffer|\w+Array)\]$/;
 
-function encodeJson(value: unknown): Uint8Array | string {
+/** The bytes, or why there are none. */
+export function encodeJson(value: unknown): Uint8Array | string {
   if (value === undefined) return 'it is undefined (use delete() to remove a key)';
   let lossy: string | undefined;
   const check = (_name: string, each: unknown): unknown => {

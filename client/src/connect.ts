@@ -1,3 +1,6 @@
+import { AtomicHandle } from './atomic/handle.ts';
+import { Lanes } from './atomic/lanes.ts';
+import type { AtomicBucket, AtomicBucketOptions } from './atomic/types.ts';
 import { type Bucket, BucketHandle, type BucketOptions } from './bucket.ts';
 import { invalidParameter } from './errors.ts';
 import { fetchTransport } from './transport/fetch-transport.ts';
@@ -5,6 +8,8 @@ import { Http } from './transport/http.ts';
 import { KeyQueue } from './writes/key-queue.ts';
 import { nodeTransport } from './transport/node-transport.ts';
 import {
+  ATOMIC_BUCKET,
+  ATOMIC_CALLS,
   BUCKET,
   BUCKET_CALLS,
   checkOptions,
@@ -41,6 +46,16 @@ export interface Circlet {
   bucket(name: string, options: BucketOptions<string> & { readonly format: 'text' }): Bucket<string>;
   bucket(name: string, options: BucketOptions<Uint8Array> & { readonly format: 'bytes' }): Bucket<Uint8Array>;
   bucket<T = unknown>(name: string, options?: BucketOptions<T>): Bucket<T>;
+  /** A handle for the atomic keys of a bucket, which are separate from its ordinary keys. This sends no request. */
+  atomic(
+    name: string,
+    options: AtomicBucketOptions<string> & { readonly format: 'text' },
+  ): AtomicBucket<string>;
+  atomic(
+    name: string,
+    options: AtomicBucketOptions<Uint8Array> & { readonly format: 'bytes' },
+  ): AtomicBucket<Uint8Array>;
+  atomic<T = unknown>(name: string, options?: AtomicBucketOptions<T>): AtomicBucket<T>;
   /** The lower level: bytes, contexts, siblings, metadata, conditions and the cluster's state. */
   readonly raw: RawClient;
 }
@@ -61,6 +76,7 @@ export function connect(options: ConnectOptions): Circlet {
   const defaults = { r, w, pr, pw, sloppy, timeoutMs };
   const raw = rawClient(http, defaults);
   const parts = { raw, retry, session: new Session(raw, defaults), queue: new KeyQueue() };
+  const atomicParts = { raw, retry, lanes: new Lanes() };
   return {
     raw: withCheckedOptions(raw, RAW_CALLS),
     bucket: <T>(name: string, bucketOptions?: BucketOptions<T>): Bucket<T> => {
@@ -69,6 +85,14 @@ export function connect(options: ConnectOptions): Circlet {
         name,
         ...withCheckedOptions(new BucketHandle(parts, name, bucketOptions ?? {}), BUCKET_CALLS),
       };
+    },
+    atomic: <T>(name: string, given?: AtomicBucketOptions<T>): AtomicBucket<T> => {
+      checkOptions('atomic()', given, ATOMIC_BUCKET);
+      const handle = new AtomicHandle(atomicParts, name, {
+        ...given,
+        timeoutMs: given?.timeoutMs ?? timeoutMs,
+      });
+      return { name, ...withCheckedOptions(handle, ATOMIC_CALLS) };
     },
   };
 }

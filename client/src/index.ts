@@ -1,3 +1,4 @@
+export type * from './atomic/types.ts';
 export type { Bucket, BucketOptions, KeysOptions, Merge, WriteOptions } from './bucket.ts';
 export type { StandardSchema } from './codec.ts';
 export { type Circlet, connect, type ConnectOptions } from './connect.ts';

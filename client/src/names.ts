@@ -1,10 +1,10 @@
 import { toUtf8 } from './bytes.ts';
 import { CircletError } from './errors.ts';
 
-const BYTES_MAX = { bucket: 128, key: 1024 };
+const BYTES_MAX = { bucket: 128, 'bucket of atomic keys': 127, key: 1024 };
 
 /** The server's rules for names. The client must apply them itself: `fetch` would turn the key `..` into another path. */
-export function checkName(kind: 'bucket' | 'key', name: string): void {
+export function checkName(kind: keyof typeof BYTES_MAX, name: string): void {
   const fault = faultOf(name, BYTES_MAX[kind]);
   if (fault !== undefined) throw new CircletError(`The ${kind} ${fault}.`, { code: 'invalid_key' });
 }

@@ -1,15 +1,25 @@
+import type {
+  AtomicBucket,
+  AtomicBucketOptions,
+  AtomicWriteOptions,
+  IncrementOptions,
+  LockOptions,
+  PatchOptions,
+  UpdateOptions,
+} from './atomic/types.ts';
 import type { Bucket, BucketOptions, KeysOptions, WriteOptions } from './bucket.ts';
 import { invalidParameter } from './errors.ts';
 import { beforeWrite, type RawClient } from './raw.ts';
 import type { RetryOptions } from './transport/retry.ts';
-import type { KeyPageOptions, RawPutOptions, RawRequest } from './types.ts';
+import type { KeyPageOptions, RawPatchOptions, RawPutOptions, RawRequest } from './types.ts';
 
 /** Refuses options that a call does not have. In JavaScript, `{ ttl: 60 }` or `keys('a')` would otherwise be ignored without a word. */
 
 const QUORUM = ['r', 'w', 'pr', 'pw', 'sloppy'] as const;
 const REQUEST = ['timeoutMs', 'signal', 'traceparent'] as const;
 const CALL = [...QUORUM, ...REQUEST] as const;
-const RAW_DELETE = [...CALL, 'context', 'idempotencyKey', 'sequence', 'ifMatch', 'explain'] as const;
+const IDENTITY = ['idempotencyKey', 'sequence'] as const;
+const RAW_DELETE = [...CALL, 'context', ...IDENTITY, 'ifMatch', 'explain', 'atomic'] as const;
 
 type Names<Options> = readonly (keyof Options)[];
 
@@ -32,11 +42,23 @@ export const BUCKET: Names<BucketOptions<unknown>> = [
   'timeoutMs',
   ...QUORUM,
 ];
+export const ATOMIC_BUCKET: Names<AtomicBucketOptions<unknown>> = [
+  'format',
+  'schema',
+  'ttlSeconds',
+  'timeoutMs',
+];
 
 const WRITE: Names<WriteOptions> = ['ttlSeconds', ...CALL];
 const KEYS: Names<KeysOptions> = ['prefix', 'r', ...REQUEST];
 const RAW_PUT: Names<RawPutOptions> = ['contentType', 'meta', 'ttlSeconds', 'ifAbsent', ...RAW_DELETE];
-const KEY_PAGE: Names<KeyPageOptions> = ['prefix', 'cursor', 'limit', 'values', 'r', ...REQUEST];
+const KEY_PAGE: Names<KeyPageOptions> = ['prefix', 'cursor', 'limit', 'values', 'r', 'atomic', ...REQUEST];
+const ATOMIC_WRITE = ['ttlSeconds', ...IDENTITY, ...REQUEST] as const satisfies Names<AtomicWriteOptions>;
+const UPDATE: Names<UpdateOptions> = ['ttlSeconds', 'attempts', ...REQUEST];
+const INCREMENT: Names<IncrementOptions> = ['path', 'min', 'max', ...ATOMIC_WRITE];
+const PATCH: Names<PatchOptions> = ['ifMatch', ...ATOMIC_WRITE];
+const LOCK: Names<LockOptions> = ['ttlSeconds', 'waitMs', 'renew', ...REQUEST];
+const RAW_PATCH: Names<RawPatchOptions> = ['ifMatch', 'ifAbsent', 'explain', ...ATOMIC_WRITE];
 const RAW_REQUEST: Names<RawRequest> = ['method', 'path', 'headers', 'body', 'idempotent', ...REQUEST];
 
 /** Which argument holds a call's options, their names, and what kind of call it is. */
@@ -54,10 +76,27 @@ export const BUCKET_CALLS: Record<Exclude<keyof Bucket<unknown>, 'name'>, Signat
   deleteAll: [0, ['prefix', 'onProgress', ...CALL], 'write'],
 };
 
+export const ATOMIC_CALLS: Record<Exclude<keyof AtomicBucket<unknown>, 'name'>, Signature> = {
+  get: [1, REQUEST, 'read'],
+  getEntry: [1, REQUEST, 'read'],
+  set: [2, ATOMIC_WRITE, 'write'],
+  create: [2, ATOMIC_WRITE, 'write'],
+  compareAndSet: [3, ATOMIC_WRITE, 'write'],
+  update: [2, UPDATE, 'write'],
+  increment: [2, INCREMENT, 'write'],
+  patch: [2, PATCH, 'write'],
+  delete: [1, [...IDENTITY, ...REQUEST], 'write'],
+  compareAndDelete: [2, [...IDENTITY, ...REQUEST], 'write'],
+  keys: [0, ['prefix', ...REQUEST], 'iterator'],
+  lock: [1, LOCK, 'write'],
+  withLock: [2, LOCK, 'write'],
+};
+
 export const RAW_CALLS: Record<keyof RawClient, Signature> = {
-  get: [2, ['context', 'explain', ...CALL], 'read'],
+  get: [2, ['context', 'explain', 'atomic', ...CALL], 'read'],
   put: [3, RAW_PUT, 'write'],
   delete: [2, RAW_DELETE, 'write'],
+  patch: [3, RAW_PATCH, 'write'],
   batch: [1, CALL, 'write'],
   keyPage: [1, KEY_PAGE, 'read'],
   buckets: [0, REQUEST, 'read'],
@@ -65,7 +104,7 @@ export const RAW_CALLS: Record<keyof RawClient, Signature> = {
   setBucket: [2, REQUEST, 'write'],
   cluster: [0, REQUEST, 'read'],
   nodes: [0, REQUEST, 'read'],
-  locate: [2, REQUEST, 'read'],
+  locate: [2, ['atomic', ...REQUEST], 'read'],
   request: [0, RAW_REQUEST, 'write'],
 };
 

@@ -8,7 +8,7 @@ import type { Explanation } from './types.ts';
 const RETRYABLE_STATUS = new Set([408, 429, 502, 503, 504]);
 
 const WRONG_URL =
-  "The server has no such route. Check that the URL is a coordinator's, without /v1 and with its public port.";
+  "The server has no such route. Check that the URL is a coordinator's, without /v1 and with its public port, and that the cluster's release has this feature.";
 
 /** The error for a response with a status of 400 or more. */
 export function responseError(response: TransportResponse, isWrite: boolean): CircletError {

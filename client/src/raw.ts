@@ -1,10 +1,11 @@
 import { runBatch } from './batch.ts';
 import { bodyBytes, toUtf8 } from './bytes.ts';
+import { encodeJson } from './codec.ts';
 import { type CircletError, invalidParameter, withOutcome } from './errors.ts';
 import type { Call, Http } from './transport/http.ts';
 import { bucketPath, keyPath } from './names.ts';
 import { queryOf, quorumQuery, withDefaults } from './query.ts';
-import { jsonOf, keyPage, readResult, writeResult } from './responses.ts';
+import { jsonOf, keyPage, patchResult, readResult, writeResult } from './responses.ts';
 import type { Shape } from './shape.ts';
 import type { TransportResponse } from './transport/transport.ts';
 import type {
@@ -16,7 +17,11 @@ import type {
   KeyLocation,
   KeyPage,
   KeyPageOptions,
+  KeySpaceOptions,
   NodeInfo,
+  PatchOperation,
+  PatchResult,
+  RawPatchOptions,
   RawDeleteOptions,
   RawGetOptions,
   RawPutOptions,
@@ -34,6 +39,13 @@ export interface RawClient {
   put(bucket: string, key: string, value: Uint8Array | string, options?: RawPutOptions): Promise<WriteResult>;
   /** Without `context`, it deletes what the coordinator reads, and is not retried once it may have been applied. */
   delete(bucket: string, key: string, options?: RawDeleteOptions): Promise<WriteResult>;
+  /** Changes the JSON value of an atomic key: all operations are applied, or none. */
+  patch(
+    bucket: string,
+    key: string,
+    operations: readonly PatchOperation[],
+    options?: RawPatchOptions,
+  ): Promise<PatchResult>;
   /**
    * Runs any number of operations and returns a result or an error for each, in order. The result of a write has no siblings.
    * Operations on one key run in order. Nothing is atomic.
@@ -48,7 +60,7 @@ export interface RawClient {
   setBucket(bucket: string, properties: BucketProperties, options?: RequestOptions): Promise<BucketInfo>;
   cluster(options?: RequestOptions): Promise<ClusterInfo>;
   nodes(options?: RequestOptions): Promise<NodeInfo[]>;
-  locate(bucket: string, key: string, options?: RequestOptions): Promise<KeyLocation>;
+  locate(bucket: string, key: string, options?: RequestOptions & KeySpaceOptions): Promise<KeyLocation>;
   /** Any other route, with the token, failover and retries. A status of 400 or more is thrown as a CircletError. */
   request(request: RawRequest): Promise<TransportResponse>;
 }
@@ -62,7 +74,17 @@ const LOCATION: Shape = {
   preferenceList: [{ node: 'string', role: 'string', status: 'string' }],
 };
 
+const METHODS = { put: 'PUT', patch: 'PATCH', delete: 'DELETE' } as const;
+
+/** An atomic key keeps a receipt for ten minutes. The other five are a margin for clocks and slow requests. */
+const RECEIPT_MS = 5 * 60_000;
+
+const routeOf = ({ atomic }: KeySpaceOptions): string => (atomic ? '/v1/atomic' : '/v1/kv');
+
 export function rawClient(http: Http, defaults: CallOptions): RawClient {
+  const optionsFor = <O extends CallOptions & KeySpaceOptions>(given: O): O & CallOptions =>
+    withDefaults(given.atomic ? { timeoutMs: defaults.timeoutMs } : defaults, given);
+
   const read = (path: string, options: RequestOptions = {}, extra?: Partial<Call>) =>
     http.send(
       { method: 'GET', path, isWrite: false, idempotent: true, ...extra },
@@ -73,18 +95,18 @@ export function rawClient(http: Http, defaults: CallOptions): RawClient {
     jsonOf(await read(path, options), shape) as T;
 
   const write = async (
-    op: 'put' | 'delete',
+    op: keyof typeof METHODS,
     path: string,
     body: Uint8Array | undefined,
     given: RawPutOptions,
-  ): Promise<WriteResult> => {
-    const options = withDefaults(defaults, given);
+  ): Promise<TransportResponse> => {
+    const options = optionsFor(given);
     const meta = Object.entries(options.meta ?? {}).map(([name, text]) => [`circlet-meta-${name}`, text]);
-    const identity = identifyWrite(op, path, options, http.retry);
+    const identity = identifyWrite(op, options.atomic ? `/atomic/${path}` : path, options, http.retry);
     try {
       const call: Call = {
-        method: op === 'put' ? 'PUT' : 'DELETE',
-        path: `/v1/kv/${path}${quorumQuery(options, options.explain)}`,
+        method: METHODS[op],
+        path: `${routeOf(options)}/${path}${quorumQuery(options, options.explain)}`,
         headers: {
           ...Object.fromEntries(meta),
           'content-type': body && (options.contentType ?? 'application/octet-stream'),
@@ -98,8 +120,9 @@ export function rawClient(http: Http, defaults: CallOptions): RawClient {
         body,
         isWrite: true,
         idempotent: identity.idempotent,
+        idempotentForMs: options.atomic ? RECEIPT_MS : undefined,
       };
-      return writeResult(await http.send(call, options));
+      return await http.send(call, options);
     } finally {
       identity.release();
     }
@@ -107,26 +130,32 @@ export function rawClient(http: Http, defaults: CallOptions): RawClient {
 
   return {
     async get(bucket, key, given = {}) {
-      const options = withDefaults(defaults, given);
-      const path = `/v1/kv/${keyPath(bucket, key)}${quorumQuery(options, options.explain)}`;
+      const options = optionsFor(given);
+      const path = `${routeOf(options)}/${keyPath(bucket, key)}${quorumQuery(options, options.explain)}`;
       const headers = { accept: 'application/json', 'circlet-context': options.context };
       return readResult(await read(path, options, { headers, mayBeMissing: true }));
     },
 
     async put(bucket, key, value, options = {}) {
       const [path, body] = beforeWrite(() => [keyPath(bucket, key), bodyBytes(value)] as const);
-      return await write('put', path, body, options);
+      return writeResult(await write('put', path, body, options));
     },
 
     async delete(bucket, key, options = {}) {
       const path = beforeWrite(() => keyPath(bucket, key));
-      return await write('delete', path, undefined, options);
+      return writeResult(await write('delete', path, undefined, options));
+    },
+
+    async patch(bucket, key, operations, given = {}) {
+      const [path, body] = beforeWrite(() => [keyPath(bucket, key), patchBody(operations)] as const);
+      const options = { ...given, atomic: true, contentType: 'application/json' };
+      return patchResult(await write('patch', path, body, options));
     },
 
     batch: (operations, options = {}) => runBatch(http, operations, withDefaults(defaults, options)),
 
     async keyPage(bucket, given = {}) {
-      const { prefix, cursor, limit, values, r, timeoutMs } = withDefaults(defaults, given);
+      const { prefix, cursor, limit, values, r, timeoutMs } = optionsFor(given);
       if (prefix !== undefined && !(typeof prefix === 'string' && prefix.isWellFormed()))
         throw invalidParameter('The prefix must be a string without lone surrogates.');
       const query = queryOf({
@@ -137,7 +166,7 @@ export function rawClient(http: Http, defaults: CallOptions): RawClient {
         r,
         timeout: timeoutMs,
       });
-      return keyPage(await read(`/v1/kv/${bucketPath(bucket)}${query}`, given));
+      return keyPage(await read(`${routeOf(given)}/${bucketPath(bucket)}${query}`, given));
     },
 
     buckets: async (options) =>
@@ -164,7 +193,11 @@ export function rawClient(http: Http, defaults: CallOptions): RawClient {
       (await readJson<{ nodes: NodeInfo[] }>('/v1/cluster/nodes', { nodes: [NODE] }, options)).nodes,
 
     locate: async (bucket, key, options) =>
-      await readJson(`/v1/cluster/locate/${keyPath(bucket, key)}`, LOCATION, options),
+      await readJson(
+        `/v1/cluster/locate/${keyPath(bucket, key)}${options?.atomic ? '?atomic=1' : ''}`,
+        LOCATION,
+        options,
+      ),
 
     async request(request) {
       const { method = 'GET', path } = request;
@@ -187,6 +220,15 @@ export function rawClient(http: Http, defaults: CallOptions): RawClient {
       return { status, headers, body };
     },
   };
+}
+
+/** The coordinator checks the operations. Only what JSON would change silently, such as a bound of NaN, is refused here. */
+export function patchBody(operations: readonly PatchOperation[]): Uint8Array {
+  if (!Array.isArray(operations))
+    throw invalidParameter("The operations must be an array, such as [{ op: 'increment', by: 1 }].");
+  const body = encodeJson({ operations: operations.map((each) => ({ ...each, path: each?.path ?? [] })) });
+  if (typeof body === 'string') throw invalidParameter(`The operations cannot be sent: ${body}.`);
+  return body;
 }
 
 /** Runs the checks that precede a write. When they fail, nothing was sent. */

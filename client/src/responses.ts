@@ -4,7 +4,7 @@ import { CircletError, type Outcome, withOutcome } from './errors.ts';
 import { asExplanation, problemError, responseError } from './problems.ts';
 import { mismatch, type Shape } from './shape.ts';
 import type { TransportResponse } from './transport/transport.ts';
-import type { KeyPage, ReadResult, Sibling, WriteResult } from './types.ts';
+import type { KeyPage, PatchResult, ReadResult, Sibling, WriteResult } from './types.ts';
 
 /** Turns responses into results. Another program may be listening at the URL, so nothing is taken on trust. */
 
@@ -26,6 +26,7 @@ const RESULT = {
   ...VALUE,
   'conflict?': CONFLICT,
   'context?': 'string',
+  'revision?': 'string',
   'siblings?': [VALUE],
   'siblingsOmitted?': 'number',
 } as const;
@@ -64,7 +65,12 @@ function headOf({ headers }: TransportResponse): WriteResult {
     traceId: headers['circlet-trace-id'],
     ...(explanation && { explanation }),
     ...(headers['circlet-superseded'] === 'true' && { superseded: true }),
+    ...revisionOf(headers['circlet-revision']),
   };
+}
+
+function revisionOf(text: string | undefined): Pick<WriteResult, 'revision'> | undefined {
+  return text !== undefined && /^\d{1,20}$/.test(text) ? { revision: BigInt(text) } : undefined;
 }
 
 /** Many servers respond 200 or 204 to anything. A coordinator adds at least one of these headers. */
@@ -76,6 +82,14 @@ export function writeResult(response: TransportResponse): WriteResult {
   const head = headOf(response);
   if (response.status === 204 && isFromCoordinator(head)) return head;
   throw unexpected(response, NOT_A_COORDINATOR, 'unknown');
+}
+
+export function patchResult(response: TransportResponse): PatchResult {
+  const head = headOf(response);
+  if (response.status !== 200 || !isFromCoordinator(head))
+    throw unexpected(response, NOT_A_COORDINATOR, 'unknown');
+  const { counter } = jsonOf(response, { 'counter?': 'number' }, 'unknown') as { counter?: number | null };
+  return { ...head, counter: counter ?? undefined };
 }
 
 export function readResult(response: TransportResponse): ReadResult {
@@ -129,7 +143,11 @@ function siblingOf(
 }
 
 /** One result of a batch or one object of a page. */
-function embeddedResult(response: TransportResponse, json: wire.BatchResult, hasValue: boolean): ReadResult {
+function embeddedResult(
+  response: TransportResponse,
+  json: wire.BatchResult & { readonly revision?: string },
+  hasValue: boolean,
+): ReadResult {
   return {
     context: json.context,
     etag: json.etag,
@@ -137,6 +155,7 @@ function embeddedResult(response: TransportResponse, json: wire.BatchResult, has
     siblings: hasValue ? (json.siblings ?? [json]).map((each) => siblingOf(response, each)) : [],
     omitted: json.siblingsOmitted ?? 0,
     ...(json.conflict && { conflict: json.conflict }),
+    ...revisionOf(json.revision),
     ...(json.superseded === true && { superseded: true }),
   };
 }

@@ -27,21 +27,26 @@ export interface RequestOptions {
 
 export interface CallOptions extends QuorumOptions, RequestOptions {}
 
-export interface RawGetOptions extends CallOptions {
+export interface KeySpaceOptions {
+  /** Uses the atomic keys of the bucket. They take no context and no quorum, so the client's default quorums do not apply. */
+  readonly atomic?: boolean | undefined;
+}
+
+export interface RawGetOptions extends CallOptions, KeySpaceOptions {
   /** Requests a result at least as new as this context. */
   readonly context?: string | undefined;
   /** Adds `explanation` to the result or the error. It needs the right `admin` of the bucket. */
   readonly explain?: boolean | undefined;
 }
 
-export interface RawDeleteOptions extends CallOptions {
+export interface RawDeleteOptions extends CallOptions, KeySpaceOptions {
   /** The write replaces exactly what this context covers. */
   readonly context?: string | undefined;
   /** Makes all attempts one write. While retries are on, the client numbers a write that has none. */
   readonly idempotencyKey?: string | undefined;
   /** The number of this write. With it, `idempotencyKey` identifies the writer instead of the write. */
   readonly sequence?: number | undefined;
-  /** An ETag or `*`. This is a check of what the coordinator reads, not compare-and-set. */
+  /** An ETag or `*`. Unless the key is atomic, this is a check of what the coordinator reads, not compare-and-set. */
   readonly ifMatch?: string | undefined;
   /** Adds `explanation` to the result or the error. It needs the right `admin` of the bucket. */
   readonly explain?: boolean | undefined;
@@ -52,9 +57,29 @@ export interface RawPutOptions extends RawDeleteOptions {
   readonly meta?: Readonly<Record<string, string>> | undefined;
   /** 0 keeps the value for ever, even if its bucket has a TTL. */
   readonly ttlSeconds?: number | undefined;
-  /** Writes only if the coordinator reads no live value. Two concurrent writers can both pass. */
+  /** Writes only if the coordinator reads no live value. Unless the key is atomic, two concurrent writers can both pass. */
   readonly ifAbsent?: boolean | undefined;
 }
+
+export interface RawPatchOptions
+  extends RequestOptions,
+    Pick<RawPutOptions, 'idempotencyKey' | 'sequence' | 'ifMatch' | 'ifAbsent' | 'explain'> {
+  /** Applies only if the patch creates the key. */
+  readonly ttlSeconds?: number | undefined;
+}
+
+/** One change of an atomic key's JSON value. `path` names nested fields; without it, the change applies to the whole value. */
+export type PatchOperation = { readonly path?: readonly string[] | undefined } & (
+  | {
+      readonly op: 'increment';
+      readonly by: number;
+      readonly min?: number | undefined;
+      readonly max?: number | undefined;
+    }
+  | { readonly op: 'add' | 'remove'; readonly values: readonly string[] }
+  | { readonly op: 'set'; readonly value: unknown }
+  | { readonly op: 'unset' }
+);
 
 /** One version of a key. */
 export interface Sibling {
@@ -79,6 +104,13 @@ export interface WriteResult {
   readonly explanation?: Explanation;
   /** The write repeated an earlier one that has been replaced or deleted since, and changed nothing. */
   readonly superseded?: true;
+  /** Only for an atomic key. It grows with every change of the key. */
+  readonly revision?: bigint;
+}
+
+export interface PatchResult extends WriteResult {
+  /** The result of the first increment, if there is one. */
+  readonly counter: number | undefined;
 }
 
 export interface ReadResult extends WriteResult {
@@ -114,7 +146,7 @@ export interface BatchPut extends Omit<BatchDelete, 'op'> {
 
 export type BatchOperation = BatchGet | BatchPut | BatchDelete;
 
-export interface KeyPageOptions extends RequestOptions {
+export interface KeyPageOptions extends RequestOptions, KeySpaceOptions {
   readonly prefix?: string | undefined;
   /** From the previous page. */
   readonly cursor?: string | undefined;
@@ -138,7 +170,7 @@ export interface KeyPage {
 
 export interface RawRequest extends RequestOptions {
   /** GET by default. */
-  readonly method?: 'GET' | 'PUT' | 'POST' | 'DELETE' | undefined;
+  readonly method?: 'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE' | undefined;
   /** The path and query, percent-encoded and beginning with a slash. */
   readonly path: string;
   readonly headers?: Readonly<Record<string, string | undefined>> | undefined;

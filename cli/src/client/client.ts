@@ -43,7 +43,7 @@ export interface Quorum {
 export interface Transport {
   /** Sends one request. Errors that it throws reach the caller unchanged. */
   send(request: {
-    readonly method: 'GET' | 'PUT' | 'DELETE' | 'POST';
+    readonly method: Raw.TransportRequest['method'];
     /** Scheme, authority and optional path prefix, without a trailing slash. */
     readonly base: string;
     /** Path and query, already encoded. */

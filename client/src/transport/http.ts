@@ -29,6 +29,8 @@ export interface Call {
   readonly isWrite: boolean;
   /** The request may be repeated after an attempt whose outcome is unknown. */
   readonly idempotent: boolean;
+  /** How long after its first attempt the cluster still recognises a repeat. Undefined for longer than any call lasts. */
+  readonly idempotentForMs?: number | undefined;
   /** A 404 is a result, not an error. */
   readonly mayBeMissing?: boolean;
 }
@@ -80,15 +82,17 @@ export class Http {
     const fixedHeaders = checkedHeaders({ traceparent, ...call.headers });
     const order = this.#coordinators.order(this.#now());
     const unreachable = new Map<string, string>();
+    const repeatUntilMs = this.#now() + (call.idempotentForMs ?? Number.POSITIVE_INFINITY);
     let anySent = false;
     // A coordinator's error response explains a failure better than another URL's being unreachable.
     let lastResponseError: CircletError | undefined;
+    let error: CircletError | undefined;
     for (let attempt = 1; ; attempt++) {
       const coordinator = order[(attempt - 1) % order.length] as (typeof order)[number];
       const base = coordinator.url;
       const headers = { ...fixedHeaders, ...(await this.#authorization(signal)) };
       if (signal?.aborted) throw abortError(signal);
-      let error: CircletError;
+      if (error !== undefined && progress.mayBeApplied && this.#now() > repeatUntilMs) throw error;
       let failsOver = false;
       try {
         const request = { method, base, path, headers, body, timeoutMs, signal };

@@ -7,7 +7,7 @@ export interface Transport {
 }
 
 export interface TransportRequest {
-  readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
+  readonly method: 'GET' | 'PUT' | 'POST' | 'PATCH' | 'DELETE';
   /** The coordinator's URL, without a trailing slash. */
   readonly base: string;
   /** The path and query, percent-encoded. */

@@ -16,6 +16,10 @@ export class KeyQueue {
     return await result;
   }
 
+  isIdle(key: string): boolean {
+    return !this.#tails.has(key);
+  }
+
   #leave(keys: readonly string[], tail: Promise<unknown>): void {
     for (const key of keys) if (this.#tails.get(key) === tail) this.#tails.delete(key);
   }

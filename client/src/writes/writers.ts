@@ -44,7 +44,7 @@ export class Writers {
 }
 
 /** `crypto.randomUUID` is missing on pages that are not served over HTTPS. */
-function randomName(): string {
+export function randomName(): string {
   const words = crypto.getRandomValues(new Uint32Array(4));
   return Array.from(words, (word) => word.toString(16).padStart(8, '0')).join('');
 }

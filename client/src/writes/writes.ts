@@ -12,14 +12,15 @@ export interface WriteIdentity {
 
 /** Decides whether a write can be repeated safely, and numbers it if the caller has not. */
 export function identifyWrite(
-  op: 'put' | 'delete',
+  op: 'put' | 'patch' | 'delete',
   keyPath: string,
-  { context, ifMatch, idempotencyKey, sequence }: RawDeleteOptions,
+  { atomic, context, ifMatch, idempotencyKey, sequence }: RawDeleteOptions,
   retry: RetryPolicy,
 ): WriteIdentity {
-  // A repeat of such a write would also replace what was written in between, so the server refuses to number it.
+  // A repeat of such a write would also replace what was written in between, so the server refuses to number it. An
+  // atomic key answers a repeat from its receipt instead.
   const replacesAnything =
-    context === undefined && (ifMatch === undefined ? op === 'delete' : ifMatch === '*');
+    !atomic && context === undefined && (ifMatch === undefined ? op === 'delete' : ifMatch === '*');
   if (retry.enabled && !replacesAnything && idempotencyKey === undefined && sequence === undefined)
     return { ...processWriters.lease(keyPath), idempotent: true };
   const deletesKnownValues = op === 'delete' && context !== undefined && ifMatch === undefined;

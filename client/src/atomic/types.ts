@@ -1,0 +1,141 @@
+import type { StandardSchema } from '../codec.ts';
+import type { PatchOperation, RequestOptions } from '../types.ts';
+
+export interface AtomicBucketOptions<T> {
+  /** How values are stored: `json` by default. `increment` and `patch` need JSON. */
+  readonly format?: 'json' | 'text' | 'bytes' | undefined;
+  /** Checks every value that is read or written whole. It does not see the result of `increment` or `patch`. */
+  readonly schema?: StandardSchema<T> | undefined;
+  /** The TTL of writes that name none. */
+  readonly ttlSeconds?: number | undefined;
+  readonly timeoutMs?: number | undefined;
+}
+
+/** Identifies one change of an atomic key. */
+export interface Version {
+  readonly etag: string;
+  /** Grows with every change of the key, also across a delete. It can exceed 2^53. */
+  readonly revision: bigint;
+}
+
+export interface Entry<T> extends Version {
+  readonly value: T;
+  /** The time left, if the value expires. */
+  readonly ttlSeconds: number | undefined;
+}
+
+export interface AtomicDeleteOptions extends RequestOptions {
+  /**
+   * Makes all calls with this key one write, for ten minutes. The client's own retries need none: pass it to
+   * repeat a call whose outcome was unknown, or a job that crashed.
+   */
+  readonly idempotencyKey?: string | undefined;
+  /** The number of this write. With it, `idempotencyKey` identifies the writer instead of the write. */
+  readonly sequence?: number | undefined;
+}
+
+export interface AtomicWriteOptions extends AtomicDeleteOptions {
+  /**
+   * The value expires this long after the write, and 0 keeps it for ever. For `increment` and `patch` it
+   * applies only if they create the key.
+   */
+  readonly ttlSeconds?: number | undefined;
+}
+
+export interface UpdateOptions extends RequestOptions, Pick<AtomicWriteOptions, 'ttlSeconds'> {
+  /** How often to call `change` before the update fails with `contention`: 100 by default. */
+  readonly attempts?: number | undefined;
+}
+
+export interface IncrementOptions extends AtomicWriteOptions {
+  /** The name of a field, or the names of nested fields. Without it, the value itself is the counter. */
+  readonly path?: string | readonly string[] | undefined;
+  /** A result below `min` or above `max` fails with `out_of_range`, and changes nothing. */
+  readonly min?: number | undefined;
+  readonly max?: number | undefined;
+}
+
+export interface PatchOptions extends AtomicWriteOptions {
+  /** An ETag, or `*` for any value. If it does not match, the patch fails with `precondition_failed`. */
+  readonly ifMatch?: string | undefined;
+}
+
+export interface LockOptions extends RequestOptions {
+  /** The length of the lease, 15 by default. Others wait this long for the lock of a holder that crashed. */
+  readonly ttlSeconds?: number | undefined;
+  /** How long to wait for another holder before failing with `lock_held`. 0 tries once. The default is no limit. */
+  readonly waitMs?: number | undefined;
+  /** With `false`, the lease is not renewed in the background. */
+  readonly renew?: boolean | undefined;
+  /** Ends the wait for the lock. It has no effect on a lock that is held. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface Lock {
+  /** The fencing token: every later holder of this lock has a higher one. Renewals do not change it. */
+  readonly token: bigint;
+  /** Aborts with `lock_lost` when the lease may have ended, and with `lock_released` on release. */
+  readonly signal: AbortSignal;
+  /** Extends the lease now. Throws the reason of `signal` if the lock is no longer held. */
+  renew(): Promise<void>;
+  /** Returns false if the lock had expired or was taken. It never removes another holder's lock. */
+  release(): Promise<boolean>;
+}
+
+/**
+ * The atomic keys of one bucket. Every call on a key is linearizable, and needs a majority of the key's owners.
+ * A client runs its writes of one key in the order of their calls, but lets consecutive increments overlap.
+ */
+export interface AtomicBucket<T> {
+  readonly name: string;
+  /** Undefined when the key is missing, deleted or expired. */
+  get(key: string, options?: RequestOptions): Promise<T | undefined>;
+  /** The value with its version, for `compareAndSet`. */
+  getEntry(key: string, options?: RequestOptions): Promise<Entry<T> | undefined>;
+  set(key: string, value: T, options?: AtomicWriteOptions): Promise<Version>;
+  /** Stores the value if the key has none. Otherwise it returns undefined. */
+  create(key: string, value: T, options?: AtomicWriteOptions): Promise<Version | undefined>;
+  /**
+   * Stores the value if the key still has the expected version, or is still missing if `expected` is undefined.
+   * Otherwise it returns undefined.
+   */
+  compareAndSet(
+    key: string,
+    expected: Pick<Version, 'etag'> | undefined,
+    value: T,
+    options?: AtomicWriteOptions,
+  ): Promise<Version | undefined>;
+  /**
+   * Replaces the value with the result of `change`, and returns that. If another client writes in between, it
+   * backs off and calls `change` again. `change` must not wait for a write of the same key.
+   */
+  update(
+    key: string,
+    change: (current: T | undefined) => T | Promise<T>,
+    options?: UpdateOptions,
+  ): Promise<T>;
+  /** Adds `by`, 1 by default, to an integer and returns the sum. A missing key or field counts as 0. */
+  increment(key: string, by?: number, options?: IncrementOptions): Promise<number>;
+  /** Applies all operations to the JSON value, or none. `counter` is the result of the first increment. */
+  patch(
+    key: string,
+    operations: readonly PatchOperation[],
+    options?: PatchOptions,
+  ): Promise<Version & { readonly counter: number | undefined }>;
+  /** Succeeds also when the key is missing. */
+  delete(key: string, options?: AtomicDeleteOptions): Promise<void>;
+  /** Deletes the key if it still has the expected version, and returns whether it did. */
+  compareAndDelete(
+    key: string,
+    expected: Pick<Version, 'etag'>,
+    options?: AtomicDeleteOptions,
+  ): Promise<boolean>;
+  /** The live keys, in the order of their UTF-8 bytes. This is not a snapshot. */
+  keys(
+    options?: RequestOptions & { readonly prefix?: string | undefined },
+  ): AsyncGenerator<string, void, undefined>;
+  /** Waits until the key is free, and holds it as a lock until `release`. The lock is not reentrant. */
+  lock(key: string, options?: LockOptions): Promise<Lock>;
+  /** Holds the lock while `work` runs. Throws `lock_lost` if the lease may have ended before `work` did. */
+  withLock<R>(key: string, work: (lock: Lock) => R | Promise<R>, options?: LockOptions): Promise<R>;
+}
