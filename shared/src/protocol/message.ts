@@ -10,6 +10,7 @@ import {
   epochPromise,
   epochRefused,
 } from './paxos.ts';
+import { propose, proposeReply, vote, voteReply } from './atomic.ts';
 import { backupRequest } from './backup.ts';
 import { candidate, changeRequest, changeResponse, moved } from './change.ts';
 import { foundingRequest, foundingResponse, topologyRequest, topologyResponse } from './cluster.ts';
@@ -81,6 +82,10 @@ const schemas = {
   allowance: [52, allowance],
   oversize: [53, oversize],
   rerouted: [54, rerouted],
+  propose: [55, propose],
+  proposeReply: [56, proposeReply],
+  vote: [57, vote],
+  voteReply: [58, voteReply],
   walTruncated: [70, walTruncated],
   majorityLost: [71, majorityLost],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
@@ -91,7 +96,7 @@ export type MessageOf<K extends MessageKind> = { readonly kind: K } & Infer<Sche
 export type Message = { [K in MessageKind]: MessageOf<K> }[MessageKind];
 
 /** The requests that a coordinator waits on. Each gets its own kind of reply, or `refused`. */
-const REPLICA_REQUESTS = ['lead', 'merge', 'read', 'list'] as const;
+const REPLICA_REQUESTS = ['lead', 'merge', 'read', 'list', 'propose', 'vote'] as const;
 export type ReplicaRequest = Extract<Message, { readonly kind: (typeof REPLICA_REQUESTS)[number] }>;
 
 export function isReplicaRequest(message: Message): message is ReplicaRequest {

@@ -167,7 +167,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      'f4b20e80e54309d0eca59029458bb66b4ed81d63a583a83f6f13f6817eca1a50',
+      '94e5f0fe2295dab399199cf95c7fd0e7a15f50ed6823434b1c918f03111ec0df',
     );
   });
 
@@ -267,6 +267,10 @@ describe('message tags', () => {
       '52 allowance',
       '53 oversize',
       '54 rerouted',
+      '55 propose',
+      '56 proposeReply',
+      '57 vote',
+      '58 voteReply',
       '70 walTruncated',
       '71 majorityLost',
     ]);

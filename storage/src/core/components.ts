@@ -106,7 +106,7 @@ export class Components {
       if (!store.readOnly) this.adopt(topology);
     });
 
-    const pruner = (this.pruner = new Pruner(store));
+    const pruner = (this.pruner = new Pruner(store, options.receiptMs));
     const replicas = (this.replicas = new Replicas(options, pruner));
     this.majorityLoss = new MajorityLossAlarm(name, store, replicas);
     this.handoff = new HintExchange(store, replicas, Math.floor(random() * 2 ** 40));

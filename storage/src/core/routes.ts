@@ -111,6 +111,8 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   merge: replicaRequest,
   read: replicaRequest,
   list: replicaRequest,
+  propose: replicaRequest,
+  vote: replicaRequest,
   allowance: {
     from: 'coordinator',
     requires: [],
@@ -236,6 +238,8 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   mergeReply: undefined,
   readReply: undefined,
   listReply: undefined,
+  proposeReply: undefined,
+  voteReply: undefined,
   refused: undefined,
   sequencePassed: undefined,
   oversize: undefined,

@@ -59,6 +59,8 @@ export interface RequestIdentity {
   readonly sequence: number | undefined;
   /** A hash of the method, body, condition and the TTL that the client sent. */
   readonly fingerprint: string;
+  /** An earlier attempt has an unknown outcome. A refusal then gets a receipt, which makes it final. */
+  readonly isRetry?: boolean | undefined;
 }
 
 export interface AtomicResponse {
@@ -73,7 +75,8 @@ export type AtomicResult =
   /** A get of a key that was never written, is deleted or has expired. */
   | { readonly kind: 'absent' }
   | AtomicWritten
-  | { readonly kind: 'failed'; readonly failure: AtomicFailure };
+  /** `isFinal`: the refusal has a receipt, so every other attempt at the request gets it too. */
+  | { readonly kind: 'failed'; readonly failure: AtomicFailure; readonly isFinal?: true };
 
 export interface AtomicValue {
   /** For `decodeBody`. Its checksum has been verified. */

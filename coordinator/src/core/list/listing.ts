@@ -244,6 +244,11 @@ export class ListOperation implements Operation {
     if (first === undefined) return undefined;
     if (first.isLive === 'unsure' || !this.doOwnersAgree(entries, first.digest))
       return { key, isUnsure: true };
+    // A release that does not know atomic keys reports a deleted one as live, under the same digest.
+    if (
+      entries.some(({ isLive, expiresAtMs }) => isLive !== first.isLive || expiresAtMs !== first.expiresAtMs)
+    )
+      return { key, isUnsure: true };
     const hasExpired = first.expiresAtMs > 0 && first.expiresAtMs <= this.request.atMs;
     return first.isLive === 'no' || hasExpired ? undefined : { key, isUnsure: false };
   }

@@ -1,3 +1,4 @@
+import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { type Context, contextOf, isAtLeast } from '@circlet/shared/causality/context.ts';
 import { hasExpired } from '@circlet/shared/causality/expiry.ts';
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
@@ -17,6 +18,8 @@ export type ReadOperationResult =
       readonly read: ReadResult;
       /** The read fell back from the default R to fewer replies. */
       readonly isDegraded: boolean;
+      /** For an atomic key: the state that R owners have, if there is one. */
+      readonly agreed?: KeyState | undefined;
     }
   | { readonly kind: 'failed'; readonly failure: Failure };
 
@@ -510,6 +513,7 @@ export class ReadOperation implements Operation {
       kind: 'read',
       read: { state, context, atMs: this.options.atMs },
       isDegraded,
+      agreed: isAtomicKey(this.options.key) ? this.replies.stateOfOwners(this.options.quorum.r) : undefined,
     });
     this.repairSoon(env);
   }

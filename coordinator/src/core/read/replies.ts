@@ -217,6 +217,20 @@ export class Replies {
     return true;
   }
 
+  /** Returns the state that this many authoritative owners have reported alike, if there is one. */
+  stateOfOwners(need: number): KeyState | undefined {
+    for (const { reply } of this.contacts) {
+      const state = reply?.content === 'absent' ? emptyState : reply?.state;
+      if (reply === undefined || state === undefined) continue;
+      let same = 0;
+      for (const { isOwner, reply: other } of this.contacts)
+        if (isOwner && other?.isAuthoritative === true && !other.isHolder && other.digest === reply.digest)
+          same++;
+      if (same >= need) return state;
+    }
+    return undefined;
+  }
+
   // ---- merging the states ----
 
   merged(): KeyState {

@@ -3,13 +3,14 @@ import { knowsWrite, type WriteId } from '@circlet/shared/causality/key-state.ts
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { OperationReport, ResultCode, OperationSubject } from '../rpc/report.ts';
-import { Admission } from '../rpc/admission.ts';
+import { Admission, type Transfer } from '../rpc/admission.ts';
 import {
   type ClientRequest,
   type Failure,
   type GetRequest,
   type Outcome,
   overloaded,
+  type Quorum,
   type ReadResult,
   type WriteRequest,
 } from '../client.ts';
@@ -100,8 +101,11 @@ export class Requests {
 
   begin(request: ClientRequest): void {
     if (request.isInternal === true && this.reserved.size < INTERNAL_RESERVE) this.reserved.add(request.id);
-    const refusal = this.refusal(request);
-    this.unanswered++;
+    const refusal = this.open(
+      request.id,
+      request.quorum,
+      request.kind === 'write' ? bytesOf(request) : undefined,
+    );
     if (refusal !== undefined) {
       this.fail(request, refusal);
       return;
@@ -127,21 +131,41 @@ export class Requests {
   }
 
   /**
-   * Returns the reason to refuse a request before it starts, if any. Nothing was sent, so a refused write
-   * never takes effect.
+   * Counts a request as active until {@link close}, and returns the reason to refuse it before it starts, if any.
+   * Nothing was sent, so a refused write never takes effect. `writeBytes` is undefined for a read.
    */
-  private refusal(request: ClientRequest): Failure | undefined {
-    const outcome = request.kind === 'write' ? ('none' as const) : undefined;
+  open(id: number, quorum: Quorum, writeBytes: number | undefined): Failure | undefined {
+    const others = this.unanswered++;
+    const outcome = writeBytes === undefined ? undefined : ('none' as const);
     if (this.clusterState.ring === undefined || !this.clusterState.isConnected) {
-      const need = request.kind === 'write' ? request.quorum.w : request.quorum.r;
-      const from = request.quorum.sloppy ? 'any' : 'owners';
+      const need = writeBytes === undefined ? quorum.r : quorum.w;
+      const from = quorum.sloppy ? 'any' : 'owners';
       return { code: 'quorum_unavailable', need, got: 0, from, outcome };
     }
     const { requestsMax, bytesMax } = this.limits;
     // Large transfers are not counted here, so that they cannot crowd out small ones.
-    const bytes = request.kind === 'write' ? bytesOf(request) : 0;
-    const isFull = this.unanswered >= requestsMax || this.smallBytes + bytes > bytesMax;
-    return isFull && !this.reserved.has(request.id) ? this.overloaded(outcome) : undefined;
+    const isFull = others >= requestsMax || this.smallBytes + (writeBytes ?? 0) > bytesMax;
+    return isFull && !this.reserved.has(id) ? this.overloaded(outcome) : undefined;
+  }
+
+  /** Ends a request that is about to be answered, and returns its operation reports. */
+  close(id: number): readonly OperationReport[] | undefined {
+    this.unanswered--;
+    this.reserved.delete(id);
+    const reports = this.reports.get(id);
+    this.reports.delete(id);
+    return reports;
+  }
+
+  /** Reserves memory for a write: at once if it is small, and otherwise through `admission`. */
+  reserve(transfer: Transfer, isExempt = false): void {
+    const { bytes } = transfer;
+    if (bytes <= this.smallBytesMax || isExempt) {
+      this.smallBytes += bytes;
+      transfer.start(() => (this.smallBytes -= bytes));
+    } else {
+      this.admission.enter(transfer, this.smallBytes);
+    }
   }
 
   private overloaded(outcome: Outcome | undefined): Failure {
@@ -223,13 +247,8 @@ export class Requests {
     const { largeKeys } = this.operations;
     const rowBytes = largeKeys.isHeavy(key) || isTruncated(context) ? (largeKeys.bytesOf(key) ?? 0) : 0;
     const bytes = Math.max(bytesOf(request), rowBytes);
-    if (bytes <= this.smallBytesMax || this.reserved.has(request.id)) {
-      this.smallBytes += bytes;
-      start(() => (this.smallBytes -= bytes));
-      return;
-    }
     const refuse = () => this.fail(request, this.overloaded(found === undefined ? 'none' : 'unknown'));
-    this.admission.enter({ bytes, deadlineMs, start, refuse }, this.smallBytes);
+    this.reserve({ bytes, deadlineMs, start, refuse }, this.reserved.has(request.id));
   }
 
   private readBack(request: WriteRequest, atLeast: Context, deadlineMs: number): void {
@@ -240,7 +259,7 @@ export class Requests {
     });
   }
 
-  private read(
+  read(
     request: ClientRequest,
     atLeast: Context | undefined,
     deadlineMs: number,
@@ -309,12 +328,12 @@ export class Requests {
    * Corrects the size estimate for a key. A row is slightly larger than its state, so only a clear difference
    * counts.
    */
-  private correctSizeEstimate(key: FullKey, expected: number, stateBytes: number): void {
+  correctSizeEstimate(key: FullKey, expected: number, stateBytes: number): void {
     if (stateBytes > expected) this.operations.largeKeys.learn(key, stateBytes);
     else if (stateBytes < expected / 2) this.operations.largeKeys.forget(key);
   }
 
-  private start(operation: Operation, subject: OperationSubject, onFinish: (() => void) | undefined): void {
+  start(operation: Operation, subject: OperationSubject, onFinish: (() => void) | undefined): void {
     if (operation.tracedFor !== undefined) {
       const report = this.operations.report(operation, subject);
       this.operations.emit(operation, { type: 'begun', operation: operation.id, report });
@@ -326,8 +345,8 @@ export class Requests {
    * Records an operation's result before the client is answered, for traces and for explained or failed
    * requests.
    */
-  private recordResult(
-    request: ClientRequest,
+  recordResult(
+    request: Pick<ClientRequest, 'id' | 'isExplained'>,
     operation: Operation,
     subject: OperationSubject,
     result: ResultCode,
@@ -345,10 +364,7 @@ export class Requests {
   }
 
   private respond({ id }: ClientRequest, response: ClientResponse): void {
-    this.unanswered--;
-    this.reserved.delete(id);
-    const reports = this.reports.get(id);
-    this.reports.delete(id);
+    const reports = this.close(id);
     const reported = reports === undefined ? response : { ...response, reports };
     this.step.respond(
       id,

@@ -16,7 +16,7 @@ export function buildReport(
     if (owners.includes(node)) return 'owner';
     return transitionReplicas.includes(node) ? 'second' : 'fallback';
   };
-  const isWrite = does === 'write';
+  const isWrite = does === 'write' || sent.some(({ request }) => request.kind === 'propose');
   const candidates = [...owners, ...transitionReplicas.filter((name) => name !== undefined), ...fallbacks];
   return {
     does,
@@ -45,7 +45,7 @@ function callOf(
     node,
     role,
     asked: isRead ? request.want : request.kind,
-    isHint: !isRead && request.hintSlots !== 0,
+    isHint: 'hintSlots' in request && request.hintSlots !== 0,
     afterMs: sentMs - beganMs,
     tookMs: repliedMs === undefined ? undefined : repliedMs - sentMs,
     outcome: outcome === undefined ? undefined : outcomeName(outcome),
@@ -63,6 +63,9 @@ export function outcomeName(outcome: Reply | RequestFailure): string {
       return outcome.role === 'stranger' ? 'stranger' : outcome.content;
     case 'mergeReply':
       return 'merged';
+    case 'proposeReply':
+    case 'voteReply':
+      return outcome.verdict;
     case 'listReply':
       return 'listed';
     default:

@@ -1,6 +1,7 @@
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
+import type { Propose, Vote } from '@circlet/shared/protocol/atomic.ts';
 import type { List } from '@circlet/shared/protocol/listing.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Lead, Merge, Read, RefusalReason } from '@circlet/shared/protocol/replica.ts';
@@ -37,7 +38,16 @@ export type OutgoingRequest =
   | ({ readonly kind: 'lead' } & Omit<Lead, 'id' | 'deadlineMs'>)
   | ({ readonly kind: 'merge' } & Omit<Merge, 'id' | 'deadlineMs'>)
   | ({ readonly kind: 'read' } & Omit<Read, 'id' | 'deadlineMs'>)
-  | ({ readonly kind: 'list' } & Omit<List, 'id' | 'deadlineMs'>);
+  | ({ readonly kind: 'list' } & Omit<List, 'id' | 'deadlineMs'>)
+  | ({ readonly kind: 'vote' } & Omit<Vote, 'id' | 'deadlineMs'>)
+  | ({ readonly kind: 'propose'; readonly command: Command } & Pick<
+      Propose,
+      'key' | 'atMs' | 'isRetry' | BallotFields
+    >);
+
+type BallotFields = 'promised' | 'rival' | 'unavailable';
+/** A client's operation on an atomic key, which all attempts share. */
+export type Command = Omit<Propose, 'id' | 'deadlineMs' | BallotFields>;
 
 /** A reply that can carry a state. If the state came in several messages, `stateParts` has them all. */
 export type StateReply<Kind extends 'leadReply' | 'readReply'> = MessageOf<Kind> & {
@@ -60,7 +70,9 @@ export type Reply =
   | MessageOf<'mergeReply'>
   | StateReply<'readReply'>
   | MessageOf<'oversize'>
-  | MessageOf<'listReply'>;
+  | MessageOf<'listReply'>
+  | MessageOf<'proposeReply'>
+  | MessageOf<'voteReply'>;
 
 /** Why a request will get no reply. `unreachable`: the bus has no subscriber for the node. */
 export type RequestFailure = RefusalReason | 'sequence_passed' | 'unreachable';
@@ -70,7 +82,7 @@ export interface Operation {
   readonly id: number;
   /** The id of the client request that traces this operation. */
   readonly tracedFor?: number | undefined;
-  /** For a read admitted as large: the most bytes that each reply may carry. */
+  /** For an operation admitted as large: the most bytes that each reply may carry. */
   readonly allowance?: number | undefined;
   begin(env: OperationEnv): void;
   onReply(env: OperationEnv, node: string, requestId: number, reply: Reply): void;

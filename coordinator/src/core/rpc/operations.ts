@@ -181,7 +181,7 @@ export class Operations implements OperationEnv {
     this.active.get(operation.id)?.sent.push(sent);
     if (operation.tracedFor !== undefined)
       this.emit(operation, { type: 'sent', operation: operation.id, sent });
-    if (request.kind === 'read' && operation.allowance !== undefined)
+    if (operation.allowance !== undefined && request.kind !== 'merge')
       this.step.send(view.address, { kind: 'allowance', readId: id, bytes: operation.allowance });
     this.step.send(view.address, requestMessage(request, id, view.toNodeClock(deadlineMs)));
     return id;
@@ -258,13 +258,13 @@ export class Operations implements OperationEnv {
   }
 
   /**
-   * Resends the pending reads and merges for one node, or for all, after a stalled NATS server has lost
-   * frames. Both are idempotent. A lead request is not resent (rule 14): its write tries the next lead after
-   * the usual timeout.
+   * Resends the pending reads, merges and votes for one node, or for all, after a stalled NATS server has lost
+   * frames. These are idempotent. A request to a lead is not resent (rule 14): its operation tries the next lead
+   * after the usual timeout.
    */
   resend(name: string | undefined): void {
     for (const { id, knownAs, operation, node, request, deadlineMs } of this.outstanding.values()) {
-      if (node !== (name ?? node) || (request.kind !== 'read' && request.kind !== 'merge')) continue;
+      if (node !== (name ?? node) || !RESENT.includes(request.kind)) continue;
       if (this.nowMs >= deadlineMs || this.active.get(operation.id) === undefined) continue;
       this.count('request_repeated');
       // Use a new id, so that the parts of a late first reply cannot mix with those of the second (rule 3).
@@ -331,6 +331,7 @@ export class Operations implements OperationEnv {
   }
 }
 
+const RESENT: readonly OutgoingRequest['kind'][] = ['read', 'merge', 'vote'];
 const FORGET_AFTER_MS = 1_000;
 /** How long a trace waits for a late reply, which distinguishes a slow node from a lost one. */
 export const TRACED_LATE_MS = 10_000;

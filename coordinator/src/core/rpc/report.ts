@@ -50,7 +50,7 @@ export type NodeRole = 'owner' | 'second' | 'fallback';
 export interface ReplicaCall {
   readonly node: string;
   readonly role: NodeRole;
-  readonly asked: 'lead' | 'merge' | 'digest' | 'state';
+  readonly asked: 'lead' | 'merge' | 'digest' | 'state' | 'propose' | 'vote';
   /** The node stores the write as a hint for an unavailable owner. */
   readonly isHint: boolean;
   readonly afterMs: number;

@@ -11,6 +11,11 @@ export function requestMessage(request: OutgoingRequest, id: number, deadlineMs:
     const { key, hintSlots, singleAttempt, clearsSuspect, requires, state } = request;
     return { kind: 'merge', id, deadlineMs, key, hintSlots, singleAttempt, clearsSuspect, requires, state };
   }
+  if (request.kind === 'vote') {
+    const { key, wantsState, state } = request;
+    return { kind: 'vote', id, deadlineMs, key, wantsState, state };
+  }
+  if (request.kind === 'propose') return proposeMessage(request, id, deadlineMs);
   if (request.kind === 'list') return { ...request, id, deadlineMs };
   return {
     kind: 'lead',
@@ -28,5 +33,36 @@ export function requestMessage(request: OutgoingRequest, id: number, deadlineMs:
     check: request.check,
     body: request.body,
     siblingsMax: request.siblingsMax,
+  };
+}
+
+function proposeMessage(
+  request: Extract<OutgoingRequest, { kind: 'propose' }>,
+  id: number,
+  deadlineMs: number,
+): Message {
+  const { command } = request;
+  return {
+    kind: 'propose',
+    id,
+    deadlineMs,
+    key: request.key,
+    promised: request.promised,
+    rival: request.rival,
+    unavailable: request.unavailable,
+    action: command.action,
+    atMs: request.atMs,
+    condition: command.condition,
+    tags: command.tags,
+    writer: command.writer,
+    isRetry: request.isRetry,
+    lane: command.lane,
+    sequence: command.sequence,
+    fingerprint: command.fingerprint,
+    ttlSeconds: command.ttlSeconds,
+    valueBytesMax: command.valueBytesMax,
+    headBytes: command.headBytes,
+    check: command.check,
+    payload: command.payload,
   };
 }

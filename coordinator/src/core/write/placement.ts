@@ -12,7 +12,7 @@ export interface Target extends Copy {
 }
 
 export const NO_REQUESTS: readonly number[] = [];
-const NO_PREFERENCES: PreferenceList = { owners: [], lead: '', transitionReplicas: [], fallbacks: [] };
+export const NO_PREFERENCES: PreferenceList = { owners: [], lead: '', transitionReplicas: [], fallbacks: [] };
 
 /**
  * Tracks where a write's copies go (Dynamo, section 4.6): to the owners, and to a fallback for each

@@ -14,6 +14,7 @@ import {
 } from '../rpc/operation.ts';
 import { type MergeRequest, mergeRequests } from '../rpc/merge-requests.ts';
 import { MintedWrite } from './minted.ts';
+import { nodeTimeoutMs } from './node-timeout.ts';
 import { Placement, hintSlotsOf, NO_REQUESTS, type Target } from './placement.ts';
 import { type Shortfall, shortfall, writeVerdict } from '../request/quorum.ts';
 import type { NodeView } from '../cluster/node-view.ts';
@@ -45,7 +46,6 @@ export interface WriteOptions {
  * After two leads have hung or failed, no third is tried: the write itself may be what breaks them (rule 20).
  */
 const BROKEN_LEADS_MAX = 2;
-const ASSUMED_LATENCY_MS = 50;
 const MEMBER_WAIT_MS = 20;
 /**
  * The backoff when every possible lead is behind the client's context. The missing writes are usually in
@@ -452,16 +452,8 @@ export class WriteOperation implements Operation {
     return this.attempts.some((attempt) => attempt.node === node && attempt.status === 'open');
   }
 
-  /**
-   * Returns how long to wait for a node before trying another. A shorter wait would make duplicate attempts
-   * routine (rule 14). It is capped at half the timeout, or one slow recent reply would leave no time to
-   * route around a node that hangs.
-   */
   private nodeTimeoutMs(env: OperationEnv, node: string | undefined): number {
-    const { timeoutMs } = this.options.quorum;
-    const worst =
-      node === undefined ? ASSUMED_LATENCY_MS : env.node(node).writes.quantile(0.999, ASSUMED_LATENCY_MS);
-    return Math.min(timeoutMs / 2, Math.max(worst, timeoutMs / 4));
+    return nodeTimeoutMs(env, node, this.options.quorum.timeoutMs);
   }
 
   // ---- completion ----

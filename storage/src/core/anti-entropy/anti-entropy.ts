@@ -97,7 +97,9 @@ export class AntiEntropy {
     // Another generation of the cluster can have a different number of vnodes.
     const before = this.state?.ring.vnodes === ring.vnodes ? this.state : undefined;
     const trees = before?.trees ?? new Trees(store, ring.vnodes);
-    const scrub = before?.scrub ?? new Scrub(store, trees, ring.vnodes);
+    const scrub =
+      before?.scrub ??
+      new Scrub(store, trees, ring.vnodes, (at, state, nowMs) => this.pruner.isPrunable(at, state, nowMs));
     this.repairs.restartRequests();
     const exchange = new MerkleExchange(name, store, this.budget, ring, trees, (prefix, nowMs) =>
       this.onCorruptRow(prefix, nowMs),

@@ -1,4 +1,7 @@
-import { prune, pruneBusy } from '@circlet/shared/causality/prune.ts';
+import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
+import { type AtomicPruning, isAtomicPrunable, pruneAtomic } from '@circlet/shared/atomic/prune.ts';
+import { RECEIPT_MS } from '@circlet/shared/atomic/receipts.ts';
+import { isPrunable, prune, pruneBusy } from '@circlet/shared/causality/prune.ts';
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
@@ -17,6 +20,7 @@ import { BusyRows } from './busy-rows.ts';
  */
 export class Pruner {
   private readonly store: Store;
+  private readonly receiptMs: number;
   private ring: Ring | undefined;
   /** The last row that the background pass has visited. */
   private cursor: Locator | undefined;
@@ -27,7 +31,8 @@ export class Pruner {
    */
   busy: BusyRows | undefined;
 
-  constructor(store: Store) {
+  constructor(store: Store, receiptMs = RECEIPT_MS) {
+    this.receiptMs = receiptMs;
     this.store = store;
   }
 
@@ -59,11 +64,22 @@ export class Pruner {
     // from a backup since.
     if (reapEpoch !== this.ring.lastReapEpoch) return undefined;
     const expiredMs = this.ring.topology.reaped?.expiredMs ?? 0;
+    if (changedIn < reapEpoch && !this.isDone && isAtomicKey(at.key))
+      return (state) => pruneAtomic(state, reapEpoch, expiredMs, this.atomicPruning);
     if (changedIn < reapEpoch) return this.isDone ? undefined : (state) => prune(state, reapEpoch, expiredMs);
     // Repeated on every access, because a write that was in flight when the round ended can bring the old ids
     // back.
     const superseded = this.busy?.epoch === reapEpoch ? this.busy.supersededAtStart(at) : undefined;
     return superseded && ((state) => pruneBusy(state, superseded));
+  }
+
+  /** Returns whether a reap round would have anything to remove from this state now. */
+  isPrunable({ key }: Locator, state: KeyState, nowMs: number): boolean {
+    return isAtomicKey(key) ? isAtomicPrunable(state, nowMs, this.atomicPruning) : isPrunable(state, nowMs);
+  }
+
+  private get atomicPruning(): AtomicPruning {
+    return { generation: this.ring?.topology.generation ?? '', receiptMs: this.receiptMs };
   }
 
   /**

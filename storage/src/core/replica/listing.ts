@@ -1,4 +1,7 @@
-import { liveSiblings } from '@circlet/shared/causality/key-state.ts';
+import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
+import { hasPendingClaim, registerOf, valueOf } from '@circlet/shared/atomic/register.ts';
+import { type KeyState, liveSiblings } from '@circlet/shared/causality/key-state.ts';
+import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { keyAfter, type List, type ListedName } from '@circlet/shared/protocol/listing.ts';
@@ -18,6 +21,7 @@ export function listKeys(
   { id, from, end, vnodes: wanted, withDeleted }: List,
 ): MessageOf<'listReply'> {
   const found = store.scanKeys(from, end, NAMES_MAX);
+  const generation = replicas.ring?.topology.generation ?? '';
   const names: ListedName[] = [];
   let bytes = 0;
   for (const { key, prefix } of found) {
@@ -25,7 +29,8 @@ export function listKeys(
     if (((wanted[vnode >> 3] ?? 0) & (1 << (vnode & 7))) === 0) continue;
     const row = replicas.find('rows', { prefix, key });
     if (row === undefined) continue;
-    const name = isRow(row) && row.suspectSince === undefined ? toListEntry(key, row) : unsure(key);
+    const name =
+      isRow(row) && row.suspectSince === undefined ? toListEntry(key, row, generation) : unsure(key);
     if (withDeleted || name.isLive !== 'no') names.push(name);
     if (isRow(row)) bytes += row.state.length;
     if (bytes >= BYTES_MAX) return { kind: 'listReply', id, names, reached: keyAfter(key) };
@@ -35,8 +40,9 @@ export function listKeys(
   return { kind: 'listReply', id, names, reached };
 }
 
-function toListEntry(key: Uint8Array, row: Parameters<typeof stateOf>[0]): ListedName {
+function toListEntry(key: Uint8Array, row: Parameters<typeof stateOf>[0], generation: string): ListedName {
   const state = stateOf(row);
+  if (isAtomicKey(key)) return toAtomicEntry(key, row.digest, state, generation);
   const [first, ...others] = state.siblings;
   const { digest } = row;
   if (first === undefined || liveSiblings(state).length === 0)
@@ -44,6 +50,24 @@ function toListEntry(key: Uint8Array, row: Parameters<typeof stateOf>[0]): Liste
   const { writtenAtMs, ttlSeconds } = first;
   const expiresAtMs = ttlSeconds === undefined ? 0 : writtenAtMs + ttlSeconds * 1000;
   return { key, digest, isLive: others.length === 0 ? 'yes' : 'unsure', expiresAtMs };
+}
+
+function toAtomicEntry(key: Uint8Array, digest: string, state: KeyState, generation: string): ListedName {
+  try {
+    const register = registerOf(state, generation);
+    if (hasPendingClaim(register)) return unsure(key);
+    const { content } = valueOf(register);
+    return {
+      key,
+      digest,
+      isLive: content === undefined ? 'no' : 'yes',
+      expiresAtMs: content?.expiresAtMs ?? 0,
+    };
+  } catch (error) {
+    // One unreadable row must not fail the page. The read that follows reports it.
+    if (error instanceof DecodeError) return unsure(key);
+    throw error;
+  }
 }
 
 const unsure = (key: Uint8Array): ListedName => ({

@@ -1,4 +1,4 @@
-import type { Message } from '@circlet/shared/protocol/message.ts';
+import { isReplicaRequest, type Message } from '@circlet/shared/protocol/message.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 
 /**
@@ -24,7 +24,8 @@ export class Overtaking {
       return !this.busy.has(prefixOf(positionOf(message.key)));
     }
     // A read that passed a write of its key would be stale, and cause a needless read repair.
-    if (message.kind === 'lead' || message.kind === 'merge') this.busy.add(prefixOf(positionOf(message.key)));
+    if (isReplicaRequest(message) && message.kind !== 'list')
+      this.busy.add(prefixOf(positionOf(message.key)));
     else if (message.kind === 'allowance') this.reservedReadId = message.readId;
     else if (message.kind === 'topologyResponse') this.isTopologyWaiting = true;
     return false;

@@ -14,6 +14,7 @@ import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { log, send, type Step } from '../effects.ts';
 import { listKeys } from './listing.ts';
 import { Allowances } from './allowances.ts';
+import { AtomicRequests } from './atomic-requests.ts';
 import type { HintExchange } from '../hints/hint-exchange.ts';
 import type { Readiness } from '../cluster/readiness.ts';
 import { type StoredRow, lead, mergeInto } from './replica.ts';
@@ -32,8 +33,8 @@ import type { TopologyExchange } from '../cluster/topology-exchange.ts';
 type WriteRequest = MessageOf<'lead'> | MessageOf<'merge'>;
 
 /**
- * Serves the requests of coordinators: `read`, `list`, and the two phases of a write, `lead` and `merge`.
- * Only a ready node serves them. The host sends each reply after the step's writes are committed.
+ * Serves the requests of coordinators: `read`, `list`, the two phases of a write, `lead` and `merge`, and those
+ * for atomic keys. Only a ready node serves them. The host sends each reply after the commit.
  */
 export class ReplicaRequests {
   readonly allowances = new Allowances();
@@ -42,6 +43,7 @@ export class ReplicaRequests {
   private readonly hintExchange: HintExchange;
   private readonly topologies: TopologyExchange;
   private readonly readiness: Readiness;
+  private readonly atomic: AtomicRequests;
 
   constructor(
     options: ReplicasOptions,
@@ -55,6 +57,7 @@ export class ReplicaRequests {
     this.hintExchange = hintExchange;
     this.topologies = topologies;
     this.readiness = readiness;
+    this.atomic = new AtomicRequests(options, replicas, this.allowances);
   }
 
   handle(step: Step, from: FrameHeader, message: ReplicaRequest): void {
@@ -70,7 +73,7 @@ export class ReplicaRequests {
     if (leftMs < 0 || leftMs > TIMEOUT_MS_MAX + CLOCK_ERROR_MS) return 'expired';
     if (!this.topologies.isShared(step, from)) return 'wrong_epoch';
     if (!this.readiness.ready) return 'not_ready';
-    const isWrite = message.kind === 'lead' || message.kind === 'merge';
+    const isWrite = message.kind !== 'read' && message.kind !== 'list';
     return isWrite && this.options.store.readOnly ? 'read_only' : undefined;
   }
 
@@ -82,11 +85,22 @@ export class ReplicaRequests {
       }
       checkFullKey(message.key);
       if (message.kind === 'read') this.read(step, from, message);
+      else if (message.kind === 'propose' || message.kind === 'vote') this.serveAtomic(step, from, message);
       else this.write(step, from, message);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       step.effects.push(log('warn', 'bad_state', { from: from.name, reason: error.message }));
     }
+  }
+
+  private serveAtomic(
+    step: Step,
+    from: FrameHeader,
+    message: MessageOf<'propose'> | MessageOf<'vote'>,
+  ): void {
+    const reply = this.atomic.serve(step, from, message);
+    if (typeof reply === 'string') refuse(step, from, message, reply);
+    else step.effects.push(send(addressOf(from), reply));
   }
 
   private list(step: Step, from: FrameHeader, message: MessageOf<'list'>): void {

@@ -66,6 +66,8 @@ export interface Hinting {
   readonly wallMs: number;
 }
 
+export const NOT_A_HINT: Hinting = { hintSlots: 0, wallMs: 0 };
+
 export type LeadResult =
   | {
       readonly kind: 'led';
@@ -300,7 +302,7 @@ function usedSequence(
  * 4). A suspect row needs no special case: it lost the corrupt row's actor along with everything else, and
  * has issued every dot of its own actor.
  */
-function mint(
+export function mint(
   row: Row | undefined,
   state: KeyState,
   contextHistory: History,
@@ -443,7 +445,7 @@ function sameRow(a: Row, b: Row): boolean {
 }
 
 /** Returns the row that replaces `row`. */
-function nextRow(
+export function nextRow(
   row: Row | undefined,
   { state, digest, singleAttempt }: StateFields,
   own: Row['own'],

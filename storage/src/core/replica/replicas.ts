@@ -14,10 +14,10 @@ import type { HintLedger, HintLimits } from '../hints/hint-ledger.ts';
 import {
   type StoredRow,
   IN_FLIGHT_MS_MAX,
-  type Hinting,
   mergeInto,
   type MergeResult,
   type Minter,
+  NOT_A_HINT,
 } from './replica.ts';
 import type { PruneState, Pruner } from '../reaping/pruner.ts';
 import { decodeRow, encodeRow, encodeRowBriefly, type Row, stateFields, stateOf } from '../store/row.ts';
@@ -29,6 +29,8 @@ export interface ReplicasOptions extends HintLimits {
   readonly boot: string;
   readonly clusterKey: SipKey;
   readonly store: Store;
+  /** How long an atomic key keeps a receipt. Only tests change it, and alike on all nodes. */
+  readonly receiptMs?: number | undefined;
 }
 
 /** Is notified of every change to the `rows` table, in the step that makes it. */
@@ -45,6 +47,7 @@ export interface KeyPlacement {
   readonly at: Locator;
   /** This node is an owner or a transition replica of the key, so it stores a row rather than a hint. */
   readonly isWriteReplica: boolean;
+  readonly isOwner: boolean;
   /** This node is an owner and is not refilling, so its replies count towards the read quorum. */
   readonly isAuthoritative: boolean;
 }
@@ -325,6 +328,7 @@ export class Replicas {
     return {
       at: { prefix: prefixOf(position), key },
       isWriteReplica: ring.slotOf(vnode, name) >= 0,
+      isOwner: ring.isOwner(vnode, name),
       isAuthoritative,
     };
   }
@@ -345,8 +349,6 @@ export interface MergedEntry {
   /** Whether the merge changed the row. */
   readonly isNew: boolean;
 }
-
-const NOT_A_HINT: Hinting = { hintSlots: 0, wallMs: 0 };
 
 export function alarmOnDoubleDots(step: Step, doubleDots: number): void {
   if (doubleDots > 0) step.effects.push(log('alarm', 'dot_issued_twice', { dots: doubleDots }));

@@ -3,6 +3,7 @@ import { isEmptyHash, EMPTY_HASH, xor } from '@circlet/shared/merkle/hash.ts';
 import { type Range, rangeOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
 import { LEAVES, TREE_DEPTH } from '@circlet/shared/merkle/tree.ts';
 import type { Now } from '@circlet/shared/host/machine.ts';
+import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { isPrunable } from '@circlet/shared/causality/prune.ts';
 import { decodeRow, stateOf } from '../store/row.ts';
 import type { Entry, Locator, Store } from '../store/store.ts';
@@ -23,6 +24,9 @@ interface Sum {
   readonly hasCorrupt: boolean;
 }
 
+/** Whether a reap round would remove something from a row now. */
+type HasGarbage = (at: Locator, state: KeyState, nowMs: number) => boolean;
+
 /**
  * Rereads every row, slowly and in ring order, to find silent corruption. The store verifies the checksum of
  * each row that it reads. The scrub also compares the rows with the Merkle tree, because a page that SQLite
@@ -32,6 +36,7 @@ export class Scrub {
   private readonly store: Store;
   private readonly trees: Trees;
   private readonly vnodes: number;
+  private readonly hasGarbage: HasGarbage;
   /** The position of the current pass, or undefined between passes. */
   private cursor: Locator | undefined;
   /** The leaf to read next, numbered across the whole ring. */
@@ -43,7 +48,13 @@ export class Scrub {
   private reapableLastPass = 0;
   private reapableThisPass = 0;
 
-  constructor(store: Store, trees: Trees, vnodes: number) {
+  constructor(
+    store: Store,
+    trees: Trees,
+    vnodes: number,
+    hasGarbage: HasGarbage = (_, state, nowMs) => isPrunable(state, nowMs),
+  ) {
+    this.hasGarbage = hasGarbage;
     this.store = store;
     this.trees = trees;
     this.vnodes = vnodes;
@@ -65,7 +76,7 @@ export class Scrub {
     }
     const bytes = Math.max(SLICE_BYTES_MIN, limit * BYTES_PER_ROW);
     const { entries, isAll } = this.store.scanWithin('rows', this.cursor, { entries: limit, bytes });
-    this.reapableThisPass += entries.filter((entry) => isReapable(entry, wallMs)).length;
+    this.reapableThisPass += entries.filter((entry) => this.isReapable(entry, wallMs)).length;
     if (isAll) {
       this.reapableLastPass = this.reapableThisPass;
       this.reapableThisPass = 0;
@@ -86,6 +97,10 @@ export class Scrub {
       vanished,
       unindexed: unindexed.map(({ at }) => at),
     };
+  }
+
+  private isReapable(entry: Entry, wallMs: number): boolean {
+    return entry.kind === 'found' && this.hasGarbage(entry.at, stateOf(decodeRow(entry.value)), wallMs);
   }
 
   private sum(entries: readonly Entry[]): ReadonlyMap<number, Sum> {
@@ -151,10 +166,6 @@ export class Scrub {
 /** Returns whether a row needs repair: it is corrupt, or it replaced a corrupt row. */
 export function isSuspect(entry: Entry): boolean {
   return entry.kind === 'corrupt' || decodeRow(entry.value).suspectSince !== undefined;
-}
-
-function isReapable(entry: Entry, wallMs: number): boolean {
-  return entry.kind === 'found' && isPrunable(stateOf(decodeRow(entry.value)), wallMs);
 }
 
 /** The minimum duration of a pass, so that a small store is not reread constantly. */

@@ -1,0 +1,49 @@
+import { FINGERPRINT_BYTES } from '@circlet/shared/atomic/receipts.ts';
+import { crc32 } from '@circlet/shared/hash/crc32.ts';
+import { CONDITION_TAGS_MAX } from '@circlet/shared/protocol/atomic.ts';
+import type { Condition } from '../client.ts';
+import { decodeBody, encodeBody, NO_META } from '../request/body.ts';
+import type { Command } from '../rpc/operation.ts';
+import type { AtomicAction, AtomicRequest } from './contract.ts';
+import { tagsIn } from './etag.ts';
+
+/** `lane` and `number` identify a write without an Idempotency-Key. Numbers must grow within a lane. */
+export function commandOf({ key, action, atMs }: AtomicRequest, lane: number, number: number): Command {
+  const write = action.kind === 'get' ? undefined : action;
+  const identity = write?.identity;
+  const condition = write?.condition;
+  const payload = payloadOf(action);
+  return {
+    key,
+    action: action.kind,
+    atMs,
+    condition: conditionName(condition),
+    tags: condition?.kind === 'matches' ? tagsIn(condition.etags).slice(0, CONDITION_TAGS_MAX) : NO_TAGS,
+    writer: identity?.writer,
+    isRetry: identity?.isRetry === true,
+    lane,
+    sequence: identity === undefined ? number : (identity.sequence ?? 0),
+    fingerprint: identity?.fingerprint.slice(0, FINGERPRINT_BYTES) ?? NO_FINGERPRINT,
+    ttlSeconds: (action.kind === 'put' || action.kind === 'patch' ? action.ttlSeconds : undefined) ?? 0,
+    valueBytesMax: action.kind === 'patch' ? action.valueBytesMax : 0,
+    headBytes: payload.length === 0 ? 0 : payload.length - decodeBody(payload).value.length,
+    check: crc32(payload),
+    payload,
+  };
+}
+
+function payloadOf(action: AtomicAction): Uint8Array {
+  if (action.kind === 'put') return action.body;
+  if (action.kind !== 'patch') return NO_PAYLOAD;
+  return encodeBody({ contentType: 'application/json', meta: NO_META, value: action.patch });
+}
+
+function conditionName(condition: Condition | undefined): Command['condition'] {
+  if (condition === undefined) return 'none';
+  if (condition.kind === 'absent') return 'absent';
+  return condition.etags.includes('*') ? 'exists' : 'tags';
+}
+
+const NO_TAGS: readonly string[] = [];
+const NO_PAYLOAD = new Uint8Array(0);
+const NO_FINGERPRINT = '\0'.repeat(FINGERPRINT_BYTES);

@@ -1,0 +1,382 @@
+import { type Bid, bidderOf, higherBid } from '@circlet/shared/atomic/ballot.ts';
+import type { ProposeReply, VoteReply } from '@circlet/shared/protocol/atomic.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
+import { type Position, prefixOf, vnodeOf } from '@circlet/shared/ring/position.ts';
+import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
+import { type Failure, type Outcome, overloaded, type Quorum } from '../client.ts';
+import { writeVerdict } from '../request/quorum.ts';
+import type { Command, Operation, OperationEnv, Reply, RequestFailure } from '../rpc/operation.ts';
+import { nodeTimeoutMs } from '../write/node-timeout.ts';
+import { NO_PREFERENCES } from '../write/placement.ts';
+import { clockFor } from './expiry-clock.ts';
+import type { Holders } from './holders.ts';
+import { Proposals } from './proposals.ts';
+import { Votes, votersOf } from './votes.ts';
+
+export type ConsensusResult =
+  | { readonly kind: 'chosen'; readonly reply: ProposeReply }
+  | { readonly kind: 'failed'; readonly failure: Failure };
+
+export interface ConsensusOptions {
+  readonly id: number;
+  readonly key: FullKey;
+  readonly position: Position;
+  readonly command: Command;
+  /** A strict majority of N. */
+  readonly quorum: Quorum;
+  readonly deadlineMs: number;
+  readonly holders: Holders;
+  readonly tracedFor: number | undefined;
+  /** Called when a row exceeds the allowance. The operation then waits for `resume` or `refuse`. */
+  readonly onOversize: (bytes: number) => void;
+  readonly done: (result: ConsensusResult) => void;
+}
+
+const MEMBER_WAIT_MS = 20;
+/** The longest wait after being outbid. It starts at a few milliseconds and doubles. */
+const BACKOFF_MS_MAX = 200;
+/** After two leads have failed on an operation, no third is tried: it may be what breaks them (rule 20). */
+const BROKEN_LEADS_MAX = 2;
+
+/**
+ * Runs one operation on an atomic key through its lead, by CASPaxos (rules 26 to 31).
+ *
+ *    proposing --verdict--> voting --majority--> client answered --all have voted--> over
+ *      ^  |  \--claim--> voting --majority--> proposing, with the promise
+ *      |  \--refused, silent or redirected--> proposing through another owner
+ *      \--outbid, or a new epoch
+ *
+ * Every verdict waits for a majority, including reads, refusals and repeats: a lead cannot know by itself that
+ * it still holds the key. Proposing again is always safe, because a receipt identifies the operation.
+ */
+export class ConsensusOperation implements Operation {
+  readonly id: number;
+  readonly tracedFor: number | undefined;
+  allowance: number | undefined;
+  private readonly options: ConsensusOptions;
+  private readonly proposals = new Proposals();
+  private preferences: PreferenceList = NO_PREFERENCES;
+  private votes: Votes | undefined;
+  /** The highest ballot of this epoch that a node has reported. */
+  private rival: Bid | undefined;
+  /** The owners that have refused to lead in this epoch, or did not reply. */
+  private failedLeads: readonly string[] = NO_NODES;
+  private brokenLeads = 0;
+  private timesOutbid = 0;
+  /** Set while the operation waits before it proposes again. */
+  private retryAtMs: number | undefined;
+  private awaitsMemory = false;
+  private isAnswered = false;
+  private isOver = false;
+
+  constructor(options: ConsensusOptions) {
+    this.id = options.id;
+    this.tracedFor = options.tracedFor;
+    this.options = options;
+  }
+
+  begin(env: OperationEnv): void {
+    this.preferences = env.preferences(vnodeOf(this.options.position, env.ring.vnodes));
+    this.propose(env);
+  }
+
+  /** Votes count only within one epoch, because the owners and their disks may differ in the next. */
+  restart(env: OperationEnv): void {
+    if (this.isAnswered) {
+      this.end(env);
+      return;
+    }
+    this.proposals.endEpoch();
+    this.rival = undefined;
+    this.failedLeads = NO_NODES;
+    this.begin(env);
+  }
+
+  /** Continues after `onOversize`, with memory reserved for the row. */
+  resume(env: OperationEnv): void {
+    this.awaitsMemory = false;
+    this.propose(env);
+  }
+
+  /** Fails the operation because the coordinator or the lead has no room for it. */
+  refuse(env: OperationEnv): void {
+    this.fail(env, overloaded(this.outcome));
+  }
+
+  onReply(env: OperationEnv, node: string, requestId: number, reply: Reply): void {
+    if (this.isOver) return;
+    // Never count a reply after the deadline: the repair of a corrupt row relies on that bound (rule 13).
+    if (env.nowMs > this.options.deadlineMs) this.onTimer(env);
+    else if (reply.kind === 'proposeReply') this.onProposeReply(env, node, requestId, reply);
+    else if (reply.kind === 'voteReply') this.onVoteReply(env, node, requestId, reply);
+    else if (reply.kind === 'oversize') this.onOversize(env, requestId, reply.bytes);
+  }
+
+  onFailure(env: OperationEnv, node: string, requestId: number, failure: RequestFailure): void {
+    if (this.isOver) return;
+    if (this.votes?.has(requestId) === true) {
+      this.onVoteDenied(env, this.votes, node, requestId);
+      return;
+    }
+    const proposal = this.proposals.settle(requestId, failure === 'internal');
+    if (proposal === undefined) return;
+    if (failure === 'internal' && ++this.brokenLeads >= BROKEN_LEADS_MAX) {
+      this.fail(env, { code: 'internal', outcome: this.outcome });
+    } else if (failure === 'busy' && proposal.status === 'open') {
+      // Taking the key from a lead that is only busy would add ballots to the load.
+      this.refuse(env);
+    } else if (this.proposals.open === undefined) {
+      this.replaceLead(env, node);
+    }
+  }
+
+  markPossiblyDone(requestId: number): void {
+    this.proposals.markPossiblyDone(requestId);
+  }
+
+  onTimer(env: OperationEnv): void {
+    if (this.isOver) return;
+    const { votes, retryAtMs } = this;
+    const { open } = this.proposals;
+    if (this.isAnswered || env.nowMs >= this.options.deadlineMs) {
+      if (this.isAnswered) votes?.recordTimeouts(env);
+      this.failForQuorum(env, this.outcome === 'none' ? 'quorum_unavailable' : 'timeout');
+    } else if (retryAtMs !== undefined) {
+      this.propose(env);
+    } else if (votes !== undefined) {
+      votes.recordTimeouts(env);
+      if (votes.awaitsLead) {
+        this.replaceLead(env, votes.lead);
+        return;
+      }
+      votes.sendToOpen(env);
+      this.wakeAfterTimeout(env, undefined);
+    } else if (open !== undefined) {
+      env.node(open.node).recordTimeout(open.sentMs, env.nowMs);
+      this.onNodeGone(env, open.node);
+    } else {
+      env.wake(this, this.options.deadlineMs);
+    }
+  }
+
+  onNodeGone(env: OperationEnv, node: string): void {
+    if (this.isOver) return;
+    const { votes } = this;
+    const { open } = this.proposals;
+    if (open?.node === node) {
+      open.status = 'late';
+      this.replaceLead(env, node);
+    } else if (votes?.lead === node && votes.isForClaim) {
+      this.replaceLead(env, node);
+    } else if (votes !== undefined) {
+      votes.onNodeGone(node);
+      this.evaluate(env, votes);
+    }
+  }
+
+  // ---- the lead's turn ----
+
+  private propose(
+    env: OperationEnv,
+    promised?: { readonly lead: string; readonly bid: Bid | undefined },
+  ): void {
+    if (this.isOver) return;
+    const { command, quorum, deadlineMs } = this.options;
+    this.votes = undefined;
+    this.retryAtMs = undefined;
+    if (this.awaitsMemory || env.nowMs >= deadlineMs) {
+      env.wake(this, deadlineMs);
+      return;
+    }
+    const unavailable = this.preferences.owners.filter((name) => !this.mayLead(env, name));
+    const lead = promised?.lead ?? this.chooseLead(env, unavailable);
+    const isStable = unavailable.length === 0 && this.preferences.transitionReplicas.length === 0;
+    const mayReachMajority = isStable
+      ? this.preferences.owners.length >= quorum.w
+      : writeVerdict(quorum, votersOf(env, this.preferences).tally()).kind !== 'impossible';
+    if (lead === undefined || !mayReachMajority) {
+      if (env.awaitsMembers) this.retryAfter(env, MEMBER_WAIT_MS);
+      else if (mayReachMajority && this.proposals.isAnyLate) env.wake(this, deadlineMs);
+      else this.failForQuorum(env, 'quorum_unavailable');
+      return;
+    }
+    const request = {
+      kind: 'propose' as const,
+      key: command.key,
+      command,
+      atMs: clockFor(env.ring, command.atMs),
+      isRetry: command.isRetry || !this.proposals.isRefusalFinal,
+      promised: promised?.bid,
+      rival: this.rival,
+      unavailable,
+    };
+    this.proposals.add(env.sendRequest(this, lead, request, deadlineMs), lead, env.nowMs);
+    this.wakeAfterTimeout(env, lead);
+  }
+
+  private mayLead(env: OperationEnv, name: string): boolean {
+    return (
+      env.node(name).isWritable(env.nowMs) &&
+      env.ring.member(name)?.state !== 'refilling' &&
+      !this.failedLeads.includes(name)
+    );
+  }
+
+  /**
+   * Chooses the owner that is known to hold the key, then the preferred lead, then the others in slot order.
+   * Latency plays no part, because all coordinators must make the same choice (rule 31).
+   */
+  private chooseLead(env: OperationEnv, unavailable: readonly string[]): string | undefined {
+    const { owners, lead } = this.preferences;
+    const { holders, position } = this.options;
+    const holder = this.rival
+      ? bidderOf(this.rival)
+      : holders.of(prefixOf(position), env.ring.topology.epoch);
+    if (holder !== undefined && owners.includes(holder) && !unavailable.includes(holder)) return holder;
+    return unavailable.includes(lead) ? owners.find((name) => !unavailable.includes(name)) : lead;
+  }
+
+  private replaceLead(env: OperationEnv, node: string): void {
+    this.failedLeads = [...this.failedLeads, node];
+    env.count('atomic_lead_replaced');
+    this.propose(env);
+  }
+
+  private onProposeReply(env: OperationEnv, node: string, requestId: number, reply: ProposeReply): void {
+    const { verdict } = reply;
+    if (this.proposals.settle(requestId, verdict === 'applied' || verdict === 'repeated') === undefined)
+      return;
+    this.proposals.abandonAll();
+    this.retryAtMs = undefined;
+    if (this.failedLeads.includes(node)) this.failedLeads = this.failedLeads.filter((name) => name !== node);
+    if (verdict === 'redirected') {
+      this.rival = higherBid(this.rival, reply.bid);
+      env.count('atomic_redirected');
+      this.propose(env);
+      return;
+    }
+    if (verdict === 'claimed') env.count('atomic_claimed');
+    const votes = new Votes(this, this.options, votersOf(env, this.preferences), node, reply);
+    this.votes = votes;
+    votes.begin(env);
+    this.wakeAfterTimeout(env, undefined);
+    this.evaluate(env, votes);
+  }
+
+  private onOversize(env: OperationEnv, requestId: number, bytes: number): void {
+    if (this.votes?.has(requestId) !== true && this.proposals.settle(requestId, false) === undefined) return;
+    this.proposals.abandonAll();
+    this.awaitsMemory = true;
+    this.propose(env);
+    this.options.onOversize(bytes);
+  }
+
+  // ---- the votes ----
+
+  private onVoteReply(env: OperationEnv, node: string, requestId: number, reply: VoteReply): void {
+    const { votes } = this;
+    if (votes?.has(requestId) !== true) return;
+    if (reply.verdict === 'granted') {
+      votes.onGranted(env, requestId, reply);
+      this.evaluate(env, votes);
+    } else if (reply.verdict === 'outbid' && !this.isAnswered) {
+      this.onOutbid(env, reply.rival);
+    } else {
+      this.onVoteDenied(env, votes, node, requestId);
+    }
+  }
+
+  private onVoteDenied(env: OperationEnv, votes: Votes, node: string, requestId: number): void {
+    if (node === votes.lead) {
+      this.replaceLead(env, node);
+      return;
+    }
+    votes.onDenied(requestId);
+    this.evaluate(env, votes);
+  }
+
+  /**
+   * Turns to the owner of the higher ballot. If that keeps happening, two coordinators cannot reach each other's
+   * lead, and they wait for times that differ so that one of them gets through.
+   */
+  private onOutbid(env: OperationEnv, rival: Bid | undefined): void {
+    this.rival = higherBid(this.rival, rival);
+    env.count('atomic_outbid');
+    const spread = (Math.imul(this.id + Math.floor(env.nowMs * 1000), 0x9e3779b1) >>> 0) / 2 ** 32;
+    if (this.timesOutbid++ === 0) this.propose(env);
+    else this.retryAfter(env, spread * Math.min(BACKOFF_MS_MAX, 4 * 2 ** this.timesOutbid));
+  }
+
+  private evaluate(env: OperationEnv, votes: Votes): void {
+    if (!this.isAnswered) {
+      const { kind } = writeVerdict(this.options.quorum, votes.tally());
+      if (kind === 'impossible') this.failForQuorum(env, 'quorum_unavailable');
+      if (kind !== 'met') return;
+      if (votes.isForClaim) {
+        this.propose(env, { lead: votes.lead, bid: votes.proposed.bid });
+        return;
+      }
+      this.answer(env, votes);
+    }
+    if (votes.isSettled) this.end(env);
+  }
+
+  // ---- completion ----
+
+  private answer(env: OperationEnv, { lead, proposed }: Votes): void {
+    const { holders, position, done } = this.options;
+    holders.learn(prefixOf(position), env.ring.topology.epoch, lead, this.preferences.lead);
+    if (!this.isFinal(proposed)) {
+      this.failForQuorum(env, 'timeout');
+      return;
+    }
+    this.isAnswered = true;
+    done({ kind: 'chosen', reply: proposed });
+  }
+
+  /** A refusal tells the client that the operation has no effect, which another attempt must not contradict. */
+  private isFinal({ verdict, receipt }: ProposeReply): boolean {
+    if (verdict === 'read' || receipt.length > 0) return true;
+    // The writer's next request has replaced the receipt that would show whether this one was applied.
+    if (verdict === 'sequence_passed') return this.proposals.outcome === 'none';
+    return this.proposals.isRefusalFinal;
+  }
+
+  private get outcome(): Outcome | undefined {
+    return this.options.command.action === 'get' ? undefined : this.proposals.outcome;
+  }
+
+  private retryAfter(env: OperationEnv, waitMs: number): void {
+    this.votes = undefined;
+    this.retryAtMs = env.nowMs + waitMs;
+    env.wake(this, Math.min(this.options.deadlineMs, this.retryAtMs));
+  }
+
+  private wakeAfterTimeout(env: OperationEnv, node: string | undefined): void {
+    const { deadlineMs, quorum } = this.options;
+    env.wake(this, Math.min(deadlineMs, env.nowMs + nodeTimeoutMs(env, node, quorum.timeoutMs)));
+  }
+
+  /** Reports the slots that have voted, or before a vote those that could. */
+  private failForQuorum(env: OperationEnv, code: 'quorum_unavailable' | 'timeout'): void {
+    const need = this.options.quorum.w;
+    const slots = this.votes?.tally().owners ?? votersOf(env, this.preferences).tally().ownersOpen;
+    this.fail(env, { code, need, got: Math.min(slots, need - 1), from: 'owners', outcome: this.outcome });
+  }
+
+  private fail(env: OperationEnv, failure: Failure): void {
+    if (!this.isAnswered) {
+      this.isAnswered = true;
+      this.options.done({ kind: 'failed', failure });
+    }
+    this.end(env);
+  }
+
+  private end(env: OperationEnv): void {
+    if (this.isOver) return;
+    this.isOver = true;
+    env.finish(this);
+  }
+}
+
+const NO_NODES: readonly string[] = [];

@@ -1,0 +1,72 @@
+import type { Outcome } from '../client.ts';
+
+/** One `propose` that has no reply yet. */
+export interface Proposal {
+  readonly requestId: number;
+  readonly node: string;
+  readonly sentMs: number;
+  /** `late`: it timed out, but its reply is still used. `abandoned`: the reply to another one was used. */
+  status: 'open' | 'late' | 'abandoned';
+}
+
+/** Tracks what the attempts of one operation on an atomic key have done, or may still do (rule 29). */
+export class Proposals {
+  /** A lead has, or may have, applied the operation. */
+  private mayBeApplied = false;
+  /** An abandoned proposal was applied, possibly after the verdict that the operation goes by. */
+  private wasAppliedLate = false;
+  private unanswered: Proposal[] = [];
+
+  get open(): Proposal | undefined {
+    return this.unanswered.find(({ status }) => status === 'open');
+  }
+
+  get isAnyLate(): boolean {
+    return this.unanswered.some(({ status }) => status === 'late');
+  }
+
+  /** The effect of the operation if it fails now. */
+  get outcome(): Outcome {
+    return this.mayBeApplied || this.unanswered.length > 0 ? 'unknown' : 'none';
+  }
+
+  /**
+   * Whether a refusal that a majority has voted for is the last word. An attempt that was answered before the
+   * refused one was sent has a ballot no higher, so it is either in the value that was refused or lost for
+   * good. An unanswered one can still arrive when its condition holds.
+   */
+  get isRefusalFinal(): boolean {
+    return this.unanswered.length === 0 && !this.wasAppliedLate;
+  }
+
+  add(requestId: number, node: string, sentMs: number): void {
+    this.unanswered.push({ requestId, node, sentMs, status: 'open' });
+  }
+
+  /** Records a reply or a refusal. Returns the proposal, unless it is unknown or abandoned. */
+  settle(requestId: number, mayBeApplied: boolean): Proposal | undefined {
+    const i = this.unanswered.findIndex((each) => each.requestId === requestId);
+    if (i < 0) return undefined;
+    const [proposal] = this.unanswered.splice(i, 1);
+    this.mayBeApplied ||= mayBeApplied;
+    if (proposal?.status !== 'abandoned') return proposal;
+    this.wasAppliedLate ||= mayBeApplied;
+    return undefined;
+  }
+
+  /** Records that a boot that has ended may have executed the request. */
+  markPossiblyDone(requestId: number): void {
+    this.mayBeApplied ||= this.unanswered.some((each) => each.requestId === requestId);
+  }
+
+  abandonAll(): void {
+    for (const proposal of this.unanswered) proposal.status = 'abandoned';
+  }
+
+  /** Proposals of earlier epochs have lower ballots than any to come, so they cannot undo a later refusal. */
+  endEpoch(): void {
+    this.mayBeApplied ||= this.unanswered.length > 0;
+    this.wasAppliedLate = false;
+    this.unanswered = [];
+  }
+}

@@ -1,0 +1,78 @@
+import { decodeReceipt } from '@circlet/shared/atomic/receipts.ts';
+import { registerOf, type RegisterValue, valueOf } from '@circlet/shared/atomic/register.ts';
+import { revisionNumber } from '@circlet/shared/atomic/revision.ts';
+import { decodeState } from '@circlet/shared/causality/state-codec.ts';
+import { DecodeError } from '@circlet/shared/codec/bytes.ts';
+import type { Propose, ProposeReply } from '@circlet/shared/protocol/atomic.ts';
+import type { AtomicFailure, AtomicResult, AtomicValue } from './contract.ts';
+import { etagOfTag } from './etag.ts';
+
+/** Converts a lead's verdict, for which a majority has voted. Throws DecodeError if the value is corrupt. */
+export function resultOfVerdict(
+  reply: ProposeReply,
+  action: Propose['action'],
+  generation: string,
+): AtomicResult {
+  const { verdict, detail } = reply;
+  const value = valueOf(registerOf(decodeState(reply.state), generation));
+  switch (verdict) {
+    case 'read':
+      return resultOfRead(value);
+    case 'applied':
+    case 'repeated': {
+      const { tag, revision, counter, existed } = decodeReceipt(reply.receipt);
+      const written = tag === value.tag ? liveValue(value) : undefined;
+      return {
+        kind: 'written',
+        etag: action === 'delete' ? undefined : (written?.etag ?? etagOfTag(tag)),
+        revision: written?.revision ?? revisionNumber(revision),
+        counter,
+        existed,
+        isRepeat: verdict === 'repeated',
+        value: written,
+      };
+    }
+    case 'precondition_failed':
+      return refused({ code: verdict, etag: etagAtRefusal(reply, value) }, reply);
+    case 'wrong_type':
+    case 'out_of_range':
+      return refused({ code: verdict, index: detail }, reply);
+    case 'value_too_large':
+      return refused({ code: verdict, bytes: detail }, reply);
+    case 'claimed':
+    case 'redirected':
+      throw new DecodeError('a verdict without a result');
+    default:
+      return failed({ code: verdict });
+  }
+}
+
+export function resultOfRead(value: RegisterValue): AtomicResult {
+  const live = liveValue(value);
+  if (live === undefined) return ABSENT;
+  const { body, etag, revision, writtenAtMs, expiresAtMs } = live;
+  return { kind: 'found', body, etag, revision, writtenAtMs, expiresAtMs };
+}
+
+export function failed(failure: AtomicFailure): AtomicResult {
+  return { kind: 'failed', failure };
+}
+
+function refused(failure: AtomicFailure, { receipt }: ProposeReply): AtomicResult {
+  return receipt.length === 0 ? failed(failure) : { kind: 'failed', failure, isFinal: true };
+}
+
+/** A recorded refusal is repeated with the tag that it found, which may since have been replaced. */
+function etagAtRefusal({ receipt }: ProposeReply, value: RegisterValue): string | undefined {
+  if (receipt.length === 0) return liveValue(value)?.etag;
+  const { existed, tag } = decodeReceipt(receipt);
+  return existed ? etagOfTag(tag) : undefined;
+}
+
+function liveValue({ content, tag, revision }: RegisterValue): AtomicValue | undefined {
+  if (content === undefined) return undefined;
+  const { body, writtenAtMs, expiresAtMs } = content;
+  return { body, etag: etagOfTag(tag), revision: revisionNumber(revision), writtenAtMs, expiresAtMs };
+}
+
+const ABSENT: AtomicResult = { kind: 'absent' };

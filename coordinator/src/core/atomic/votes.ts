@@ -1,0 +1,129 @@
+import type { ProposeReply, VoteReply } from '@circlet/shared/protocol/atomic.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
+import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
+import type { Tally } from '../request/quorum.ts';
+import type { Operation, OperationEnv } from '../rpc/operation.ts';
+import { Placement, type Target } from '../write/placement.ts';
+
+/** Returns the write replicas that can take a vote now. Fallbacks never do. */
+export function votersOf(env: OperationEnv, preferences: PreferenceList): Placement {
+  const placement = new Placement();
+  placement.preferences = preferences;
+  const add = (name: string | undefined, slot: number, role: Target['role']): void => {
+    if (name !== undefined && env.node(name).isWritable(env.nowMs))
+      placement.add(env, name, slot, role, false);
+  };
+  preferences.owners.forEach((name, slot) => add(name, slot, 'owner'));
+  preferences.transitionReplicas.forEach((name, slot) => add(name, slot, 'transition'));
+  return placement;
+}
+
+interface VoteRequest {
+  readonly requestId: number;
+  /** The voter itself, or the lead when the request brings it the voter's state. */
+  readonly node: string;
+  readonly voter: Target;
+}
+
+/**
+ * Collects the votes for one state of a lead, within one epoch (rule 27). They count by slot, as the copies of a
+ * write do, so a moving slot needs both of its nodes.
+ *
+ * A voter may answer a claim with a state that the lead lacks. Its vote counts once the lead has merged that.
+ */
+export class Votes {
+  readonly lead: string;
+  readonly proposed: ProposeReply;
+  /** When the open requests were last sent. */
+  sentMs = 0;
+  private readonly operation: Operation;
+  private readonly key: FullKey;
+  private readonly deadlineMs: number;
+  private readonly voters: Placement;
+  private readonly requests: VoteRequest[] = [];
+
+  constructor(
+    operation: Operation,
+    { key, deadlineMs }: { readonly key: FullKey; readonly deadlineMs: number },
+    voters: Placement,
+    lead: string,
+    proposed: ProposeReply,
+  ) {
+    this.operation = operation;
+    this.key = key;
+    this.deadlineMs = deadlineMs;
+    this.voters = voters;
+    this.lead = lead;
+    this.proposed = proposed;
+  }
+
+  get isForClaim(): boolean {
+    return this.proposed.verdict === 'claimed';
+  }
+
+  get isSettled(): boolean {
+    return this.voters.isSettled;
+  }
+
+  /** Whether a vote waits for the lead to merge the voter's state. */
+  get awaitsLead(): boolean {
+    return this.requests.some(({ node, voter }) => node === this.lead && voter.status === 'open');
+  }
+
+  tally(): Tally {
+    return this.voters.tally();
+  }
+
+  /** The lead's reply is its own vote: it committed the state with its ballot on top. */
+  begin(env: OperationEnv): void {
+    for (const voter of this.voters.targets) voter.status = voter.node === this.lead ? 'acked' : 'open';
+    this.sendToOpen(env);
+  }
+
+  /** Sends the state to the voters that have not replied. The reply to an earlier request still counts. */
+  sendToOpen(env: OperationEnv): void {
+    this.sentMs = env.nowMs;
+    for (const voter of this.voters.targets)
+      if (voter.status === 'open') this.send(env, voter.node, voter, this.proposed.state, this.isForClaim);
+  }
+
+  recordTimeouts(env: OperationEnv): void {
+    for (const { node, voter } of this.requests)
+      if (voter.status === 'open') env.node(node).recordTimeout(this.sentMs, env.nowMs);
+  }
+
+  has(requestId: number): boolean {
+    return this.requests.some((each) => each.requestId === requestId);
+  }
+
+  onGranted(env: OperationEnv, requestId: number, { state }: VoteReply): void {
+    const voter = this.take(requestId);
+    if (voter === undefined || voter.status === 'acked') return;
+    voter.status = state.length === 0 ? 'acked' : 'open';
+    if (state.length > 0) this.send(env, this.lead, voter, state, false);
+  }
+
+  onDenied(requestId: number): void {
+    const voter = this.take(requestId);
+    if (voter?.status === 'open') voter.status = 'failed';
+  }
+
+  onNodeGone(node: string): void {
+    const voter = this.voters.targetOf(node);
+    if (voter?.status === 'open') voter.status = 'failed';
+  }
+
+  private take(requestId: number): Target | undefined {
+    const i = this.requests.findIndex((each) => each.requestId === requestId);
+    return i < 0 ? undefined : this.requests.splice(i, 1)[0]?.voter;
+  }
+
+  private send(env: OperationEnv, node: string, voter: Target, state: Uint8Array, wantsState: boolean): void {
+    const request = { kind: 'vote' as const, key: this.key, wantsState, state };
+    this.requests.push({
+      requestId: env.sendRequest(this.operation, node, request, this.deadlineMs),
+      node,
+      voter,
+    });
+  }
+}

@@ -1,0 +1,188 @@
+import { type Bid, bidderOf, compareBids, higherBid } from '@circlet/shared/atomic/ballot.ts';
+import { runOperation } from '@circlet/shared/atomic/operation.ts';
+import { encodeReceipt, WRITER_BYTES } from '@circlet/shared/atomic/receipts.ts';
+import {
+  encodeClaim,
+  encodeValue,
+  hasPendingClaim,
+  type Register,
+  type RegisterValue,
+  registerOf,
+  TAG_BYTES,
+  type Term,
+  valueOf,
+  withoutLosers,
+} from '@circlet/shared/atomic/register.ts';
+import { type Dot, isActorOf } from '@circlet/shared/causality/dot.ts';
+import { emptyHistory, withDot } from '@circlet/shared/causality/history.ts';
+import {
+  emptyState,
+  type KeyState,
+  type Sibling,
+  type WriteIds,
+} from '@circlet/shared/causality/key-state.ts';
+import { encodeState } from '@circlet/shared/causality/state-codec.ts';
+import { latin1, Writer } from '@circlet/shared/codec/bytes.ts';
+import { crc32 } from '@circlet/shared/hash/crc32.ts';
+import { type SipKey, siphash } from '@circlet/shared/hash/siphash.ts';
+import type { Propose, ProposeReply } from '@circlet/shared/protocol/atomic.ts';
+import { NO_STATE } from '@circlet/shared/protocol/replica.ts';
+import { type Row, stateFields, stateOf } from '../store/row.ts';
+import { mint, type Minter, nextRow, NOT_A_HINT } from './replica.ts';
+
+/** What a lead knows besides its row and the request. */
+export interface LeadSetting {
+  readonly minter: Minter;
+  readonly generation: string;
+  readonly wallMs: number;
+  /** How long receipts are kept. */
+  readonly receiptMs: number;
+  /** The boot id of the coordinator that sent the request. */
+  readonly coordinatorBoot: string;
+}
+
+export interface ProposeResult extends Omit<ProposeReply, 'id'> {
+  /** The row to store; undefined when nothing changed. */
+  readonly row: Row | undefined;
+  /** The last actor serial issued, which the caller must remember. */
+  readonly serial: number;
+}
+
+/**
+ * Handles a `propose` on an authoritative row, as a pure function to the next row (rules 26 and 31):
+ *
+ *     its own value is on top, or its own claim with a majority    run the operation
+ *     its own claim is on top                                      repeat the claim
+ *     another available owner has a ballot of this epoch           name that owner
+ *     otherwise                                                    claim the key, one round higher
+ */
+export function propose(row: Row | undefined, request: Propose, setting: LeadSetting): ProposeResult {
+  const { minter, generation } = setting;
+  const term = { generation, epoch: minter.epoch };
+  const state = row === undefined ? emptyState : stateOf(row);
+  const register = registerOf(state, generation);
+  const { dot, serial } = mint(row, state, emptyHistory, minter);
+  const turn = { row, state, register, term, dot, serial, request, setting };
+  const { top } = register;
+  const stored = top?.isOfThisGeneration === true && top.epoch === term.epoch ? top : undefined;
+  const highest = higherBid(stored, request.rival);
+  // `mint` continues an actor only in the boot and the row that began it, so a lead that may have forgotten
+  // one of its values no longer recognises the ballot.
+  if (stored !== undefined && stored === highest && stored.actor === dot.actor) {
+    const isPromised = request.promised !== undefined && compareBids(request.promised, stored) === 0;
+    if (!stored.isClaim || isPromised) return operate(turn, stored.round);
+    return withoutOperation('claimed', stored, encodeState(withoutLosers(state, register)), minter.serial);
+  }
+  const holder = highest === undefined ? minter.node : bidderOf(highest);
+  if (holder !== minter.node && !request.unavailable.includes(holder))
+    return withoutOperation('redirected', highest, NO_STATE, minter.serial);
+  return claim(turn, (highest?.round ?? 0) + 1);
+}
+
+interface Turn {
+  readonly row: Row | undefined;
+  readonly state: KeyState;
+  readonly register: Register;
+  readonly term: Term;
+  /** The dot of the next sibling, and the actor serial after it. */
+  readonly dot: Dot;
+  readonly serial: number;
+  readonly request: Propose;
+  readonly setting: LeadSetting;
+}
+
+function claim(turn: Turn, round: number): ProposeResult {
+  const { register, term, dot, serial } = turn;
+  const row = rowWith(turn, writeIdOf(turn), encodeClaim(term, round), register.topValue?.sibling);
+  return { ...withoutOperation('claimed', { round, actor: dot.actor }, row.state, serial), row };
+}
+
+/**
+ * Runs the operation without waiting for the votes on earlier ones: a later value includes them, so a hot key
+ * is limited by commits and not by round trips.
+ */
+function operate(turn: Turn, round: number): ProposeResult {
+  const { state, register, term, request, setting } = turn;
+  const writeId = writeIdOf(turn);
+  const current = currentValue(register, setting.minter);
+  const { verdict, value, receipt, detail } = runOperation(current, request, {
+    epoch: setting.minter.epoch,
+    receiptMs: setting.receiptMs,
+    tag: writeId.slice(0, TAG_BYTES),
+    writer:
+      request.writer ?? idOf(setting.minter.digestKey, setting.coordinatorBoot, request.lane, WRITER_BYTES),
+  });
+  // A new lead rewrites the value under its own ballot, even for a read. Otherwise a value that is on one
+  // other replica, under a ballot in between, could still replace what the read has shown.
+  const isNewLead = hasPendingClaim(register);
+  const hasLosers = !hasPendingClaim(register) && state.siblings.length > 1;
+  const isWritten = value !== current || isNewLead || hasLosers;
+  const row = isWritten ? rowWith(turn, writeId, encodeValue(term, round, value), undefined) : undefined;
+  return {
+    verdict,
+    bid: undefined,
+    receipt: receipt === undefined ? NO_STATE : encodeReceipt(receipt),
+    detail: detail ?? 0,
+    state: (row ?? turn.row)?.state ?? NO_STATE,
+    row,
+    serial: turn.serial,
+  };
+}
+
+/** Returns the top value with its clock advanced to now, as far as this boot can know how much time has passed. */
+function currentValue(register: Register, { node, boot, monoMs }: Minter): RegisterValue {
+  const { revision, tag, clockMs, leadMs: writtenMs, receipts, content } = valueOf(register);
+  const leadMs = Math.max(0, Math.floor(monoMs));
+  const isOfThisBoot = register.topValue !== undefined && isActorOf(register.topValue.actor, node, boot);
+  const elapsedMs = isOfThisBoot ? Math.max(0, leadMs - writtenMs) : 0;
+  return { revision, tag, clockMs: clockMs + elapsedMs, leadMs, receipts, content };
+}
+
+function withoutOperation(
+  verdict: 'claimed' | 'redirected',
+  bid: Bid | undefined,
+  state: Uint8Array,
+  serial: number,
+): ProposeResult {
+  return { verdict, bid, receipt: NO_STATE, detail: 0, state, row: undefined, serial };
+}
+
+/** Returns the row with a new sibling, which supersedes all others except `kept`. */
+function rowWith(turn: Turn, writeId: string, body: Uint8Array, kept: Sibling | undefined): Row {
+  const { row, state, dot, request } = turn;
+  const { minter } = turn.setting;
+  const sibling: Sibling = {
+    writeId,
+    dots: [dot],
+    deleted: false,
+    // Reap rounds judge the receipts of a deleted key by this time, so it is the later of two clocks.
+    writtenAtMs: Math.max(request.atMs, Math.floor(turn.setting.wallMs)),
+    ttlSeconds: undefined,
+    check: crc32(body),
+    body,
+  };
+  const siblings =
+    kept === undefined ? [sibling] : kept.writeId < writeId ? [kept, sibling] : [sibling, kept];
+  const { supersededIds, pruned } = state;
+  const next = { siblings, history: withDot(state.history, dot), supersededIds, pruned };
+  const own = { actor: dot.actor, last: dot.counter };
+  return nextRow(row, stateFields(minter.digestKey, next, ALL_WRITES), own, undefined, minter, NOT_A_HINT);
+}
+
+/** A write id derives from its dot, so every sibling of an atomic key is single-attempt (rule 1). */
+const ALL_WRITES: WriteIds = { has: () => true };
+
+function writeIdOf({ dot, setting }: Turn): string {
+  return idOf(setting.minter.digestKey, dot.actor, dot.counter, 16);
+}
+
+const writer = new Writer();
+
+/** Clients see part of these hashes as ETags. The first byte begins no state, so none is a digest (rule 25). */
+function idOf(key: SipKey, name: string, number: number, length: number): string {
+  writer.reset();
+  writer.u8(0xff);
+  writer.latin1(name);
+  writer.varint(number);
+  return latin1(siphash(key, writer.view()), 0, length);
+}

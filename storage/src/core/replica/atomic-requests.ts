@@ -1,0 +1,137 @@
+import { must } from '@circlet/shared/assert.ts';
+import { compareBallots } from '@circlet/shared/atomic/ballot.ts';
+import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
+import { RECEIPT_MS } from '@circlet/shared/atomic/receipts.ts';
+import { hasPendingClaim, registerOf, withoutLosers } from '@circlet/shared/atomic/register.ts';
+import { covers } from '@circlet/shared/causality/history.ts';
+import { decodeState, encodeState } from '@circlet/shared/causality/state-codec.ts';
+import { DecodeError } from '@circlet/shared/codec/bytes.ts';
+import { crc32 } from '@circlet/shared/hash/crc32.ts';
+import type { VoteReply } from '@circlet/shared/protocol/atomic.ts';
+import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
+import type { MessageOf } from '@circlet/shared/protocol/message.ts';
+import { NO_STATE, type RefusalReason } from '@circlet/shared/protocol/replica.ts';
+import { log, type Step } from '../effects.ts';
+import { stateOf } from '../store/row.ts';
+import type { Allowances } from './allowances.ts';
+import { propose } from './atomic-lead.ts';
+import { mergeInto, NOT_A_HINT, type StoredRow } from './replica.ts';
+import { isRow, type KeyPlacement, type Replicas, type ReplicasOptions } from './replicas.ts';
+
+type AtomicReply = MessageOf<'proposeReply'> | MessageOf<'voteReply'> | MessageOf<'oversize'>;
+
+/** Serves `propose` and `vote`, the two requests about atomic keys. Neither is ever stored as a hint. */
+export class AtomicRequests {
+  private readonly options: ReplicasOptions;
+  private readonly replicas: Replicas;
+  private readonly allowances: Allowances;
+
+  constructor(options: ReplicasOptions, replicas: Replicas, allowances: Allowances) {
+    this.options = options;
+    this.replicas = replicas;
+    this.allowances = allowances;
+  }
+
+  /** Returns the reply, or the reason to refuse the request. */
+  serve(
+    step: Step,
+    from: FrameHeader,
+    message: MessageOf<'propose'> | MessageOf<'vote'>,
+  ): AtomicReply | RefusalReason {
+    if (!isAtomicKey(message.key)) throw new DecodeError('not an atomic key');
+    const placement = this.replicas.place(message.key);
+    if (!placement.isWriteReplica) return 'not_owner';
+    return message.kind === 'propose'
+      ? this.propose(step, from, message, placement)
+      : this.vote(step, from, message, placement);
+  }
+
+  private propose(
+    step: Step,
+    from: FrameHeader,
+    message: MessageOf<'propose'>,
+    { at, isOwner }: KeyPlacement,
+  ): AtomicReply | RefusalReason {
+    const { replicas, generation } = this;
+    const { id, payload, headBytes, check } = message;
+    if (!isOwner) return 'not_owner';
+    if (crc32(payload) !== check || headBytes > payload.length)
+      throw new DecodeError('a payload does not match its checksum');
+    const bytesMax = this.allowances.bytesFor(from.boot, id);
+    const bytes = bytesMax === undefined ? undefined : this.options.store.sizeAbove('rows', at, bytesMax);
+    if (bytes !== undefined) return { kind: 'oversize', id, bytes };
+    const before = replicas.find('rows', at);
+    if (isSuspect(before)) {
+      step.effects.push(log('alarm', 'row_suspect', { table: 'rows' }));
+      replicas.rows?.suspect(at, step.now);
+    }
+    if (this.mayHaveForgotten(before)) return 'not_ready';
+    const minter = replicas.minter(step);
+    const { receiptMs = RECEIPT_MS } = this.options;
+    const setting = { minter, generation, receiptMs, wallMs: step.now.wallMs, coordinatorBoot: from.boot };
+    const result = propose(isRow(before) ? before : undefined, message, setting);
+    if (result.row !== undefined) {
+      replicas.mutations++;
+      replicas.serial = result.serial;
+      replicas.write(step, true, at, before, result.row);
+    }
+    const { verdict, bid, receipt, detail, state } = result;
+    return { kind: 'proposeReply', id, verdict, bid, receipt, detail, state };
+  }
+
+  /** Storing a late value is harmless, but it counts only if the lead's ballot is still on top (rule 27). */
+  private vote(
+    step: Step,
+    from: FrameHeader,
+    { id, wantsState, state: encoded }: MessageOf<'vote'>,
+    { at }: KeyPlacement,
+  ): AtomicReply | RefusalReason {
+    const { replicas, generation } = this;
+    const state = decodeState(encoded);
+    const proposed = registerOf(state, generation).top;
+    if (proposed === undefined) throw new DecodeError('a vote without a ballot');
+    const before = replicas.find('rows', at);
+    const writeIds = state.siblings.map(({ writeId }) => writeId);
+    const part = { state, requires: [], encoded };
+    const result = mergeInto(before, part, writeIds, undefined, replicas.minter(step), NOT_A_HINT);
+    if (result.kind === 'clone') {
+      step.effects.push(log('alarm', 'identity_clone', { name: this.options.name }));
+      return 'internal';
+    }
+    if (result.kind !== 'merged') throw new DecodeError('a vote that cannot be merged');
+    replicas.mutations++;
+    replicas.storeMerged(step, true, at, before, result);
+    const after = result.row ?? before;
+    if (!isRow(after) || this.mayHaveForgotten(after)) return voteReply(id, 'suspect');
+    if (after.state === encoded) return voteReply(id, 'granted');
+
+    const merged = stateOf(after);
+    const register = registerOf(merged, generation);
+    const { top = proposed } = register;
+    if (compareBallots(top, proposed) > 0) return { ...voteReply(id, 'outbid'), rival: top };
+    // Once a value of this ballot is on top, the lead has already heard from a majority.
+    if (!wantsState || !hasPendingClaim(register) || covers(state.history, merged.history))
+      return voteReply(id, 'granted');
+    const known = encodeState(withoutLosers(merged, register));
+    if (known.length > (this.allowances.bytesFor(from.boot, id) ?? known.length))
+      return { kind: 'oversize', id, bytes: known.length };
+    return { ...voteReply(id, 'granted'), state: known };
+  }
+
+  /** Whether this node may have lost a promise or a value of the key, and so may neither lead nor vote. */
+  private mayHaveForgotten(row: StoredRow): boolean {
+    return this.replicas.isRefilling || isSuspect(row);
+  }
+
+  private get generation(): string {
+    return must(this.replicas.ring, 'a ready node has a ring').topology.generation;
+  }
+}
+
+function isSuspect(row: StoredRow): boolean {
+  return row === 'corrupt' || row?.suspectSince !== undefined;
+}
+
+function voteReply(id: number, verdict: VoteReply['verdict']): MessageOf<'voteReply'> {
+  return { kind: 'voteReply', id, verdict, rival: undefined, state: NO_STATE };
+}
