@@ -61,3 +61,7 @@ export const LAST_WRITE_WINS = 'lww';
 export const ATOMIC_PREFIX = '/v1/atomic/';
 /** An atomic key's revision: a decimal number below 2^64 that grows with every change. Parse it as a BigInt. */
 export const REVISION_HEADER = 'Circlet-Revision';
+/** `true` on an atomic write: an earlier attempt has an unknown outcome, so a refusal must be made final. */
+export const RETRY_HEADER = 'Circlet-Retry';
+/** `true` on a refused atomic write: every other attempt at it is refused too, even one that arrives later. */
+export const FINAL_HEADER = 'Circlet-Final';

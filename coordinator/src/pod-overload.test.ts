@@ -1,4 +1,5 @@
 import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
+import { atomicKey } from '@circlet/shared/atomic/key.ts';
 import { addressOf } from '@circlet/shared/protocol/frame.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { encodeTopology } from '@circlet/shared/ring/topology.ts';
@@ -48,6 +49,26 @@ it('a request beyond --requests-max is refused without waiting for the state mac
   expect(await get()).toMatchObject(OVERLOADED);
   const active = pod.metrics.find(({ name }) => name === 'circlet.request.active');
   expect(active?.value).toBe(0);
+});
+
+it('atomic requests share --requests-max with other requests, and a refused write has no effect', async () => {
+  const { pod, get } = await rig(() => undefined);
+  const remove = () =>
+    pod.atomic({
+      key: atomicKey(Buffer.from('b'), Buffer.from('k')),
+      action: { kind: 'delete', condition: undefined, identity: undefined },
+      atMs: 0,
+      timeoutMs: 50,
+    });
+  const admitted = Array.from({ length: 10 }, remove);
+  const refused = [await get(), (await remove()).result];
+  expect(refused).toMatchObject([OVERLOADED, { failure: { code: 'overloaded', outcome: 'none' } }]);
+  await Promise.all(admitted);
+  expect(pod.requests.active).toBe(0);
+  const counts = pod.metrics.filter(({ name }) => name === 'circlet.quorum.count');
+  expect(counts).toContainEqual(
+    expect.objectContaining({ value: 2, attributes: { 'circlet.quorum.outcome': 'overloaded' } }),
+  );
 });
 
 it('eight reads of the bucket registry are admitted beyond --requests-max, and no more', async () => {

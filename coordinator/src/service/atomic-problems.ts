@@ -33,7 +33,7 @@ const PATCH_REFUSALS = {
 /** The problems whose cause or remedy differs from that of other keys. */
 const DETAILS: Partial<Record<AtomicFailure['code'], string>> = {
   history_full:
-    'The key has reached the limit on remembered Idempotency-Keys; nothing was written. Each is kept for ten minutes, which allows about three writes a second. To write more often, use one Idempotency-Key per long-lived writer and add Circlet-Sequence, or send no Idempotency-Key.',
+    'The key has reached the limit on remembered Idempotency-Keys; nothing was written. Each is kept for ten minutes, which allows about three writes a second, or fewer for a value near the size limit. To write more often, use one Idempotency-Key per long-lived writer and add Circlet-Sequence, or send no Idempotency-Key.',
   idempotency_mismatch:
     'This Idempotency-Key (and Circlet-Sequence, if sent) was already used on this key with a different body, content type, metadata, TTL or condition; nothing was written. Give each new write a fresh Idempotency-Key or a higher sequence number.',
 };

@@ -24,6 +24,8 @@ export interface AtomicWriteHead extends AtomicTarget {
   readonly principal: string;
   readonly condition: Condition | undefined;
   readonly idempotency: Idempotency | undefined;
+  /** An earlier attempt with this Idempotency-Key has an unknown outcome. */
+  readonly isRetry: boolean;
 }
 
 export interface AtomicChange {
@@ -46,6 +48,8 @@ export interface AtomicPart extends Part {
 interface Failed {
   readonly kind: 'failed';
   readonly problem: Problem;
+  /** The refusal has a receipt, so every other attempt at the write gets it too. */
+  readonly isFinal?: boolean;
 }
 
 export type AtomicGetResult =
@@ -139,7 +143,7 @@ function actionOf(head: AtomicWriteHead, change: AtomicChange): AtomicAction {
  * of a sequenced writer share one sequence. Receipts store both hashes, so their inputs must never change.
  */
 function identityOf(
-  { principal, key, condition, idempotency }: AtomicWriteHead,
+  { principal, key, condition, idempotency, isRetry }: AtomicWriteHead,
   { kind, content, ttlSeconds }: AtomicChange,
 ): RequestIdentity | undefined {
   if (idempotency === undefined) return undefined;
@@ -149,6 +153,7 @@ function identityOf(
     writer: digest8(principal, key, sequence === undefined ? kind : '', idempotency.key),
     sequence,
     fingerprint: digest8(content, `${kind} ${ttlSeconds ?? ''} ${condition?.kind ?? ''} ${etags.join(',')}`),
+    isRetry,
   };
 }
 
@@ -161,12 +166,13 @@ function partOf({ body, etag, revision, writtenAtMs, expiresAtMs }: AtomicValue,
 }
 
 function failed(
-  { failure }: Extract<AtomicResponse['result'], { readonly kind: 'failed' }>,
+  { failure, isFinal }: Extract<AtomicResponse['result'], { readonly kind: 'failed' }>,
   reports: AtomicResponse['reports'],
   request: 'get' | 'write',
 ): Failed {
   return {
     kind: 'failed',
     problem: { ...atomicProblemOf(failure, request), ...reportsOfFailure(failure.code, reports) },
+    isFinal: isFinal === true,
   };
 }

@@ -1,5 +1,5 @@
 import type { PatchResult } from '@circlet/api/atomic.ts';
-import { ATOMIC_PREFIX, REVISION_HEADER } from '@circlet/api/codes.ts';
+import { ATOMIC_PREFIX, FINAL_HEADER, REVISION_HEADER } from '@circlet/api/codes.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { encodeBodyHead } from '../../core/request/body.ts';
 import { NO_ATOMIC_VALUE } from '../../service/atomic-problems.ts';
@@ -155,7 +155,18 @@ function parseWriteHead(request: HttpRequest, name: FullKey): AtomicWriteHead {
     request.header('idempotency-key'),
     request.header('circlet-sequence'),
   );
-  return { key, timeoutMs, reports, principal: principal.name, condition, idempotency };
+  const isRetry = isRetryOf(request, idempotency !== undefined);
+  return { key, timeoutMs, reports, principal: principal.name, condition, idempotency, isRetry };
+}
+
+function isRetryOf(request: HttpRequest, hasIdempotencyKey: boolean): boolean {
+  const text = request.header('circlet-retry');
+  if (text === undefined || text === 'false') return false;
+  if (text === 'true' && hasIdempotencyKey) return true;
+  throw invalidParameter(
+    'retry',
+    'Circlet-Retry must be true or false, and true requires an Idempotency-Key.',
+  );
 }
 
 function valueResponse(part: AtomicPart, conditions: ReadConditions | undefined): HandlerResult {
@@ -179,7 +190,7 @@ function writeResponse(
   if (result.kind === 'failed')
     return withExplanation(request, reports, {
       problem: filterReports(request, name, result.problem),
-      headers: {},
+      headers: result.isFinal === true ? { [FINAL_HEADER]: 'true' } : {},
     });
   const headers: HeaderFields = { [REVISION_HEADER]: `${result.revision}` };
   if (result.etag !== undefined) headers['ETag'] = result.etag;

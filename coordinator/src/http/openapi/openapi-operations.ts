@@ -54,6 +54,10 @@ export const HEADERS = {
   'Circlet-Conflict':
     'Why there are several values and what to do: the `reason` of a `Conflict`, a colon, and its `detail`.',
   'Circlet-Explain': 'With `explain=1`: the replica calls behind the response, as an `Explanation` in JSON.',
+  'Circlet-Retry':
+    '`true` if an earlier attempt at this write, with the same `Idempotency-Key`, has an unknown outcome. A refusal is then recorded, and marked with `Circlet-Final`.',
+  'Circlet-Final':
+    '`true` if this refusal is recorded, so that every other attempt at the write gets it too, even an earlier one that is still on its way.',
   'Circlet-Revision':
     'A decimal number below 2^64 that grows with every change of an atomic key, also across a delete. Use it as a fencing token, and parse it as a 64-bit integer: it can exceed 2^53.',
   'Circlet-Trace-Id': 'Identifies the request in logs and traces. Sent with every response.',
@@ -182,6 +186,7 @@ const BODY_PROBLEMS = ['request_timeout', 'value_too_large', 'unsupported_media_
 const ATOMIC_WRITE_HEADERS = [
   'Idempotency-Key',
   'Circlet-Sequence',
+  'Circlet-Retry',
   'If-Match',
   'If-None-Match',
   'traceparent',

@@ -133,11 +133,12 @@ function headerParameters(names: readonly HeaderName[]): readonly Json[] {
   );
 }
 
-function responsesOf({ responses: documented, problems }: OperationDoc): Json {
+function responsesOf({ responses: documented, problems, requestHeaders = [] }: OperationDoc): Json {
   const responses: Json = {};
   for (const [status, doc] of Object.entries(documented)) responses[status] = response(doc);
+  const recordsRefusals = requestHeaders.includes('Circlet-Retry');
   for (const [status, codes] of Object.entries(byStatus(problems)))
-    responses[status] = problemResponse(codes);
+    responses[status] = problemResponse(codes, recordsRefusals);
   return responses;
 }
 
@@ -159,11 +160,21 @@ function byStatus(codes: readonly ProblemCode[]): Record<string, ProblemCode[]> 
   return statuses;
 }
 
-function problemResponse(codes: readonly ProblemCode[]): Json {
+/** The refusals that depend on the stored value, which `Circlet-Retry` makes final. */
+const RECORDED: ReadonlySet<ProblemCode> = new Set([
+  'precondition_failed',
+  'wrong_type',
+  'out_of_range',
+  'value_too_large',
+]);
+
+function problemResponse(codes: readonly ProblemCode[], recordsRefusals: boolean): Json {
+  const mayBeFinal = recordsRefusals && codes.some((code) => RECORDED.has(code));
   return {
     description: codes.map((code) => `\`${code}\`: ${PROBLEMS[code].title}.`).join(' '),
     headers: headerObjects([
       ...(codes.includes('overloaded') ? (['Retry-After'] as const) : []),
+      ...(mayBeFinal ? (['Circlet-Final'] as const) : []),
       'Circlet-Trace-Id',
     ]),
     content: { 'application/problem+json': { schema: jsonSchema(problemSchema) } },
