@@ -117,6 +117,17 @@ describe('a commit that is synced in the background', () => {
     expect(replies()).toEqual([1, 2]);
   });
 
+  it('a clean stop starts no second background sync while the first is still running', () => {
+    const { rig, replies } = holding();
+    const second = new SlowSync();
+    second.start = () => rig.log.push('second sync');
+    rig.nextSync = second;
+    rig.arrive(merge(2));
+    rig.host.stop();
+    expect(rig.log).not.toContain('second sync');
+    expect(replies()).toEqual([1, 2]);
+  });
+
   it('reads that overtake a sync do not lift the limit on the bytes that wait for it', () => {
     const { rig } = holding();
     for (let id = 2; id < 140; id++) {

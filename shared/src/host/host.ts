@@ -113,6 +113,7 @@ export class Host<Event, Timer, Answer> {
   private readonly timers = new TimerQueue<Timer>();
   private alarmAtMs = Number.POSITIVE_INFINITY;
   private groupScheduled = false;
+  private isStopping = false;
   private stopped = false;
   private busUp = false;
   /** Consecutive commit groups that failed. */
@@ -148,6 +149,7 @@ export class Host<Event, Timer, Answer> {
 
   /** Handles the events already queued and ignores any that arrive later. */
   stop(): void {
+    this.isStopping = true;
     this.deliver({ kind: 'stop' });
     while (!this.stopped && (this.held !== undefined || this.inbox.length > 0)) {
       if (this.held === undefined) this.runGroup();
@@ -278,8 +280,10 @@ export class Host<Event, Timer, Answer> {
       transaction?.begin();
       this.handleSome(events, now, effects);
       if (isObserved) observed = { events, effects, beganMs: now.monoMs, handledMs: clock.now().monoMs };
-      // Only one group is held at a time. Overtaking replies must carry the epoch that the machine is in.
-      sync = transaction?.commit(events.length, this.held === undefined && !effects.some(isEpoch));
+      // Only one sync runs in the background, and a stop does not wait for it to end.
+      const isSyncFree = this.held === undefined && !this.isStopping;
+      // Overtaking replies must carry the epoch that the machine is in.
+      sync = transaction?.commit(events.length, isSyncFree && !effects.some(isEpoch));
     } catch (error) {
       this.discard(error);
       return;
