@@ -78,7 +78,18 @@ export class ChainTable implements Chains {
   }
 
   write(prefix: number, blob: Uint8Array): void {
+    this.onWrite(prefix);
     this.statementWrite.run(prefix, blob);
+  }
+
+  /** Call it for a row that is written by a statement outside this class. */
+  onWrite(prefix: number): void {
+    this.orderCheck.onWrite(prefix);
+  }
+
+  /** Call it after a rollback, which can bring deleted rows back. */
+  rolledBack(): void {
+    this.orderCheck.forgetGap();
   }
 
   delete(prefix: number): void {

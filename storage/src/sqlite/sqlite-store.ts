@@ -258,6 +258,7 @@ export class SqliteStore implements Store {
     this.size.invalidate();
     this.commits.rollback();
     this.rows.rolledBack();
+    this.hints.rolledBack();
     Object.assign(this.counts, this.countsAtBegin);
   }
 

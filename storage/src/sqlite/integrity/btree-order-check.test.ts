@@ -1,9 +1,11 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { must } from '@circlet/shared/assert.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { describe, expect, it } from 'vitest';
 import { justBefore, type Locator, RING_END } from '../../core/store/store.ts';
 import { isCorruption } from '../errors.ts';
+import { connectionOf } from '../../../testing/sqlite/connection.ts';
 import { scratch } from '../../../testing/sqlite/scratch.ts';
 import { SqliteStore } from '../sqlite-store.ts';
 
@@ -26,10 +28,10 @@ function intactFile(): Buffer {
 const good = intactFile();
 
 /** Returns the offsets of a page's cells (sqlite.org/fileformat2.html, section 1.6). */
-function cellsOf(page: number, headerBytes: number): readonly number[] {
+function cellsOf(page: number, headerBytes: number, file = good): readonly number[] {
   const start = (page - 1) * 4096;
-  const length = good.readUInt16BE(start + 3);
-  return Array.from({ length }, (_, i) => start + good.readUInt16BE(start + headerBytes + 2 * i));
+  const length = file.readUInt16BE(start + 3);
+  return Array.from({ length }, (_, i) => start + file.readUInt16BE(start + headerBytes + 2 * i));
 }
 
 /**
@@ -102,5 +104,48 @@ describe.each([
         expect(scanned?.length ?? wanted.length).toBeGreaterThanOrEqual(wanted.length - mayMiss);
       }
     });
+  });
+});
+
+describe('rows that fill a gap in which a miss was confirmed', () => {
+  const [first, last] = [must(ROWS[0], 'a row'), must(ROWS.at(-1), 'a row')];
+  const beforeAll = { ...first, prefix: first.prefix - 1 };
+  let stores = 0;
+
+  /** Returns a store with all rows committed, either to its journal or in place. */
+  function filled(isJournaled: boolean) {
+    const file = `${path}-${++stores}`;
+    const journalPolicy = { accepts: () => isJournaled, sweepBytes: Number.POSITIVE_INFINITY };
+    const store = new SqliteStore({ path: file, cacheKiB: 1024, journalPolicy });
+    for (const at of ROWS) store.put('rows', at, new Uint8Array(200));
+    store.commit();
+    return { file, store, journalPolicy };
+  }
+
+  /** Corrupts the first divider under the open store, so that searches pass by the first leaf. */
+  function expectCorruptionFound(file: string, store: SqliteStore): void {
+    connectionOf(store).exec('PRAGMA wal_checkpoint; PRAGMA shrink_memory');
+    const bytes = readFileSync(file);
+    bytes.writeUInt8(0x80, must(cellsOf(3, 12, bytes)[0], 'a divider') + 4);
+    writeFileSync(file, bytes);
+    expect(() => store.get('rows', first)).toThrow('rows out of order');
+    store.close();
+  }
+
+  it('a row that the journal drains into a checked gap does not appear absent behind a corrupt key', () => {
+    const { file, store, journalPolicy } = filled(true);
+    store.get('rows', beforeAll);
+    journalPolicy.sweepBytes = 256;
+    store.put('rows', last, new Uint8Array(200));
+    store.commit();
+    expectCorruptionFound(file, store);
+  });
+
+  it('a row that a rollback restores to a checked gap does not appear absent behind a corrupt key', () => {
+    const { file, store } = filled(false);
+    for (const at of ROWS) store.delete('rows', at);
+    store.get('rows', beforeAll);
+    store.rollback();
+    expectCorruptionFound(file, store);
   });
 });

@@ -25,7 +25,7 @@ export class BtreeOrderCheck {
   }
 
   areInOrder(prefix: number): boolean {
-    this.gapBefore = 0;
+    this.forgetGap();
     const keys = this.statement.get(prefix) as unknown as readonly (number | null)[];
     let last = Number.NEGATIVE_INFINITY;
     for (const key of keys) {
@@ -46,6 +46,15 @@ export class BtreeOrderCheck {
     if (prefix <= this.gapAfter || prefix >= this.gapBefore) return this.areInOrder(prefix);
     this.gapAfter = prefix;
     return true;
+  }
+
+  /** Ends the gap at a row that is written into it. */
+  onWrite(prefix: number): void {
+    if (prefix > this.gapAfter && prefix < this.gapBefore) this.gapBefore = prefix;
+  }
+
+  forgetGap(): void {
+    this.gapBefore = 0;
   }
 }
 

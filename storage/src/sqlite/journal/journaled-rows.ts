@@ -123,6 +123,7 @@ export class JournaledRows implements Chains {
 
   rolledBack(): void {
     this.undoLog.undo();
+    this.rows.rolledBack();
   }
 
   private setJournal(journal: JournalTable | undefined): void {
@@ -151,7 +152,10 @@ export class JournaledRows implements Chains {
   private drainNextArc(): number {
     const { index, table } = this;
     const prefixes = index.pendingOf(index.nextArc);
-    for (const prefix of prefixes) table.copyToRows(this.pendingAt(prefix), prefix);
+    for (const prefix of prefixes) {
+      this.rows.onWrite(prefix);
+      table.copyToRows(this.pendingAt(prefix), prefix);
+    }
     this.append(drainedTag(index.nextArc), NO_BYTES);
     return prefixes.length;
   }
