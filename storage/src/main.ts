@@ -143,12 +143,14 @@ async function main(): Promise<void> {
   logger.info({ metricsPort: health.port }, 'started');
   const stop = stopOnSignal(async () => {
     await transport.quiesce();
+    pod.stopServing();
+    await transport.close();
+    await sendLastSpans(LAST_SPANS_MS);
+    // Close the store last: that can take seconds, during which no response would leave the process.
     pod.stop();
     // The other nodes now hold its data, and it can only rejoin with an empty disk.
     if (hasLeft && hasDisk) depart(options.dataDir);
     if (hasLeft && hasDisk && existsSync(options.backupDir)) writeFileSync(leftFile, '');
-    await transport.close();
-    await sendLastSpans(LAST_SPANS_MS);
     health.close();
     logger.info('stopped');
   }, STOP_WITHIN_MS);

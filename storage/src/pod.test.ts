@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { Telemetry } from '@circlet/otel/metrics/telemetry.ts';
 import { identityOf } from '@circlet/shared/adapters/identity.ts';
 import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
@@ -167,6 +167,20 @@ describe('a storage pod', () => {
     await sleep(0);
     stop(node);
     expect(await reply).toMatchObject({ kind: 'leadReply' });
+  });
+
+  it('a stopping storage pod can send its last responses before it closes its store', async () => {
+    const dataDir = join(directory, 'last');
+    const node = await startPod(dataDir);
+    await node.coordinator.handshake();
+    const reply = node.coordinator.lead(1);
+    await nextTurn();
+    node.pod.stopServing();
+    expect(await reply).toMatchObject({ kind: 'leadReply' });
+    const hasWal = () => existsSync(join(dataDir, 'store.sqlite-wal'));
+    expect(hasWal()).toBe(true);
+    stop(node);
+    expect(hasWal()).toBe(false);
   });
 
   it('a storage pod exports metrics about itself and its cluster', async () => {

@@ -173,11 +173,16 @@ export class StoragePod {
     this.host.deliver({ kind: 'drain' });
   }
 
-  /** Handles and responds to the messages already received, then closes the engine. */
-  stop(): void {
+  /** Handles and responds to the messages already received, and ignores later ones. */
+  stopServing(): void {
     this.backups?.stop();
     this.host.stop();
     this.traces?.stop();
+  }
+
+  /** Stops serving and closes the engine, which blocks the thread while the store drains its journal. */
+  stop(): void {
+    this.stopServing();
     this.engine.close();
   }
 
