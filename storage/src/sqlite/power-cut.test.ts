@@ -16,6 +16,9 @@ const WRITES = 120;
 
 const directory = scratch();
 
+const isAck = (call: TracedCall) => call.kind === 'ack';
+const INTACT = { withLoss: 0, mayHaveLostCommits: 0, unusable: [] };
+
 interface PowerCutResults {
   readonly images: number;
   /** Images in which an acknowledged write was missing. */
@@ -26,9 +29,14 @@ interface PowerCutResults {
   readonly unusable: readonly string[];
 }
 
-function simulatePowerCuts(calls: readonly TracedCall[], images: number, seed: number): PowerCutResults {
+/** Cuts the power at random calls after the one at `first`, which is the first acknowledgement by default. */
+function simulatePowerCuts(
+  calls: readonly TracedCall[],
+  images: number,
+  seed: number,
+  first = calls.findIndex(isAck),
+): PowerCutResults {
   const prng = new Prng(seed);
-  const first = calls.findIndex((call) => call.kind === 'ack');
   const unusable: string[] = [];
   let withLoss = 0;
   let mayHaveLostCommits = 0;
@@ -58,15 +66,18 @@ describe.skipIf(!works('power cuts are not simulated', 'strace', '-V'))('a power
     'a power cut at any moment neither loses nor corrupts a write acknowledged after a %s sync',
     (sync, images) => {
       const calls = traced(join(directory, sync), WRITES, sync);
-      expect(calls.filter((call) => call.kind === 'ack')).toHaveLength(WRITES);
-      expect(simulatePowerCuts(calls, images, 1)).toEqual({
-        images,
-        withLoss: 0,
-        mayHaveLostCommits: 0,
-        unusable: [],
-      });
+      expect(calls.filter(isAck)).toHaveLength(WRITES);
+      expect(simulatePowerCuts(calls, images, 1)).toEqual({ images, ...INTACT });
     },
   );
+
+  it('a power cut loses no write that is in the journal, being swept, or being drained by a clean stop', () => {
+    const calls = traced(join(directory, 'journal'), WRITES, 'background', 'journal');
+    expect(calls.filter(isAck)).toHaveLength(WRITES);
+    expect(calls.some((call) => call.kind === 'write' && call.bytes.includes('TABLE journal'))).toBe(true);
+    expect(simulatePowerCuts(calls, 200, 3)).toEqual({ images: 200, ...INTACT });
+    expect(simulatePowerCuts(calls, 100, 4, calls.findLastIndex(isAck))).toEqual({ images: 100, ...INTACT });
+  });
 
   it('negative control: a power cut loses acknowledged writes that were not synced', () => {
     const calls = traced(join(directory, 'never'), WRITES, 'never');

@@ -1,22 +1,25 @@
 import { writeSync } from 'node:fs';
 import { fullKey } from '@circlet/shared/ring/key.ts';
-import type { Locator } from '../../src/core/store/store.ts';
+import { type Locator, RING_END } from '../../src/core/store/store.ts';
 import { isDiskFull, isFatalStoreError } from '../../src/sqlite/errors.ts';
+import { ARCS } from '../../src/sqlite/journal/journal-index.ts';
+import type { JournalPolicy } from '../../src/sqlite/journal/journal-policy.ts';
 import { SqliteStore } from '../../src/sqlite/sqlite-store.ts';
 
 /**
  * This file also runs as a child process that commits one write after another, for tests that kill it, trace
  * it or make its disk fail:
  *
- *     node committer.ts FILE FIRST COUNT [CHECKPOINT-FRAMES [SYNC]]
+ *     node committer.ts FILE FIRST COUNT [CHECKPOINT-FRAMES [SYNC [LAYOUT]]]
  *
  * It prints "acked I" once write I is committed, when a node would acknowledge it. SYNC is `blocking`
- * (the default), `background`, or `never`, which simulates a store that is not durable.
+ * (the default), `background`, or `never`, which simulates a store that is not durable. LAYOUT is `in-place`
+ * (the default) or `journal`, which sends every write through the journal and ends with a clean stop.
  */
 export function locatorOf(i: number): Locator {
   const key = fullKey(Uint8Array.of(98), new TextEncoder().encode(`key ${i}`));
   // Scatter consecutive writes over the file, as real ring positions do.
-  return { prefix: (i * 1_000_003) % 1_000, key };
+  return { prefix: ((i * 1_000_003) % 1_000) * Math.floor(RING_END / 1_000), key };
 }
 
 /** Returns a few hundred bytes that are unique to write `i`. */
@@ -53,11 +56,20 @@ async function commit(store: SqliteStore, sync: string): Promise<void> {
 }
 
 export type SyncMode = 'blocking' | 'background' | 'never';
+export type Layout = 'in-place' | 'journal';
+
+/** A sweep takes about 30 writes, so a short run drains arcs and reuses chunks. */
+const JOURNAL_ALL: JournalPolicy = { accepts: () => true, sweepBytes: 16 * ARCS };
 
 if (import.meta.main) {
-  const [path = '', first = '0', count = '0', checkpointFrames = '4000', sync = 'blocking'] =
+  const [path = '', first = '0', count = '0', checkpointFrames = '4000', sync = 'blocking', layout] =
     process.argv.slice(2);
-  const store = new SqliteStore({ path, cacheKiB: 1024, checkpointFrames: Number(checkpointFrames) });
+  const store = new SqliteStore({
+    path,
+    cacheKiB: 1024,
+    checkpointFrames: Number(checkpointFrames),
+    ...(layout === 'journal' && { journalPolicy: JOURNAL_ALL }),
+  });
   try {
     for (let i = Number(first); i < Number(first) + Number(count); i++) {
       store.begin();
@@ -65,6 +77,7 @@ if (import.meta.main) {
       await commit(store, sync);
       writeSync(1, `acked ${i}\n`);
     }
+    if (layout === 'journal') store.close();
   } catch (error) {
     writeSync(1, `failed fatal=${isFatalStoreError(error)} full=${isDiskFull(error)} ${String(error)}\n`);
   }

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Prng } from '@circlet/shared/prng.ts';
-import type { SyncMode } from './committer.ts';
+import type { Layout, SyncMode } from './committer.ts';
 import { COMMITTER } from './scratch.ts';
 
 /**
@@ -25,13 +25,18 @@ const SECTOR = 512;
  * Runs the committer under strace and returns its calls in order. Checkpoints are frequent, so that power
  * cuts also hit them.
  */
-export function traced(directory: string, count: number, sync: SyncMode): readonly TracedCall[] {
+export function traced(
+  directory: string,
+  count: number,
+  sync: SyncMode,
+  layout: Layout = 'in-place',
+): readonly TracedCall[] {
   mkdirSync(directory, { recursive: true });
   const log = join(directory, 'trace');
   const data = join(directory, 'data');
   const calls = 'trace=pwrite64,write,fsync,fdatasync,ftruncate,unlink';
   const strace = ['-f', '-qq', '-y', '-xx', '-s', '100000', '-e', calls, '-o', log];
-  const child = [process.execPath, COMMITTER, join(data, 's.sqlite'), '0', String(count), '40', sync];
+  const child = [process.execPath, COMMITTER, join(data, 's.sqlite'), '0', String(count), '40', sync, layout];
   const { status, stderr } = spawnSync('strace', [...strace, ...child], { encoding: 'utf8' });
   if (status !== 0) throw new Error(`the traced process failed: ${stderr}`);
   return joinSplitCalls(readFileSync(log, 'latin1').split('\n')).flatMap((line) => parse(line, `${data}/`));
