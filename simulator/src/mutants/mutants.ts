@@ -76,6 +76,13 @@ export const MUTANTS: readonly Mutant[] = [
     to: 'this.perform(effects.splice(0), now);\n      sync = transaction?.commit(',
   },
   {
+    name: 'journal-outlives-its-row',
+    breaks: 'I1: after a crash, the journal brings back a row that was since written in place',
+    file: 'storage/src/sqlite/journal/journaled-rows.ts',
+    from: 'this.append(inPlaceTag(prefix), NO_BYTES);',
+    to: 'this.index.apply(inPlaceTag(prefix), 0, 0);',
+  },
+  {
     name: 'ack-before-sync',
     breaks: 'rule 20: on a slow disk, effects are sent before the sync has ended',
     file: HOST,
@@ -131,6 +138,20 @@ export const MUTANTS: readonly Mutant[] = [
     file: KEY_STATE,
     from: 'const supersededIds = unionOfSorted(alreadySuperseded, newlySuperseded);',
     to: 'const supersededIds = unionOfSorted(alreadySuperseded, newlySuperseded);\n  siblings.sort((x, y) => y.writtenAtMs - x.writtenAtMs).splice(1);',
+  },
+  {
+    name: 'concurrent-write-replaced',
+    breaks: 'rule 1: the merge shortcut lets a write replace siblings that it has not seen',
+    file: KEY_STATE,
+    from: 'return covers(next.history, old.history);',
+    to: 'return true;',
+  },
+  {
+    name: 'merged-state-stored-as-sent',
+    breaks: 'rule 1: a replica stores the bytes that it received although the merge gave another state',
+    file: REPLICA,
+    from: 'kept === part.state ? part.encoded : undefined',
+    to: 'kept.siblings.length === 1 && part.state.siblings[0] === kept.siblings[0] ? part.encoded : undefined',
   },
   {
     name: 'closed-writes-forgotten',

@@ -121,7 +121,7 @@ class Run {
         ...shape,
         seed: plan.seed,
         disks: (id) => {
-          const disk = new SqliteDisk(id);
+          const disk = new SqliteDisk(id, { usesJournal: shape.usesJournal === true });
           disks.push(disk);
           return disk satisfies Disk;
         },
