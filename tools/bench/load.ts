@@ -8,6 +8,8 @@ export interface Phase {
   readonly clients: number;
   /** How often `run` is called. */
   readonly operations: number;
+  /** No call of `run` starts later than this after the first. */
+  readonly msMax?: number;
   /** The operations in one call of `run`, if it sends a batch. */
   readonly operationsPerRun?: number;
   /** Spaces the calls as Poisson arrivals at this rate. By default each caller sends as fast as it can. */
@@ -32,7 +34,16 @@ export interface PhaseResult {
 
 /** Runs a phase and returns its throughput, latency and server CPU per successful operation. */
 export async function measure(phase: Phase): Promise<PhaseResult> {
-  const { name, clients, operations, operationsPerRun = 1, perSecond, run, servers } = phase;
+  const {
+    name,
+    clients,
+    operations,
+    msMax = Infinity,
+    operationsPerRun = 1,
+    perSecond,
+    run,
+    servers,
+  } = phase;
   const latencies: number[] = [];
   let next = 0;
   let errors = 0;
@@ -48,6 +59,7 @@ export async function measure(phase: Phase): Promise<PhaseResult> {
         await setTimeout(Math.max(0, arrivalMs - performance.now()));
       }
       const sentMs = performance.now();
+      if (sentMs - startMs > msMax) return;
       try {
         await run(number, n);
         latencies.push(performance.now() - sentMs);
@@ -95,7 +107,7 @@ export class Client {
 
   async request(
     client: number,
-    method: 'GET' | 'PUT' | 'POST',
+    method: 'GET' | 'PUT' | 'POST' | 'PATCH',
     path: string,
     body: Buffer | null = null,
     headers: Record<string, string> = {},

@@ -11,7 +11,7 @@ it('the benchmark runs every workload without an error, beside etcd where that i
   const { stdout } = await bench('--keys', '200', '--operations', '600', '--rounds', '1');
   const summary = stdout.slice(stdout.indexOf('Server CPU per operation'));
   const ratio = findProgram('etcd') === undefined ? '' : String.raw` +\d+\.\d\d of etcd`;
-  expect(summary.match(new RegExp(String.raw`\d (µs|ms)${ratio}$`, 'gm'))).toHaveLength(8);
+  expect(summary.match(new RegExp(String.raw`\d (µs|ms|/s)${ratio}$`, 'gm'))).toHaveLength(11);
 });
 
 it('the benchmark refuses an unknown workload and lists the known ones', async () => {

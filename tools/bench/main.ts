@@ -4,6 +4,7 @@ import { findProgram } from '../scripts/ensure-programs.ts';
 import { peakMiB } from './cpu.ts';
 import { measure, type Phase, type PhaseResult } from './load.ts';
 import { median, positive } from './numbers.ts';
+import { atomicLoadsOf, atomicWorkloadsOf } from './peers/atomic-workloads.ts';
 import { startCirclet } from './peers/circlet.ts';
 import { startEtcd } from './peers/etcd.ts';
 import type { Target } from './peers/target.ts';
@@ -25,12 +26,17 @@ const command = new Command('bench')
   .parse();
 const options = command.opts<Sizes & { rounds: number; only?: string[]; against?: string; etcd: boolean }>();
 
-const all = workloadsOf(options);
+/** Atomic keys are loaded only after the rounds on plain keys, which thus compare stores of equal size. */
+const stages = [
+  { keys: 'keys', loadsOf, workloads: workloadsOf(options) },
+  { keys: 'atomic keys', loadsOf: atomicLoadsOf, workloads: atomicWorkloadsOf(options) },
+];
+const all = stages.flatMap(({ workloads }) => workloads);
 const names = all.map(({ name }) => name);
 const unknown = options.only?.find((name) => !names.includes(name));
 if (unknown !== undefined)
   command.error(`there is no workload "${unknown}": choose from ${names.join(', ')}`);
-const workloads = all.filter(({ name }) => options.only?.includes(name) ?? true);
+const isChosen = ({ name }: Workload) => options.only?.includes(name) ?? true;
 
 const print = (line: string) => process.stdout.write(`${line}\n`);
 const results = new Map<string, PhaseResult[]>();
@@ -44,8 +50,24 @@ try {
   if (etcd !== undefined) targets.push(await startEtcd(etcd));
   else if (options.etcd) print('etcd is not installed (Debian: etcd-server), so it is left out.');
 
-  print(`loading ${options.keys} keys of ${options.valueBytes} bytes`);
-  for (const target of targets) for (const load of loadsOf(options, target)) await run(target, load);
+  for (const stage of stages) {
+    const workloads = stage.workloads.filter(isChosen);
+    if (workloads.length === 0) continue;
+    print(`loading ${options.keys} ${stage.keys} of ${options.valueBytes} bytes`);
+    for (const target of targets) for (const load of stage.loadsOf(options, target)) await run(target, load);
+    await runRounds(workloads);
+  }
+  print(
+    '\nServer CPU per operation, latency or rate: the median of the rounds, and the median ratio within a round.',
+  );
+  for (const workload of all.filter(isChosen)) print(summaryOf(workload, circlet));
+  for (const [role, pids] of Object.entries(circlet.servers))
+    print(`${role}: peak ${Math.max(...pids.map(peakMiB)).toFixed(0)} MiB`);
+} finally {
+  for (const target of targets) await target.stop();
+}
+
+async function runRounds(workloads: readonly Workload[]): Promise<void> {
   for (let round = 1; round <= options.rounds; round++) {
     print(`round ${round} of ${options.rounds}`);
     for (const workload of workloads) {
@@ -55,14 +77,6 @@ try {
       }
     }
   }
-  print(
-    '\nServer CPU per operation, or latency: the median of the rounds, and the median ratio within a round.',
-  );
-  for (const workload of workloads) print(summaryOf(workload, circlet));
-  for (const [role, pids] of Object.entries(circlet.servers))
-    print(`${role}: peak ${Math.max(...pids.map(peakMiB)).toFixed(0)} MiB`);
-} finally {
-  for (const target of targets) await target.stop();
 }
 
 async function run(target: Target, phase: Omit<Phase, 'servers'>): Promise<void> {
@@ -71,7 +85,7 @@ async function run(target: Target, phase: Omit<Phase, 'servers'>): Promise<void>
   results.set(key, [...(results.get(key) ?? []), result]);
   const { serverCpuUs, perSecond, p50Ms, p99Ms, p999Ms, flushesPerOperation, errors, cpuUsByRole } = result;
   const cells = [
-    key.padEnd(18),
+    key.padEnd(19),
     `${serverCpuUs.toFixed(0).padStart(5)} µs CPU`,
     `${perSecond.toFixed(0).padStart(6)}/s`,
     `p50 ${p50Ms.toFixed(1)} p99 ${p99Ms.toFixed(1)} p99.9 ${p999Ms.toFixed(1)} ms`,
@@ -91,6 +105,7 @@ function summaryOf({ name, title, metric, comparedWith = name }: Workload, circl
     if (theirs === undefined) return [];
     return `${median(own.map((figure, round) => figure / (theirs[round] ?? Number.NaN))).toFixed(2)} of ${target.name}`;
   });
-  const figure = metric === 'p50Ms' ? `${median(own).toFixed(2)} ms` : `${median(own).toFixed(0)} µs`;
+  const unit = { serverCpuUs: 'µs', p50Ms: 'ms', perSecond: '/s' }[metric];
+  const figure = `${median(own).toFixed(metric === 'p50Ms' ? 2 : 0)} ${unit}`;
   return [title.padEnd(30), figure.padStart(9), ...ratios].join('   ');
 }

@@ -1,6 +1,6 @@
 import { startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
 import { Client } from '../load.ts';
-import { keyName, type Target } from './target.ts';
+import { type AtomicTarget, keyName, type Target } from './target.ts';
 
 interface BatchResult {
   readonly status: number;
@@ -8,6 +8,7 @@ interface BatchResult {
 }
 
 const pathOf = (key: number) => `/v1/kv/bench/${keyName(key)}`;
+const atomicPathOf = (key: number) => `/v1/atomic/bench/${keyName(key)}`;
 
 /** Starts three storage nodes, a coordinator and NATS with default settings, from `root` or this checkout. */
 export async function startCirclet(name: string, connections: number, root?: string): Promise<Target> {
@@ -61,9 +62,49 @@ export async function startCirclet(name: string, connections: number, root?: str
         );
       },
     },
+    atomic: (await hasAtomicKeys(http)) ? atomicTargetOf(http) : undefined,
     async stop() {
       await http.close();
       await cluster.down();
+    },
+  };
+}
+
+/** A checkout from before atomic keys has no such route. */
+async function hasAtomicKeys(http: Client): Promise<boolean> {
+  return (await http.request(0, 'GET', '/v1/atomic/bench?limit=1')).status !== 404;
+}
+
+function atomicTargetOf(http: Client): AtomicTarget {
+  const increment = Buffer.from(JSON.stringify({ operations: [{ op: 'increment', path: [], by: 1 }] }));
+  const tags = new Map<number, string>();
+  const sequences = new Map<number, number>();
+  return {
+    async compareAndSet(client, key, value) {
+      const tag = tags.get(key);
+      const headers = {
+        'content-type': 'application/octet-stream',
+        ...(tag === undefined ? { 'if-none-match': '*' } : { 'if-match': tag }),
+      };
+      const response = await http.request(client, 'PUT', atomicPathOf(key), value, headers);
+      if (response.status !== 204) throw new Error(`PUT ${response.status}`);
+      tags.set(key, String(response.headers['etag']));
+    },
+    async get(client, key) {
+      const { status } = await http.request(client, 'GET', atomicPathOf(key));
+      if (status !== 200) throw new Error(`GET ${status}`);
+    },
+    async increment(client) {
+      const sequence = (sequences.get(client) ?? 0) + 1;
+      sequences.set(client, sequence);
+      // These headers make the increment safe to retry, at the cost of one receipt per client in the value.
+      const { status, body } = await http.request(client, 'PATCH', '/v1/atomic/bench/counter', increment, {
+        'content-type': 'application/json',
+        'idempotency-key': `client-${client}`,
+        'circlet-sequence': String(sequence),
+      });
+      if (status !== 200) throw new Error(`PATCH ${status}`);
+      return (JSON.parse(body.toString()) as { readonly counter: number }).counter;
     },
   };
 }

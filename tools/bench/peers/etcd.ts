@@ -6,9 +6,9 @@ import { join } from 'node:path';
 import { freePorts } from '@circlet/cluster/free-ports.ts';
 import { untilSucceeds } from '@circlet/cluster/testing/until.ts';
 import { atExit } from '@circlet/shared/testing/at-exit.ts';
-import { Writer } from '@circlet/shared/codec/bytes.ts';
 import { Client, credentials } from '@grpc/grpc-js';
-import { keyName, type Target } from './target.ts';
+import { bytesAt, encode, integerAt } from './protobuf.ts';
+import { type AtomicTarget, keyName, type Target } from './target.ts';
 
 /** Starts three etcd members with default settings, and connects to each over gRPC. */
 export async function startEtcd(program: string): Promise<Target> {
@@ -46,7 +46,7 @@ export async function startEtcd(program: string): Promise<Target> {
   });
 
   const stubs = members.map(({ address }) => new Client(address, credentials.createInsecure()));
-  const call = (client: number, method: 'Put' | 'Range', request: Buffer) =>
+  const call: Call = (client, method, request) =>
     new Promise<Buffer>((resolve, reject) => {
       const stub = stubs[client % stubs.length] as Client;
       stub.makeUnaryRequest(`/etcdserverpb.KV/${method}`, asIs, asIs, request, (error, response) =>
@@ -54,18 +54,16 @@ export async function startEtcd(program: string): Promise<Target> {
       );
     });
   for (const client of stubs.keys())
-    await untilSucceeds('etcd accepts a put', () => call(client, 'Put', encode(Buffer.from('ready'))));
+    await untilSucceeds('etcd accepts a put', () => call(client, 'Put', encode({ 1: Buffer.from('ready') })));
 
   return {
     name: 'etcd',
     servers: { etcd: children.map(({ pid }) => pid ?? 0) },
     async put(client, key, value) {
-      await call(client, 'Put', encode(Buffer.from(keyName(key)), value));
+      await call(client, 'Put', putRequest(Buffer.from(keyName(key)), value));
     },
-    async get(client, key) {
-      const name = Buffer.from(keyName(key));
-      if (!(await call(client, 'Range', encode(name))).includes(name)) throw new Error('etcd lacks the key');
-    },
+    get: (client, key) => getKey(call, client, Buffer.from(keyName(key))),
+    atomic: atomicTargetOf(call),
     async stop() {
       for (const stub of stubs) stub.close();
       kill();
@@ -78,14 +76,63 @@ export async function startEtcd(program: string): Promise<Target> {
 
 const asIs = (bytes: Buffer) => bytes;
 
-/** Encodes protobuf bytes fields 1, 2 and so on. PutRequest is (key, value), and RangeRequest is (key). */
-function encode(...fields: readonly Buffer[]): Buffer {
-  const LENGTH_DELIMITED = 2;
-  const writer = new Writer();
-  fields.forEach((field, i) => {
-    writer.u8(((i + 1) << 3) | LENGTH_DELIMITED);
-    writer.varint(field.length);
-    writer.bytes(field);
+type Call = (client: number, method: 'Put' | 'Range' | 'Txn', request: Buffer) => Promise<Buffer>;
+
+// The requests, with the field numbers of etcd's rpc.proto.
+const putRequest = (key: Buffer, value: Buffer) => encode({ 1: key, 2: value });
+/** Linearizable, which is etcd's default. */
+const rangeRequest = (key: Buffer) => encode({ 1: key });
+const TARGET_MOD_REVISION = 2;
+
+/** Puts the value if the key has this `mod_revision`, which is 0 while it is absent. Otherwise gets the key. */
+function txnRequest(key: Buffer, revision: number, value: Buffer): Buffer {
+  const compare = encode({ 2: TARGET_MOD_REVISION, 3: key, 6: revision });
+  return encode({
+    1: compare,
+    2: encode({ 2: putRequest(key, value) }),
+    3: encode({ 1: rangeRequest(key) }),
   });
-  return Buffer.from(writer.view());
+}
+
+/** Returns the key's `mod_revision` after a Txn, and its value if the comparison failed. */
+function txnResultOf(response: Buffer): { readonly revision: number; readonly current?: Buffer } {
+  const hasSucceeded = integerAt(response, 2) === 1;
+  // header.revision
+  if (hasSucceeded) return { revision: integerAt(response, 1, 3) };
+  // responses[0].response_range.kvs[0]
+  const keyValue = bytesAt(response, 3, 1, 2);
+  return { revision: integerAt(keyValue, 3), current: bytesAt(keyValue, 5) };
+}
+
+async function getKey(call: Call, client: number, name: Buffer): Promise<void> {
+  if (!(await call(client, 'Range', rangeRequest(name))).includes(name))
+    throw new Error('etcd lacks the key');
+}
+
+const nameOf = (key: number) => Buffer.from(`a${keyName(key)}`);
+
+function atomicTargetOf(call: Call): AtomicTarget {
+  const counter = Buffer.from('counter');
+  const revisions = new Map<number, number>();
+  /** What each client last saw of the counter. Clients share nothing, as if they were separate processes. */
+  const seen = new Map<number, { readonly revision: number; readonly count: number }>();
+  return {
+    async compareAndSet(client, key, value) {
+      const request = txnRequest(nameOf(key), revisions.get(key) ?? 0, value);
+      const { revision, current } = txnResultOf(await call(client, 'Txn', request));
+      if (current !== undefined) throw new Error('the comparison failed');
+      revisions.set(key, revision);
+    },
+    get: (client, key) => getKey(call, client, nameOf(key)),
+    async increment(client) {
+      for (;;) {
+        const last = seen.get(client) ?? { revision: 0, count: 0 };
+        const request = txnRequest(counter, last.revision, Buffer.from(String(last.count + 1)));
+        const { revision, current } = txnResultOf(await call(client, 'Txn', request));
+        const count = current === undefined ? last.count + 1 : Number(current.toString());
+        seen.set(client, { revision, count });
+        if (current === undefined) return count;
+      }
+    },
+  };
 }

@@ -10,7 +10,18 @@ export interface Target {
     put(client: number, keys: readonly number[], value: Buffer): Promise<void>;
     get(client: number, keys: readonly number[]): Promise<void>;
   };
+  /** Undefined if the store has no linearizable operations. */
+  readonly atomic?: AtomicTarget | undefined;
   stop(): Promise<void>;
+}
+
+/** Linearizable operations, on keys that `put` and `get` do not touch. */
+export interface AtomicTarget {
+  /** Writes on the condition that the key is as the last call left it, or absent at first. Throws otherwise. */
+  compareAndSet(client: number, key: number, value: Buffer): Promise<void>;
+  get(client: number, key: number): Promise<void>;
+  /** Adds 1 to the one counter, and returns its new value. */
+  increment(client: number): Promise<number>;
 }
 
 export function keyName(key: number): string {

@@ -13,7 +13,7 @@ export interface Sizes {
 export interface Workload {
   readonly name: string;
   readonly title: string;
-  readonly metric: 'serverCpuUs' | 'p50Ms';
+  readonly metric: 'serverCpuUs' | 'p50Ms' | 'perSecond';
   /** The workload of etcd to compare with, if it is another one. */
   readonly comparedWith?: string;
   /** Returns undefined if the target cannot run the workload. */
@@ -127,7 +127,7 @@ export function workloadsOf(sizes: Sizes): readonly Workload[] {
   ];
 }
 
-const pick = (pool: readonly Buffer[]) => pool[randomInt(pool.length)] as Buffer;
+export const pick = (pool: readonly Buffer[]) => pool[randomInt(pool.length)] as Buffer;
 
 /** About a hundredth of the keys, and the same number for each client. */
 function largeKeysOf({ keys }: Sizes): number {
