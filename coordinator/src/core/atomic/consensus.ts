@@ -95,7 +95,8 @@ export class ConsensusOperation implements Operation {
   /** Continues after `onOversize`, with memory reserved for the row. */
   resume(env: OperationEnv): void {
     this.awaitsMemory = false;
-    this.propose(env);
+    // Not at once: the memory may have come from an operation that ended with its epoch, before this one restarts.
+    this.retryAfter(env, 0);
   }
 
   /** Fails the operation because the coordinator or the lead has no room for it. */
