@@ -57,10 +57,9 @@ export class AtomicRequests {
     if (!isOwner) return 'not_owner';
     if (crc32(payload) !== check || headBytes > payload.length)
       throw new DecodeError('a payload does not match its checksum');
-    const bytesMax = this.allowances.bytesFor(from.boot, id);
-    const bytes = bytesMax === undefined ? undefined : this.options.store.sizeAbove('rows', at, bytesMax);
-    if (bytes !== undefined) return { kind: 'oversize', id, bytes };
     const before = replicas.find('rows', at);
+    const bytes = isRow(before) ? before.state.length : 0;
+    if (bytes > (this.allowances.bytesFor(from.boot, id) ?? bytes)) return { kind: 'oversize', id, bytes };
     if (isSuspect(before)) {
       step.effects.push(log('alarm', 'row_suspect', { table: 'rows' }));
       replicas.rows?.suspect(at, step.now);
