@@ -39,6 +39,12 @@ it('a read does not overtake a waiting write of its key', () => {
   expect(allowed(read(2), merge(2), read(2), read(3))).toEqual([true, false, false, true]);
 });
 
+it('a vote never overtakes, and a read does not overtake a waiting vote on its key', () => {
+  const state = new Uint8Array(0);
+  const vote: Message = { kind: 'vote', id: 1, deadlineMs: 0, key: keyOf(2), wantsState: false, state };
+  expect(allowed(vote, read(2), read(3))).toEqual([false, false, true]);
+});
+
 it('a read does not overtake its own allowance', () => {
   const allowance: Message = { kind: 'allowance', readId: 7, bytes: 1 };
   expect(allowed(allowance, read(2, 7), read(2, 8))).toEqual([false, false, true]);
