@@ -76,9 +76,6 @@ const LOCATION: Shape = {
 
 const METHODS = { put: 'PUT', patch: 'PATCH', delete: 'DELETE' } as const;
 
-/** An atomic key keeps a receipt for ten minutes. The other five are a margin for clocks and slow requests. */
-const RECEIPT_MS = 5 * 60_000;
-
 const routeOf = ({ atomic }: KeySpaceOptions): string => (atomic ? '/v1/atomic' : '/v1/kv');
 
 export function rawClient(http: Http, defaults: CallOptions): RawClient {
@@ -120,7 +117,7 @@ export function rawClient(http: Http, defaults: CallOptions): RawClient {
         body,
         isWrite: true,
         idempotent: identity.idempotent,
-        idempotentForMs: options.atomic ? RECEIPT_MS : undefined,
+        hasReceipt: options.atomic,
       };
       return await http.send(call, options);
     } finally {

@@ -69,6 +69,7 @@ const expected = (deadCode: 'unreachable' | 'no_response') => ({
   problem: { code: 'precondition_failed', outcome: 'none', traceId: 'a'.repeat(32) },
   retried: 1,
   aborted: 'aborted',
+  atomic: { token: 'bigint', created: [true, false], sum: 3, updated: 6 },
   dead: { code: deadCode, namesKey: false },
 });
 

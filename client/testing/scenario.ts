@@ -12,6 +12,7 @@ export interface Setup {
 
 // Workers forbid timers, random numbers and I/O while a module loads.
 connect({ url: 'http://127.0.0.1' }).bucket('created-on-load');
+connect({ url: 'http://127.0.0.1' }).atomic('created-on-load');
 
 async function failureOf(call: Promise<unknown>): Promise<CircletError> {
   const error = await call.then(
@@ -89,6 +90,14 @@ export async function run({ url, deadUrl, faultyUrl, bucket }: Setup): Promise<R
   await faulty.update('retried', (n = 0) => n + 1);
   seen['retried'] = await other.get('retried');
   seen['aborted'] = (await failureOf(faulty.delete('retried', { signal: AbortSignal.timeout(1_000) }))).code;
+
+  const counters = circlet.atomic<number>(bucket);
+  seen['atomic'] = await counters.withLock('lock', async ({ token }) => ({
+    token: typeof token,
+    created: [await counters.create('n', 1), await counters.create('n', 2)].map(Boolean),
+    sum: await counters.increment('n', 2),
+    updated: await counters.update('n', (n = 0) => n * 2),
+  }));
 
   const dead = await failureOf(connect({ url: deadUrl, retry: false }).raw.put(bucket, 'private-key', 'v'));
   seen['dead'] = { code: dead.code, namesKey: dead.message.includes('private-key') };

@@ -29,8 +29,8 @@ export interface Call {
   readonly isWrite: boolean;
   /** The request may be repeated after an attempt whose outcome is unknown. */
   readonly idempotent: boolean;
-  /** How long after its first attempt the cluster still recognises a repeat. Undefined for longer than any call lasts. */
-  readonly idempotentForMs?: number | undefined;
+  /** A write of an atomic key, which recognises a repeat by its receipt. */
+  readonly hasReceipt?: boolean | undefined;
   /** A 404 is a result, not an error. */
   readonly mayBeMissing?: boolean;
 }
@@ -49,6 +49,9 @@ const TIMEOUT_MS_DEFAULT = 5_000;
 
 /** The coordinator responds at its deadline. The network and a busy machine add a little. */
 const GRACE_MS = 2_000;
+
+/** An atomic key keeps a receipt for ten minutes. The other five are a margin for slow requests. */
+const RECEIPT_MS = 5 * 60_000;
 
 /** Sends a request with authentication, failover and retries. */
 export class Http {
@@ -82,7 +85,7 @@ export class Http {
     const fixedHeaders = checkedHeaders({ traceparent, ...call.headers });
     const order = this.#coordinators.order(this.#now());
     const unreachable = new Map<string, string>();
-    const repeatUntilMs = this.#now() + (call.idempotentForMs ?? Number.POSITIVE_INFINITY);
+    const repeatUntilMs = call.hasReceipt ? this.#now() + RECEIPT_MS : Number.POSITIVE_INFINITY;
     let anySent = false;
     // A coordinator's error response explains a failure better than another URL's being unreachable.
     let lastResponseError: CircletError | undefined;
@@ -93,6 +96,8 @@ export class Http {
       const headers = { ...fixedHeaders, ...(await this.#authorization(signal)) };
       if (signal?.aborted) throw abortError(signal);
       if (error !== undefined && progress.mayBeApplied && this.#now() > repeatUntilMs) throw error;
+      // The key then keeps a receipt of a refusal too, so that the earlier attempt cannot be applied later.
+      if (call.hasReceipt && progress.mayBeApplied) headers['circlet-retry'] = 'true';
       let failsOver = false;
       try {
         const request = { method, base, path, headers, body, timeoutMs, signal };
@@ -103,6 +108,7 @@ export class Http {
         error = responseError(response, isWrite);
         lastResponseError = error;
         progress.mayBeApplied ||= error.outcome === 'unknown';
+        if (response.headers['circlet-final'] === 'true') progress.mayBeApplied = false;
       } catch (thrown) {
         const sent = !(thrown instanceof TransportError) || thrown.sent;
         progress.mayBeApplied ||= isWrite && sent;

@@ -1,0 +1,133 @@
+import { once } from 'node:events';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { clusterForFile, failureOf, newBucket, proxyTo, QUICK_RETRY, range } from '../../testing/cluster.ts';
+import { type ConnectOptions, connect } from '../index.ts';
+
+const cluster = await clusterForFile();
+
+/** `near` goes through a proxy that a test can make fail, and `far` is another client of the same bucket. */
+async function setUp(options?: Partial<ConnectOptions>) {
+  const proxy = await proxyTo(cluster.url);
+  const name = newBucket();
+  const near = connect({ url: proxy.url, retry: QUICK_RETRY, ...options }).atomic(name);
+  return { proxy, name, near, far: connect({ url: cluster.url }).atomic(name) };
+}
+
+/** Moves the client's wall clock, as when its machine has slept. The cluster runs in another process. */
+function skipMs(ms: number): void {
+  const nowMs = Date.now() + ms;
+  vi.useFakeTimers({ toFake: ['Date'] });
+  onTestFinished(() => void vi.useRealTimers());
+  vi.setSystemTime(nowMs);
+}
+
+it('a lock has one holder at a time, and each holder has a higher token', async () => {
+  const name = newBucket();
+  const tokens: bigint[] = [];
+  await Promise.all(
+    range(4).flatMap(() => {
+      const locks = connect({ url: cluster.url }).atomic<number>(name);
+      return range(3).map(() =>
+        locks.withLock('lock', async ({ token }) => {
+          tokens.push(token);
+          await locks.set('count', ((await locks.get('count')) ?? 0) + 1);
+        }),
+      );
+    }),
+  );
+  expect(await connect({ url: cluster.url }).atomic(name).get('count')).toBe(12);
+  expect(tokens).toEqual([...new Set(tokens)].toSorted((a, b) => Number(a - b)));
+});
+
+it('the wait for a held lock ends at waitMs or with the signal', async () => {
+  const { near, far } = await setUp();
+  const held = await far.lock('k');
+  for (const waitMs of [0, 50])
+    expect(await failureOf(near.lock('k', { waitMs }))).toMatchObject({ code: 'lock_held', outcome: 'none' });
+  expect((await failureOf(near.lock('k', { signal: AbortSignal.timeout(50) }))).code).toBe('aborted');
+  expect([await held.release(), await held.release()]).toEqual([true, true]);
+  expect(held.signal.reason).toMatchObject({ code: 'lock_released' });
+  expect(await (await near.lock('k', { waitMs: 0 })).release()).toBe(true);
+});
+
+it('a lock renews itself after a failed renewal, and keeps its token', async () => {
+  const { near, far, proxy } = await setUp({ retry: false });
+  const lock = await near.lock('k', { ttlSeconds: 3 });
+  const { token } = lock;
+  proxy.failNext('PUT', { status: 503 });
+  await expect.poll(async () => (await far.getEntry('k'))?.revision, { timeout: 10_000 }).toBe(token + 2n);
+  expect([lock.signal.aborted, lock.token]).toEqual([false, token]);
+  expect(await lock.release()).toBe(true);
+});
+
+it('a holder that is cut off is told before the next holder begins, and cannot release its lock', async () => {
+  const { near, far, proxy } = await setUp({ retry: false });
+  const first = await near.lock('k', { ttlSeconds: 2 });
+  const { signal } = first;
+  proxy.fault = () => ({ status: 503 });
+  const second = await far.lock('k');
+  expect(signal.reason).toMatchObject({ code: 'lock_lost', cause: { status: 503 } });
+  expect(second.token).toBeGreaterThan(first.token);
+  proxy.fault = () => undefined;
+  expect((await failureOf(first.renew())).code).toBe('lock_lost');
+  expect(await first.release()).toBe(false);
+  expect(await second.release()).toBe(true);
+});
+
+it('a lock with renew: false sends no renewal and is lost when its lease ends', async () => {
+  const { near, proxy } = await setUp();
+  const { signal } = await near.lock('k', { ttlSeconds: 2, renew: false });
+  await once(signal, 'abort');
+  expect(signal.reason).toMatchObject({ code: 'lock_lost' });
+  expect(proxy.seen).toHaveLength(1);
+});
+
+it("a lock's signal is aborted right after a pause that outlasted the lease", async () => {
+  const lock = await (await setUp()).near.lock('k');
+  skipMs(14_000);
+  expect(lock.signal.aborted).toBe(true);
+});
+
+it('a lock whose response was slow is renewed before it is handed out', async () => {
+  const { near, proxy } = await setUp();
+  proxy.fault = () => void (proxy.seen.length === 1 && skipMs(14_000));
+  const lock = await near.lock('k', { waitMs: 0 });
+  expect(lock.signal.aborted).toBe(false);
+  await lock.release();
+});
+
+it('a holder recognises its own lock after the responses to its claim and its renewal were lost', async () => {
+  const { near, far, proxy } = await setUp({ retry: false });
+  proxy.failNext('PUT', 'lose-response', 'lose-response');
+  const lock = await near.lock('k', { waitMs: 0 });
+  expect((await failureOf(lock.renew())).outcome).toBe('unknown');
+  expect(await lock.release()).toBe(true);
+  expect(await far.get('k')).toBeUndefined();
+});
+
+it("a claim whose response was lost does not take another holder's lock for its own", async () => {
+  const { near, far, proxy } = await setUp({ retry: false });
+  const held = await far.lock('k');
+  proxy.failNext('PUT', 'lose-response');
+  expect((await failureOf(near.lock('k', { waitMs: 0 }))).code).toBe('lock_held');
+  expect(await held.release()).toBe(true);
+});
+
+it('withLock releases the lock when the work throws', async () => {
+  const { near, far } = await setUp();
+  await expect(near.withLock('k', () => Promise.reject(new Error('mine')))).rejects.toThrow('mine');
+  expect(await far.get('k')).toBeUndefined();
+});
+
+it('withLock throws lock_lost if the key was replaced or the lease ran out during the work', async () => {
+  const { near, far } = await setUp();
+  expect((await failureOf(near.withLock('k', () => far.set('k', 'taken')))).code).toBe('lock_lost');
+  expect(await far.get('k')).toBe('taken');
+  expect((await failureOf(near.withLock('other', () => skipMs(14_000)))).code).toBe('lock_lost');
+});
+
+it('withLock returns the result of finished work even if the release fails', async () => {
+  const { near, proxy } = await setUp({ retry: false });
+  proxy.failNext('DELETE', { status: 503 });
+  expect(await near.withLock('k', () => 'done')).toBe('done');
+});
