@@ -11,6 +11,7 @@ import { addHints } from './commands/hints.ts';
 import { addImport } from './commands/import.ts';
 import { addLocate } from './commands/locate.ts';
 import { addLs } from './commands/ls.ts';
+import { addIncrement, addPatch } from './commands/patch.ts';
 import { addPut } from './commands/put.ts';
 import { addReconcile } from './commands/reconcile.ts';
 import { addServers } from './commands/servers.ts';
@@ -46,6 +47,8 @@ export function createProgram(): Command {
     addGet,
     addPut,
     addDelete,
+    addIncrement,
+    addPatch,
     addLs,
     addStatus,
     addLocate,

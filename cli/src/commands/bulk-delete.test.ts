@@ -43,7 +43,8 @@ test('delete --prefix prints the count and deletes the matching keys, including 
     stderr: `${bucket} has 3 keys with the prefix 'a b'.\n`,
   });
   expect(await left()).toEqual(['a', 'a c']);
-  expect(proxy.seen.map(({ query }) => query.get('r'))).toEqual(['quorum', 'quorum', 'quorum']);
+  const ordinary = proxy.seen.filter(({ path }) => !path.startsWith('/v1/atomic/'));
+  expect(ordinary.map(({ query }) => query.get('r'))).toEqual(['quorum', 'quorum', 'quorum']);
 });
 
 test('delete --all empties a bucket of several pages, and no other bucket', async () => {

@@ -1,5 +1,6 @@
 import { CircletError, type KeyPage, type RawClient } from '@circlet/client/index.ts';
-import { deleteKeys } from '../support/delete-keys.ts';
+import { type AtomicOption, lacksAtomicRoutes, mayHaveAtomicKeys } from '../support/atomic-option.ts';
+import { deleteAtomicKeys, deleteKeys } from '../support/delete-keys.ts';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { explain, explaining, exitOf, reasonOf, traceOf, usageFailure } from '../output/failure.ts';
 import { formatCount, plural } from '../output/human.ts';
@@ -14,7 +15,7 @@ import { say, sayError, sayWarning, stderrIsTerminal, writeData, writeJson } fro
 import { exitFor } from '../support/pages.ts';
 
 /** `circlet delete BUCKET --prefix P` and `--all`. It lists twice, to count and to delete, and holds one page at a time. */
-export interface BulkDeleteOptions extends GlobalOptions, QuorumOptions {
+export interface BulkDeleteOptions extends GlobalOptions, QuorumOptions, AtomicOption {
   readonly prefix?: string;
   readonly yes?: true;
   readonly retryFor: number;
@@ -59,16 +60,35 @@ class BulkDelete {
       await this.#confirm();
       await this.#delete();
     }
-    return await this.#report();
+    const exit = await this.#report();
+    if (exit === EXIT.ok && this.#options.atomic !== true) await this.#warnOfAtomicKeys();
+    return exit;
+  }
+
+  /** The user may believe that the bucket or prefix is now empty. */
+  async #warnOfAtomicKeys(): Promise<void> {
+    if (!mayHaveAtomicKeys(this.#bucket)) return;
+    const query = { atomic: true, prefix: this.#options.prefix, limit: 1 };
+    try {
+      let page = await this.#client.keyPage(this.#bucket, query);
+      while (page.keys.length === 0 && page.cursor !== undefined)
+        page = await this.#client.keyPage(this.#bucket, { ...query, cursor: page.cursor });
+      if (page.keys.length > 0) sayWarning('atomic keys remain. To delete them, run it again with --atomic.');
+    } catch (error) {
+      if (!(error instanceof CircletError)) throw error;
+      if (!lacksAtomicRoutes(error))
+        sayWarning(`cannot check whether atomic keys remain: ${reasonOf(error)}.`);
+    }
   }
 
   async *#pages(values: boolean): AsyncGenerator<KeyPage> {
-    const { prefix } = this.#options;
+    const { prefix, atomic } = this.#options;
     this.#missing.clear();
     this.#listedToEnd = false;
     let cursor: string | undefined;
     do {
-      const attempt = async () => await this.#client.keyPage(this.#bucket, { prefix, cursor, values });
+      const attempt = async () =>
+        await this.#client.keyPage(this.#bucket, { prefix, cursor, values, atomic });
       const page = await retry(attempt, this.#retry);
       if (this.#interrupt.signal.aborted) return;
       for (const vnode of page.missing) this.#missing.add(vnode);
@@ -89,7 +109,9 @@ class BulkDelete {
     );
     const atLeast = this.#missing.size > 0 ? 'at least ' : '';
     const scope = prefix === undefined ? '' : ` with the prefix ${shellWord(prefix)}`;
-    say(`${this.#bucket} has ${atLeast}${plural(this.#counted, 'key')}${scope}.`);
+    say(
+      `${this.#bucket} has ${atLeast}${plural(this.#counted, this.#options.atomic === true ? 'atomic key' : 'key')}${scope}.`,
+    );
   }
 
   async #confirm(): Promise<void> {
@@ -115,9 +137,10 @@ class BulkDelete {
         `interrupted after ${plural(this.#deleted, 'key')}. Waiting for the current page; a second Ctrl-C does not wait.`,
       );
     });
+    const remove = this.#options.atomic === true ? deleteAtomicKeys : deleteKeys;
     try {
       for await (const { objects } of this.#pages(true)) {
-        const errors = await deleteKeys(this.#client, this.#bucket, objects, this.#retry);
+        const errors = await remove(this.#client, this.#bucket, objects, this.#retry);
         this.#deleted += objects.length - errors.size;
         for (const [key, error] of errors) this.#fail(key, error);
         // Every further page would fail the same way, or use up --retry-for again.

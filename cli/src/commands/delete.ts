@@ -1,7 +1,15 @@
 import type { Command } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { explaining, usageFailure } from '../output/failure.ts';
-import { addQuorumOptions, addRetryOption, clientFrom, parseHeaderText } from '../support/settings.ts';
+import { addAtomicOption } from '../support/atomic-option.ts';
+import { sendWrite } from '../support/send-write.ts';
+import {
+  addQuorumOptions,
+  addRetryOption,
+  clientFrom,
+  parseEtag,
+  parseHeaderText,
+} from '../support/settings.ts';
 import { warnOnSignal } from '../support/signals.ts';
 import { sayError } from '../output/terminal.ts';
 import { type BulkDeleteOptions, deleteInBulk } from './bulk-delete.ts';
@@ -17,6 +25,7 @@ import { printWriteResult } from '../output/write-result.ts';
 
 interface Options extends BulkDeleteOptions, IdempotencyOptions {
   readonly context?: string;
+  readonly ifMatch?: string;
   readonly all?: true;
 }
 
@@ -37,7 +46,9 @@ export function addDelete(program: Command): void {
     .option('--prefix <text>', 'delete every key with this prefix', onlyOnce)
     .option('--all', 'delete every key of the bucket')
     .option('--yes', 'with --prefix or --all: skip the confirmation')
-    .option('--context <token>', 'delete exactly the values that this context covers', parseHeaderText);
+    .option('--context <token>', 'delete exactly the values that this context covers', parseHeaderText)
+    .option('--if-match <etag>', 'with --atomic: only if the key has this ETag', parseEtag);
+  addAtomicOption(command, 'delete atomic keys instead of ordinary ones');
   addIdempotencyOptions(command);
   addQuorumOptions(command);
   addRetryOption(command, '0s');
@@ -45,7 +56,7 @@ export function addDelete(program: Command): void {
     const options = command.optsWithGlobals<Options>();
     checkScope(key, options);
     if (key !== undefined) {
-      process.exitCode = await remove(bucket, key, options);
+      process.exitCode = await (options.atomic === true ? removeAtomic : remove)(bucket, key, options);
       return;
     }
     const retryFor =
@@ -72,6 +83,8 @@ function checkScope(key: string | undefined, options: Options): void {
     );
   if (key !== undefined && yes)
     throw usageFailure('--yes is for --prefix and --all. Deleting one key does not ask.');
+  if (options.ifMatch !== undefined && (key === undefined || options.atomic !== true))
+    throw usageFailure('--if-match needs --atomic and one key. For an ordinary key, give --context.');
   const { context, idempotencyKey, sequence } = options;
   if (
     key === undefined &&
@@ -80,6 +93,25 @@ function checkScope(key: string | undefined, options: Options): void {
     throw usageFailure(
       '--context, --idempotency-key and --sequence are for one key, not for --prefix or --all.',
     );
+}
+
+async function removeAtomic(bucket: string, key: string, options: Options): Promise<ExitCode> {
+  const action = `delete ${checkedName(bucket, key)}`;
+  const { ifMatch, retryFor } = options;
+  const idempotency = idempotencyOf(options);
+  const { idempotencyKey } = idempotency;
+  const client = clientFrom(options);
+  const deleted = await sendWrite(
+    () => client.delete(bucket, key, { atomic: true, ifMatch, ...idempotency }),
+    {
+      action,
+      idempotencyKey,
+      repeatHint: repeatHintOf(idempotency, 'delete', true),
+      retryFor,
+    },
+  );
+  if (options.o === 'json') await printWriteResult(bucket, key, deleted, idempotencyKey);
+  return EXIT.ok;
 }
 
 async function remove(bucket: string, key: string, options: Options): Promise<ExitCode> {

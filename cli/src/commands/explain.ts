@@ -7,6 +7,7 @@ import {
   type Explanation,
   explainRequest,
 } from '../support/explained.ts';
+import { type AtomicOption, addAtomicOption } from '../support/atomic-option.ts';
 import { explaining } from '../output/failure.ts';
 import { plural } from '../output/human.ts';
 import {
@@ -20,7 +21,7 @@ import { type Column, formatTable } from '../output/table.ts';
 import { sayError, writeData, writeJson } from '../output/terminal.ts';
 import { checkedName } from '../support/name-checks.ts';
 
-interface Options extends GlobalOptions, QuorumOptions {
+interface Options extends GlobalOptions, QuorumOptions, AtomicOption {
   readonly context?: string;
 }
 
@@ -38,6 +39,7 @@ export function addExplain(program: Command): void {
     .argument('<bucket>')
     .argument('<key>')
     .option('--context <token>', 'return a state at least as new as this context', parseHeaderText);
+  addAtomicOption(get);
   addQuorumOptions(get);
   get.action(async (bucket: string, key: string) => {
     process.exitCode = await run(bucket, key, undefined, get.optsWithGlobals<Options>());
@@ -54,6 +56,7 @@ export function addExplain(program: Command): void {
       'replace the values that this context covers (from an earlier get)',
       parseHeaderText,
     );
+  addAtomicOption(put);
   addQuorumOptions(put);
   put.action(async (bucket: string, key: string, value: string) => {
     process.exitCode = await run(bucket, key, Buffer.from(value), put.optsWithGlobals<Options>());
@@ -70,7 +73,7 @@ async function run(
   const client = clientFrom(options);
   const explained = await explaining(
     `${value === undefined ? 'read' : 'write'} ${name}`,
-    explainRequest(client, bucket, key, value, options.context),
+    explainRequest(client, bucket, key, value, options.context, options.atomic),
   );
   if (options.o === 'json') await writeJson({ bucket, key, ...explained });
   else await writeData(formatExplanation(explained.explanation));

@@ -43,7 +43,8 @@ test('export fetches and writes the siblings that did not fit in the page', asyn
   expect((await run('--file', file)).code).toBe(0);
   const { siblings } = JSON.parse(readFileSync(file, 'utf8')) as { siblings: { value: string }[] };
   expect(siblings.map(({ value }) => values.indexOf(value)).toSorted((a, b) => a - b)).toEqual([0, 1, 2]);
-  expect(proxy.seen.map(({ query }) => query.get('r'))).toEqual(['quorum', 'quorum']);
+  const ordinary = proxy.seen.filter(({ path }) => !path.startsWith('/v1/atomic/'));
+  expect(ordinary.map(({ query }) => query.get('r'))).toEqual(['quorum', 'quorum']);
 });
 
 test('a key with more values than any response holds is marked, and export and get say so', async () => {

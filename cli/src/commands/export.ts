@@ -1,11 +1,12 @@
 import type { KeyPage, RawClient } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
-import { exportLine } from '../output/export-format.ts';
-import { explaining } from '../output/failure.ts';
-import { plural, printableJson } from '../output/human.ts';
+import { atomicExportLine, exportLine } from '../output/export-format.ts';
+import { explaining, Failure } from '../output/failure.ts';
+import { formatCount, plural, printableJson } from '../output/human.ts';
 import { type Display, showProgress } from '../import/report/display.ts';
 import { openOutputFile } from '../output/output-file.ts';
+import { lacksAtomicRoutes, mayHaveAtomicKeys } from '../support/atomic-option.ts';
 import { clientFrom } from '../support/settings.ts';
 import {
   say,
@@ -31,10 +32,13 @@ export function addExport(program: Command): void {
     .summary('write a bucket to a file')
     .description(
       'Write all keys of a bucket as NDJSON, to stdout or a file: one line for each key, with its value, content type, ' +
-        'metadata, remaining TTL and siblings. "circlet import BUCKET FILE" stores exactly that again.',
+        'metadata, remaining TTL and siblings. "circlet import BUCKET FILE" stores exactly that again. ' +
+        'The atomic keys follow the ordinary ones; an import gives them new revisions.',
     )
     .argument('<bucket>')
-    .option('--file <file>', 'write to a file instead of stdout; it appears only if the export is complete');
+    .option('--file <file>', 'write to a file instead of stdout; it appears only if the export is complete')
+    .option('--atomic', 'export only the atomic keys')
+    .option('--no-atomic', 'export only the ordinary keys');
   addPagesOptions(command, 'quorum');
   command.action(async (bucket: string) => {
     process.exitCode = await exportAll(checkedBucket(bucket), command.optsWithGlobals<Options>());
@@ -45,27 +49,43 @@ async function exportAll(bucket: string, options: Options): Promise<ExitCode> {
   const client = clientFrom({ ...options, r: options.r ?? 'quorum' });
   await using out = options.file === undefined ? undefined : await openOutputFile(options.file);
   let settled = 0;
+  let atomicKeys = 0;
   let position = 0;
   let concurrent = 0;
   let partial = 0;
   // An export to stdout needs no progress line: the data itself shows progress.
   const display: Display | undefined =
     out && showProgress(() => ({ settled, failed: 0, position, totalBytes: undefined, trouble: undefined }));
-  const missing = await eachPage(client, bucket, options, true, async (page) => {
+  const write = async (lines: readonly string[]): Promise<void> => {
+    const text = lines.join('');
+    await (out === undefined ? writeData(stdoutIsTerminal() ? printableJson(text) : text) : out.write(text));
+    settled += lines.length;
+    position += Buffer.byteLength(text);
+  };
+  const writeOrdinary = async (page: KeyPage): Promise<void> => {
     const read = await Promise.all(
       page.objects.map((object) => withAllSiblings(client, bucket, object, options)),
     );
     // A key may have been deleted between its page and its get.
     const objects = read.filter(({ siblings }) => siblings.length > 0);
-    const lines = objects.map((object) => exportLine(object.key, object)).join('');
-    await (out === undefined
-      ? writeData(stdoutIsTerminal() ? printableJson(lines) : lines)
-      : out.write(lines));
-    settled += objects.length;
-    position += Buffer.byteLength(lines);
+    await write(objects.map((object) => exportLine(object.key, object)));
     concurrent += objects.filter(({ siblings }) => siblings.length > 1).length;
     partial += objects.filter(({ omitted }) => omitted > 0).length;
-  })
+  };
+  const writeAtomic = async ({ objects }: KeyPage): Promise<void> => {
+    const lines = objects.flatMap(({ key, siblings, revision }) =>
+      siblings.map((only) => atomicExportLine(key, only, revision)),
+    );
+    await write(lines);
+    atomicKeys += lines.length;
+  };
+  const writeAll = async (): Promise<readonly [ordinary: number, atomic: number]> => [
+    options.atomic === true ? 0 : await eachPage(client, bucket, options, true, writeOrdinary),
+    options.atomic === false || stdoutIsClosed()
+      ? 0
+      : await eachAtomicPage(client, bucket, options, writeAtomic),
+  ];
+  const [missingOrdinary, missingAtomic] = await writeAll()
     .catch(async (error: unknown) => {
       // A reader of redirected output never sees the exit code, so end with a truncated line, which `import`
       // rejects.
@@ -74,7 +94,10 @@ async function exportAll(bucket: string, options: Options): Promise<ExitCode> {
     })
     .finally(() => display?.stop());
 
+  const missing = Math.max(missingOrdinary, missingAtomic);
   const code = missing === 0 && partial > 0 ? EXIT.failure : exitFor(missing);
+  if (missingAtomic > missingOrdinary && options.atomic === undefined)
+    say(`Atomic keys need a majority of their owners. ${WITHOUT_ATOMIC}`);
   if (partial > 0) {
     sayError(
       `the export is incomplete: ${plural(partial, 'key')} had more concurrent values than one response holds, and "siblingsOmitted" counts the rest. ` +
@@ -88,10 +111,35 @@ async function exportAll(bucket: string, options: Options): Promise<ExitCode> {
     return code;
   }
   await out?.commit();
-  if (out !== undefined && !stdoutIsClosed()) say(`exported ${plural(settled, 'key')}`);
+  if (out !== undefined && !stdoutIsClosed())
+    say(`exported ${plural(settled, 'key')}${atomicKeys > 0 ? ` (${formatCount(atomicKeys)} atomic)` : ''}`);
   if (concurrent > 0)
     sayWarning(`${plural(concurrent, 'key')} had several concurrent values: they are under "siblings"`);
   return code;
+}
+
+const WITHOUT_ATOMIC = 'To export only the ordinary keys, give --no-atomic.';
+
+/** Like `eachPage`. Unless the user asked for atomic keys, a server without them causes only a warning. */
+async function eachAtomicPage(
+  client: RawClient,
+  bucket: string,
+  options: Options,
+  onPage: (page: KeyPage) => Promise<void>,
+): Promise<number> {
+  if (!mayHaveAtomicKeys(bucket)) return 0;
+  let hasRoutes = false;
+  try {
+    return await eachPage(client, bucket, { ...options, atomic: true }, true, async (page) => {
+      hasRoutes = true;
+      await onPage(page);
+    });
+  } catch (error) {
+    if (options.atomic === true || hasRoutes || !(error instanceof Failure)) throw error;
+    if (!lacksAtomicRoutes(error.cause)) throw new Failure(`${error.message} ${WITHOUT_ATOMIC}`, error.exit);
+    sayWarning('the server has no /v1/atomic, so the export holds only ordinary keys.');
+    return 0;
+  }
 }
 
 /** Reads the key again if some of its siblings did not fit in the page. */

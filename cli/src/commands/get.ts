@@ -1,5 +1,6 @@
 import type { ReadResult } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
+import { type AtomicOption, addAtomicOption } from '../support/atomic-option.ts';
 import { bufferOf, onlyValue } from '../support/client-results.ts';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { explaining } from '../output/failure.ts';
@@ -20,7 +21,7 @@ import { checkedName } from '../support/name-checks.ts';
 import { withRetry } from '../support/with-retry.ts';
 import { siblingTable } from '../output/sibling-table.ts';
 
-interface Options extends GlobalOptions, QuorumOptions {
+interface Options extends GlobalOptions, QuorumOptions, AtomicOption {
   readonly output?: string;
   readonly context?: string;
   readonly retryFor: number;
@@ -38,6 +39,7 @@ export function addGet(program: Command): void {
     .argument('<key>')
     .option('--output <file>', 'write the value to a file instead of stdout')
     .option('--context <token>', 'return a state at least as new as this context', parseHeaderText);
+  addAtomicOption(command);
   addQuorumOptions(command);
   addRetryOption(command, '0s');
   command.action(async (bucket: string, key: string) => {
@@ -51,7 +53,7 @@ async function get(bucket: string, key: string, options: Options): Promise<ExitC
   const name = checkedName(bucket, key);
   const client = clientFrom(options);
   const attempt = async (): Promise<ReadResult> =>
-    await client.get(bucket, key, { context: options.context });
+    await client.get(bucket, key, { context: options.context, atomic: options.atomic });
   const result = await explaining(`read ${name}`, withRetry(attempt, options.retryFor));
   const only = onlyValue(result);
   if (options.output !== undefined && only !== undefined) await writeOutputFile(options.output, only.value);
@@ -104,6 +106,7 @@ function documentOf(bucket: string, key: string, result: ReadResult): unknown {
     key,
     status: siblings.length === 0 ? 'missing' : onlyValue(result) === undefined ? 'siblings' : 'value',
     context: result.context ?? null,
+    revision: result.revision?.toString(),
     siblingsOmitted: omitted > 0 ? omitted : undefined,
     siblings: siblings.map((sibling) => ({
       etag: sibling.etag ?? null,

@@ -5,6 +5,7 @@ import { type Command, Option } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { Failure, explain, usageFailure } from '../output/failure.ts';
 import { plural } from '../output/human.ts';
+import { AtomicSender, EXISTS } from '../import/atomic-sender.ts';
 import { BATCH_OPERATIONS_MAX } from '../import/batches.ts';
 import { showProgress } from '../import/report/display.ts';
 import { ErrorsFile, errorEntry } from '../import/report/errors-file.ts';
@@ -60,7 +61,7 @@ export function addImport(program: Command): void {
       'Store the records of a JSON or CSV file (- for stdin), each under the key that --key names. Without --key, ' +
         'the file is one that "circlet export" wrote, and its keys are stored as they were. Run it again after an ' +
         'interruption or a failure: no record is stored twice. A key that has another value gets a sibling, unless ' +
-        '--replace is given.',
+        '--replace is given. An exported atomic key that has another value fails instead.',
     )
     .argument('<bucket>')
     .argument('<file>');
@@ -153,7 +154,17 @@ function importerFor(bucket: string, options: Options, errorsFile: ErrorsFile | 
   const mode = options.replace === true ? 'replace' : options.ifAbsent === true ? 'ifAbsent' : 'add';
   const isBatched = options.batch !== undefined;
   const isValueAlone = /^\/?key$/.test(options.key ?? '') && /^\/?value$/.test(options.value ?? '');
-  const warnings = new Warnings({ client, bucket, target, tally, isAdding: mode === 'add', isValueAlone });
+  const atomic = new AtomicSender(client, { bucket, mode });
+  const sender = new Sender(client, { bucket, mode, isBatched, quorum: callOptionsFrom(options), target });
+  const warnings = new Warnings({
+    client,
+    bucket,
+    target,
+    tally,
+    atomic,
+    isAdding: mode === 'add',
+    isValueAlone,
+  });
   const importer = new Importer({
     bucket,
     skip: options.skip,
@@ -162,7 +173,7 @@ function importerFor(bucket: string, options: Options, errorsFile: ErrorsFile | 
     inOrder: mode === 'replace',
     retryForMs: options.retryFor,
     clock: systemClock,
-    send: new Sender(client, { bucket, mode, isBatched, quorum: callOptionsFrom(options), target }).send,
+    send: atomic.beside(sender.send),
     tally,
     stop: stop.signal,
     onStored: (record) => warnings.onStored(record),
@@ -256,7 +267,13 @@ function conclude(
         `${plural(superseded, 'record')} of ${path} ${superseded === 1 ? 'was' : 'were'} not stored again: deleted, overwritten or expired since an earlier import. Run it with --replace to restore ${superseded === 1 ? 'it' : 'them'}.`,
       );
     }
-    const failed = tally.failed - superseded;
+    const existing = tally.failures.get(EXISTS) ?? 0;
+    if (existing > 0) {
+      sayError(
+        `${plural(existing, 'atomic key')} already had another value. Run it with --replace to overwrite such values, or with --if-absent to keep them.`,
+      );
+    }
+    const failed = tally.failed - superseded - existing;
     if (failed === 0) return EXIT.failure;
     const malformed = tally.failures.get('malformed') ?? 0;
     const advice =

@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { explaining } from '../output/failure.ts';
 import { printable } from '../output/human.ts';
+import { type AtomicOption, addAtomicOption } from '../support/atomic-option.ts';
 import { type GlobalOptions, clientFrom } from '../support/settings.ts';
 import { type Column, formatTable } from '../output/table.ts';
 import { paint, sayWarning, writeData, writeJson } from '../output/terminal.ts';
@@ -18,15 +19,16 @@ export function addLocate(program: Command): void {
     )
     .argument('<bucket>')
     .argument('<key>');
+  addAtomicOption(command);
   command.action(async (bucket: string, key: string) => {
-    process.exitCode = await locate(bucket, key, command.optsWithGlobals<GlobalOptions>());
+    process.exitCode = await locate(bucket, key, command.optsWithGlobals<GlobalOptions & AtomicOption>());
   });
 }
 
-async function locate(bucket: string, key: string, options: GlobalOptions): Promise<ExitCode> {
+async function locate(bucket: string, key: string, options: GlobalOptions & AtomicOption): Promise<ExitCode> {
   const name = checkedName(bucket, key);
   const client = clientFrom(options);
-  const located = await explaining(`locate ${name}`, client.locate(bucket, key));
+  const located = await explaining(`locate ${name}`, client.locate(bucket, key, { atomic: options.atomic }));
   const outage = busOutageOf(await explaining(`locate ${name}`, client.cluster()));
   const location = outage === undefined ? located : withUnknownStatus(located);
   if (options.o === 'json') await writeJson({ bucket, key, ...location });

@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { Failure, usageFailure } from '../output/failure.ts';
 import { plural, printable } from '../output/human.ts';
+import { addAtomicOption } from '../support/atomic-option.ts';
 import { clientFrom } from '../support/settings.ts';
 import { sayError, stdoutIsTerminal, writeData, writeJson } from '../output/terminal.ts';
 import { checkedBucket } from '../support/name-checks.ts';
@@ -21,6 +22,7 @@ export function addLs(program: Command): void {
     )
     .argument('<bucket>')
     .option('-0, --null', 'end each key with a NUL instead of a line break, for xargs -0');
+  addAtomicOption(command, 'list the atomic keys instead of the ordinary ones');
   addPagesOptions(command);
   command.action(async (bucket: string) => {
     const options = command.optsWithGlobals<Options>();

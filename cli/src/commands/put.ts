@@ -1,9 +1,10 @@
-import { CircletError, type RawClient, type WriteResult } from '@circlet/client/index.ts';
+import type { RawClient, WriteResult } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
-import { Failure, explain, explaining, usageFailure } from '../output/failure.ts';
+import { Failure, explaining, usageFailure } from '../output/failure.ts';
 import { plural } from '../output/human.ts';
-import { readValue } from '../support/input.ts';
+import { type AtomicOption, addAtomicOption } from '../support/atomic-option.ts';
+import { argumentOrFile } from '../support/input.ts';
 import {
   type GlobalOptions,
   type QuorumOptions,
@@ -15,8 +16,7 @@ import {
   parseMeta,
   parseTtl,
 } from '../support/settings.ts';
-import { warnOnSignal } from '../support/signals.ts';
-import { sayError } from '../output/terminal.ts';
+import { sendWrite } from '../support/send-write.ts';
 import { checkedName } from '../support/name-checks.ts';
 import { withRetry } from '../support/with-retry.ts';
 import {
@@ -28,7 +28,7 @@ import {
 } from '../support/idempotency-options.ts';
 import { printWriteResult } from '../output/write-result.ts';
 
-interface Options extends GlobalOptions, QuorumOptions, IdempotencyOptions {
+interface Options extends GlobalOptions, QuorumOptions, IdempotencyOptions, AtomicOption {
   readonly file?: string;
   readonly contentType?: string;
   readonly meta?: Readonly<Record<string, string>>;
@@ -46,7 +46,8 @@ export function addPut(program: Command): void {
     .summary('write a value')
     .description(
       'Write a value: the VALUE argument (after -- when it begins with a dash), --file, or - for stdin. ' +
-        'Without --replace or --context, the value becomes a sibling of any existing value.',
+        'Without --replace or --context, the value becomes a sibling of any existing value. ' +
+        'With --atomic it replaces the value, and the conditions are compare-and-set.',
     )
     .argument('<bucket>')
     .argument('<key>')
@@ -69,8 +70,13 @@ export function addPut(program: Command): void {
       'replace the values that this context covers (from get or put with -o json)',
       parseHeaderText,
     )
-    .option('--if-absent', 'only if a read finds no live value (a check, not a lock)')
-    .option('--if-match <etag>', 'only if a read finds this ETag (a check, not a lock)', parseEtag);
+    .option('--if-absent', 'only if a read finds no live value (without --atomic a check, not a lock)')
+    .option(
+      '--if-match <etag>',
+      'only if a read finds this ETag (without --atomic a check, not a lock)',
+      parseEtag,
+    );
+  addAtomicOption(command);
   addIdempotencyOptions(command);
   addQuorumOptions(command);
   addRetryOption(command, '0s');
@@ -95,9 +101,13 @@ async function put(
 ): Promise<ExitCode> {
   checkedName(bucket, key);
   checkOptions(options);
-  const value = await valueOf(argument, options.file);
+  const value = await argumentOrFile('value', argument, options.file);
   const client = clientFrom(options);
-  const written = await (options.replace === true ? replace : write)(client, { bucket, key, value }, options);
+  const written = await (options.replace === true && options.atomic !== true ? replace : write)(
+    client,
+    { bucket, key, value },
+    options,
+  );
   if (options.o === 'json') await printWriteResult(bucket, key, written, written.idempotencyKey);
   return EXIT.ok;
 }
@@ -109,7 +119,12 @@ function checkOptions(options: Options): void {
     throw usageFailure('--if-absent and --if-match exclude each other. Give one.');
   }
   const { idempotencyKey } = idempotencyOf(options);
-  if (options.ifMatch?.trim() === '*' && options.context === undefined && idempotencyKey !== undefined) {
+  if (
+    options.ifMatch?.trim() === '*' &&
+    options.atomic !== true &&
+    options.context === undefined &&
+    idempotencyKey !== undefined
+  ) {
     throw usageFailure(
       "--if-match '*' needs --context: a write that may be repeated has to name what it replaces. Read the key first.",
     );
@@ -165,37 +180,18 @@ async function write(client: RawClient, { bucket, key, value }: Put, options: Op
   const repeatHint =
     options.replace === true
       ? 'Running it again replaces whatever the key holds at that time.'
-      : repeatHintOf(idempotency, 'write');
-  warnOnSignal(() => sayError(`interrupted. The write may have happened, or appear later. ${repeatHint}`));
-  const { contentType, meta, context, ifAbsent, ifMatch, ttl } = options;
-  const putOptions = { contentType, meta, context, ifAbsent, ifMatch, ttlSeconds: ttl, ...idempotency };
-  let unknownOutcome: CircletError | undefined;
-  const attempt = async (): Promise<WriteResult> => {
-    try {
-      return await client.put(bucket, key, value, putOptions);
-    } catch (error) {
-      if (!(error instanceof CircletError)) throw error;
-      // An earlier attempt of this write may itself have broken the condition, so the outcome is still
-      // unknown.
-      if (error.code === 'precondition_failed' && unknownOutcome !== undefined) {
-        throw explain(action, unknownOutcome, 'Read the key to find out.');
-      }
-      // Without an idempotency key, another attempt could be a second write.
-      if (error.outcome === 'unknown' && idempotencyKey === undefined)
-        throw explain(action, error, repeatHint);
-      if (error.outcome === 'unknown') unknownOutcome = error;
-      throw error;
-    }
+      : repeatHintOf(idempotency, 'write', options.atomic);
+  const { atomic, contentType, meta, context, ifAbsent, ifMatch, ttl, retryFor } = options;
+  const putOptions = {
+    atomic,
+    contentType,
+    meta,
+    context,
+    ifAbsent,
+    ifMatch,
+    ttlSeconds: ttl,
+    ...idempotency,
   };
-  return { ...(await explaining(action, withRetry(attempt, options.retryFor), repeatHint)), idempotencyKey };
-}
-
-async function valueOf(argument: string | undefined, file: string | undefined): Promise<Buffer> {
-  if (argument !== undefined && file !== undefined)
-    throw usageFailure('VALUE and --file exclude each other. Give one.');
-  if (file !== undefined) return await readValue(file);
-  if (argument === '-') return await readValue('-');
-  if (argument === undefined)
-    throw usageFailure('no value. Give VALUE, --file FILE, or - to read standard input.');
-  return Buffer.from(argument);
+  const send = async (): Promise<WriteResult> => await client.put(bucket, key, value, putOptions);
+  return { ...(await sendWrite(send, { action, idempotencyKey, repeatHint, retryFor })), idempotencyKey };
 }

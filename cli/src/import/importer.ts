@@ -142,9 +142,11 @@ export class Importer {
 
   #withIdempotencyKeys(record: ImportRecord): Item {
     const { bucket } = this.#options;
-    if (this.#sameKeys.count(keyDigest(record.key)) > 0) this.#options.tally.repeatedKeys++;
+    // No key contains a NUL, so an atomic key never counts as a repeat of the ordinary one.
+    const key = record.atomic === undefined ? record.key : `\0${record.key}`;
+    if (this.#sameKeys.count(keyDigest(key)) > 0) this.#options.tally.repeatedKeys++;
     const idempotencyKeys = putsOf(record).map((put) => {
-      const identity = identityOf({ bucket, key: record.key, ...put });
+      const identity = identityOf({ bucket, key, ...put });
       return idempotencyKey(identity, this.#sameRecords.count(identity));
     });
     return { record, idempotencyKeys };

@@ -25,6 +25,6 @@ Exit codes:
   4    get: several concurrent values (siblings)
   5    no response, no quorum or overloaded; a write's outcome may be unknown (the message says)
   6    status: writes fail, or a node is down, not ready or has a full disk
-  7    put: --if-absent or --if-match did not hold; nothing was written
+  7    --if-absent, --if-match or the bound of an increment did not hold; nothing was written
   130  interrupted (SIGINT)
   143  terminated (SIGTERM)`;

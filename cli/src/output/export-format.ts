@@ -23,6 +23,12 @@ export function exportLine(
   return `${head},"siblings":[${sorted.map(({ ttl, content }) => `{${ttl}${content}}`).join(',')}]}\n`;
 }
 
+/** The line has no field `key`, so no importer of an earlier release can store it as an ordinary key. */
+export function atomicExportLine(key: string, value: Sibling, revision: bigint | undefined): string {
+  const revisionField = revision === undefined ? '' : `"revision":"${revision}",`;
+  return `{"atomicKey":${JSON.stringify(key)},${revisionField}${ttlField(value)}${contentFields(value)}}\n`;
+}
+
 /** Whether `value` is the stored JSON itself. For any other type it is a string that holds the text. */
 export function isJsonType(contentType: string): boolean {
   return /[/+]json\b/.test(contentType);

@@ -8,8 +8,8 @@ export class Failure extends Error {
   override name = 'Failure';
   readonly exit: ExitCode;
 
-  constructor(message: string, exit: ExitCode) {
-    super(message);
+  constructor(message: string, exit: ExitCode, options?: ErrorOptions) {
+    super(message, options);
     this.exit = exit;
   }
 }
@@ -38,7 +38,7 @@ export function explain(action: string, error: CircletError, repeatHint = ''): F
     adviceOf(error),
     traceOf(error),
   ];
-  return new Failure(parts.filter((part) => part !== '').join(' '), exitOf(error));
+  return new Failure(parts.filter((part) => part !== '').join(' '), exitOf(error), { cause: error });
 }
 
 export function traceOf({ traceId }: CircletError): string {
@@ -70,7 +70,7 @@ function quorumText({ need, got, from }: Problem): string {
 function outcomeOf(error: CircletError, repeatHint: string): string {
   if (error.outcome === 'unknown')
     return `The write may have happened, or appear later.${repeatHint && ` ${repeatHint}`}`;
-  const isInDetail = /nothing was (sent|written)/i.test(error.problem?.detail ?? '');
+  const isInDetail = /nothing was (sent|written|changed)/i.test(error.problem?.detail ?? '');
   return error.outcome === 'none' && !isInDetail ? 'Nothing was written.' : '';
 }
 
@@ -96,7 +96,8 @@ const ADVICE: Readonly<Record<string, string>> = {
 
 function adviceOf(error: CircletError): string {
   const { detail, reason } = error.problem ?? {};
-  if (reason === 'no_route') return 'Check that the URL has no /v1 at its end, and names the right listener.';
+  if (reason === 'no_route')
+    return 'Check that the URL has no /v1 at its end, and names the right listener. An earlier release may lack the route.';
   // The detail names the cause, and neither a list of nodes nor a longer timeout helps with it.
   if (reason !== undefined && /^(?:bus_|too_few_members|no_topology|disk_full)/.test(reason)) return '';
   return OPTION_ADVICE[codeOf(error)] ?? (detail === undefined ? ADVICE[error.code] : '') ?? '';
@@ -109,7 +110,7 @@ export function exitOf(error: CircletError): ExitCode {
   if (error.code === 'unreachable' || error.code === 'no_response') return EXIT.unavailable;
   if (error.problem === undefined) return EXIT.failure;
   if (UNAVAILABLE_STATUS.has(error.status ?? 0)) return EXIT.unavailable;
-  if (error.status === 412) return EXIT.precondition;
+  if (error.status === 412 || error.code === 'out_of_range') return EXIT.precondition;
   return error.status === 400 ? EXIT.usage : EXIT.failure;
 }
 

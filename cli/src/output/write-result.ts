@@ -1,12 +1,12 @@
-import type { WriteResult } from '@circlet/client/index.ts';
+import type { PatchResult, WriteResult } from '@circlet/client/index.ts';
 import { Failure } from './failure.ts';
-import { writeJson } from './terminal.ts';
+import { writeData, writeJson } from './terminal.ts';
 
-/** Prints the result of `put` or `delete` for `-o json`. */
+/** Prints the result of a write for `-o json`. A revision is a string, because it can exceed 2^53. */
 export async function printWriteResult(
   bucket: string,
   key: string,
-  { context, etag }: WriteResult,
+  { context, etag, revision, counter }: WriteResult & Partial<PatchResult>,
   idempotencyKey: string | undefined,
 ): Promise<void> {
   await writeJson({
@@ -15,9 +15,17 @@ export async function printWriteResult(
     context: context ?? null,
     etag: etag ?? null,
     idempotencyKey: idempotencyKey ?? null,
-  }).catch((error: unknown) => {
-    throw error instanceof Failure
-      ? new Failure(`${error.message} The cluster has made the change.`, error.exit)
-      : error;
-  });
+    revision: revision?.toString(),
+    counter,
+  }).catch(rethrowAfterWrite);
+}
+
+export async function printCounter(counter: number): Promise<void> {
+  await writeData(`${counter}\n`).catch(rethrowAfterWrite);
+}
+
+function rethrowAfterWrite(error: unknown): never {
+  throw error instanceof Failure
+    ? new Failure(`${error.message} The cluster has made the change.`, error.exit)
+    : error;
 }

@@ -62,6 +62,47 @@ export async function deleteKeys(
   return errors;
 }
 
+/** Atomic keys have no batch route. */
+const ATOMIC_REQUESTS_MAX = 32;
+
+/**
+ * The same for atomic keys. Each delete names the ETag that the listing saw. A 412 is no error: that value is
+ * gone, and a newer one survives.
+ */
+export async function deleteAtomicKeys(
+  client: RawClient,
+  bucket: string,
+  keys: KeyPage['objects'],
+  retryOptions: RetryOptions,
+): Promise<Map<string, CircletError>> {
+  const errors = new Map<string, CircletError>();
+  const pending = keys.values();
+  /** The remaining keys fail with it, rather than each use up the time for retries. */
+  let outage: CircletError | undefined;
+  const deleteOne = async (key: string, ifMatch: string): Promise<CircletError | undefined> => {
+    let last: CircletError | undefined;
+    try {
+      const attempt = () => client.delete(bucket, key, { atomic: true, ifMatch });
+      await retry(attempt, { ...retryOptions, onRetry: (error) => (last = error) });
+      return undefined;
+    } catch (thrown) {
+      const error = thrown instanceof Interrupted ? last : thrown;
+      if (!(error instanceof CircletError)) throw thrown;
+      if (error.retryable) outage = error;
+      return error.code === 'precondition_failed' ? undefined : error;
+    }
+  };
+  const work = async (): Promise<void> => {
+    for (const { key, etag } of pending) {
+      const error = outage ?? (etag === undefined ? NO_ETAG : await deleteOne(key, etag));
+      if (error !== undefined) errors.set(key, error);
+    }
+  };
+  await Promise.all(Array.from({ length: ATOMIC_REQUESTS_MAX }, work));
+  return errors;
+}
+
+const NO_ETAG = new CircletError('it was read without an ETag', { code: 'unexpected_response' });
 const NO_CONTEXT = new CircletError('it was read without a context', { code: 'unexpected_response' });
 const SIBLINGS_REMAIN = new CircletError(`it still has concurrent values after ${ROUNDS_MAX} deletes`, {
   code: 'incomplete_siblings',

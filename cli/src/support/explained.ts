@@ -50,8 +50,9 @@ export async function explainRequest(
   key: string,
   value: Uint8Array | string | undefined,
   context: string | undefined,
+  atomic?: boolean,
 ): Promise<Explained> {
-  const options = { context, explain: true };
+  const options = { context, atomic, explain: true };
   try {
     if (value !== undefined)
       return explained(204, undefined, await raw.put(bucket, key, value, options), 'unknown');

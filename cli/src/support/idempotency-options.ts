@@ -4,7 +4,7 @@ import { usageFailure } from '../output/failure.ts';
 import { addIdempotencyOption } from './settings.ts';
 import { shellWord } from '../output/shell.ts';
 
-/** The options of `put` and `delete` that make a write idempotent. */
+/** The options that make a write idempotent. */
 export interface IdempotencyOptions {
   /** False with `--no-idempotency-key`. */
   readonly idempotencyKey?: string | false;
@@ -42,13 +42,14 @@ export function idempotencyOf({ idempotencyKey, sequence }: IdempotencyOptions):
 export function repeatHintOf(
   { idempotencyKey, sequence }: Idempotency,
   operation: 'write' | 'delete',
+  isAtomic = false,
 ): string {
   if (idempotencyKey === undefined)
     return `Read the key to find out: without an idempotency key, running it again is a second ${operation}.`;
   const numbered = sequence === undefined ? '' : ` --sequence ${sequence}`;
   // As a word of its own, a key that begins with a dash could be read as an option.
   const separator = idempotencyKey.startsWith('-') ? '=' : ' ';
-  return `Run it again with --idempotency-key${separator}${shellWord(idempotencyKey)}${numbered}: all repeats count as one ${operation}.`;
+  return `Run it again${isAtomic ? ' within ten minutes' : ''} with --idempotency-key${separator}${shellWord(idempotencyKey)}${numbered}: all repeats count as one ${operation}.`;
 }
 
 function parseSequence(text: string): number {

@@ -8,8 +8,24 @@ import { sayRaw } from '../output/terminal.ts';
 /** Larger than any cluster's value limit. It keeps an endless pipe from filling memory. */
 const VALUE_BYTES_MAX = 64 * 1024 * 1024;
 
+/** Returns the content that a command takes as an argument, from `--file`, or from stdin for `-`. */
+export async function argumentOrFile(
+  name: string,
+  argument: string | undefined,
+  file: string | undefined,
+): Promise<Buffer> {
+  const placeholder = name.toUpperCase();
+  if (argument !== undefined && file !== undefined)
+    throw usageFailure(`${placeholder} and --file exclude each other. Give one.`);
+  if (file !== undefined) return await readValue(file);
+  if (argument === '-') return await readValue('-');
+  if (argument === undefined)
+    throw usageFailure(`no ${name}. Give ${placeholder}, --file FILE, or - to read standard input.`);
+  return Buffer.from(argument);
+}
+
 /** Reads a value from a file, or from stdin for `-`. */
-export async function readValue(source: string): Promise<Buffer> {
+async function readValue(source: string): Promise<Buffer> {
   const action = source === '-' ? 'read standard input' : `read ${source}`;
   const chunks: Buffer[] = [];
   let bytes = 0;

@@ -3,12 +3,13 @@ import { type Command, Option } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { explaining } from '../output/failure.ts';
 import { plural } from '../output/human.ts';
+import type { AtomicOption } from './atomic-option.ts';
 import { addRetryOption, type GlobalOptions, type QuorumOptions } from './settings.ts';
 import { sayWarning, stdoutIsClosed } from '../output/terminal.ts';
 import { withRetry } from './with-retry.ts';
 
 /** The options of `ls` and `export`, which both page through a bucket. */
-export interface PagesOptions extends GlobalOptions, Pick<QuorumOptions, 'r'> {
+export interface PagesOptions extends GlobalOptions, Pick<QuorumOptions, 'r'>, AtomicOption {
   readonly prefix?: string;
   readonly retryFor: number;
 }
@@ -29,15 +30,18 @@ export function addPagesOptions(command: Command, rDefault: 'one' | 'quorum' = '
 export async function eachPage(
   client: RawClient,
   bucket: string,
-  { prefix, retryFor }: PagesOptions,
+  { prefix, retryFor, atomic }: PagesOptions,
   values: boolean,
   onPage: (page: KeyPage) => Promise<void>,
 ): Promise<number> {
   let cursor: string | undefined;
   const missing = new Set<number>();
   do {
-    const attempt = async () => await client.keyPage(bucket, { prefix, cursor, values });
-    const page = await explaining(`list the keys of ${bucket}`, withRetry(attempt, retryFor));
+    const attempt = async () => await client.keyPage(bucket, { prefix, cursor, values, atomic });
+    const page = await explaining(
+      `list the ${atomic === true ? 'atomic ' : ''}keys of ${bucket}`,
+      withRetry(attempt, retryFor),
+    );
     for (const vnode of page.missing) missing.add(vnode);
     await onPage(page);
     ({ cursor } = page);

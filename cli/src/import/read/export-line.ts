@@ -13,10 +13,11 @@ export const EXPORT_LINE_BYTES_MAX = 64 * 1024 * 1024;
 export const NOT_AN_EXPORT = 'not a line that "circlet export" wrote; for other records, give --key';
 
 type Fields = Readonly<Record<string, unknown>>;
-type ParsedLine = Pick<ImportRecord, 'key' | 'value' | 'contentType' | 'exported'>;
+type ParsedLine = Pick<ImportRecord, 'key' | 'value' | 'contentType' | 'exported' | 'atomic'>;
 
 const VALUE_FIELDS = ['contentType', 'meta', 'ttlSeconds', 'value', 'valueText', 'valueBase64'];
 const SINGLE_FIELDS = ['key', ...VALUE_FIELDS];
+const ATOMIC_FIELDS = ['atomicKey', 'revision', ...VALUE_FIELDS];
 const SIBLINGS_FIELDS = ['key', 'siblings'];
 
 class Malformed extends Error {}
@@ -29,11 +30,12 @@ export function readExportLine(bytes: Buffer): ParsedLine | string {
     const line = parsed(text);
     if (line === undefined) {
       throw new Malformed(
-        text.startsWith('{"key":')
+        /^\{"(key|atomicKey)":/.test(text)
           ? 'not valid JSON: the line is truncated or corrupt, so the export is incomplete'
           : 'not valid JSON',
       );
     }
+    if (isAtomicLine(line)) return keyFault(line.atomicKey) ?? atomicRecordOf(line, text);
     if (!isExportLine(line)) return NOT_AN_EXPORT;
     return keyFault(line.key) ?? recordOf(line, text);
   } catch (error) {
@@ -47,6 +49,7 @@ export function readExportLine(bytes: Buffer): ParsedLine | string {
  */
 export function lostWithValueAlone(bytes: Buffer): string[] {
   const line = parsed(bytes.toString());
+  if (isAtomicLine(line)) return ['atomic keys'];
   if (!isExportLine(line)) return [];
   const { value, contentType, meta, ttlSeconds, valueText, valueBase64, siblings } = line;
   if (siblings !== undefined) return ['siblings'];
@@ -64,6 +67,26 @@ export function lostWithValueAlone(bytes: Buffer): string[] {
 function isExportLine(line: unknown): line is Fields & { readonly key: string } {
   if (!isObject(line) || typeof line['key'] !== 'string') return false;
   return typeof line['contentType'] === 'string' || Array.isArray(line['siblings']);
+}
+
+function isAtomicLine(line: unknown): line is Fields & { readonly atomicKey: string } {
+  return isObject(line) && typeof line['atomicKey'] === 'string' && typeof line['contentType'] === 'string';
+}
+
+function atomicRecordOf(line: Fields & { readonly atomicKey: string }, text: string): ParsedLine {
+  checkFields(line, ATOMIC_FIELDS);
+  const { atomicKey: key, revision } = line;
+  if (revision !== undefined && !(typeof revision === 'string' && /^\d{1,20}$/.test(revision)))
+    throw new Malformed('"revision" is not a string of digits');
+  const put = putOf(line, text);
+  const atomic = { revision: revision === undefined ? undefined : BigInt(revision) };
+  return {
+    key,
+    value: put.value,
+    contentType: put.contentType,
+    exported: { puts: [put], deletes: 0 },
+    atomic,
+  };
 }
 
 function recordOf(line: Fields & { readonly key: string }, text: string): ParsedLine {

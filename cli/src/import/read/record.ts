@@ -13,6 +13,8 @@ export interface ImportRecord {
   readonly source: Buffer;
   /** For a line of an export, all siblings of the key. `value` and `contentType` are those of the first. */
   readonly exported?: { readonly puts: readonly Put[]; readonly deletes: number };
+  /** Present for an exported atomic key. */
+  readonly atomic?: { readonly revision: bigint | undefined };
 }
 
 /** One value to store. */

@@ -12,6 +12,7 @@ export interface WarningsOptions {
   readonly bucket: string;
   readonly target: TargetBucket;
   readonly tally: Tally;
+  readonly atomic: { readonly loweredRevisions: number };
   /** The import adds its values to those that are there. */
   readonly isAdding: boolean;
   /** `--key key --value value`, which is how earlier releases read an export. */
@@ -30,7 +31,7 @@ export class Warnings {
   }
 
   onStored(record: ImportRecord): void {
-    if (this.#options.isAdding) this.#sample.add(record);
+    if (this.#options.isAdding && record.atomic === undefined) this.#sample.add(record);
     if (hasSiblings(record)) this.#withSiblings++;
     this.#countLost(record);
   }
@@ -47,7 +48,7 @@ export class Warnings {
 
   /** Only an import that has finished spends a request on reading a sample of its keys. */
   async all(isFinished: boolean): Promise<string[]> {
-    const { target, tally, bucket } = this.#options;
+    const { target, tally, bucket, atomic } = this.#options;
     const lost = [...this.#lost].map(([aspect, count]) => `${aspect} (${plural(count, 'record')})`);
     const warnings = [
       isFinished && tally.read === 0 && 'the input holds no records, so nothing was imported.',
@@ -61,6 +62,8 @@ export class Warnings {
       isFinished && (await this.#newSiblings()),
       tally.unchecked > 0 &&
         `${plural(tally.unchecked, 'record')} with a TTL could not be read back, because the token may not read ${bucket}. One that an earlier import stored, and that has expired since, is not stored again.`,
+      atomic.loweredRevisions > 0 &&
+        `${plural(atomic.loweredRevisions, 'atomic key has', 'atomic keys have')} a lower revision than in the export. Reset the fencing tokens that other systems have stored.`,
       target.unreadable !== undefined &&
         `cannot read the properties of ${bucket}, so its TTL and reconcile were not considered: ${reasonOf(target.unreadable)}.`,
     ];
