@@ -2,12 +2,14 @@ import { type Circlet, CircletError } from 'circlet/client';
 import { Hono } from 'hono';
 import { deleteCookie, getCookie, setCookie } from 'hono/cookie';
 import { createMiddleware } from 'hono/factory';
-import { add, type Cart, linesOf, merge, remove } from './cart.ts';
+import { add, type Cart, type Line, linesOf, merge, remove } from './cart.ts';
 
-const PRODUCTS = ['tea', 'cup', 'kettle'];
+const FIRST_STOCK = { tea: 100, cup: 20, kettle: 1 };
+const PRODUCTS = Object.keys(FIRST_STOCK);
 const SESSION_SECONDS = 60 * 60;
 const CART_SECONDS = 30 * 24 * 60 * 60;
-const CUSTOMER = /^[a-z0-9]{1,32}$/;
+const NAME = /^[a-z0-9]{1,32}$/;
+const NAME_RULE = 'A name is 1 to 32 lower-case letters and digits.';
 const SESSION_ID = /^[0-9a-f-]{36}$/;
 
 export async function createShop(circlet: Circlet): Promise<Hono> {
@@ -18,6 +20,21 @@ export async function createShop(circlet: Circlet): Promise<Hono> {
   const carts = circlet.bucket<Cart>('carts', { merge, ttlSeconds: CART_SECONDS });
   // The key of a sale is its cart line, so concurrent values are equal.
   const sales = circlet.bucket<string>('sales', { merge: ([product]) => product });
+  // No merge could repair a name that was given out twice or an item that was sold twice, so these keys are atomic.
+  const userNames = circlet.atomic<string>('user-names');
+  const stock = circlet.atomic<number>('stock');
+  for (const [product, count] of Object.entries(FIRST_STOCK)) await stock.create(product, count);
+
+  /** Takes one item from stock, and returns false if there is none. The line's id makes a repeat take no second one. */
+  async function takeFromStock([id, product]: Line): Promise<boolean> {
+    try {
+      await stock.increment(product, -1, { min: 0, idempotencyKey: id });
+      return true;
+    } catch (error) {
+      if (error instanceof CircletError && error.code === 'out_of_range') return false;
+      throw error;
+    }
+  }
 
   const signedIn = createMiddleware<{ Variables: { sessionId: string; customer: string } }>(
     async (c, next) => {
@@ -35,8 +52,7 @@ export async function createShop(circlet: Circlet): Promise<Hono> {
   // A real shop would check a password here.
   app.post('/login/:customer', async (c) => {
     const customer = c.req.param('customer');
-    if (!CUSTOMER.test(customer))
-      return c.json({ error: 'A name is 1 to 32 lower-case letters and digits.' }, 400);
+    if (!NAME.test(customer)) return c.json({ error: NAME_RULE }, 400);
     const id = crypto.randomUUID();
     await sessions.set(id, { customer });
     setCookie(c, 'session', id, { httpOnly: true, sameSite: 'Lax', maxAge: SESSION_SECONDS });
@@ -47,6 +63,20 @@ export async function createShop(circlet: Circlet): Promise<Hono> {
     await sessions.delete(c.var.sessionId);
     deleteCookie(c, 'session');
     return c.body(null, 204);
+  });
+
+  app.put('/user-names/:name', signedIn, async (c) => {
+    const { customer } = c.var;
+    const name = c.req.param('name');
+    if (!NAME.test(name)) return c.json({ error: NAME_RULE }, 400);
+    const isOwn =
+      (await userNames.create(name, customer)) !== undefined || (await userNames.get(name)) === customer;
+    return isOwn ? c.json({ name }) : c.json({ error: 'That user name is taken.' }, 409);
+  });
+
+  app.get('/stock', async (c) => {
+    const counts = PRODUCTS.map(async (product) => [product, (await stock.get(product)) ?? 0]);
+    return c.json(Object.fromEntries(await Promise.all(counts)));
   });
 
   app.get('/cart', signedIn, async (c) => c.json(productsIn(await carts.get(c.var.customer))));
@@ -63,14 +93,18 @@ export async function createShop(circlet: Circlet): Promise<Hono> {
     return c.json(productsIn(await carts.update(c.var.customer, (cart) => remove(cart, linesIn(cart)))));
   });
 
-  // Circlet has no transactions. Both writes can be repeated safely, so a double click or a retry sells no line twice.
+  // Circlet has no transactions. Every step can be repeated safely, so a double click or a retry sells no line twice.
   app.post('/checkout', signedIn, async (c) => {
     const { customer } = c.var;
-    const cart = await carts.get(customer);
-    const lines = linesOf(cart);
-    await sales.setMany(lines.map(([id, product]) => [`${customer}/${id}`, product]));
-    await carts.update(customer, (current) => remove(current, lines));
-    return c.json(productsIn(cart));
+    const lines = linesOf(await carts.get(customer));
+    const isTaken = await Promise.all(lines.map(takeFromStock));
+    const sold = lines.filter((_, i) => isTaken[i]);
+    await sales.setMany(sold.map(([id, product]) => [`${customer}/${id}`, product]));
+    await carts.update(customer, (current) => remove(current, sold));
+    const [bought, soldOut] = [sold, lines.filter((_, i) => !isTaken[i])].map(productsOf);
+    return sold.length === lines.length
+      ? c.json(bought)
+      : c.json({ error: 'Sold out.', soldOut, bought }, 409);
   });
 
   app.get('/purchases', signedIn, async (c) => {
@@ -91,7 +125,9 @@ export async function createShop(circlet: Circlet): Promise<Hono> {
 }
 
 function productsIn(cart: Cart | undefined): string[] {
-  return linesOf(cart)
-    .map(([, product]) => product)
-    .toSorted();
+  return productsOf(linesOf(cart));
+}
+
+function productsOf(lines: readonly Line[]): string[] {
+  return lines.map(([, product]) => product).toSorted();
 }

@@ -2,7 +2,7 @@ import { connect } from 'circlet/client';
 import { startCluster, type TestCluster } from 'circlet/testing';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { createShop } from './app.ts';
-import { logIn } from './browser.ts';
+import { logIn, statusOf } from './browser.ts';
 import { add, type Cart } from './cart.ts';
 
 let cluster: TestCluster;
@@ -15,6 +15,10 @@ afterAll(() => cluster.stop());
 
 /** Each instance has its own client, so its writes can be concurrent with those of another. */
 const newShop = () => createShop(connect({ url: cluster.url }));
+
+/** Eight customers, each on another instance. */
+const crowd = (name: string) =>
+  Promise.all(Array.from({ length: 8 }, async (_, i) => logIn(await newShop(), `${name}${i}`)));
 
 it('the shop keeps selling while each replica in turn goes down and comes back', async () => {
   const browser = await logIn(await newShop(), 'alice');
@@ -51,7 +55,41 @@ it('two checkouts at once sell each item once', async () => {
   await phone('POST', '/cart/cup');
   await Promise.all([phone('POST', '/checkout'), laptop('POST', '/checkout')]);
   expect(await phone('GET', '/purchases')).toEqual(['cup']);
+  expect(await phone('GET', '/stock')).toMatchObject({ cup: 19 });
   expect(await phone('POST', '/checkout')).toEqual([]);
+});
+
+it('of eight customers who claim one user name at once, one gets it and can claim it again', async () => {
+  const browsers = await crowd('fan');
+  const claim = () => Promise.all(browsers.map((browser) => statusOf(browser('PUT', '/user-names/teafan'))));
+  const statuses = await claim();
+  expect(statuses.toSorted((a, b) => a - b)).toEqual([200, 409, 409, 409, 409, 409, 409, 409]);
+  expect(await claim()).toEqual(statuses);
+});
+
+it('eight customers buy exactly the three kettles in stock while a replica goes down', async () => {
+  const stock = connect({ url: cluster.url }).atomic<number>('stock');
+  await stock.set('kettle', 3);
+  const browsers = await crowd('buyer');
+  const everyone = (method: string, path: string) =>
+    Promise.all(browsers.map((browser) => browser(method, path)));
+  const checkOut = () => Promise.all(browsers.map((browser) => statusOf(browser('POST', '/checkout'))));
+  await everyone('POST', '/cart/kettle');
+  const [statuses] = await Promise.all([checkOut(), cluster.stopReplica(cluster.replicas[0])]);
+  expect(statuses.toSorted((a, b) => a - b)).toEqual([200, 200, 200, 409, 409, 409, 409, 409]);
+  expect((await everyone('GET', '/purchases')).flat()).toHaveLength(3);
+  expect((await everyone('GET', '/cart')).flat()).toHaveLength(5);
+  expect(await stock.get('kettle')).toBe(0);
+});
+
+it('a checkout sells what is in stock, and the rest after a restock', async () => {
+  const browser = await logIn(await newShop(), 'grace');
+  const stock = connect({ url: cluster.url }).atomic<number>('stock');
+  await stock.set('kettle', 0);
+  for (const product of ['tea', 'kettle']) await browser('POST', `/cart/${product}`);
+  await expect(browser('POST', '/checkout')).rejects.toThrow('"soldOut":["kettle"],"bought":["tea"]');
+  await stock.increment('kettle');
+  expect(await browser('POST', '/checkout')).toEqual(['kettle']);
 });
 
 it('a session ends at logout, even for a replica that missed the logout', async () => {
@@ -76,5 +114,7 @@ it('the shop refuses a bad name, a made-up session and an unknown product', asyn
   expect((await shop.request('/cart', { headers: { Cookie: `session=${'x'.repeat(2_000)}` } })).status).toBe(
     401,
   );
-  await expect((await logIn(shop, 'frank'))('POST', '/cart/coffee')).rejects.toThrow('404');
+  const browser = await logIn(shop, 'frank');
+  await expect(browser('POST', '/cart/coffee')).rejects.toThrow('404');
+  await expect(browser('PUT', '/user-names/Frank')).rejects.toThrow('400');
 });
