@@ -51,7 +51,7 @@ describe('the siblings of an atomic key (rule 26)', () => {
 
   it("a flipped bit in an atomic value, or an ordinary key's body, is a decode error", () => {
     const sibling = atomicSibling(liveValue('text'));
-    const flipped = { ...sibling, body: sibling.body.with(-1, 0) };
+    const flipped = { ...sibling, body: sibling.body.with(sibling.body.length - 1, 0) };
     expect(() => valueOf(registerWith(flipped))).toThrow('does not match its checksum');
     expect(() => registerWith({ ...sibling, body: sibling.body.with(0, 1) })).toThrow(DecodeError);
   });
