@@ -12,6 +12,8 @@ export interface Counts {
   /** The convergence time of each seed that converged. */
   readonly convergedMs: readonly number[];
   readonly excusedByUnknown: number;
+  /** The number of atomic keys that were checked to the end, and of those with each excuse. */
+  readonly atomicKeys?: Readonly<Record<string, number>>;
   readonly violations: readonly SeedViolation[];
 }
 
@@ -45,6 +47,7 @@ export function totals(all: readonly Counts[]): Counts {
     answered: sumByName(all.map(({ answered }) => answered)),
     convergedMs: all.flatMap(({ convergedMs }) => convergedMs),
     excusedByUnknown: sum(({ excusedByUnknown }) => excusedByUnknown),
+    atomicKeys: sumByName(all.map(({ atomicKeys = {} }) => atomicKeys)),
     violations: all.flatMap(({ violations }) => violations),
   };
 }

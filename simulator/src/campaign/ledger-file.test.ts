@@ -67,7 +67,9 @@ describe('the ledger file', () => {
   });
 
   it('ledger entries sum to totals', () => {
-    expect(totals([entry(1, 2), entry(7, 7)])).toEqual({
+    const last = { ...entry(7, 7), atomicKeys: { 'checked to the end': 2 } };
+    expect(totals([entry(1, 2), last])).toEqual({
+      atomicKeys: { 'checked to the end': 2 },
       seeds: 3,
       virtualMs: 180_000,
       cpuMs: expect.any(Number),

@@ -5,6 +5,7 @@ import { byName, count, seconds } from './format.ts';
 /** Summarises a plan. */
 export function planLines({ seed, shape, network, steps, busyMs }: Plan): readonly string[] {
   const faults = steps.filter(({ kind }) => kind === 'fault').length;
+  const atomic = shape.atomicKeys === undefined ? '' : `${shape.atomicKeys} atomic keys, `;
   return [
     `seed ${seed}`,
     `cluster     ${shape.storage} storage pods in ${shape.zones} zones, ${shape.coordinators} coordinators, ` +
@@ -14,7 +15,7 @@ export function planLines({ seed, shape, network, steps, busyMs }: Plan): readon
     `clocks      ${Math.round(shape.wallSkewMs)} ms apart, drift ${Math.round(shape.drift * 1e6)} ppm`,
     `network     hop ${network.hopMs} ms, loss ${percent(network.loss)}, duplicated ${percent(network.duplicate)}, ` +
       `delayed ${percent(network.delay)} by up to ${network.delayMs} ms`,
-    `load        ${shape.clients} clients, ${shape.keys} keys, ${steps.length - faults} operations and ${faults} faults ` +
+    `load        ${shape.clients} clients, ${shape.keys} keys, ${atomic}${steps.length - faults} operations and ${faults} faults ` +
       `within ${seconds(busyMs)}`,
   ];
 }
@@ -25,12 +26,13 @@ export function planLines({ seed, shape, network, steps, busyMs }: Plan): readon
  */
 export function outcomeLines(outcome: Outcome): readonly string[] {
   const { operations, succeeded, answered, faults, virtualMs, convergedMs, violations, trace } = outcome;
-  const { excusedByUnknown } = outcome;
+  const { excusedByUnknown, atomicKeys } = outcome;
   return [
     `operations  ${count(operations)}, of which ${count(succeeded)} succeeded: ${byName(answered)}`,
     `faults      ${byName({ ...faults })}`,
     `simulated   ${seconds(virtualMs)}; converged ${seconds(convergedMs)} after the last fault`,
     `excused     ${count(excusedByUnknown)} acknowledged writes that only writes of unknown outcome superseded`,
+    ...(atomicKeys === undefined ? [] : [`atomic keys ${byName(atomicKeys)}`]),
     violations.length === 0 ? 'violations  none' : `violations  ${count(violations.length)}`,
     ...violations.map(({ invariant, atMs, what }) => `${seconds(atMs).padStart(12)}  ${invariant}: ${what}`),
     `trace ${trace}`,

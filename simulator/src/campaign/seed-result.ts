@@ -14,6 +14,7 @@ export interface SeedResult {
   /** Undefined if the run never reached convergence. */
   readonly convergedMs: number | undefined;
   readonly excusedByUnknown: number;
+  readonly atomicKeys?: Readonly<Record<string, number>>;
   /** The first violation of each invariant, in order. One bug often violates an invariant a hundred times. */
   readonly violations: readonly { readonly invariant: Invariant; readonly what: string }[];
 }
@@ -62,6 +63,7 @@ function resultOf(outcome: Outcome): Omit<SeedResult, 'seed' | 'cpuMs'> {
     faults,
     answered,
     excusedByUnknown,
+    ...(outcome.atomicKeys && { atomicKeys: outcome.atomicKeys }),
     convergedMs: Number.isFinite(convergedMs) ? convergedMs : undefined,
     violations: firstsOf(outcome.violations),
   };

@@ -37,6 +37,8 @@ function rowsFor(columns: readonly Column[]): readonly Row[] {
     ['convergence, median', convergence(0.5)],
     ['convergence, p99', convergence(0.99)],
     ['superseded by unknown only', ({ excusedByUnknown }) => count(excusedByUnknown)],
+    ['atomic keys', ({ atomicKeys = {} }) => count(Object.values(atomicKeys).reduce((a, b) => a + b, 0))],
+    ...named(columns, ({ atomicKeys = {} }) => atomicKeys),
     ['failing seeds', (counts) => count(failingSeeds(counts).length)],
     ...named(columns, seedsByInvariant),
   ];

@@ -1,8 +1,16 @@
-import type { Message } from '@circlet/shared/protocol/message.ts';
+import type { Message, MessageKind } from '@circlet/shared/protocol/message.ts';
 import { isReplicaRequest } from '@circlet/shared/protocol/message.ts';
 import { PairMap } from '../world/pair-map.ts';
 import type { Frame } from '../world/tap.ts';
 import type { Invariant } from './violation.ts';
+
+export const REPLIES: readonly MessageKind[] = [
+  'leadReply',
+  'mergeReply',
+  'readReply',
+  'proposeReply',
+  'voteReply',
+];
 
 /** Checks the requests from coordinators to storage nodes, and their replies, as they cross the bus. */
 export class BusWatch {
@@ -41,7 +49,7 @@ export class BusWatch {
    * sent for.
    */
   toCoordinator(message: Message, { from, header }: Frame): void {
-    if (message.kind !== 'readReply' && message.kind !== 'leadReply' && message.kind !== 'mergeReply') return;
+    if (!REPLIES.includes(message.kind) || !('id' in message)) return;
     const request = this.requests.get(header.toBoot, message.id);
     this.requests.delete(header.toBoot, message.id);
     if (request === undefined) return;

@@ -1,3 +1,6 @@
+import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
+import { pruneAtomic } from '@circlet/shared/atomic/prune.ts';
+import { RECEIPT_MS } from '@circlet/shared/atomic/receipts.ts';
 import { compact, isAmong, unionOfSorted } from '@circlet/shared/causality/superseded-ids.ts';
 import type { Dot } from '@circlet/shared/causality/dot.ts';
 import { prune } from '@circlet/shared/causality/prune.ts';
@@ -6,6 +9,7 @@ import { emptyState, type KeyState, type Sibling } from '@circlet/shared/causali
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import type { Locator } from '@circlet/storage/core/store/store.ts';
+import { topValueOf } from './atomic/stored.ts';
 import type { Copies, StoredEntry } from './copies.ts';
 import type { WriteRecord } from './key-ledger.ts';
 import type { WatchOptions } from './watch-options.ts';
@@ -73,8 +77,31 @@ export class Histories {
     const reapEpoch = this.reapEpochAt(pod, at);
     if (changedIn >= reapEpoch) return this.withoutOldIds(state, changedIn === reapEpoch);
     const { expiredMs = 0 } = this.copies.topologies.of(pod)?.topology.reaped ?? {};
+    if (isAtomicKey(this.options.keyAt(at.prefix) ?? at.key))
+      return this.prunedAtomic(pod, state, reapEpoch, expiredMs);
     const rest = prune(state, reapEpoch, expiredMs);
     if (rest !== state) this.checkPruned(pod, state, rest, expiredMs);
+    return rest;
+  }
+
+  /** Prunes the row of an atomic key, and checks that its top value stays unless it is deleted or expired. */
+  private prunedAtomic(
+    pod: string,
+    state: KeyState,
+    reapEpoch: number,
+    expiredMs: number,
+  ): KeyState | undefined {
+    const generation = this.copies.topologies.of(pod)?.topology.generation ?? '';
+    const { receiptMs = RECEIPT_MS } = this.options;
+    const rest = pruneAtomic(state, reapEpoch, expiredMs, { generation, receiptMs });
+    const [before, after] = [state, rest].map((each) => topValueOf(each, generation)?.value);
+    const isLive =
+      before?.content !== undefined && (before.expiresAtMs ?? Number.POSITIVE_INFINITY) > expiredMs;
+    if (
+      (isLive || rest !== undefined) &&
+      (after?.etag !== before?.etag || after?.content !== before?.content)
+    )
+      this.options.blame('I8', `${pod} reaped the top value of an atomic key`);
     return rest;
   }
 

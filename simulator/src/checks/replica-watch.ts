@@ -6,6 +6,8 @@ import { originOf } from '@circlet/storage/core/backup/pieces.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import type { Locator, Store, Table } from '@circlet/storage/core/store/store.ts';
 import type { WorldWatch } from '../world/world-options.ts';
+import { Excuses } from './atomic/excuses.ts';
+import { AtomicRows } from './atomic/rows.ts';
 import { Provenance } from './provenance.ts';
 import { Copies, type StoredEntry, decodeEntry, isCovered, type TableMirror } from './copies.ts';
 import { CorruptRows } from './corrupt-rows.ts';
@@ -35,11 +37,15 @@ export class ReplicaWatch implements WorldWatch {
   readonly hints: Hints;
   readonly outdated: OutdatedDisks;
   readonly placement: Placement;
+  readonly atomic: AtomicRows;
   /** When a pod last recorded a topology. */
   lastTopologyMs = Number.NEGATIVE_INFINITY;
   private readonly options: WatchOptions;
   /** The epoch of the backup from which each pod's disk was restored. */
   private readonly backupEpochs = new Map<string, number | undefined>();
+  /** The store that each pod opened last. */
+  private readonly stores = new Map<string, Store>();
+  private readonly excuses: Excuses;
   private readonly provenance: Provenance;
   private readonly epochs: Epochs;
   private readonly newOwners: NewOwners;
@@ -62,6 +68,15 @@ export class ReplicaWatch implements WorldWatch {
       options,
     );
     this.reapRounds = new ReapRounds(this.copies, this.corruptRows, this.losses, options);
+    this.atomic = new AtomicRows(this.copies, this.losses, options);
+    this.excuses = new Excuses(
+      this.copies,
+      options.atomicKeys ?? [],
+      (pod, key) =>
+        this.corruptRows.isSuspectSince(pod, key, options.nowMs()) ||
+        this.refills.isRefilling(pod) ||
+        this.stores.get(pod)?.mayHaveLostCommits === true,
+    );
     this.provenance = new Provenance(options);
     this.epochs = new Epochs(options);
     this.newOwners = new NewOwners({ ...options, blame: (what) => options.blame('I10', what) });
@@ -93,6 +108,7 @@ export class ReplicaWatch implements WorldWatch {
       this.corruptRows.clearSuspect(pod, name);
     }
     this.provenance.check(at.key, before?.state, held.state, pod);
+    this.atomic.onChanged(pod, table, at.key, held.state);
     if (table === 'rows') this.corruptRows.onRowChanged(pod, at.key, before?.state, held.state);
     const ring = this.topologies.of(pod);
     const isWriteReplica = ring !== undefined && isReplicaOf(ring, at.key, pod);
@@ -163,6 +179,7 @@ export class ReplicaWatch implements WorldWatch {
       this.options.onDiskAbandoned(pod);
       return;
     }
+    this.stores.set(pod, store);
     this.backupEpochs.set(pod, originOf(store)?.epoch);
     this.topologies.opened(pod, store.readMeta('topology'));
     const tables = this.copies.disks.get(pod);
@@ -204,6 +221,7 @@ export class ReplicaWatch implements WorldWatch {
       const committed = old.get(name);
       const reopened = decodeEntry(value);
       if (committed?.digest === reopened.digest && committed.hintSlots === reopened.hintSlots) continue;
+      if (isTorn) this.atomic.onTornCommit(at.key, reopened.state);
       if (isTorn) this.changed(pod, table, at, value.slice());
       else if (
         this.losses.hasDiskLoss(pod) &&
@@ -225,14 +243,15 @@ export class ReplicaWatch implements WorldWatch {
    */
   withDataLoss(pod: string, injectFault: () => void, staysAuthoritative: boolean): void {
     this.corruptRows.forget(pod);
-    this.losses.loseDisk(pod, injectFault, staysAuthoritative);
+    const lose = () => this.losses.loseDisk(pod, injectFault, staysAuthoritative);
+    this.excuses.during(pod, lose, staysAuthoritative);
   }
 
   /** Records that an entry of a running pod became corrupt. */
   onCorrupted(pod: string, table: Table, at: Locator): void {
     const lose = () => this.copies.diskOf(pod)[table].delete(latin1(at.key));
     this.corruptRows.onCorrupted(pod, table, at);
-    if (table === 'rows') this.losses.loseRow(pod, at.key, lose);
+    if (table === 'rows') this.excuses.during(pod, () => this.losses.loseRow(pod, at.key, lose), false);
     else this.losses.loseHint(pod, at.key, lose);
   }
 
@@ -252,6 +271,8 @@ export class ReplicaWatch implements WorldWatch {
     const { newest } = this.topologies;
     if (last !== undefined && newest?.topology.epoch === last.topology.epoch + 1) {
       this.losses.loseReplaced(last, newest, copies);
+      this.excuses.onNextTopology(last, newest);
+      this.atomic.onNextTopology(last, newest);
       this.awaitRefills(last, newest);
       this.newOwners.onNextTopology(last, newest);
       this.reapRounds.onNextTopology(last, newest);

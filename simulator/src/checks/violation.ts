@@ -1,5 +1,5 @@
 /**
- * The property that a run violated: `I1` to `I14` are the numbered invariants of docs/internals/protocol.md.
+ * The property that a run violated: `I1` to `I16` are the numbered invariants of docs/internals/protocol.md.
  */
 export type Invariant =
   | 'I1'
@@ -16,6 +16,8 @@ export type Invariant =
   | 'I12'
   | 'I13'
   | 'I14'
+  | 'I15'
+  | 'I16'
   /** A guarantee of the bucket properties: `lww`, a TTL, or that a change takes effect in time. */
   | 'bucket'
   /** A request got no response or failed without cause, or the cluster did not recover. */

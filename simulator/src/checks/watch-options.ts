@@ -1,11 +1,15 @@
 import type { FullKey } from '@circlet/shared/ring/key.ts';
+import type { AtomicLedger } from './atomic/ledger.ts';
 import type { Blame, KeyLedger } from './key-ledger.ts';
 import type { StateTransfers } from './state-transfers.ts';
 
 /** What the white-box checks (`replica-watch.ts`) need to know about a run, besides the disks. */
 export interface WatchOptions {
   readonly ledgerOf: (key: Uint8Array) => KeyLedger | undefined;
+  /** All keys, including the atomic ones, which have no `KeyLedger`. */
   readonly keys: () => readonly FullKey[];
+  readonly atomicKeys?: readonly AtomicLedger[];
+  readonly receiptMs?: number | undefined;
   /** Returns the key at a ring position, which is all that is known of a corrupt entry. */
   readonly keyAt: (prefix: number) => Uint8Array | undefined;
   readonly blame: Blame;

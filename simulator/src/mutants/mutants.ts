@@ -15,6 +15,10 @@ export interface Mutant {
   readonly and?: { readonly file: string; readonly from: string; readonly to: string };
 }
 
+const CONSENSUS = 'coordinator/src/core/atomic/consensus.ts';
+const PROPOSALS = 'coordinator/src/core/atomic/proposals.ts';
+const ATOMIC_REQUESTS = 'coordinator/src/core/atomic/requests.ts';
+const VOTES = 'coordinator/src/core/atomic/votes.ts';
 const NODE_VIEW = 'coordinator/src/core/cluster/node-view.ts';
 const LISTING = 'coordinator/src/core/list/listing.ts';
 const READ_REPAIR = 'coordinator/src/core/read/read-repair.ts';
@@ -31,6 +35,7 @@ const WRITE = 'coordinator/src/core/write/write.ts';
 const BUCKETS = 'coordinator/src/service/buckets/buckets.ts';
 const LAST_WRITE = 'coordinator/src/service/buckets/last-write.ts';
 const OBJECT_REQUESTS = 'coordinator/src/service/object-requests.ts';
+const OPERATION = 'shared/src/atomic/operation.ts';
 const CONTEXT = 'shared/src/causality/context.ts';
 const EXPIRY = 'shared/src/causality/expiry.ts';
 const HISTORY = 'shared/src/causality/history.ts';
@@ -59,6 +64,8 @@ const REFILL = 'storage/src/core/refill/refill.ts';
 const RESTORED_ROWS = 'storage/src/core/refill/restored-rows.ts';
 const SOURCES = 'storage/src/core/refill/sources.ts';
 const THROTTLED_SCAN = 'storage/src/core/refill/throttled-scan.ts';
+const ATOMIC_LEAD = 'storage/src/core/replica/atomic-lead.ts';
+const ATOMIC_NODE = 'storage/src/core/replica/atomic-requests.ts';
 const REPLICA_REQUESTS = 'storage/src/core/replica/replica-requests.ts';
 const REPLICA = 'storage/src/core/replica/replica.ts';
 const REPLICAS = 'storage/src/core/replica/replicas.ts';
@@ -1041,5 +1048,97 @@ export const MUTANTS: readonly Mutant[] = [
     from: 'const REFRESH_MS = 2_000;',
     to: 'const REFRESH_MS = 60_000;',
     and: { file: BUCKETS, from: 'monotonicMs() - this.lastMajorityReadMs > STALE_MS', to: 'false' },
+  },
+  // ---- atomic keys ----
+  {
+    name: 'plain-ack',
+    breaks: 'rule 27: a vote for a value counts although the voter has promised a higher ballot',
+    file: ATOMIC_NODE,
+    from: 'if (compareBallots(top, proposed) > 0)',
+    to: 'if (wantsState && compareBallots(top, proposed) > 0)',
+  },
+  {
+    name: 'lead-answers',
+    breaks: 'rule 27: a read or a refusal is answered by the lead alone',
+    file: CONSENSUS,
+    from: "if (kind !== 'met') return;",
+    to: "if (kind !== 'met' && (votes.isForClaim || votes.proposed.verdict === 'applied')) return;",
+  },
+  {
+    name: 'no-rewrite',
+    breaks: 'rule 26: a new lead shows the top value without rewriting it under its own ballot',
+    file: ATOMIC_LEAD,
+    from: 'const isNewLead = hasPendingClaim(register);',
+    to: 'const isNewLead = false;',
+  },
+  {
+    name: 'read-ignores-claims',
+    breaks: 'rule 28: a read in one round trip shows a value although a claim ranks above it',
+    file: ATOMIC_REQUESTS,
+    from: 'if (hasPendingClaim(register)) return undefined;',
+    to: '',
+  },
+  {
+    name: 'unsure-votes',
+    breaks: 'rule 27: a node that may have lost its votes leads and votes',
+    file: ATOMIC_NODE,
+    from: 'return this.replicas.isRefilling || isSuspect(row);',
+    to: 'return false;',
+  },
+  {
+    name: 'any-epoch',
+    breaks: 'rule 27: a vote is given under another topology than it was requested under',
+    file: REPLICA_REQUESTS,
+    from: "if (!this.topologies.isShared(step, from)) return 'wrong_epoch';\n    if (!this.readiness",
+    to: "if (message.kind !== 'vote' && !this.topologies.isShared(step, from)) return 'wrong_epoch';\n    if (!this.readiness",
+  },
+  {
+    name: 'half-pair',
+    breaks: 'rule 27: a moving slot votes without its transition replica',
+    file: VOTES,
+    from: "voter.node === this.lead ? 'acked' : 'open'",
+    to: "voter.node === this.lead || voter.role === 'transition' ? 'acked' : 'open'",
+  },
+  {
+    name: 'quick-read-in-move',
+    breaks: "rule 28: a read in one round trip is used while the key's vnode moves",
+    file: ATOMIC_REQUESTS,
+    from: 'if (!ring.isMoving) return false;',
+    to: 'if (ring.vnodes > 0) return false;',
+  },
+  {
+    name: 'no-epoch-in-ballot',
+    breaks: 'rule 26: ballots rank by their round alone',
+    file: ATOMIC_LEAD,
+    from: 'const term = { generation, epoch: minter.epoch };',
+    to: 'const term = { generation, epoch: 0 };',
+  },
+  {
+    name: 'no-receipts',
+    breaks: 'rule 29: a retry is applied again',
+    file: OPERATION,
+    from: 'findReceipt(value.receipts, writer);',
+    to: 'findReceipt(new Uint8Array(0), writer);',
+  },
+  {
+    name: 'receipts-by-union',
+    breaks: 'rule 29: a retry is answered from the receipt of a value that lost',
+    file: ATOMIC_LEAD,
+    from: 'const current = currentValue(register, setting.minter);',
+    to: 'const receipts = Uint8Array.from(state.siblings.flatMap((each) => [...valueOf(registerOf({ ...state, siblings: [each] }, term.generation)).receipts]));\n  const current = { ...currentValue(register, setting.minter), receipts };',
+  },
+  {
+    name: 'early-refusal',
+    breaks: 'rule 29: a refusal is reported although an earlier attempt may still be applied',
+    file: PROPOSALS,
+    from: 'return this.unanswered.length === 0 && !this.wasAppliedLate;',
+    to: 'return true;',
+  },
+  {
+    name: 'expiry-not-written',
+    breaks: 'rule 30: a read reports an expired value as absent without deleting it',
+    file: ATOMIC_REQUESTS,
+    from: 'request.atMs)) ? undefined :',
+    to: "request.atMs)) ? { kind: 'absent' } :",
   },
 ];

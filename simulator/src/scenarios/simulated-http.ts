@@ -52,6 +52,8 @@ function portOf(world: World, coordinator: string): CoordinatorPort {
           resolve(must(response, 'a finished call has a response') as ClientResponse),
         );
       }),
+    atomic: async (request) =>
+      await new Promise((resolve) => world.submitAtomic(coordinator, request, resolve)),
     list: async (request) => await new Promise((resolve) => world.list(coordinator, request, resolve)),
   };
 }

@@ -3,7 +3,7 @@ import { must } from '@circlet/shared/assert.ts';
 import type { ClientCall } from '../world/call.ts';
 import type { RequestOptions } from '../scenarios/story.ts';
 import { responseName } from './describe.ts';
-import { mustSucceed } from './must-succeed.ts';
+import { hasManyRequests, mustSucceed } from './must-succeed.ts';
 import type { ClientsOptions, Operation } from './operation.ts';
 import { type ClientStep, hasRoomForHints, type Plan } from './plan.ts';
 import type { Tally } from './tally.ts';
@@ -12,8 +12,6 @@ import type { Tally } from './tally.ts';
 const GRACE_MS = 200;
 /** Failures that no run may produce: no state machine throws, and no key has that many superseded writes. */
 const IMPOSSIBLE_RESULTS = /^(?:internal|history_full)/;
-/** More requests than any plan has in flight. */
-const MANY_REQUESTS = 1_000;
 
 /**
  * Sends client requests to coordinators, and checks that each gets a response in time and fails only for a
@@ -98,7 +96,7 @@ export class Calls {
     const { shape } = plan;
     if (
       result.startsWith('overloaded') &&
-      shape.requestsMax > MANY_REQUESTS &&
+      hasManyRequests(shape) &&
       hasRoomForHints(shape) &&
       !canFillWindow(plan)
     )

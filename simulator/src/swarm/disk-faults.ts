@@ -2,8 +2,10 @@ import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import { RestoredRows } from '@circlet/storage/core/refill/restored-rows.ts';
+import { isVote } from '../checks/atomic/voters.ts';
 import type { ReplicaWatch } from '../checks/replica-watch.ts';
 import type { Disk } from '../world/disk.ts';
+import { atomicKeyNamed } from '../scenarios/atomic-calls.ts';
 import { keyNamed } from '../scenarios/story.ts';
 import type { Frame } from '../world/tap.ts';
 import type { World } from '../world/world.ts';
@@ -154,18 +156,14 @@ export class DiskFaults {
 
   /** Checks that a node sends no authoritative reply while it knows that its data is incomplete (rule 13). */
   private watchReplies(pod: string, isIncomplete: () => boolean): void {
-    const isEarly = (message: Message) =>
-      message.kind === 'readReply' &&
-      message.role === 'owner' &&
-      message.content !== 'suspect' &&
-      isIncomplete();
+    const isEarly = (message: Message) => isAuthoritative(message) && isIncomplete();
     const where = (message: Message, { header }: Frame) => {
       // A reply from an earlier boot may still be in flight.
       if (!isEarly(message) || header.boot !== this.world.bootOf(pod)) return false;
       this.watch.refills.onEarlyReply(pod);
       return true;
     };
-    this.world.tap({ from: pod, kind: 'readReply', where }, 'watch');
+    this.world.tap({ from: pod, kind: ['readReply', 'proposeReply', 'voteReply'], where }, 'watch');
   }
 
   /**
@@ -173,7 +171,9 @@ export class DiskFaults {
    * holds it. Returns false if none does.
    */
   rot(step: StepOf<'rot'>): boolean {
-    const at = locate(keyNamed(`key-${step.key}`));
+    const at = locate(
+      step.isAtomic === true ? atomicKeyNamed(`atomic-${step.key}`) : keyNamed(`key-${step.key}`),
+    );
     const { world, watch } = this;
     const holders =
       step.of === 'rows'
@@ -203,6 +203,11 @@ export class DiskFaults {
       this.hasCorruptRow = true;
     }
   }
+}
+
+function isAuthoritative(message: Message): boolean {
+  if (message.kind !== 'readReply') return isVote(message);
+  return message.role === 'owner' && message.content !== 'suspect';
 }
 
 const MEMBERS_MIN = 3;

@@ -2,7 +2,10 @@ import { unreachable } from '@circlet/shared/assert.ts';
 import type { MessageKind } from '@circlet/shared/protocol/message.ts';
 import { DAY_MS } from '../world/world.ts';
 import type { Draw } from './draw.ts';
-import type { Fault, FaultName, FaultStep, Network, Shape } from './plan.ts';
+import type { Fault, FaultStep, Network, Shape } from './plan.ts';
+
+/** A scramble is drawn together with the atomic operations that it disturbs. */
+type FaultName = Exclude<Fault['fault'], 'scramble'>;
 
 /** For each fault: its highest rate, its longest duration, and the probability that a seed includes it. */
 const FAULTS: Record<FaultName, { perMinute: number; forMs: number; has: number }> = {

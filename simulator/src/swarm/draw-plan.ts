@@ -1,4 +1,5 @@
 import { DAY_MS } from '../world/world.ts';
+import { drawAtomic } from './atomic/draw-atomic.ts';
 import { Draw } from './draw.ts';
 import { avoidSparesOnly, crashesInSync, oldBackups, strandedHints, themeAt } from './draw-faults.ts';
 import type { BucketWorkload, ClientStep, FaultStep, Network, Plan, Shape, Verb } from './plan.ts';
@@ -33,15 +34,15 @@ export function drawPlan(seed: number): Plan {
   const slowDisks = disks.chance(0.25) && { syncMs: disks.pick([2, 5, 10]) };
   const journal = new Draw(seed ^ 0x10c5).chance(0.4) && { usesJournal: true };
   const crashes = slowDisks ? crashesInSync(disks, shape, workload.busyMs) : [];
-  const steps = [...operations, ...faults, ...replays, ...stranded, ...backups, ...crashes].toSorted(
-    (a, b) => a.atMs - b.atMs,
-  );
+  const allFaults = [...faults, ...replays, ...stranded, ...backups, ...crashes];
+  const atomic = drawAtomic(new Draw(seed ^ 0xa703c), shape, workload.busyMs, allFaults);
+  const steps = [...operations, ...allFaults, ...(atomic?.steps ?? [])].toSorted((a, b) => a.atMs - b.atMs);
   const network = { ...drawNetwork(draw), ...theme.network?.(draw) };
   const buckets = drawBuckets(new Draw(seed ^ 0xb0c4e7), workload.busyMs);
   const admission = new Draw(seed ^ 0xad317).chance(0.2) && { smallBytesMax: 150 };
   return {
     seed,
-    shape: { ...shape, ...admission, ...slowDisks, ...journal },
+    shape: { ...shape, ...admission, ...slowDisks, ...journal, ...atomic?.shape },
     network,
     steps,
     busyMs: workload.busyMs,

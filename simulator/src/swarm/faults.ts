@@ -2,6 +2,7 @@ import { unreachable } from '@circlet/shared/assert.ts';
 import type { Weather } from '../world/virtual-bus.ts';
 import type { World } from '../world/world.ts';
 import type { ReplicaWatch } from '../checks/replica-watch.ts';
+import { scramble } from './atomic/scramble.ts';
 import { DiskFaults, type DiskStep } from './disk-faults.ts';
 import type { FaultName, FaultStep, Plan } from './plan.ts';
 
@@ -133,6 +134,8 @@ export class Faults {
         return this.busDeath(step);
       case 'storm':
         return this.storm(step);
+      case 'scramble':
+        return scramble(world, step, () => this.count(step));
       case 'replay':
         if (world.bus.replay(step.frames) > 0) this.count(step);
         return nothing;

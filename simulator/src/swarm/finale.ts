@@ -6,10 +6,12 @@ import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import { IN_FLIGHT_MS_MAX } from '@circlet/storage/core/replica/replica.ts';
+import type { AtomicLedger } from '../checks/atomic/ledger.ts';
 import type { KeyLedger } from '../checks/key-ledger.ts';
 import type { ReplicaWatch } from '../checks/replica-watch.ts';
 import type { Invariant } from '../checks/violation.ts';
 import { type Story, valueOf } from '../scenarios/story.ts';
+import type { AtomicFinale } from './atomic/finale.ts';
 import type { Clients } from './clients.ts';
 import type { Faults } from './faults.ts';
 import type { PlanKey } from './operation.ts';
@@ -21,6 +23,8 @@ export interface FinaleOptions {
   readonly faults: Faults;
   readonly clients: Clients;
   readonly keys: readonly PlanKey[];
+  readonly atomicKeys: readonly AtomicLedger[];
+  readonly atomic: AtomicFinale;
   readonly repair: RepairOptions | undefined;
   /** Whether to spend the time to check that anti-entropy goes quiet once owners are equal. */
   readonly checksQuiescence: boolean;
@@ -28,6 +32,9 @@ export interface FinaleOptions {
   readonly lateCorruption: 'none' | 'one' | 'all';
   readonly blame: (invariant: Invariant, what: string) => void;
 }
+
+/** A key of either kind. Both are repaired alike. */
+type AnyKey = Pick<PlanKey, 'name' | 'key'>;
 
 /** How often conditions are polled. */
 const POLL_MS = 50;
@@ -63,9 +70,11 @@ const NOTHING = new Uint8Array(0);
  */
 export class Finale {
   private readonly options: FinaleOptions;
+  private readonly keys: readonly AnyKey[];
 
   constructor(options: FinaleOptions) {
     this.options = options;
+    this.keys = [...options.keys, ...options.atomicKeys];
   }
 
   /**
@@ -73,11 +82,13 @@ export class Finale {
    * all owners were equal.
    */
   play(): number {
-    const { story, faults, keys } = this.options;
+    const { story, faults, atomic } = this.options;
+    const { keys } = this;
     const { world } = story;
     const startMs = world.nowMs;
     faults.restartAll();
     this.settle();
+    atomic.resolve();
     const [first] = keys;
     const { repair, lateCorruption } = this.options;
     if (repair !== undefined && lateCorruption !== 'none' && first !== undefined)
@@ -95,7 +106,9 @@ export class Finale {
     }
     if (keys.some(({ key }) => this.authoritative(key).length < this.owners(key).length))
       this.repairByReading();
-    for (const key of keys) this.checkKey(key);
+    for (const key of this.options.keys) this.checkWrites(key);
+    for (const key of keys) this.checkOwners(key);
+    atomic.play();
     const stray = this.strayRows();
     if (stray !== undefined) this.options.blame('I3', `${stray} holds rows that it does not own`);
     return (repairedMs ?? readMs) - startMs;
@@ -106,11 +119,11 @@ export class Finale {
    * delivered.
    */
   private settle(): void {
-    const { clients, blame } = this.options;
+    const { clients, atomic, blame } = this.options;
     this.awaitRefills();
     this.awaitMoves();
     this.awaitServing();
-    if (!this.poll(() => clients.isIdle, CALLS_MS_MAX))
+    if (!this.poll(() => clients.isIdle && atomic.isIdle, CALLS_MS_MAX))
       blame('liveness', 'clients are still waiting, long after all faults');
     this.awaitHints();
     // Check again, because the first check may have seen a stale view of a restarted node.
@@ -124,7 +137,8 @@ export class Finale {
    */
   private checkBackgroundRepair(options: RepairOptions): number {
     const { everyMs, scrubRowsPerSecond, bytesPerSecond, reapEveryMs } = options;
-    const { keys, blame, story } = this.options;
+    const { blame, story } = this.options;
+    const { keys } = this;
     const areEqual = () => keys.every(({ key }) => this.isEqual(key));
     // At a few kilobytes per second, large rows are slow. They may be sent twice by each owner, and other
     // differences queue behind them.
@@ -140,7 +154,7 @@ export class Finale {
       blame('I3', `owners still differ ${roundsMs} ms after all faults, despite anti-entropy`);
     const equalMs = story.world.nowMs;
     // A single replica has no peer to be repaired from.
-    if (keys.some(({ owners }) => owners === 1)) return equalMs;
+    if (this.options.keys.some(({ owners }) => owners === 1)) return equalMs;
     const isRepaired = () =>
       keys.every(({ key }) => this.authoritative(key).length === this.owners(key).length);
     const repairMs =
@@ -272,7 +286,7 @@ export class Finale {
   }
 
   /** Reads the key until its owners are equal. A remaining difference is reported by the final check. */
-  private converge(key: PlanKey): void {
+  private converge(key: AnyKey): void {
     for (let reads = 0; reads < READS_MAX; reads++) {
       this.readAll(key);
       if (this.poll(() => this.isEqual(key.key), REPAIR_MS)) return;
@@ -280,7 +294,7 @@ export class Finale {
   }
 
   /** Reads the key from all authoritative owners, with retries. Even a failed read triggers read repair. */
-  private readAll({ key }: PlanKey): void {
+  private readAll({ key }: AnyKey): void {
     const { story } = this.options;
     for (let tries = 0; tries < 3; tries++) {
       const r = Math.max(1, this.authoritative(key).length);
@@ -309,7 +323,8 @@ export class Finale {
    * that was full until the end rejects writes for a while.
    */
   private repairByReading(): void {
-    const { story, keys } = this.options;
+    const { story } = this.options;
+    const { keys } = this;
     story.world.run(FULL_MS);
     for (const key of keys) this.readAll(key);
     story.untilRepairable();
@@ -329,7 +344,7 @@ export class Finale {
     return this.owners(key).filter((owner) => !isSuspect(owner));
   }
 
-  private checkKey({ key, name, ledger }: PlanKey): void {
+  private checkWrites({ key, name, ledger }: PlanKey): void {
     const { watch, blame } = this.options;
     const slots = watch.copies.slots(key);
     for (const record of ledger.writes) {
@@ -345,6 +360,10 @@ export class Finale {
       ledger,
       siblings.flatMap((s) => (s.deleted ? [] : [valueOf(s, SET_BYTES_MAX)])),
     );
+  }
+
+  private checkOwners({ key, name }: AnyKey): void {
+    const { blame } = this.options;
     const authoritative = this.authoritative(key);
     if (authoritative.length < this.owners(key).length)
       blame('I14', `${name}: a corrupt row did not become authoritative again`);
@@ -389,8 +408,8 @@ export class Finale {
 
   /** Returns a member that holds a row which it does not own. */
   private strayRows(): string | undefined {
-    const { story, watch, keys } = this.options;
-    const strays = keys.map(({ key }) => ({ at: locate(key), owners: watch.copies.ownersOf(key) }));
+    const { story, watch } = this.options;
+    const strays = this.keys.map(({ key }) => ({ at: locate(key), owners: watch.copies.ownersOf(key) }));
     return this.members.find((node) => {
       const store = story.world.store(node);
       return strays.some(

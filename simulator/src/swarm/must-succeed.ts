@@ -4,7 +4,7 @@ import type { ReplicaWatch } from '../checks/replica-watch.ts';
 import type { Story } from '../scenarios/story.ts';
 import type { PlanKey } from './operation.ts';
 import type { Faults } from './faults.ts';
-import { type ClientStep, hasRoomForHints, type Plan } from './plan.ts';
+import { type ClientStep, hasRoomForHints, type Plan, type Shape } from './plan.ts';
 
 /** The longest time for which a pod's view of the others can be stale. */
 const SETTLED_MS = 6_000;
@@ -27,18 +27,12 @@ export function mustSucceed(input: {
   readonly step: ClientStep;
   readonly call: ClientCall;
 }): boolean {
-  const { plan, story, faults, watch, key, step, call } = input;
+  const { plan, watch, key, step, call } = input;
   const enoughMs = plan.network.hopMs <= 1 ? 200 : 1_000;
   if (!isShortOfReplicas(call) || step.quorum.timeoutMs < enoughMs || !hasRoomForHints(plan.shape))
     return false;
-  if (!faults.disks.areComplete || watch.refills.lastMs >= call.sentMs - SETTLED_MS) return false;
-  // During a move, a slot needs both of its nodes.
-  if (watch.topologies.isMoving || watch.lastTopologyMs >= call.sentMs - SETTLED_MS) return false;
-  if (!faults.isCalmSince(call.sentMs)) return false;
-  if (watch.corruptRows.wasAnySuspectSince(key.key, call.sentMs)) return false;
-  const isUp = (pod: string) =>
-    story.world.isRunning(pod) && !faults.isDisturbedSince(pod, call.sentMs - SETTLED_MS);
-  if (!isUp(call.coordinator)) return false;
+  const isUp = calmNodes(input, key.key, call.sentMs);
+  if (isUp?.(call.coordinator) !== true) return false;
   const members = watch.topologies.newest?.topology.members.map(({ name }) => name) ?? [];
   const owners = watch.copies.ownersOf(key.key).filter(isUp).length;
   const nodes = members.filter(isUp).length;
@@ -56,6 +50,28 @@ export function mustSucceed(input: {
   if (mayNeedRead && call.response?.kind === 'failed' && call.response.failure.code === 'stale_replicas')
     return canWrite && owners === key.owners && isQuiet(input);
   return canWrite && (!readsFirst || canRead);
+}
+
+/**
+ * Returns a test for whether a pod has been up for a while, if the only faults around a request for the key
+ * were dead pods. Otherwise returns undefined.
+ */
+export function calmNodes(
+  { story, faults, watch }: { readonly story: Story; readonly faults: Faults; readonly watch: ReplicaWatch },
+  key: Uint8Array,
+  sentMs: number,
+): ((pod: string) => boolean) | undefined {
+  const sinceMs = sentMs - SETTLED_MS;
+  if (!faults.disks.areComplete || watch.refills.lastMs >= sinceMs) return undefined;
+  // During a move, a slot needs both of its nodes.
+  if (watch.topologies.isMoving || watch.lastTopologyMs >= sinceMs) return undefined;
+  if (!faults.isCalmSince(sentMs) || watch.corruptRows.wasAnySuspectSince(key, sentMs)) return undefined;
+  return (pod) => story.world.isRunning(pod) && !faults.isDisturbedSince(pod, sinceMs);
+}
+
+/** Returns whether a coordinator admits more requests than any plan has in flight. */
+export function hasManyRequests({ requestsMax }: Shape): boolean {
+  return requestsMax > 1_000;
 }
 
 function isQuiet({ story, faults, watch, call }: Parameters<typeof mustSucceed>[0]): boolean {

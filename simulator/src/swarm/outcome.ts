@@ -22,4 +22,6 @@ export interface Outcome {
   readonly convergedMs: number;
   /** Acknowledged writes that are absent at the end, superseded only by writes of unknown outcome. */
   readonly excusedByUnknown: number;
+  /** The number of atomic keys that were checked to the end, and of those with each excuse. */
+  readonly atomicKeys?: Readonly<Record<string, number>>;
 }

@@ -41,6 +41,10 @@ export interface Shape {
   readonly replicas: number;
   readonly vnodes: number;
   readonly keys: number;
+  /** The number of atomic keys, which are in addition to `keys`. */
+  readonly atomicKeys?: number;
+  /** How long receipts are kept, if so briefly that deleted atomic keys are reaped within the run. */
+  readonly receiptMs?: number;
   readonly clients: number;
   /** Small in seeds that test full hint holders. */
   readonly hintKeysMax: number;
@@ -90,7 +94,7 @@ export interface Network {
   readonly delayMs: number;
 }
 
-export type Step = ClientStep | FaultStep;
+export type Step = ClientStep | AtomicStep | FaultStep;
 
 // ---- client operations ----
 
@@ -151,6 +155,47 @@ export interface ClientStep {
   readonly batch?: { readonly id: number; readonly isKeyed: boolean };
 }
 
+// ---- operations on atomic keys ----
+
+export type AtomicVerb =
+  | 'get'
+  | 'put'
+  | 'delete'
+  /** A put if the key is absent, and one if it exists. */
+  | 'create'
+  | 'replace'
+  /** A put and a delete on condition of the last ETag that the client saw. */
+  | 'swap'
+  | 'release'
+  /** A get followed by a swap. */
+  | 'update'
+  /** Adds to a counter, or takes from it unless it would fall below zero. */
+  | 'increment'
+  | 'take'
+  /** A patch that changes a field, a set and a bounded counter of a document. */
+  | 'edit';
+
+export interface AtomicStep {
+  readonly kind: 'atomic';
+  readonly atMs: number;
+  /** Unique among the plan's atomic steps. */
+  readonly id: number;
+  /** The index of the client. */
+  readonly writer: number;
+  readonly atomicKey: number;
+  /** The index of the coordinator. Each retry uses the next one. */
+  readonly via: number;
+  readonly verb: AtomicVerb;
+  readonly timeoutMs: number;
+  /** The most retries after a failure. If nonzero, a write has an Idempotency-Key. */
+  readonly retries: number;
+  /** Whether that key identifies the client as a writer and comes with a sequence number. */
+  readonly isSequenced?: boolean;
+  /** Sends a copy of the write through the next coordinator after this delay. Needs `retries`. */
+  readonly repeatMs?: number;
+  readonly ttlSeconds?: number;
+}
+
 // ---- faults ----
 
 /**
@@ -190,6 +235,11 @@ export type Fault =
   | { readonly fault: 'busDeath' }
   /** Raises the rates of network faults; see {@link Network}. */
   | { readonly fault: 'storm'; readonly loss: number; readonly duplicate: number; readonly delay: number }
+  /**
+   * Drops or delays this share of the messages of atomic operations. Their fates are drawn from `seed` for each
+   * link, and again every `everyMs`.
+   */
+  | { readonly fault: 'scramble'; readonly seed: number; readonly everyMs: number; readonly share: number }
   /** Delivers this many old frames again, some of them hours old. */
   | { readonly fault: 'replay'; readonly frames: number }
   | { readonly fault: 'diskFull'; readonly pod: string }
@@ -208,7 +258,14 @@ export type Fault =
   /** Restarts the pod with its disk as it was `ageMs` ago. */
   | { readonly fault: 'restore'; readonly pod: string; readonly ageMs: number }
   /** Corrupts a row or a hint of a running pod. */
-  | { readonly fault: 'rot'; readonly pod: string; readonly key: number; readonly of: 'rows' | 'hints' }
+  | {
+      readonly fault: 'rot';
+      readonly pod: string;
+      readonly key: number;
+      readonly of: 'rows' | 'hints';
+      /** Whether `key` is the index of an atomic key. */
+      readonly isAtomic?: boolean;
+    }
   /** Stops the pod and flips a bit of one row in its database file. */
   | { readonly fault: 'flipRow'; readonly pod: string }
   /** Kills the pod and flips a bit near the end of its WAL, which truncates the WAL there. */

@@ -3,23 +3,28 @@ import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
-import { BusWatch } from '../checks/bus-watch.ts';
+import { AtomicLedger } from '../checks/atomic/ledger.ts';
+import { Voters } from '../checks/atomic/voters.ts';
+import { BusWatch, REPLIES } from '../checks/bus-watch.ts';
 import { KeyLedger } from '../checks/key-ledger.ts';
 import { ReplicaWatch } from '../checks/replica-watch.ts';
 import { TRANSFER_KINDS, StateTransfers } from '../checks/state-transfers.ts';
 import type { Invariant, Violation } from '../checks/violation.ts';
 import { SqliteDisk } from '../world/disks/sqlite-disk.ts';
 import type { Disk } from '../world/disk.ts';
+import { atomicKeyNamed } from '../scenarios/atomic-calls.ts';
 import { keyNamed, Story } from '../scenarios/story.ts';
 import type { Frame, Match } from '../world/tap.ts';
 import type { World } from '../world/world.ts';
+import { AtomicClients } from './atomic/clients.ts';
+import { AtomicFinale } from './atomic/finale.ts';
 import { runBucketsInThread } from './buckets/in-thread.ts';
 import { Clients } from './clients.ts';
 import { drawHopMs, drawSkew } from './conditions.ts';
 import type { DiskFaults } from './disk-faults.ts';
 import { Faults } from './faults.ts';
 import { Finale, type FinaleOptions } from './finale.ts';
-import type { PlanKey } from './operation.ts';
+import type { ClientsOptions, PlanKey } from './operation.ts';
 import type { Outcome } from './outcome.ts';
 import type { Plan } from './plan.ts';
 import { narrateCopies } from './narrate-copies.ts';
@@ -83,6 +88,8 @@ class Run {
   private readonly keys: readonly PlanKey[];
   private readonly story: Story | undefined;
   private readonly clients: Clients | undefined;
+  private readonly atomicClients: AtomicClients | undefined;
+  private readonly atomicKeys: readonly AtomicLedger[];
   private readonly faults: Faults | undefined;
   private convergedMs = 0;
   /** Whether every key had a suspect row at some time. */
@@ -101,7 +108,13 @@ class Run {
     const ledgers = new Map<string, KeyLedger>();
     const bus = new BusWatch((invariant, what) => this.blame(invariant, what));
     const transfers = new StateTransfers(keyAt);
+    this.atomicKeys = Array.from({ length: plan.shape.atomicKeys ?? 0 }, (_, i) => {
+      const name = `atomic-${i}`;
+      return new AtomicLedger(name, atomicKeyNamed(name), (invariant, what) => this.blame(invariant, what));
+    });
     const watch = new ReplicaWatch({
+      atomicKeys: this.atomicKeys,
+      receiptMs: plan.shape.receiptMs,
       ledgerOf: (key) => ledgers.get(latin1(key)),
       keys: () => [...keyAt.values()],
       keyAt: (prefix) => keyAt.get(prefix),
@@ -139,12 +152,20 @@ class Run {
     world.bus.archivesFrames = true;
     const observe = (match: Match, onMessage: (message: Message, frame: Frame) => void) =>
       world.tap({ ...match, where: (message, frame) => (onMessage(message, frame), false) }, 'watch');
-    observe({ from: world.coordinators, kind: ['lead', 'merge', 'read'] }, (message, frame) =>
-      bus.fromCoordinator(message, frame),
+    observe(
+      { from: world.coordinators, kind: ['lead', 'merge', 'read', 'propose', 'vote'] },
+      (message, frame) => bus.fromCoordinator(message, frame),
     );
-    observe({ to: world.coordinators, kind: ['leadReply', 'mergeReply', 'readReply'] }, (message, frame) =>
-      bus.toCoordinator(message, frame),
-    );
+    observe({ to: world.coordinators, kind: REPLIES }, (message, frame) => bus.toCoordinator(message, frame));
+    if (this.atomicKeys.length > 0) {
+      const voters = new Voters(watch, (invariant, what) => this.blame(invariant, what));
+      observe({ kind: ['propose', 'vote'] }, (message, frame) =>
+        voters.fromCoordinator(message, frame, world.nowMs),
+      );
+      observe({ kind: ['proposeReply', 'voteReply'] }, (message, frame) =>
+        voters.toCoordinator(message, frame),
+      );
+    }
     this.listen(world, watch, transfers);
     this.keys = Array.from({ length: shape.keys }, (_, i) => {
       const name = `key-${i}`;
@@ -158,6 +179,7 @@ class Run {
       ledgers.set(latin1(key), ledger);
       return { name, key, ledger, owners: watch.copies.ownersOf(key).length };
     });
+    for (const { key } of this.atomicKeys) keyAt.set(locate(key).prefix, key);
     const narrate = (line: string) => this.narrate(line);
     if (this.storyOutput !== undefined) narrateCopies(world, this.keys, narrate);
     this.faults = new Faults({
@@ -167,7 +189,7 @@ class Run {
       narrate,
     });
     const { faults } = this;
-    this.clients = new Clients({
+    const clientsOptions: ClientsOptions = {
       plan,
       story,
       keys: this.keys,
@@ -176,8 +198,11 @@ class Run {
       faults,
       blame: (invariant, what) => this.blame(invariant, what),
       narrate,
-    });
-    this.play(story, watch, this.clients, faults);
+    };
+    this.clients = new Clients(clientsOptions);
+    this.atomicClients = new AtomicClients(clientsOptions, this.atomicKeys);
+    this.play(clientsOptions, this.clients, new AtomicFinale(clientsOptions, this.atomicClients));
+    for (const ledger of this.atomicKeys) ledger.check();
   }
 
   /**
@@ -204,10 +229,10 @@ class Run {
   }
 
   outcome(): Outcome {
-    const { plan, story, clients, faults } = this;
+    const { plan, story, clients, atomicClients, faults } = this;
     const fired = Object.values(faults?.fired ?? {}).reduce((sum, n) => sum + n, 0);
-    const operations = clients?.tally.operations ?? 0;
-    const succeeded = clients?.tally.succeeded ?? 0;
+    const operations = (clients?.tally.operations ?? 0) + (atomicClients?.operations ?? 0);
+    const succeeded = (clients?.tally.succeeded ?? 0) + (atomicClients?.succeeded ?? 0);
     if (!this.isPart) {
       // Strict reads of a key with a corrupt row fail for more than a minute.
       const share = this.wereAllKeysSuspect ? 0 : SUCCEEDED_SHARE_MIN;
@@ -224,15 +249,16 @@ class Run {
       violations: this.violations.toSorted((a, b) => a.atMs - b.atMs),
       operations,
       succeeded,
-      answered: clients?.tally.answered ?? {},
+      answered: { ...clients?.tally.answered, ...atomicClients?.calls.answered },
       faults: faults?.fired ?? {},
       virtualMs: this.nowMs(),
       convergedMs: this.convergedMs,
       excusedByUnknown: this.keys.reduce((sum, { ledger }) => sum + ledger.excusedByUnknown, 0),
+      ...(this.atomicKeys.length > 0 && { atomicKeys: countByExcuse(this.atomicKeys) }),
     };
   }
 
-  private play(story: Story, watch: ReplicaWatch, clients: Clients, faults: Faults): void {
+  private play({ story, watch, faults }: ClientsOptions, clients: Clients, atomic: AtomicFinale): void {
     const { world } = story;
     const startMs = world.nowMs;
     faults.disks.prepare(this.plan, startMs);
@@ -248,6 +274,8 @@ class Run {
         faults,
         clients,
         keys: this.keys,
+        atomicKeys: this.atomicKeys,
+        atomic,
         repair: this.plan.shape.repair,
         checksQuiescence: this.plan.seed % 3 === 0,
         lateCorruption: lateCorruptionOf(this.plan.seed),
@@ -270,6 +298,7 @@ class Run {
     world.time.at(startMs + step.atMs, () => {
       this.playFrom(first + 1, startMs, world, clients, faults);
       if (step.kind === 'client') clients.act(step);
+      else if (step.kind === 'atomic') this.atomicClients?.act(step);
       else faults.act(step, startMs);
     });
   }
@@ -286,6 +315,13 @@ class Run {
   private narrate(line: string): void {
     this.storyOutput?.(lineOf(this.nowMs(), line));
   }
+}
+
+function countByExcuse(ledgers: readonly AtomicLedger[]): Record<string, number> {
+  const groups = Map.groupBy(ledgers, ({ excused }) =>
+    excused ? `excused: ${excused.why}` : 'checked to the end',
+  );
+  return Object.fromEntries(Array.from(groups, ([name, { length }]) => [name, length]));
 }
 
 /** Returns the total time for which the bus is frozen, which bounds the extra delay of a frame. */

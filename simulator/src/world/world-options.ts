@@ -19,6 +19,8 @@ export interface WorldOptions {
   /** Anti-entropy settings. Without them, a stale replica stays stale until something else repairs it. */
   readonly repair?: RepairOptions | undefined;
   readonly siblingsMax?: number;
+  /** How long the receipts of atomic keys are kept. Default ten minutes. */
+  readonly receiptMs?: number;
   readonly disks?: NewDisk;
   /**
    * How long the sync of a commit takes, in the background, as on a slow disk. By default, and on a

@@ -1,4 +1,5 @@
 import type { NoResponse } from '@circlet/coordinator/core/admin/operator-requests.ts';
+import type { AtomicRequest, AtomicResponse } from '@circlet/coordinator/core/atomic/contract.ts';
 import type { GetRequest, WriteRequest } from '@circlet/coordinator/core/client.ts';
 import type { CoordinatorResponse } from '@circlet/coordinator/core/responses.ts';
 import type { ListResponse, ListRequest } from '@circlet/coordinator/core/list/page.ts';
@@ -55,6 +56,7 @@ export class World {
   private readonly pods = new Map<string, StoragePod | CoordinatorPod>();
   private readonly calls = new Map<number, ClientCall>();
   private readonly listings = new Map<number, (response: ListResponse | NoResponse) => void>();
+  private readonly atomicCalls = new Map<number, (response: AtomicResponse) => void>();
   private lastCall = 0;
 
   constructor(options: WorldOptions) {
@@ -138,7 +140,27 @@ export class World {
     pod.process?.run(() => pod.host?.deliver({ kind: 'list', request: { ...request, id } }));
   }
 
+  /** Submits an operation on an atomic key to a coordinator. */
+  submitAtomic(
+    coordinator: string,
+    request: Omit<AtomicRequest, 'id'>,
+    onResponse: (response: AtomicResponse) => void,
+  ): void {
+    const id = ++this.lastCall;
+    this.atomicCalls.set(id, onResponse);
+    this.trace.add(this.nowMs, `${coordinator} atomic ${request.action.kind}`, request.key);
+    const pod = this.coordinatorPod(coordinator);
+    pod.process?.run(() => pod.host?.deliver({ kind: 'atomic', request: { ...request, id } }));
+  }
+
   private onResponse(id: number, response: CoordinatorResponse): void {
+    if (response.kind === 'atomic') {
+      const onResponse = must(this.atomicCalls.get(id), 'an atomic request gets one response');
+      this.atomicCalls.delete(id);
+      this.trace.add(this.nowMs, `answer ${id} ${response.result.kind}`);
+      onResponse(response);
+      return;
+    }
     if (response.kind === 'listed' || response.kind === 'noResponse') {
       this.trace.add(this.nowMs, `answer ${id} ${response.kind}`);
       this.listings.get(id)?.(response);

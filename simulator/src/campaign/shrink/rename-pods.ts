@@ -4,7 +4,7 @@ import type { FaultStep, Step } from '../../swarm/plan.ts';
 export type Rename = (pod: string) => string | undefined;
 
 export function podsNamedBy(step: Step): readonly string[] {
-  if (step.kind === 'client') return [];
+  if (step.kind !== 'fault') return [];
   if (step.fault === 'change') return [...step.names, step.pod];
   if ('pod' in step) return [step.pod];
   if ('left' in step) return [...step.left, ...step.right];
@@ -13,7 +13,7 @@ export function podsNamedBy(step: Step): readonly string[] {
 
 /** Returns the step with its pods renamed, or no step if it needs a pod that was removed. */
 export function renamePods(step: Step, rename: Rename): readonly Step[] {
-  return step.kind === 'client' ? [step] : renameInFault(step, rename);
+  return step.kind === 'fault' ? renameInFault(step, rename) : [step];
 }
 
 function renameInFault(step: FaultStep, rename: Rename): readonly Step[] {

@@ -70,7 +70,7 @@ function withStorage(plan: Plan, storage: number): Plan {
 
 function withCoordinators(plan: Plan, coordinators: number): Plan {
   const steps = plan.steps.map((step) =>
-    step.kind === 'client' ? { ...step, via: step.via % coordinators } : step,
+    step.kind === 'fault' ? step : { ...step, via: step.via % coordinators },
   );
   return { ...plan, steps, shape: { ...plan.shape, coordinators } };
 }
@@ -81,7 +81,7 @@ function withReplicas(plan: Plan, replicas: number): Plan {
 }
 
 function withQuorumWithin(replicas: number, step: Step): Step {
-  if (step.kind === 'fault') return step;
+  if (step.kind !== 'client') return step;
   const { r, w, pr, pw, ...rest } = step.quorum;
   const most = (count: number) => Math.min(count, replicas);
   return {

@@ -21,7 +21,7 @@ export function fewerClients(search: Search): void {
 export function fewerKeys(search: Search): void {
   fewer(search, {
     count: 'keys',
-    indexOf: (step) => ('key' in step ? step.key : undefined),
+    indexOf: (step) => ('key' in step && !('isAtomic' in step) ? step.key : undefined),
     withIndex: (step, key) => ('key' in step ? { ...step, key } : step),
   });
 }

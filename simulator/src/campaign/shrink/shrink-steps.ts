@@ -12,10 +12,10 @@ export function dropAfterViolation(search: Search): void {
 }
 
 export function dropFaults(search: Search): void {
-  if (search.offerSteps(search.plan.steps.filter(({ kind }) => kind === 'client'))) return;
+  if (search.offerSteps(search.plan.steps.filter(({ kind }) => kind !== 'fault'))) return;
   const names = new Set(search.plan.steps.flatMap((step) => (step.kind === 'fault' ? [step.fault] : [])));
   for (const name of names) {
-    search.offerSteps(search.plan.steps.filter((step) => step.kind === 'client' || step.fault !== name));
+    search.offerSteps(search.plan.steps.filter((step) => step.kind !== 'fault' || step.fault !== name));
   }
 }
 
@@ -26,7 +26,7 @@ export function dropSteps(search: Search): void {
   const { steps } = search.plan;
   const faults = steps.filter(({ kind }) => kind === 'fault');
   ddmin(faults, (kept) =>
-    search.offerSteps(steps.filter((step) => step.kind === 'client' || kept.includes(step))),
+    search.offerSteps(steps.filter((step) => step.kind !== 'fault' || kept.includes(step))),
   );
   ddmin(search.plan.steps, (kept) => search.offerSteps(kept));
 }
@@ -44,7 +44,8 @@ function shorter(plan: Plan): readonly Plan[] {
 
 function overAtMs(step: Step): number {
   if (step.kind === 'fault') return step.atMs + step.forMs;
-  return step.atMs + step.quorum.timeoutMs * (step.retries + 1) + (step.repeatMs ?? 0);
+  const { timeoutMs } = step.kind === 'client' ? step.quorum : step;
+  return step.atMs + timeoutMs * (step.retries + 1) + (step.repeatMs ?? 0);
 }
 
 const SIMPLER: readonly ((step: ClientStep) => ClientStep)[] = [

@@ -108,6 +108,7 @@ export class Gateways {
       port: {
         cluster: clusterView('simulated', '0', () => membership),
         submit: (request) => this.submit(via, gateway, request),
+        atomic: () => Promise.reject(new Error('this workload has no atomic keys')),
         list: () => Promise.reject(new Error('this workload lists no keys')),
       },
       clusterKey: world.clusterKey,

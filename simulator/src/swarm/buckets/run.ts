@@ -37,7 +37,7 @@ export async function runBuckets(original: Plan): Promise<BucketOutcome> {
   const plan = {
     ...original,
     shape,
-    steps: [...original.steps.filter(keepsData), ...pausesOf(original, workload)],
+    steps: [...original.steps.filter(isRepeated), ...pausesOf(original, workload)],
   };
   const violations: Violation[] = [];
   const lines: BucketOutcome['story'][number][] = [];
@@ -107,7 +107,7 @@ async function play({
   const startMs = world.nowMs;
   for (const step of plan.steps) {
     if (step.kind === 'fault') world.time.at(startMs + step.atMs, () => faults.act(step, startMs));
-    else begin(gateways.wait(step.atMs).then(() => clients.act(step)));
+    else if (step.kind === 'client') begin(gateways.wait(step.atMs).then(() => clients.act(step)));
   }
   begin(gateways.wait(plan.busyMs / 3).then(() => clients.switchBucket()));
   await gateways.run(plan.busyMs + 1);
@@ -159,8 +159,9 @@ function pausesOf({ steps }: Plan, { pauses }: BucketWorkload): readonly Step[] 
 
 const STEPS_AFTER_PAUSE = 8;
 
-function keepsData(step: Step): boolean {
-  if (step.kind === 'client') return true;
+/** Leaves out the faults that destroy data, and everything about atomic keys. */
+function isRepeated(step: Step): boolean {
+  if (step.kind !== 'fault') return step.kind === 'client';
   if (step.fault === 'change') return step.verb !== 'replace';
-  return !['wipe', 'restore', 'rot', 'flipRow', 'flipLog'].includes(step.fault);
+  return !['wipe', 'restore', 'rot', 'flipRow', 'flipLog', 'scramble'].includes(step.fault);
 }

@@ -97,6 +97,7 @@ export class StoragePod extends Pod {
         hintBytesMax: options.hintBytesMax ?? 2 ** 40,
         joins: options.joins?.(name) ?? { zone: 'default', weight: 1 },
         repair: options.repair,
+        receiptMs: options.receiptMs,
         version: '0.0.0',
       });
       return this.node;

@@ -1,0 +1,87 @@
+import type { KeyState } from '@circlet/shared/causality/key-state.ts';
+import type { Ring } from '@circlet/shared/ring/topology.ts';
+import { type Copies, isCovered } from '../copies.ts';
+import { slotsOf } from '../topologies.ts';
+import type { AtomicLedger } from './ledger.ts';
+
+/**
+ * Excuses an atomic key when a fault destroys votes in a way that the protocol is not promised to survive.
+ * A fault that destroys nothing, or only what enough other replicas still have, excuses nothing.
+ */
+export class Excuses {
+  private readonly copies: Copies;
+  private readonly ledgers: readonly AtomicLedger[];
+  /** Whether a node has lost its row of the key and has not recovered it yet. */
+  private readonly isUnrepaired: (pod: string, key: Uint8Array) => boolean;
+
+  constructor(copies: Copies, ledgers: readonly AtomicLedger[], isUnrepaired: Excuses['isUnrepaired']) {
+    this.copies = copies;
+    this.ledgers = ledgers;
+    this.isUnrepaired = isUnrepaired;
+  }
+
+  /** Runs a fault that may destroy rows of the pod. A pod that `isRolledBack` does not notice its loss. */
+  during(pod: string, injectFault: () => void, isRolledBack: boolean): void {
+    const rows = this.ledgers.map(({ key }) => this.copies.rowOf(pod, key)?.state);
+    injectFault();
+    const { newest } = this.copies.topologies;
+    this.ledgers.forEach((ledger, i) => {
+      const lost = rows[i];
+      if (newest === undefined || lost === undefined || this.has(pod, ledger.key, lost)) return;
+      const slots = nodesBySlot(newest, ledger.key);
+      if (!slots.flat().includes(pod)) return;
+      if (!isRolledBack) this.onLost(ledger, newest, pod, lost);
+      // The pod goes on voting, so a majority that lacks its former votes can now form.
+      else if (isMajority(newest, slots, (node) => !this.has(node, ledger.key, lost)))
+        ledger.excuse('disk rolled back');
+    });
+  }
+
+  /** Treats the disk of a member that is replaced as dead as lost. */
+  onNextTopology(last: Ring, next: Ring): void {
+    const isReplaced = (node: string) =>
+      next.member(node) === undefined && !['leaving', 'joining'].includes(last.member(node)?.state ?? '');
+    for (const ledger of this.ledgers) {
+      const slots = nodesBySlot(last, ledger.key);
+      // Replaced members that still run can go on choosing values under the old topology.
+      if (isMajority(last, slots, isReplaced)) ledger.excuse('majority replaced');
+      for (const pod of slots.flat().filter(isReplaced)) {
+        const lost = this.copies.rowOf(pod, ledger.key)?.state;
+        if (lost !== undefined) this.onLost(ledger, last, pod, lost);
+      }
+    }
+  }
+
+  /** A node that knows of its loss recovers from all other owners, so one remaining copy is enough. */
+  private onLost(ledger: AtomicLedger, ring: Ring, pod: string, lost: KeyState): void {
+    const { key } = ledger;
+    const slots = nodesBySlot(ring, key);
+    if (slots.flat().some((node) => node !== pod && this.has(node, key, lost))) return;
+    if (isMajority(ring, slots, (node) => node === pod || this.isUnrepaired(node, key)))
+      ledger.excuse('majority lost');
+  }
+
+  private has(pod: string, key: Uint8Array, state: KeyState): boolean {
+    const row = this.copies.rowOf(pod, key);
+    return row !== undefined && isCovered(state, row.state);
+  }
+}
+
+/** Returns the owner of each slot, and the transition replica of one that moves. */
+export function nodesBySlot(ring: Ring, key: Uint8Array): readonly (readonly string[])[] {
+  return slotsOf(ring, key)
+    .map(({ owner, transitionReplica }) => [owner, transitionReplica].filter((node) => node !== undefined))
+    .filter((nodes) => nodes.length > 0);
+}
+
+export function majorityOf({ topology }: Ring): number {
+  return Math.floor(topology.replicas / 2) + 1;
+}
+
+function isMajority(
+  ring: Ring,
+  slots: readonly (readonly string[])[],
+  counts: (node: string) => boolean,
+): boolean {
+  return slots.filter((nodes) => nodes.some(counts)).length >= majorityOf(ring);
+}

@@ -1,0 +1,101 @@
+import type { Command, Refusal } from './model.ts';
+
+/** Everything that the clients of one atomic key have sent and received. */
+export interface History {
+  readonly operations: readonly Operation[];
+  /**
+   * The versions that any disk has stored, including those that lost to another ballot. They only narrow the
+   * search for what the writes of unknown outcome did, and cannot make a wrong history pass.
+   */
+  readonly versions: readonly Version[];
+  /** The reap rounds, each of which may expire the values whose TTL had ended by its `wallMs`. */
+  readonly rounds: readonly Moment[];
+}
+
+export interface Moment {
+  /** A position in the true order of all events. */
+  readonly tick: number;
+  /** The time by which expiry is judged. It comes from a skewed clock. */
+  readonly wallMs: number;
+}
+
+/** A get, or a write with all its retries. */
+export interface Operation {
+  readonly name: string;
+  /** Undefined for a get. */
+  readonly command: Command | undefined;
+  readonly attempts: Attempt[];
+}
+
+export interface Attempt extends Moment {
+  /** Undefined while no response has arrived. */
+  response: { readonly tick: number; readonly answer: Answer } | undefined;
+}
+
+export type Answer =
+  | Found
+  | { readonly kind: 'absent' }
+  | Written
+  | Refused
+  /** The attempt has no effect, now or later. */
+  | { readonly kind: 'none' }
+  | { readonly kind: 'unknown' };
+
+export interface Found {
+  readonly kind: 'found';
+  readonly revision: bigint;
+  readonly etag: string;
+  readonly content: string;
+  readonly expiresAtMs?: number | undefined;
+}
+
+export interface Refused {
+  readonly kind: 'refused';
+  readonly code: Refusal;
+  /** The value's ETag, if a failed condition reports it. */
+  readonly etag?: string | undefined;
+  /** Whether it is the result of the whole operation, and not only of this attempt. */
+  readonly isFinal?: boolean;
+}
+
+export interface Written {
+  readonly kind: 'written';
+  readonly revision: bigint;
+  readonly etag: string | undefined;
+  readonly existed: boolean;
+  readonly counter?: number | undefined;
+}
+
+export type Version = { readonly revision: bigint } & (
+  | { readonly etag: string | undefined; readonly content: string | undefined }
+  /** A version that a torn commit wrote and overwrote, so that the checks never saw it. */
+  | { readonly isUnseen: true }
+);
+
+/** Returns the history as the clients knew it at `tick`. */
+export function historyUntil(history: History, tick: number): History {
+  const operations = history.operations.map((operation) => ({
+    ...operation,
+    attempts: operation.attempts
+      .filter((attempt) => attempt.tick < tick)
+      .map((attempt) =>
+        (attempt.response?.tick ?? 0) < tick ? attempt : { ...attempt, response: undefined },
+      ),
+  }));
+  return { ...history, operations };
+}
+
+export function describeAnswer(answer: Answer): string {
+  if (answer.kind === 'refused') return answer.code;
+  if (answer.kind === 'found') return `found ${answer.content} at ${describeRevision(answer.revision)}`;
+  if (answer.kind !== 'written') return answer.kind;
+  const counter = answer.counter === undefined ? '' : `, counter ${answer.counter}`;
+  return `written at ${describeRevision(answer.revision)}${answer.existed ? '' : ', was absent'}${counter}`;
+}
+
+/** The first revision of an epoch is the epoch times this. */
+export const REVISIONS_PER_EPOCH = 2n ** 40n;
+
+export function describeRevision(revision: bigint): string {
+  return `revision ${revision / REVISIONS_PER_EPOCH}:${revision % REVISIONS_PER_EPOCH}`;
+}

@@ -1,0 +1,76 @@
+import type { FullKey } from '@circlet/shared/ring/key.ts';
+import type { Blame } from '../key-ledger.ts';
+import {
+  type Answer,
+  type Attempt,
+  historyUntil,
+  type Moment,
+  type Operation,
+  type Version,
+} from './history.ts';
+import { whyNotLinearizable } from './linearizability.ts';
+import type { Command } from './model.ts';
+
+/** The losses that an atomic key is not promised to survive. */
+export type Excuse = 'majority lost' | 'disk rolled back' | 'majority replaced';
+
+/** Records the history of one atomic key, and checks that it is linearizable (invariant 15). */
+export class AtomicLedger {
+  readonly name: string;
+  readonly key: FullKey;
+  /** The first loss that may have taken the key back. Only the history before it is checked. */
+  excused: { readonly why: Excuse; readonly tick: number } | undefined;
+  private readonly blame: Blame;
+  private readonly operations: Operation[] = [];
+  private readonly versions = new Map<string, Version>();
+  private readonly rounds: Moment[] = [];
+  private tick = 0;
+
+  constructor(name: string, key: FullKey, blame: Blame) {
+    this.name = name;
+    this.key = key;
+    this.blame = blame;
+  }
+
+  begin(name: string, command: Command | undefined): Operation {
+    const operation = { name, command, attempts: [] };
+    this.operations.push(operation);
+    return operation;
+  }
+
+  /** Records that an attempt is sent now. Returns the function that records its answer. */
+  attempt({ attempts }: Operation, wallMs: number): (answer: Answer) => void {
+    const attempt: Attempt = { tick: ++this.tick, wallMs, response: undefined };
+    attempts.push(attempt);
+    return (answer) => {
+      attempt.response = { tick: ++this.tick, answer };
+    };
+  }
+
+  onStored(version: Version): void {
+    this.versions.set(
+      [version.revision, 'etag' in version && [version.etag, version.content]].join(),
+      version,
+    );
+  }
+
+  onReapRound(expiredMs: number): void {
+    this.rounds.push({ tick: ++this.tick, wallMs: expiredMs });
+  }
+
+  excuse(why: Excuse): void {
+    this.excused ??= { why, tick: ++this.tick };
+  }
+
+  check(): void {
+    const history = {
+      operations: this.operations,
+      versions: [...this.versions.values()],
+      rounds: this.rounds,
+    };
+    const why = whyNotLinearizable(
+      this.excused === undefined ? history : historyUntil(history, this.excused.tick),
+    );
+    if (why !== undefined) this.blame('I15', `${this.name}: ${why}`);
+  }
+}

@@ -1,0 +1,57 @@
+import { decodeBody } from '@circlet/coordinator/core/request/body.ts';
+import { must } from '@circlet/shared/assert.ts';
+import { type Ballot, compareBallots } from '@circlet/shared/atomic/ballot.ts';
+import { registerOf, valueOf } from '@circlet/shared/atomic/register.ts';
+import { revisionNumber } from '@circlet/shared/atomic/revision.ts';
+import { emptyState, type KeyState, type Sibling } from '@circlet/shared/causality/key-state.ts';
+import { etagOfTag } from '@circlet/coordinator/core/atomic/etag.ts';
+import { canonical, type Json } from './model.ts';
+
+/** A claim or a value in the row of an atomic key. */
+export interface StoredVote {
+  readonly ballot: Ballot;
+  /** Orders the values of one ballot. */
+  readonly counter: number;
+  /** Undefined for a claim. */
+  readonly value: StoredValue | undefined;
+}
+
+export interface StoredValue {
+  readonly revision: bigint;
+  readonly etag: string;
+  /** Undefined if the key is deleted. */
+  readonly content: string | undefined;
+  readonly expiresAtMs: number | undefined;
+}
+
+export function voteOf(sibling: Sibling, generation: string): StoredVote {
+  const register = registerOf({ ...emptyState, siblings: [sibling] }, generation);
+  const ballot = must(register.top, 'a sibling is a claim or a value');
+  const { counter } = must(sibling.dots[0], 'a sibling has a dot');
+  if (ballot.isClaim) return { ballot, counter, value: undefined };
+  const { revision, tag, content } = valueOf(register);
+  const value = {
+    revision: revisionNumber(revision),
+    etag: etagOfTag(tag),
+    content: content && contentOf(content.body),
+    expiresAtMs: content?.expiresAtMs,
+  };
+  return { ballot, counter, value };
+}
+
+export function compareVotes(a: StoredVote, b: StoredVote): number {
+  return compareBallots(a.ballot, b.ballot) || a.counter - b.counter;
+}
+
+/** Returns the accepted value of the highest rank. */
+export function topValueOf(state: KeyState | undefined, generation: string): StoredVote | undefined {
+  const top = state && registerOf(state, generation).topValue;
+  return top && voteOf(top.sibling, generation);
+}
+
+/** Returns a client's body as the model writes it. */
+export function contentOf(body: Uint8Array): string {
+  return canonical(JSON.parse(text.decode(decodeBody(body).value)) as Json);
+}
+
+const text = new TextDecoder();

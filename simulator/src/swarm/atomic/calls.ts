@@ -1,0 +1,123 @@
+import type { AtomicResult } from '@circlet/coordinator/core/atomic/contract.ts';
+import { type Answer, describeAnswer, type Operation } from '../../checks/atomic/history.ts';
+import type { AtomicLedger } from '../../checks/atomic/ledger.ts';
+import { actionOf, answerOf, type Writer } from '../../scenarios/atomic-calls.ts';
+import { calmNodes, hasManyRequests } from '../must-succeed.ts';
+import type { ClientsOptions } from '../operation.ts';
+
+/** An operation on an atomic key, which a client may send several times. */
+export interface AtomicCall {
+  readonly ledger: AtomicLedger;
+  readonly operation: Operation;
+  readonly writer: Writer | undefined;
+  readonly timeoutMs: number;
+  /** Whether the writer has since sent a higher sequence number. */
+  readonly isPassed: () => boolean;
+}
+
+/** How long a client waits beyond the request's timeout before it gives up. */
+const GRACE_MS = 200;
+/** A lead may have to be replaced, which takes several round trips and a random wait. */
+const ENOUGH_MS = 1_000;
+
+/**
+ * Sends atomic requests and records them in the ledger. Checks that each gets a response in time, and fails
+ * only for a valid reason.
+ */
+export class AtomicCalls {
+  readonly answered: Record<string, number> = {};
+  private readonly options: ClientsOptions;
+  private waiting = 0;
+
+  constructor(options: ClientsOptions) {
+    this.options = options;
+  }
+
+  /** Whether no request is in flight and no retry is scheduled. */
+  get isIdle(): boolean {
+    return this.waiting === 0;
+  }
+
+  later(ms: number, act: () => void): void {
+    this.waiting++;
+    this.options.story.world.time.after(ms, () => {
+      this.waiting--;
+      act();
+    });
+  }
+
+  /** Sends one attempt, and calls `done` with its answer or when the client gives up. */
+  send(call: AtomicCall, via: string, done: (answer: Answer) => void): void {
+    const { story, faults, watch, narrate, blame } = this.options;
+    const { world } = story;
+    const { ledger, operation, writer, timeoutMs } = call;
+    const sentMs = world.nowMs;
+    const atMs = Math.floor(world.wallMs(via));
+    const ringOf = () => (world.isRunning(via) ? world.coordinator(via).ring : undefined);
+    const ring = ringOf();
+    const isRetry = operation.attempts.some(
+      ({ response }) => (response?.answer.kind ?? 'unknown') === 'unknown',
+    );
+    const record = ledger.attempt(operation, atMs);
+    let isFinished = false;
+    const finish = (answer: Answer, name: string) => {
+      if (isFinished) return;
+      isFinished = true;
+      this.waiting--;
+      this.answered[`atomic ${name}`] = (this.answered[`atomic ${name}`] ?? 0) + 1;
+      this.later(0, () => done(answer));
+    };
+    this.waiting++;
+    const identity = writer === undefined ? '' : ` as ${Object.values(writer).join(' #')}`;
+    narrate(
+      `${operation.name} ${ledger.name} through ${via}${identity} ${JSON.stringify(operation.command) ?? ''}`,
+    );
+    const action = actionOf(world, operation.command, writer && { ...writer, isRetry });
+    // A response that comes after the client gave up still belongs to the history.
+    world.submitAtomic(via, { key: ledger.key, action, atMs, timeoutMs }, ({ result }) => {
+      const answer = answerOf(result);
+      record(answer);
+      const name = resultName(result);
+      narrate(`${operation.name}: ${result.kind === 'failed' ? name : describeAnswer(answer)}`);
+      if (ring !== undefined && ring === ringOf())
+        watch.atomic.checkChosen(ledger, operation, answer, ring, sentMs);
+      if (result.kind === 'failed' && answer.kind !== 'refused')
+        this.checkFailure(call, via, sentMs, result.failure.code);
+      finish(answer, name);
+    });
+    world.time.after(timeoutMs + GRACE_MS, () => {
+      if (
+        !isFinished &&
+        !faults.isDisturbedSince(via, sentMs) &&
+        world.isRunning(via) &&
+        !world.isFrozen(via)
+      )
+        blame('liveness', `${via} never responded to ${operation.name}`);
+      finish({ kind: 'unknown' }, 'no answer');
+    });
+  }
+
+  private checkFailure(call: AtomicCall, via: string, sentMs: number, code: string): void {
+    const { plan, watch, blame } = this.options;
+    const { ledger, operation, timeoutMs } = call;
+    const what = `${ledger.name}: ${operation.name} failed with "${code}"`;
+    if (code === 'sequence_passed' && call.isPassed()) return;
+    if (code === 'overloaded' && !hasManyRequests(plan.shape)) return;
+    if (!['quorum_unavailable', 'timeout', 'overloaded'].includes(code)) {
+      blame('sound', what);
+      return;
+    }
+    const isUp = calmNodes(this.options, ledger.key, sentMs);
+    const owners = isUp === undefined ? 0 : watch.copies.ownersOf(ledger.key).filter(isUp).length;
+    if (isUp?.(via) === true && 2 * owners > plan.shape.replicas && timeoutMs >= ENOUGH_MS)
+      blame('liveness', `${what} in a calm cluster`);
+  }
+}
+
+function resultName(result: AtomicResult): string {
+  if (result.kind !== 'failed') return result.kind === 'written' && result.isRepeat ? 'repeat' : result.kind;
+  const { failure } = result;
+  return 'outcome' in failure && failure.outcome !== undefined
+    ? `${failure.code} ${failure.outcome}`
+    : failure.code;
+}
