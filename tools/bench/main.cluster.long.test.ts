@@ -15,5 +15,5 @@ it('the benchmark runs every workload without an error, beside etcd where that i
 });
 
 it('the benchmark refuses an unknown workload and lists the known ones', async () => {
-  await expect(bench('--only', 'puts')).rejects.toThrow('there is no workload "puts": choose from put, get,');
+  await expect(bench('--only', 'puts')).rejects.toThrow('is invalid. Allowed choices are put, get,');
 });

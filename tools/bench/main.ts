@@ -1,5 +1,5 @@
-import { resolve } from 'node:path';
-import { Command } from 'commander';
+import { Command, Option } from 'commander';
+import { againstOption } from './checkout.ts';
 import { findProgram } from '../scripts/ensure-programs.ts';
 import { peakMiB } from './cpu.ts';
 import { measure, type Phase, type PhaseResult } from './load.ts';
@@ -9,6 +9,9 @@ import { startCirclet } from './peers/circlet.ts';
 import { startEtcd } from './peers/etcd.ts';
 import type { Target } from './peers/target.ts';
 import { loadsOf, type Sizes, type Workload, workloadsOf } from './peers/workloads.ts';
+
+const ANY_SIZES: Sizes = { clients: 1, keys: 1, operations: 1, valueBytes: 1 };
+const NAMES = [...workloadsOf(ANY_SIZES), ...atomicWorkloadsOf(ANY_SIZES)].map(({ name }) => name);
 
 /**
  * `npm run bench`: server CPU per operation of Circlet, beside etcd and beside another checkout. The stores take
@@ -20,8 +23,8 @@ const command = new Command('bench')
   .option('--operations <n>', 'operations per phase; slower workloads run a share', positive, 30_000)
   .option('--value-bytes <n>', 'size of a value', positive, 256)
   .option('--rounds <n>', 'repetitions of the phases', positive, 3)
-  .option('--only <names...>', 'workloads to run')
-  .option('--against <dir>', 'another checkout, with its dependencies installed, to measure too')
+  .addOption(new Option('--only <names...>', 'workloads to run').choices(NAMES))
+  .addOption(againstOption)
   .option('--no-etcd', 'leave out etcd')
   .parse();
 const options = command.opts<Sizes & { rounds: number; only?: string[]; against?: string; etcd: boolean }>();
@@ -31,11 +34,6 @@ const stages = [
   { keys: 'keys', loadsOf, workloads: workloadsOf(options) },
   { keys: 'atomic keys', loadsOf: atomicLoadsOf, workloads: atomicWorkloadsOf(options) },
 ];
-const all = stages.flatMap(({ workloads }) => workloads);
-const names = all.map(({ name }) => name);
-const unknown = options.only?.find((name) => !names.includes(name));
-if (unknown !== undefined)
-  command.error(`there is no workload "${unknown}": choose from ${names.join(', ')}`);
 const isChosen = ({ name }: Workload) => options.only?.includes(name) ?? true;
 
 const print = (line: string) => process.stdout.write(`${line}\n`);
@@ -45,7 +43,7 @@ try {
   const circlet = await startCirclet('circlet', options.clients);
   targets.push(circlet);
   if (options.against !== undefined)
-    targets.push(await startCirclet('other', options.clients, resolve(options.against)));
+    targets.push(await startCirclet('other', options.clients, options.against));
   const etcd = options.etcd ? findProgram('etcd') : undefined;
   if (etcd !== undefined) targets.push(await startEtcd(etcd));
   else if (options.etcd) print('etcd is not installed (Debian: etcd-server), so it is left out.');
@@ -60,7 +58,8 @@ try {
   print(
     '\nServer CPU per operation, latency or rate: the median of the rounds, and the median ratio within a round.',
   );
-  for (const workload of all.filter(isChosen)) print(summaryOf(workload, circlet));
+  for (const workload of stages.flatMap(({ workloads }) => workloads).filter(isChosen))
+    print(summaryOf(workload, circlet));
   for (const [role, pids] of Object.entries(circlet.servers))
     print(`${role}: peak ${Math.max(...pids.map(peakMiB)).toFixed(0)} MiB`);
 } finally {

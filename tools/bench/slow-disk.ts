@@ -2,8 +2,10 @@ import { execFileSync } from 'node:child_process';
 import { randomBytes, randomInt } from 'node:crypto';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { Command } from 'commander';
+import { againstOption } from './checkout.ts';
+import { positive } from './numbers.ts';
 import { measure, type Phase, type PhaseResult } from './load.ts';
 import { startCirclet } from './peers/circlet.ts';
 import type { Target } from './peers/target.ts';
@@ -13,11 +15,11 @@ import type { Target } from './peers/target.ts';
  * cluster, when every sync of the servers takes longer. It needs Linux and a C compiler.
  */
 const { delayMs, puts, seconds, rounds, against } = new Command('bench:slow-disk')
-  .option('--delay-ms <n>', 'time added to every fsync', Number, 5)
-  .option('--puts <n>', 'puts a second', Number, 150)
-  .option('--seconds <n>', 'length of each phase', Number, 5)
-  .option('--rounds <n>', 'repetitions of the phases', Number, 3)
-  .option('--against <dir>', 'another checkout, with its dependencies installed, to measure too')
+  .option('--delay-ms <n>', 'time added to every fsync', positive, 5)
+  .option('--puts <n>', 'puts a second', positive, 150)
+  .option('--seconds <n>', 'length of each phase', positive, 5)
+  .option('--rounds <n>', 'repetitions of the phases', positive, 3)
+  .addOption(againstOption)
   .parse()
   .opts<{ delayMs: number; puts: number; seconds: number; rounds: number; against?: string }>();
 
@@ -41,7 +43,7 @@ try {
   // The servers inherit this.
   process.env['LD_PRELOAD'] = library;
   await report('circlet');
-  if (against !== undefined) await report('other', resolve(against));
+  if (against !== undefined) await report('other', against);
 } finally {
   rmSync(directory, { recursive: true });
 }

@@ -1,6 +1,7 @@
-import { resolve } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { Command, Option } from 'commander';
+import { againstOption } from '../checkout.ts';
+import { positive } from '../numbers.ts';
 import { type Contents, FilledCluster, type Sample } from './filled-cluster.ts';
 
 /**
@@ -9,11 +10,11 @@ import { type Contents, FilledCluster, type Sample } from './filled-cluster.ts';
  */
 const PHASES = ['crash', 'refill', 'busy-refill', 'busy-join', 'join'] as const;
 const options = new Command('bench:transfer')
-  .option('--keys <n>', 'keys in the cluster', Number, 100_000)
-  .option('--value-bytes <n>', 'size of a value', Number, 256)
-  .option('--reads <n>', 'reads per second in the busy phases', Number, 200)
+  .option('--keys <n>', 'keys in the cluster', positive, 100_000)
+  .option('--value-bytes <n>', 'size of a value', positive, 256)
+  .option('--reads <n>', 'reads per second in the busy phases', positive, 200)
   .addOption(new Option('--only <phases...>', 'phases to run').choices(PHASES))
-  .option('--against <dir>', 'another checkout, with its dependencies installed, to measure too')
+  .addOption(againstOption)
   .parse()
   .opts<Contents & { reads: number; only?: string[]; against?: string }>();
 
@@ -25,7 +26,7 @@ const PAUSE_MS = 1_500;
 const print = (line: string) => process.stdout.write(`${line}\n`);
 
 await run('circlet', undefined);
-if (options.against !== undefined) await run('other', resolve(options.against));
+if (options.against !== undefined) await run('other', options.against);
 
 async function run(target: string, root: string | undefined): Promise<void> {
   const phases = PHASES.filter((phase) => options.only?.includes(phase) ?? true);
