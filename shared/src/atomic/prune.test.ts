@@ -41,6 +41,12 @@ describe('pruning an atomic key (rule 30)', () => {
     expect(pruned(state, 5, 2_000)).toBeUndefined();
   });
 
+  it("a deleted atomic key from a backup stays until the cluster's epoch has passed that of its revision", () => {
+    const restored = atomicSibling({ ...EMPTY_VALUE, revision: { epoch: 9, count: 4 } });
+    const state = { ...stateOfOnly([restored]), pruned: { at: 3, agedIds: [] } };
+    expect([5, 9, 10].map((at) => pruned(state, at)?.siblings)).toEqual([[restored], [restored], undefined]);
+  });
+
   it('a round removes a row with only a claim, and keeps one that it cannot read', () => {
     expect(pruned(stateOfOnly([claim]), 5)).toBeUndefined();
     const unknown = stateOfOnly([{ ...claim, body: Uint8Array.of(9) }]);

@@ -32,7 +32,9 @@ export function pruneAtomic(
     if (sibling === undefined) return undefined;
     const value = valueOf(register);
     const isGone = value.content === undefined || hasExpired(value, expiredMs);
-    const isDead = isGone && sibling.writtenAtMs + receiptMs <= expiredMs;
+    // A revision from a backup can be ahead of this cluster's epochs. Without the row, the next would be lower.
+    const isRevisionPassed = value.revision.epoch < at;
+    const isDead = isGone && isRevisionPassed && sibling.writtenAtMs + receiptMs <= expiredMs;
     if (!isDead && state.siblings.length === 1) return prune(state, at, expiredMs);
     const alone = stateOfOnly([sibling]);
     if (isDead && state.pruned !== undefined && sameHistory(alone.history, state.history)) return undefined;
