@@ -28,6 +28,23 @@ describe('the attempts of an atomic operation (rule 29)', () => {
     expect(statusOf(proposals)).toEqual(['unknown', false]);
   });
 
+  it('an abandoned proposal that an earlier boot may have run keeps a refusal from being final', () => {
+    const proposals = afterFailover();
+    proposals.markPossiblyDone(1);
+    proposals.settle(1, false);
+    expect(statusOf(proposals)).toEqual(['unknown', false]);
+  });
+
+  it('a late refusal is not final if an earlier boot may have run the proposal that followed it', () => {
+    const proposals = new Proposals();
+    proposals.add(1, 'a', 0);
+    proposals.add(2, 'b', 0);
+    proposals.markPossiblyDone(2);
+    proposals.settle(2, false);
+    proposals.settle(1, false);
+    expect(statusOf(proposals)).toEqual(['unknown', false]);
+  });
+
   it('a proposal of an earlier epoch makes the outcome unknown, but cannot undo a later refusal', () => {
     const proposals = afterFailover();
     proposals.endEpoch();

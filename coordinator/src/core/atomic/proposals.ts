@@ -13,7 +13,7 @@ export interface Proposal {
 export class Proposals {
   /** A lead has, or may have, applied the operation. */
   private mayBeApplied = false;
-  /** An abandoned proposal was applied, possibly after the verdict that the operation goes by. */
+  /** A proposal may have been applied after the verdict that the operation goes by. */
   private wasAppliedLate = false;
   private unanswered: Proposal[] = [];
 
@@ -56,7 +56,11 @@ export class Proposals {
 
   /** Records that a boot that has ended may have executed the request. */
   markPossiblyDone(requestId: number): void {
-    this.mayBeApplied ||= this.unanswered.some((each) => each.requestId === requestId);
+    const proposal = this.unanswered.find((each) => each.requestId === requestId);
+    if (proposal === undefined) return;
+    this.mayBeApplied = true;
+    // It overlapped with another proposal, so it may have run after that one's verdict, under a higher ballot.
+    this.wasAppliedLate ||= proposal.status === 'abandoned' || this.unanswered.length > 1;
   }
 
   abandonAll(): void {
