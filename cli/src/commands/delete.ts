@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { explaining, usageFailure } from '../output/failure.ts';
+import { hintAtAtomicKey } from '../support/atomic-hints.ts';
 import { addAtomicOption } from '../support/atomic-option.ts';
 import { sendWrite } from '../support/send-write.ts';
 import {
@@ -134,5 +135,7 @@ async function remove(bucket: string, key: string, options: Options): Promise<Ex
   const attempt = async () => await client.delete(bucket, key, { context: options.context, ...idempotency });
   const deleted = await explaining(`delete ${name}`, withRetry(attempt, options.retryFor), repeatHint);
   if (options.o === 'json') await printWriteResult(bucket, key, deleted, idempotency.idempotencyKey);
+  // A context comes from an ordinary key, so the user meant that one.
+  if (options.context === undefined) await hintAtAtomicKey(client, bucket, key, options, 'delete');
   return EXIT.ok;
 }

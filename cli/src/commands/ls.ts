@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { Failure, usageFailure } from '../output/failure.ts';
 import { plural, printable } from '../output/human.ts';
+import { hintAtAtomicKeys } from '../support/atomic-hints.ts';
 import { addAtomicOption } from '../support/atomic-option.ts';
 import { clientFrom } from '../support/settings.ts';
 import { sayError, stdoutIsTerminal, writeData, writeJson } from '../output/terminal.ts';
@@ -47,7 +48,8 @@ async function list(bucket: string, options: Options): Promise<ExitCode> {
   const end = options.null ? '\0' : '\n';
   let printed = 0;
   let leftOut = 0;
-  const missing = await eachPage(clientFrom(options), bucket, options, false, async ({ keys }) => {
+  const client = clientFrom(options);
+  const missing = await eachPage(client, bucket, options, false, async ({ keys }) => {
     const texts = stdoutIsTerminal() ? keys.map(printable) : keys;
     const fitting = options.null ? texts : texts.filter((text) => !LINE_BREAK.test(text));
     if (fitting.length > 0) await writeData(fitting.join(end) + end);
@@ -58,6 +60,7 @@ async function list(bucket: string, options: Options): Promise<ExitCode> {
     throw new Failure(`the listing stopped after ${plural(printed, 'key')}: ${error.message}`, error.exit);
   });
   const code = exitFor(missing);
+  if (code === EXIT.ok && printed + leftOut === 0) await hintAtAtomicKeys(client, bucket, options);
   if (leftOut === 0) return code;
   sayError(
     `the listing leaves out ${plural(leftOut, 'key')} with a line break. Use --null (-0) or -o json to list all keys.`,

@@ -359,7 +359,8 @@ test('a delete with a context sends and prints a generated or given idempotency 
 
 test('a delete without a context sends no idempotency key, and refuses one', async () => {
   await callCli(['delete', '--url', proxy.url, bucket, 'k']);
-  expect(proxy.seen.map((each) => each.headers['idempotency-key'])).toEqual([undefined]);
+  const deletes = proxy.seen.filter(({ method }) => method === 'DELETE');
+  expect(deletes.map((each) => each.headers['idempotency-key'])).toEqual([undefined]);
   const refused = await callCli(['delete', '--url', proxy.url, bucket, 'k', '--idempotency-key', 'mine']);
   expect([refused.code, refused.stderr]).toEqual([
     2,
