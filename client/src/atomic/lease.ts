@@ -168,7 +168,7 @@ export class Lease implements Lock {
   }
 }
 
-const TAKEN = 'its key has expired, or another client has changed it';
+const TAKEN = 'its key has expired, or has been overwritten or deleted';
 
 /** Measures by both clocks and takes the longer: one stops while the machine sleeps, and the other can be set back. */
 export function stopwatch(): () => number {
