@@ -1141,4 +1141,11 @@ export const MUTANTS: readonly Mutant[] = [
     from: 'request.atMs)) ? undefined :',
     to: "request.atMs)) ? { kind: 'absent' } :",
   },
+  {
+    name: 'revisions-restart',
+    breaks: 'rule 30: a key that is created again after it was reaped counts its revisions from the start',
+    file: 'shared/src/atomic/revision.ts',
+    from: 'previous.epoch < epoch ? { epoch, count: 0 }',
+    to: 'previous.epoch === 0 && epoch > 0 ? { epoch: 1, count: 0 }',
+  },
 ];
