@@ -67,10 +67,11 @@ describe('an atomic key whose slot moves', () => {
       'before',
       'before',
     ]);
-    atomic.cutOff({ q: [other] });
-    expect(atomic.read('q')).toBe('X');
+    atomic.cutOff({ q: [other, 'n4'] });
+    expect(atomic.read('q')).toBe('quorum_unavailable');
     switchReads();
     atomic.cutOff({ r: [lead] });
-    expect([atomic.holds('n4'), atomic.read('r')]).toEqual(['X', 'X']);
+    // The old owner still votes for its slot, and so brings the value along.
+    expect([atomic.holds('n4'), atomic.read('r')]).toEqual(['before', 'X']);
   });
 });
