@@ -48,6 +48,8 @@ const CLEANUP_MS_MAX = 10_000;
 const DRAIN_MS_MAX = 180_000;
 /** Read repair continues for up to a second after the response. */
 const REPAIR_MS = 1_500;
+/** The time after which a coordinator samples every owner again. */
+const QUIET_MS = 150;
 /** The time in which a pod with a full disk finds the free space. */
 const FULL_MS = 10_000;
 /** The time in which nodes prune all rows after a reap round. */
@@ -326,10 +328,15 @@ export class Finale {
     const { story } = this.options;
     const { keys } = this;
     story.world.run(FULL_MS);
-    for (const key of keys) this.readAll(key);
+    // Only a quiet coordinator also queries the owners that a read does not need, such as a suspect one.
+    const readQuietly = (key: AnyKey) => {
+      story.world.run(QUIET_MS);
+      this.readAll(key);
+    };
+    for (const key of keys) readQuietly(key);
     story.untilRepairable();
     // One read repairs a corrupt row, and the next spreads what only that row had.
-    for (const key of [...keys, ...keys]) this.readAll(key);
+    for (const key of [...keys, ...keys]) readQuietly(key);
     story.world.run(REPAIR_MS);
   }
 

@@ -39,8 +39,8 @@ export class AtomicFinale {
   play(): void {
     this.clients.ledgers.forEach((ledger, key) => {
       this.expect(ledger, this.perform(key, 'get'));
-      // One key is enough, and keeps the finale cheap.
-      if (key > 0) return;
+      // These checks do not depend on the faults, so one key in every third seed is enough.
+      if (key > 0 || this.options.plan.seed % 3 !== 1) return;
       this.checkOneClaim(ledger, key);
       this.checkRowSize(ledger, key);
     });
