@@ -149,12 +149,13 @@ describe('traces', () => {
     await cluster.supervisor.kill(owner);
     const { id, traceparent } = traced();
     await clientAt(url).put('b', 'sloppy', 'v', { w: 3, traceparent });
-    expect(await settled(id, 11)).toContain(`    coordinator merge ${fallback} true merged`);
+    expect(await settled(id, 11)).toContain(`    coordinator hint on ${fallback} for ${owner} true merged`);
     await cluster.supervisor.start(owner);
     const isDelivery = (spans: readonly StoredSpan[]) =>
       spans.some(({ name, links }) => name === `hint handoff ${owner}` && links.includes(id));
     await until('the hint is delivered', () => Promise.resolve(store.all().some(isDelivery)));
     const delivery = must(store.all().find(isDelivery), 'the handoff trace is stored');
+    expect(delivery.map(({ attributes }) => attributes['circlet.cause.trace_id'])).toContain(id);
     await until('the owner has committed the hint', () => {
       const names = store.trace(must(delivery[0], 'a span').traceId).map(({ name }) => name);
       return Promise.resolve(names.includes('hintPage') && names.includes('commit'));
@@ -303,7 +304,7 @@ it('requests are counted by operation, and every label value is declared in the 
     });
   const labels = [...text.replaceAll(/^target_info.*/gm, '').matchAll(/(\w+)="([^"]*)"/g)];
   const others = labels.filter(([, label = '', value = '']) => !isDeclared(label, value));
-  expect(new Set(others.map(([, label]) => label))).toEqual(new Set(['le']));
+  expect(new Set(others.map(([, label]) => label))).toEqual(new Set(['le', 'circlet_pod']));
 });
 
 it('the handoff to a pod that joins is linked to the writes that it moves', async () => {

@@ -100,6 +100,17 @@ describe('request traces', () => {
     expect(call?.attributes).toMatchObject({ 'circlet.replica.role': 'owner', 'circlet.outcome': 'busy' });
   });
 
+  it('the span of a hint names the fallback, and the owner unless the topology has changed since', () => {
+    const hint = { ...merge, hintSlots: 0b10 };
+    emit({ type: 'begun', report: { ...report, does: 'write', replicas: 2 } });
+    emit({ type: 'sent', sent: sentRequest(5, 'a', merge) });
+    emit({ type: 'sent', sent: sentRequest(6, 'c', hint) });
+    emit({ type: 'restarted', epoch: 2 });
+    emit({ type: 'sent', sent: sentRequest(7, 'c', hint) });
+    traces.discarded();
+    expect(spans().map(({ name }) => name)).toEqual(['merge a', 'hint on c for b', 'hint on c', 'write']);
+  });
+
   it('spans of replies that arrive after the quorum was met are marked late', () => {
     emit({ type: 'begun', report });
     emit({ type: 'sent', sent: sentRequest(5, 'a', read) });

@@ -1,4 +1,12 @@
-import { addEvent, begin, beginLinked, toWireIds, nameOf, type Span } from '@circlet/otel/traces/span.ts';
+import {
+  addEvent,
+  begin,
+  beginLinked,
+  CAUSE_TRACE_ID,
+  toWireIds,
+  nameOf,
+  type Span,
+} from '@circlet/otel/traces/span.ts';
 import type { Tracer } from '@circlet/otel/traces/tracing.ts';
 import type { HostObserver } from '@circlet/shared/host/observer.ts';
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
@@ -15,6 +23,7 @@ import { TRACED_LATE_MS } from '../core/rpc/operations.ts';
  *      write                            until all copies and hints are placed; an event marks when the client could be answered
  *        lead storage-1                 one span per replica request; its id travels in the request's frame
  *        merge storage-2
+ *        hint on storage-4 for storage-3     a fallback takes the copy of an unreachable owner
  *    read repair                        a separate trace, linked to the read that found the difference
  */
 export class RequestTraces implements HostObserver<unknown, unknown> {
@@ -67,6 +76,7 @@ export class RequestTraces implements HostObserver<unknown, unknown> {
         settle(operation.span, event.result);
         break;
       case 'restarted':
+        operation.isReportCurrent = false;
         addEvent(operation.span, 'topology changed', { 'circlet.epoch': event.epoch });
         break;
       case 'over':
@@ -118,6 +128,7 @@ export class RequestTraces implements HostObserver<unknown, unknown> {
     return {
       span: begin(report.does, SpanKind.INTERNAL, parent, quorumAttributes(report)),
       report,
+      isReportCurrent: true,
       calls: new Map(),
       attempts: new Map(),
       isMet: false,
@@ -132,7 +143,7 @@ export class RequestTraces implements HostObserver<unknown, unknown> {
     const attempt = (operation.attempts.get(node) ?? 0) + 1;
     operation.attempts.set(node, attempt);
     const span = begin(
-      nameOf(request.kind, node),
+      callName(operation, sent),
       SpanKind.CLIENT,
       parent,
       callAttributes(operation, sent, attempt),
@@ -189,6 +200,8 @@ interface TracedRequest {
 interface TracedOperation {
   readonly span: Span;
   readonly report: OperationReport;
+  /** False once the operation has restarted under a topology that may have other owners. */
+  isReportCurrent: boolean;
   /** The requests without a reply, by message id. */
   readonly calls: Map<number, TracedCall>;
   /** The number of requests sent to each node. */
@@ -207,7 +220,9 @@ interface TracedCall {
 }
 
 function repairSpanOf(operation: TracedOperation): Span {
-  return (operation.repair ??= beginLinked('read repair', SpanKind.INTERNAL, [operation.span], {}));
+  return (operation.repair ??= beginLinked('read repair', SpanKind.INTERNAL, [operation.span], {
+    [CAUSE_TRACE_ID]: operation.span.traceId,
+  }));
 }
 
 function settle(span: Span, result: ResultCode): void {
@@ -247,9 +262,22 @@ function quorumAttributes({ does, epoch, vnode, replicas, quorum, nodes }: Opera
   };
 }
 
+function callName({ report, isReportCurrent }: TracedOperation, sent: SentRequest): string {
+  const slots = hintSlotsOf(sent);
+  if (slots === 0) return nameOf(sent.request.kind, sent.node);
+  if (!isReportCurrent) return nameOf('hint on', sent.node);
+  // The report lists the owners first, in slot order.
+  const owners = report.nodes.slice(0, report.replicas).filter((_, slot) => (slots & (1 << slot)) !== 0);
+  return ['hint on', sent.node, 'for', owners.map(({ node }) => node).join(', ')].join(' ');
+}
+
+function hintSlotsOf({ request }: SentRequest): number {
+  return request.kind === 'lead' || request.kind === 'merge' ? request.hintSlots : 0;
+}
+
 function callAttributes({ report, isMet }: TracedOperation, sent: SentRequest, attempt: number): Attributes {
   const { node, request, deadlineMs, sentMs } = sent;
-  const isHint = (request.kind === 'lead' || request.kind === 'merge') && request.hintSlots !== 0;
+  const isHint = hintSlotsOf(sent) !== 0;
   return {
     'rpc.system.name': 'circlet',
     'rpc.method': request.kind,

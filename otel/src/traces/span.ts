@@ -64,6 +64,12 @@ export function begin(
 }
 
 /**
+ * The attribute that holds the trace id of the request that caused later work. It repeats a link, because
+ * Jaeger searches attributes but not links.
+ */
+export const CAUSE_TRACE_ID = 'circlet.cause.trace_id';
+
+/**
  * Starts a new trace for work caused by sampled requests. It bypasses the sampler, which would apply its
  * ratio a second time.
  */

@@ -21,3 +21,35 @@ it.each<[string, Message]>([
 
   expect(ended.find((span) => span.name === name)?.attributes['rpc.method']).toBe(name);
 });
+
+it('a hint handoff has the trace id of each write in an attribute, also beyond the limit of links', () => {
+  const ended: Parameters<Tracer['end']>[0][] = [];
+  const sampler = { shouldSample: () => true } as unknown as Tracer['sampler'];
+  const traces = new ReplicaTraces({ sampler, end: (span) => void ended.push(span) }, 'a', 'sqlite');
+  const from = { role: 'coordinator', name: 'c' } as FrameHeader;
+  const times = { beganMs: 0, handledMs: 0, committedMs: 0 };
+  const entries = Array.from({ length: 200 }, (_, i) => ({
+    key: Uint8Array.of(i),
+    state: new Uint8Array(0),
+  }));
+  const traceIds = entries.map((_, i) => String(i).padStart(16, '0'));
+  for (const [i, entry] of entries.entries()) {
+    const message = { kind: 'merge', id: i, hintSlots: 1, ...entry } as Message;
+    traces.onTraced(message, { kind: 'traced', traceId: traceIds[i] ?? '', spanId: 's'.repeat(8) });
+    traces.onCommit({ events: [{ kind: 'message', from, message }], effects: [], ...times });
+  }
+
+  const message = { kind: 'hintPage', entries } as unknown as Message;
+  traces.onCommit({
+    events: [],
+    effects: [{ kind: 'send', to: { role: 'storage', name: 'b' }, message }],
+    ...times,
+  });
+  traces.stop();
+
+  const handoff = ended.find(({ name }) => name === 'hint handoff b');
+  const sent = ended.filter(({ parentId }) => parentId === handoff?.spanId);
+  expect(sent.map(({ attributes }) => attributes['circlet.cause.trace_id'])).toEqual(
+    traceIds.map((id) => Buffer.from(id).toString('hex')),
+  );
+});

@@ -2,6 +2,7 @@ import {
   addEvent,
   begin,
   beginLinked,
+  CAUSE_TRACE_ID,
   toWireIds,
   nameOf,
   type Parent,
@@ -26,6 +27,7 @@ import type { StorageEffect, StorageEvent } from '../core/effects.ts';
  *     merge                      from the arrival of the message to the commit that precedes the reply
  *       commit                   the store's commit, shared by the whole commit group
  *     hint handoff storage-2     a separate trace, linked to the hinted write and continued by the target
+ *       send write               one for each traced request whose write the page carries
  *
  * Keys written under a trace are remembered for a while, in memory only, so that later transfers of them can
  * link to that trace.
@@ -146,14 +148,17 @@ export class ReplicaTraces implements HostObserver<StorageEvent, StorageEffect> 
   private traceTransfer(to: string, message: Message): void {
     const name = TRANSFER_SPANS[message.kind];
     if (name === undefined || !('entries' in message)) return;
-    const links: SpanRef[] = [];
+    const writers: SpanRef[] = [];
     for (const entry of message.entries) {
       const writer = 'key' in entry && 'state' in entry ? this.writerOf(latin1(entry.key)) : undefined;
-      if (writer !== undefined && links.length < LINKS_MAX) links.push(writer);
+      if (writer !== undefined) writers.push(writer);
     }
-    if (links.length === 0) return;
+    if (writers.length === 0) return;
     const attributes: Attributes = { 'circlet.node': to, 'circlet.keys': message.entries.length };
-    const span = beginLinked(nameOf(name, to), SpanKind.PRODUCER, links, attributes);
+    const span = beginLinked(nameOf(name, to), SpanKind.PRODUCER, writers.slice(0, LINKS_MAX), attributes);
+    // Each cause gets a span: a search does not look inside an array, and a page can exceed the limit of links.
+    for (const traceId of new Set(writers.map((writer) => writer.traceId)))
+      this.tracer.end(begin('send write', SpanKind.INTERNAL, span, { [CAUSE_TRACE_ID]: traceId }));
     this.outgoing.set(message, span);
     if (message.kind !== 'hintPage') {
       // Only hint pages are acknowledged.
