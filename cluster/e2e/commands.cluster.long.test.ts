@@ -101,7 +101,9 @@ it('"cluster up" prints ready, writes cluster.json, and updates it when single p
     expect(await (await fetch(metricsUrl)).text()).toContain('process_resident_memory_bytes');
   }
   for (const { metricsUrl } of file.storage) {
-    expect(await (await fetch(metricsUrl)).text()).toContain('{circlet_member_state="active"} 3');
+    expect(await (await fetch(metricsUrl)).text()).toMatch(
+      /\{circlet_member_state="active",circlet_pod="storage-\d"\} 3/,
+    );
   }
   const url = `http://127.0.0.1:${port}`;
   await clientAt(url).put('b', 'k', 'before');

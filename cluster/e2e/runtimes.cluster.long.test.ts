@@ -127,7 +127,7 @@ describe.each([
       const batch = await at('/v1/batch?w=all', { method: 'POST', body: JSON.stringify({ operations }) });
       expect(await batch.json()).toMatchObject({ results: [{ status: 204 }, { status: 204 }] });
       expect(await (await at(`${kv}?prefix=b`)).json()).toMatchObject({ keys: ['b1', 'b2'] });
-      expect(await (await fetch(`${edge.metricsUrl}/metrics`)).text()).toMatch(/^circlet_ready 1$/m);
+      expect(await (await fetch(`${edge.metricsUrl}/metrics`)).text()).toMatch(/^circlet_ready\S* 1$/m);
       expect(await (await fetch(`${edge.adminUrl}/v1/hints`)).json()).toMatchObject({ omitted: 0 });
     });
 

@@ -54,7 +54,7 @@ async function main(): Promise<void> {
   const tls = tlsOf(options);
   const secrets = readSecrets(options.secretsFile);
   const logger = createLogger({ role: 'coordinator', name: options.name, level: options.logLevel });
-  const telemetry = new Telemetry();
+  const telemetry = new Telemetry(options.name);
   const floods = new LogFloods(() => performance.now());
   const log = (event: Parameters<typeof writeLog>[1]) => {
     telemetry.count(event);

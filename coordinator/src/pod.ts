@@ -3,6 +3,7 @@ import type { Secrets } from '@circlet/shared/adapters/secrets.ts';
 import { systemClock, systemScheduler } from '@circlet/shared/adapters/system-clock.ts';
 import type { MetricSample } from '@circlet/otel/metrics/instruments.ts';
 import { processTracer, requestSpan } from '@circlet/otel/traces/tracing.ts';
+import { busMetric } from '@circlet/otel/metrics/bus-metric.ts';
 import { trafficMetrics } from '@circlet/otel/metrics/traffic-metrics.ts';
 import { Host } from '@circlet/shared/host/host.ts';
 import type { Transport } from '@circlet/shared/host/ports.ts';
@@ -161,6 +162,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
           attributes: { 'circlet.node': name, 'circlet.call': call },
         }));
       }),
+      busMetric(clusterState.isConnected, this.cluster.busFault),
       ...trafficMetrics(this.host.traffic.sent),
     ];
   }

@@ -45,6 +45,23 @@ const CASES: readonly Case[] = [
     series: { ...POD, circlet_ready: ['_', '1x90'] },
   },
   {
+    alert: 'CircletBusDown',
+    when: 'no pod reaches NATS',
+    series: { circlet_bus_connected: ['0x90', '1x90'] },
+  },
+  {
+    alert: 'CircletCoordinatorDown',
+    when: 'a coordinator died, and was not scaled away',
+    series: { circlet_ready: ['1x5 stale', '1x5 stale'], up: ['1x5 0x85', '1x5 stale'] },
+    labels: POD_LABELS,
+  },
+  {
+    alert: 'CircletCoordinatorDown',
+    when: 'a coordinator is not ready',
+    series: { circlet_ready: ['0x90', '1x90'] },
+    labels: POD_LABELS,
+  },
+  {
     alert: 'CircletRequestsFail',
     when: 'one request in a hundred fails',
     series: {
@@ -208,6 +225,23 @@ describe.runIf(PROMTOOL)('promtool', () => {
   ])('CircletNobodyServes %s', (_, pods, firing) => {
     const input = pods.map((values, i) => ({ series: `circlet_ready{instance="${i}"}`, values }));
     expect(ruleTestErrors('CircletNobodyServes', input, 9, firing)).toBe('');
+  });
+
+  it('the panel of siblings shows 1 where every key has one value', () => {
+    const panel = Object.values(DASHBOARDS)
+      .flatMap(({ panels }) => panels)
+      .find(({ title }) => title === 'Siblings');
+    const expr = must(panel?.lines.p99, 'the query').replace('$__rate_interval', '5m');
+    const buckets = { 0: '0x9', 1: '0+10x9', '+Inf': '0+10x9' };
+    const test = {
+      interval: '1m',
+      input_series: Object.entries(buckets).map(([le, values]) => ({
+        series: `circlet_sibling_count_bucket{namespace="$namespace",le="${le}"}`,
+        values,
+      })),
+      promql_expr_test: [{ expr, eval_time: '9m', exp_samples: [{ labels: '{}', value: 1 }] }],
+    };
+    expect(promtoolErrors(['test', 'rules', 'cases.yaml'], { 'cases.yaml': { tests: [test] } })).toBe('');
   });
 
   it('parses every query of the dashboards', () => {

@@ -11,6 +11,24 @@ groups:
           summary: "No coordinator is ready to serve requests."
           runbook: docs/operations/alerts.md#circletnobodyserves
           runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletnobodyserves
+      - alert: CircletBusDown
+        expr: "max by (namespace) (circlet_bus_connected) == 0"
+        for: 1m
+        labels:
+          severity: page
+        annotations:
+          summary: "No process can reach NATS."
+          runbook: docs/operations/alerts.md#circletbusdown
+          runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletbusdown
+      - alert: CircletCoordinatorDown
+        expr: "circlet_ready == 0 or (last_over_time(circlet_ready[1d]) and on (namespace, job, instance) up == 0)"
+        for: 5m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "A coordinator is down or not ready."
+          runbook: docs/operations/alerts.md#circletcoordinatordown
+          runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletcoordinatordown
       - alert: CircletRequestsFail
         expr: "sum by (namespace) (rate(circlet_quorum_count_total{circlet_quorum_outcome=~\"quorum_unavailable|timeout|internal\"}[5m])) / sum by (namespace) (rate(circlet_quorum_count_total[5m])) > 0.001 or sum by (namespace) (rate(circlet_request_duration_count{circlet_outcome=\"failed\"}[5m])) / sum by (namespace) (rate(circlet_request_duration_count[5m])) > 0.001"
         for: 5m

@@ -23,6 +23,8 @@ const rate = (metric: string, ...matchers: readonly string[]) =>
   `rate(${series(metric, ...matchers)}[$__rate_interval])`;
 const quantile = (q: number, metric: string, by: string) =>
   `histogram_quantile(${q}, sum by (le${by === '' ? '' : `, ${by}`}) (${rate(`${metric}_bucket`)}))`;
+/** Prometheus interpolates within a bucket, and would report 0.99 siblings where every key has one value. */
+const wholeQuantile = (q: number, metric: string, by: string) => `ceil(${quantile(q, metric, by)})`;
 
 export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
   serving: {
@@ -75,7 +77,7 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
         title: 'Requests in flight',
         description: 'Requests that are waiting for replicas.',
         unit: 'short',
-        lines: { '{{instance}}': series('circlet_request_active') },
+        lines: { '{{circlet_pod}}': series('circlet_request_active') },
       },
     ],
   },
@@ -86,28 +88,28 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
         title: 'Hints',
         description: 'Writes stored for other nodes. Delivery starts when the target returns.',
         unit: 'short',
-        lines: { '{{instance}}': series('circlet_hint_count') },
+        lines: { '{{circlet_pod}}': series('circlet_hint_count') },
       },
       {
         title: 'Oldest hint',
         description: 'How long an owner has been missing a write.',
         unit: 's',
-        lines: { '{{instance}}': series('circlet_hint_age') },
+        lines: { '{{circlet_pod}}': series('circlet_hint_age') },
       },
       {
         title: 'Rows repaired',
         description: 'Rows that anti-entropy compared and updated. The rate is low unless a node was down.',
         unit: 'short',
         lines: {
-          'repaired {{instance}}': rate('circlet_repair_repaired_total'),
-          'compared {{instance}}': rate('circlet_repair_compared_total'),
+          'repaired {{circlet_pod}}': rate('circlet_repair_repaired_total'),
+          'compared {{circlet_pod}}': rate('circlet_repair_compared_total'),
         },
       },
       {
         title: 'Vnodes to fetch',
         description: 'Remaining transfers of a move or refill. The number should fall to 0.',
         unit: 'short',
-        lines: { '{{instance}}': series('circlet_transfer_count') },
+        lines: { '{{circlet_pod}}': series('circlet_transfer_count') },
       },
       {
         title: 'Traffic between processes',
@@ -119,7 +121,7 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
         title: 'Rows awaiting a reap round',
         description: 'Rows with tombstones or superseded history. Each round clears most of them.',
         unit: 'short',
-        lines: { '{{instance}}': series('circlet_reap_row_count') },
+        lines: { '{{circlet_pod}}': series('circlet_reap_row_count') },
       },
     ],
   },
@@ -130,37 +132,37 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
         title: 'Free space',
         description: 'A node with a full disk serves reads only.',
         unit: 'bytes',
-        lines: { '{{instance}}': series('circlet_disk_available') },
+        lines: { '{{circlet_pod}}': series('circlet_disk_available') },
       },
       {
         title: 'Free space in a week',
         description: 'Extrapolated from the last day. Below 0, the disk will be full by then.',
         unit: 'bytes',
-        lines: { '{{instance}}': `predict_linear(${series('circlet_disk_available')}[1d], 7 * 86400)` },
+        lines: { '{{circlet_pod}}': `predict_linear(${series('circlet_disk_available')}[1d], 7 * 86400)` },
       },
       {
         title: 'Store size',
         description: 'The size of each node’s SQLite file.',
         unit: 'bytes',
-        lines: { '{{instance}}': series('circlet_store_size') },
+        lines: { '{{circlet_pod}}': series('circlet_store_size') },
       },
       {
         title: 'Keys',
         description: 'Nodes of equal weight should have similar counts.',
         unit: 'short',
-        lines: { '{{instance}}': series('circlet_store_keys') },
+        lines: { '{{circlet_pod}}': series('circlet_store_keys') },
       },
       {
         title: 'Hint size',
         description: 'Hints fill the disks of running nodes while other nodes are down.',
         unit: 'bytes',
-        lines: { '{{instance}}': series('circlet_hint_size') },
+        lines: { '{{circlet_pod}}': series('circlet_hint_size') },
       },
       {
         title: 'Memory',
         description: 'Resident memory of each process.',
         unit: 'bytes',
-        lines: { '{{instance}}': circletOnly(series('process_resident_memory_bytes')) },
+        lines: { '{{circlet_pod}}': circletOnly(series('process_resident_memory_bytes')) },
       },
     ],
   },
@@ -177,32 +179,34 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
         title: 'Commit latency',
         description: 'Every write waits for a commit on W replicas.',
         unit: 's',
-        lines: { 'p99 {{instance}}': quantile(0.99, 'circlet_commit_duration', 'instance') },
+        lines: { 'p99 {{circlet_pod}}': quantile(0.99, 'circlet_commit_duration', 'circlet_pod') },
       },
       {
         title: 'Commit group size',
         description: 'Events per commit. The number grows with load.',
         unit: 'short',
-        lines: { 'p50 {{instance}}': quantile(0.5, 'circlet_commit_events', 'instance') },
+        lines: { 'p50 {{circlet_pod}}': wholeQuantile(0.5, 'circlet_commit_events', 'circlet_pod') },
       },
       {
         title: 'Event loop lag',
         description: 'Lag means that the process lacks CPU time, or that one task ran long.',
         unit: 's',
-        lines: { 'p99 {{instance}}': circletOnly(series('nodejs_eventloop_lag_seconds', 'quantile="0.99"')) },
+        lines: {
+          'p99 {{circlet_pod}}': circletOnly(series('nodejs_eventloop_lag_seconds', 'quantile="0.99"')),
+        },
       },
       {
         title: 'CPU',
         description: 'As a share of one core, because each process works on one thread.',
         unit: 'percentunit',
-        lines: { '{{instance}}': circletOnly(rate('process_cpu_seconds_total')) },
+        lines: { '{{circlet_pod}}': circletOnly(rate('process_cpu_seconds_total')) },
       },
       {
         title: 'Siblings',
         description:
           'Siblings found per read. Many siblings slow requests down, and clients must merge them.',
         unit: 'short',
-        lines: { p99: quantile(0.99, 'circlet_sibling_count', '') },
+        lines: { p99: wholeQuantile(0.99, 'circlet_sibling_count', '') },
       },
     ],
   },
@@ -239,6 +243,19 @@ export const ALERTS: Readonly<Record<string, Alert>> = {
     for: '2m',
     severity: 'page',
     summary: 'No coordinator is ready to serve requests.',
+  },
+  CircletBusDown: {
+    expr: 'max by (namespace) (circlet_bus_connected) == 0',
+    for: '1m',
+    severity: 'page',
+    summary: 'No process can reach NATS.',
+  },
+  CircletCoordinatorDown: {
+    // A coordinator that was scaled away is no longer a target, so it has no `up` and does not count.
+    expr: 'circlet_ready == 0 or (last_over_time(circlet_ready[1d]) and on (namespace, job, instance) up == 0)',
+    for: '5m',
+    severity: 'ticket',
+    summary: 'A coordinator is down or not ready.',
   },
   CircletRequestsFail: {
     // Both counters are needed: a batch returns 200 even if its operations fail, and a listing has no quorum.

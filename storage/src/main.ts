@@ -61,7 +61,7 @@ async function main(): Promise<void> {
   // All pods of a StatefulSet get the same list of founders, and pods added later are not on it.
   const founding = !isFormerFounder && (isFounder || !options.joinsByItself) ? founders : undefined;
   let hasLeft = false;
-  const telemetry = new Telemetry();
+  const telemetry = new Telemetry(options.name);
   const log = (entry: LogEvent) => {
     telemetry.count(entry);
     writeLog(logger, entry);

@@ -192,6 +192,7 @@ describe('a storage pod', () => {
     expect(text).toContain('\ncirclet_member_count{circlet_member_state="down"} 0\n');
     expect(text).toMatch(/^circlet_disk_available \d{5,}$/m);
     expect(text).toContain('\ncirclet_hint_count 0\n');
+    expect(text).toContain('\ncirclet_bus_connected 1\n');
   });
 
   it('a storage pod refuses to start on the data directory of a running one', async () => {

@@ -1,6 +1,7 @@
 import { randomInt } from 'node:crypto';
 import type { MetricSample } from '@circlet/otel/metrics/instruments.ts';
 import { processTracer } from '@circlet/otel/traces/tracing.ts';
+import { busMetric } from '@circlet/otel/metrics/bus-metric.ts';
 import { trafficMetrics } from '@circlet/otel/metrics/traffic-metrics.ts';
 import { identityOf, newBoot } from '@circlet/shared/adapters/identity.ts';
 import { systemClock, systemScheduler } from '@circlet/shared/adapters/system-clock.ts';
@@ -57,6 +58,7 @@ export class StoragePod {
   private readonly traces: ReplicaTraces | undefined;
   private readonly host: Host<StorageEvent, StorageTimer, never>;
   private readonly engine: Engine;
+  private readonly transport: Transport;
   private readonly backups: PodBackups | undefined;
   private node: StorageNode;
   private isDraining = false;
@@ -68,6 +70,7 @@ export class StoragePod {
     const { clusterKey } = secrets;
     const engine = options.engine(options.log);
     this.engine = engine;
+    this.transport = transport;
     const { store } = engine;
     const identity = identityOf(cluster, clusterKey, 'storage', name);
     const clusterMark = clusterMarkOf(identity);
@@ -163,6 +166,7 @@ export class StoragePod {
       ...nodeMetrics({ report, topology, stats, diskAvailable: this.engine.availableBytes() }),
       { name: 'circlet.commit.duration', value: this.commits.durations },
       { name: 'circlet.commit.events', value: this.commits.events },
+      busMetric(this.readiness.checks['bus'] === true, this.transport.fault),
       ...trafficMetrics(this.host.traffic.sent),
     ];
   }

@@ -102,6 +102,24 @@ data:
               summary: "No coordinator is ready to serve requests."
               runbook: docs/operations/alerts.md#circletnobodyserves
               runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletnobodyserves
+          - alert: CircletBusDown
+            expr: "max by (namespace) (circlet_bus_connected) == 0"
+            for: 1m
+            labels:
+              severity: page
+            annotations:
+              summary: "No process can reach NATS."
+              runbook: docs/operations/alerts.md#circletbusdown
+              runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletbusdown
+          - alert: CircletCoordinatorDown
+            expr: "circlet_ready == 0 or (last_over_time(circlet_ready[1d]) and on (namespace, job, instance) up == 0)"
+            for: 5m
+            labels:
+              severity: ticket
+            annotations:
+              summary: "A coordinator is down or not ready."
+              runbook: docs/operations/alerts.md#circletcoordinatordown
+              runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletcoordinatordown
           - alert: CircletRequestsFail
             expr: "sum by (namespace) (rate(circlet_quorum_count_total{circlet_quorum_outcome=~\"quorum_unavailable|timeout|internal\"}[5m])) / sum by (namespace) (rate(circlet_quorum_count_total[5m])) > 0.001 or sum by (namespace) (rate(circlet_request_duration_count{circlet_outcome=\"failed\"}[5m])) / sum by (namespace) (rate(circlet_request_duration_count[5m])) > 0.001"
             for: 5m
@@ -303,7 +321,7 @@ data:
                 "uid": "$source"
               },
               "expr": "circlet_hint_count{namespace=\"$namespace\"}",
-              "legendFormat": "{{instance}}"
+              "legendFormat": "{{circlet_pod}}"
             }
           ]
         },
@@ -347,7 +365,7 @@ data:
                 "uid": "$source"
               },
               "expr": "circlet_hint_age{namespace=\"$namespace\"}",
-              "legendFormat": "{{instance}}"
+              "legendFormat": "{{circlet_pod}}"
             }
           ]
         },
@@ -391,7 +409,7 @@ data:
                 "uid": "$source"
               },
               "expr": "rate(circlet_repair_repaired_total{namespace=\"$namespace\"}[$__rate_interval])",
-              "legendFormat": "repaired {{instance}}"
+              "legendFormat": "repaired {{circlet_pod}}"
             },
             {
               "refId": "B",
@@ -400,7 +418,7 @@ data:
                 "uid": "$source"
               },
               "expr": "rate(circlet_repair_compared_total{namespace=\"$namespace\"}[$__rate_interval])",
-              "legendFormat": "compared {{instance}}"
+              "legendFormat": "compared {{circlet_pod}}"
             }
           ]
         },
@@ -444,7 +462,7 @@ data:
                 "uid": "$source"
               },
               "expr": "circlet_transfer_count{namespace=\"$namespace\"}",
-              "legendFormat": "{{instance}}"
+              "legendFormat": "{{circlet_pod}}"
             }
           ]
         },
@@ -532,7 +550,7 @@ data:
                 "uid": "$source"
               },
               "expr": "circlet_reap_row_count{namespace=\"$namespace\"}",
-              "legendFormat": "{{instance}}"
+              "legendFormat": "{{circlet_pod}}"
             }
           ]
         }
@@ -615,7 +633,7 @@ data:
                 "uid": "$source"
               },
               "expr": "circlet_disk_available{namespace=\"$namespace\"}",
-              "legendFormat": "{{instance}}"
+              "legendFormat": "{{circlet_pod}}"
             }
           ]
         },
@@ -658,7 +676,7 @@ data:
                 "uid": "$source"
               },
               "expr": "predict_linear(circlet_disk_available{namespace=\"$namespace\"}[1d], 7 * 86400)",
-              "legendFormat": "{{instance}}"
+              "legendFormat": "{{circlet_pod}}"
             }
           ]
         },
@@ -702,7 +720,7 @@ data:
                 "uid": "$source"
               },
               "expr": "circlet_store_size{namespace=\"$namespace\"}",
-              "legendFormat": "{{instance}}"
+              "legendFormat": "{{circlet_pod}}"
             }
           ]
         },
@@ -746,7 +764,7 @@ data:
                 "uid": "$source"
               },
               "expr": "circlet_store_keys{namespace=\"$namespace\"}",
-              "legendFormat": "{{instance}}"
+              "legendFormat": "{{circlet_pod}}"
             }
           ]
         },
@@ -790,7 +808,7 @@ data:
                 "uid": "$source"
               },
               "expr": "circlet_hint_size{namespace=\"$namespace\"}",
-              "legendFormat": "{{instance}}"
+              "legendFormat": "{{circlet_pod}}"
             }
           ]
         },
@@ -834,7 +852,7 @@ data:
                 "uid": "$source"
               },
               "expr": "process_resident_memory_bytes{namespace=\"$namespace\"} and on (namespace, job, instance) circlet_alarm_time",
-              "legendFormat": "{{instance}}"
+              "legendFormat": "{{circlet_pod}}"
             }
           ]
         }
@@ -1146,7 +1164,7 @@ data:
                 "uid": "$source"
               },
               "expr": "circlet_request_active{namespace=\"$namespace\"}",
-              "legendFormat": "{{instance}}"
+              "legendFormat": "{{circlet_pod}}"
             }
           ]
         }
@@ -1272,8 +1290,8 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "histogram_quantile(0.99, sum by (le, instance) (rate(circlet_commit_duration_bucket{namespace=\"$namespace\"}[$__rate_interval])))",
-              "legendFormat": "p99 {{instance}}"
+              "expr": "histogram_quantile(0.99, sum by (le, circlet_pod) (rate(circlet_commit_duration_bucket{namespace=\"$namespace\"}[$__rate_interval])))",
+              "legendFormat": "p99 {{circlet_pod}}"
             }
           ]
         },
@@ -1316,8 +1334,8 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "histogram_quantile(0.5, sum by (le, instance) (rate(circlet_commit_events_bucket{namespace=\"$namespace\"}[$__rate_interval])))",
-              "legendFormat": "p50 {{instance}}"
+              "expr": "ceil(histogram_quantile(0.5, sum by (le, circlet_pod) (rate(circlet_commit_events_bucket{namespace=\"$namespace\"}[$__rate_interval]))))",
+              "legendFormat": "p50 {{circlet_pod}}"
             }
           ]
         },
@@ -1361,7 +1379,7 @@ data:
                 "uid": "$source"
               },
               "expr": "nodejs_eventloop_lag_seconds{namespace=\"$namespace\",quantile=\"0.99\"} and on (namespace, job, instance) circlet_alarm_time",
-              "legendFormat": "p99 {{instance}}"
+              "legendFormat": "p99 {{circlet_pod}}"
             }
           ]
         },
@@ -1405,7 +1423,7 @@ data:
                 "uid": "$source"
               },
               "expr": "rate(process_cpu_seconds_total{namespace=\"$namespace\"}[$__rate_interval]) and on (namespace, job, instance) circlet_alarm_time",
-              "legendFormat": "{{instance}}"
+              "legendFormat": "{{circlet_pod}}"
             }
           ]
         },
@@ -1448,7 +1466,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "histogram_quantile(0.99, sum by (le) (rate(circlet_sibling_count_bucket{namespace=\"$namespace\"}[$__rate_interval])))",
+              "expr": "ceil(histogram_quantile(0.99, sum by (le) (rate(circlet_sibling_count_bucket{namespace=\"$namespace\"}[$__rate_interval]))))",
               "legendFormat": "p99"
             }
           ]

@@ -230,6 +230,13 @@ export const INSTRUMENTS = {
     worry: 'The median exceeds 100: the node is falling behind.',
     of: 'storage pods',
   },
+  'circlet.bus.connected': {
+    kind: 'gauge',
+    unit: '1',
+    description: '1 if this process is connected to a NATS server that responds, else 0.',
+    worry: 'It is 0 on every process: NATS is down, or refuses the credentials.',
+    of: 'all pods',
+  },
   'circlet.traffic.messages': {
     kind: 'counter',
     unit: '{message}',

@@ -53,3 +53,12 @@ it('an error during metric collection returns 500 and does not crash the pod', a
   server = await serveHealth(HEALTH, broken, '127.0.0.1', 0);
   expect(await scrape()).toEqual({ status: 500, text: 'Error: no reader\n' });
 });
+
+it('every series carries the name of its pod', async () => {
+  const telemetry = new Telemetry('storage-7');
+  telemetry.count({ event: 'started', level: 'info' });
+  server = await serveHealth(HEALTH, telemetry, '127.0.0.1', 0);
+  const series = (await scrape()).text.split('\n').filter((line) => /^[a-z]/.test(line));
+  expect(series).toContain('circlet_events_total{event="started",level="info",circlet_pod="storage-7"} 1');
+  expect(series.filter((line) => !line.includes('circlet_pod="storage-7"'))).toEqual([]);
+});

@@ -18,9 +18,12 @@ export class Telemetry implements MetricProducer {
   >();
   private readonly readers: (() => readonly MetricSample[])[] = [];
   private readonly beganMs = Date.now();
+  private readonly common: Readonly<Record<string, string>>;
   private alarmedMs = 0;
 
-  constructor() {
+  /** `pod` is the name of the process, which every series gets as the attribute `circlet.pod`. */
+  constructor(pod?: string) {
+    this.common = pod === undefined ? {} : { 'circlet.pod': pod };
     const process = new ProcessMetrics();
     this.observe(() => process.read());
   }
@@ -63,8 +66,12 @@ export class Telemetry implements MetricProducer {
         return [];
       }
     });
+    const named = [...events, ...samples].map((sample) => ({
+      ...sample,
+      attributes: { ...sample.attributes, ...this.common },
+    }));
     const { resourceMetricsOf } = await metricData();
-    return { resourceMetrics: resourceMetricsOf([...events, ...samples], this.beganMs), errors };
+    return { resourceMetrics: resourceMetricsOf(named, this.beganMs), errors };
   }
 
   /** Returns the metrics in the Prometheus text format. */
