@@ -15,7 +15,8 @@ const LADDER = {
   client: ['api'],
   cli: ['api', 'client', 'reconcile'],
   storage: ['shared', 'otel'],
-  coordinator: ['shared', 'api', 'otel', 'reconcile'],
+  console: ['shared', 'api', 'client'],
+  coordinator: ['shared', 'api', 'otel', 'reconcile', 'console'],
   simulator: ['shared', 'storage', 'coordinator'],
   cluster: ['shared', 'api', 'client', 'otel', 'storage', 'coordinator'],
 } as const satisfies Record<string, readonly string[]>;
@@ -117,6 +118,7 @@ export default defineConfig({
     'typescript/consistent-type-imports': 'error',
     'no-console': 'error',
     'import/no-cycle': 'error',
+    'import/no-unassigned-import': ['error', { allow: ['**/*.css'] }],
     eqeqeq: 'error',
     'no-underscore-dangle': 'off',
     'typescript/no-unsafe-type-assertion': 'off',
@@ -125,7 +127,7 @@ export default defineConfig({
   // A later override replaces a rule's earlier options, so each override repeats all restrictions of its folder.
   overrides: [
     ...(Object.keys(LADDER) as (keyof typeof LADDER)[]).map((workspace) => ({
-      files: [`${workspace}/src/**/*.ts`],
+      files: [`${workspace}/src/**/*.{ts,tsx}`],
       rules: forbidImports(...ladder(workspace)),
     })),
     {

@@ -6,6 +6,8 @@ import type { Authenticator } from './auth/authenticator.ts';
 import type { Reconcilers } from './service/buckets/reconcile.ts';
 import { createAdminApp } from './http/admin-app.ts';
 import { createApp } from './http/app.ts';
+import { type ConsoleOptions, mountConsole } from './http/console/console.ts';
+import type { App } from './http/mount.ts';
 import { Health } from './http/cluster/health.ts';
 import { randomBytes } from './node/builtins.ts';
 import { serveHttp, type Tls } from './node/server.ts';
@@ -28,6 +30,10 @@ export interface ApiOptions {
   readonly corsOrigins?: readonly string[] | undefined;
   /** HTML pages served beside the API, by path. The local development cluster uses them. */
   readonly pages?: Readonly<Record<string, () => string>> | undefined;
+  /** What the web console offers. `false` turns it off. */
+  readonly console?: ConsoleOptions | false | undefined;
+  /** Adds routes beside the API. Only the local development cluster does. */
+  readonly addRoutes?: ((app: App) => void) | undefined;
 }
 
 export interface Api {
@@ -52,6 +58,8 @@ export async function serveApi({
   tls,
   corsOrigins,
   pages = {},
+  console: consoleOptions = {},
+  addRoutes,
 }: ApiOptions): Promise<Api> {
   let isDraining = false;
   const draining = () => isDraining;
@@ -74,6 +82,9 @@ export async function serveApi({
   });
   for (const [path, page] of Object.entries(pages))
     app.get(path, (c) => c.html(page(), 200, { ...PAGE_HEADERS, [TRACE_HEADER]: newTraceId() }));
+  addRoutes?.(app);
+  if (consoleOptions !== false)
+    mountConsole(app, { ...consoleOptions, needsToken: authenticator !== undefined, loadFiles, log });
   const bounds = { connectionsMax };
   const server = await serveHttp(app, { host, port, log, bounds, tls, requests: pod.requests });
   return {
@@ -85,6 +96,9 @@ export async function serveApi({
     },
   };
 }
+
+/** Imported by the first request for the console, so that it costs nothing at startup. */
+const loadFiles = async () => await (await import('@circlet/console/files.ts')).consoleFiles();
 
 /** The pages load no external resources and run no scripts. */
 const PAGE_HEADERS = {

@@ -9,4 +9,4 @@ export { readFile } from 'node:fs/promises';
 export type { IncomingMessage, ServerResponse } from 'node:http';
 export type { Socket } from 'node:net';
 export { setTimeout as sleep } from 'node:timers/promises';
-export { crc32 } from 'node:zlib';
+export { crc32, gunzipSync } from 'node:zlib';

@@ -13,12 +13,13 @@ export async function bundle(
   entries: Readonly<Record<string, string>>,
   outDir: string,
   platform: 'node' | 'neutral',
+  plugins: readonly Plugin[] = [],
 ): Promise<readonly OutputChunk[]> {
   const { output } = await build({
     cwd: ROOT,
     input: [],
     platform,
-    plugins: [entryPoints(entries), PREFIXED_BUILTINS],
+    plugins: [...plugins, entryPoints(entries), PREFIXED_BUILTINS],
     resolve: { conditionNames: ['circlet-source', 'node', 'import', 'require', 'default'] },
     transform: { target: platform === 'node' ? 'node20' : 'es2022' },
     onLog: (level, log, report) => report(level === 'warn' ? 'error' : level, log),

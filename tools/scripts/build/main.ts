@@ -1,6 +1,7 @@
 import { cpSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { bundle, ROOT } from './bundle.ts';
+import { embeddedConsole } from './console.ts';
 import { writeDeclarations } from './declarations.ts';
 import { noticesOf } from './notices.ts';
 
@@ -30,10 +31,12 @@ const forNode = {
   'reconcile/contract.js': MODULES.reconcile,
   'testing/testing.js': MODULES.testing,
 };
-const chunks = await bundle(forNode, dist, 'node');
+const webConsole = await embeddedConsole();
+const chunks = await bundle(forNode, dist, 'node', [webConsole.plugin]);
 await bundle({ 'index.js': MODULES.client }, join(dist, 'client'), 'neutral');
 writeDeclarations(MODULES, dist);
-writeFileSync(join(dist, 'THIRD-PARTY-NOTICES.txt'), noticesOf(chunks.flatMap(({ moduleIds }) => moduleIds)));
+const moduleIds = [...chunks.flatMap((chunk) => chunk.moduleIds), ...webConsole.moduleIds];
+writeFileSync(join(dist, 'THIRD-PARTY-NOTICES.txt'), noticesOf(moduleIds));
 // An image holds dist/ alone, without the package's manifest.
 writeFileSync(join(dist, 'package.json'), '{ "type": "module" }\n');
 cpSync(join(dist, 'client'), clientDist, { recursive: true });

@@ -1,0 +1,6 @@
+import type { VNode } from 'preact';
+import { PageHeader } from '../ui/parts.tsx';
+
+export function OverviewPage(): VNode {
+  return <PageHeader title="Overview" />;
+}

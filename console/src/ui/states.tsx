@@ -1,0 +1,70 @@
+import { CircletError } from '@circlet/client/index.ts';
+import type { ComponentChildren, VNode } from 'preact';
+import type { Load } from './load.ts';
+import { Notice } from './parts.tsx';
+import { TraceLink } from './trace-link.tsx';
+
+interface LoadedProps<T> {
+  readonly load: Load<T>;
+  /** Completes "Loading …" and "Could not load …", such as `the ring`. */
+  readonly what: string;
+  readonly children: (data: T) => ComponentChildren;
+}
+
+/** Shows the data of a request, or says that it is loading, has failed or is out of date. */
+export function Loaded<T>({ load: { data, error, reload }, what, children }: LoadedProps<T>): VNode {
+  const title =
+    data === undefined ? `Could not load ${what}.` : `Could not refresh ${what}, so this is out of date.`;
+  return (
+    <>
+      {error && <Failure title={title} error={error} retry={reload} />}
+      {data === undefined ? !error && <Loading what={what} /> : children(data)}
+    </>
+  );
+}
+
+export function Loading({ what }: { readonly what: string }): VNode {
+  return (
+    <p class="empty" role="status">
+      Loading {what}…
+    </p>
+  );
+}
+
+export function Empty({ children }: { readonly children: ComponentChildren }): VNode {
+  return <p class="empty">{children}</p>;
+}
+
+interface FailureProps {
+  readonly title: string;
+  readonly error: unknown;
+  readonly retry?: (() => void) | undefined;
+}
+
+export function Failure({ title, error, retry }: FailureProps): VNode {
+  const known = error instanceof CircletError ? error : undefined;
+  const isForbidden = known?.code === 'forbidden';
+  return (
+    <Notice tone={isForbidden ? 'info' : 'bad'} title={title}>
+      {reasonOf(error)} {known?.outcome === 'unknown' && 'The write may still have been applied. '}
+      {known?.traceId !== undefined && !isForbidden && (
+        <>
+          Trace <TraceLink id={known.traceId} />{' '}
+        </>
+      )}
+      {retry && !isForbidden && (
+        <button type="button" class="small" onClick={retry}>
+          Try again
+        </button>
+      )}
+    </Notice>
+  );
+}
+
+/** Returns why a call failed, as a sentence. */
+export function reasonOf(error: unknown): string {
+  if (!(error instanceof CircletError)) return error instanceof Error ? error.message : String(error);
+  // The client's own message suggests CORS, which cannot be the cause on the coordinator's own origin.
+  if (error.code === 'no_response' || error.code === 'unreachable') return 'The coordinator does not answer.';
+  return error.problem?.detail ?? error.message;
+}

@@ -1,0 +1,95 @@
+import type { ConsoleSettings } from '@circlet/api/console.ts';
+import { newTraceId } from '@circlet/otel/traces/span.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
+import type { App } from '../mount.ts';
+import { TRACE_HEADER } from '../parse/trace-id.ts';
+import { type Reply, toResponse, uncachedReply } from '../reply.ts';
+import { type PackedFiles, StaticFiles, wants } from './static-files.ts';
+
+export interface ConsoleOptions {
+  readonly devControls?: boolean | undefined;
+  readonly localTraces?: boolean | undefined;
+  readonly jaegerUrl?: string | undefined;
+}
+
+export interface MountConsoleOptions extends ConsoleOptions {
+  readonly needsToken: boolean;
+  readonly loadFiles: () => Promise<PackedFiles>;
+  readonly log: (event: LogEvent) => void;
+}
+
+const BASE = '/console';
+
+/** Stored images are shown from blob: or data: URLs. Trusted Types rule out `innerHTML` and its like. */
+const POLICY = [
+  "default-src 'none'",
+  "script-src 'self'",
+  "worker-src 'self'",
+  "style-src 'self'",
+  "img-src 'self' blob: data:",
+  "connect-src 'self'",
+  "base-uri 'none'",
+  "form-action 'none'",
+  "frame-ancestors 'none'",
+  "require-trusted-types-for 'script'",
+  'trusted-types default',
+].join('; ');
+
+const SECURITY_HEADERS = {
+  'Content-Security-Policy': POLICY,
+  'X-Content-Type-Options': 'nosniff',
+  // The address of a page can hold a key.
+  'Referrer-Policy': 'no-referrer',
+  'Cross-Origin-Opener-Policy': 'same-origin',
+  'Cross-Origin-Resource-Policy': 'same-origin',
+};
+
+/**
+ * Serves the web console at `/console`, and sends a browser at `/` there. The files hold no data, so they need
+ * no token. These routes are not in the API's route table, so its requests never look at them.
+ */
+export function mountConsole(app: App, options: MountConsoleOptions): void {
+  const { needsToken, devControls = false, localTraces = false, jaegerUrl = null } = options;
+  const settings: ConsoleSettings = { needsToken, devControls, localTraces, jaegerUrl };
+  let loading: Promise<StaticFiles | undefined> | undefined;
+  const load = async (): Promise<StaticFiles | undefined> => {
+    try {
+      return new StaticFiles(await options.loadFiles());
+    } catch (error) {
+      options.log({ level: 'warn', event: 'console_unavailable', fields: { reason: String(error) } });
+      return undefined;
+    }
+  };
+
+  app.get('/', (c) =>
+    wants(c.req.header('accept'), 'text/html') ? respond(REDIRECT, c.req.method) : c.notFound(),
+  );
+  app.get(`${BASE}/settings.json`, (c) => respond(uncachedReply(200, settings), c.req.method));
+  app.get(`${BASE}/*`, async (c) => {
+    // A failure is kept too: otherwise every request, which needs no token, would start a compiler.
+    const files = await (loading ??= load());
+    if (files === undefined) return respond(UNAVAILABLE, c.req.method);
+    const path = c.req.path.slice(BASE.length + 1);
+    // Every other path is a deep link, which the page resolves.
+    const name = path.startsWith('assets/') ? path : 'index.html';
+    const reply = files.reply(name, (header) => c.req.header(header));
+    return reply === undefined ? await c.notFound() : respond(reply, c.req.method);
+  });
+}
+
+const REDIRECT: Reply = {
+  status: 302,
+  headers: { Location: BASE, Vary: 'Accept', 'Cache-Control': 'no-store' },
+  body: null,
+};
+
+const UNAVAILABLE: Reply = {
+  status: 503,
+  headers: { 'Content-Type': 'text/plain; charset=utf-8', 'Cache-Control': 'no-store' },
+  body: 'The console could not be compiled; the log event console_unavailable says why. Run npm ci and restart.\n',
+};
+
+function respond(reply: Reply, method: string): Response {
+  const headers = { ...reply.headers, ...SECURITY_HEADERS, [TRACE_HEADER]: newTraceId() };
+  return toResponse({ ...reply, headers }, method === 'HEAD');
+}
