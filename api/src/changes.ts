@@ -57,26 +57,28 @@ export const progressSchema = z.object({
   epoch: z.int().optional(),
 });
 
-export const moveSchema = z.object({
-  epoch: z.int(),
-  phase: z.enum(['filling', 'switching', 'refilling']).nullable(),
-  /** Members that are not alive. No change can finish without them. */
-  waitsFor: z.array(z.string()),
-  /** Receivers with a full disk, which make no progress until space is freed. */
-  full: z.array(z.string()),
-  transfers: z.array(transferSchema),
-  /** How many of the vnodes in `transfers` wait for a later wave. */
-  later: z.int(),
-  nodes: z.array(
-    z.object({
-      name: z.string(),
-      status: liveness,
-      left: z.int().nullable(),
-      of: z.int().nullable(),
-      bytes: z.int().nullable(),
-    }),
-  ),
-});
+export const moveSchema = z
+  .object({
+    epoch: z.int(),
+    phase: z.enum(['filling', 'switching', 'refilling']).nullable(),
+    /** Members that are not alive. No change can finish without them. */
+    waitsFor: z.array(z.string()),
+    /** Receivers with a full disk, which make no progress until space is freed. */
+    full: z.array(z.string()),
+    transfers: z.array(transferSchema),
+    /** How many of the vnodes in `transfers` wait for a later wave. */
+    later: z.int(),
+    nodes: z.array(
+      z.object({
+        name: z.string(),
+        status: liveness,
+        left: z.int().nullable(),
+        of: z.int().nullable(),
+        bytes: z.int().nullable(),
+      }),
+    ),
+  })
+  .meta({ id: 'Change' });
 
 export type TransferStats = z.infer<typeof transferSchema>;
 

@@ -20,6 +20,7 @@ export function ignoredAtStart(
     ...unknownVariables(env, known, 'a coordinator has no such setting: see --help'),
     ...ignoredNatsOptions(options, given),
   ];
+  if (options.noConsole) ignored.push(...ignoredOf(given, ['jaegerUrl'], 'only the console links to Jaeger'));
   if (options.accessFile === '') {
     const why = 'without --access-file no token is checked, and every client may do everything';
     ignored.push(...ignoredOf(given, ['oidcIssuer', 'oidcAudience', 'oidcRolesClaim', 'oidcJwks'], why));

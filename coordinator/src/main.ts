@@ -105,6 +105,7 @@ async function main(): Promise<void> {
     port: options.port,
     connectionsMax: options.connectionsMax,
     corsOrigins: options.corsOrigins,
+    console: options.noConsole ? false : { jaegerUrl: options.jaegerUrl || undefined },
     reconcilers: modules,
     log,
   });

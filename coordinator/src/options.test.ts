@@ -54,3 +54,16 @@ it('--oidc-jwks takes a file or HTTPS, and plain HTTP only on loopback', () => {
   expect(taken.map(parse)).toEqual(taken);
   expect(() => parse('http://127.example.org/keys')).toThrow(OptionError);
 });
+
+it('--jaeger-url loses its trailing slash', () => {
+  expect(coordinatorOptions.jaegerUrl.parse('https://example.org/jaeger/')).toBe(
+    'https://example.org/jaeger',
+  );
+});
+
+it.each(['javascript:alert(1)', 'example.org', 'https://ann:secret@example.org', 'https://example.org/?a'])(
+  '--jaeger-url %s is refused',
+  (given) => {
+    expect(() => coordinatorOptions.jaegerUrl.parse(given)).toThrow(OptionError);
+  },
+);

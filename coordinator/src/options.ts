@@ -1,5 +1,5 @@
 import { clusterOptions, metricsHost, podName } from '@circlet/shared/config/cluster-options.ts';
-import { integer, OptionError, text, words } from '@circlet/shared/config/options.ts';
+import { flag, integer, OptionError, text, words } from '@circlet/shared/config/options.ts';
 import { SIBLINGS_DEFAULT_MAX, SIBLINGS_MAX } from '@circlet/shared/protocol/limits.ts';
 
 const MEBIBYTE = 1024 * 1024;
@@ -7,6 +7,13 @@ const MEBIBYTE = 1024 * 1024;
 const originList = words({
   fallback: [],
   help: 'Origins of web pages that may call the HTTP API (CORS), separated by commas.',
+});
+
+const jaegerUrl = text({
+  pattern: /^(?:|https?:\/\/[^\s/@?#]+(?:\/[^\s?#]*)?)$/,
+  expected: 'an http or https URL without credentials, query or fragment',
+  fallback: '',
+  help: "Address of Jaeger's UI, to which the console links trace ids. It can be read without a token.",
 });
 
 export const coordinatorOptions = {
@@ -50,6 +57,8 @@ export const coordinatorOptions = {
     help: "File or HTTPS URL with the provider's public keys. Without it, they are found by discovery.",
   }),
   corsOrigins: { ...originList, parse: (given: string) => originList.parse(given).map(checkedOrigin) },
+  noConsole: flag({ help: 'Do not serve the web console at /console.' }),
+  jaegerUrl: { ...jaegerUrl, parse: (given: string) => jaegerUrl.parse(given).replace(/\/+$/, '') },
   tlsCertFile: text({
     fallback: '',
     help: 'File with the certificate chain of the HTTP API and the admin listener. Without it, they are not encrypted.',

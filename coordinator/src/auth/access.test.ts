@@ -152,6 +152,9 @@ describe('authentication and authorization', () => {
     ['r', 'GET /v1/cluster', 200],
     ['r', 'GET /v1/cluster/nodes', 403],
     ['r', 'GET /v1/cluster/ring', 403],
+    ['o', 'GET /v1/cluster/change', 403],
+    ['o', 'GET /v1/cluster/traffic', 403],
+    ['x', 'GET /v1/access', 401],
     ['w', 'PUT /v1/kv/logs/1', 403],
     ['w', 'GET /v1/kv/carts/1', 403],
     ['w', 'DELETE /v1/kv/carts/1', 204],
@@ -176,6 +179,16 @@ describe('authentication and authorization', () => {
   ])('with token %s, %s gets %i', async (token, line, status) => {
     const body = line.startsWith('PUT /v1/kv') ? 'v' : line.startsWith('PUT') ? '{}' : undefined;
     expect(await statusOf(authenticatedApp(), token, line, body)).toBe(status);
+  });
+
+  it("GET /v1/access returns the caller's own name and grants, and nothing else", async () => {
+    const response = await authenticatedApp().app.request('/v1/access', {
+      headers: { authorization: 'Bearer w' },
+    });
+    expect(await response.json()).toEqual({
+      name: 'writer',
+      grants: [{ buckets: ['carts', 'user-*'], may: ['write'] }],
+    });
   });
 
   it('each operation of a batch is authorized separately', async () => {

@@ -22,7 +22,7 @@ export const JWT_NAME_PREFIX = 'jwt:';
 export class Principal {
   /** The token's name or the prefixed JWT subject. Idempotency-Keys are scoped to it. */
   readonly name: string;
-  private readonly grants: readonly Grant[];
+  readonly grants: readonly Grant[];
 
   constructor(name: string, grants: readonly Grant[]) {
     this.name = name;

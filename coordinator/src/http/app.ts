@@ -17,6 +17,7 @@ import { BatchHandler } from './kv/batch.ts';
 import { BucketPropertiesHandler } from './kv/bucket-properties.ts';
 import { ByteBudget } from '../service/byte-budget.ts';
 import { ClusterHandler } from './cluster/cluster.ts';
+import { TrafficHandler } from './cluster/traffic.ts';
 import { ContextTokens } from '../service/context-token.ts';
 import { Cors } from './cors.ts';
 import { Health, healthReply } from './cluster/health.ts';
@@ -30,6 +31,7 @@ import { ObjectHandler } from './kv/objects.ts';
 import type { OpenApi } from './openapi/openapi.ts';
 import type { CoordinatorPort } from '../service/port.ts';
 import { ProblemReporter } from './problem-reporter.ts';
+import { uncachedReply } from './reply.ts';
 import { BodyReader } from './parse/request-body.ts';
 import { type RouteId, ROUTES } from './routes.ts';
 import { UnsentResponses } from './unsent.ts';
@@ -130,6 +132,7 @@ function handlersOf(
     problemBodies: (request, problems) => reporter.batch(request, problems),
   });
   const cluster = new ClusterHandler(port.cluster, limits.valueBytes);
+  const traffic = new TrafficHandler(options);
   let openapi: OpenApi | undefined;
   const keys = new KeyListHandler({ ...options, replicas, nowMs: () => clock.nowMs });
   const get = getOrList(keys, objectKeySpace(requests, buckets), (request) => objects.get(request));
@@ -156,6 +159,9 @@ function handlersOf(
     nodes: (request) => cluster.nodes(request),
     ring: (request) => cluster.ring(request),
     locate: (request) => cluster.locate(request),
+    change: (request) => cluster.change(request),
+    traffic: (request) => traffic.get(request),
+    access: ({ principal: { name, grants } }) => uncachedReply(200, { name, grants }),
     ...healthHandlers(new Health(port.cluster, options.draining)),
     // Loaded on first use, because it builds the schemas of all responses, which no other route needs.
     openapi: async () =>

@@ -1,3 +1,4 @@
+import type { Traffic } from '@circlet/api/traffic.ts';
 import type { MetricSample } from '@circlet/otel/metrics/instruments.ts';
 import { AMOUNTS, DURATIONS, Histogram } from '@circlet/shared/histogram.ts';
 import type { AtomicFailure, AtomicResponse } from '../core/atomic/contract.ts';
@@ -42,6 +43,15 @@ export class RequestMetrics {
   recordOutcome(response: ClientResponse | AtomicResponse): void {
     this.outcomes[outcomeOf(response)]++;
     if (response.kind === 'read') this.siblings.add(response.read.state.siblings.length);
+  }
+
+  /** Returns the bucket counts of each operation and outcome that has occurred. */
+  durationCounts(): Traffic['requests'] {
+    return Object.entries(this.durations).flatMap(([operation, outcomes]) =>
+      (['ok', 'refused', 'failed'] as const)
+        .filter((outcome) => outcomes[outcome].count > 0)
+        .map((outcome) => ({ operation, outcome, counts: [...outcomes[outcome].counts] })),
+    );
   }
 
   samples(): readonly MetricSample[] {

@@ -10,7 +10,7 @@ import { problemOfResponse, testApp } from '../../../testing/app.ts';
 import { nodeReport, TOPOLOGY } from '../../../testing/memory-port.ts';
 import { ADMIN_ROUTES, patternOf } from '../routes.ts';
 import { serveHttp } from '../../node/server.ts';
-import { transferStats } from './transfer-stats.ts';
+import { transferStats } from '../cluster/transfer-stats.ts';
 
 const HEX = '0123456789abcdef0123456789abcdef';
 const DIGEST = latin1(Buffer.from(HEX, 'hex'));

@@ -1,22 +1,17 @@
-import {
-  changeSchema,
-  type ChangeStatus,
-  type ChangePlan,
-  type ChangeProgress,
-} from '@circlet/api/changes.ts';
+import { changeSchema, type ChangePlan, type ChangeProgress } from '@circlet/api/changes.ts';
 import { assert, unreachable } from '@circlet/shared/assert.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
-import { NO_NODE, type Topology, type TopologyDigest } from '@circlet/shared/ring/topology.ts';
+import type { Topology, TopologyDigest } from '@circlet/shared/ring/topology.ts';
 import type { TopologyChange, TopologyChangeResponse } from '../../core/admin/operator-requests.ts';
 import type { HttpRequest } from '../request.ts';
 import { ringOf } from '../cluster/cluster.ts';
 import { jsonBody } from '../parse/json-body.ts';
-import { livenessOf } from '../cluster/node-stats.ts';
 import type { AdminPort } from '../../service/port.ts';
 import { NOT_READY, type Problem, invalidParameter } from '../../service/problems.ts';
 import type { HandlerResult } from '../problem-response.ts';
 import { uncachedReply, type Reply } from '../reply.ts';
-import { transferStats } from './transfer-stats.ts';
+import { changeStatus, membersNotAlive } from '../cluster/change-status.ts';
+import { transferStats } from '../cluster/transfer-stats.ts';
 
 export const CHANGE_BYTES_MAX = 64 * 1024;
 const DIGEST_PREFIX = '/v1/changes/';
@@ -65,40 +60,11 @@ export class ChangeRequests {
   move(): Reply {
     const { cluster } = this.port;
     const ring = ringOf(cluster);
-    const { epoch, move, members } = ring.topology;
-    const isRefilling = members.some(({ state }) => state === 'refilling');
-    const phase = move?.phase ?? (isRefilling ? 'refilling' : null);
-    const transfers = transferStats(ring.topology, this.bytesOf);
-    const receivers = [...new Set(transfers.map(({ to }) => to))];
-    return uncachedReply(200, {
-      epoch,
-      phase,
-      waitsFor: this.membersNotAlive(members),
-      full: receivers.filter((name) => cluster.node(name).lastReport?.writable === false),
-      transfers,
-      later: move?.later.flat().filter((index) => index !== NO_NODE).length ?? 0,
-      nodes: receivers.map((name) => {
-        const filling = cluster.node(name).lastReport?.filling;
-        return {
-          name,
-          status: livenessOf(cluster, ring, name),
-          left: filling?.left ?? null,
-          of: filling?.total ?? null,
-          bytes: filling?.bytes ?? null,
-        };
-      }),
-    } satisfies ChangeStatus);
+    return uncachedReply(200, changeStatus(cluster, ring));
   }
 
   private readonly bytesOf = (name: string): number | undefined =>
     this.port.cluster.node(name).lastReport?.bytes;
-
-  /** Returns the members that are not alive. No change can finish without them. */
-  private membersNotAlive(members: Topology['members']): string[] {
-    const { cluster } = this.port;
-    const ring = ringOf(cluster);
-    return members.map(({ name }) => name).filter((name) => livenessOf(cluster, ring, name) !== 'alive');
-  }
 
   /**
    * Returns the hints that a change would lose. A live member delivers its hints before it leaves, but a dead
@@ -134,7 +100,9 @@ export class ChangeRequests {
           givenUp: this.givenUp(document),
           // This coordinator has no status for joining nodes yet. The members can reach them, or there would
           // be no plan.
-          waitsFor: this.membersNotAlive(
+          waitsFor: membersNotAlive(
+            this.port.cluster,
+            ring,
             document.members.filter(({ name }) => ring.member(name) !== undefined),
           ),
         } satisfies ChangePlan);

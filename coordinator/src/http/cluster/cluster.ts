@@ -6,6 +6,7 @@ import type { HttpRequest } from '../request.ts';
 import { isoTimeOf } from '../parse/http-date.ts';
 import { atomicKeyOf, bucketOf, keyInPath } from '../parse/key-path.ts';
 import { locatesAtomicKey } from '../parse/quorum-params.ts';
+import { changeStatus } from './change-status.ts';
 import { livenessOf, nodeStats } from './node-stats.ts';
 import { writeOutage } from '../../service/outage.ts';
 import type { ClusterView } from '../../service/port.ts';
@@ -65,6 +66,11 @@ export class ClusterHandler {
       headers: { 'Content-Type': 'application/json', ...NO_STORE },
       body: this.ringText.json,
     };
+  }
+
+  change({ principal }: HttpRequest): Reply {
+    principal.authorizeOperator();
+    return uncachedReply(200, changeStatus(this.view, ringOf(this.view)));
   }
 
   locate(request: HttpRequest): Reply {

@@ -1,3 +1,4 @@
+import { accessSchema } from '@circlet/api/access.ts';
 import {
   atomicKeysSchema,
   atomicObjectSchema,
@@ -6,6 +7,7 @@ import {
   patchSchema,
 } from '@circlet/api/atomic.ts';
 import { bucketSchema, bucketsSchema, propertiesSchema } from '@circlet/api/buckets.ts';
+import { moveSchema } from '@circlet/api/changes.ts';
 import { clusterSchema, locationSchema, nodesSchema, ringSchema } from '@circlet/api/cluster.ts';
 import type { ProblemCode } from '@circlet/api/codes.ts';
 import { explanationSchema } from '@circlet/api/explanation.ts';
@@ -21,6 +23,7 @@ import {
   siblingsSchema,
 } from '@circlet/api/objects.ts';
 import { problemSchema } from '@circlet/api/problems.ts';
+import { trafficSchema } from '@circlet/api/traffic.ts';
 import * as z from 'zod';
 import type { RouteId } from '../routes.ts';
 
@@ -111,6 +114,9 @@ export const NAMED_SCHEMAS = [
   clusterSchema,
   nodesSchema,
   ringSchema,
+  moveSchema,
+  trafficSchema,
+  accessSchema,
   locationSchema,
   healthSchema,
 ] as const;
@@ -412,6 +418,15 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
   locate: {
     ...clusterDoc('Get the preference list of a key', locationSchema, ['invalid_key', 'invalid_parameter']),
     query: 'locate',
+  },
+  change: clusterDoc('Get the progress of the running move or refill', moveSchema),
+  traffic: {
+    ...clusterDoc('Get the request counts and latencies of this coordinator', trafficSchema),
+    problems: ['internal'],
+  },
+  access: {
+    ...clusterDoc('Get the name and the rights of the caller', accessSchema),
+    problems: ['internal'],
   },
   startup: healthDoc('Startup probe'),
   live: healthDoc('Liveness probe'),

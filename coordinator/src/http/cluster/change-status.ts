@@ -1,0 +1,37 @@
+import type { ChangeStatus } from '@circlet/api/changes.ts';
+import { NO_NODE, type Ring, type Topology } from '@circlet/shared/ring/topology.ts';
+import type { ClusterView } from '../../service/port.ts';
+import { livenessOf } from './node-stats.ts';
+import { transferStats } from './transfer-stats.ts';
+
+/** Returns the progress of the running move or refill. */
+export function changeStatus(cluster: ClusterView, ring: Ring): ChangeStatus {
+  const { epoch, move, members } = ring.topology;
+  const isRefilling = members.some(({ state }) => state === 'refilling');
+  const phase = move?.phase ?? (isRefilling ? 'refilling' : null);
+  const transfers = transferStats(ring.topology, (name) => cluster.node(name).lastReport?.bytes);
+  const receivers = [...new Set(transfers.map(({ to }) => to))];
+  return {
+    epoch,
+    phase,
+    waitsFor: membersNotAlive(cluster, ring, members),
+    full: receivers.filter((name) => cluster.node(name).lastReport?.writable === false),
+    transfers,
+    later: move?.later.flat().filter((index) => index !== NO_NODE).length ?? 0,
+    nodes: receivers.map((name) => {
+      const filling = cluster.node(name).lastReport?.filling;
+      return {
+        name,
+        status: livenessOf(cluster, ring, name),
+        left: filling?.left ?? null,
+        of: filling?.total ?? null,
+        bytes: filling?.bytes ?? null,
+      };
+    }),
+  };
+}
+
+/** Returns the members that are not alive. No change can finish without them. */
+export function membersNotAlive(cluster: ClusterView, ring: Ring, members: Topology['members']): string[] {
+  return members.map(({ name }) => name).filter((name) => livenessOf(cluster, ring, name) !== 'alive');
+}

@@ -1,0 +1,33 @@
+import type { Traffic } from '@circlet/api/traffic.ts';
+import { DURATIONS } from '@circlet/shared/histogram.ts';
+import type { RequestMetrics } from '../../telemetry/request-metrics.ts';
+import { type Reply, uncachedReply } from '../reply.ts';
+import type { HttpRequest } from '../request.ts';
+
+export interface TrafficOptions {
+  readonly metrics?: RequestMetrics | undefined;
+  readonly monotonicMs: () => number;
+  readonly randomBytes: (n: number) => Uint8Array;
+}
+
+/** Handles `/v1/cluster/traffic`, from the counters that the metrics port serves too. */
+export class TrafficHandler {
+  private readonly options: TrafficOptions;
+  private instance: string | undefined;
+
+  constructor(options: TrafficOptions) {
+    this.options = options;
+  }
+
+  get({ principal }: HttpRequest): Reply {
+    principal.authorizeOperator();
+    const { metrics, monotonicMs, randomBytes } = this.options;
+    this.instance ??= Buffer.from(randomBytes(8)).toString('hex');
+    return uncachedReply(200, {
+      instance: this.instance,
+      clockMs: monotonicMs(),
+      boundsMs: DURATIONS.map((seconds) => seconds * 1000),
+      requests: metrics?.durationCounts() ?? [],
+    } satisfies Traffic);
+  }
+}
