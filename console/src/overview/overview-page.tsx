@@ -1,6 +1,114 @@
+import type { ChangeStatus } from '@circlet/api/changes.ts';
+import type { ClusterSummary, NodeList } from '@circlet/api/cluster.ts';
+import { CircletError } from '@circlet/client/index.ts';
 import type { VNode } from 'preact';
-import { PageHeader } from '../ui/parts.tsx';
+import { useSession } from '../shell/session.ts';
+import { formatBytes, formatCount } from '../ui/format.ts';
+import { useLoad } from '../ui/load.ts';
+import { Notice, PageHeader } from '../ui/parts.tsx';
+import { Loading, reasonOf } from '../ui/states.tsx';
+import { ChangeCard } from './change.tsx';
+import { type Finding, type Node, verdictOf, warningsOf } from './findings.ts';
+import { NodesCard } from './nodes.tsx';
+import { TrafficCard } from './traffic.tsx';
+import './overview.css';
+
+const POLL_MS = 2_000;
+
+interface Snapshot {
+  readonly at: Date;
+  readonly summary: ClusterSummary;
+  /** Only operators may see these two. */
+  readonly nodes: readonly Node[] | undefined;
+  readonly change: ChangeStatus | undefined;
+}
 
 export function OverviewPage(): VNode {
-  return <PageHeader title="Overview" />;
+  const { getJson, isOperator } = useSession();
+  const { data, error } = useLoad(
+    async (signal): Promise<Snapshot> => {
+      const [summary, list, change] = await Promise.all([
+        getJson<ClusterSummary>('/v1/cluster', signal),
+        isOperator ? getJson<NodeList>('/v1/cluster/nodes', signal) : undefined,
+        isOperator ? getJson<ChangeStatus>('/v1/cluster/change', signal) : undefined,
+      ]);
+      return { at: new Date(), summary, nodes: list?.nodes, change };
+    },
+    [getJson],
+    { everyMs: POLL_MS },
+  );
+  const verdict = error === undefined ? data && verdictOf(data.summary) : verdictOfFailure(error, data);
+  return (
+    <>
+      <PageHeader title="Overview">
+        Circlet stores every key on several nodes and has no leader. A request needs only a quorum of those
+        nodes, so the cluster keeps serving while some are down.
+      </PageHeader>
+      {verdict === undefined ? (
+        <Loading what="the state of the cluster" />
+      ) : (
+        <section class={`card verdict ${verdict.tone}`} aria-label="State of the cluster">
+          <div role="status">
+            <h2>{verdict.title}</h2>
+            <p>{verdict.detail}</p>
+          </div>
+          {data && <Figures snapshot={data} />}
+        </section>
+      )}
+      {warningsOf(data?.nodes ?? []).map(({ tone, title, detail }) => (
+        <Notice key={detail} tone={tone} title={title}>
+          {detail}
+        </Notice>
+      ))}
+      {data?.change && <ChangeCard change={data.change} />}
+      {isOperator ? (
+        <TrafficCard everyMs={POLL_MS} />
+      ) : (
+        <Notice tone="info" title="This token may not see the nodes and the traffic.">
+          They need the right <code>admin</code> on all buckets.
+        </Notice>
+      )}
+      {data?.nodes && <NodesCard nodes={data.nodes} />}
+    </>
+  );
+}
+
+/** A failed poll replaces the verdict, because an old "Serving" would mislead. */
+function verdictOfFailure(error: Error, last: Snapshot | undefined): Finding {
+  const isNotServing = error instanceof CircletError && error.code === 'not_ready';
+  const age = last === undefined ? '' : ` The figures below are from ${last.at.toLocaleTimeString()}.`;
+  return {
+    tone: 'bad',
+    title: isNotServing ? 'Not serving' : 'State unknown',
+    detail: `${reasonOf(error)} This page keeps trying.${age}`,
+  };
+}
+
+function Figures({ snapshot: { summary, nodes } }: { readonly snapshot: Snapshot }): VNode {
+  const total = (valueOf: (node: Node) => number | null) =>
+    nodes?.reduce((all, node) => all + (valueOf(node) ?? 0), 0);
+  const { up, down } = summary.nodes;
+  const ofNodes = [
+    ['Copies of keys', formatCount(total(({ keys }) => keys))],
+    ['Size of all copies', formatBytes(total(({ bytes }) => bytes))],
+    ['Hints waiting', formatCount(total(({ hints }) => hints.held))],
+  ];
+  const figures = [
+    ['Nodes up', `${up} of ${up + down}`],
+    ['Replicas (N)', summary.replicas],
+    ...(nodes === undefined ? [] : ofNodes),
+    ['Vnodes', formatCount(summary.partitions)],
+    ['Epoch', summary.epoch],
+    ['Cluster', summary.clusterId],
+  ];
+  return (
+    <dl class="figures">
+      {figures.map(([label, value]) => (
+        <div key={label}>
+          <dt>{label}</dt>
+          <dd>{value}</dd>
+        </div>
+      ))}
+    </dl>
+  );
 }

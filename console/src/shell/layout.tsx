@@ -14,8 +14,13 @@ export interface Page {
   readonly isOffered?: (settings: ConsoleSettings) => boolean;
 }
 
-export function Layout({ pages }: { readonly pages: readonly Page[] }): VNode {
-  const { settings } = useSession();
+interface LayoutProps {
+  readonly pages: readonly Page[];
+  readonly onSignOut: () => void;
+}
+
+export function Layout({ pages, onSignOut }: LayoutProps): VNode {
+  const { settings, name } = useSession();
   const route = useRoute();
   const offered = pages.filter(({ isOffered }) => isOffered?.(settings) ?? true);
   const current = offered.find(({ path }) => path === route.page);
@@ -43,6 +48,14 @@ export function Layout({ pages }: { readonly pages: readonly Page[] }): VNode {
             </Link>
           ))}
         </nav>
+        {settings.needsToken && (
+          <span class="row account">
+            <span class="muted">{name}</span>
+            <button type="button" class="small" onClick={onSignOut}>
+              Sign out
+            </button>
+          </span>
+        )}
       </header>
       <main id="main" ref={main} tabIndex={-1}>
         <Guarded key={route.page} View={current?.View ?? NoSuchPage} />

@@ -1,3 +1,4 @@
+import type { CallerAccess } from '@circlet/api/access.ts';
 import type { ConsoleSettings } from '@circlet/api/console.ts';
 import { type Circlet, connect } from '@circlet/client/index.ts';
 import { createContext } from 'preact';
@@ -10,6 +11,8 @@ export interface Session {
   /** Sends the token, and never retries: a page shows a failure at once, and polls again. */
   readonly circlet: Circlet;
   readonly settings: ConsoleSettings;
+  /** The name of the token. */
+  readonly name: string;
   /** Whether the token has `admin` on `*`, which node details and the ring need. */
   readonly isOperator: boolean;
   /** The buckets of the token's grants. A name that ends in `*` is a prefix. */
@@ -31,16 +34,45 @@ export async function loadSettings(signal: AbortSignal): Promise<ConsoleSettings
   return await readJson(connect({ url: location.origin }), '/console/settings.json', signal);
 }
 
-export function newSession(settings: ConsoleSettings): Session {
-  const circlet = connect({ url: location.origin, retry: false });
+export interface Credentials {
+  readonly token: string | undefined;
+  /** Called when the coordinator answers any request with 401, as it does once a token is revoked or expires. */
+  readonly onRefused: () => void;
+}
+
+/** Connects, and asks the coordinator what the token may do. */
+export async function openSession(
+  settings: ConsoleSettings,
+  { token, onRefused }: Credentials,
+  signal: AbortSignal,
+): Promise<Session> {
+  const circlet = connect({
+    url: location.origin,
+    token,
+    retry: false,
+    fetch: async (url, init) => {
+      // Without no-store, the browser would keep values in its disk cache after the user has signed out.
+      const response = await fetch(url, { ...init, cache: 'no-store' });
+      if (response.status === 401) onRefused();
+      return response;
+    },
+  });
+  const { name, grants } = await readJson<CallerAccess>(circlet, '/v1/access', signal);
+  const patternsFor = (right: Right) =>
+    grants.flatMap(({ buckets, may }) => (may.includes(right) ? buckets : []));
   return {
     circlet,
     settings,
-    isOperator: true,
-    bucketPatterns: ['*'],
-    may: () => true,
-    getJson: (path, signal) => readJson(circlet, path, signal),
+    name,
+    isOperator: patternsFor('admin').includes('*'),
+    bucketPatterns: [...new Set(grants.flatMap(({ buckets }) => buckets))],
+    may: (right, bucket) => patternsFor(right).some((pattern) => covers(pattern, bucket)),
+    getJson: (path, callSignal) => readJson(circlet, path, callSignal),
   };
+}
+
+function covers(pattern: string, bucket: string): boolean {
+  return pattern.endsWith('*') ? bucket.startsWith(pattern.slice(0, -1)) : pattern === bucket;
 }
 
 async function readJson<T>(circlet: Circlet, path: string, signal?: AbortSignal): Promise<T> {

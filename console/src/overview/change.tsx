@@ -1,0 +1,74 @@
+import type { ChangeStatus } from '@circlet/api/changes.ts';
+import type { VNode } from 'preact';
+import { formatBytes, formatCount, plural } from '../ui/format.ts';
+import { Card, NodeName, Notice } from '../ui/parts.tsx';
+import { listOf } from './findings.ts';
+
+const PHASES = {
+  filling: [
+    'Move in progress',
+    'The new owners are fetching their vnodes. They already get writes, while reads stay with the old owners.',
+  ],
+  switching: [
+    'Move in progress',
+    'The new owners have their vnodes and are taking over the reads. The old owners then drop their copies.',
+  ],
+  refilling: [
+    'Refill in progress',
+    'A node that lost its data is copying its vnodes from their other owners.',
+  ],
+} as const;
+
+/** Shows the running move or refill, if there is one. */
+export function ChangeCard({ change }: { readonly change: ChangeStatus }): VNode | null {
+  const { phase, waitsFor, full, later, nodes } = change;
+  if (phase === null) return null;
+  const [title, hint] = PHASES[phase];
+  return (
+    <Card title={title} hint={hint}>
+      {waitsFor.length > 0 && (
+        <Notice tone="warn" title={`It waits for ${listOf(waitsFor)}.`}>
+          No change can finish while a member is unavailable.
+        </Notice>
+      )}
+      {full.length > 0 && (
+        <Notice tone="bad" title={`It waits for disk space on ${listOf(full)}.`}>
+          A node with a full disk fetches nothing.
+        </Notice>
+      )}
+      {nodes.map((node) => (
+        <Receiver key={node.name} node={node} change={change} />
+      ))}
+      {later > 0 && <p class="muted">Later waves move another {plural(later, 'vnode')}.</p>}
+    </Card>
+  );
+}
+
+interface ReceiverProps {
+  readonly node: ChangeStatus['nodes'][number];
+  readonly change: ChangeStatus;
+}
+
+function Receiver({ node: { name, left, of, bytes }, change }: ReceiverProps): VNode {
+  const from = change.transfers.filter(({ to }) => to === name).map((transfer) => transfer.from);
+  const sources = from.every((source) => source !== null) ? listOf(from) : 'the other owners';
+  const isFetched = change.phase === 'switching';
+  const done = of && left !== null ? of - left : undefined;
+  const fetched =
+    done === undefined
+      ? 'Has not reported progress yet'
+      : `${formatCount(done)} of ${formatCount(of)} vnodes, ${formatBytes(bytes)}`;
+  return (
+    <div class="receiver">
+      <NodeName name={name} />
+      <progress
+        aria-label={`Vnodes that ${name} has fetched`}
+        max={of || 1}
+        value={isFetched ? of || 1 : (done ?? 0)}
+      />
+      <span>
+        {isFetched ? 'Fetched' : fetched} <span class="muted">· from {sources}</span>
+      </span>
+    </div>
+  );
+}

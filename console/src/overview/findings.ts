@@ -1,0 +1,107 @@
+import type { ClusterSummary, NodeList } from '@circlet/api/cluster.ts';
+import { formatDuration, plural } from '../ui/format.ts';
+
+export type Node = NodeList['nodes'][number];
+
+/** A conclusion about the cluster, and the reason or advice that goes with it. */
+export interface Finding {
+  readonly tone: 'good' | 'warn' | 'bad';
+  readonly title: string;
+  readonly detail: string;
+}
+
+const OLD_HINT_MS = 3_600_000;
+const NAMES_MAX = 5;
+
+/** Says whether the cluster is serving. It needs only the summary, which every token may read. */
+export function verdictOf({ outage, nodes: { up, down }, replicas }: ClusterSummary): Finding {
+  if (outage !== undefined)
+    return {
+      tone: 'bad',
+      title: 'Not serving writes',
+      detail: `${outage.detail} Writes with the default quorum fail, and reads may too.`,
+    };
+  if (down === 0) {
+    const detail = `Every node is up. Each key is stored on ${plural(Math.min(replicas, up), 'node')}.`;
+    return { tone: 'good', title: 'Serving', detail };
+  }
+  const hasQuorums = replicas - down > replicas / 2;
+  return {
+    tone: 'warn',
+    title: `Serving, with ${down} of ${up + down} nodes unavailable`,
+    detail: hasQuorums
+      ? 'A majority of the owners of every key is up, so reads and writes continue.'
+      : 'Writes continue on fallbacks. Reads and atomic operations can fail for keys that have most of their owners among these nodes.',
+  };
+}
+
+export const isNotReady = ({ status, ready }: Node): boolean => status !== 'alive' && ready === false;
+
+/** Returns what an operator should know about the nodes, the gravest first. */
+export function warningsOf(nodes: readonly Node[]): readonly Finding[] {
+  const about = (
+    holds: (node: Node) => boolean,
+    tone: Finding['tone'],
+    [one, many]: readonly [string, string],
+    detail: string,
+  ): Finding[] => {
+    const names = nodes.filter(holds).map(({ name }) => name);
+    return names.length === 0
+      ? []
+      : [{ tone, title: `${listOf(names)} ${names.length === 1 ? one : many}.`, detail }];
+  };
+  return [
+    ...lostMajority(nodes),
+    ...about(
+      ({ diskFull }) => diskFull === true,
+      'bad',
+      ['has a full disk', 'have full disks'],
+      'A full node serves reads, and takes writes again when its volume has room.',
+    ),
+    ...about(
+      (node) => node.status !== 'alive' && !isNotReady(node),
+      'warn',
+      ['does not answer', 'do not answer'],
+      'A node that returns catches up from the hints that fallbacks kept for it, and by anti-entropy.',
+    ),
+    ...about(
+      isNotReady,
+      'warn',
+      ['is not ready', 'are not ready'],
+      'Such a node has just started, or its disk is not the one that the cluster knows.',
+    ),
+    ...about(
+      ({ hints }) => (hints.oldestAgeMs ?? 0) > OLD_HINT_MS,
+      'warn',
+      ['holds old hints', 'hold old hints'],
+      `Some have waited for their owner for over ${formatDuration(OLD_HINT_MS)}. The command "circlet hints" shows why.`,
+    ),
+  ];
+}
+
+function lostMajority(nodes: readonly Node[]): Finding[] {
+  const losses = nodes.flatMap(({ majorityLost }) => majorityLost ?? []);
+  if (losses.length === 0) return [];
+  const latest = losses
+    .flatMap(({ at }) => at ?? [])
+    .toSorted()
+    .at(-1);
+  const when = latest === undefined ? '' : ` on ${latest.slice(0, 10)} at ${latest.slice(11, 16)} UTC`;
+  const names = [...new Set(losses.flatMap((loss) => loss.nodes))].toSorted();
+  return [
+    {
+      tone: 'bad',
+      title: `A majority of the replicas of some vnodes lost data${when}.`,
+      detail: `The data was on ${listOf(names)}. Atomic keys may have gone back to earlier values: see "Lost majority" in docs/operations/recovery.md.`,
+    },
+  ];
+}
+
+/** Returns "a, b and c", or the first few names and the number of the others. */
+export function listOf(names: readonly string[]): string {
+  const shown =
+    names.length > NAMES_MAX
+      ? [...names.slice(0, NAMES_MAX - 1), `${names.length - NAMES_MAX + 1} others`]
+      : names;
+  return new Intl.ListFormat('en-GB').format(shown);
+}

@@ -1,0 +1,149 @@
+import type { ChangePlan, ChangeStatus } from '@circlet/api/changes.ts';
+import type { ClusterSummary, NodeList } from '@circlet/api/cluster.ts';
+import { startEmbedded } from '@circlet/cluster/embedded.ts';
+import type { Page } from 'playwright-core';
+import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
+import { browserForFile, expectToFit, NO_CHROMIUM, PATIENCE } from '../../testing/browser.ts';
+import type { Node } from './findings.ts';
+
+const cluster = await startEmbedded({
+  members: 4,
+  spares: 1,
+  version: '0.1.0',
+  log: () => undefined,
+  fatal: (error) => {
+    throw error;
+  },
+});
+afterAll(() => cluster.stop());
+const { url } = cluster;
+const open = browserForFile();
+
+const region = (page: Page, name: string) => page.getByRole('region', { name });
+const verdict = (page: Page) => region(page, 'State of the cluster').getByRole('heading').innerText();
+const cellsOf = (page: Page, node: string) =>
+  page.getByRole('row').filter({ hasText: node }).getByRole('cell').allInnerTexts();
+
+async function stop(...names: readonly string[]): Promise<void> {
+  for (const name of names) await cluster.stopReplica(name);
+  onTestFinished(async () => {
+    await Promise.all(names.map((name) => cluster.startReplica(name)));
+  });
+}
+
+/** Changes the real response of a route, for states that a small cluster in memory cannot reach. */
+async function alter<T>(page: Page, path: string, change: (real: T) => T): Promise<void> {
+  const json = change((await (await fetch(`${url}${path}`)).json()) as T);
+  await page.route(`${url}${path}`, (route) => route.fulfill({ json }));
+}
+
+describe.skipIf(NO_CHROMIUM)('the overview', () => {
+  it("the overview shows a healthy cluster's nodes, and charts its requests", async () => {
+    const page = await open(`${url}/console`);
+    await expect.poll(() => verdict(page), PATIENCE).toBe('Serving');
+    const afterTraffic = async () => {
+      await fetch(`${url}/v1/kv/b/one?w=all`, { method: 'PUT', body: 'v' });
+      await fetch(`${url}/v1/kv/b/missing`);
+      return await page.getByRole('figure').locator('dd').allInnerTexts();
+    };
+    const [rate, time] = [expect.stringMatching(/[1-9]/), expect.stringMatching(/\d m?s$/)];
+    await expect.poll(afterTraffic, PATIENCE).toEqual([rate, rate, '0', '0', time, time, time, time]);
+    await expect
+      .poll(() => region(page, 'State of the cluster').innerText(), PATIENCE)
+      .toMatch(/Copies of keys\s+3\s/);
+    await expectToFit(page, 'overview');
+  });
+
+  it('the overview names a stopped node, and counts the hints for it', async () => {
+    const page = await open(`${url}/console`);
+    await stop('storage-2');
+    const keys = Array.from({ length: 20 }, (_, i) => `${url}/v1/kv/b/key-${i}`);
+    await Promise.all(keys.map((key) => fetch(key, { method: 'PUT', body: 'v' })));
+    await expect.poll(() => verdict(page), PATIENCE).toBe('Serving, with 1 of 4 nodes unavailable');
+    await page.getByText('storage-2 does not answer.').waitFor();
+    await expect
+      .poll(async () => Number((await cellsOf(page, 'storage-2')).at(-2)), PATIENCE)
+      .toBeGreaterThan(0);
+    expect(await page.getByRole('rowheader').first().innerText()).toBe('storage-2');
+  });
+
+  it('the overview says why a cluster with too few nodes does not serve writes', async () => {
+    const page = await open(`${url}/console`);
+    await stop('storage-0', 'storage-1', 'storage-2');
+    await expect.poll(() => verdict(page), PATIENCE).toBe('Not serving writes');
+    await page.getByText('Of 4 storage pods, 3 do not answer.').waitFor();
+  });
+
+  it('the overview does not claim that the cluster serves while the coordinator does not answer', async () => {
+    const page = await open(`${url}/console`);
+    await expect.poll(() => verdict(page), PATIENCE).toBe('Serving');
+    await page.context().setOffline(true);
+    await expect.poll(() => verdict(page), PATIENCE).toBe('State unknown');
+    await page.getByText(/The coordinator does not answer.*The figures below are from/).waitFor();
+    await page.context().setOffline(false);
+    await expect.poll(() => verdict(page), PATIENCE).toBe('Serving');
+  });
+
+  it('the overview lists and filters 64 nodes, with a lost majority, a full disk and a refill', async () => {
+    const page = await open(`${url}/console`);
+    const troubles: Readonly<Record<number, Partial<Node>>> = {
+      7: { diskFull: true },
+      40: {
+        state: 'refilling',
+        majorityLost: { at: '2026-03-01T12:30:00Z', vnodes: 9, nodes: ['storage-40', 'storage-41'] },
+      },
+    };
+    await alter<ClusterSummary>(page, '/v1/cluster', (real) => ({
+      ...real,
+      nodes: { ...real.nodes, up: 64, down: 0 },
+    }));
+    await alter<NodeList>(page, '/v1/cluster/nodes', ({ nodes: [real] }) => ({
+      nodes: Array.from({ length: 64 }, (_, i) => ({
+        ...(real as Node),
+        name: `storage-${i}`,
+        zone: `zone-${i % 4}`,
+        keys: 1_234_567,
+        bytes: 5e9,
+        ...troubles[i],
+      })),
+    }));
+    await alter<ChangeStatus>(page, '/v1/cluster/change', (real) => ({
+      ...real,
+      phase: 'refilling',
+      transfers: [{ from: null, to: 'storage-40', vnodes: 12, bytes: null }],
+      nodes: [{ name: 'storage-40', status: 'alive', left: 9, of: 12, bytes: 2048 }],
+    }));
+    await expect.poll(() => page.getByRole('rowheader').count(), PATIENCE).toBe(64);
+    await page.getByText(/lost data on 2026-03-01 at 12:30 UTC/).waitFor();
+    await page.getByText('storage-7 has a full disk.').waitFor();
+    await region(page, 'Refill in progress').getByText('3 of 12 vnodes, 2 KiB').waitFor();
+    await page.getByRole('searchbox').fill('zone-3');
+    await expect.poll(() => page.getByRole('rowheader').count(), PATIENCE).toBe(16);
+    expect(page.url()).toBe(`${url}/console?nodes=zone-3`);
+    await expectToFit(page, 'overview-64-nodes');
+  });
+
+  it('the overview shows a move and what it waits for, until it ends', async () => {
+    const page = await open(`${url}/console`);
+    await cluster.stopReplica('storage-3');
+    const body = JSON.stringify({ verb: 'join', names: ['storage-4'] });
+    const post = (path: string) =>
+      fetch(`${cluster.adminUrl}${path}`, {
+        method: 'POST',
+        headers: { 'content-type': 'application/json' },
+        body,
+      });
+    const join = async () => {
+      const { digest } = (await (await post('/v1/changes')).json()) as ChangePlan;
+      return (await post(`/v1/changes/${digest}`)).ok;
+    };
+    await expect.poll(join, PATIENCE).toBe(true);
+    const move = region(page, 'Move in progress');
+    await move.getByText('It waits for storage-3.').waitFor();
+    await move.getByRole('progressbar', { name: 'storage-4' }).waitFor();
+    await expectToFit(page, 'overview-move');
+    await cluster.startReplica('storage-3');
+    await move.waitFor({ state: 'detached' });
+    await expect.poll(() => region(page, 'State of the cluster').innerText(), PATIENCE).toContain('5 of 5');
+  });
+});

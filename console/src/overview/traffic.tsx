@@ -1,0 +1,73 @@
+import type { Traffic } from '@circlet/api/traffic.ts';
+import type { VNode } from 'preact';
+import { type Session, useSession } from '../shell/session.ts';
+import { Chart, type Series } from '../ui/chart.tsx';
+import { formatDuration, formatNumber } from '../ui/format.ts';
+import { useLoad } from '../ui/load.ts';
+import { Card } from '../ui/parts.tsx';
+import { Loaded } from '../ui/states.tsx';
+import { type Kind, type Measure, type Point, TrafficHistory } from './traffic-history.ts';
+
+/** The history outlives the page, so that a visit to another page leaves only a gap. */
+const histories = new WeakMap<Session, TrafficHistory>();
+
+const COLORS: Readonly<Record<Kind, string>> = {
+  reads: 'var(--accent)',
+  writes: 'var(--good)',
+  bulk: 'var(--warn)',
+  failed: 'var(--bad)',
+};
+
+export function TrafficCard({ everyMs }: { readonly everyMs: number }): VNode {
+  const session = useSession();
+  const history = histories.get(session) ?? new TrafficHistory();
+  histories.set(session, history);
+  const load = useLoad(
+    async (signal) => {
+      history.add(await session.getJson<Traffic>('/v1/cluster/traffic', signal), Date.now());
+      return history.points;
+    },
+    [session],
+    { everyMs },
+  );
+  const { coordinatorCount } = history;
+  const through =
+    coordinatorCount > 1
+      ? `the ${coordinatorCount} coordinators that have answered this page`
+      : 'this coordinator';
+  return (
+    <Card title="Traffic" hint={`Requests through ${through}, measured while the page is open.`}>
+      <Loaded load={load} what="the traffic">
+        {(points) => <Charts points={points} />}
+      </Loaded>
+    </Card>
+  );
+}
+
+function Charts({ points }: { readonly points: readonly Point[] }): VNode {
+  const times = points.map(({ atMs }) => atMs / 1000);
+  const line = (label: string, kind: Kind, field: keyof Measure): Series => ({
+    label,
+    color: COLORS[kind],
+    isDashed: field === 'p99Ms',
+    values: points.map(({ measures }) => measures?.[kind][field] ?? null),
+  });
+  const rates = [
+    line('Reads', 'reads', 'perSecond'),
+    line('Writes', 'writes', 'perSecond'),
+    line('Batches and listings', 'bulk', 'perSecond'),
+    line('Failed (5xx)', 'failed', 'perSecond'),
+  ];
+  const latencies = [
+    line('Read p50', 'reads', 'p50Ms'),
+    line('Read p99', 'reads', 'p99Ms'),
+    line('Write p50', 'writes', 'p50Ms'),
+    line('Write p99', 'writes', 'p99Ms'),
+  ];
+  return (
+    <div class="columns">
+      <Chart title="Requests per second" times={times} series={rates} format={formatNumber} />
+      <Chart title="Latency" times={times} series={latencies} format={formatDuration} />
+    </div>
+  );
+}

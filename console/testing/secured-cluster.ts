@@ -1,0 +1,87 @@
+import { hash } from 'node:crypto';
+import { parseAccess } from '../../coordinator/src/auth/access-file.ts';
+import { Authenticator } from '../../coordinator/src/auth/authenticator.ts';
+import type { Grant } from '../../coordinator/src/auth/principal.ts';
+import { CoordinatorPod } from '@circlet/coordinator/pod.ts';
+import { serveApi } from '@circlet/coordinator/serve.ts';
+import { NO_RECONCILERS } from '@circlet/coordinator/service/buckets/reconcile.ts';
+import { startEmbedded } from '@circlet/cluster/embedded.ts';
+import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
+import { readSecrets } from '@circlet/shared/adapters/secrets.ts';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Page } from 'playwright-core';
+import { afterAll, vi } from 'vitest';
+import { PATIENCE } from './browser.ts';
+
+/** The grants of each token. The token named `shop` is `shop-token`. */
+export type Tokens = Readonly<Record<string, readonly Grant[]>>;
+
+export interface SecuredCluster {
+  /** A coordinator that needs a token. */
+  readonly url: string;
+  /** A coordinator of the same cluster that needs none, for setting up data. */
+  readonly openUrl: string;
+  setTokens(tokens: Tokens): void;
+}
+
+const log = (): void => undefined;
+
+/** A cluster in this process, for all tests of a file. */
+export async function securedClusterForFile(tokens: Tokens): Promise<SecuredCluster> {
+  const dataDir = mkdtempSync(join(tmpdir(), 'circlet-console-'));
+  const bus = new MemoryBus();
+  const fatal = (error: unknown): never => {
+    throw error;
+  };
+  const cluster = await startEmbedded({ dataDir, bus, version: 'test', log, fatal });
+  const secrets = readSecrets(join(dataDir, 'secrets'));
+  const pod = new CoordinatorPod({
+    name: 'secured',
+    cluster: 'local',
+    secrets,
+    version: 'test',
+    transport: bus.connect('local', 'coordinator', 'secured'),
+    log,
+    requestsMax: 2_000,
+    bytesMax: 64 * 1024 * 1024,
+    siblingsMax: 1_000,
+  });
+  const authenticator = new Authenticator({ monotonicMs: () => performance.now(), wallClockMs: Date.now });
+  const setTokens = (given: Tokens): void => {
+    const entries = Object.entries(given).map(([name, grants]) => ({
+      name,
+      sha256: hash('sha256', `${name}-token`, 'hex'),
+      grants,
+    }));
+    authenticator.adopt(parseAccess(JSON.stringify({ tokens: entries })));
+  };
+  setTokens(tokens);
+  const api = await serveApi({
+    pod,
+    secrets,
+    host: '127.0.0.1',
+    port: 0,
+    connectionsMax: 256,
+    reconcilers: NO_RECONCILERS,
+    log,
+    authenticator,
+  });
+  afterAll(async () => {
+    await api.close(0);
+    pod.stop();
+    await cluster.stop();
+    rmSync(dataDir, { recursive: true });
+  });
+  await vi.waitUntil(
+    () => pod.cluster.ring !== undefined && api.health.ready().unusable === undefined,
+    PATIENCE,
+  );
+  return { url: `http://127.0.0.1:${api.port}`, openUrl: cluster.url, setTokens };
+}
+
+export async function signIn(page: Page, token: string): Promise<void> {
+  await page.getByLabel('Token', { exact: true }).fill(token);
+  await page.keyboard.press('Enter');
+}
