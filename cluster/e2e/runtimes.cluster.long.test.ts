@@ -6,6 +6,8 @@ import { exportTo, type Receiver, startReceiver } from '../src/trace-viewer/rece
 import { TraceStore } from '../src/trace-viewer/trace-store.ts';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { bundle } from '../../tools/scripts/build/bundle.ts';
+import { embeddedConsole } from '../../tools/scripts/build/console.ts';
+import { expectConsoleAt } from '../../console/testing/served.ts';
 import { findProgram } from '../../tools/scripts/ensure-programs.ts';
 import { type CoordinatorProcess, startCoordinator } from '../testing/coordinator-process.ts';
 import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
@@ -36,7 +38,9 @@ beforeAll(async () => {
   copyFileSync(join(ROOT, 'examples/reconcilers/max-number.ts'), join(reconcilers, 'max-number.ts'));
   writeFileSync(join(reconcilers, 'hangs.mjs'), HANGS);
   dist = mkdtempSync(join(tmpdir(), 'circlet-dist-'));
-  await bundle({ [REGISTER]: REGISTER, [COORDINATOR]: COORDINATOR }, dist, 'node');
+  await bundle({ [REGISTER]: REGISTER, [COORDINATOR]: COORDINATOR }, dist, 'node', [
+    (await embeddedConsole()).plugin,
+  ]);
   writeFileSync(join(dist, 'package.json'), '{ "type": "module" }');
   receiver = await startReceiver(traces);
   cluster = await startLocalCluster({});
@@ -108,6 +112,10 @@ describe.each([
       const { child, url } = await startCoordinator(cluster, `${runtime}-sources`, commandLine, {});
       onTestFinished(() => child.stop(15_000));
       await expect.poll(async () => (await fetch(`${url}${kv}/missing`)).status, POLL).toBe(404);
+    });
+
+    it('the coordinator serves the console', async () => {
+      await expectConsoleAt(edge.url);
     });
 
     it('the coordinator stores a value of 400 kB, and rejects one over the limit', async () => {
@@ -194,6 +202,31 @@ describe.each([
         [],
       );
       expect(lines.at(-1)).toContain('"stopped"');
+    });
+  });
+});
+
+describe('the options of the console', () => {
+  async function settingsWith(name: string, env: Record<string, string>): Promise<Response> {
+    const { child, url } = await startCoordinator(
+      cluster,
+      name,
+      [process.execPath, join(dist, COORDINATOR)],
+      env,
+    );
+    onTestFinished(() => child.stop(15_000));
+    return await vi.waitFor(() => fetch(`${url}/console/settings.json`), POLL);
+  }
+
+  it('--no-console turns the console off', async () => {
+    expect((await settingsWith('without', { CIRCLET_NO_CONSOLE: 'true' })).status).toBe(404);
+  });
+
+  it('--jaeger-url reaches the console of a coordinator that offers no development controls', async () => {
+    const response = await settingsWith('jaeger', { CIRCLET_JAEGER_URL: 'https://jaeger.example.org/' });
+    expect(await response.json()).toMatchObject({
+      jaegerUrl: 'https://jaeger.example.org',
+      devControls: false,
     });
   });
 });

@@ -24,6 +24,7 @@ import { TraceStore } from '@circlet/cluster/trace-viewer/trace-store.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { manifestsIn, workloadsOf } from '../testing/manifests.ts';
+import { expectConsoleAt } from '../../console/testing/served.ts';
 import { writeSecrets } from '../kustomize/new-secrets.ts';
 import { renderedFile } from '../kustomize/render.ts';
 import { baseOfThisMachine } from '../testing/base-image.ts';
@@ -261,6 +262,7 @@ describe.skipIf(why !== '')('the images', () => {
     const client = clientAt(url, 'token');
     await untilSucceeds('a write is accepted', () => client.put('b', 'k', 'v'));
     await expect(clientAt(url).get('b', 'k')).rejects.toMatchObject({ code: 'unauthorized' });
+    await expectConsoleAt(url);
 
     // The trace runs from the client's request to a commit, through both images.
     await until('the trace has arrived', () =>

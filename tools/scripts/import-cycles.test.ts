@@ -7,7 +7,7 @@ const ROOT = join(import.meta.dirname, '../..');
 /** Returns the files that a file imports by relative path. Lint already keeps imports between workspaces acyclic. */
 function importsOf(file: string): string[] {
   const source = readFileSync(join(ROOT, file), 'utf8');
-  const specifiers = source.matchAll(/^(?:import|export|\}) .*from '(\..+\.ts)';$/gm);
+  const specifiers = source.matchAll(/^(?:import|export|\}) .*from '(\..+\.tsx?)';$/gm);
   return [...specifiers].map(([, path = '']) => join(dirname(file), path));
 }
 
@@ -21,7 +21,7 @@ it('no source files import each other in a cycle, even for types', () => {
     for (const next of importsOf(file)) visit(next, [...path, file]);
     acyclic.add(file);
   }
-  for (const file of globSync('{*/src,*/testing,tools}/**/*.ts', { cwd: ROOT })) visit(file, []);
+  for (const file of globSync('{*/src,*/testing,tools}/**/*.{ts,tsx}', { cwd: ROOT })) visit(file, []);
   expect(acyclic.size).toBeGreaterThan(500);
   expect(cycles).toEqual([]);
 });

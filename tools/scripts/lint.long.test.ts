@@ -70,6 +70,7 @@ it.each([
   ['otel/src/lint-probe.ts', '@circlet/shared/host/machine.ts'],
   ['api/src/lint-probe.ts', '@circlet/coordinator/pod.ts'],
   ['coordinator/src/core/lint-probe.ts', '@circlet/api/codes.ts'],
+  ['console/src/lint-probe.tsx', '@circlet/coordinator/pod.ts'],
   ['cli/src/lint-probe.ts', '@circlet/storage/pod.ts'],
   ['reconcile/src/lint-probe.ts', '@circlet/otel/log.ts'],
   ['coordinator/src/core/lint-probe.ts', '@circlet/reconcile/reconcilers.ts'],

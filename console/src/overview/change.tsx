@@ -1,6 +1,6 @@
 import type { ChangeStatus } from '@circlet/api/changes.ts';
 import type { VNode } from 'preact';
-import { formatBytes, formatCount, plural } from '../ui/format.ts';
+import { formatBytes, plural } from '../ui/format.ts';
 import { Card, NodeName, Notice } from '../ui/parts.tsx';
 import { listOf } from './findings.ts';
 
@@ -50,24 +50,26 @@ interface ReceiverProps {
 }
 
 function Receiver({ node: { name, left, of, bytes }, change }: ReceiverProps): VNode {
-  const from = change.transfers.filter(({ to }) => to === name).map((transfer) => transfer.from);
+  const transfers = change.transfers.filter(({ to }) => to === name);
+  const vnodes = transfers.reduce((all, transfer) => all + transfer.vnodes, 0);
+  const from = transfers.map((transfer) => transfer.from);
   const sources = from.every((source) => source !== null) ? listOf(from) : 'the other owners';
   const isFetched = change.phase === 'switching';
   const done = of && left !== null ? of - left : undefined;
+  // A node counts each vnode once for every owner that it fetches from, so only the share means anything here.
   const fetched =
-    done === undefined
+    done === undefined || !of
       ? 'Has not reported progress yet'
-      : `${formatCount(done)} of ${formatCount(of)} vnodes, ${formatBytes(bytes)}`;
+      : `${Math.floor((100 * done) / of)}%, ${formatBytes(bytes)}`;
   return (
     <div class="receiver">
       <NodeName name={name} />
-      <progress
-        aria-label={`Vnodes that ${name} has fetched`}
-        max={of || 1}
-        value={isFetched ? of || 1 : (done ?? 0)}
-      />
+      <progress aria-label={`Progress of ${name}`} max={of || 1} value={isFetched ? of || 1 : (done ?? 0)} />
       <span>
-        {isFetched ? 'Fetched' : fetched} <span class="muted">· from {sources}</span>
+        {isFetched ? 'Fetched' : fetched}{' '}
+        <span class="muted">
+          · {plural(vnodes, 'vnode')} from {sources}
+        </span>
       </span>
     </div>
   );

@@ -116,7 +116,9 @@ describe.skipIf(NO_CHROMIUM)('the overview', () => {
     await expect.poll(() => page.getByRole('rowheader').count(), PATIENCE).toBe(64);
     await page.getByText(/lost data on 2026-03-01 at 12:30 UTC/).waitFor();
     await page.getByText('storage-7 has a full disk.').waitFor();
-    await region(page, 'Refill in progress').getByText('3 of 12 vnodes, 2 KiB').waitFor();
+    await region(page, 'Refill in progress')
+      .getByText('25%, 2 KiB · 12 vnodes from the other owners')
+      .waitFor();
     await page.getByRole('searchbox').fill('zone-3');
     await expect.poll(() => page.getByRole('rowheader').count(), PATIENCE).toBe(16);
     expect(page.url()).toBe(`${url}/console?nodes=zone-3`);

@@ -31,11 +31,13 @@ export function Chart({ title, times, series, format }: ChartProps): VNode {
   const plot = useRef<UPlot | undefined>(undefined);
   const [pointed, setPointed] = useState<number | null>(null);
   const isDark = useIsDark();
-  const data = [times, ...series.map(({ values }) => values)] as UPlot.AlignedData;
+  // The first series is drawn last, so that it is on top where lines coincide.
+  const drawn = series.toReversed();
+  const data = [times, ...drawn.map(({ values }) => values)] as UPlot.AlignedData;
   useEffect(() => {
     const element = frame.current;
     if (element === null) return undefined;
-    const chart = new UPlot(optionsOf(element, series, format, setPointed), data, element);
+    const chart = new UPlot(optionsOf(element, drawn, format, setPointed), data, element);
     const resizes = new ResizeObserver(() => chart.setSize({ width: element.clientWidth, height: HEIGHT }));
     resizes.observe(element);
     plot.current = chart;
@@ -88,9 +90,9 @@ function optionsOf(
     hooks: { setCursor: [({ cursor }) => onPoint(cursor.idx ?? null)] },
     scales: {
       x: {
-        range: (_, first: number | null, last: number | null) => {
-          const end = last ?? Date.now() / 1000;
-          return [Math.min(first ?? end, end - SPAN_SECONDS_MIN), end];
+        range: ({ data: [times] }) => {
+          const end = times[times.length - 1] ?? Date.now() / 1000;
+          return [Math.min(times[0] ?? end, end - SPAN_SECONDS_MIN), end];
         },
       },
       y: { range: (_, __, highest) => [0, (highest || 1) * 1.1] },

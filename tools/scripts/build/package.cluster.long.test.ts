@@ -7,6 +7,7 @@ import { TraceStore } from '@circlet/cluster/trace-viewer/trace-store.ts';
 import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
 import { PINNED } from '@circlet/shared/find-node';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { expectConsoleAt } from '../../../console/testing/served.ts';
 import { NewUser } from '../../testing/new-user.ts';
 import { ROOT } from './bundle.ts';
 
@@ -82,6 +83,14 @@ describe.each([
 
     await user.start(command, project, /serving at/);
     expect(await (await fetch(`${url}/v1/kv/scores/alice`)).text()).toBe('7');
+  });
+
+  it('the installed package serves the console, and has the notices of its libraries', async () => {
+    const [port] = await freePorts(1);
+    await user.start(`npx circlet dev --port ${port} --memory`, project, /serving at/);
+    await expectConsoleAt(`http://127.0.0.1:${port}`);
+    const notices = readFileSync(join(project, 'node_modules/circlet/dist/THIRD-PARTY-NOTICES.txt'), 'utf8');
+    expect(notices).toMatch(/^preact .*^uplot /ms);
   });
 
   it("an application uses the installed client and startCluster on the project's own Node", async () => {
