@@ -97,3 +97,16 @@ it('a flood of bad requests slows other clients no more than a flood of valid on
   expect(flooded.sent).toBeGreaterThan(500);
   expect(flooded.p99Ms).toBeLessThan(1.5 * baseline.p99Ms + 10);
 });
+
+it('a production coordinator has none of the routes that stop replicas or serve traces', async () => {
+  const routes = [
+    ['GET', '/dev/replicas'],
+    ['POST', '/dev/replicas/storage-0/stopped'],
+    ['POST', '/dev/extra-replica'],
+    ['DELETE', '/dev/extra-replica'],
+    ['GET', '/dev/traces'],
+  ] as const;
+  for (const [method, path] of routes)
+    expect((await send(method, url + path, null, { 'circlet-dev': '1' })).status, path).toBe(404);
+  expect(await (await fetch(`${url}/console/settings.json`)).json()).toMatchObject({ devControls: false });
+});

@@ -248,7 +248,7 @@ it('"npm start" keeps its data across a restart', async () => {
   expect(await textAt(url, 'demo', 'kept')).toBe('kept');
 });
 
-it('"npm start -- --traces" shows the trace of a request on a page', async () => {
+it('"npm start -- --traces" serves the trace of a request to the console', async () => {
   const [port = 0] = await freePorts(1);
   start(process.execPath, [
     join(ROOT, 'cluster/bin/start.mjs'),
@@ -260,9 +260,11 @@ it('"npm start -- --traces" shows the trace of a request on a page', async () =>
   ]);
   const url = `http://127.0.0.1:${port}`;
   await untilSucceeds('it serves', () => clientAt(url).put('b', 'k', 'v'));
-  const page = async () => await (await fetch(`${url}/traces`)).text();
-  await until('the commit span is on the page', async () => (await page()).includes('commit'));
-  expect(await page()).toContain('PUT /v1/kv/{bucket}/{key}');
+  const page = async () =>
+    await (await fetch(`${url}/dev/traces?q=commit`, { headers: { 'circlet-dev': '1' } })).text();
+  await until('a put with a commit span is listed', async () =>
+    (await page()).includes('PUT /v1/kv/{bucket}/{key}'),
+  );
   expect((await fetch(`${url}/traces`)).headers.get('circlet-trace-id')).toMatch(/^[0-9a-f]{32}$/);
 });
 

@@ -87,7 +87,7 @@ it('pods that start while NATS is down respond to probes, report NATS as the cau
   for (const { name, metricsPort } of pods) {
     const get = (path: string) => fetch(`http://127.0.0.1:${metricsPort}${path}`);
     await vi.waitFor(async () => expect((await get('/healthz/live')).status, name).toBe(200), 15_000);
-    expect((await get('/metrics')).status).toBe(200);
+    expect(await (await get('/metrics')).text()).toContain(`circlet_bus_connected{circlet_pod="${name}"} 0`);
     const ready = await get('/healthz/ready');
     expect(ready.status).toBe(503);
     expect(JSON.parse(await ready.text()).checks.bus).toBe('not connected to NATS');

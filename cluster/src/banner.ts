@@ -1,15 +1,18 @@
+import type { EmbeddedCluster } from './embedded.ts';
+
 /**
  * Returns the text that a development cluster prints when it is ready. Every command in it works when pasted.
  * `dataDir` is undefined with `--memory`.
  */
 export function banner(
-  { url, adminUrl }: { readonly url: string; readonly adminUrl: string },
+  { url, adminUrl, replicas }: Pick<EmbeddedCluster, 'url' | 'adminUrl' | 'replicas'>,
   dataDir: string | undefined,
   hasTraces = false,
 ): string {
   const key = `${url}/v1/kv/demo/hello`;
   return `
-  Circlet is serving at ${url}   (3 storage pods, 1 coordinator, data in ${dataDir ?? 'memory'})
+  Circlet is serving at ${url}   (${replicas.length} storage pods, 1 coordinator, data in ${dataDir ?? 'memory'})
+  The console is at ${url}/console
 
     curl -i -X PUT ${key} -H 'Content-Type: text/plain' -d 'hello, world'
     curl -i ${key}
@@ -22,7 +25,7 @@ export function banner(
 ${
   hasTraces
     ? `
-  Traces of recent requests: ${url}/traces
+  Traces of recent requests: ${url}/console/traces
 `
     : ''
 }

@@ -1,4 +1,6 @@
+import type { ReplicaState } from '@circlet/api/dev.ts';
 import type { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
+import type { Transport } from '@circlet/shared/host/ports.ts';
 import { StoragePod, type StoragePodOptions } from '@circlet/storage/pod.ts';
 
 type Options = Omit<StoragePodOptions, keyof typeof SETTINGS | 'transport'>;
@@ -20,6 +22,8 @@ const SETTINGS = {
 
 /** A storage pod of an embedded cluster, which can be stopped and started again on the same data. */
 export class EmbeddedReplica {
+  /** While set, frames to and from the pod are lost without a report, as in a network partition. */
+  isCutOff = false;
   private readonly bus: MemoryBus;
   private readonly options: Options;
   private running: { readonly pod: StoragePod; readonly transport: { close(): void } } | undefined;
@@ -29,8 +33,26 @@ export class EmbeddedReplica {
     this.options = options;
   }
 
+  get name(): string {
+    return this.options.name;
+  }
+
+  get state(): ReplicaState {
+    if (this.running === undefined) return 'stopped';
+    return this.isCutOff ? 'cut-off' : 'running';
+  }
+
+  /** Undefined while the pod is stopped. */
+  get contents(): Pick<StoragePod, 'peek' | 'hintsHeld'> | undefined {
+    return this.running?.pod;
+  }
+
   get isMember(): boolean {
-    return this.running?.pod.topology?.members.some(({ name }) => name === this.options.name) === true;
+    return this.knowsMember(this.name);
+  }
+
+  knowsMember(member: string): boolean {
+    return this.running?.pod.topology?.members.some(({ name }) => name === member) === true;
   }
 
   /** A member is up when it is ready for requests. A spare is up when it has learned the topology. */
@@ -40,7 +62,7 @@ export class EmbeddedReplica {
   }
 
   holdsHintsFor(name: string): boolean {
-    return this.running?.pod.holdsHintsFor(name) === true;
+    return this.contents?.hintsHeld.some(({ target }) => target === name) === true;
   }
 
   /** Does nothing if the pod is running. */
@@ -48,7 +70,13 @@ export class EmbeddedReplica {
     if (this.running !== undefined) return;
     const { options } = this;
     const transport = this.bus.connect(options.cluster, 'storage', options.name);
-    this.running = { pod: new StoragePod({ ...SETTINGS, ...options, transport }), transport };
+    const pod = new StoragePod({ ...SETTINGS, ...options, transport: this.severable(transport) });
+    this.running = { pod, transport };
+  }
+
+  /** Makes a running pod hand over its data and leave the cluster. */
+  drain(): void {
+    this.running?.pod.drain();
   }
 
   /** Does nothing if the pod is stopped. */
@@ -56,5 +84,22 @@ export class EmbeddedReplica {
     this.running?.transport.close();
     this.running?.pod.stop();
     this.running = undefined;
+  }
+
+  private severable(transport: Transport): Transport {
+    return {
+      payloadBytesMax: transport.payloadBytesMax,
+      send: (subject, frame, token) => {
+        if (!this.isCutOff) transport.send(subject, frame, token);
+      },
+      listen: (listener) =>
+        transport.listen({
+          frame: (bytes) => {
+            if (!this.isCutOff) listener.frame(bytes);
+          },
+          undelivered: (token) => listener.undelivered(token),
+          connected: (isUp) => listener.connected(isUp),
+        }),
+    };
   }
 }

@@ -6,12 +6,14 @@ import { newSecrets, parseSecrets, readSecrets, type Secrets } from '@circlet/sh
 import { foundingConfig } from '@circlet/shared/config/cluster-options.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { loadModules } from '@circlet/coordinator/service/buckets/modules.ts';
+import type { App } from '@circlet/coordinator/http/mount.ts';
 import { CoordinatorPod } from '@circlet/coordinator/pod.ts';
 import { type ApiOptions, serveAdmin, serveApi } from '@circlet/coordinator/serve.ts';
 import type { OpenEngine } from '@circlet/storage/engines/engine.ts';
 import { memoryEngine } from '@circlet/storage/engines/memory.ts';
 import { isHealthy } from '@circlet/otel/health-server.ts';
 import { EmbeddedReplica } from './embedded-replica.ts';
+import { EmbeddedReplicas, type NewReplica } from './embedded-replicas.ts';
 
 /** A whole cluster in one process: the storage pods and the coordinator that run in production, over an in-process bus instead of NATS. */
 export interface EmbeddedOptions {
@@ -29,8 +31,9 @@ export interface EmbeddedOptions {
   /** Directory of the modules that merge concurrent values. */
   readonly reconcilers?: string | undefined;
   readonly corsOrigins?: ApiOptions['corsOrigins'];
-  /** HTML pages to serve beside the API, by path. */
-  readonly pages?: ApiOptions['pages'];
+  readonly console?: ApiOptions['console'];
+  /** Adds routes beside the API, which may act on the pods. */
+  readonly addRoutes?: ((app: App, pod: CoordinatorPod, replicas: EmbeddedReplicas) => void) | undefined;
   /** For callers that want to listen and send on the cluster's bus. */
   readonly bus?: MemoryBus;
   readonly log: (pod: string, event: LogEvent) => void;
@@ -78,15 +81,15 @@ async function start(
   onStop: (cleanup: () => void | Promise<void>) => void,
 ): Promise<Omit<EmbeddedCluster, 'stop'>> {
   const { dataDir, port = 0, adminPort = 0, members = COPIES, spares = 0, version, fatal } = options;
-  const { reconcilers = '', corsOrigins, pages, bus = new MemoryBus() } = options;
+  const { reconcilers = '', corsOrigins, bus = new MemoryBus() } = options;
   const log = (event: LogEvent) => options.log(COORDINATOR, event);
   const secrets = secretsIn(dataDir);
   const engineOf = await enginesIn(dataDir);
   const names = Array.from({ length: members + spares }, (_, i) => `storage-${i}`);
   const founders = names.slice(0, members);
   const founding = foundingConfig(CLUSTER_ID, founders, VNODES, Math.min(COPIES, members));
-  const replicas = names.map((name) => {
-    const replica = new EmbeddedReplica(bus, {
+  const create: NewReplica = (name, drained) =>
+    new EmbeddedReplica(bus, {
       name,
       cluster: CLUSTER_ID,
       secrets,
@@ -95,15 +98,22 @@ async function start(
       version,
       log: (event) => options.log(name, event),
       fatal,
+      ...(drained && { drained }),
     });
-    replica.start();
-    onStop(() => replica.stop());
-    return replica;
+  const replicas = new EmbeddedReplicas(names, create, dataDir);
+  onStop(() => {
+    for (const replica of replicas.all.toReversed()) replica.stop();
   });
+  for (const replica of replicas.all) replica.start();
   const modules = await loadModules(reconcilers, log);
   onStop(() => modules.close());
   // The coordinator starts last, because it waits 200 ms before it probes a pod that was not ready again.
-  await until('the storage pods to be ready', () => replicas.every(({ isUp }) => isUp));
+  const untilUp = () => until('the storage pods to be ready', () => replicas.all.every(({ isUp }) => isUp));
+  await untilUp();
+  if (replicas.hadExtra) {
+    replicas.startExtra();
+    await untilUp();
+  }
   const pod = new CoordinatorPod({
     name: COORDINATOR,
     cluster: CLUSTER_ID,
@@ -124,7 +134,8 @@ async function start(
     connectionsMax: 4_096,
     reconcilers: modules,
     corsOrigins,
-    pages,
+    console: options.console,
+    addRoutes: (app) => options.addRoutes?.(app, pod, replicas),
   });
   onStop(() => api.close(DRAIN_MS));
   const admin = await serveAdmin({ ...listener, port: adminPort });
@@ -135,7 +146,7 @@ async function start(
   });
 
   const replicaNamed = (name: string) => {
-    const replica = replicas[names.indexOf(name)];
+    const replica = replicas.find(name);
     if (replica === undefined)
       throw new Error(`there is no replica "${name}": the replicas are ${names.join(', ')}`);
     return replica;
@@ -143,7 +154,7 @@ async function start(
   return {
     url: `http://127.0.0.1:${api.port}`,
     adminUrl: `http://127.0.0.1:${admin.port}`,
-    replicas: names,
+    replicas: replicas.all.map(({ name }) => name),
     stopReplica: async (name) => {
       replicaNamed(name).stop();
       // Any undeliverable message shows the coordinator that the pod is down. Waiting for its next heartbeat
@@ -158,7 +169,10 @@ async function start(
         const { reachable, lastReport } = pod.cluster.node(name);
         return replica.isUp && (!replica.isMember || (reachable && lastReport?.ready === true));
       });
-      await until(`${name} to receive its hints`, () => !replicas.some((other) => other.holdsHintsFor(name)));
+      await until(
+        `${name} to receive its hints`,
+        () => !replicas.all.some((other) => other.holdsHintsFor(name)),
+      );
     },
   };
 }

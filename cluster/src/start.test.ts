@@ -20,6 +20,7 @@ it('a development cluster with --memory writes no file, and its banner shows how
   });
   const banner = String((await once(child.stdout, 'data'))[0]);
   expect(banner).toMatch(/data in memory.*siblings.*reconcile=lww/s);
+  expect(banner).toMatch(/The console is at http:\/\/127\.0\.0\.1:\d+\/console\n/);
   const [put = '', get = '', , setLww = ''] = banner.match(/curl .*/g) ?? [];
   const paste = async (...lines: string[]) => (await run('sh', ['-c', lines.join('\n')])).stdout;
   expect(await paste(put, put.replace('hello, world', 'again'), get)).toContain('300 Multiple Choices');

@@ -8,6 +8,8 @@ import { stopOnSignal } from '@circlet/shared/adapters/signals.ts';
 import { sendLastSpans } from '@circlet/otel/traces/tracing.ts';
 import { createLogger, writeLog, terminalDestination } from '@circlet/otel/log.ts';
 import { banner } from './banner.ts';
+import { DevControls } from './dev/controls.ts';
+import { addDevRoutes } from './dev/routes.ts';
 import { startEmbedded } from './embedded.ts';
 import { isFree } from './free-ports.ts';
 import { ADMIN_PORT_AFTER } from './layout.ts';
@@ -24,11 +26,16 @@ const program = new Command('circlet dev')
   .addOption(new Option('--memory', 'keep the data in memory and write nothing to disk').conflicts('data'))
   .option('--port <n>', 'port of the HTTP API on 127.0.0.1', wholeNumber(0, 65_535), 8080)
   .option('--reconcilers <dir>', 'modules that merge concurrent values (docs/concepts/reconciliation.md)')
-  .option('--traces', 'trace every request, and show the last ones at /traces')
+  .option('--traces', 'trace every request, and show the last ones in the console')
   .addOption(
     new Option('--cors-origins <origins>', 'origins of web pages that may call the API, separated by commas')
       .env('CIRCLET_CORS_ORIGINS')
-      .argParser(origins),
+      .argParser((given) => parsed(coordinatorOptions.corsOrigins, given)),
+  )
+  .addOption(
+    new Option('--jaeger-url <url>', "address of Jaeger's UI, to which the console links trace ids")
+      .env('CIRCLET_JAEGER_URL')
+      .argParser((given) => parsed(coordinatorOptions.jaegerUrl, given)),
   )
   .addOption(
     new Option('--log-level <level>', 'least severe level that is logged')
@@ -44,10 +51,11 @@ interface StartOptions {
   readonly reconcilers?: string;
   readonly traces?: true;
   readonly corsOrigins?: readonly string[];
+  readonly jaegerUrl?: string;
 }
 
 async function main(): Promise<void> {
-  const { data, memory, port, logLevel, reconcilers, traces, corsOrigins } = program
+  const { data, memory, port, logLevel, reconcilers, traces, corsOrigins, jaegerUrl } = program
     .parse()
     .opts<StartOptions>();
   const dataDir = memory ? undefined : resolve(data);
@@ -64,7 +72,7 @@ async function main(): Promise<void> {
     destination: process.stdout.isTTY ? await terminalDestination() : undefined,
   });
   const why = 'a development cluster does not read it: see --help';
-  for (const ignored of unknownVariables(process.env, ['logLevel', 'corsOrigins'], why))
+  for (const ignored of unknownVariables(process.env, ['logLevel', 'corsOrigins', 'jaegerUrl'], why))
     writeLog(logger, ignoredLogEvent(ignored));
   // Tracing starts before the pods, which check only once whether it is enabled.
   const traced = traces && (await (await import('./local-traces.ts')).startLocalTraces());
@@ -75,7 +83,8 @@ async function main(): Promise<void> {
     version: VERSION,
     ...(reconcilers === undefined ? {} : { reconcilers: resolve(reconcilers) }),
     corsOrigins,
-    pages: traced?.page === undefined ? {} : { '/traces': traced.page },
+    console: { devControls: true, localTraces: traced !== undefined, jaegerUrl },
+    addRoutes: (app, pod, replicas) => addDevRoutes(app, new DevControls(pod, replicas), traced),
     log: (pod, event) => writeLog(logger.child({ node: pod }), event),
     fatal: (error) => {
       logger.fatal({ error: String(error) }, 'store_failed');
@@ -88,12 +97,12 @@ async function main(): Promise<void> {
     await (await starting).stop();
     await sendLastSpans(LAST_SPANS_MS);
   }, STOP_WITHIN_MS);
-  process.stdout.write(banner(await starting, dataDir, traced?.page !== undefined));
+  process.stdout.write(banner(await starting, dataDir, traced !== undefined));
 }
 
-function origins(given: string): readonly string[] {
+function parsed<T>(option: { parse(given: string): T }, given: string): T {
   try {
-    return coordinatorOptions.corsOrigins.parse(given);
+    return option.parse(given);
   } catch (error) {
     throw error instanceof OptionError ? new InvalidArgumentError(error.message) : error;
   }

@@ -1,4 +1,3 @@
-import { newTraceId } from '@circlet/otel/traces/span.ts';
 import type { Secrets } from '@circlet/shared/adapters/secrets.ts';
 import { processTracer } from '@circlet/otel/traces/tracing.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
@@ -11,7 +10,6 @@ import type { App } from './http/mount.ts';
 import { Health } from './http/cluster/health.ts';
 import { randomBytes } from './node/builtins.ts';
 import { serveHttp, type Tls } from './node/server.ts';
-import { TRACE_HEADER } from './http/parse/trace-id.ts';
 import type { CoordinatorPod } from './pod.ts';
 
 export interface ApiOptions {
@@ -28,8 +26,6 @@ export interface ApiOptions {
   readonly tls?: Tls | undefined;
   /** Origins of web pages that may call the API. None by default. */
   readonly corsOrigins?: readonly string[] | undefined;
-  /** HTML pages served beside the API, by path. The local development cluster uses them. */
-  readonly pages?: Readonly<Record<string, () => string>> | undefined;
   /** What the web console offers. `false` turns it off. */
   readonly console?: ConsoleOptions | false | undefined;
   /** Adds routes beside the API. Only the local development cluster does. */
@@ -57,7 +53,6 @@ export async function serveApi({
   authenticator,
   tls,
   corsOrigins,
-  pages = {},
   console: consoleOptions = {},
   addRoutes,
 }: ApiOptions): Promise<Api> {
@@ -80,8 +75,6 @@ export async function serveApi({
     authenticator,
     corsOrigins,
   });
-  for (const [path, page] of Object.entries(pages))
-    app.get(path, (c) => c.html(page(), 200, { ...PAGE_HEADERS, [TRACE_HEADER]: newTraceId() }));
   addRoutes?.(app);
   if (consoleOptions !== false)
     mountConsole(app, { ...consoleOptions, needsToken: authenticator !== undefined, loadFiles, log });
@@ -99,12 +92,6 @@ export async function serveApi({
 
 /** Imported by the first request for the console, so that it costs nothing at startup. */
 const loadFiles = async () => await (await import('@circlet/console/files.ts')).consoleFiles();
-
-/** The pages load no external resources and run no scripts. */
-const PAGE_HEADERS = {
-  'Cache-Control': 'no-store',
-  'Content-Security-Policy': "default-src 'none'; style-src 'unsafe-inline'",
-};
 
 /** There are few operators, each with one or two connections. More than this indicates a leak. */
 const ADMIN_CONNECTIONS_MAX = 32;

@@ -11,12 +11,16 @@ import { Host } from '@circlet/shared/host/host.ts';
 import type { PendingSync, Transport } from '@circlet/shared/host/ports.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { FoundingConfig } from '@circlet/shared/ring/founding.ts';
+import type { KeyState } from '@circlet/shared/causality/key-state.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
+import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import { clusterMarkOf } from './backup/manifest.ts';
 import { PodBackups, type PodBackupsOptions } from './backup/pod-backups.ts';
 import type { RepairOptions } from './core/anti-entropy/anti-entropy.ts';
 import type { StorageEvent, StorageTimer } from './core/effects.ts';
 import { StorageNode } from './core/node.ts';
 import { Overtaking } from './core/replica/overtaking.ts';
+import { decodeRow, stateOf } from './core/store/row.ts';
 import type { Engine, OpenEngine } from './engines/engine.ts';
 import { nodeMetrics } from './telemetry/metrics.ts';
 import { ReplicaTraces } from './telemetry/replica-traces.ts';
@@ -47,6 +51,11 @@ export interface StoragePodOptions {
   readonly fatal: (error: unknown) => void;
   /** Called when a drain has finished and the cluster no longer needs the node. */
   readonly drained?: () => void;
+}
+
+export interface StoredCopy {
+  readonly state: KeyState;
+  readonly isHint: boolean;
 }
 
 /**
@@ -154,9 +163,20 @@ export class StoragePod {
     return this.node.draining;
   }
 
-  /** Whether this pod holds writes that the named member has missed. */
-  holdsHintsFor(name: string): boolean {
-    return this.node.report.hintsHeld.some(({ target, keys }) => target === name && keys > 0);
+  /** For each member that has missed writes which this pod holds, the number of keys. */
+  get hintsHeld(): readonly { readonly target: string; readonly keys: number }[] {
+    return this.node.report.hintsHeld.flatMap(({ target, keys }) => (keys > 0 ? { target, keys } : []));
+  }
+
+  /** Returns what the store has of a key, without repairing it. A corrupt row counts as absent. */
+  peek(key: FullKey): StoredCopy | undefined {
+    const at = { key, prefix: prefixOf(positionOf(key)) };
+    for (const table of ['rows', 'hints'] as const) {
+      const entry = this.engine.store.get(table, at);
+      if (entry.kind === 'found')
+        return { state: stateOf(decodeRow(entry.value)), isHint: table === 'hints' };
+    }
+    return undefined;
   }
 
   /** The current metrics, for a scrape. */

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Receiver, startReceiver } from './receiver.ts';
 import { TraceStore } from './trace-store.ts';
-import { tracesPage } from './traces-page.ts';
+import { searchTraces, traceDetail } from './trace-search.ts';
 
 let store: TraceStore;
 let receiver: Receiver;
@@ -83,26 +83,28 @@ describe('the trace receiver', () => {
   });
 });
 
-describe('the traces page', () => {
-  it('the traces page says when there are no traces', () => {
-    expect(tracesPage(store)).toContain('Nothing yet');
+describe('the search for traces', () => {
+  const status = { attributes: [{ key: 'http.response.status_code', value: { intValue: 503 } }] };
+
+  it.each([
+    ['', ['1', '2']],
+    [trace('2'), ['2']],
+    ['50', ['1']],
+    ['HINT ON', ['2']],
+    ['nothing', []],
+  ])('a search for %j matches ids, statuses and the names of spans', (query, ids) => {
+    const hint = span('2', 'c', { parentSpanId: at('b'), name: 'hint on a for b' });
+    store.take(exportOf(hint, span('2', 'b'), span('1', 'a', status)));
+    expect(searchTraces(store, query).traces.map(({ id }) => id)).toEqual(ids.map(trace));
   });
 
-  it('the traces page indents child spans and escapes HTML in their names', () => {
-    store.take(
-      exportOf(
-        span('1', 'a', { name: '<script>' }),
-        span('1', 'b', { parentSpanId: at('a'), name: 'inner' }),
-      ),
-    );
-    const page = tracesPage(store);
-    expect(page).not.toContain('<script>');
-    expect(page).toMatch(/padding-left:0em">&#60;script&#62;[^]*padding-left:1em">inner/);
-  });
-
-  it('the traces page renders a trace in which a span is its own ancestor', () => {
-    const [one, two] = [span('1', 'a', { parentSpanId: at('b') }), span('1', 'b', { parentSpanId: at('a') })];
-    store.take(exportOf(span('1', 'c'), one, two, span('1', 'c', { parentSpanId: at('c') })));
-    expect(tracesPage(store)).toContain('4 spans');
+  it('a trace is summarised by its root span, and lists the traces that link to it', () => {
+    const child = span('1', 'b', { parentSpanId: at('a'), status: { code: 2 } });
+    const root = span('1', 'a', { ...status, parentSpanId: at('f') });
+    store.take(exportOf(child, root, span('2', 'c', { links: [{ traceId: trace('1') }] })));
+    expect(traceDetail(store, trace('1'))).toMatchObject({
+      summary: { name: 'span a', status: 503, durationMs: 2.5, spans: 2, failedSpans: 1 },
+      effects: [{ id: trace('2') }],
+    });
   });
 });

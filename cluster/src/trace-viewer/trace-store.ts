@@ -1,26 +1,8 @@
+import { SPAN_KINDS, type TraceSpan } from '@circlet/api/dev.ts';
 import * as z from 'zod';
 
-/** One span, reduced to the fields that the traces page shows. */
-export interface StoredSpan {
-  readonly traceId: string;
-  readonly spanId: string;
-  readonly parentSpanId: string | undefined;
-  readonly name: string;
-  readonly kind: SpanKindName;
-  readonly service: string;
-  readonly instance: string;
-  /** Milliseconds since 1970, with fractions. */
-  readonly startMs: number;
-  readonly endMs: number;
-  readonly attributes: Readonly<Record<string, unknown>>;
-  readonly events: readonly { readonly name: string; readonly atMs: number }[];
-  readonly links: readonly string[];
-  /** The status message, if the span failed. */
-  readonly error: string | undefined;
-}
-
-const KINDS = ['unspecified', 'internal', 'server', 'client', 'producer', 'consumer'] as const;
-export type SpanKindName = (typeof KINDS)[number];
+/** One span, reduced to the fields that the console shows. */
+export type StoredSpan = TraceSpan;
 
 interface Value {
   readonly stringValue?: string | undefined;
@@ -79,8 +61,10 @@ const SPANS_MAX = 1_000;
 export class TraceStore {
   private readonly traces = new Map<string, StoredSpan[]>();
   private readonly tracesMax: number;
+  private readonly keeps: (span: StoredSpan) => boolean;
 
-  constructor(tracesMax = 200) {
+  constructor(tracesMax = 200, keeps: (span: StoredSpan) => boolean = () => true) {
+    this.keeps = keeps;
     this.tracesMax = tracesMax;
   }
 
@@ -108,6 +92,7 @@ export class TraceStore {
   }
 
   private add(stored: StoredSpan): void {
+    if (!this.keeps(stored)) return;
     let spans = this.traces.get(stored.traceId);
     if (spans === undefined) {
       spans = [];
@@ -126,7 +111,7 @@ function storedOf(received: z.infer<typeof span>): Omit<StoredSpan, 'service' | 
     spanId,
     parentSpanId: parentSpanId === '' ? undefined : parentSpanId,
     name,
-    kind: KINDS[kind] ?? 'unspecified',
+    kind: SPAN_KINDS[kind] ?? 'unspecified',
     startMs: received.startTimeUnixNano,
     endMs: received.endTimeUnixNano,
     attributes: recordOf(received.attributes),

@@ -172,7 +172,7 @@ function howManyFit(siblings: readonly Sibling[], bytesMax: number): number {
 /** Estimated size of a part's headers, excluding metadata. */
 const PART_HEAD_BYTES = 200;
 
-function partOf(sibling: Sibling, etag: string, atMs: number): Part {
+export function partOf(sibling: Sibling, etag: string, atMs: number): Part {
   const { deleted, writtenAtMs, check, body } = sibling;
   // The checksum dates from when the body entered the cluster, so it detects corruption on any disk or link
   // since then.

@@ -154,7 +154,11 @@ export class ReplicaTraces implements HostObserver<StorageEvent, StorageEffect> 
       if (writer !== undefined) writers.push(writer);
     }
     if (writers.length === 0) return;
-    const attributes: Attributes = { 'circlet.node': to, 'circlet.keys': message.entries.length };
+    const attributes: Attributes = {
+      'circlet.sender': this.node,
+      'circlet.node': to,
+      'circlet.keys': message.entries.length,
+    };
     const span = beginLinked(nameOf(name, to), SpanKind.PRODUCER, writers.slice(0, LINKS_MAX), attributes);
     // Each cause gets a span: a search does not look inside an array, and a page can exceed the limit of links.
     for (const traceId of new Set(writers.map((writer) => writer.traceId)))

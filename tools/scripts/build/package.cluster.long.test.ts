@@ -78,7 +78,8 @@ describe.each([
     await circlet('buckets set scores reconcile=max-number');
     for (const score of ['7', '3']) await fetch(`${url}/v1/kv/scores/alice`, { method: 'PUT', body: score });
     expect((await circlet('get scores alice')).trim()).toBe('7');
-    await expect.poll(async () => (await fetch(`${url}/traces`)).text(), SOON).toContain('storage-1');
+    const traces = () => fetch(`${url}/dev/traces?q=storage-1`, { headers: { 'circlet-dev': '1' } });
+    await expect.poll(async () => (await traces()).text(), SOON).toContain('PUT /v1/kv');
     await dev.interrupt();
 
     await user.start(command, project, /serving at/);
