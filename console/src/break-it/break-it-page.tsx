@@ -1,6 +1,61 @@
+import { DEMO_BUCKET } from '@circlet/api/dev.ts';
 import type { VNode } from 'preact';
+import { useEffect, useMemo } from 'preact/hooks';
+import { href, Link } from '../shell/router.tsx';
+import { useSession } from '../shell/session.ts';
+import { useAction, useLoad } from '../ui/load.ts';
 import { PageHeader } from '../ui/parts.tsx';
+import { Failure, Loaded } from '../ui/states.tsx';
+import { Experiments } from './experiments.ts';
+import { FreeControls } from './free-controls.tsx';
+import { Guide } from './guide.tsx';
+import { COPY_STATES, ReplicaCard } from './replica-card.tsx';
+import './break-it.css';
 
 export function BreakItPage(): VNode {
-  return <PageHeader title="Break it" />;
+  const experiments = useExperiments();
+  const load = useLoad((signal) => experiments.look(signal), [experiments], { everyMs: 200 });
+  const { error, run } = useAction();
+  return (
+    <>
+      <PageHeader title="Break it">
+        These controls act on your development cluster, so your application meets the same failures. The page
+        writes only to the bucket <Link to={href('keys', { bucket: DEMO_BUCKET })}>{DEMO_BUCKET}</Link>.
+      </PageHeader>
+      <Loaded load={load} what="the replicas">
+        {(cluster) => (
+          <>
+            <Guide experiments={experiments} />
+            {error && <Failure title="The replica did not change." error={error} />}
+            <div class="replicas">
+              {cluster.replicas.map((replica) => (
+                <ReplicaCard
+                  key={replica.name}
+                  replica={replica}
+                  onSet={(state) => run(() => experiments.set(replica.name, state))}
+                />
+              ))}
+            </div>
+            <p class="row muted copy-legend">
+              Each key has the same square on every replica:
+              {Object.entries(COPY_STATES).map(([kind, meaning]) => (
+                <span key={kind}>
+                  <span class={`copy ${kind}`} /> {meaning}
+                </span>
+              ))}
+            </p>
+            <FreeControls experiments={experiments} cluster={cluster} />
+          </>
+        )}
+      </Loaded>
+    </>
+  );
+}
+
+/** Leaving the page ends the experiment that is running. */
+function useExperiments(): Experiments {
+  const { circlet } = useSession();
+  const leaving = useMemo(() => new AbortController(), []);
+  useEffect(() => () => leaving.abort(), [leaving]);
+  return useMemo(() => new Experiments(circlet, leaving.signal), [circlet, leaving]);
 }

@@ -1,0 +1,81 @@
+import type { Page } from 'playwright-core';
+import { describe, expect, it } from 'vitest';
+import { browserForFile, expectToFit, NO_CHROMIUM, PATIENCE } from '../../testing/browser.ts';
+import { devClusterForFile } from '../../testing/dev-cluster.ts';
+
+const url = await devClusterForFile();
+const open = browserForFile();
+
+const replica = (page: Page, name: string) => page.getByRole('region', { name, exact: true });
+const press = (page: Page, name: string) => page.getByRole('button', { name, exact: true }).click();
+const squares = (page: Page, state: string) => () => page.getByRole('img', { name: state }).count();
+const carts = (page: Page) => async () =>
+  (await page.locator('.replica-facts .copy').allTextContents()).toSorted();
+
+describe.skipIf(NO_CHROMIUM)('the page "Break it"', () => {
+  it('the guide, followed by keyboard, shows hints pile up and drain, and siblings appear and merge', async () => {
+    const page = await open(`${url}/console/break-it`);
+    const next = async (outcome: RegExp) => {
+      await page.keyboard.press('Enter');
+      await page.getByRole('status').filter({ hasText: outcome }).or(page.getByRole('alert')).waitFor();
+      expect(await page.getByRole('alert').allTextContents()).toEqual([]);
+    };
+    await page.getByRole('button', { name: 'Write 24 keys' }).focus();
+    await next(/one copy of a key/);
+    await expect.poll(squares(page, 'up to date, 1'), PATIENCE).toBe(72);
+    await next(/is its fallback/);
+    await expect.poll(squares(page, 'not an owner'), PATIENCE).toBe(24);
+
+    await next(/hold \d+ hints for it/);
+    await expect.poll(squares(page, ', 2'), PATIENCE).toBe(72);
+    const stale = await replica(page, 'storage-1').getByRole('img', { name: 'stale, 1' }).count();
+    expect(stale).toBeGreaterThan(0);
+    expect(await squares(page, 'hint, 2')()).toBe(stale);
+    await expectToFit(page, 'break-it-hints');
+    await next(/caught up/);
+    await expect.poll(squares(page, 'up to date, 2'), PATIENCE).toBe(72);
+    await expect.poll(squares(page, 'hint'), PATIENCE).toBe(0);
+
+    await next(/disagree/);
+    await expect.poll(carts(page), PATIENCE).toEqual(['tea, eggs', 'tea, milk', 'tea, milk', 'tea, milk']);
+    await expectToFit(page, 'break-it-split');
+    await next(/returned 2 values/);
+    await expect.poll(() => page.locator('.replica-facts .siblings').count(), PATIENCE).toBe(6);
+    await expectToFit(page, 'break-it-siblings');
+    await next(/No acknowledged write was lost/);
+    expect(await (await fetch(`${url}/v1/kv/break-it/cart`)).text()).toBe('eggs, milk, tea');
+    await next(/three replicas again/);
+    await replica(page, 'storage-3').waitFor({ state: 'detached' });
+  }, 300_000);
+
+  it('the stream says why it fails while two of three replicas are away, and resumes', async () => {
+    const page = await open(`${url}/console/break-it`);
+    await replica(page, 'storage-0').getByRole('button', { name: 'Stop' }).click();
+    await replica(page, 'storage-2').getByRole('button', { name: 'Cut off' }).click();
+    await press(page, 'Join storage-3');
+    await page.getByText('Start or reconnect storage-0 and storage-2 first.').waitFor();
+    await press(page, 'Write a stream of keys');
+    const failure = page.getByText('The stream’s last request failed.');
+    await failure.waitFor();
+    expect(await replica(page, 'storage-0').locator('.badge').first().textContent()).toMatch(/^stopped/);
+    await press(page, 'Start');
+    await press(page, 'Reconnect');
+    await failure.waitFor({ state: 'detached' });
+    await expect.poll(squares(page, 'up to date, '), PATIENCE).toBeGreaterThan(3);
+    await press(page, 'Stop the stream');
+  }, 120_000);
+
+  it('conflicting carts appear as siblings on each owner, and a hostile one stays text', async () => {
+    const page = await open(`${url}/console/break-it`);
+    await press(page, 'Write two conflicting carts');
+    await expect.poll(() => page.locator('.replica-facts .siblings').count(), PATIENCE).toBe(6);
+    const body = '<img src=x onerror=alert(1)>';
+    await fetch(`${url}/v1/kv/break-it/cart?w=all`, { method: 'PUT', body });
+    await expect.poll(carts(page), PATIENCE).toContain(body);
+  }, 120_000);
+
+  it('without --traces, the traces page says how to turn tracing on', async () => {
+    const page = await open(`${url}/traces`);
+    expect(await page.locator('pre').textContent()).toBe('npx circlet dev --traces');
+  }, 120_000);
+});

@@ -1,0 +1,74 @@
+import { DEMO_COUNTERS, type DevCluster } from '@circlet/api/dev.ts';
+import type { VNode } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import { useAction } from '../ui/load.ts';
+import { Card } from '../ui/parts.tsx';
+import { Failure } from '../ui/states.tsx';
+import { type Experiments, WRITE_EVERY_MS } from './experiments.ts';
+
+const RETRY_MS = 500;
+
+export function FreeControls({
+  experiments,
+  cluster,
+}: {
+  readonly experiments: Experiments;
+  readonly cluster: DevCluster;
+}): VNode {
+  const { isBusy, error, run } = useAction();
+  const [isStreaming, setStreaming] = useState(false);
+  const streamError = useStream(experiments, isStreaming);
+  const { replicas, extraReplica } = cluster;
+  const hasExtra = replicas.some(({ name }) => name === extraReplica);
+  const button = (label: string, work: () => Promise<unknown>): VNode => (
+    <button type="button" aria-disabled={isBusy} onClick={() => isBusy || run(work)}>
+      {label}
+    </button>
+  );
+  return (
+    <Card
+      title="On your own"
+      hint="Start the stream, then stop or cut off replicas above. Writes fail only when fewer than two nodes are reachable."
+    >
+      <div class="row">
+        <button type="button" onClick={() => setStreaming(!isStreaming)}>
+          {isStreaming ? 'Stop the stream' : 'Write a stream of keys'}
+        </button>
+        {button('Write two conflicting carts', () => experiments.writeConflict(false))}
+        {button('Merge the carts', () => experiments.mergeCart())}
+        {hasExtra
+          ? button(`Remove ${extraReplica}`, () => experiments.removeReplica())
+          : button(`Join ${extraReplica}`, () => experiments.addReplica())}
+      </div>
+      {streamError !== undefined && <Failure title="The stream’s last request failed." error={streamError} />}
+      {error && <Failure title="That failed." error={error} />}
+    </Card>
+  );
+}
+
+/** Writes the counters over and over, also through failures, and returns the error while requests fail. */
+function useStream(experiments: Experiments, isOn: boolean): unknown {
+  const [error, setError] = useState<unknown>();
+  useEffect(() => {
+    let goesOn = isOn;
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const write = async (count: number): Promise<void> => {
+      let failure: unknown;
+      try {
+        await experiments.increment(DEMO_COUNTERS[count % DEMO_COUNTERS.length] as string);
+      } catch (thrown) {
+        failure = thrown;
+      }
+      if (!goesOn) return;
+      setError(failure);
+      timer = setTimeout(() => void write(count + 1), failure === undefined ? WRITE_EVERY_MS : RETRY_MS);
+    };
+    setError(undefined);
+    if (isOn) void write(0);
+    return () => {
+      goesOn = false;
+      clearTimeout(timer);
+    };
+  }, [experiments, isOn]);
+  return error;
+}

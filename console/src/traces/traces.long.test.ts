@@ -1,0 +1,76 @@
+import { describe, expect, it } from 'vitest';
+import { browserForFile, expectToFit, NO_CHROMIUM, PATIENCE } from '../../testing/browser.ts';
+import { devClusterForFile } from '../../testing/dev-cluster.ts';
+
+const [url, linked] = await Promise.all([
+  devClusterForFile('--traces'),
+  devClusterForFile('--jaeger-url', 'http://127.0.0.1:16686/jaeger/'),
+]);
+const open = browserForFile();
+
+const dev = (path: string, method = 'POST') =>
+  fetch(`${url}/dev${path}`, { method, headers: { 'circlet-dev': '1' } });
+
+async function put(key: string): Promise<string> {
+  const response = await fetch(`${url}/v1/kv/b/${key}?w=all`, { method: 'PUT', body: 'v' });
+  expect(response.status).toBe(204);
+  return response.headers.get('circlet-trace-id') ?? '';
+}
+
+describe.skipIf(NO_CHROMIUM)('the traces page', () => {
+  it('/traces lists requests with their status, and a search by id opens the waterfall and its attributes', async () => {
+    const page = await open(`${url}/traces`);
+    await page.getByText('There are no traces yet.').waitFor();
+    await fetch(`${url}/v1/cluster/nodes`);
+    await fetch(`${url}/v1/kv/b/missing`);
+    const id = await put('first');
+    await page.getByRole('row', { name: new RegExp(`PUT /v1/kv/.* 204 .* m?s .*${id}`) }).waitFor();
+    expect(await page.getByRole('row', { name: '/v1/cluster' }).count()).toBe(0);
+    await expectToFit(page, 'traces-list');
+    await page.getByRole('searchbox').fill('read storage');
+    await expect
+      .poll(() => page.getByRole('rowheader').allTextContents(), PATIENCE)
+      .toEqual(['GET /v1/kv/{bucket}/{key}']);
+
+    await page.getByRole('searchbox').fill(id);
+    await expect.poll(() => page.locator('summary', { hasText: 'commit' }).count(), PATIENCE).toBe(3);
+    expect(page.url()).toBe(`${url}/console/traces?id=${id}`);
+    expect(await page.getByRole('img', { name: 'Time axis' }).textContent()).toMatch(/^0 ms[\d.]+ m?s/);
+    await page.locator('summary', { hasText: 'write' }).press('Enter');
+    await page.getByText('circlet.quorum.w').waitFor();
+
+    await page.getByRole('searchbox').fill('f'.repeat(32));
+    await page.getByRole('heading', { name: 'No such trace' }).waitFor();
+  }, 120_000);
+
+  it('a sloppy put names its hint, and leads to the handoff and back', async () => {
+    expect((await dev('/extra-replica')).status).toBe(204);
+    await expect
+      .poll(async () => await (await dev('/replicas', 'GET')).json(), PATIENCE)
+      .toMatchObject({ isMoving: false });
+    const located = (await (await fetch(`${url}/v1/cluster/locate/b/sloppy`)).json()) as {
+      preferenceList: { node: string }[];
+    };
+    const [, owner, , fallback] = located.preferenceList.map(({ node }) => node);
+    await dev(`/replicas/${owner}/stopped`);
+    const id = await put('sloppy');
+    const page = await open(`${url}/traces#${id}`);
+    await page.getByText(`hint on ${fallback} for ${owner}`).click();
+    await dev(`/replicas/${owner}/running`);
+    const handoff = page.getByRole('link', { name: `hint handoff ${owner}` }).first();
+    await handoff.waitFor();
+    await expectToFit(page, 'traces-waterfall');
+    await handoff.click();
+    await page.getByRole('heading', { name: `hint handoff ${owner}` }).waitFor();
+    await page.getByRole('link', { name: id }).click();
+    await page.getByRole('heading', { name: 'PUT /v1/kv/{bucket}/{key}' }).waitFor();
+  }, 120_000);
+
+  it('with --jaeger-url and no local traces, a trace id links to Jaeger', async () => {
+    const id = 'a'.repeat(32);
+    const page = await open(`${linked}/console/traces?id=${id}`);
+    expect(await page.getByRole('link', { name: id }).getAttribute('href')).toBe(
+      `http://127.0.0.1:16686/jaeger/trace/${id}`,
+    );
+  }, 120_000);
+});
