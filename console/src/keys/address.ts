@@ -1,0 +1,54 @@
+import { href, type Params } from '../shell/router.tsx';
+
+/** One of a bucket's two sets of keys: the ordinary ones, or the atomic ones. */
+export interface KeySpace {
+  readonly bucket: string;
+  readonly atomic: boolean;
+}
+
+export interface KeyName extends KeySpace {
+  readonly key: string;
+}
+
+/** What the address of the Keys page says. Text that is absent is empty. */
+export interface KeysAddress extends KeyName {
+  readonly prefix: string;
+  readonly cursor: string;
+  /** What is shown beside the list if no key is: `new` for a new key, and otherwise the bucket's properties. */
+  readonly view: string;
+}
+
+export function keysAddressOf(params: URLSearchParams): KeysAddress {
+  const text = (name: string): string => params.get(name) ?? '';
+  return {
+    bucket: text('bucket'),
+    atomic: text('atomic') === '1',
+    key: text('key'),
+    prefix: text('prefix'),
+    cursor: text('cursor'),
+    view: text('view'),
+  };
+}
+
+export function keysHref({ bucket, atomic, prefix, cursor, key, view }: Partial<KeysAddress>): string {
+  return href('keys', { bucket, atomic: atomic ? '1' : undefined, prefix, cursor, key, view });
+}
+
+export function keyParams({ bucket, atomic, key }: KeyName): Params {
+  return { bucket, atomic: atomic ? '1' : undefined, key };
+}
+
+/**
+ * Whether every escape in a query stands for UTF-8. `URLSearchParams` turns other bytes into U+FFFD, which
+ * would silently name a different key.
+ */
+export function isUtf8Query(search: string): boolean {
+  return (search.match(/(?:%[0-9a-f]{2})+/gi) ?? []).every((escapes) => {
+    try {
+      // The minifier would drop a call whose result is unused, although it can throw.
+      return decodeURIComponent(escapes) !== '';
+    } catch {
+      return false;
+    }
+  });
+}

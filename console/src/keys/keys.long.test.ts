@@ -1,0 +1,312 @@
+import { connect, type RawGetOptions } from '@circlet/client/index.ts';
+import type { Locator, Page } from 'playwright-core';
+import { describe, expect, it } from 'vitest';
+import { browserForFile, expectToFit, NO_CHROMIUM, PATIENCE } from '../../testing/browser.ts';
+import { embeddedClusterForFile } from '../../testing/embedded-cluster.ts';
+
+const cluster = await embeddedClusterForFile();
+const { raw } = connect({ url: cluster.url });
+const open = browserForFile();
+
+const linkTo = (params: Record<string, string>): string =>
+  `${cluster.url}/console/keys?${new URLSearchParams(params).toString()}`;
+const button = (within: Page | Locator, name: string): Locator =>
+  within.getByRole('button', { name, exact: true });
+const field = (page: Page, name: string): Locator => page.getByRole('textbox', { name, exact: true });
+const listed = (page: Page): Promise<string[]> => page.locator('.key-list a').allTextContents();
+const shown = (page: Page): Promise<string[]> => page.locator('.value pre').allTextContents();
+
+async function stored(bucket: string, key: string, options?: RawGetOptions): Promise<string[]> {
+  const { siblings } = await raw.get(bucket, key, options);
+  return siblings.map(({ value }) => Buffer.from(value).toString()).toSorted();
+}
+
+async function save(page: Page, label = 'Save'): Promise<void> {
+  await button(page, label).click();
+  await page.getByText('The value is saved.').waitFor();
+}
+
+describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
+  it('a key is created, listed and deleted, and creating it twice writes nothing', async () => {
+    const page = await open(linkTo({}));
+    await field(page, 'Bucket').fill('notes');
+    await page.keyboard.press('Enter');
+    await page.getByText('This bucket has no ordinary keys.').waitFor();
+    const create = async (value: string): Promise<void> => {
+      await page.getByRole('link', { name: 'New key' }).click();
+      await field(page, 'Key').fill('today');
+      await field(page, 'Value').fill(value);
+      await button(page, 'Create').click();
+    };
+    await create('first');
+    await expect.poll(() => shown(page), PATIENCE).toEqual(['first']);
+    await expect.poll(() => listed(page), PATIENCE).toEqual(['today']);
+    await create('second');
+    await page.getByRole('link', { name: 'Open the key' }).click();
+    expect(await stored('notes', 'today')).toEqual(['first']);
+
+    await button(page, 'Delete').click();
+    await button(page, 'Delete the key').click();
+    await page.getByText('This key has no value.').waitFor();
+    await expect.poll(() => listed(page), PATIENCE).toEqual([]);
+    await create('third');
+    await expect.poll(() => shown(page), PATIENCE).toEqual(['third']);
+    expect(await stored('notes', 'today')).toEqual(['third']);
+  });
+
+  it('an edit keeps the content type, the metadata and the expiry, and a new TTL keeps the value', async () => {
+    const fields = { contentType: 'application/vnd.user+json', meta: { source: 'signup: café' } };
+    await raw.put('users', 'alice', '{"id":12345678901234567890,"tags":[]}', { ...fields, ttlSeconds: 3600 });
+    const page = await open(linkTo({ bucket: 'users', key: 'alice' }));
+    await expect
+      .poll(() => shown(page), PATIENCE)
+      .toEqual(['{\n  "id": 12345678901234567890,\n  "tags": []\n}']);
+    await expectToFit(page, 'keys-json');
+    await button(page, 'Edit').click();
+    await field(page, 'Value').fill('{"id":');
+    await button(page, 'Save').click();
+    await page.getByText('The value is not valid JSON.').waitFor();
+    await field(page, 'Value').fill('{"id":1}');
+    await expectToFit(page, 'keys-edit');
+    await save(page);
+    const [edited] = (await raw.get('users', 'alice')).siblings;
+    expect(edited).toMatchObject(fields);
+    expect(edited?.ttlSeconds).toBeGreaterThan(3000);
+
+    await button(page, 'Edit').click();
+    await page.getByLabel('TTL in seconds').fill('900');
+    await save(page);
+    expect(await stored('users', 'alice')).toEqual(['{"id":1}']);
+    expect((await raw.get('users', 'alice')).siblings[0]?.ttlSeconds).toBeLessThanOrEqual(900);
+  });
+
+  it('bytes show as a dump, are edited as hex, are replaced from a file and are downloaded', async () => {
+    await raw.put('files', 'blob', Uint8Array.of(0, 255, 65));
+    const page = await open(linkTo({ bucket: 'files', key: 'blob' }));
+    await expect
+      .poll(async () => (await shown(page)).join(), PATIENCE)
+      .toMatch(/^000000 {2}00 ff 41 +\.\.A$/);
+    await button(page, 'Edit').click();
+    await button(page, 'Hex').click();
+    await field(page, 'Value').fill('00 4f 4b');
+    await save(page);
+    expect(await stored('files', 'blob')).toEqual(['\0OK']);
+
+    const buffer = Buffer.from('R0lGODlhAQABAIAAAAAAAP///yH5BAEAAAAALAAAAAABAAEAAAIBRAA7', 'base64');
+    await button(page, 'Edit').click();
+    await page.getByLabel('Choose a file').setInputFiles({ name: 'dot.gif', mimeType: 'image/gif', buffer });
+    await page.getByText(`The value has ${buffer.length} B`).waitFor();
+    await save(page);
+    await expect
+      .poll(
+        () => page.locator('.value img').evaluate((image: HTMLImageElement) => image.naturalWidth),
+        PATIENCE,
+      )
+      .toBe(1);
+    const [download] = await Promise.all([page.waitForEvent('download'), button(page, 'Download').click()]);
+    expect(Buffer.concat(await (await download.createReadStream()).toArray())).toEqual(buffer);
+  });
+
+  it.each([
+    ['an ordinary key', 'plain', false, 'The tag that you read no longer matches (412).'],
+    ['a key of an lww bucket', 'latest', false, 'The tag that you read no longer matches (412).'],
+    ['an atomic key', 'stock', true, 'The compare-and-set failed (412).'],
+  ])(
+    'an edit or delete of %s that has changed writes nothing until the change was shown',
+    async (_, bucket, atomic, message) => {
+      if (bucket === 'latest') await raw.setBucket(bucket, { reconcile: 'lww' });
+      const overwrite = async (value: string): Promise<void> => {
+        await raw.put(bucket, 'k', value, {
+          atomic,
+          context: (await raw.get(bucket, 'k', { atomic })).context,
+        });
+      };
+      await overwrite('old');
+      const page = await open(linkTo({ bucket, key: 'k', atomic: atomic ? '1' : '0' }));
+      await button(page, 'Edit').click();
+      await field(page, 'Value').fill('mine');
+      await overwrite('theirs');
+      await button(page, 'Save').click();
+      await page.getByText(message).waitFor();
+      expect(await stored(bucket, 'k', { atomic })).toEqual(['theirs']);
+      await expectToFit(page, `keys-conflict-${bucket}`);
+      await button(page, 'Show the current value').click();
+      await expect.poll(() => shown(page), PATIENCE).toEqual(['theirs']);
+      await save(page);
+      expect(await stored(bucket, 'k', { atomic })).toEqual(['mine']);
+
+      await button(page, 'Delete').click();
+      await overwrite('newer');
+      await button(page, 'Delete the key').click();
+      await page.getByText(message).waitFor();
+      expect(await stored(bucket, 'k', { atomic })).toEqual(['newer']);
+    },
+  );
+
+  it('atomic keys are listed apart from ordinary ones, and show their revision', async () => {
+    await raw.put('both', 'ordinary', 'x');
+    const { revision } = await raw.put('both', 'counter', '7', { atomic: true });
+    const page = await open(linkTo({ bucket: 'both' }));
+    await expect.poll(() => listed(page), PATIENCE).toEqual(['ordinary']);
+    await page.getByRole('combobox', { name: 'Kind' }).selectOption('atomic');
+    await button(page, 'List').click();
+    await page.getByRole('link', { name: 'counter' }).click();
+    await page.getByText(`revision ${revision}`).waitFor();
+    expect(await listed(page)).toEqual(['counter']);
+  });
+
+  it('siblings show side by side, and one is kept or they are merged', async () => {
+    const put = (value: string): Promise<unknown> =>
+      raw.put('carts', 'alice', value, {
+        contentType: 'application/json',
+        meta: { device: `${value.length}` },
+      });
+    await put('["tea"]');
+    await put('["cake"]');
+    const page = await open(linkTo({ bucket: 'carts', key: 'alice' }));
+    const siblings = page.getByRole('region', { name: /^Sibling/ });
+    await page.getByText('This key has 2 siblings.').waitFor();
+    await expectToFit(page, 'keys-siblings');
+    expect((await siblings.first().boundingBox())?.y).toBe((await siblings.last().boundingBox())?.y);
+    await button(siblings.filter({ hasText: 'cake' }), 'Keep this one').click();
+    await page.getByText('The value is saved.').waitFor();
+    expect(await stored('carts', 'alice')).toEqual(['["cake"]']);
+    expect((await raw.get('carts', 'alice')).siblings[0]?.meta).toEqual({ device: '8' });
+
+    await put('["jam"]');
+    await button(page, 'Reload').click();
+    await button(siblings.first(), 'Merge into this one').click();
+    await field(page, 'Value').fill('["cake","jam"]');
+    await save(page, 'Replace the siblings');
+    expect(await stored('carts', 'alice')).toEqual(['["cake","jam"]']);
+  });
+
+  it('a delete that is concurrent with a write shows as a sibling, and can be kept', async () => {
+    const { context } = await raw.put('carts', 'bob', 'old');
+    await raw.delete('carts', 'bob', { context });
+    await raw.put('carts', 'bob', 'new', { context });
+    const page = await open(linkTo({ bucket: 'carts', key: 'bob' }));
+    await button(page, 'Keep the delete').click();
+    await page.getByText('The key is deleted.').waitFor();
+    expect(await stored('carts', 'bob')).toEqual([]);
+  });
+
+  it("a bucket's properties are changed, but not to a bad value or over another's change", async () => {
+    await raw.setBucket('sessions', { ttlSeconds: 60 });
+    const page = await open(linkTo({}));
+    await page.getByRole('link', { name: 'sessions' }).click();
+    const saveW = async (text: string, message: string): Promise<unknown> => {
+      await page.getByLabel('w', { exact: true }).fill(text);
+      await button(page, 'Save the properties').click();
+      await page.getByText(message).waitFor();
+      return (await raw.getBucket('sessions')).properties;
+    };
+    expect(await saveW('4', 'w must be at most 3')).toEqual({ ttlSeconds: 60 });
+    await raw.setBucket('sessions', { ttlSeconds: 90 });
+    expect(await saveW('3', 'They have changed since you read them.')).toEqual({ ttlSeconds: 90 });
+    await expect.poll(() => page.getByLabel('ttlSeconds').inputValue(), PATIENCE).toBe('90');
+    expect(await saveW('3', 'The properties are saved.')).toEqual({ ttlSeconds: 90, w: 3 });
+    await expectToFit(page, 'keys-properties');
+  });
+
+  it('hostile buckets, keys, values and metadata stay text, and every key survives a deep link', async () => {
+    const markup = '<img src=x onerror=alert(1)><script>alert(2)</script>';
+    const bucket = '<b>/..%2F';
+    const keys = [
+      markup,
+      '../../v1/cluster',
+      'a/./b',
+      '%2e%2e%',
+      'a+b c&key=d#e?',
+      'line\r\nbreak\t\u0001',
+      '\u202Egpj.exe',
+      '\uFEFF ',
+      'é'.repeat(512),
+    ];
+    const fields = {
+      contentType: `text/html; ${markup}`,
+      meta: Object.fromEntries([['__proto__', markup]]) as Record<string, string>,
+    };
+    for (const [at, key] of keys.entries()) await raw.put(bucket, key, `${at}${markup}`, fields);
+    const page = await open(linkTo({ bucket }));
+    await expect.poll(async () => (await listed(page)).length, PATIENCE).toBe(keys.length);
+    expect(await listed(page)).toEqual(
+      expect.arrayContaining([markup, 'lineU+000DU+000AbreakU+0009U+0001', 'U+202Egpj.exe', 'U+FEFFU+0020']),
+    );
+    const values: string[] = [];
+    for (const link of await page
+      .locator('.key-list a')
+      .evaluateAll((all: HTMLAnchorElement[]) => all.map(({ href }) => href))) {
+      await page.goto(link);
+      await page.getByText(`__proto__: ${markup}`).waitFor();
+      values.push(...(await shown(page)));
+      expect(await page.locator('main :is(img, script, b)').count()).toBe(0);
+    }
+    expect(values.toSorted()).toEqual(keys.map((_, at) => `${at}${markup}`));
+    await expectToFit(page, 'keys-hostile');
+
+    const svg = `<svg xmlns="http://www.w3.org/2000/svg" width="40" height="40" onload="alert(3)"><script>alert(4)</script></svg>`;
+    await raw.put(bucket, 'svg', svg, { contentType: 'image/svg+xml' });
+    await page.goto(linkTo({ bucket, key: 'svg' }));
+    const image = page.locator('.value img');
+    await expect.poll(() => image.evaluate((each: HTMLImageElement) => each.naturalWidth), PATIENCE).toBe(40);
+    expect(await image.getAttribute('src')).toMatch(/^data:/);
+  });
+
+  it('a link to a name that no key can have says so, and does not open a similar key', async () => {
+    await raw.put('odd', '\uFFFD', 'another key');
+    const page = await open(`${linkTo({ bucket: 'odd' })}&key=%FF`);
+    await page.getByText('bytes that are not UTF-8').waitFor();
+    expect(await page.getByRole('region').count()).toBe(0);
+    await page.goto(linkTo({ bucket: 'odd', key: '..' }));
+    await page.getByText('which a URL path cannot carry').waitFor();
+  });
+
+  it("the replicas' answers show equal digests, and then the owner that is down", async () => {
+    await raw.put('users', 'carol', 'x', { w: 'all' });
+    const page = await open(linkTo({ bucket: 'users', key: 'carol' }));
+    const replicas = page.getByRole('region', { name: 'Replicas' });
+    await button(page, 'Wait for every owner').click();
+    const digests = async (): Promise<string[]> =>
+      (await replicas.locator('td.mono').allTextContents()).filter(Boolean);
+    await expect.poll(digests, PATIENCE).toHaveLength(3);
+    expect(new Set(await digests()).size).toBe(1);
+
+    await cluster.stopReplica('storage-1');
+    await button(page, 'Wait for every owner').click();
+    await replicas.getByText('Not every owner answered.').waitFor();
+    expect(await replicas.getByRole('row', { name: 'storage-1' }).textContent()).toMatch(
+      /skipped|unreachable/,
+    );
+    await expectToFit(page, 'keys-replica-down');
+    await cluster.startReplica('storage-1');
+  });
+
+  it('100,000 keys are paged, narrowed by a prefix, and a page has a deep link', async () => {
+    const keys = Array.from({ length: 100_000 }, (_, at) => `k${String(at).padStart(5, '0')}`);
+    for (let at = 0; at < keys.length; at += 250) {
+      const puts = keys
+        .slice(at, at + 250)
+        .map((key) => ({ op: 'put' as const, bucket: 'many', key, value: '' }));
+      expect((await raw.batch(puts, { timeoutMs: 60_000 })).filter((each) => each instanceof Error)).toEqual(
+        [],
+      );
+    }
+    const page = await open(linkTo({ bucket: 'many' }));
+    const expectPage = (from: number, to: number): Promise<void> =>
+      expect.poll(() => listed(page), PATIENCE).toEqual(keys.slice(from, to));
+    await expectPage(0, 50);
+    await button(page, 'Next').click();
+    await expectPage(50, 100);
+    await page.keyboard.press('Enter');
+    await expectPage(100, 150);
+    await button(page, 'Previous').click();
+    await expectPage(50, 100);
+    await page.reload();
+    await expectPage(50, 100);
+    await expectToFit(page, 'keys-many');
+    await field(page, 'Prefix').fill('k9999');
+    await page.keyboard.press('Enter');
+    await expectPage(99_990, 100_000);
+  }, 600_000);
+});
