@@ -231,7 +231,7 @@ describe.runIf(PROMTOOL)('promtool', () => {
     const panel = Object.values(DASHBOARDS)
       .flatMap(({ panels }) => panels)
       .find(({ title }) => title === 'Siblings');
-    const expr = must(panel?.lines.p99, 'the query').replace('$__rate_interval', '5m');
+    const expr = must(panel?.lines['p99'], 'the query').replace('$__rate_interval', '5m');
     const buckets = { 0: '0x9', 1: '0+10x9', '+Inf': '0+10x9' };
     const test = {
       interval: '1m',
