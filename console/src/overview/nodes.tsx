@@ -87,7 +87,7 @@ function NodeRow({ node }: { readonly node: Node }): VNode {
 }
 
 function Liveness({ node }: { readonly node: Node }): VNode {
-  if (node.status === 'alive') return <Badge tone="good">up</Badge>;
+  if (node.status === 'alive') return <Badge tone="good">alive</Badge>;
   if (isNotReady(node)) return <Badge tone="warn">not ready</Badge>;
   return <Badge tone={node.status === 'down' ? 'bad' : 'warn'}>{node.status}</Badge>;
 }
