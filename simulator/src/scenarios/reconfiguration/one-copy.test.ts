@@ -99,7 +99,8 @@ describe('membership changes with one replica (rule 10)', () => {
     world.run(3_000);
     expect(world.operator.change('n1', { verb: 'join', names: ['n4'] })).toBeUndefined();
     world.until(() => world.newest?.move?.phase === 'switching', MOVE_MS_MAX);
-    const moveReports = world.tap({ kind: 'moved' }, 'drop');
+    // A tap drops whole frames, and the reports of n4 share theirs with its refill requests.
+    const moveReports = world.tap({ from: 'n2', kind: 'moved' }, 'drop');
     const key = must(
       keys.find((each) => ownerIn(newest(story), each) === 'n4'),
       'a key of n4',
@@ -114,6 +115,7 @@ describe('membership changes with one replica (rule 10)', () => {
     slow.stop();
     world.until(() => world.memberState('n4') === 'active', 60_000);
     world.run(1_000);
+    expect(world.newest?.move?.phase).toBe('switching');
     expect(story.found(story.get('p', { key, ...strict })).values).toEqual(['V']);
     moveReports.stop();
     untilMoved(story);
