@@ -23,6 +23,9 @@ const PROJECTS = {
     include: ['**/*.test.ts'],
     exclude: [...exclude, '**/*.{cluster,long,waiting}.test.ts'],
     testTimeout: 60_000,
+    // Hooks start clusters, and a loaded machine can stall for longer than the defaults allow.
+    hookTimeout: 60_000,
+    expect: { poll: { timeout: 10_000 } },
   },
   cluster: { include: ['**/*.cluster.test.ts'], exclude, ...ONE_BY_ONE },
   long: {

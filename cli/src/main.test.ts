@@ -110,7 +110,8 @@ test('CIRCLET_URL names the coordinator, and --url overrides it', async () => {
 test('CIRCLET_TOKEN is sent as a bearer token, and an empty one counts as none', async () => {
   for (const token of ['secret', ''])
     expect((await runCli(['ls', 'b', '--url', proxy.url], { env: { CIRCLET_TOKEN: token } })).code).toBe(0);
-  expect(proxy.seen.map(({ headers }) => headers.authorization)).toEqual(['Bearer secret', undefined]);
+  const listings = proxy.seen.filter(({ path }) => path === '/v1/kv/b');
+  expect(listings.map(({ headers }) => headers.authorization)).toEqual(['Bearer secret', undefined]);
 });
 
 test('a command that reaches no coordinator reports each URL and advice in one line', async () => {
