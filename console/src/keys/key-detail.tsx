@@ -11,7 +11,7 @@ import { type KeyName, keyParams } from './address.ts';
 import { type Draft, draftOf, EMPTY_DRAFT, type Version, versionOf } from './draft.ts';
 import { Editor } from './editor.tsx';
 import { Name } from './names.tsx';
-import { Replicas } from './replicas.tsx';
+import { Replicas, ShortQuorum } from './replicas.tsx';
 import { Siblings } from './siblings.tsx';
 import { deleteKey, isConflict, putKey, type Read, readKey } from './store.ts';
 import { useWrite } from './use-write.ts';
@@ -52,7 +52,9 @@ export function KeyDetail({ name, onWritten }: KeyDetailProps): VNode {
           </h2>
           <div class="row">
             {load.data?.revision !== undefined && (
-              <Badge tone="info">revision {String(load.data.revision)}</Badge>
+              <span title="A revision only grows, but it does not count the writes.">
+                <Badge tone="info">revision {String(load.data.revision)}</Badge>
+              </span>
             )}
             <Link to={href('ring', keyParams(name))}>Show on the ring</Link>
             <button type="button" class="small" onClick={load.reload}>
@@ -69,6 +71,7 @@ export function KeyDetail({ name, onWritten }: KeyDetailProps): VNode {
             )}
           </Notice>
         )}
+        {load.data?.explanation && <ShortQuorum explanation={load.data.explanation} />}
         <Loaded load={load} what="the key">
           {(read) => (
             <Versions
@@ -141,7 +144,10 @@ function Versions({ name, read, reload, onBegin, onCancel, onWritten }: Versions
   return (
     <>
       {first === undefined && (
-        <Empty>This key has no value. It was never written, was deleted or has expired.</Empty>
+        <Empty>
+          This key has no value. It was never written, was deleted or has expired. Replicas keep the record of
+          a delete for a day or two.
+        </Empty>
       )}
       {hasSiblings && <Siblings read={read} resolve={isIdle ? { keep, merge: edit } : undefined} />}
       {first && !hasSiblings && (task?.is !== 'edit' || hasChanged) && <Value sibling={first} />}

@@ -63,7 +63,10 @@ function Search({ address }: { readonly address: KeysAddress }): VNode {
         Kind
         <select
           value={typed.atomic ? 'atomic' : 'ordinary'}
-          onChange={({ currentTarget }) => setTyped({ ...typed, atomic: currentTarget.value === 'atomic' })}
+          // At once, because the page below creates and edits keys of the kind that the address names.
+          onChange={({ currentTarget }) =>
+            navigate(keysHref({ ...typed, atomic: currentTarget.value === 'atomic' }))
+          }
         >
           <option value="ordinary">Ordinary</option>
           <option value="atomic">Atomic</option>

@@ -149,7 +149,6 @@ describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
     const page = await open(linkTo({ bucket: 'both' }));
     await expect.poll(() => listed(page), PATIENCE).toEqual(['ordinary']);
     await page.getByRole('combobox', { name: 'Kind' }).selectOption('atomic');
-    await button(page, 'List').click();
     await page.getByRole('link', { name: 'counter' }).click();
     await page.getByText(`revision ${revision}`).waitFor();
     expect(await listed(page)).toEqual(['counter']);
@@ -279,6 +278,12 @@ describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
       /skipped|unreachable/,
     );
     await expectToFit(page, 'keys-replica-down');
+    expect(await page.getByText('This may be stale.').count()).toBe(0);
+
+    await cluster.stopReplica('storage-2');
+    await button(page, 'Reload').click();
+    await page.getByText('only 1 replica answered').waitFor();
+    await cluster.startReplica('storage-2');
     await cluster.startReplica('storage-1');
   });
 

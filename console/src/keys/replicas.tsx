@@ -15,12 +15,14 @@ type Call = Operation['calls'][number];
 const ROLES: Readonly<Record<string, string>> = { second: 'transition replica' };
 
 const ANSWERS: Readonly<Record<string, string>> = {
-  state: 'sent the value',
+  state: 'sent its copy',
   digest: 'sent a digest',
   absent: 'does not have the key',
   stranger: 'holds no hint of the key',
   suspect: 'has a row that may lack writes',
 };
+
+const COUNTED = ['state', 'digest', 'absent'];
 
 const SKIPS: Readonly<Record<string, string>> = {
   missing: 'not on the bus',
@@ -76,6 +78,20 @@ export function Replicas({ name: { bucket, key, atomic }, explanation }: Replica
   );
 }
 
+/** Warns if fewer replicas answered than the quorum needs, which a sloppy read accepts. */
+export function ShortQuorum({ explanation }: Pick<ReplicasProps, 'explanation'>): VNode | null {
+  const read = explanation.operations.at(-1);
+  if (read?.does !== 'read') return null;
+  const counted = read.calls.filter(({ outcome }) => COUNTED.includes(outcome ?? ''));
+  const answered = new Set(counted.map(({ node }) => node)).size;
+  if (answered >= read.need) return null;
+  return (
+    <Notice tone="warn" title="This may be stale.">
+      The quorum is {read.need}, but only {plural(answered, 'replica')} answered.
+    </Notice>
+  );
+}
+
 function Calls({ operation }: { readonly operation: Operation }): VNode {
   const { does, need, replicas, vnode, nodes, calls, callsOmitted, repairs } = operation;
   const digests = new Set(
@@ -88,7 +104,7 @@ function Calls({ operation }: { readonly operation: Operation }): VNode {
   return (
     <>
       <p>
-        This {does} needed {need} of the {plural(replicas, 'replica')} of vnode {vnode}.
+        The quorum of this {does} is {need} of the {plural(replicas, 'replica')} of vnode {vnode}.
         {callsOmitted !== undefined && ` ${plural(callsOmitted, 'call')} did not fit the response.`}
       </p>
       {digests.size > 1 && (

@@ -89,8 +89,8 @@ function Figures({ snapshot: { summary, nodes } }: { readonly snapshot: Snapshot
     nodes?.reduce((all, node) => all + (valueOf(node) ?? 0), 0);
   const { up, down } = summary.nodes;
   const ofNodes = [
-    ['Copies of keys', formatCount(total(({ keys }) => keys))],
-    ['Size of all copies', formatBytes(total(({ bytes }) => bytes))],
+    ['Stored rows', formatCount(total(({ keys }) => keys))],
+    ['Size on disk', formatBytes(total(({ bytes }) => bytes))],
     ['Hints waiting', formatCount(total(({ hints }) => hints.held))],
   ];
   const figures = [

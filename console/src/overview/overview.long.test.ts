@@ -50,7 +50,7 @@ describe.skipIf(NO_CHROMIUM)('the overview', () => {
     await expect.poll(afterTraffic, PATIENCE).toEqual([rate, rate, '0', '0', time, time, time, time]);
     await expect
       .poll(() => region(page, 'State of the cluster').innerText(), PATIENCE)
-      .toMatch(/Copies of keys\s+3\s/);
+      .toMatch(/Stored rows\s+3\s/);
     await expectToFit(page, 'overview');
   });
 
