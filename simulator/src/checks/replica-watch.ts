@@ -150,7 +150,8 @@ export class ReplicaWatch implements WorldWatch {
       this.placement.checkDropped(pod, key, before);
       return;
     }
-    if (before !== undefined && this.histories.isReaped(pod, key, at, before)) return;
+    // No reap round touches a suspect row.
+    if (before?.isSuspect === false && this.histories.isReaped(pod, key, at, before)) return;
     if (isOutdated) {
       this.corruptRows.clearSuspect(pod, name);
       if (before !== undefined) this.losses.loseCopy(key, before.state);

@@ -27,6 +27,8 @@ describe('selected seeds', () => {
     ['a backup is due on a disk that has just been restored', 1_017_448],
     ['a disk is lost while the other owners prune after a reap round', 941_874],
     ['a session has seen an unacknowledged write whose only copy is lost before a reap round', 1_777],
+    ['the only owner of an atomic key loses its disk as the move to it ends', 1_400_793],
+    ['the only row of an atomic key is corrupt during a reap round', 1_401_133],
   ])('no invariant is violated when %s (seed %i)', { timeout: 60_000 }, (_, seed) => {
     expect(runPlan(drawPlan(seed)).violations).toEqual([]);
   });

@@ -56,7 +56,11 @@ export class Excuses {
   private onLost(ledger: AtomicLedger, ring: Ring, pod: string, lost: KeyState): void {
     const { key } = ledger;
     const slots = nodesBySlot(ring, key);
-    if (slots.flat().some((node) => node !== pod && this.has(node, key, lost))) return;
+    // A new owner may already have reported that it is filled. The move then ends before the loss is known,
+    // and the previous owner drops its row.
+    const isSwitching = ring.topology.move?.phase === 'switching';
+    const remaining = slots.filter(([owner]) => !isSwitching || owner !== pod).flat();
+    if (remaining.some((node) => node !== pod && this.has(node, key, lost))) return;
     if (isMajority(ring, slots, (node) => node === pod || this.isUnrepaired(node, key)))
       ledger.excuse('majority lost');
   }
