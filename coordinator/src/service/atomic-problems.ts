@@ -1,4 +1,5 @@
-import type { AtomicFailure } from '../core/atomic/contract.ts';
+import { decodePatch, type PatchOperation } from '@circlet/shared/atomic/patch-codec.ts';
+import type { AtomicAction, AtomicFailure } from '../core/atomic/contract.ts';
 import { type Problem, problemOf } from './problems.ts';
 
 export const NO_ATOMIC_VALUE: Problem = {
@@ -7,10 +8,13 @@ export const NO_ATOMIC_VALUE: Problem = {
 };
 
 /** Maps the failure of an atomic request to the problem that the client receives. */
-export function atomicProblemOf(failure: AtomicFailure, request: 'get' | 'write'): Problem {
+export function atomicProblemOf(failure: AtomicFailure, action: AtomicAction): Problem {
   if ('index' in failure) {
     const { code, index } = failure;
-    return { code, detail: `Operation ${index} ${PATCH_REFUSALS[code]}`, operation: index };
+    const operation = action.kind === 'patch' ? decodePatch(action.patch)[index] : undefined;
+    const reason =
+      code === 'out_of_range' && operation?.op === 'increment' ? outOfRange(operation) : WRONG_TYPE;
+    return { code, detail: `Operation ${index} ${reason}`, operation: index };
   }
   if (failure.code === 'value_too_large') {
     return {
@@ -18,17 +22,22 @@ export function atomicProblemOf(failure: AtomicFailure, request: 'get' | 'write'
       detail: `The operations would make the value ${failure.bytes} bytes long, which exceeds the limit of the bucket or cluster; nothing was changed.`,
     };
   }
-  const problem = problemOf(failure, request);
+  const problem = problemOf(failure, action.kind === 'get' ? 'get' : 'write');
   const detail = DETAILS[failure.code];
   return detail === undefined ? problem : { ...problem, detail };
 }
 
-const PATCH_REFUSALS = {
-  wrong_type:
-    'does not fit the stored value; nothing was changed. The value must be JSON, a path must lead through objects, "increment" needs an integer, and "add" and "remove" need an array of strings.',
-  out_of_range:
-    'would take the counter below "min", above "max" or beyond the safe integers, ±(2^53 - 1); nothing was changed.',
-} as const;
+const WRONG_TYPE =
+  'does not fit the stored value; nothing was changed. The value must be JSON, a path must lead through objects, "increment" needs an integer, and "add" and "remove" need an array of strings.';
+
+function outOfRange({ by, min, max }: Extract<PatchOperation, { op: 'increment' }>): string {
+  const bounds = [
+    ...(min === undefined ? [] : [`at least ${min} ("min")`]),
+    ...(max === undefined ? [] : [`at most ${max} ("max")`]),
+  ];
+  const range = bounds.length > 0 ? `of ${bounds.join(' and ')}` : 'within ±(2^53 - 1)';
+  return `adds ${by}, but the result must be a safe integer ${range}; nothing was changed.`;
+}
 
 /** The problems whose cause or remedy differs from that of other keys. */
 const DETAILS: Partial<Record<AtomicFailure['code'], string>> = {

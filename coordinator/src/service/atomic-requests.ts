@@ -78,20 +78,21 @@ export class AtomicRequests {
     const atMs = this.nowMs;
     const { result, reports } = await this.submit(target, GET, atMs);
     if (result.kind === 'absent') return result;
-    if (result.kind === 'failed') return failed(result, reports, 'get');
+    if (result.kind === 'failed') return failed(result, reports, GET);
     if (result.kind === 'written') throw new Error('a get of an atomic key was answered as a write');
     try {
       return { kind: 'found', part: partOf(result, atMs) };
     } catch (error) {
       this.options.alarm('value_unreadable', error);
-      return { kind: 'failed', problem: atomicProblemOf({ code: 'internal', outcome: undefined }, 'get') };
+      return { kind: 'failed', problem: atomicProblemOf({ code: 'internal', outcome: undefined }, GET) };
     }
   }
 
   async write(head: AtomicWriteHead, change: AtomicChange): Promise<AtomicWriteResult> {
-    const { result, reports } = await this.submit(head, actionOf(head, change), this.nowMs);
+    const action = actionOf(head, change);
+    const { result, reports } = await this.submit(head, action, this.nowMs);
     if (result.kind === 'written') return result;
-    if (result.kind === 'failed') return failed(result, reports, 'write');
+    if (result.kind === 'failed') return failed(result, reports, action);
     throw new Error('a write of an atomic key was answered as a get');
   }
 
@@ -168,11 +169,11 @@ function partOf({ body, etag, revision, writtenAtMs, expiresAtMs }: AtomicValue,
 function failed(
   { failure, isFinal }: Extract<AtomicResponse['result'], { readonly kind: 'failed' }>,
   reports: AtomicResponse['reports'],
-  request: 'get' | 'write',
+  action: AtomicAction,
 ): Failed {
   return {
     kind: 'failed',
-    problem: { ...atomicProblemOf(failure, request), ...reportsOfFailure(failure.code, reports) },
+    problem: { ...atomicProblemOf(failure, action), ...reportsOfFailure(failure.code, reports) },
     isFinal: isFinal === true,
   };
 }

@@ -156,13 +156,28 @@ describe('a PATCH of an atomic key', () => {
   });
 
   it.each([
-    [{ ...INCREMENT, max: 2 }, 'out_of_range'],
-    [{ op: 'add', path: [], values: [] }, 'wrong_type'],
-  ])('names the operation that is refused: %j is %s', async (operation, code) => {
+    [
+      { ...INCREMENT, max: 2 },
+      'out_of_range',
+      'adds 1, but the result must be a safe integer of at most 2 ("max");',
+    ],
+    [
+      { ...INCREMENT, by: -9, min: 0, max: 5 },
+      'out_of_range',
+      'of at least 0 ("min") and at most 5 ("max");',
+    ],
+    [{ ...INCREMENT, by: Number.MAX_SAFE_INTEGER }, 'out_of_range', 'within ±(2^53 - 1);'],
+    [{ op: 'add', path: [], values: [] }, 'wrong_type', 'does not fit the stored value'],
+  ])('names the operation that is refused, and why: %j is %s', async (operation, code, reason) => {
     const test = testApp();
     await send(test, 'PUT');
     const problem = await problemOf(send(test, 'PATCH', { body: operations(INCREMENT, operation) }));
-    expect(problem).toMatchObject({ status: 409, code, operation: 1 });
+    expect(problem).toMatchObject({
+      status: 409,
+      code,
+      operation: 1,
+      detail: expect.stringContaining(reason),
+    });
   });
 
   const path = (depth: number) => Array.from({ length: depth }, () => 'secret');
