@@ -62,6 +62,30 @@ test.each([[[]], [['--batch', '10']]])(
   },
 );
 
+test('import --atomic loads counters from a CSV file, and a second run sets none of them back', async () => {
+  const csv = folder.file('stock.csv');
+  writeFileSync(csv, 'item,count\ntea,5\nrice,9\n');
+  const load = (...options: string[]) =>
+    run('import', copy, csv, '--key', 'item', '--value', 'count', '--atomic', '-o', 'json', ...options);
+  expect(jsonOf(await load())).toMatchObject({ stored: 2, failed: 0 });
+  expect((await stored(copy)).size).toBe(0);
+  expect(await counters().increment('tea', -1)).toBe(4);
+  expect(jsonOf(await load())).toMatchObject({ unchanged: 1, failed: 1 });
+  expect(await counters().increment('tea', -1)).toBe(3);
+  expect(jsonOf(await load('--replace'))).toMatchObject({ unchanged: 1, failed: 0 });
+  expect(await counters().increment('tea', -1)).toBe(4);
+});
+
+test('import --atomic converts the ordinary keys of an export, except one that has siblings', async () => {
+  await raw.put(bucket, 'torn', 'a');
+  await raw.put(bucket, 'torn', 'b');
+  await run('export', bucket, '--no-atomic', '--file', file);
+  const result = await run('import', copy, file, '--atomic');
+  expect(result).toMatchObject({ code: 1, stderr: expect.stringContaining('line 2: the key has siblings') });
+  const { objects } = await raw.keyPage(copy, { atomic: true, values: true });
+  expect(objects.map(({ key }) => key)).toEqual(['k']);
+});
+
 test('the line of an atomic key has no field "key", so that no importer can take it for an ordinary one', async () => {
   const { revision } = await raw.get(bucket, 'count', { atomic: true });
   const { stdout } = await run('export', bucket, '--atomic', '--prefix', 'c');

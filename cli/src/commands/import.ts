@@ -18,7 +18,7 @@ import {
   addInputOptions,
   openInput,
 } from '../import/read/input.ts';
-import { type AnyRecord, InputError } from '../import/read/record.ts';
+import { type AnyRecord, asAtomic, InputError } from '../import/read/record.ts';
 import { formatReport, reportOf } from '../import/report/report.ts';
 import { resumeCommand } from '../import/resume.ts';
 import { Sender, SUPERSEDED } from '../import/sender.ts';
@@ -37,9 +37,10 @@ import {
 import { onFirstSignal } from '../support/signals.ts';
 import { systemClock } from '../support/system-clock.ts';
 import { say, sayError, sayWarning, writeData, writeJson } from '../output/terminal.ts';
+import { addAtomicOption, type AtomicOption } from '../support/atomic-option.ts';
 import { checkedBucket } from '../support/name-checks.ts';
 
-interface Options extends GlobalOptions, QuorumOptions, InputOptions {
+interface Options extends GlobalOptions, QuorumOptions, InputOptions, AtomicOption {
   readonly concurrency?: number;
   readonly batch?: number;
   readonly ifAbsent?: boolean;
@@ -61,7 +62,7 @@ export function addImport(program: Command): void {
       'Store the records of a JSON or CSV file (- for stdin), each under the key that --key names. Without --key, ' +
         'the file is one that "circlet export" wrote, and its keys are stored as they were. Run it again after an ' +
         'interruption or a failure: no record is stored twice. A key that has another value gets a sibling, unless ' +
-        '--replace is given. An exported atomic key that has another value fails instead.',
+        '--replace is given. An atomic key that has another value fails instead.',
     )
     .argument('<bucket>')
     .argument('<file>');
@@ -87,6 +88,7 @@ export function addImport(program: Command): void {
         Number.MAX_SAFE_INTEGER,
       ).default(0),
     );
+  addAtomicOption(command, 'store the records as atomic keys');
   addQuorumOptions(command);
   addRetryOption(command, '120s');
   command.action(async (bucket: string, file: string) => {
@@ -121,7 +123,7 @@ async function runImport(bucket: string, path: string, options: Options): Promis
   const startedMs = performance.now();
   const display = showProgress(() => ({ ...progressOf(tally), totalBytes: input.totalBytes }));
   const ending = await importer
-    .run(chunksOf(input, importer.halted, errorsFile))
+    .run(chunksOf(input, importer.halted, errorsFile, options))
     .catch((error: unknown) => {
       if (error instanceof InputError) return { kind: 'unreadable' as const, error };
       throw error;
@@ -154,7 +156,7 @@ function importerFor(bucket: string, options: Options, errorsFile: ErrorsFile | 
   const mode = options.replace === true ? 'replace' : options.ifAbsent === true ? 'ifAbsent' : 'add';
   const isBatched = options.batch !== undefined;
   const isValueAlone = /^\/?key$/.test(options.key ?? '') && /^\/?value$/.test(options.value ?? '');
-  const atomic = new AtomicSender(client, { bucket, mode });
+  const atomic = new AtomicSender(client, { bucket, mode, target });
   const sender = new Sender(client, { bucket, mode, isBatched, quorum: callOptionsFrom(options), target });
   const warnings = new Warnings({
     client,
@@ -209,9 +211,10 @@ async function* chunksOf(
   input: Input,
   halted: AbortSignal,
   errorsFile: ErrorsFile | undefined,
+  { atomic }: AtomicOption,
 ): AsyncGenerator<Chunk> {
   for await (const chunk of input.chunks(halted)) {
-    yield chunk;
+    yield atomic === true ? { ...chunk, records: chunk.records.map(asAtomic) } : chunk;
     await errorsFile?.flush();
   }
 }

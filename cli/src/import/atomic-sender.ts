@@ -3,7 +3,7 @@ import { CircletError, type RawClient } from '@circlet/client/index.ts';
 import { lacksAtomicRoutes } from '../support/atomic-option.ts';
 import { type ImportRecord, type Put, putsOf } from './read/record.ts';
 import type { Item, Send, SenderOptions, SendResult } from './sender.ts';
-import { holdsAll } from './target.ts';
+import { expires, holdsAll } from './target.ts';
 import { orError } from './writes.ts';
 
 /** The code of a record whose atomic key has another value. */
@@ -12,16 +12,18 @@ export const EXISTS = 'exists';
 /** Atomic keys have no batch route. With the default of eight batches, this makes 64 requests at a time. */
 const REQUESTS_PER_BATCH = 8;
 
-/** Stores the atomic keys of an export. Only `--replace` overwrites a value, which could set a counter back. */
+type Options = Pick<SenderOptions, 'bucket' | 'mode' | 'target'>;
+
+/** Stores atomic keys. Only `--replace` overwrites a value, which could set a counter back. */
 export class AtomicSender {
   readonly #client: RawClient;
-  readonly #options: Pick<SenderOptions, 'bucket' | 'mode'>;
+  readonly #options: Options;
   /** A receipt of an earlier run would acknowledge a key that has been changed since, so each run has its own. */
   readonly #run = randomUUID();
   /** The number of stored keys whose revision is now lower than in the export. */
   loweredRevisions = 0;
 
-  constructor(client: RawClient, options: Pick<SenderOptions, 'bucket' | 'mode'>) {
+  constructor(client: RawClient, options: Options) {
     this.#client = client;
     this.#options = options;
   }
@@ -52,7 +54,8 @@ export class AtomicSender {
     const { bucket, mode } = this.#options;
     const put = putsOf(record)[0] as Put;
     // A value with a TTL is always rewritten, to renew the TTL.
-    if (mode === 'replace' && put.ttlSeconds === 0 && (await this.#holds(record, put))) return 'unchanged';
+    if (mode === 'replace' && !(await this.#expires(put)) && (await this.#holds(record, put)))
+      return 'unchanged';
     const { value, contentType, meta, ttlSeconds } = put;
     const idempotencyKey = `${idempotencyKeys[0]}-${this.#run}`;
     const options = {
@@ -73,10 +76,16 @@ export class AtomicSender {
     return mode === 'ifAbsent' ? 'present' : exists();
   }
 
-  /** Whether the key has this value, and expires if and only if the exported one did. */
+  /** Whether the key has this value, and expires if and only if the put would. */
   async #holds({ key }: ImportRecord, put: Put): Promise<boolean> {
     const { siblings } = await this.#client.get(this.#options.bucket, key, { atomic: true });
-    return holdsAll(siblings, [put]) && (siblings[0]?.ttlSeconds === undefined) === (put.ttlSeconds === 0);
+    return (
+      holdsAll(siblings, [put]) && (siblings[0]?.ttlSeconds !== undefined) === (await this.#expires(put))
+    );
+  }
+
+  async #expires(put: Put): Promise<boolean> {
+    return expires(put, put.ttlSeconds === undefined ? await this.#options.target.properties() : {});
   }
 }
 

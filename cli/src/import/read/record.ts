@@ -13,7 +13,7 @@ export interface ImportRecord {
   readonly source: Buffer;
   /** For a line of an export, all siblings of the key. `value` and `contentType` are those of the first. */
   readonly exported?: { readonly puts: readonly Put[]; readonly deletes: number };
-  /** Present for an exported atomic key. */
+  /** Present for an atomic key. Only an exported one has a revision. */
   readonly atomic?: { readonly revision: bigint | undefined };
 }
 
@@ -33,6 +33,15 @@ export function putsOf(record: ImportRecord): readonly Put[] {
 /** Returns whether the record is a key that was exported with several siblings. */
 export function hasSiblings({ exported }: ImportRecord): boolean {
   return exported !== undefined && exported.puts.length + exported.deletes > 1;
+}
+
+/** Makes a record that of an atomic key, as `--atomic` does. */
+export function asAtomic(record: AnyRecord): AnyRecord {
+  if (record.kind === 'malformed' || record.atomic !== undefined) return record;
+  if (!hasSiblings(record)) return { ...record, atomic: { revision: undefined } };
+  const { number, line, source } = record;
+  const reason = 'the key has siblings, and an atomic key holds one value; resolve them and export again';
+  return { kind: 'malformed', number, line, source, reason };
 }
 
 export interface MalformedRecord {
