@@ -38,6 +38,8 @@ export interface Problem {
   readonly from?: string | undefined;
   /** The current ETag, when a condition failed. */
   readonly etag?: string | undefined;
+  /** The index of the operation for which a patch was refused. */
+  readonly operation?: number | undefined;
 }
 
 export interface ErrorDetails {

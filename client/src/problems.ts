@@ -44,6 +44,7 @@ export function problemError(
       got: count('got'),
       from: text('from'),
       etag: text('etag'),
+      operation: count('operation'),
     },
     explanation: asExplanation(parseJson(headers['circlet-explain']) ?? fields['explain']),
   });

@@ -92,7 +92,11 @@ describe('atomic keys', () => {
     const { near } = await setUp<unknown>();
     await near.set('k', { stock: { tea: 2 }, name: 'shop' });
     const take = (count: number) => near.increment('k', -count, { path: ['stock', 'tea'], min: 0 });
-    expect(await failureOf(take(3))).toMatchObject({ code: 'out_of_range', outcome: 'none' });
+    expect(await failureOf(take(3))).toMatchObject({
+      code: 'out_of_range',
+      outcome: 'none',
+      problem: { operation: 0 },
+    });
     expect(await take(2)).toBe(0);
     expect((await failureOf(near.increment('k', 2, { path: 'sold', max: 1 }))).code).toBe('out_of_range');
     expect((await failureOf(near.increment('k', 1, { path: 'name' }))).code).toBe('wrong_type');
