@@ -28,7 +28,7 @@ export function atomicProblemOf(failure: AtomicFailure, action: AtomicAction): P
 }
 
 const WRONG_TYPE =
-  'does not fit the stored value; nothing was changed. The value must be JSON, a path must lead through objects, "increment" needs an integer, and "add" and "remove" need an array of strings.';
+  'does not fit the stored value; nothing was changed. The value must be JSON, a path must lead through objects, "increment" needs an integer that is not in quotes, and "add" and "remove" need an array of strings.';
 
 function outOfRange({ by, min, max }: Extract<PatchOperation, { op: 'increment' }>): string {
   const bounds = [
@@ -36,7 +36,7 @@ function outOfRange({ by, min, max }: Extract<PatchOperation, { op: 'increment' 
     ...(max === undefined ? [] : [`at most ${max} ("max")`]),
   ];
   const range = bounds.length > 0 ? `of ${bounds.join(' and ')}` : 'within ±(2^53 - 1)';
-  return `adds ${by}, but the result must be a safe integer ${range}; nothing was changed.`;
+  return `adds ${by}, but the result must be a safe integer ${range}; nothing was changed. A missing key or field counts as 0.`;
 }
 
 /** The problems whose cause or remedy differs from that of other keys. */
