@@ -80,10 +80,27 @@ test('import --atomic converts the ordinary keys of an export, except one that h
   await raw.put(bucket, 'torn', 'a');
   await raw.put(bucket, 'torn', 'b');
   await run('export', bucket, '--no-atomic', '--file', file);
-  const result = await run('import', copy, file, '--atomic');
+  const errors = folder.file('errors.ndjson');
+  const result = await run('import', copy, file, '--atomic', '--errors', errors);
+  expect(linesOf(readFileSync(errors))).toMatchObject([{ key: 'torn' }]);
   expect(result).toMatchObject({ code: 1, stderr: expect.stringContaining('line 2: the key has siblings') });
   const { objects } = await raw.keyPage(copy, { atomic: true, values: true });
   expect(objects.map(({ key }) => key)).toEqual(['k']);
+});
+
+test('import --atomic stores one record of a repeated key, and its report does not speak of siblings', async () => {
+  writeFileSync(file, '{"name":"ada","user":1}\n{"name":"ada","user":2}\n');
+  const { code, stdout } = await run('import', copy, file, '--key', 'name', '--atomic');
+  expect([code, `${stdout}`]).toEqual([
+    1,
+    expect.stringMatching(/1 \(exists 1\)[^]*only one of them is stored/),
+  ]);
+  expect(`${stdout}`).not.toContain('sibling');
+});
+
+test('import --atomic refuses a bucket name that is too long for atomic keys before it reads the file', async () => {
+  const result = await run('import', 'b'.repeat(128), file, '--atomic');
+  expect(result).toMatchObject({ code: 2, stderr: expect.stringContaining('at most 127 bytes') });
 });
 
 test('the line of an atomic key has no field "key", so that no importer can take it for an ordinary one', async () => {

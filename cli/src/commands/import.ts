@@ -37,7 +37,8 @@ import {
 import { onFirstSignal } from '../support/signals.ts';
 import { systemClock } from '../support/system-clock.ts';
 import { say, sayError, sayWarning, writeData, writeJson } from '../output/terminal.ts';
-import { addAtomicOption, type AtomicOption } from '../support/atomic-option.ts';
+import { addAtomicOption, type AtomicOption, mayHaveAtomicKeys } from '../support/atomic-option.ts';
+import { BUCKET_BYTES_MAX } from '../support/names.ts';
 import { checkedBucket } from '../support/name-checks.ts';
 
 interface Options extends GlobalOptions, QuorumOptions, InputOptions, AtomicOption {
@@ -223,8 +224,10 @@ function unreadable(path: string, error: InputError): Failure {
   return new Failure(`cannot import ${path}: ${error.message}.`, EXIT.failure);
 }
 
-function check(bucket: string, path: string, { batch, ifAbsent, replace, errors }: Options): void {
+function check(bucket: string, path: string, { atomic, batch, ifAbsent, replace, errors }: Options): void {
   checkedBucket(bucket);
+  if (atomic === true && !mayHaveAtomicKeys(bucket))
+    throw usageFailure(`the name of a bucket with atomic keys has at most ${BUCKET_BYTES_MAX - 1} bytes.`);
   if (replace === true && ifAbsent === true)
     throw usageFailure('--replace and --if-absent exclude each other. Give one.');
   if (batch !== undefined && ifAbsent === true) {
@@ -283,7 +286,9 @@ function conclude(
       malformed === failed
         ? 'Correct them and run the import again: no record is stored twice.'
         : 'Run the import again to retry them: no record is stored twice.';
-    sayError(`${plural(failed, 'record')} of ${path} failed. ${advice}`);
+    sayError(
+      `${plural(failed, failed < tally.failed ? 'other record' : 'record')} of ${path} failed. ${advice}`,
+    );
     return EXIT.failure;
   }
   let exit = exitWhenStopped;

@@ -39,15 +39,16 @@ export function hasSiblings({ exported }: ImportRecord): boolean {
 export function asAtomic(record: AnyRecord): AnyRecord {
   if (record.kind === 'malformed' || record.atomic !== undefined) return record;
   if (!hasSiblings(record)) return { ...record, atomic: { revision: undefined } };
-  const { number, line, source } = record;
+  const { number, line, key, source } = record;
   const reason = 'the key has siblings, and an atomic key holds one value; resolve them and export again';
-  return { kind: 'malformed', number, line, source, reason };
+  return { kind: 'malformed', number, line, key, source, reason };
 }
 
 export interface MalformedRecord {
   readonly kind: 'malformed';
   readonly number: number;
   readonly line: number;
+  readonly key?: string;
   readonly reason: string;
   /** Its beginning, for the errors file. */
   readonly source: Buffer;

@@ -26,7 +26,7 @@ export function errorEntry(record: AnyRecord, error: CircletError | undefined): 
   return {
     line: record.line,
     record: record.number,
-    key: record.kind === 'record' ? record.key : null,
+    key: record.key ?? null,
     code: error === undefined ? 'malformed' : codeOf(error),
     status: error?.status ?? null,
     outcome: error?.outcome ?? 'none',

@@ -74,11 +74,17 @@ export function reportOf(facts: {
   };
 }
 
-export function formatReport(report: Report, { replace = false } = {}): string {
+/** The options that decide what happens to a key that has another value. */
+interface Mode {
+  readonly replace?: boolean | undefined;
+  readonly atomic?: boolean | undefined;
+}
+
+export function formatReport(report: Report, mode: Mode = {}): string {
   const rows: [string, string][] = [
     ['records', `${formatCount(report.records)} read from ${report.source}`],
     ['stored', `${formatCount(report.stored)} acknowledged, ${formatBytes(report.valueBytes)}`],
-    ['already there', alreadyThere(report, replace)],
+    ['already there', alreadyThere(report, mode)],
     ['failed', formatCount(report.failed) + listed(report.failures)],
   ];
   if (report.skipped > 0) rows.push(['skipped', formatCount(report.skipped)]);
@@ -90,7 +96,7 @@ export function formatReport(report: Report, { replace = false } = {}): string {
   if (report.repeatedKeys > 0) {
     rows.push([
       'repeated keys',
-      `${plural(report.repeatedKeys, 'record has', 'records have')} the key of an earlier one: ${replace ? 'the last one wins' : 'they become siblings; with --replace the last one wins'}`,
+      `${plural(report.repeatedKeys, 'record has', 'records have')} the key of an earlier one: ${repeatedKeys(mode)}`,
     ]);
   }
   rows.push([
@@ -110,10 +116,16 @@ export function formatReport(report: Report, { replace = false } = {}): string {
   return rows.map(([name, text]) => `${name.padEnd(width)}  ${forStdout(text)}\n`).join('');
 }
 
-function alreadyThere({ alreadyThere: present, unchanged }: Report, replace: boolean): string {
-  if (replace) return `${formatCount(unchanged)} unchanged; other values were replaced`;
+function alreadyThere({ alreadyThere: present, unchanged }: Report, { replace, atomic }: Mode): string {
+  if (replace === true) return `${formatCount(unchanged)} unchanged; other values were replaced`;
   if (present !== null) return `${formatCount(present)} with another value, left as they were`;
+  if (atomic === true) return `${formatCount(unchanged)} unchanged`;
   return 'not checked: a repeated record is not stored twice; beside another value it becomes a sibling, unless --replace is given';
+}
+
+function repeatedKeys({ replace, atomic }: Mode): string {
+  if (replace === true) return 'the last one wins';
+  return `${atomic === true ? 'only one of them is stored' : 'they become siblings'}; with --replace the last one wins`;
 }
 
 function listed(counts: Readonly<Record<string, number>>): string {
