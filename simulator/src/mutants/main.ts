@@ -50,11 +50,28 @@ function refuse(why: string): never {
 const here = (file: string) => fileURLToPath(new URL(file, import.meta.url));
 const print = (line: string) => process.stdout.write(`${line}\n`);
 
-async function trialOf(args: readonly string[], env: NodeJS.ProcessEnv = process.env): Promise<Trial> {
+/** A trial checks its budget only between seeds, so one that outlasts it by this much is stuck in a seed. */
+const timeout = Math.ceil(4 * seconds + 120) * 1000;
+
+/** Returns undefined if the trial had to be killed. */
+async function trialOf(
+  args: readonly string[],
+  env: NodeJS.ProcessEnv = process.env,
+): Promise<Trial | undefined> {
   const all = [...process.execArgv, ...args];
-  const running = promisify(execFile)(process.execPath, all, { env, maxBuffer: 2 ** 26 });
-  const { stdout } = await running.finally(atExit(() => running.child.kill('SIGKILL')));
-  return JSON.parse(stdout) as Trial;
+  const running = promisify(execFile)(process.execPath, all, {
+    env,
+    maxBuffer: 2 ** 26,
+    timeout,
+    killSignal: 'SIGKILL',
+  });
+  try {
+    const { stdout } = await running.finally(atExit(() => running.child.kill('SIGKILL')));
+    return JSON.parse(stdout) as Trial;
+  } catch (error) {
+    if (running.child.killed) return undefined;
+    throw error;
+  }
 }
 
 const runMutant = ({ name }: Mutant) =>
@@ -65,7 +82,8 @@ const runMutant = ({ name }: Mutant) =>
 
 /** Returns whether the seed also fails without a mutant, in which case its failure proves nothing. */
 async function failsAnyway(seed: number): Promise<boolean> {
-  return (await trialOf([here('trial.ts'), '--seed', String(seed)])).violation !== undefined;
+  const trial = await trialOf([here('trial.ts'), '--seed', String(seed)]);
+  return trial === undefined || trial.violation !== undefined;
 }
 
 interface MutantResult {
@@ -79,6 +97,10 @@ const waiting = [...wanted];
 async function worker(): Promise<void> {
   for (let mutant = waiting.shift(); mutant !== undefined; mutant = waiting.shift()) {
     const trial = await runMutant(mutant);
+    if (trial === undefined) {
+      print(`${mutant.name.padEnd(30)} DOES NOT COUNT: a seed did not end within ${timeout / 1000} s`);
+      continue;
+    }
     const isInconclusive = trial.violation !== undefined && (await failsAnyway(trial.seed));
     const result = { mutant, trial, isFound: trial.violation !== undefined && !isInconclusive };
     trials.push(result);
@@ -99,6 +121,6 @@ const found = trials.filter(({ isFound }) => isFound);
 const sorted = found.map(({ trial }) => trial.cpuSeconds).toSorted((a, b) => a - b);
 const median = sorted[Math.floor(sorted.length / 2)] ?? Number.NaN;
 print(
-  `\n${found.length} of ${trials.length} found (${((found.length / trials.length) * 100).toFixed(0)} %), median ${median.toFixed(1)} CPU seconds`,
+  `\n${found.length} of ${wanted.length} found (${((found.length / wanted.length) * 100).toFixed(0)} %), median ${median.toFixed(1)} CPU seconds`,
 );
-process.exitCode = found.length >= 0.95 * trials.length ? 0 : 1;
+process.exitCode = found.length >= 0.95 * wanted.length ? 0 : 1;

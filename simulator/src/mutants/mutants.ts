@@ -236,6 +236,12 @@ export const MUTANTS: readonly Mutant[] = [
     file: REPLICA,
     from: 'makeActor(minter.node, minter.boot, serial)',
     to: "makeActor(minter.node, 'AAAAAAAAAAA', serial)",
+    // A lead that never recognised its own ballot would claim an atomic key until every request timed out.
+    and: {
+      file: REPLICA,
+      from: 'isActorOf(own.actor, minter.node, minter.boot)',
+      to: "isActorOf(own.actor, minter.node, 'AAAAAAAAAAA')",
+    },
   },
   {
     name: 'twin-mints-again',

@@ -1,3 +1,4 @@
+import { writeSync } from 'node:fs';
 import type { Violation } from '../checks/violation.ts';
 import { drawPlan } from '../swarm/draw-plan.ts';
 import { runPlan } from '../swarm/run-plan.ts';
@@ -15,21 +16,30 @@ export interface Trial {
   readonly violation: Violation | undefined;
 }
 
-process.stdout.write(JSON.stringify(trial(process.argv.slice(2))));
+const [first, second] = process.argv.slice(2);
+let seeds = 0;
+let seed = 0;
+if (first === '--seed') run(Number(second));
+else while (cpuSeconds() < Number(first)) run(seed + 1);
+end(undefined);
 
-function trial([first, second]: readonly string[]): Trial {
-  if (first === '--seed') {
-    const seed = Number(second);
-    return { seeds: 1, seed, violation: foundBy(seed), cpuSeconds: cpuSeconds() };
-  }
-  let seed = 0;
-  let violation: Violation | undefined;
-  while (violation === undefined && cpuSeconds() < Number(first)) violation = foundBy(++seed);
-  return { seeds: seed, seed, violation, cpuSeconds: cpuSeconds() };
+/** Ends at the first violation, because a broken protocol can make the rest of a run very slow. */
+function run(next: number): void {
+  seeds++;
+  seed = next;
+  runPlan(drawPlan(seed), { onViolation }).violations.forEach(onViolation);
 }
 
-function foundBy(seed: number): Violation | undefined {
-  return runPlan(drawPlan(seed)).violations.find(({ invariant }) => invariant !== 'vacuous');
+function onViolation(violation: Violation): void {
+  if (violation.invariant !== 'vacuous') end(violation);
+}
+
+function end(violation: Violation | undefined): never {
+  writeSync(
+    process.stdout.fd,
+    JSON.stringify({ seeds, seed, violation, cpuSeconds: cpuSeconds() } satisfies Trial),
+  );
+  process.exit();
 }
 
 function cpuSeconds(): number {

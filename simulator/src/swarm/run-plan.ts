@@ -34,6 +34,8 @@ export interface RunOptions {
   readonly story?: (line: string) => void;
   /** Whether the plan was shrunk from another one, in which case it may be vacuous. */
   readonly isPart?: boolean;
+  /** Called as soon as a check fails. The bucket workload reports its violations only in the outcome. */
+  readonly onViolation?: (violation: Violation) => void;
 }
 
 /** The most violations kept per run. Those after the first say little. */
@@ -96,11 +98,13 @@ class Run {
   private wereAllKeysSuspect = false;
   private readonly isPart: boolean;
   private readonly storyOutput: ((line: string) => void) | undefined;
+  private readonly onViolation: RunOptions['onViolation'];
   private readonly nowMs: () => number;
 
   constructor(plan: Plan, options: RunOptions, disks: SqliteDisk[]) {
     this.plan = plan;
     this.storyOutput = options.story;
+    this.onViolation = options.onViolation;
     this.isPart = options.isPart === true;
     let story: Story | undefined;
     this.nowMs = () => story?.world.nowMs ?? 0;
@@ -310,6 +314,7 @@ class Run {
   private add(violation: Violation): void {
     this.narrate(`VIOLATION ${violation.invariant}: ${violation.what}`);
     if (this.violations.length < VIOLATIONS_MAX) this.violations.push(violation);
+    this.onViolation?.(violation);
   }
 
   private narrate(line: string): void {
