@@ -91,11 +91,11 @@ test('import --atomic converts the ordinary keys of an export, except one that h
 test('import --atomic stores one record of a repeated key, and its report does not speak of siblings', async () => {
   writeFileSync(file, '{"name":"ada","user":1}\n{"name":"ada","user":2}\n');
   const { code, stdout } = await run('import', copy, file, '--key', 'name', '--atomic');
-  expect([code, `${stdout}`]).toEqual([
+  expect([code, stdout.toString()]).toEqual([
     1,
     expect.stringMatching(/1 \(exists 1\)[^]*only one of them is stored/),
   ]);
-  expect(`${stdout}`).not.toContain('sibling');
+  expect(stdout.toString()).not.toContain('sibling');
 });
 
 test('import --atomic refuses a bucket name that is too long for atomic keys before it reads the file', async () => {
