@@ -135,13 +135,16 @@ describe('traces', () => {
   });
 
   it('the trace of a get shows one replica returning the state and the others a digest', async () => {
-    const { id, traceparent } = traced();
-    await clientAt(url).get('b', 'k', { traceparent });
-    const lines = await settled(id, 8);
-    expect(lines.slice(0, 2)).toEqual(['coordinator GET /v1/kv/{bucket}/{key}', '  coordinator read']);
-    expect(lines.filter((line) => line.endsWith(' state'))).toHaveLength(1);
-    expect(lines.filter((line) => line.endsWith(' digest'))).toHaveLength(2);
-    expect(lines.filter((line) => line === '      storage read')).toHaveLength(3);
+    // A read whose state is a few milliseconds late is hedged and has a second state, so it is repeated.
+    await untilSucceeds('a read is not hedged', async () => {
+      const { id, traceparent } = traced();
+      await clientAt(url).get('b', 'k', { traceparent });
+      const lines = await settled(id, 8);
+      expect(lines.slice(0, 2)).toEqual(['coordinator GET /v1/kv/{bucket}/{key}', '  coordinator read']);
+      expect(lines.filter((line) => line.endsWith(' state'))).toHaveLength(1);
+      expect(lines.filter((line) => line.endsWith(' digest'))).toHaveLength(2);
+      expect(lines.filter((line) => line === '      storage read')).toHaveLength(3);
+    });
   });
 
   it('the trace of a sloppy put shows the fallback, and the delivery of the hint links to it', async () => {
