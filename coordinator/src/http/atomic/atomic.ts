@@ -16,7 +16,7 @@ import type { HttpLimits } from '../../service/limits.ts';
 import { invalidParameter } from '../../service/problems.ts';
 import { checkedIdempotency } from '../../service/write-id.ts';
 import { filterReports, withExplanation } from '../kv/explained.ts';
-import { valueHeaders } from '../kv/value-headers.ts';
+import { etagHeaders, VALUE_CACHING, valueHeaders } from '../kv/value-headers.ts';
 import { metaWarning, withWarning } from '../kv/warnings.ts';
 import { atomicKeyOf, bucketOf, keyInPath } from '../parse/key-path.ts';
 import { checkedContentType, metaOf, ttlOf } from '../parse/object-headers.ts';
@@ -31,7 +31,6 @@ import {
 } from '../parse/preconditions.ts';
 import { atomicParams } from '../parse/quorum-params.ts';
 import type { HandlerResult } from '../problem-response.ts';
-import type { HeaderFields } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import { patchOf } from './patch-body.ts';
 
@@ -172,7 +171,7 @@ function isRetryOf(request: HttpRequest, hasIdempotencyKey: boolean): boolean {
 function valueResponse(part: AtomicPart, conditions: ReadConditions | undefined): HandlerResult {
   const { etag, revision } = part;
   if (conditions !== undefined) {
-    const headers = { ETag: etag, [REVISION_HEADER]: revision, 'Cache-Control': 'no-cache' };
+    const headers = { ...etagHeaders(etag), [REVISION_HEADER]: revision, 'Cache-Control': VALUE_CACHING };
     if (!isMatch(conditions, etag)) return { problem: { ...NOT_MATCHED, etag }, headers };
     if (isUnmodified(conditions, etag)) return { status: 304, headers, body: null };
   }
@@ -192,8 +191,8 @@ function writeResponse(
       problem: filterReports(request, name, result.problem),
       headers: result.isFinal === true ? { [FINAL_HEADER]: 'true' } : {},
     });
-  const headers: HeaderFields = { [REVISION_HEADER]: `${result.revision}` };
-  if (result.etag !== undefined) headers['ETag'] = result.etag;
+  const headers = etagHeaders(result.etag);
+  headers[REVISION_HEADER] = `${result.revision}`;
   if (request.method !== 'PATCH')
     return withExplanation(request, reports, { status: 204, headers, body: null });
   headers['Content-Type'] = 'application/json';

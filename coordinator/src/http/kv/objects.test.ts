@@ -915,6 +915,6 @@ describe('browser safety', () => {
     const read = await get(test);
     expect(read.headers.get('x-content-type-options')).toBe('nosniff');
     expect(read.headers.get('content-security-policy')).toBe('sandbox');
-    expect(read.headers.get('cache-control')).toBe('no-cache');
+    expect(read.headers.get('cache-control')).toBe('no-cache, no-transform');
   });
 });

@@ -30,7 +30,7 @@ import type { HeaderFields, Reply } from '../reply.ts';
 import type { Representation } from '../../service/representation.ts';
 import { OBJECTS_PREFIX } from '../routes.ts';
 import { siblingJson } from './sibling-json.ts';
-import { addSafetyHeaders, valueHeaders } from './value-headers.ts';
+import { addSafetyHeaders, etagHeaders, VALUE_CACHING, valueHeaders } from './value-headers.ts';
 import { metaWarning, withWarning } from './warnings.ts';
 import { checkedIdempotency } from '../../service/write-id.ts';
 
@@ -179,7 +179,7 @@ export class ObjectHandler {
     if (conditions === undefined || result.kind !== 'representation') return undefined;
     const { status, etag, token, mayDifferUnderEtag = false } = result.representation;
     if (status === 404) return undefined;
-    const headers = withToken({ ...etagHeader(etag), 'Cache-Control': 'no-cache' }, token);
+    const headers = withToken({ ...etagHeaders(etag), 'Cache-Control': VALUE_CACHING }, token);
     if (!isMatch(conditions, etag)) return { problem: NOT_MATCHED, headers };
     return isUnmodified(conditions, etag) && !mayDifferUnderEtag
       ? { status: 304, headers, body: null }
@@ -190,7 +190,7 @@ export class ObjectHandler {
     if (result.kind === 'failed')
       return { problem: filterReports(request, key, result.problem), headers: {} };
     if (result.kind === 'representation') return this.respondWithValues(request, result.representation);
-    const headers = withToken(etagHeader(result.etag), result.token);
+    const headers = withToken(etagHeaders(result.etag), result.token);
     if (result.isSuperseded === true) headers['Circlet-Superseded'] = 'true';
     return { status: 204, headers, body: null };
   }
@@ -226,7 +226,7 @@ function siblingsHeaders(
   const headers: HeaderFields = {
     'Content-Type': contentType,
     [CONFLICT_HEADER]: `${reason}: ${detail}`,
-    ...etagHeader(etag),
+    ...etagHeaders(etag),
     Vary: 'Accept',
   };
   addSafetyHeaders(headers);
@@ -242,10 +242,6 @@ function siblingsAsJson(representation: Representation): Reply {
     siblings: parts.map(siblingJson),
   } satisfies Siblings);
   return { status: 300, headers: siblingsHeaders('application/json', representation), body };
-}
-
-function etagHeader(etag: string | undefined): HeaderFields {
-  return etag === undefined ? {} : { ETag: etag };
 }
 
 function withToken(headers: HeaderFields, token: string | undefined): HeaderFields {

@@ -3,20 +3,28 @@ import { httpDate } from '../parse/http-date.ts';
 import { META_HEADER, TTL_HEADER } from '../parse/object-headers.ts';
 import type { HeaderFields } from '../reply.ts';
 
+/** Caches must revalidate, or a client would not read its own writes. `no-transform` asks proxies to keep the ETag. */
+export const VALUE_CACHING = 'no-cache, no-transform';
+
 /**
  * Values and their content types come from clients, so a browser must neither sniff the type nor run a value
- * as a page of this origin. Caches must revalidate, or a client would not read its own writes.
+ * as a page of this origin.
  */
 export function addSafetyHeaders(headers: HeaderFields): void {
-  headers['Cache-Control'] = 'no-cache';
+  headers['Cache-Control'] = VALUE_CACHING;
   headers['X-Content-Type-Options'] = 'nosniff';
   headers['Content-Security-Policy'] = 'sandbox';
+}
+
+/** A proxy that compresses a response rewrites its ETag, which then matches nothing. It leaves the copy alone. */
+export function etagHeaders(etag: string | undefined): HeaderFields {
+  return etag === undefined ? {} : { ETag: etag, 'Circlet-ETag': etag };
 }
 
 export function valueHeaders(part: Part): HeaderFields {
   const headers: HeaderFields = {
     'Content-Type': part.contentType,
-    ETag: part.etag,
+    ...etagHeaders(part.etag),
     'Last-Modified': httpDate(part.writtenAtMs),
   };
   addSafetyHeaders(headers);

@@ -81,6 +81,8 @@ export const HEADERS = {
     'On a get, respond `304` if the current ETag is one of these. On a write, only `*` is allowed: write if the key has no live value.',
   'Content-Type': 'Stored with the value. Default `application/octet-stream`.',
   ETag: 'Identifies the set of siblings, including deletes. For an atomic key, identifies the write that last changed it.',
+  'Circlet-ETag':
+    'The same as `ETag`, which a proxy that compresses the response may rewrite. Prefer it for `If-Match`.',
   'Last-Modified':
     'The time of the write, by the clock of the coordinator that accepted it. It orders writes only in `lww` buckets.',
   Allow: 'The methods that this path accepts.',
@@ -156,18 +158,18 @@ const getDoc: OperationDoc = {
     200: {
       description:
         'The single live value, with its stored content type. Its metadata is in `Circlet-Meta-NAME` headers.',
-      headers: ['Circlet-Context', 'Circlet-TTL', 'ETag', 'Last-Modified'],
+      headers: ['Circlet-Context', 'Circlet-TTL', 'Circlet-ETag', 'ETag', 'Last-Modified'],
       content: 'bytes',
     },
     300: {
       description:
         'Several concurrent values, one part each; `Circlet-Deleted: true` marks a concurrent delete.',
-      headers: ['Circlet-Conflict', 'Circlet-Context', 'Circlet-Siblings-Omitted', 'ETag'],
+      headers: ['Circlet-Conflict', 'Circlet-Context', 'Circlet-Siblings-Omitted', 'Circlet-ETag', 'ETag'],
       content: 'siblings',
     },
     304: {
       description: 'The current ETag is listed in If-None-Match.',
-      headers: ['Circlet-Context', 'ETag'],
+      headers: ['Circlet-Context', 'Circlet-ETag', 'ETag'],
     },
   },
   problems: [...KEY_PROBLEMS, 'not_found', 'precondition_failed', ...READ_PROBLEMS],
@@ -207,12 +209,12 @@ const getAtomicDoc: OperationDoc = {
   responses: {
     200: {
       description: 'The value, with its stored content type. Its metadata is in `Circlet-Meta-NAME` headers.',
-      headers: ['Circlet-Revision', 'Circlet-TTL', 'ETag', 'Last-Modified'],
+      headers: ['Circlet-Revision', 'Circlet-TTL', 'Circlet-ETag', 'ETag', 'Last-Modified'],
       content: 'bytes',
     },
     304: {
       description: 'The current ETag is listed in If-None-Match.',
-      headers: ['Circlet-Revision', 'ETag'],
+      headers: ['Circlet-Revision', 'Circlet-ETag', 'ETag'],
     },
   },
   problems: [...ATOMIC_PROBLEMS, 'not_found'],
@@ -262,16 +264,16 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     responses: {
       204: {
         description: 'Written. The returned context covers this write and the context that was sent.',
-        headers: ['Circlet-Context', 'Circlet-Superseded', 'Circlet-Warning', 'ETag'],
+        headers: ['Circlet-Context', 'Circlet-Superseded', 'Circlet-Warning', 'Circlet-ETag', 'ETag'],
       },
       200: {
         description: 'With `returnvalue=1`: the same response as a get.',
-        headers: ['Circlet-Context', 'ETag'],
+        headers: ['Circlet-Context', 'Circlet-ETag', 'ETag'],
         content: 'bytes',
       },
       300: {
         description: 'With `returnvalue=1`: the same response as a get.',
-        headers: ['Circlet-Conflict', 'Circlet-Context', 'ETag'],
+        headers: ['Circlet-Conflict', 'Circlet-Context', 'Circlet-ETag', 'ETag'],
         content: 'siblings',
       },
     },
@@ -347,7 +349,12 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     query: 'atomic',
     requestHeaders: ['Content-Type', 'Circlet-TTL', ...ATOMIC_WRITE_HEADERS],
     requestBody: 'bytes',
-    responses: { 204: { description: 'Written.', headers: ['Circlet-Revision', 'Circlet-Warning', 'ETag'] } },
+    responses: {
+      204: {
+        description: 'Written.',
+        headers: ['Circlet-Revision', 'Circlet-Warning', 'Circlet-ETag', 'ETag'],
+      },
+    },
     problems: [...ATOMIC_WRITE_PROBLEMS, ...BODY_PROBLEMS],
   },
   patchAtomic: {
@@ -359,7 +366,11 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     requestHeaders: ['Circlet-TTL', ...ATOMIC_WRITE_HEADERS],
     requestBody: patchSchema,
     responses: {
-      200: { description: 'Applied.', headers: ['Circlet-Revision', 'ETag'], content: patchResultSchema },
+      200: {
+        description: 'Applied.',
+        headers: ['Circlet-Revision', 'Circlet-ETag', 'ETag'],
+        content: patchResultSchema,
+      },
     },
     problems: [...ATOMIC_WRITE_PROBLEMS, ...BODY_PROBLEMS, 'wrong_type', 'out_of_range'],
   },
