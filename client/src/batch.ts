@@ -1,12 +1,14 @@
 import type * as wire from '@circlet/api/objects.ts';
 import { bodyBytes, toBase64, toUtf8 } from './bytes.ts';
-import { CircletError, invalidParameter, withOutcome } from './errors.ts';
+import { asCircletError, CircletError, invalidParameter, withOutcome } from './errors.ts';
 import type { Http } from './transport/http.ts';
 import { keyPath } from './names.ts';
+import { checkedOption, isRecord } from './option-types.ts';
 import { quorumQuery } from './query.ts';
 import { batchResults } from './responses.ts';
 import { pause } from './transport/retry.ts';
 import type { BatchOperation, CallOptions, ReadResult } from './types.ts';
+import { needsContext, readOrUndefined } from './writes/blind.ts';
 import { identifyWrite, type WriteIdentity } from './writes/writes.ts';
 
 /** The server's limits for one request. */
@@ -34,40 +36,65 @@ export async function runBatch(
   operations: readonly BatchOperation[],
   options: CallOptions,
 ): Promise<BatchResult[]> {
+  if (!Array.isArray(operations))
+    throw withOutcome(
+      invalidParameter("The operations must be an array, such as [{ op: 'get', bucket, key }]."),
+      'none',
+    );
   const results: BatchResult[] = [];
-  const chunk = new Map<string, Task>();
-  let bytes = 0;
-  const flush = async (): Promise<void> => {
-    await runChunk(http, [...chunk.values()], options, results);
-    chunk.clear();
-    bytes = 0;
-  };
+  const tasks: Task[] = [];
+  // All operations are encoded now, because the caller may change them while earlier ones are sent.
   for (const [index, operation] of operations.entries()) {
     const task = taskOf(operation, index);
-    if (task instanceof CircletError) {
-      results[index] = task;
-      continue;
-    }
-    const size = toUtf8(task.json).length + IDENTITY_BYTES_MAX;
-    // A key appears once in a request, so a retry cannot reorder its operations.
-    if (chunk.has(task.keyPath) || chunk.size === BATCH_OPERATIONS_MAX || bytes + size > BATCH_BYTES_MAX)
-      await flush();
-    chunk.set(task.keyPath, task);
-    bytes += size;
+    if (task instanceof CircletError) results[index] = task;
+    else tasks.push(task);
   }
-  await flush();
+  const run = http.mayResend ? runWithContexts : runChunk;
+  for (const chunk of chunksOf(tasks)) await run(http, chunk, options, results);
   return results;
 }
 
-function taskOf(operation: BatchOperation, index: number): Task | CircletError {
+/** The tasks of each request. A key appears once in a request, so a retry cannot reorder its operations. */
+function* chunksOf(tasks: readonly Task[]): Generator<Task[]> {
+  const chunk = new Map<string, Task>();
+  let bytes = 0;
+  for (const task of tasks) {
+    const size = toUtf8(task.json).length + IDENTITY_BYTES_MAX;
+    if (chunk.has(task.keyPath) || chunk.size === BATCH_OPERATIONS_MAX || bytes + size > BATCH_BYTES_MAX) {
+      yield [...chunk.values()];
+      chunk.clear();
+      bytes = 0;
+    }
+    chunk.set(task.keyPath, task);
+    bytes += size;
+  }
+  yield [...chunk.values()];
+}
+
+function taskOf(given: BatchOperation, index: number): Task | CircletError {
   try {
+    const operation = checkedOperation(given);
     const path = keyPath(operation.bucket, operation.key);
     const json = JSON.stringify(wireOperation(operation));
     return { index, operation, keyPath: path, json, mayBeApplied: false };
   } catch (error) {
-    if (!(error instanceof CircletError)) throw error;
-    return withOutcome(error, operation.op === 'get' ? undefined : 'none');
+    return withOutcome(asCircletError(error), given?.op === 'get' ? undefined : 'none');
   }
+}
+
+const FIELDS = ['context', 'idempotencyKey', 'sequence', 'contentType', 'meta', 'ttlSeconds'] as const;
+
+/** Ignoring one of these would turn a guarded write into an unguarded one. */
+const SINGLE_CALLS_ONLY = ['ifMatch', 'ifAbsent', 'atomic'];
+
+function checkedOperation(given: unknown): BatchOperation {
+  if (!isRecord(given)) throw invalidParameter('An operation must be an object with op, bucket and key.');
+  const unsupported = SINGLE_CALLS_ONLY.find((name) => given[name]);
+  if (unsupported !== undefined)
+    throw invalidParameter(`An operation of a batch has no ${unsupported}. Use a single call.`);
+  const { op, bucket, key, value } = given;
+  const fields = FIELDS.map((name) => [name, checkedOption(name, given[name])]);
+  return { op, bucket, key, value, ...Object.fromEntries(fields) };
 }
 
 function wireOperation(operation: BatchOperation): wire.BatchOperation {
@@ -76,6 +103,49 @@ function wireOperation(operation: BatchOperation): wire.BatchOperation {
   if (op !== 'put') throw invalidParameter('op must be get, put or delete.');
   const { value, contentType, meta, ttlSeconds } = operation;
   return { op, bucket, key, context, contentType, meta, ttlSeconds, valueBase64: toBase64(bodyBytes(value)) };
+}
+
+/** Gives each delete without a context that of a read, so that a repeat by the transport spares later values. */
+async function runWithContexts(
+  http: Http,
+  tasks: readonly Task[],
+  options: CallOptions,
+  results: BatchResult[],
+): Promise<void> {
+  const isBlind = ({ operation }: Task): boolean => needsContext(operation.op, operation);
+  const blind = tasks.filter(isBlind);
+  if (blind.length === 0) return await runChunk(http, tasks, options, results);
+  const reads = await runBatch(
+    http,
+    blind.map(({ operation }) => ({ ...operation, op: 'get' })),
+    options,
+  );
+  const ready = tasks.filter((task) => !isBlind(task));
+  const unfinished: Task[] = [];
+  for (const [at, task] of blind.entries()) {
+    try {
+      const read = readOrUndefined(reads[at] as BatchResult);
+      if (read === undefined) ready.push(task);
+      else if (read.context === undefined) results[task.index] = read;
+      else
+        ready.push({
+          ...(taskOf({ ...task.operation, context: read.context }, task.index) as Task),
+          mayBeApplied: task.mayBeApplied,
+        });
+      // The context covers only the siblings that fitted the response.
+      if (read !== undefined && read.omitted > 0) unfinished.push({ ...task, mayBeApplied: true });
+    } catch (error) {
+      results[task.index] = withOutcome(asCircletError(error), task.mayBeApplied ? 'unknown' : 'none');
+    }
+  }
+  // A context makes an operation longer, so these may need more than one request.
+  for (const chunk of chunksOf(ready)) await runChunk(http, chunk, options, results);
+  await runWithContexts(
+    http,
+    unfinished.filter(({ index }) => !(results[index] instanceof CircletError)),
+    options,
+    results,
+  );
 }
 
 /** `Http` retries a request that fails as a whole. This retries the operations that fail inside a response. */
@@ -87,8 +157,7 @@ async function runChunk(
 ): Promise<void> {
   for (const task of tasks) {
     const { operation } = task;
-    if (operation.op !== 'get')
-      task.identity = identifyWrite(operation.op, task.keyPath, operation, http.retry);
+    if (operation.op !== 'get') task.identity = identifyWrite(operation.op, task.keyPath, operation, http);
   }
   let pending = tasks;
   try {
@@ -144,11 +213,18 @@ async function send(http: Http, tasks: readonly Task[], options: CallOptions): P
     },
     options,
   );
-  for (const task of tasks) task.mayBeApplied ||= task.identity !== undefined && response.afterUnknown;
-  return batchResults(
+  const results = batchResults(
     response,
     tasks.map(({ identity }) => identity !== undefined),
   );
+  for (const [at, task] of tasks.entries()) {
+    const result = results[at];
+    // The response may be to the runtime's own repeat of a request that was applied.
+    const hidesFirst = http.mayResend && result instanceof CircletError && result.retryable;
+    if (response.afterUnknown ? task.identity : hidesFirst && task.identity?.idempotent)
+      task.mayBeApplied = true;
+  }
+  return results;
 }
 
 function jsonWithIdentity({ json, identity }: Task): string {

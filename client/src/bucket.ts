@@ -2,6 +2,7 @@ import { BATCH_OPERATIONS_MAX } from './batch.ts';
 import { Codec, type StandardSchema } from './codec.ts';
 import { deleteAll, type DeleteAllOptions } from './delete-all.ts';
 import {
+  asCircletError,
   BatchError,
   CircletError,
   ConflictError,
@@ -14,9 +15,10 @@ import { listKeys } from './list-keys.ts';
 import { checkName, keyPath } from './names.ts';
 import { withDefaults } from './query.ts';
 import { beforeWrite, type RawClient } from './raw.ts';
+import { abortable } from './transport/abort.ts';
 import type { RetryPolicy } from './transport/retry.ts';
-import { asCircletError, type Session, type Write } from './session.ts';
-import type { CallOptions, QuorumOptions, ReadResult, Replicas, RequestOptions } from './types.ts';
+import { type Session, type Write } from './session.ts';
+import type { CallOptions, QuorumOptions, ReadResult, Replicas, RequestOptions, Sibling } from './types.ts';
 
 /**
  * Makes one value of concurrent ones. `values` holds at least one, in no meaningful order. `deleted` says that a delete was
@@ -37,6 +39,7 @@ export interface BucketOptions<T> extends QuorumOptions {
   /** The TTL of writes that name none. */
   readonly ttlSeconds?: number | undefined;
   readonly timeoutMs?: number | undefined;
+  readonly deadlineMs?: number | undefined;
 }
 
 export interface WriteOptions extends CallOptions {
@@ -58,7 +61,8 @@ export interface Bucket<T> {
   /** Replaces what is there, including concurrent values and values that cannot be decoded. */
   set(key: string, value: T, options?: WriteOptions): Promise<void>;
   /**
-   * Reads the value, calls `change` once, and stores and returns its result. This is not compare-and-set: when two clients
+   * Reads the value, calls `change` once, and stores and returns its result, with the old content type and metadata.
+   * This is not compare-and-set: when two clients
    * update a key at once, both results are kept and go to `merge`. `change` must not wait for a write of the same key.
    */
   update(key: string, change: (current: T | undefined) => T | Promise<T>, options?: WriteOptions): Promise<T>;
@@ -87,8 +91,8 @@ export interface ClientParts {
   readonly retry: RetryPolicy;
 }
 
-/** The bytes to store, or undefined to delete the key. */
-type Content = Uint8Array | undefined;
+/** What to store, or undefined to delete the key. The content type is that of the format by default. */
+type Content = (Pick<Sibling, 'value'> & Partial<Pick<Sibling, 'contentType' | 'meta'>>) | undefined;
 
 /** A key holds at most 1,280 siblings and a response shows hundreds, so more rounds mean that writers keep adding some. */
 const ROUNDS_MAX = 16;
@@ -101,8 +105,6 @@ export class BucketHandle<T> implements Bucket<T> {
 
   constructor(client: ClientParts, name: string, options: BucketOptions<T>) {
     checkName('bucket', name);
-    if (options.merge !== undefined && typeof options.merge !== 'function')
-      throw invalidParameter('merge must be a function.');
     this.name = name;
     this.#client = client;
     this.#options = options;
@@ -111,15 +113,15 @@ export class BucketHandle<T> implements Bucket<T> {
 
   async get(key: string, options: CallOptions = {}): Promise<T | undefined> {
     const read = await this.#client.session.read(this.name, key, withDefaults(this.#options, options));
-    return await this.#resolveComplete(key, read);
+    return await this.#resolveComplete(key, read, options);
   }
 
   async set(key: string, value: T, given: WriteOptions = {}): Promise<void> {
     const options = withDefaults(this.#options, given);
     const bytes = beforeWrite(() => this.#encode(key, value));
     await this.#enqueueWrite([key], options, async () => {
-      await this.#codec.verify(bytes, { bucket: this.name, key });
-      await this.#replace(key, options, () => bytes, 'readForSet');
+      await abortable(this.#codec.verify(bytes, { bucket: this.name, key }), options.signal);
+      await this.#replace(key, options, () => ({ value: bytes }), 'readForSet');
     });
   }
 
@@ -142,14 +144,14 @@ export class BucketHandle<T> implements Bucket<T> {
       const current = await this.#resolve(key, read);
       // Some siblings are not shown yet: store the merge of these to make room, and call `change` in a later round.
       if (read.omitted > 0)
-        return current === undefined ? undefined : await this.#encodeVerified(key, current);
+        return current === undefined ? undefined : await this.#successorOf(read, key, current);
       updated = await change(current);
       if (updated === undefined)
         throw new ValueError(
           'The function given to update() returned undefined. Return the new value, or use delete() to remove the key.',
           { bucket: this.name, key },
         );
-      return await this.#encodeVerified(key, updated);
+      return await this.#successorOf(read, key, updated);
     };
     await this.#enqueueWrite([key], options, () => this.#replace(key, options, contentFor));
     return updated as T;
@@ -177,7 +179,9 @@ export class BucketHandle<T> implements Bucket<T> {
     for (const [at, key] of unique.entries()) {
       const read = reads[at] as ReadResult | CircletError;
       const value =
-        read instanceof CircletError ? read : await this.#resolveComplete(key, read).catch(asCircletError);
+        read instanceof CircletError
+          ? read
+          : await this.#resolveComplete(key, read, options).catch(asCircletError);
       if (value instanceof CircletError) errors.set(key, value);
       else if (value !== undefined) values.set(key, value);
     }
@@ -193,10 +197,11 @@ export class BucketHandle<T> implements Bucket<T> {
         throw invalidParameter(
           'setMany takes a Map or [key, value] pairs. For an object, use Object.entries().',
         );
-      return new Map(pairs.map(([key, value]) => [key, this.#encode(key, value)]));
+      return new Map(pairs.map(([key, value]) => [key, { value: this.#encode(key, value) }]));
     });
     await this.#enqueueWrite([...contents.keys()], options, async () => {
-      for (const [key, bytes] of contents) await this.#codec.verify(bytes, { bucket: this.name, key });
+      for (const [key, { value }] of contents)
+        await abortable(this.#codec.verify(value, { bucket: this.name, key }), options.signal);
       await this.#replaceMany(contents, options);
     });
   }
@@ -238,7 +243,12 @@ export class BucketHandle<T> implements Bucket<T> {
       try {
         const read = await session[readMethod](this.name, key, options);
         if (round === ROUNDS_MAX && read.omitted > 0) throw this.#incomplete(read);
-        const write = this.#writeOver(key, read, await contentFor(read), options);
+        const write = this.#writeOver(
+          key,
+          read,
+          await abortable(Promise.resolve(contentFor(read)), options.signal),
+          options,
+        );
         if (write !== undefined) await session.write(write, options);
         if (read.omitted === 0) return;
       } catch (error) {
@@ -295,12 +305,12 @@ export class BucketHandle<T> implements Bucket<T> {
     // A key that reads as missing but has a context may hide values, behind a reconciler for example.
     if (content === undefined) return context === undefined ? undefined : { op: 'delete', ...target };
     const ttlSeconds = options.ttlSeconds ?? this.#options.ttlSeconds;
-    return { op: 'put', ...target, value: content, contentType: this.#codec.contentType, ttlSeconds };
+    return { op: 'put', ...target, contentType: this.#codec.contentType, ...content, ttlSeconds };
   }
 
-  async #resolveComplete(key: string, read: ReadResult): Promise<T | undefined> {
+  async #resolveComplete(key: string, read: ReadResult, { signal }: CallOptions): Promise<T | undefined> {
     if (read.omitted > 0) throw this.#incomplete(read);
-    return await this.#resolve(key, read);
+    return await abortable(this.#resolve(key, read), signal);
   }
 
   /** The one value that the siblings stand for. */
@@ -333,10 +343,20 @@ export class BucketHandle<T> implements Bucket<T> {
     return this.#codec.encode(value, { bucket: this.name, key });
   }
 
-  async #encodeVerified(key: string, value: T): Promise<Uint8Array> {
-    const bytes = this.#encode(key, value);
-    await this.#codec.verify(bytes, { bucket: this.name, key });
-    return bytes;
+  /** The content for a value that was made from what was read. It keeps the type and metadata of the newest sibling. */
+  async #successorOf({ siblings }: ReadResult, key: string, value: T): Promise<Content> {
+    const at = { bucket: this.name, key };
+    const live = siblings.filter(({ deleted }) => !deleted);
+    const bytes = this.#codec.encode(
+      value,
+      at,
+      live.map((each) => each.value),
+    );
+    await this.#codec.verify(bytes, at);
+    const newest = live
+      .toSorted((a, b) => Date.parse(a.lastModified ?? '') - Date.parse(b.lastModified ?? ''))
+      .at(-1);
+    return { value: bytes, ...(newest && { contentType: newest.contentType, meta: newest.meta }) };
   }
 }
 

@@ -30,8 +30,9 @@ export function isBytes(value: unknown): value is Uint8Array {
   return Object.prototype.toString.call(value) === '[object Uint8Array]';
 }
 
+/** Copies an array, because the caller may reuse it while the request waits or is retried. */
 export function bodyBytes(value: Uint8Array | string): Uint8Array {
-  if (isBytes(value)) return value;
+  if (isBytes(value)) return new Uint8Array(value);
   if (typeof value === 'string' && value.isWellFormed()) return toUtf8(value);
   throw new CircletError('A raw value must be a Uint8Array or a string without lone surrogates.', {
     code: 'invalid_value',

@@ -1,5 +1,7 @@
 import { fromUtf8, isBytes, parseJson, toUtf8 } from './bytes.ts';
 import { invalidParameter, type KeyRef, type SchemaIssue, ValueError } from './errors.ts';
+import { StoredNumbers } from './json-numbers.ts';
+import { encodeJson, Unstorable } from './json.ts';
 
 /** The part of Standard Schema (standardschema.dev) that the client uses. Zod, Valibot and ArkType implement it. */
 export interface StandardSchema<T> {
@@ -15,8 +17,8 @@ export type SchemaResult<T> =
 
 interface Format {
   readonly contentType: string;
-  /** The bytes, or why there are none. */
-  encode(value: unknown): Uint8Array | string;
+  /** Throws Unstorable. `sources` are the stored values from which this one was made. */
+  encode(value: unknown, sources: readonly Uint8Array[]): Uint8Array;
   /** Undefined when the bytes are not in this format. */
   decode(bytes: Uint8Array): unknown;
 }
@@ -24,52 +26,29 @@ interface Format {
 const FORMATS = {
   json: {
     contentType: 'application/json',
-    encode: encodeJson,
+    encode: (value, sources) =>
+      encodeJson(value, new StoredNumbers(sources.flatMap((each) => fromUtf8(each) ?? []))),
     decode: (bytes) => parseJson(fromUtf8(bytes)),
   },
   text: {
     contentType: 'text/plain; charset=utf-8',
     encode(value) {
-      if (typeof value !== 'string') return 'it is not a string';
-      return value.isWellFormed() ? toUtf8(value) : 'it contains a lone surrogate';
+      if (typeof value !== 'string') throw new Unstorable('it is not a string');
+      if (!value.isWellFormed()) throw new Unstorable('it contains a lone surrogate');
+      return toUtf8(value);
     },
     decode: fromUtf8,
   },
   bytes: {
     contentType: 'application/octet-stream',
-    // A copy, because the caller may change the array while the write waits or is retried.
-    encode: (value) => (isBytes(value) ? new Uint8Array(value) : 'it is not a Uint8Array'),
+    encode(value) {
+      if (!isBytes(value)) throw new Unstorable('it is not a Uint8Array');
+      // A copy, because the caller may change the array while the write waits for its turn.
+      return new Uint8Array(value);
+    },
     decode: (bytes) => bytes,
   },
 } satisfies Record<string, Format>;
-
-/** `JSON.stringify` turns these into `{}` or a list of indexes without complaint. */
-const LOSSY_OBJECTS =
-  /^\[object (Map|Set|WeakMap|WeakSet|Promise|RegExp|Error|Blob|File|ArrayBuffer|\w+Array)\]$/;
-
-/** The bytes, or why there are none. */
-export function encodeJson(value: unknown): Uint8Array | string {
-  if (value === undefined) return 'it is undefined (use delete() to remove a key)';
-  let lossy: string | undefined;
-  const check = (_name: string, each: unknown): unknown => {
-    if (typeof each === 'number' && !Number.isFinite(each)) lossy ??= `${each}`;
-    else if (typeof each === 'bigint') lossy ??= 'a BigInt';
-    else if (typeof each === 'object') {
-      const kind = LOSSY_OBJECTS.exec(Object.prototype.toString.call(each))?.[1];
-      if (kind !== undefined) lossy ??= `an object of type ${kind}`;
-    }
-    return lossy === undefined ? each : null;
-  };
-  let json: string | undefined;
-  try {
-    json = JSON.stringify(value, check);
-  } catch (error) {
-    // The following lines of the message name properties of the value.
-    return `JSON.stringify failed: ${String(error).split('\n', 1)[0]}`;
-  }
-  if (lossy !== undefined) return `JSON cannot represent ${lossy}`;
-  return json === undefined ? `JSON cannot represent this ${typeof value}` : toUtf8(json);
-}
 
 /** Converts between an application's values and stored bytes. */
 export class Codec<T> {
@@ -88,10 +67,17 @@ export class Codec<T> {
     this.contentType = this.#format.contentType;
   }
 
-  encode(value: T, at: KeyRef): Uint8Array {
-    const bytes = this.#format.encode(value);
-    if (typeof bytes !== 'string') return bytes;
-    throw new ValueError(`Cannot store the value in bucket ${JSON.stringify(at.bucket)}: ${bytes}.`, at);
+  /** `sources` are the stored values from which this one was made. Their numbers keep their digits. */
+  encode(value: T, at: KeyRef, sources: readonly Uint8Array[] = []): Uint8Array {
+    try {
+      return this.#format.encode(value, sources);
+    } catch (error) {
+      if (!(error instanceof Unstorable)) throw error;
+      const { message, path } = error;
+      const where = path.length > 0 ? ' (error.issues has the path)' : '';
+      const text = `Cannot store the value in bucket ${JSON.stringify(at.bucket)}: ${message}${where}.`;
+      throw new ValueError(text, at, [{ message, path }]);
+    }
   }
 
   /** Checks encoded bytes as a later read will, so that a write never stores what a read would refuse. */

@@ -12,7 +12,7 @@ import {
   ATOMIC_CALLS,
   BUCKET,
   BUCKET_CALLS,
-  checkOptions,
+  checkedOptions,
   CONNECT,
   RAW_CALLS,
   RETRY,
@@ -31,6 +31,15 @@ export interface ConnectOptions extends QuorumOptions {
   readonly token?: string | (() => string | undefined | Promise<string | undefined>) | undefined;
   /** The coordinator's deadline for one attempt, 5,000 by default. */
   readonly timeoutMs?: number | undefined;
+  /** Ends a call that takes longer, retries included, with `deadline_exceeded`. The default is no limit. */
+  readonly deadlineMs?: number | undefined;
+  /** The most requests in flight to each URL, 64 by default. Further calls wait. */
+  readonly maxConnections?: number | undefined;
+  /**
+   * Whether writes get a number, so that a repeat is not applied. By default they do whenever the client or the
+   * runtime may repeat them. A key has room for a limited number of processes that number their writes.
+   */
+  readonly numberWrites?: boolean | undefined;
   /** With `false`, a call still fails over to another URL where that is safe, but never waits to try again. */
   readonly retry?: RetryOptions | false | undefined;
   /** Returns the current W3C trace context, for calls that are given none. */
@@ -61,38 +70,33 @@ export interface Circlet {
 }
 
 /** Creates a client. It opens connections when it needs them, and does not have to be closed. */
-export function connect(options: ConnectOptions): Circlet {
-  const urls = [options?.url].flat().map(baseUrl);
+export function connect(given: ConnectOptions): Circlet {
+  const urls = [given?.url].flat().map(baseUrl);
   if (urls.length === 0) throw invalidParameter(URL_EXPECTED);
-  checkOptions('connect()', options, CONNECT);
-  if (options.retry !== false) checkOptions('retry', options.retry, RETRY);
-  const { token, traceparent, fetch } = options;
+  const traceparent = given.traceparent ?? undefined;
   if (traceparent !== undefined && typeof traceparent !== 'function')
     throw invalidParameter('traceparent must be a function here. Pass a string to a single call instead.');
+  const options = checkedOptions<ConnectOptions>('connect()', { ...given, traceparent: undefined }, CONNECT);
+  const { token, fetch, maxConnections, numberWrites, deadlineMs } = options;
   const transport = options.transport ?? (fetch ? undefined : nodeTransport()) ?? fetchTransport(fetch);
-  const retry = new RetryPolicy(options.retry);
+  const retry = new RetryPolicy(options.retry !== false && checkedOptions('retry', options.retry, RETRY));
   const { r, w, pr, pw, sloppy, timeoutMs } = options;
-  const http = new Http({ urls, transport, retry, token, traceparent });
+  const http = new Http({ urls, transport, retry, token, traceparent, maxConnections, numberWrites });
   const defaults = { r, w, pr, pw, sloppy, timeoutMs };
   const raw = rawClient(http, defaults);
   const parts = { raw, retry, session: new Session(raw, defaults), queue: new KeyQueue() };
   const atomicParts = { raw, retry, lanes: new Lanes() };
   return {
-    raw: withCheckedOptions(raw, RAW_CALLS),
-    bucket: <T>(name: string, bucketOptions?: BucketOptions<T>): Bucket<T> => {
-      checkOptions('bucket()', bucketOptions, BUCKET);
-      return {
-        name,
-        ...withCheckedOptions(new BucketHandle(parts, name, bucketOptions ?? {}), BUCKET_CALLS),
-      };
+    raw: withCheckedOptions(raw, RAW_CALLS, deadlineMs),
+    bucket: <T>(name: string, ofCaller?: BucketOptions<T>): Bucket<T> => {
+      const own = checkedOptions('bucket()', ofCaller, BUCKET);
+      const handle = new BucketHandle(parts, name, own);
+      return { name, ...withCheckedOptions(handle, BUCKET_CALLS, own.deadlineMs ?? deadlineMs) };
     },
-    atomic: <T>(name: string, given?: AtomicBucketOptions<T>): AtomicBucket<T> => {
-      checkOptions('atomic()', given, ATOMIC_BUCKET);
-      const handle = new AtomicHandle(atomicParts, name, {
-        ...given,
-        timeoutMs: given?.timeoutMs ?? timeoutMs,
-      });
-      return { name, ...withCheckedOptions(handle, ATOMIC_CALLS) };
+    atomic: <T>(name: string, ofCaller?: AtomicBucketOptions<T>): AtomicBucket<T> => {
+      const own = checkedOptions('atomic()', ofCaller, ATOMIC_BUCKET);
+      const handle = new AtomicHandle(atomicParts, name, { ...own, timeoutMs: own.timeoutMs ?? timeoutMs });
+      return { name, ...withCheckedOptions(handle, ATOMIC_CALLS, own.deadlineMs ?? deadlineMs) };
     },
   };
 }

@@ -1,5 +1,6 @@
 import { BATCH_OPERATIONS_MAX } from './batch.ts';
 import { BatchError, CircletError, invalidParameter, withOutcome } from './errors.ts';
+import { withDeadline } from './transport/deadline.ts';
 import type { CallOptions } from './types.ts';
 
 export interface DeleteAllOptions extends CallOptions {
@@ -22,7 +23,9 @@ export async function deleteAll(bucket: Keys, given: DeleteAllOptions = {}): Pro
     // A read of one replica could miss a listed key, which would then count as deleted.
     const options = { ...given, r: given.r ?? 'quorum' };
     for await (const keys of inBatches(bucket.keys(options))) {
-      const error = await bucket.deleteMany(keys, options).catch(asBatchError);
+      const error = await withDeadline(options, (bounded) => bucket.deleteMany(keys, bounded)).catch(
+        asBatchError,
+      );
       deleted += keys.length - (error?.errors.size ?? 0);
       options.onProgress?.({ deleted });
       if (error !== undefined) throw error;
@@ -36,16 +39,10 @@ export async function deleteAll(bucket: Keys, given: DeleteAllOptions = {}): Pro
 
 /** A mistake here would delete the whole bucket. */
 function check(options: DeleteAllOptions): void {
-  if (Symbol.iterator in options)
-    throw invalidParameter(
-      'deleteAll takes options, such as { prefix }. For a list of keys, use deleteMany.',
-    );
   if ('prefix' in options && (typeof options.prefix !== 'string' || options.prefix === ''))
     throw invalidParameter(
       'The prefix must be a string that is not empty. Leave it out to delete every key.',
     );
-  if (options.onProgress !== undefined && typeof options.onProgress !== 'function')
-    throw invalidParameter('onProgress must be a function.');
 }
 
 async function* inBatches(keys: AsyncIterable<string>): AsyncGenerator<string[]> {

@@ -14,6 +14,7 @@ export type ErrorCode =
   | 'batch_failed'
   | 'conflict'
   | 'contention'
+  | 'deadline_exceeded'
   | 'incomplete_listing'
   | 'incomplete_siblings'
   | 'invalid_key'
@@ -32,6 +33,8 @@ export type ErrorCode =
 export interface Problem {
   readonly detail?: string | undefined;
   readonly reason?: string | undefined;
+  /** What became of the last attempt at a write. The error's own `outcome` covers all attempts. */
+  readonly outcome?: Outcome | undefined;
   /** How many replicas were needed, how many answered, and whether any node or only owners counted. */
   readonly need?: number | undefined;
   readonly got?: number | undefined;
@@ -133,7 +136,7 @@ export class ValueError extends CircletError {
     return this.#key;
   }
 
-  /** What the schema reported. */
+  /** What the schema reported, or the part of the value that its format cannot hold. */
   get issues(): readonly SchemaIssue[] {
     return this.#issues;
   }
@@ -191,20 +194,33 @@ export function withOutcome<E>(error: E, outcome: Outcome | undefined): E {
   // The coordinator's detail describes only the last attempt, and may advise sending the write again.
   if (outcome === 'unknown' && error.outcome === 'none' && error.problem !== undefined) {
     const { message } = error;
-    error.message = `${error.code} (${error.status}), after an earlier attempt that may have been applied. Read the key before you repeat the write.`;
+    const { reason } = error.problem;
+    const cause = reason === undefined ? error.status : `${error.status}, ${reason}`;
+    error.message = `${error.code} (${cause}), after an earlier attempt that may have been applied. Read the key before you repeat the write.`;
     if (error.stack !== undefined) error.stack = error.stack.replace(message, error.message);
   }
   return Object.assign(error, { outcome });
 }
 
-export function abortError(signal: AbortSignal): CircletError {
-  const timedOut = signal.reason instanceof Error && signal.reason.name === 'TimeoutError';
-  return new CircletError(timedOut ? "The call's signal timed out." : 'The call was aborted.', {
+/** The error of a call whose signal has fired. `obstacle` says what the call was waiting for. */
+export function abortError({ reason }: AbortSignal, obstacle?: string): CircletError {
+  const waiting = obstacle === undefined ? '' : ` It was held up by ${obstacle}`;
+  if (reason instanceof CircletError && reason.code === 'deadline_exceeded')
+    return new CircletError(reason.message + waiting, reason);
+  const timedOut = reason instanceof Error && reason.name === 'TimeoutError';
+  const why = reason instanceof CircletError ? ` ${reason.message}` : waiting;
+  return new CircletError((timedOut ? "The call's signal timed out." : 'The call was aborted.') + why, {
     code: 'aborted',
-    cause: signal.reason,
+    cause: reason,
   });
 }
 
 export function invalidParameter(message: string): CircletError {
   return new CircletError(message, { code: 'invalid_parameter' });
+}
+
+/** For `catch`, where a CircletError belongs to one key and any other error ends the whole call. */
+export function asCircletError(error: unknown): CircletError {
+  if (error instanceof CircletError) return error;
+  throw error;
 }

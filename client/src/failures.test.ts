@@ -11,7 +11,7 @@ import {
   QUICK_RETRY,
   textOf,
 } from '../testing/cluster.ts';
-import { type BatchError, type ConnectOptions, connect } from './index.ts';
+import { type BatchError, type ConnectOptions, connect, type RawClient } from './index.ts';
 
 const cluster = await clusterForFile();
 const direct = connect({ url: cluster.url });
@@ -74,11 +74,19 @@ describe.each([
     expect(await numbers.get('k')).toBe(123);
   });
 
-  it('a delete without a context is not repeated once it may have been applied', async () => {
+  it('a delete without a context spares a value that is written after its response was lost', async () => {
     const { proxy, raw, name, count } = await setUp();
-    proxy.failNext('DELETE', { status: 429 }, 'lose-response');
-    expect(await failureOf(raw.delete(name, 'k'))).toMatchObject({ code: 'no_response', outcome: 'unknown' });
-    expect(count('DELETE')).toBe(2);
+    await raw.put(name, 'k', 'old');
+    proxy.fault = async ({ method }) => {
+      if (method !== 'DELETE') return undefined;
+      if (count('DELETE') === 3) await direct.bucket(name, { format: 'text' }).set('k', 'newer');
+      return ([{ status: 429 }, 'lose-response'] as const)[count('DELETE') - 1];
+    };
+    const result = await raw.delete(name, 'k').catch((error) => error.outcome);
+    // Over fetch the delete has the context of a read, and can be repeated. Otherwise it is not.
+    expect([result, count('DELETE'), await valuesOf(name, 'k')]).toEqual(
+      fetch ? [expect.objectContaining({ context: expect.any(String) }), 3, ['newer']] : ['unknown', 2, []],
+    );
   });
 
   it('the outcome stays unknown when a later attempt is refused', async () => {
@@ -129,11 +137,11 @@ describe.each([
     expect(broken.seen).toHaveLength(2);
   });
 
-  it('with retries off, a put has no idempotency key and does not fail over once it was sent', async () => {
+  it('with numberWrites: false, a put has no idempotency key and does not fail over once it was sent', async () => {
     const proxy = await proxyTo(cluster.url);
     proxy.failNext('PUT', 'lose-response');
     const name = newBucket();
-    const { raw } = connect({ url: [proxy.url, cluster.url], fetch, retry: false });
+    const { raw } = connect({ url: [proxy.url, cluster.url], fetch, numberWrites: false });
     expect(await failureOf(raw.put(name, 'k', 'v'))).toMatchObject({
       code: 'no_response',
       outcome: 'unknown',
@@ -190,6 +198,20 @@ describe.each([
     expect(elsewhere.seen).toEqual([]);
   });
 
+  it.each([
+    ['a gateway', { code: 'not_found', message: 'no upstream' }],
+    ['a release without atomic keys', { code: 'not_found', detail: 'There is nothing at this path.' }],
+  ])('the 404 of %s is not taken for a missing key', async (_source, problem) => {
+    const { proxy, raw, name } = await setUp();
+    proxy.fault = () => ({
+      status: 404,
+      headers: { 'circlet-trace-id': 't' },
+      body: JSON.stringify(problem),
+    });
+    for (const atomic of [true, false])
+      expect((await failureOf(raw.get(name, 'k', { atomic }))).message).toContain('no such route');
+  });
+
   it('a token function runs for each attempt, and traceparent reaches the cluster', async () => {
     let calls = 0;
     const [ambient, own] = ['a', 'b'].map((digit) => `00-${digit.repeat(32)}-${digit.repeat(16)}-01`);
@@ -204,6 +226,60 @@ describe.each([
       'Bearer token-2',
     ]);
     expect((await failureOf(raw.get(name, 'k', { r: 9, traceparent: own }))).traceId).toBe('b'.repeat(32));
+  });
+});
+
+describe('over a fetch that sends each write twice', () => {
+  /** `between` runs after the first request, and can replace the response to the second. */
+  function resending(between: () => Promise<Response | void> = async () => undefined) {
+    const twice = async (url: string, init: RequestInit) => {
+      const isRead =
+        init.method === 'GET' ||
+        textOf((init.body as Uint8Array | null) ?? new Uint8Array()).includes('"op":"get"');
+      if (isRead) return await fetch(url, init);
+      await (await fetch(url, init)).arrayBuffer();
+      return (await between()) ?? (await fetch(url, init));
+    };
+    return connect({ url: cluster.url, retry: false, fetch: twice });
+  }
+
+  it.each([
+    ['delete', (raw, bucket) => raw.delete(bucket, 'k')],
+    ['delete of a batch', (raw, bucket) => raw.batch([{ op: 'delete', bucket, key: 'k' }])],
+    ['put with ifMatch *', (raw, bucket) => raw.put(bucket, 'k', 'mine', { ifMatch: '*' })],
+  ] satisfies [string, (raw: RawClient, bucket: string) => unknown][])(
+    'a %s without a context replaces the old value and spares a newer one',
+    async (_call, write) => {
+      const name = newBucket();
+      await direct.raw.put(name, 'k', 'old');
+      await write(resending(async () => void (await direct.raw.put(name, 'k', 'newer'))).raw, name);
+      expect((await valuesOf(name, 'k')).filter((value) => value !== 'mine' && value !== '')).toEqual([
+        'newer',
+      ]);
+    },
+  );
+
+  it('a write without a context to a key that was never written has its usual result', async () => {
+    const [{ raw }, bucket] = [resending(), newBucket()];
+    expect(await raw.delete(bucket, 'k')).toMatchObject({ context: undefined });
+    expect(await raw.batch([{ op: 'delete', bucket, key: 'k' }])).toMatchObject([{ siblings: [] }]);
+    expect((await failureOf(raw.put(bucket, 'k', 'v', { ifMatch: '*' }))).code).toBe('precondition_failed');
+  });
+
+  it.each([
+    [
+      'refused by a busy coordinator',
+      async () => Response.json({ code: 'overloaded', outcome: 'none' }, { status: 429 }),
+    ],
+    [
+      'refused a connection',
+      () => Promise.reject(new TypeError('failed', { cause: { code: 'ECONNREFUSED' } })),
+    ],
+  ])('a write whose repeat is %s has an unknown outcome', async (_how, second) => {
+    const counters = resending(second).atomic(newBucket());
+    await counters.get('k');
+    expect((await failureOf(counters.increment('k'))).outcome).toBe('unknown');
+    expect(await counters.get('k')).toBe(1);
   });
 });
 

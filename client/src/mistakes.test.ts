@@ -6,8 +6,10 @@ import {
   newBucket,
   proxyTo,
   QUICK_RETRY,
+  range,
 } from '../testing/cluster.ts';
 import { connect } from './index.ts';
+import { ATOMIC_CALLS, BUCKET_CALLS, RAW_CALLS } from './options.ts';
 
 const { url, adminUrl } = await clusterForFile();
 const circlet = connect({ url });
@@ -31,6 +33,78 @@ it('a call refuses an option that it does not have, names those that it has, and
   ])
     expect(await failureOf(call())).toMatchObject({ code: 'invalid_parameter', outcome: 'none' });
   expect(await bucket.get('k')).toBeUndefined();
+});
+
+it('null is an option that was not given', async () => {
+  const name = newBucket();
+  const none = wrong({
+    idempotencyKey: null,
+    sequence: null,
+    signal: null,
+    ttlSeconds: null,
+    timeoutMs: null,
+  });
+  const client = connect(wrong({ url, token: null, retry: null, fetch: null, traceparent: null, r: null }));
+  const counters = client.atomic(name, wrong({ format: null, schema: null }));
+  expect([await counters.increment('n', 1, none), await counters.increment('n', 1, none)]).toEqual([1, 2]);
+  expect(await counters.get('n', wrong(null))).toBe(2);
+  const put = wrong({ op: 'put', bucket: name, key: 'k', value: 'v', idempotencyKey: null, context: null });
+  await client.raw.batch([put, put]);
+  await client.raw.put(name, 'k', 'v', wrong({ context: null, meta: { gone: null, count: 5 } }));
+  const { siblings } = await client.raw.get(name, 'k');
+  expect(siblings.map(({ meta }) => meta)).toEqual(expect.arrayContaining([{}, { count: '5' }]));
+  expect(siblings).toHaveLength(3);
+});
+
+it('every option of every call refuses a value of another type, and nothing is sent', async () => {
+  const proxy = await proxyTo(url);
+  const client = connect({ url: proxy.url });
+  for (const [target, calls] of [
+    [client.bucket('b'), BUCKET_CALLS],
+    [client.atomic('b'), ATOMIC_CALLS],
+    [client.raw, RAW_CALLS],
+  ] as const)
+    for (const [call, [position, names]] of Object.entries(calls))
+      for (const name of names)
+        for (const value of [new Map(), Number.NaN, Symbol('s'), [{}]]) {
+          const args = [...Array(position).fill('k'), { [name]: value }];
+          const error = await failureOf((async () => await Reflect.get(target, call)(...args))());
+          expect(error.message).toMatch(new RegExp(`^${name} must be .+, not `));
+        }
+  for (const options of [
+    { idempotencyKey: false },
+    { ifAbsent: 'false' },
+    { meta: { a: {} } },
+    { meta: { a: ' b' } },
+    { meta: { a: 'b', A: 'c' } },
+  ])
+    expect(await failureOf(client.raw.put('b', 'k', 'v', wrong(options)))).toMatchObject({
+      code: 'invalid_parameter',
+      outcome: 'none',
+    });
+  const put = { op: 'put', bucket: 'b', key: 'k', value: 'v' };
+  const results = await client.raw.batch(
+    wrong([{ ...put, idempotencyKey: false }, { ...put, ifAbsent: true }, null]),
+  );
+  expect(results).toMatchObject(range(3).map(() => ({ code: 'invalid_parameter', outcome: 'none' })));
+  expect(proxy.seen).toEqual([]);
+});
+
+it('an option may be a number where a header takes text, and digits where it takes a number', async () => {
+  const counters = circlet.atomic(newBucket());
+  const options = wrong({ idempotencyKey: 17, ttlSeconds: '500' });
+  expect([await counters.increment('n', 1, options), await counters.increment('n', 1, options)]).toEqual([
+    1, 1,
+  ]);
+  expect((await counters.getEntry('n'))?.ttlSeconds).toBeGreaterThan(400);
+});
+
+it('a raw put stores the bytes as they were at the call', async () => {
+  const [name, bytes] = [newBucket(), Uint8Array.of(1)];
+  const put = circlet.raw.put(name, 'k', bytes);
+  bytes[0] = 2;
+  await put;
+  expect((await circlet.raw.get(name, 'k')).siblings[0]?.value).toEqual(Uint8Array.of(1));
 });
 
 it('keys, bucket and connect refuse options that they do not have', () => {

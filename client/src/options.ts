@@ -9,25 +9,30 @@ import type {
 } from './atomic/types.ts';
 import type { Bucket, BucketOptions, KeysOptions, WriteOptions } from './bucket.ts';
 import { invalidParameter } from './errors.ts';
+import { checkedOption, isRecord, type OptionName } from './option-types.ts';
 import { beforeWrite, type RawClient } from './raw.ts';
+import { withDeadline } from './transport/deadline.ts';
 import type { RetryOptions } from './transport/retry.ts';
-import type { KeyPageOptions, RawPatchOptions, RawPutOptions, RawRequest } from './types.ts';
+import type { KeyPageOptions, RawPatchOptions, RawPutOptions, RawRequest, RequestOptions } from './types.ts';
 
-/** Refuses options that a call does not have. In JavaScript, `{ ttl: 60 }` or `keys('a')` would otherwise be ignored without a word. */
+/** Lists the options of each call, and refuses others. In JavaScript, `{ ttl: 60 }` or `keys('a')` would otherwise be ignored without a word. */
 
 const QUORUM = ['r', 'w', 'pr', 'pw', 'sloppy'] as const;
-const REQUEST = ['timeoutMs', 'signal', 'traceparent'] as const;
+const REQUEST = ['timeoutMs', 'deadlineMs', 'signal', 'traceparent'] as const;
 const CALL = [...QUORUM, ...REQUEST] as const;
 const IDENTITY = ['idempotencyKey', 'sequence'] as const;
 const RAW_DELETE = [...CALL, 'context', ...IDENTITY, 'ifMatch', 'explain', 'atomic'] as const;
 
-type Names<Options> = readonly (keyof Options)[];
+type Names<Options> = readonly (keyof Options & OptionName)[];
 
-export const CONNECT: readonly string[] = [
+export const CONNECT: readonly OptionName[] = [
   'url',
   'token',
   'timeoutMs',
+  'deadlineMs',
   'retry',
+  'numberWrites',
+  'maxConnections',
   'traceparent',
   'fetch',
   'transport',
@@ -40,6 +45,7 @@ export const BUCKET: Names<BucketOptions<unknown>> = [
   'schema',
   'ttlSeconds',
   'timeoutMs',
+  'deadlineMs',
   ...QUORUM,
 ];
 export const ATOMIC_BUCKET: Names<AtomicBucketOptions<unknown>> = [
@@ -47,6 +53,7 @@ export const ATOMIC_BUCKET: Names<AtomicBucketOptions<unknown>> = [
   'schema',
   'ttlSeconds',
   'timeoutMs',
+  'deadlineMs',
 ];
 
 const WRITE: Names<WriteOptions> = ['ttlSeconds', ...CALL];
@@ -61,8 +68,15 @@ const LOCK: Names<LockOptions> = ['ttlSeconds', 'waitMs', 'renew', ...REQUEST];
 const RAW_PATCH: Names<RawPatchOptions> = ['ifMatch', 'ifAbsent', 'explain', ...ATOMIC_WRITE];
 const RAW_REQUEST: Names<RawRequest> = ['method', 'path', 'headers', 'body', 'idempotent', ...REQUEST];
 
-/** Which argument holds a call's options, their names, and what kind of call it is. */
-type Signature = readonly [position: number, names: readonly string[], kind: 'read' | 'write' | 'iterator'];
+/**
+ * Which argument holds a call's options, their names, and what kind of call it is. An iterator and a long write
+ * take as long as their work does, so they apply `deadlineMs` to each of their steps themselves.
+ */
+type Signature = readonly [
+  position: number,
+  names: readonly OptionName[],
+  kind: 'read' | 'write' | 'long write' | 'iterator',
+];
 
 export const BUCKET_CALLS: Record<Exclude<keyof Bucket<unknown>, 'name'>, Signature> = {
   get: [1, CALL, 'read'],
@@ -73,7 +87,7 @@ export const BUCKET_CALLS: Record<Exclude<keyof Bucket<unknown>, 'name'>, Signat
   getMany: [1, CALL, 'read'],
   setMany: [1, WRITE, 'write'],
   deleteMany: [1, CALL, 'write'],
-  deleteAll: [0, ['prefix', 'onProgress', ...CALL], 'write'],
+  deleteAll: [0, ['prefix', 'onProgress', ...CALL], 'long write'],
 };
 
 export const ATOMIC_CALLS: Record<Exclude<keyof AtomicBucket<unknown>, 'name'>, Signature> = {
@@ -88,8 +102,8 @@ export const ATOMIC_CALLS: Record<Exclude<keyof AtomicBucket<unknown>, 'name'>, 
   delete: [1, [...IDENTITY, ...REQUEST], 'write'],
   compareAndDelete: [2, [...IDENTITY, ...REQUEST], 'write'],
   keys: [0, ['prefix', ...REQUEST], 'iterator'],
-  lock: [1, LOCK, 'write'],
-  withLock: [2, LOCK, 'write'],
+  lock: [1, LOCK, 'long write'],
+  withLock: [2, LOCK, 'long write'],
 };
 
 export const RAW_CALLS: Record<keyof RawClient, Signature> = {
@@ -108,31 +122,44 @@ export const RAW_CALLS: Record<keyof RawClient, Signature> = {
   request: [0, RAW_REQUEST, 'write'],
 };
 
-export function checkOptions(call: string, given: unknown, names: readonly string[]): void {
-  if (given === undefined) return;
-  if (typeof given !== 'object' || given === null || Array.isArray(given))
+/** Returns a copy of the options in which each has its type. Null counts as not given. */
+export function checkedOptions<O extends object>(
+  call: string,
+  given: O | undefined,
+  names: readonly OptionName[],
+): O {
+  const options: Record<string, unknown> = {};
+  // A variable that is null by mistake must not empty a bucket.
+  if (given === undefined || (given === null && call !== 'deleteAll()')) return options as O;
+  if (!isRecord(given))
     throw invalidParameter(`The options of ${call} must be an object with some of: ${names.join(', ')}.`);
-  for (const [name, value] of Object.entries(given)) {
-    if (value === undefined) continue;
-    if (!names.includes(name))
+  for (const name of Object.keys(given)) {
+    if (!names.includes(name as OptionName) && (given[name] ?? undefined) !== undefined)
       throw invalidParameter(`${call} has no option ${JSON.stringify(name)}. It takes ${names.join(', ')}.`);
-    if (name === 'signal' && value !== null && typeof value.aborted !== 'boolean')
-      throw invalidParameter('signal must be an AbortSignal, such as the signal of an AbortController.');
   }
+  // `in` also finds what an instance of a class inherits.
+  for (const name of names) if (name in given) options[name] = checkedOption(name, given[name]);
+  return options as O;
 }
 
-/** The calls of `target`, each of which first checks its options. */
+/** The calls of `target`, each of which first checks its options and starts its deadline. */
 export function withCheckedOptions<T, Name extends keyof T & string>(
   target: T,
   calls: Record<Name, Signature>,
+  deadlineMs: number | undefined,
 ): Pick<T, Name> {
   const checked = Object.entries<Signature>(calls).map(([name, [position, names, kind]]) => {
-    const method = target[name as Name] as (...args: unknown[]) => unknown;
-    const call = (...args: unknown[]): unknown => {
-      const check = (): void => checkOptions(`${name}()`, args[position], names);
-      if (kind === 'write') beforeWrite(check);
-      else check();
-      return method.apply(target, args);
+    const method = target[name as Name] as (...args: unknown[]) => Promise<unknown>;
+    const call = (...args: unknown[]): Promise<unknown> => {
+      const check = (): RequestOptions =>
+        checkedOptions(`${name}()`, args[position] as RequestOptions, names);
+      const given = kind === 'write' || kind === 'long write' ? beforeWrite(check) : check();
+      const options = { ...given, deadlineMs: given.deadlineMs ?? deadlineMs };
+      const run = (bounded: RequestOptions): Promise<unknown> => {
+        args[position] = bounded;
+        return method.apply(target, args);
+      };
+      return kind === 'read' || kind === 'write' ? withDeadline(options, run) : run(options);
     };
     return [name, kind === 'iterator' ? call : async (...args: unknown[]) => await call(...args)];
   });

@@ -28,7 +28,7 @@ export function problemError(
   const code = text('code') ?? `http_${status}`;
   const detail = text('detail');
   const outcome = isWrite ? outcomeOf(fields['outcome'], status) : undefined;
-  const isWrongUrl = status === 404 && (code === 'http_404' || text('reason') === 'no_route');
+  const isWrongUrl = status === 404 && (code === 'http_404' || code === 'not_found') && !saysNoValue(body);
   const description = isWrongUrl ? WRONG_URL : detail;
   return new CircletError(`${code} (${status})${description === undefined ? '' : `: ${description}`}`, {
     code,
@@ -40,6 +40,7 @@ export function problemError(
     problem: {
       detail,
       reason: text('reason'),
+      outcome,
       need: count('need'),
       got: count('got'),
       from: text('from'),
@@ -48,6 +49,17 @@ export function problemError(
     },
     explanation: asExplanation(parseJson(headers['circlet-explain']) ?? fields['explain']),
   });
+}
+
+/**
+ * Other 404s come from a proxy, or from a coordinator that lacks the route. Earlier releases tell a missing value
+ * from a missing route only by the detail.
+ */
+export function saysNoValue(problem: unknown): boolean {
+  if (!isObject(problem) || problem['code'] !== 'not_found') return false;
+  return (
+    problem['reason'] === 'no_value' || String(problem['detail']).startsWith('No value is stored under this')
+  );
 }
 
 /** A 4xx means that the write was not applied. A 5xx without an outcome may come from a proxy, which cannot know. */

@@ -1,8 +1,10 @@
 import { runBatch } from './batch.ts';
-import { bodyBytes, toUtf8 } from './bytes.ts';
-import { encodeJson } from './codec.ts';
-import { type CircletError, invalidParameter, withOutcome } from './errors.ts';
-import type { Call, Http } from './transport/http.ts';
+import { bodyBytes, isBytes } from './bytes.ts';
+import { encodeJson, Unstorable } from './json.ts';
+import { isRecord } from './option-types.ts';
+import { asCircletError, type CircletError, invalidParameter, withOutcome } from './errors.ts';
+import type { Call, SendOptions } from './transport/call.ts';
+import type { Http } from './transport/http.ts';
 import { bucketPath, keyPath } from './names.ts';
 import { queryOf, quorumQuery, withDefaults } from './query.ts';
 import { jsonOf, keyPage, patchResult, readResult, writeResult } from './responses.ts';
@@ -30,6 +32,7 @@ import type {
   RequestOptions,
   WriteResult,
 } from './types.ts';
+import { needsContext, readOrUndefined } from './writes/blind.ts';
 import { identifyWrite } from './writes/writes.ts';
 
 /** The HTTP API as typed calls, with failover and retries. Values are bytes, and contexts are the caller's business. */
@@ -37,7 +40,7 @@ export interface RawClient {
   get(bucket: string, key: string, options?: RawGetOptions): Promise<ReadResult>;
   /** Without `context`, the value is stored beside the existing ones. A string is stored as UTF-8. */
   put(bucket: string, key: string, value: Uint8Array | string, options?: RawPutOptions): Promise<WriteResult>;
-  /** Without `context`, it deletes what the coordinator reads, and is not retried once it may have been applied. */
+  /** Without `context`, it deletes the current values, and is never applied to a later one. */
   delete(bucket: string, key: string, options?: RawDeleteOptions): Promise<WriteResult>;
   /** Changes the JSON value of an atomic key: all operations are applied, or none. */
   patch(
@@ -65,6 +68,16 @@ export interface RawClient {
   request(request: RawRequest): Promise<TransportResponse>;
 }
 
+/** For the handles, which encode a patch at the time of the call and send it when its turn comes. */
+export interface InnerRawClient extends RawClient {
+  patch(
+    bucket: string,
+    key: string,
+    operations: readonly PatchOperation[] | Uint8Array,
+    options?: RawPatchOptions,
+  ): Promise<PatchResult>;
+}
+
 const BUCKET: Shape = { bucket: 'string', version: 'number', 'changedAt?': 'string', properties: {} };
 const CLUSTER: Shape = { clusterId: 'string', epoch: 'number', partitions: 'number', replicas: 'number' };
 const NODE: Shape = { name: 'string', state: 'string', status: 'string' };
@@ -78,7 +91,7 @@ const METHODS = { put: 'PUT', patch: 'PATCH', delete: 'DELETE' } as const;
 
 const routeOf = ({ atomic }: KeySpaceOptions): string => (atomic ? '/v1/atomic' : '/v1/kv');
 
-export function rawClient(http: Http, defaults: CallOptions): RawClient {
+export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
   const optionsFor = <O extends CallOptions & KeySpaceOptions>(given: O): O & CallOptions =>
     withDefaults(given.atomic ? { timeoutMs: defaults.timeoutMs } : defaults, given);
 
@@ -95,17 +108,17 @@ export function rawClient(http: Http, defaults: CallOptions): RawClient {
     op: keyof typeof METHODS,
     path: string,
     body: Uint8Array | undefined,
-    given: RawPutOptions,
+    given: RawPutOptions & SendOptions,
   ): Promise<TransportResponse> => {
     const options = optionsFor(given);
-    const meta = Object.entries(options.meta ?? {}).map(([name, text]) => [`circlet-meta-${name}`, text]);
-    const identity = identifyWrite(op, options.atomic ? `/atomic/${path}` : path, options, http.retry);
+    const meta = beforeWrite(() => metaHeaders(options.meta));
+    const identity = identifyWrite(op, options.atomic ? `/atomic/${path}` : path, options, http);
     try {
       const call: Call = {
         method: METHODS[op],
         path: `${routeOf(options)}/${path}${quorumQuery(options, options.explain)}`,
         headers: {
-          ...Object.fromEntries(meta),
+          ...meta,
           'content-type': body && (options.contentType ?? 'application/octet-stream'),
           'circlet-context': options.context,
           'circlet-ttl': options.ttlSeconds,
@@ -116,8 +129,9 @@ export function rawClient(http: Http, defaults: CallOptions): RawClient {
         },
         body,
         isWrite: true,
-        idempotent: identity.idempotent,
-        hasReceipt: options.atomic,
+        // A lease names its own ETag, which at most one attempt can match.
+        idempotent: identity.idempotent || (options.isUrgent === true && options.ifMatch !== undefined),
+        hasReceipt: options.atomic && identity.idempotencyKey !== undefined,
       };
       return await http.send(call, options);
     } finally {
@@ -125,26 +139,60 @@ export function rawClient(http: Http, defaults: CallOptions): RawClient {
     }
   };
 
+  const get: RawClient['get'] = async (bucket, key, given = {}) => {
+    const options = optionsFor(given);
+    const path = `${routeOf(options)}/${keyPath(bucket, key)}${quorumQuery(options, options.explain)}`;
+    const headers = { accept: 'application/json', 'circlet-context': options.context };
+    return readResult(await read(path, options, { headers, mayBeMissing: true }));
+  };
+
+  /** Puts the value, or deletes the key if there is none. */
+  const replace = async (
+    bucket: string,
+    key: string,
+    value: Uint8Array | undefined,
+    options: RawPutOptions,
+  ): Promise<WriteResult> => {
+    const op = value === undefined ? 'delete' : 'put';
+    const path = beforeWrite(() => keyPath(bucket, key));
+    const send = async (more?: RawPutOptions) =>
+      writeResult(await write(op, path, value, { ...options, ...more }));
+    if (!http.mayResend || !needsContext(op, options)) return await send();
+    const found = readOrUndefined(
+      await get(bucket, key, { ...options, explain: false }).catch(asCircletError),
+    );
+    if (found === undefined) return await send();
+    const { context, traceId, omitted } = found;
+    // The key was never written. The coordinator words the refusal of a condition, for a tag that cannot match.
+    if (context === undefined)
+      return options.ifMatch === undefined
+        ? { context, etag: undefined, traceId }
+        : await send({ ifMatch: '"none"' });
+    const result = await send({ context });
+    if (omitted === 0) return result;
+    // The context covered only the siblings that fitted the response.
+    return await replace(bucket, key, value, options).catch((error: unknown) => {
+      throw withOutcome(error, 'unknown');
+    });
+  };
+
   return {
-    async get(bucket, key, given = {}) {
-      const options = optionsFor(given);
-      const path = `${routeOf(options)}/${keyPath(bucket, key)}${quorumQuery(options, options.explain)}`;
-      const headers = { accept: 'application/json', 'circlet-context': options.context };
-      return readResult(await read(path, options, { headers, mayBeMissing: true }));
-    },
+    get,
 
-    async put(bucket, key, value, options = {}) {
-      const [path, body] = beforeWrite(() => [keyPath(bucket, key), bodyBytes(value)] as const);
-      return writeResult(await write('put', path, body, options));
-    },
+    put: async (bucket, key, value, options = {}) =>
+      await replace(
+        bucket,
+        key,
+        beforeWrite(() => bodyBytes(value)),
+        options,
+      ),
 
-    async delete(bucket, key, options = {}) {
-      const path = beforeWrite(() => keyPath(bucket, key));
-      return writeResult(await write('delete', path, undefined, options));
-    },
+    delete: (bucket, key, options = {}) => replace(bucket, key, undefined, options),
 
     async patch(bucket, key, operations, given = {}) {
-      const [path, body] = beforeWrite(() => [keyPath(bucket, key), patchBody(operations)] as const);
+      const [path, body] = beforeWrite(
+        () => [keyPath(bucket, key), isBytes(operations) ? operations : patchBody(operations)] as const,
+      );
       const options = { ...given, atomic: true, contentType: 'application/json' };
       return patchResult(await write('patch', path, body, options));
     },
@@ -177,9 +225,10 @@ export function rawClient(http: Http, defaults: CallOptions): RawClient {
         method: 'PUT',
         path: `/v1/buckets/${beforeWrite(() => bucketPath(bucket))}`,
         headers: { 'content-type': 'application/json' },
-        body: toUtf8(JSON.stringify(properties)),
+        body: beforeWrite(() => jsonBody('properties', properties)),
         isWrite: true,
         idempotent: true,
+        neverHedges: true,
       };
       return jsonOf(await http.send(call, withDefaults(defaults, options)), BUCKET, 'unknown') as BucketInfo;
     },
@@ -201,7 +250,7 @@ export function rawClient(http: Http, defaults: CallOptions): RawClient {
       const isWrite = method !== 'GET';
       const checkedBody = (): Uint8Array | undefined => {
         // Without the slash, the path could extend the host name and take the token elsewhere.
-        if (!/^\/[\x21-\x7e]*$/.test(path))
+        if (typeof path !== 'string' || !/^\/[\x21-\x7e]*$/.test(path))
           throw invalidParameter('The path must begin with a slash and be percent-encoded.');
         return request.body === undefined ? undefined : bodyBytes(request.body);
       };
@@ -221,11 +270,33 @@ export function rawClient(http: Http, defaults: CallOptions): RawClient {
 
 /** The coordinator checks the operations. Only what JSON would change silently, such as a bound of NaN, is refused here. */
 export function patchBody(operations: readonly PatchOperation[]): Uint8Array {
-  if (!Array.isArray(operations))
+  if (!Array.isArray(operations) || !operations.every(isRecord))
     throw invalidParameter("The operations must be an array, such as [{ op: 'increment', by: 1 }].");
-  const body = encodeJson({ operations: operations.map((each) => ({ ...each, path: each?.path ?? [] })) });
-  if (typeof body === 'string') throw invalidParameter(`The operations cannot be sent: ${body}.`);
-  return body;
+  return jsonBody('operations', {
+    operations: operations.map((each) => ({ ...each, path: each['path'] ?? [] })),
+  });
+}
+
+function jsonBody(name: string, value: unknown): Uint8Array {
+  try {
+    return encodeJson(value);
+  } catch (error) {
+    throw error instanceof Unstorable
+      ? invalidParameter(`The ${name} cannot be sent: ${error.message}.`)
+      : error;
+  }
+}
+
+function metaHeaders(meta: RawPutOptions['meta'] = {}): Record<string, string> {
+  const entries = Object.entries(meta).map(
+    ([name, text]) => [`circlet-meta-${name.toLowerCase()}`, text] as const,
+  );
+  if (entries.some(([, text]) => /^[ \t]|[ \t]$/.test(text)))
+    throw invalidParameter('A value in meta begins or ends with a space, which HTTP would remove.');
+  const headers = Object.fromEntries(entries);
+  if (Object.keys(headers).length < entries.length)
+    throw invalidParameter('Two names in meta differ only in letter case, which HTTP ignores.');
+  return headers;
 }
 
 /** Runs the checks that precede a write. When they fail, nothing was sent. */

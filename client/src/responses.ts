@@ -1,7 +1,7 @@
 import type * as wire from '@circlet/api/objects.ts';
 import { fromBase64, fromUtf8, parseJson } from './bytes.ts';
 import { CircletError, type Outcome, withOutcome } from './errors.ts';
-import { asExplanation, problemError, responseError } from './problems.ts';
+import { asExplanation, problemError, responseError, saysNoValue } from './problems.ts';
 import { mismatch, type Shape } from './shape.ts';
 import type { TransportResponse } from './transport/transport.ts';
 import type { KeyPage, PatchResult, ReadResult, Sibling, WriteResult } from './types.ts';
@@ -61,12 +61,20 @@ function headOf({ headers }: TransportResponse): WriteResult {
   const explanation = asExplanation(parseJson(headers['circlet-explain']));
   return {
     context: headers['circlet-context'],
-    etag: headers['etag'],
+    etag: etagOf(headers),
     traceId: headers['circlet-trace-id'],
     ...(explanation && { explanation }),
     ...(headers['circlet-superseded'] === 'true' && { superseded: true }),
     ...revisionOf(headers['circlet-revision']),
   };
+}
+
+/**
+ * A proxy that compresses a response marks its ETag as weak or appends the encoding, and that tag would never
+ * match. Coordinators of earlier releases send no copy of it.
+ */
+function etagOf(headers: TransportResponse['headers']): string | undefined {
+  return headers['circlet-etag'] ?? headers['etag']?.replace(/^W\/|-(?:gzip|br|zstd|deflate)(?="$)/g, '');
 }
 
 function revisionOf(text: string | undefined): Pick<WriteResult, 'revision'> | undefined {
@@ -95,9 +103,7 @@ export function patchResult(response: TransportResponse): PatchResult {
 export function readResult(response: TransportResponse): ReadResult {
   const head = headOf(response);
   if (response.status === 404) {
-    const problem = parseJson(fromUtf8(response.body));
-    const { code, reason } = (problem ?? {}) as { code?: unknown; reason?: unknown };
-    if (code !== 'not_found' || reason === 'no_route') throw responseError(response, false);
+    if (!saysNoValue(parseJson(fromUtf8(response.body)))) throw responseError(response, false);
     return { ...head, siblings: [], omitted: 0 };
   }
   if (response.status === 300) {
@@ -124,7 +130,7 @@ function onlySibling({ headers, body }: TransportResponse): Sibling {
     deleted: false,
     contentType: headers['content-type'] ?? CONTENT_TYPE_DEFAULT,
     meta: Object.fromEntries(meta),
-    etag: headers['etag'],
+    etag: etagOf(headers),
     lastModified: Number.isNaN(modifiedMs) ? undefined : new Date(modifiedMs).toISOString(),
     ttlSeconds: ttl === undefined ? undefined : Number(ttl),
   };

@@ -13,6 +13,7 @@ import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
 import { findProgram } from '../../tools/scripts/ensure-programs.ts';
 import { clusterForFile, deadUrl, newBucket, proxyTo } from '../testing/cluster.ts';
 import type { Setup } from '../testing/scenario.ts';
+import { connect } from './index.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'circlet-client-'));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -46,7 +47,19 @@ async function setUp(): Promise<Setup> {
     if (method === 'PUT' && ++puts <= 2) return 'lose-response';
     return method === 'DELETE' ? 'hold-response' : undefined;
   };
-  return { url: cluster.url, deadUrl: await deadUrl(), faultyUrl: proxy.url, bucket: newBucket() };
+  const bucket = newBucket();
+  const relay = await proxyTo(cluster.url);
+  const lost = new Set<string>();
+  relay.fault = ({ method, path }) => {
+    if (method === 'GET' || method === 'OPTIONS' || !path.includes('/cut-') || lost.has(path))
+      return undefined;
+    lost.add(path);
+    return 'lose-response';
+  };
+  relay.beforeLoss = async ({ method }) => {
+    if (method === 'DELETE') await connect({ url: cluster.url }).bucket(bucket).set('cut-old', 'newer');
+  };
+  return { url: cluster.url, deadUrl: await deadUrl(), faultyUrl: proxy.url, relayUrl: relay.url, bucket };
 }
 
 /** Workers and browsers cannot distinguish a refused connection from a broken one. */
@@ -70,6 +83,7 @@ const expected = (deadCode: 'unreachable' | 'no_response') => ({
   retried: 1,
   aborted: 'aborted',
   atomic: { token: 'bigint', created: [true, false], sum: 3, updated: 6 },
+  lostResponses: { results: [true, true, true, true], stored: [1, 1, 'newer'] },
   dead: { code: deadCode, namesKey: false },
 });
 

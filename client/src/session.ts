@@ -1,5 +1,5 @@
-import { CircletError } from './errors.ts';
-import type { SendOptions } from './transport/http.ts';
+import { asCircletError, CircletError } from './errors.ts';
+import type { SendOptions } from './transport/call.ts';
 import { keyPath } from './names.ts';
 import { withDefaults } from './query.ts';
 import type { RawClient } from './raw.ts';
@@ -94,6 +94,7 @@ export class Session {
             ...options,
             context,
             contentType: write.contentType,
+            meta: write.meta,
             ttlSeconds: write.ttlSeconds,
           })
         : await this.#raw.delete(bucket, key, { ...options, context });
@@ -129,10 +130,4 @@ export class Session {
     if (code === 'invalid_context' || code === 'stale_replicas') this.#written.delete(keyPath(bucket, key));
     return code === 'invalid_context';
   }
-}
-
-/** For `catch`, where a CircletError belongs to one key and any other error ends the whole call. */
-export function asCircletError(error: unknown): CircletError {
-  if (error instanceof CircletError) return error;
-  throw error;
 }

@@ -19,6 +19,8 @@ export interface QuorumOptions {
 export interface RequestOptions {
   /** The coordinator's deadline for one attempt, 5,000 by default. The client waits two seconds longer. */
   readonly timeoutMs?: number | undefined;
+  /** Ends the call with `deadline_exceeded` after this long, retries included. The default is that of the handle or the client. */
+  readonly deadlineMs?: number | undefined;
   /** Ends the call, including its retries. */
   readonly signal?: AbortSignal | undefined;
   /** The W3C trace context that the cluster continues. */
@@ -42,7 +44,7 @@ export interface RawGetOptions extends CallOptions, KeySpaceOptions {
 export interface RawDeleteOptions extends CallOptions, KeySpaceOptions {
   /** The write replaces exactly what this context covers. */
   readonly context?: string | undefined;
-  /** Makes all attempts one write. While retries are on, the client numbers a write that has none. */
+  /** Makes all attempts one write. By default, the client numbers a write that has none. */
   readonly idempotencyKey?: string | undefined;
   /** The number of this write. With it, `idempotencyKey` identifies the writer instead of the write. */
   readonly sequence?: number | undefined;

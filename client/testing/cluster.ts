@@ -54,6 +54,8 @@ export interface Proxy {
   target: string;
   readonly seen: SeenRequest[];
   fault: (request: SeenRequest) => Fault | undefined | Promise<Fault | undefined>;
+  /** Runs when the target has responded, before that response is lost. */
+  beforeLoss?: (request: SeenRequest) => Promise<void>;
   /** Applies these faults to the next requests with this method, one each. */
   failNext(method: string, ...faults: Fault[]): void;
 }
@@ -79,7 +81,10 @@ export async function proxyTo(target: string): Promise<Proxy> {
     const forwarded = request(proxy.target, { method, path, headers }).end(body);
     const [response] = (await once(forwarded, 'response')) as [IncomingMessage];
     const content = await buffer(response);
-    if (fault === 'lose-response') return outgoing.destroy();
+    if (fault === 'lose-response') {
+      await proxy.beforeLoss?.(seen);
+      return outgoing.destroy();
+    }
     if (fault === 'hold-response') return undefined;
     outgoing.writeHead(response.statusCode ?? 0, response.headers);
     if (fault === 'cut-response') return outgoing.write(content.subarray(0, -1), () => outgoing.destroy());

@@ -7,6 +7,8 @@ export interface Setup {
   readonly deadUrl: string;
   /** A proxy that loses the first two responses to a PUT, and never responds to a DELETE. */
   readonly faultyUrl: string;
+  /** A proxy that loses the first response to each write of a key named `cut-…`, and then stores `newer` after a delete. */
+  readonly relayUrl: string;
   readonly bucket: string;
 }
 
@@ -24,7 +26,13 @@ async function failureOf(call: Promise<unknown>): Promise<CircletError> {
 }
 
 /** Returns what it observed, as JSON for the test to compare. */
-export async function run({ url, deadUrl, faultyUrl, bucket }: Setup): Promise<Record<string, unknown>> {
+export async function run({
+  url,
+  deadUrl,
+  faultyUrl,
+  relayUrl,
+  bucket,
+}: Setup): Promise<Record<string, unknown>> {
   const circlet = connect({ url: [deadUrl, url], token: () => 'a-token' });
   const { raw } = circlet;
   const values = circlet.bucket(bucket);
@@ -98,6 +106,24 @@ export async function run({ url, deadUrl, faultyUrl, bucket }: Setup): Promise<R
     sum: await counters.increment('n', 2),
     updated: await counters.update('n', (n = 0) => n * 2),
   }));
+
+  // Each write follows a read, so that it goes over a reused connection, on which a runtime may repeat it.
+  const relayed = connect({ url: relayUrl, retry: false });
+  const cut = async (write: () => Promise<unknown>): Promise<unknown> => {
+    await relayed.raw.get(bucket, 'warm');
+    return await write().catch((error: CircletError) => error.outcome === 'unknown' || error);
+  };
+  await raw.put(bucket, 'cut-old', '"old"');
+  const results = [
+    await cut(async () => (await relayed.atomic(bucket).increment('cut-count')) === 1),
+    await cut(async () => (await relayed.atomic(bucket).create('cut-name', 'mine')) !== undefined),
+    await cut(() => relayed.raw.put(bucket, 'cut-put', '1').then(() => true)),
+    await cut(() => relayed.raw.delete(bucket, 'cut-old').then(() => true)),
+  ];
+  seen['lostResponses'] = {
+    results,
+    stored: [await counters.get('cut-count'), await other.get('cut-put'), await other.get('cut-old')],
+  };
 
   const dead = await failureOf(connect({ url: deadUrl, retry: false }).raw.put(bucket, 'private-key', 'v'));
   seen['dead'] = { code: dead.code, namesKey: dead.message.includes('private-key') };

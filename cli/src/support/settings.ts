@@ -107,7 +107,15 @@ export function addAdminOption(command: Command): void {
  */
 export function clientFrom(options: GlobalOptions & QuorumOptions): RawClient {
   const url = options.url ?? URL_DEFAULT;
-  return connect({ ...callOptionsFrom(options), url, token: tokenFrom(options), retry: false }).raw;
+  // The commands limit their own concurrency.
+  const maxConnections = Number.MAX_SAFE_INTEGER;
+  return connect({
+    ...callOptionsFrom(options),
+    url,
+    token: tokenFrom(options),
+    retry: false,
+    maxConnections,
+  }).raw;
 }
 
 export function callOptionsFrom({

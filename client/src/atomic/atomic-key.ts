@@ -1,38 +1,45 @@
 import { CircletError } from '../errors.ts';
 import { keyPath } from '../names.ts';
-import type { RawClient } from '../raw.ts';
-import type { PatchOperation, RawPutOptions, RequestOptions, WriteResult } from '../types.ts';
+import type { InnerRawClient } from '../raw.ts';
+import type { SendOptions } from '../transport/call.ts';
+import { withDeadline } from '../transport/deadline.ts';
+import type { RawPutOptions, Sibling, WriteResult } from '../types.ts';
 import type { AtomicDeleteOptions, Entry, PatchOptions, Version } from './types.ts';
 
-/** The requests for one atomic key, with bytes as values and without queueing. */
+export interface Stored
+  extends Entry<Uint8Array>,
+    Pick<Sibling, 'contentType' | 'meta'>,
+    Pick<WriteResult, 'traceId'> {}
+
+/** The requests for one atomic key, with bytes as values and without queueing. A `deadlineMs` bounds each request. */
 export class AtomicKey {
   readonly bucket: string;
   readonly key: string;
   readonly path: string;
-  readonly #raw: RawClient;
+  readonly #raw: InnerRawClient;
 
-  constructor(raw: RawClient, bucket: string, key: string) {
+  constructor(raw: InnerRawClient, bucket: string, key: string) {
     this.bucket = bucket;
     this.key = key;
     this.path = keyPath(bucket, key);
     this.#raw = raw;
   }
 
-  async read(
-    options: RequestOptions,
-  ): Promise<(Entry<Uint8Array> & Pick<WriteResult, 'traceId'>) | undefined> {
-    const read = await this.#raw.get(this.bucket, this.key, { ...options, atomic: true });
-    const [only] = read.siblings;
-    return (
-      only && { ...versionOf(read), value: only.value, ttlSeconds: only.ttlSeconds, traceId: read.traceId }
+  async read(options: SendOptions): Promise<Stored | undefined> {
+    const read = await withDeadline({ ...options, atomic: true }, (bounded) =>
+      this.#raw.get(this.bucket, this.key, bounded),
     );
+    const [only] = read.siblings;
+    if (only === undefined) return undefined;
+    const { value, ttlSeconds, contentType, meta } = only;
+    return { ...versionOf(read), value, ttlSeconds, contentType, meta, traceId: read.traceId };
   }
 
   async put(value: Uint8Array, options: RawPutOptions): Promise<Version> {
-    return versionOf(
-      await this.#raw.put(this.bucket, this.key, value, { ...options, atomic: true }),
-      'unknown',
+    const put = withDeadline({ ...options, atomic: true }, (bounded) =>
+      this.#raw.put(this.bucket, this.key, value, bounded),
     );
+    return versionOf(await put, 'unknown');
   }
 
   /** Stores the value if the key has this ETag, or has no value if `etag` is undefined. */
@@ -46,16 +53,18 @@ export class AtomicKey {
   }
 
   async patch(
-    operations: readonly PatchOperation[],
+    body: Uint8Array,
     options: PatchOptions,
   ): Promise<Version & { readonly counter: number | undefined }> {
-    const result = await this.#raw.patch(this.bucket, this.key, operations, options);
+    const result = await this.#raw.patch(this.bucket, this.key, body, options);
     return { ...versionOf(result, 'unknown'), counter: result.counter };
   }
 
   /** Returns false if `etag` is given and the key does not have it. */
   async delete(etag: string | undefined, options: AtomicDeleteOptions): Promise<boolean> {
-    const deleted = this.#raw.delete(this.bucket, this.key, { ...options, atomic: true, ifMatch: etag });
+    const deleted = withDeadline({ ...options, atomic: true, ifMatch: etag }, (bounded) =>
+      this.#raw.delete(this.bucket, this.key, bounded),
+    );
     return (await unlessRefused(deleted, etag)) !== undefined;
   }
 }
@@ -75,8 +84,7 @@ async function unlessRefused<T>(write: Promise<T>, etag: string | undefined): Pr
 }
 
 function versionOf({ etag, revision, traceId }: WriteResult, outcome?: 'unknown'): Version {
-  // A proxy that compresses a response marks its ETag as weak, and a weak tag would never match.
-  if (etag !== undefined && revision !== undefined) return { etag: etag.replace(/^W\//, ''), revision };
+  if (etag !== undefined && revision !== undefined) return { etag, revision };
   throw new CircletError(
     'The response for an atomic key lacks the header ETag or Circlet-Revision. Check that no proxy removes them.',
     { code: 'unexpected_response', traceId, outcome },

@@ -78,6 +78,40 @@ describe('atomic keys', () => {
     expect(results.toSorted((a, b) => a - b)).toEqual(range(100).map((i) => i + 1));
   });
 
+  it.each([true, false])(
+    'an update keeps the digits, content type and metadata that it does not change (atomic: %s)',
+    async (atomic) => {
+      const { client, name } = await setUp();
+      const kept = { contentType: 'application/ld+json', meta: { source: 'signup' } };
+      await client.raw.put(name, 'k', '{"id":7205759403792793611,"paid":false}', { ...kept, atomic });
+      const orders = atomic ? client.atomic<object>(name) : client.bucket<object>(name);
+      await orders.update('k', (order) => ({ ...order, paid: true }));
+      const value = new TextEncoder().encode('{"id":7205759403792793611,"paid":true}');
+      expect((await client.raw.get(name, 'k', { atomic })).siblings).toMatchObject([{ ...kept, value }]);
+    },
+  );
+
+  it('compareAndSet keeps the digits of the entry that it replaces', async () => {
+    const { client, name, near } = await setUp<object>();
+    const texts = client.atomic(name, { format: 'text' });
+    await texts.set('k', '{"id":7205759403792793611}');
+    const entry = await near.getEntry('k');
+    await near.compareAndSet('k', entry, { ...entry?.value, paid: true });
+    expect(await texts.get('k')).toBe('{"id":7205759403792793611,"paid":true}');
+  });
+
+  it('an increment that is overtaken by its hedge counts once, also when it arrives after all', async () => {
+    const { proxy, name, far, sent } = await setUp();
+    proxy.fault = () => new Promise(() => undefined);
+    expect(
+      await connect({ url: [proxy.url, cluster.url] })
+        .atomic(name)
+        .increment('k'),
+    ).toBe(1);
+    await deliverLate(sent('PATCH'));
+    expect(await far.get('k')).toBe(1);
+  });
+
   it('an update that loses every race fails with contention and writes nothing', async () => {
     const { near, far } = await setUp();
     const change = async () => -(await far.increment('k'));
@@ -129,9 +163,13 @@ describe('atomic keys', () => {
     expect(new Set(sent('PATCH').map(({ headers }) => headers['idempotency-key'])).size).toBe(8);
   });
 
-  it('a revision above 2^53 keeps every digit, and an ETag that a proxy weakened is made strong', async () => {
+  it('a revision above 2^53 keeps every digit, and an ETag that a proxy rewrote is restored', async () => {
     const { near, proxy } = await setUp();
-    const headers = { etag: 'W/"x"', 'circlet-revision': '18446744073709551615', 'circlet-trace-id': 't' };
+    const headers = {
+      etag: 'W/"x-gzip"',
+      'circlet-revision': '18446744073709551615',
+      'circlet-trace-id': 't',
+    };
     proxy.failNext('GET', { status: 200, headers, body: '1' });
     expect(await near.getEntry('k')).toMatchObject({ etag: '"x"', revision: 2n ** 64n - 1n });
   });

@@ -1,12 +1,12 @@
-import { fromUtf8 } from '../bytes.ts';
 import { Codec } from '../codec.ts';
 import { CircletError, invalidParameter, ValueError, withOutcome } from '../errors.ts';
 import { listKeys } from '../list-keys.ts';
 import { checkName } from '../names.ts';
-import { patchBody, type RawClient } from '../raw.ts';
+import { patchBody, type InnerRawClient } from '../raw.ts';
+import { abortable } from '../transport/abort.ts';
 import { pause, type RetryPolicy } from '../transport/retry.ts';
 import type { KeyPageOptions, PatchOperation, RawPutOptions, RequestOptions } from '../types.ts';
-import { AtomicKey } from './atomic-key.ts';
+import { AtomicKey, type Stored } from './atomic-key.ts';
 import { backoffMs } from './backoff.ts';
 import type { Lanes } from './lanes.ts';
 import type { Lease } from './lease.ts';
@@ -27,12 +27,15 @@ import type {
 
 /** What all atomic buckets of a client share. */
 export interface AtomicParts {
-  readonly raw: RawClient;
+  readonly raw: InnerRawClient;
   readonly retry: RetryPolicy;
   readonly lanes: Lanes;
 }
 
 const UPDATE_ATTEMPTS = 100;
+
+/** The bytes behind each entry that `getEntry` returned, so that `compareAndSet` keeps the digits of their numbers. */
+const sources = new WeakMap<object, Uint8Array>();
 
 export class AtomicHandle<T> implements AtomicBucket<T> {
   readonly name: string;
@@ -55,15 +58,22 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
   async getEntry(key: string, options: RequestOptions = {}): Promise<Entry<T> | undefined> {
     const found = await this.#key(key).read(this.#withTimeout(options));
     if (found === undefined) return undefined;
-    const { traceId, ...entry } = found;
-    return { ...entry, value: await this.#codec.decode(entry.value, { bucket: this.name, key, traceId }) };
+    const { etag, revision, ttlSeconds } = found;
+    const entry = {
+      etag,
+      revision,
+      value: await abortable(this.#decode(key, found), options.signal),
+      ttlSeconds,
+    };
+    sources.set(entry, found.value);
+    return entry;
   }
 
   set(key: string, value: T, options: AtomicWriteOptions = {}): Promise<Version> {
     return this.#write(key, (target) => {
       const bytes = this.#codec.encode(value, target);
       return this.#client.lanes.exclusive(target.path, options.signal, async () => {
-        await this.#codec.verify(bytes, target);
+        await abortable(this.#codec.verify(bytes, target), options.signal);
         return await target.put(bytes, this.#forWrite(options));
       });
     });
@@ -81,7 +91,8 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
   ): Promise<Version | undefined> {
     return this.#write(key, (target) => {
       const etag = expected === undefined ? undefined : etagOf(expected);
-      const bytes = this.#codec.encode(value, target);
+      const source = expected && sources.get(expected);
+      const bytes = this.#codec.encode(value, target, source && [source]);
       return this.#client.lanes.exclusive(target.path, options.signal, () =>
         this.#swap(target, etag, bytes, options),
       );
@@ -101,15 +112,17 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
       if (!(attempts >= 1)) throw invalidParameter('attempts must be at least 1.');
       return this.#client.lanes.exclusive(target.path, options.signal, async () => {
         for (let attempt = 1; ; attempt++) {
-          const current = await this.getEntry(key, options);
-          const updated = await change(current?.value);
+          const current = await target.read(this.#withTimeout(options));
+          const changed = async (): Promise<T> => await change(current && (await this.#decode(key, current)));
+          const updated = await abortable(changed(), options.signal);
           if (updated === undefined)
             throw new ValueError(
               'The function given to update() returned undefined. Return the new value, or throw to leave the key as it is.',
               target,
             );
-          if (await this.#swap(target, current?.etag, this.#codec.encode(updated, target), options))
-            return updated;
+          const bytes = this.#codec.encode(updated, target, current && [current.value]);
+          const kept = current && { contentType: current.contentType, meta: current.meta };
+          if (await this.#swap(target, current?.etag, bytes, { ...options, ...kept })) return updated;
           if (attempt >= attempts)
             throw new CircletError(
               `Other clients changed a key in bucket ${JSON.stringify(this.name)} during each of ${attempt} attempts to update it. increment() and patch() do not contend.`,
@@ -175,17 +188,25 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
     return this.#write(key, (target) => acquire(target, this.#client.lanes, this.#withTimeout(options)));
   }
 
-  async withLock<R>(key: string, work: (lock: Lock) => R | Promise<R>, options?: LockOptions): Promise<R> {
+  async withLock<R>(
+    key: string,
+    work: (lock: Lock) => R | Promise<R>,
+    options: LockOptions = {},
+  ): Promise<R> {
     if (typeof work !== 'function')
       throw withOutcome(
         invalidParameter('withLock() takes the function to run, and then the options.'),
         'none',
       );
-    return await (await this.lock(key, options)).during(work);
+    return await (await this.lock(key, options)).during(work, options.signal);
   }
 
   #key(key: string): AtomicKey {
     return new AtomicKey(this.#client.raw, this.name, key);
+  }
+
+  #decode(key: string, { value, traceId }: Stored): Promise<T> {
+    return this.#codec.decode(value, { bucket: this.name, key, traceId });
   }
 
   /** An error without an outcome came before any write. */
@@ -201,9 +222,9 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
     target: AtomicKey,
     etag: string | undefined,
     bytes: Uint8Array,
-    options: AtomicWriteOptions,
+    options: RawPutOptions,
   ): Promise<Version | undefined> {
-    await this.#codec.verify(bytes, target);
+    await abortable(this.#codec.verify(bytes, target), options.signal);
     return await target.swap(etag, bytes, this.#forWrite(options));
   }
 
@@ -213,20 +234,20 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
     );
   }
 
-  /** Copies the operations, because the caller may change them while the patch waits for its turn. */
-  #snapshot(operations: readonly PatchOperation[]): readonly PatchOperation[] {
+  /** Encodes the operations now, because the caller may change them while the patch waits for its turn. */
+  #snapshot(operations: readonly PatchOperation[]): Uint8Array {
     if ((this.#options.format ?? 'json') !== 'json')
       throw invalidParameter('increment() and patch() need a handle with the format json.');
-    return JSON.parse(fromUtf8(patchBody(operations)) as string).operations;
+    return patchBody(operations);
   }
 
   #withTimeout<O extends RequestOptions>(options: O): O {
     return { ...options, timeoutMs: options.timeoutMs ?? this.#options.timeoutMs };
   }
 
-  #forWrite(options: AtomicWriteOptions): RawPutOptions {
+  #forWrite(options: RawPutOptions): RawPutOptions {
     const ttlSeconds = options.ttlSeconds ?? this.#options.ttlSeconds;
-    return { ...this.#withTimeout(options), ttlSeconds, contentType: this.#codec.contentType };
+    return { contentType: this.#codec.contentType, ...this.#withTimeout(options), ttlSeconds };
   }
 }
 

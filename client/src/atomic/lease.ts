@@ -1,5 +1,8 @@
 import { fromUtf8, toUtf8 } from '../bytes.ts';
 import { CircletError } from '../errors.ts';
+import { onAbort } from '../transport/abort.ts';
+import type { SendOptions } from '../transport/call.ts';
+import { within } from '../transport/deadline.ts';
 import type { RequestOptions } from '../types.ts';
 import type { AtomicKey } from './atomic-key.ts';
 import type { Lock, Version } from './types.ts';
@@ -21,13 +24,16 @@ const RENEW_AT = 1 / 3;
 const RETRY_AFTER = 1 / 20;
 const TRUSTED = 0.9;
 
+/** How long a request may take when nothing is left of the lease, or its caller has given up. */
+const GRACE_MS = 1_000;
+
 /** A lock that is held. Every write names an ETag of the holder's own value, so none can touch another's lock. */
 export class Lease implements Lock {
   readonly token: bigint;
   readonly #target: AtomicKey;
   readonly #value: string;
   readonly #options: LeaseOptions;
-  readonly #request: RequestOptions;
+  readonly #request: SendOptions;
   readonly #ttlMs: number;
   readonly #ended = new AbortController();
   #etag: string;
@@ -46,9 +52,7 @@ export class Lease implements Lock {
     this.#ageMs = claim.ageMs;
     this.#options = options;
     this.#ttlMs = options.ttlSeconds * 1_000;
-    // A coordinator that hangs must leave time to renew through another.
-    const timeoutMs = options.timeoutMs ?? Math.min(5_000, Math.max(1_000, Math.floor(this.#ttlMs / 6)));
-    this.#request = { timeoutMs, traceparent: options.traceparent };
+    this.#request = { timeoutMs: options.timeoutMs, traceparent: options.traceparent, isUrgent: true };
   }
 
   /** Renews a claim that was slow to arrive. Returns undefined if it has expired. */
@@ -69,31 +73,51 @@ export class Lease implements Lock {
   readonly renew = (): Promise<void> =>
     (this.#renewal ??= this.#renewOnce().finally(() => (this.#renewal = undefined)));
 
-  readonly release = (): Promise<boolean> => {
+  readonly release = (): Promise<boolean> => this.#releaseOnce(undefined);
+
+  /** Runs the work, and then releases the lock. The signal is the caller's, and cuts the release short. */
+  async during<R>(work: (lock: Lock) => R | Promise<R>, signal: AbortSignal | undefined): Promise<R> {
+    const [outcome] = await Promise.allSettled([(async () => await work(this))()]);
+    // The lease ends by itself. An error here would hide the result, and invite the caller to repeat the work.
+    const wasHeld = await this.#releaseOnce(signal).catch(() => true);
+    const reason = this.signal.reason as CircletError;
+    const isLost = reason.code === 'lock_lost';
+    if (outcome.status === 'fulfilled') {
+      if (isLost || !wasHeld) throw isLost ? reason : this.#lost(TAKEN);
+      return outcome.value;
+    }
+    if (!isLost) throw outcome.reason;
+    // Work that obeys its signal fails with an error that does not say why.
+    const isConsequence = outcome.reason === reason || outcome.reason?.cause === reason;
+    throw isConsequence
+      ? reason
+      : new CircletError(reason.message, { code: 'lock_lost', cause: outcome.reason });
+  }
+
+  #releaseOnce(signal: AbortSignal | undefined): Promise<boolean> {
     if (!this.signal.aborted)
       this.#end(new CircletError('The lock was released.', { code: 'lock_released' }));
-    return (this.#release ??= this.#whileOwn((etag) => this.#target.delete(etag, this.#request)).catch(
-      (error: unknown) => {
-        this.#release = undefined;
-        throw error;
-      },
-    ));
-  };
+    return (this.#release ??= this.#delete(signal).catch((error: unknown) => {
+      this.#release = undefined;
+      throw error;
+    }));
+  }
 
-  /** Runs the work, and then releases the lock. */
-  async during<R>(work: (lock: Lock) => R | Promise<R>): Promise<R> {
-    let result: R;
-    let wasHeld: boolean;
+  /** Gives up when the key expires anyway, or shortly after the caller has. */
+  async #delete(ofCaller: AbortSignal | undefined): Promise<boolean> {
+    const limitMs = Math.max(GRACE_MS, this.#ttlMs - this.#ageMs());
+    const late = new AbortController();
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const unsubscribe = onAbort(ofCaller, () => (timer = setTimeout(() => late.abort(), GRACE_MS)));
+    const request = { ...this.#request, deadlineMs: this.#options.deadlineMs, signal: late.signal };
     try {
-      result = await work(this);
+      return await within(limitMs, 'lease', request, (bounded) =>
+        this.#whileOwn((etag) => this.#target.delete(etag, bounded), bounded),
+      );
     } finally {
-      // The lease ends by itself. An error here would hide the result, and invite the caller to repeat the work.
-      wasHeld = await this.release().catch(() => true);
+      clearTimeout(timer);
+      unsubscribe();
     }
-    const reason = this.signal.reason as CircletError;
-    if (reason.code === 'lock_lost') throw reason;
-    if (!wasHeld) throw this.#lost(TAKEN);
-    return result;
   }
 
   async #renewOnce(): Promise<void> {
@@ -110,7 +134,13 @@ export class Lease implements Lock {
 
   #extend(signal: AbortSignal | undefined): Promise<boolean> {
     const { ttlSeconds } = this.#options;
-    const options = { ...this.#request, signal, ttlSeconds, contentType: 'application/json' };
+    const request = {
+      ...this.#request,
+      signal,
+      onFailure: (error: CircletError) => void (this.#renewalError = error),
+      endsAtMs: performance.now() + Math.max(GRACE_MS, this.#leftMs()),
+    };
+    const options = { ...request, ttlSeconds, contentType: 'application/json' };
     return this.#whileOwn(async (etag) => {
       const ageMs = stopwatch();
       const version = await this.#target.swap(etag, toUtf8(this.#value), options);
@@ -118,13 +148,13 @@ export class Lease implements Lock {
       this.#etag = version.etag;
       this.#ageMs = ageMs;
       return true;
-    }, signal);
+    }, request);
   }
 
   /** Repeats a refused write while the key has this holder's value: a renewal may have changed the ETag unseen. */
-  async #whileOwn(write: (etag: string) => Promise<boolean>, signal?: AbortSignal): Promise<boolean> {
+  async #whileOwn(write: (etag: string) => Promise<boolean>, request: SendOptions): Promise<boolean> {
     for (let etag = this.#etag; !(await write(etag)); ) {
-      const found = await this.#target.read({ ...this.#request, signal });
+      const found = await this.#target.read(request);
       if (found === undefined || fromUtf8(found.value) !== this.#value) return false;
       ({ etag } = found);
     }
@@ -134,6 +164,8 @@ export class Lease implements Lock {
   #schedule(): void {
     clearTimeout(this.#expiryTimer);
     this.#expiryTimer = setTimeout(() => this.#expire(), this.#leftMs());
+    // A lock that is not renewed does not keep the process alive. Browsers have no `unref`.
+    if (!this.#options.renew) this.#expiryTimer.unref?.();
     this.#renewIn(this.#ttlMs * RENEW_AT - this.#ageMs());
   }
 
@@ -152,7 +184,10 @@ export class Lease implements Lock {
   }
 
   #expire(): void {
-    this.#end(this.#lost('its lease was not renewed in time', this.#renewalError));
+    if (this.#ended.signal.aborted) return;
+    const silence =
+      this.#renewal && new CircletError('No renewal got a response in time.', { code: 'no_response' });
+    this.#end(this.#lost('its lease was not renewed in time', this.#renewalError ?? silence));
   }
 
   /** Only the first reason counts. */

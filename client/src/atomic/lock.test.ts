@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { setTimeout } from 'node:timers/promises';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { clusterForFile, failureOf, newBucket, proxyTo, QUICK_RETRY, range } from '../../testing/cluster.ts';
 import { type ConnectOptions, connect } from '../index.ts';
@@ -124,6 +125,22 @@ it('withLock throws lock_lost if the key was replaced or the lease ran out durin
   expect((await failureOf(near.withLock('k', () => far.set('k', 'taken')))).code).toBe('lock_lost');
   expect(await far.get('k')).toBe('taken');
   expect((await failureOf(near.withLock('other', () => skipMs(14_000)))).code).toBe('lock_lost');
+});
+
+it.each([
+  ['a timer', (signal: AbortSignal) => setTimeout(60_000, undefined, { signal })],
+  [
+    'a cleanup that fails',
+    (signal: AbortSignal) => once(signal, 'abort').then(() => Promise.reject(new Error('mine'))),
+  ],
+])('withLock throws lock_lost when the loss of the lock makes %s throw', async (_what, work) => {
+  const { near, far } = await setUp();
+  const running = near.withLock('k', async (lock) => {
+    const working = work(lock.signal);
+    await far.delete('k');
+    await Promise.all([working, lock.renew().catch(() => undefined)]);
+  });
+  expect((await failureOf(running)).code).toBe('lock_lost');
 });
 
 it('withLock returns the result of finished work even if the release fails', async () => {

@@ -9,6 +9,7 @@ export interface AtomicBucketOptions<T> {
   /** The TTL of writes that name none. */
   readonly ttlSeconds?: number | undefined;
   readonly timeoutMs?: number | undefined;
+  readonly deadlineMs?: number | undefined;
 }
 
 /** Identifies one change of an atomic key. */
@@ -63,11 +64,11 @@ export interface PatchOptions extends AtomicWriteOptions {
 export interface LockOptions extends RequestOptions {
   /** The length of the lease, 15 by default. Others wait this long for the lock of a holder that crashed. */
   readonly ttlSeconds?: number | undefined;
-  /** How long to wait for another holder before failing with `lock_held`. 0 tries once. The default is no limit. */
+  /** How long to wait for another holder, or for an outage to end. 0 tries once. The default is no limit. */
   readonly waitMs?: number | undefined;
   /** With `false`, the lease is not renewed in the background. */
   readonly renew?: boolean | undefined;
-  /** Ends the wait for the lock. It has no effect on a lock that is held. */
+  /** Ends the wait for the lock, and cuts short the release of `withLock`. It does not end a lock that is held. */
   readonly signal?: AbortSignal | undefined;
 }
 

@@ -1,3 +1,18 @@
+import { Pool } from './pool.ts';
+import type { Transport } from './transport.ts';
+
+const CONNECTIONS_DEFAULT = 64;
+
+/** Clients with one transport share its connections, so they share the limit. On Node that is every client of the process. */
+const pools = new WeakMap<Transport, Map<string, Pool>>();
+
+function poolOf(transport: Transport, url: string, size: number): Pool {
+  const ofTransport = pools.get(transport) ?? new Map<string, Pool>();
+  const pool = ofTransport.get(`${size} ${url}`) ?? new Pool(size);
+  pools.set(transport, ofTransport.set(`${size} ${url}`, pool));
+  return pool;
+}
+
 /**
  * Chooses the order in which to try the coordinators. Calls rotate over them. One that could not be reached moves to the end
  * of the order for a time that doubles with each failure; it is still tried when all others fail.
@@ -6,8 +21,8 @@ export class Coordinators {
   readonly #all: readonly Coordinator[];
   #next = 0;
 
-  constructor(urls: readonly string[]) {
-    this.#all = urls.map((url) => new Coordinator(url));
+  constructor(urls: readonly string[], transport: Transport, connections = CONNECTIONS_DEFAULT) {
+    this.#all = urls.map((url) => new Coordinator(url, poolOf(transport, url, connections)));
   }
 
   order(nowMs: number): Coordinator[] {
@@ -24,11 +39,13 @@ const AVOID_MS_MAX = 30_000;
 
 export class Coordinator {
   readonly url: string;
+  readonly pool: Pool;
   avoidUntilMs = 0;
   #failures = 0;
 
-  constructor(url: string) {
+  constructor(url: string, pool: Pool) {
     this.url = url;
+    this.pool = pool;
   }
 
   onResponse(): void {

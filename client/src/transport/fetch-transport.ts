@@ -14,8 +14,14 @@ import {
 export function fetchTransport(fetcher: Fetch = (url, init) => fetch(url, init)): Transport {
   // A redirect would repeat a write at another address.
   const fixed: RequestInit = { redirect: 'manual', ...noStore() };
-  return { send: (request) => send(fetcher, fixed, request) };
+  return { send: (request) => send(fetcher, fixed, request), mayResend: true };
 }
+
+/**
+ * The URLs to which the runtime may have an open connection. A request can be applied over that one, and be
+ * repeated over a new one that is refused.
+ */
+const connected = new Set<string>();
 
 /** No cache may answer for the cluster. Workers with a compatibility date before 2024-11-11 throw on this option. */
 function noStore(): RequestInit {
@@ -41,6 +47,7 @@ async function send(
   const onTimeout = (): void => fail(`no response within ${timeoutMs} ms`);
   let timer = setTimeout(onTimeout, timeoutMs);
   const unsubscribe = onAbort(signal, () => fail('aborted'));
+  const mayReuse = connected.has(base);
   try {
     const response = await fetcher(base + path, {
       ...fixed,
@@ -49,6 +56,7 @@ async function send(
       body: (body as Uint8Array<ArrayBuffer> | undefined) ?? null,
       signal: controller.signal,
     });
+    connected.add(base);
     const chunks: Uint8Array[] = [];
     const reader: ReadableStreamDefaultReader<Uint8Array> | undefined = response.body?.getReader();
     let bytes = 0;
@@ -61,7 +69,10 @@ async function send(
     }
     return { status: response.status, headers: Object.fromEntries(response.headers), body: concat(chunks) };
   } catch (error) {
-    throw failure === undefined ? transportError(error) : new TransportError(failure, true);
+    if (failure !== undefined) throw new TransportError(failure, true);
+    const { message, sent } = transportError(error);
+    if (!sent) connected.delete(base);
+    throw new TransportError(message, sent || mayReuse);
   } finally {
     clearTimeout(timer);
     unsubscribe();

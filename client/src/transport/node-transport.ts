@@ -21,8 +21,10 @@ export function nodeTransport(): Transport | undefined {
   const isNode = host.navigator?.userAgent?.startsWith('Node.js') ?? true;
   const load = host.process?.getBuiltinModule;
   if (!isNode || load === undefined) return undefined;
-  return { send: (request) => send(targetOf(request.base, load), request) };
+  return (ofProcess ??= { send: (request) => send(targetOf(request.base, load), request) });
 }
+
+let ofProcess: Transport | undefined;
 
 interface Target {
   readonly request: typeof Http.request;

@@ -14,27 +14,21 @@ export interface RetryOptions {
 const RETRY_AFTER_MS_MAX = 30_000;
 
 export class RetryPolicy {
-  readonly #attempts: number;
+  readonly attempts: number;
   readonly #baseDelayMs: number;
   readonly #maxDelayMs: number;
 
   constructor(options: RetryOptions | false = {}) {
     const { attempts = 6, baseDelayMs = 100, maxDelayMs = 2_000 } = options || { attempts: 1 };
     if (!(attempts >= 1)) throw invalidParameter('retry.attempts must be at least 1.');
-    if (!(baseDelayMs >= 0 && maxDelayMs >= 0))
-      throw invalidParameter('retry.baseDelayMs and retry.maxDelayMs must be 0 or more.');
-    this.#attempts = attempts;
+    this.attempts = attempts;
     this.#baseDelayMs = baseDelayMs;
     this.#maxDelayMs = maxDelayMs;
   }
 
-  get enabled(): boolean {
-    return this.#attempts > 1;
-  }
-
   /** How long to wait after this many failed attempts. Undefined means to give up. */
   delayMs(failures: number, retryAfterMs = 0): number | undefined {
-    if (failures >= this.#attempts || retryAfterMs > RETRY_AFTER_MS_MAX) return undefined;
+    if (failures >= this.attempts || retryAfterMs > RETRY_AFTER_MS_MAX) return undefined;
     const ceilingMs = Math.min(this.#maxDelayMs, this.#baseDelayMs * 2 ** (failures - 1));
     return retryAfterMs + (ceilingMs * (1 + Math.random())) / 2;
   }

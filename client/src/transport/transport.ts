@@ -4,6 +4,11 @@ export interface Transport {
    * Resolves with a response of any status. Rejects with a TransportError when there is no complete response.
    */
   send(request: TransportRequest): Promise<TransportResponse>;
+  /**
+   * Set this if one `send` can reach the server twice. Browsers, Deno and Bun repeat a `fetch` whose reused
+   * connection ends before the response.
+   */
+  readonly mayResend?: boolean | undefined;
 }
 
 export interface TransportRequest {

@@ -1,5 +1,6 @@
-import type { RetryPolicy } from '../transport/retry.ts';
+import type { Http } from '../transport/http.ts';
 import type { RawDeleteOptions } from '../types.ts';
+import { replacesAnything } from './blind.ts';
 import { processWriters } from './writers.ts';
 
 export interface WriteIdentity {
@@ -14,14 +15,16 @@ export interface WriteIdentity {
 export function identifyWrite(
   op: 'put' | 'patch' | 'delete',
   keyPath: string,
-  { atomic, context, ifMatch, idempotencyKey, sequence }: RawDeleteOptions,
-  retry: RetryPolicy,
+  options: RawDeleteOptions,
+  http: Pick<Http, 'numbersWrites'>,
 ): WriteIdentity {
-  // A repeat of such a write would also replace what was written in between, so the server refuses to number it. An
-  // atomic key answers a repeat from its receipt instead.
-  const replacesAnything =
-    !atomic && context === undefined && (ifMatch === undefined ? op === 'delete' : ifMatch === '*');
-  if (retry.enabled && !replacesAnything && idempotencyKey === undefined && sequence === undefined)
+  const { context, ifMatch, idempotencyKey, sequence } = options;
+  if (
+    http.numbersWrites &&
+    !replacesAnything(op, options) &&
+    idempotencyKey === undefined &&
+    sequence === undefined
+  )
     return { ...processWriters.lease(keyPath), idempotent: true };
   const deletesKnownValues = op === 'delete' && context !== undefined && ifMatch === undefined;
   const idempotent = idempotencyKey !== undefined || deletesKnownValues;

@@ -46,7 +46,7 @@ export function Failure({ title, error, retry }: FailureProps): VNode {
   const isForbidden = known?.code === 'forbidden';
   return (
     <Notice tone={isForbidden ? 'info' : 'bad'} title={title}>
-      {reasonOf(error)} {known?.outcome === 'unknown' && 'The write may still have been applied. '}
+      {reasonOf(error)} {known?.outcome === 'unknown' && doubtOf(known)}
       {known?.traceId !== undefined && !isForbidden && (
         <>
           Trace <TraceLink id={known.traceId} />{' '}
@@ -59,6 +59,12 @@ export function Failure({ title, error, retry }: FailureProps): VNode {
       )}
     </Notice>
   );
+}
+
+function doubtOf({ problem }: CircletError): string {
+  return problem?.outcome === 'none'
+    ? 'If the browser sent the write twice, its first attempt may still have been applied. '
+    : 'The write may still have been applied. ';
 }
 
 /** Returns why a call failed, as a sentence. */

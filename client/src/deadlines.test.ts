@@ -1,0 +1,252 @@
+import { beforeEach, describe, expect, it, vi } from 'vitest';
+import { all, failureOf, range } from '../testing/cluster.ts';
+import { type ConnectOptions, connect, TransportError, type TransportRequest } from './index.ts';
+
+/** How long calls take when coordinators are frozen, slow or down. The coordinators are scripted, and time is virtual. */
+
+beforeEach(() => {
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'Date', 'performance'], now: 0 });
+  return () => void vi.useRealTimers();
+});
+
+interface Response {
+  readonly afterMs?: number;
+  readonly status?: number;
+  readonly headers?: Record<string, string>;
+  readonly body?: unknown;
+}
+type Script = (request: TransportRequest) => Response | 'frozen' | 'down';
+
+const HEADERS = { 'circlet-trace-id': 't', 'circlet-context': 'c', 'circlet-revision': '1', etag: '"1"' };
+const MISSING = { status: 404, body: { code: 'not_found', reason: 'no_value' } };
+const UNAVAILABLE = { status: 503, body: { code: 'quorum_unavailable', outcome: 'none' } };
+const REFUSED = { status: 412, body: { code: 'precondition_failed' } };
+const healthy: Script = () => ({});
+const frozen: Script = () => 'frozen';
+
+function clientOf(scripts: readonly Script[], options?: Partial<ConnectOptions>) {
+  const url = scripts.map((_, at) => `http://coordinator-${at}.invalid`);
+  const sent: TransportRequest[] = [];
+  const open = { now: 0, most: 0 };
+  const send = async (request: TransportRequest) => {
+    sent.push(request);
+    const response = (scripts[url.indexOf(request.base)] as Script)(request);
+    if (response === 'down') throw new TransportError('connection refused', false);
+    open.most = Math.max(open.most, ++open.now);
+    await new Promise((resolve) => {
+      const timer = setTimeout(resolve, response === 'frozen' ? request.timeoutMs : (response.afterMs ?? 1));
+      request.signal?.addEventListener('abort', () => resolve(clearTimeout(timer)));
+    });
+    open.now--;
+    if (response === 'frozen' || request.signal?.aborted) throw new TransportError('no response', true);
+    const { status = ['GET', 'PATCH'].includes(request.method) ? 200 : 204, body = { counter: 1 } } =
+      response;
+    return { status, headers: { ...HEADERS, ...response.headers }, body: Buffer.from(JSON.stringify(body)) };
+  };
+  const client = connect({ url, transport: { send }, ...options });
+  return { client, raw: client.raw, keys: client.atomic('b'), sent, open };
+}
+
+/** Runs the call to its end, and returns its result and how long it took. */
+async function timed<T>(call: Promise<T>): Promise<{ result: T; ms: number }> {
+  const beganMs = Date.now();
+  let isDone = false;
+  const done = call.then((result) => ({ result, ms: Date.now() - beganMs }));
+  void Promise.allSettled([done]).then(() => (isDone = true));
+  await vi.advanceTimersByTimeAsync(0);
+  for (let timers = 0; timers < 100_000; timers++) {
+    if (isDone) return await done;
+    await vi.advanceTimersToNextTimerAsync();
+  }
+  throw new Error('the call does not end');
+}
+
+const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
+
+describe('frozen coordinators', () => {
+  it.each([1, 2, 4])(
+    '%i frozen coordinators delay a call by less than a second if another is healthy',
+    async (count) => {
+      const { client, open } = clientOf([...Array(count).fill(frozen), healthy]);
+      expect((await timed(client.bucket('b').set('k', 1))).ms).toBeLessThan(1_000);
+      expect([open.now, vi.getTimerCount()]).toEqual([0, 0]);
+    },
+  );
+
+  it('a hedge has the number of the write that it repeats, and is marked as a retry', async () => {
+    const { keys, sent } = clientOf([frozen, healthy]);
+    await timed(keys.increment('k'));
+    expect(sent[1]?.headers).toEqual({ ...sent[0]?.headers, 'circlet-retry': 'true' });
+    expect(sent[0]?.headers).toHaveProperty('circlet-sequence');
+  });
+
+  it('a write that is not safe to repeat waits for its coordinator', async () => {
+    for (const write of [
+      (key: string) => clientOf([frozen, healthy], { retry: false }).keys.increment(key),
+      (key: string) => clientOf([frozen, healthy]).raw.delete('b', key),
+    ])
+      expect((await timed(failureOf(write('k')))).result).toMatchObject({
+        code: 'no_response',
+        outcome: 'unknown',
+      });
+    expect((await timed(failureOf(clientOf([frozen, healthy]).raw.setBucket('b', {})))).ms).toBeGreaterThan(
+      7_000,
+    );
+  });
+
+  it('a slow coordinator still serves a call whose hedges all fail', async () => {
+    const { keys } = clientOf([() => ({ afterMs: 4_500 }), () => UNAVAILABLE]);
+    expect(await timed(keys.increment('k'))).toEqual({ result: 1, ms: 4_500 });
+  });
+
+  it('a coordinator that responds to other calls gets no hedges, however slow it is', async () => {
+    const slow: Script = ({ path }) => ({ afterMs: path.includes('slow') ? 3_000 : 1 });
+    const { keys, sent } = clientOf([slow, slow]);
+    const others = range(30).map((i) => sleep(i * 100).then(() => keys.get('quick')));
+    await timed(Promise.all([keys.get('slow'), ...others]));
+    expect(sent).toHaveLength(31);
+  });
+
+  it('a refusal that arrives while a hedge is in flight is confirmed by a retry, which stops the hedge', async () => {
+    const first: Script = ({ headers }) =>
+      headers['circlet-retry']
+        ? { ...REFUSED, headers: { 'circlet-final': 'true' } }
+        : { ...REFUSED, afterMs: 600 };
+    const { keys, sent } = clientOf([first, frozen]);
+    expect((await timed(keys.create('k', 1))).result).toBeUndefined();
+    expect(sent).toHaveLength(3);
+  });
+});
+
+describe('deadlineMs', () => {
+  it('the deadline ends a call to a frozen coordinator, and the error names that coordinator', async () => {
+    const { keys, open } = clientOf([frozen], { deadlineMs: 300 });
+    const { result, ms } = await timed(failureOf(keys.increment('k')));
+    expect([ms, open.now, vi.getTimerCount()]).toEqual([300, 0, 0]);
+    expect(result).toMatchObject({ code: 'deadline_exceeded', outcome: 'unknown', retryable: true });
+    expect(result.message).toContain('coordinator-0.invalid: no response');
+  });
+
+  it("one deadline covers a call's turn, its read, its change and its write", async () => {
+    const { client } = clientOf([() => ({ afterMs: 200 })], { deadlineMs: 60_000 });
+    const values = client.bucket('b', { deadlineMs: 300 });
+    const calls = [
+      values.set('k', 1),
+      values.set('k', 2),
+      values.update('other', () => new Promise(() => undefined)),
+    ];
+    const { result, ms } = await timed(Promise.all(calls.map((call) => failureOf(call))));
+    expect([ms, ...result.map(({ outcome }) => outcome)]).toEqual([300, 'unknown', 'none', 'none']);
+    expect((await timed(values.set('k', 3, { deadlineMs: 500 }))).ms).toBe(400);
+  });
+
+  it('a short deadline leaves time to hedge', async () => {
+    const { keys } = clientOf([frozen, healthy], { deadlineMs: 300 });
+    expect((await timed(keys.increment('k'))).result).toBe(1);
+  });
+
+  it("a call whose next attempt would be too late fails with the cluster's error", async () => {
+    const { keys } = clientOf([() => ({ ...UNAVAILABLE, headers: { 'retry-after': '1' } })], {
+      deadlineMs: 300,
+    });
+    expect(await timed(failureOf(keys.get('k')))).toMatchObject({
+      ms: 1,
+      result: { code: 'quorum_unavailable' },
+    });
+  });
+
+  it('the deadline of a listing applies to each page', async () => {
+    let pages = 0;
+    const page: Script = () =>
+      ++pages > 3
+        ? 'frozen'
+        : { afterMs: 200, body: { keys: ['k'], cursor: 'c', complete: true, missing: [] } };
+    const listing = all(clientOf([page], { deadlineMs: 300 }).keys.keys());
+    expect(await timed(failureOf(listing))).toMatchObject({ ms: 900, result: { code: 'deadline_exceeded' } });
+  });
+});
+
+describe('the pool of connections', () => {
+  it('1,000 simultaneous calls use 64 connections to each URL', async () => {
+    const slow: Script = () => ({ afterMs: 200 });
+    const { keys, open, sent } = clientOf([slow, slow]);
+    await timed(Promise.all(range(1_000).map((i) => keys.get(`k${i}`))));
+    expect([open.most, sent.length]).toEqual([128, 1_000]);
+  });
+
+  it('calls that wait for a connection to a frozen coordinator fail with the first timeout, unsent', async () => {
+    const { keys } = clientOf([frozen], { retry: false, maxConnections: 1 });
+    const { result, ms } = await timed(Promise.all(range(3).map((i) => failureOf(keys.set(`k${i}`, 1)))));
+    expect([ms, ...result.map(({ outcome }) => outcome)]).toEqual([7_000, 'unknown', 'none', 'none']);
+  });
+
+  it('a lock is renewed while a long queue waits for connections', async () => {
+    const { keys } = clientOf([() => ({ afterMs: 50 })], { maxConnections: 1 });
+    const work = () => Promise.all(range(200).map((i) => keys.get(`k${i}`)));
+    expect((await timed(keys.withLock('lock', work, { ttlSeconds: 1 }))).result).toHaveLength(200);
+  });
+});
+
+describe('locks', () => {
+  let requests = 0;
+  it.each([
+    ['one frozen coordinator of two', [frozen, healthy], {}],
+    [
+      'two frozen coordinators of three, and a long timeoutMs',
+      [frozen, frozen, healthy],
+      { timeoutMs: 10_000 },
+    ],
+    [
+      'a load balancer that loses every other request',
+      [() => (requests++ % 2 === 1 ? 'frozen' : {})],
+      { retry: false },
+    ],
+  ] satisfies [string, Script[], Partial<ConnectOptions>][])(
+    'a lease of two seconds survives %s',
+    async (_fault, scripts, options) => {
+      const held = clientOf(scripts, options).keys.withLock('k', () => sleep(20_000).then(() => 'done'), {
+        ttlSeconds: 2,
+      });
+      expect((await timed(held)).result).toBe('done');
+    },
+  );
+
+  it('a standby outlives an outage, also with a deadline for calls', async () => {
+    const script: Script = ({ method }) => {
+      if (Date.now() < 5_000) return method === 'GET' ? {} : REFUSED;
+      if (Date.now() < 300_000)
+        return (['down', 'frozen', UNAVAILABLE] as const)[Math.floor(Date.now() / 100_000)] as Response;
+      return method === 'GET' ? MISSING : {};
+    };
+    const { ms } = await timed(clientOf([script], { deadlineMs: 2_000 }).keys.withLock('k', () => undefined));
+    expect(ms).toBeGreaterThan(300_000);
+  });
+
+  it.each([
+    ['frozen', 'deadline_exceeded'],
+    ['down', 'unreachable'],
+  ] as const)('waitMs ends the wait for a coordinator that is %s with %s', async (state, code) => {
+    const { keys, open } = clientOf([() => state]);
+    const { result, ms } = await timed(failureOf(keys.lock('k', { waitMs: 3_000 })));
+    expect([result.code, open.now]).toEqual([code, 0]);
+    expect(ms).toBeGreaterThanOrEqual(3_000);
+    expect(ms).toBeLessThanOrEqual(3_500);
+  });
+
+  it("the release of withLock ends with the lease, or a second after the caller's signal", async () => {
+    const { keys } = clientOf([({ method }) => (method === 'DELETE' ? 'frozen' : {})]);
+    expect(await timed(keys.withLock('k', () => 'done', { ttlSeconds: 3 }))).toEqual({
+      result: 'done',
+      ms: 3_000,
+    });
+    const caller = new AbortController();
+    expect((await timed(keys.withLock('k', () => caller.abort(), { signal: caller.signal }))).ms).toBe(1_001);
+    expect(vi.getTimerCount()).toBe(0);
+  });
+
+  it('a lock that is lost to a frozen coordinator has that as its cause', async () => {
+    const { keys } = clientOf([({ headers }) => (headers['if-match'] ? 'frozen' : {})]);
+    const { result } = await timed(failureOf(keys.withLock('k', () => sleep(3_000), { ttlSeconds: 3 })));
+    expect(result).toMatchObject({ code: 'lock_lost', cause: { code: 'no_response' } });
+  });
+});

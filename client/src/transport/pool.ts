@@ -1,0 +1,63 @@
+import { onAbort } from './abort.ts';
+import { TransportError } from './transport.ts';
+
+/** Admits a waiting request, or fails it with the error. */
+type Waiter = (error?: TransportError) => void;
+
+/** Limits the requests in flight to one URL, and so the connections to it. Further requests wait in order. */
+export class Pool {
+  /** When the URL last responded, by `performance.now()`. */
+  respondedAtMs = Number.NEGATIVE_INFINITY;
+  readonly #size: number;
+  readonly #urgent = new Set<Waiter>();
+  readonly #ordinary = new Set<Waiter>();
+  #inFlight = 0;
+
+  constructor(size: number) {
+    this.#size = size;
+  }
+
+  /** Runs the exchange once a place is free. An urgent one passes those that wait. */
+  async run<T>(
+    request: { readonly signal: AbortSignal; readonly timeoutMs: number; readonly isUrgent: boolean },
+    exchange: () => Promise<T>,
+  ): Promise<T> {
+    const { signal, timeoutMs, isUrgent } = request;
+    if (this.#inFlight < this.#size) this.#inFlight++;
+    else await this.#wait(isUrgent ? this.#urgent : this.#ordinary, signal);
+    const sentAtMs = performance.now();
+    try {
+      if (signal.aborted) throw new TransportError('aborted', false);
+      const response = await exchange();
+      this.respondedAtMs = performance.now();
+      return response;
+    } catch (error) {
+      // Otherwise a long queue for a URL that is down would fail one poolful for each timeout.
+      const isDown =
+        error instanceof TransportError &&
+        !signal.aborted &&
+        this.respondedAtMs < sentAtMs &&
+        (!error.sent || performance.now() - sentAtMs > timeoutMs / 2);
+      if (isDown)
+        for (const waiter of [...this.#urgent, ...this.#ordinary])
+          waiter(new TransportError(error.message, false));
+      throw error;
+    } finally {
+      const [next] = this.#urgent.size > 0 ? this.#urgent : this.#ordinary;
+      if (next === undefined) this.#inFlight--;
+      else next();
+    }
+  }
+
+  #wait(queue: Set<Waiter>, signal: AbortSignal): Promise<void> {
+    return new Promise((resolve, reject) => {
+      const waiter: Waiter = (error) => {
+        queue.delete(waiter);
+        if (error === undefined) resolve();
+        else reject(error);
+      };
+      queue.add(waiter);
+      onAbort(signal, () => waiter(new TransportError('aborted', false)));
+    });
+  }
+}
