@@ -1,4 +1,4 @@
-import { mkdir, readdir, rm } from 'node:fs/promises';
+import { mkdir, readdir, rm, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { BackupUnusable, type Manifest, readManifest } from './manifest.ts';
 
@@ -69,6 +69,24 @@ export async function findLargerBackup(
 ): Promise<StoredBackup | undefined> {
   const all = await backupsIn(directory, node);
   return all.findLast(({ manifest }) => manifest.disk !== disk && manifest.rows > rows);
+}
+
+/**
+ * Throws if this process cannot write backups there. It tries, because the permission bits do not decide on NFS
+ * or a read-only mount.
+ */
+export async function checkWritable(directory: string, node: string): Promise<void> {
+  const probe = join(directory, `.${node}.probe`);
+  try {
+    await mkdir(probe, { recursive: true });
+    await rmdir(probe);
+  } catch (cause) {
+    const code = cause instanceof Error && 'code' in cause ? cause.code : cause;
+    const user = process.getuid === undefined ? 'this user' : `user ${process.getuid()}`;
+    throw new Error(`${user} cannot write to the backup directory (${String(code)}): ${directory}`, {
+      cause,
+    });
+  }
 }
 
 /** Deletes the remains of interrupted backups. Must not be called while a backup is running. */

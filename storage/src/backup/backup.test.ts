@@ -1,5 +1,13 @@
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+  symlinkSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { encodeTopology, RESTORED_DISK } from '@circlet/shared/ring/topology.ts';
@@ -365,6 +373,15 @@ describe('scheduling and retention of backups', () => {
       expect(readdirSync(small)).toEqual([]);
     },
   );
+
+  it('a directory that cannot be written is reported at the start, before any backup is due', async () => {
+    // Permission bits would not stop root, but a link to nowhere lists as empty and takes no entry.
+    symlinkSync(join(base, 'nowhere', 'deeper'), join(base, 'link'));
+    const podBackups = backups({ directory: join(base, 'link') });
+    await vi.waitUntil(() => podBackups.state.status === 'failed', { timeout: 10_000, interval: 5 });
+    expect(podBackups.state.reason).toMatch(/^user \d+ cannot write to the backup directory/);
+    expect(logged).toMatchObject([{ level: 'alarm', event: 'backup_failed' }]);
+  });
 
   it('a backup to an impossible directory fails without affecting the pod', async () => {
     const directory = join(base, 'data', STORE_FILE, 'no');

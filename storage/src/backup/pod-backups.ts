@@ -2,7 +2,7 @@ import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { type BackupState, NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
 import type { Backups } from '../core/backup/backups.ts';
 import type { Store } from '../core/store/store.ts';
-import { backupsIn, deleteIncomplete, deleteOld, newBackupPath } from './backup-directory.ts';
+import { backupsIn, checkWritable, deleteIncomplete, deleteOld, newBackupPath } from './backup-directory.ts';
 import type { Manifest } from './manifest.ts';
 import { writeBackup } from './write-backup.ts';
 
@@ -33,7 +33,7 @@ export class PodBackups implements Backups {
 
   constructor(options: PodBackupsOptions) {
     this.options = options;
-    void this.findLastBackup();
+    void this.inspectDirectory();
   }
 
   get state(): BackupState {
@@ -71,14 +71,17 @@ export class PodBackups implements Backups {
     this.closing.abort();
   }
 
-  private async findLastBackup(): Promise<void> {
+  /** Finds the last backup, and reports at once a directory in which the next one would fail. The node serves anyway. */
+  private async inspectDirectory(): Promise<void> {
     const { directory, origin } = this.options;
     try {
       const last = (await backupsIn(directory, origin.node)).at(-1);
       if (last !== undefined && this.current.lastCompleteMs === 0)
         this.update({ lastCompleteMs: Date.parse(last.manifest.begun) });
+      await checkWritable(directory, origin.node);
     } catch (error) {
-      this.onFailure(error);
+      // A backup that was requested meanwhile reports its own result.
+      if (this.current.status === 'none' && !this.closing.signal.aborted) this.onFailure(error);
     }
     this.isLastBackupKnown = true;
   }

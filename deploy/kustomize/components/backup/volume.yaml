@@ -6,6 +6,7 @@ metadata:
     app.kubernetes.io/name: circlet
     app.kubernetes.io/component: storage
 spec:
+  # User 10001 must be able to write to the volume's root. Many ReadWriteMany drivers ignore fsGroup.
   accessModes: [ReadWriteMany]
   resources:
     requests:

@@ -14,7 +14,10 @@ spec:
       sectionName: https
   hostnames: [circlet.example.org]
   rules:
-    # No retries, because a retried write is a second write. The admin listener is not routed.
+    # The admin listener is not routed. This route cannot set two things that the gateway must do:
+    # - Make no retries, because a retried write is a second write. Gateway API defines no default.
+    # - Pass %2F and %5C unchanged, or keys with / or \ fail. For Envoy Gateway, set
+    #   path.escapedSlashesAction: KeepUnchanged in a ClientTrafficPolicy.
     - matches:
         - path:
             type: PathPrefix
