@@ -21,7 +21,7 @@ export const problemSchema = z
       .enum(['none', 'unknown'])
       .optional()
       .describe(
-        'For a write. `none`: the write can never appear. `unknown`: a replica may hold the write, and it may appear later.',
+        'For every write. `none`: the write can never appear. `unknown`: a replica may hold the write, and it may appear later.',
       ),
     etag: z.string().optional().describe('The current ETag, when a precondition failed.'),
     operation: z.int().optional().describe('For a PATCH: the index of the operation that was refused.'),

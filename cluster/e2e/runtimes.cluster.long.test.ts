@@ -153,7 +153,7 @@ describe.each([
     });
 
     it('the coordinator responds 400 to malformed HTTP and to a repeated header, and keeps serving', async () => {
-      const repeated = `PUT ${kv}/ttl HTTP/1.1\r\nHost: x\r\nCirclet-TTL: 5\r\nCirclet-TTL: 6\r\nContent-Length: 1\r\n\r\n1`;
+      const repeated = `PUT ${kv}/ttl HTTP/1.1\r\nHost: localhost\r\nCirclet-TTL: 5\r\nCirclet-TTL: 6\r\nContent-Length: 1\r\n\r\n1`;
       for (const bytes of ['GET / HTTP/1.1\r\nno colon\r\n\r\n', repeated]) {
         const connection = raw(edge.port, bytes);
         await expect.poll(() => connection.text, POLL).toMatch(/^HTTP\/1.1 400 /);
@@ -163,11 +163,11 @@ describe.each([
     });
 
     it('the coordinator closes a silent connection and one whose body never ends, but keeps an older one that is in use', async () => {
-      const request = 'GET /healthz/live HTTP/1.1\r\nHost: x\r\n\r\n';
+      const request = 'GET /healthz/live HTTP/1.1\r\nHost: localhost\r\n\r\n';
       const used = raw(edge.port, request);
       const slow = [
         raw(edge.port, ''),
-        raw(edge.port, `PUT ${kv}/slow HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n1`),
+        raw(edge.port, `PUT ${kv}/slow HTTP/1.1\r\nHost: localhost\r\nContent-Length: 9\r\n\r\n1`),
       ];
       await expect.poll(() => slow.map(({ socket }) => socket.closed), POLL).toEqual([true, true]);
       used.socket.write(request);
@@ -182,7 +182,7 @@ describe.each([
       await put(`${kv}/traced`, '1', { traceparent: `00-${traceId}-00000000000000aa-01` });
       const write = raw(
         edge.port,
-        `PUT ${kv}/last HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n`,
+        `PUT ${kv}/last HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n`,
       );
       await expect.poll(() => write.text, POLL).toContain('HTTP/1.1 100');
       const stopped = edge.child.stop(15_000);

@@ -31,6 +31,7 @@ export interface EmbeddedOptions {
   /** Directory of the modules that merge concurrent values. */
   readonly reconcilers?: string | undefined;
   readonly corsOrigins?: ApiOptions['corsOrigins'];
+  readonly allowedHosts?: ApiOptions['allowedHosts'];
   readonly console?: ApiOptions['console'];
   /** Adds routes beside the API, which may act on the pods. */
   readonly addRoutes?: ((app: App, pod: CoordinatorPod, replicas: EmbeddedReplicas) => void) | undefined;
@@ -126,7 +127,7 @@ async function start(
     siblingsMax: 1_000,
   });
   onStop(() => pod.stop());
-  const listener = { pod, host: '127.0.0.1', log };
+  const listener = { pod, host: '127.0.0.1', log, allowedHosts: options.allowedHosts };
   const api = await serveApi({
     ...listener,
     secrets,

@@ -7,6 +7,7 @@ import { planLayout, PortTaken } from './layout.ts';
 import { findNatsServer, NATS_SERVER_MISSING } from './nats-server.ts';
 import { Supervisor } from './supervisor.ts';
 import { environmentWarnings, shapeWarnings } from './up-warnings.ts';
+import { allowedHostsOption } from './option-parser.ts';
 import { wholeNumber } from './whole-number.ts';
 
 /** `npm run cluster`: a cluster of real processes over real NATS servers on this machine. */
@@ -23,6 +24,7 @@ interface UpOptions {
   readonly replicas: number;
   readonly vnodes: number;
   readonly reconcilers?: string;
+  readonly allowedHosts?: readonly string[];
 }
 
 async function up(options: UpOptions, parsed: Command): Promise<void> {
@@ -35,7 +37,8 @@ async function up(options: UpOptions, parsed: Command): Promise<void> {
     throw new Error(`a cluster is already up in ${dataDir}: stop it first, or choose another --data`);
   rmSync(resolve(dataDir, 'cluster.json'), { force: true });
   const reconcilers = options.reconcilers === undefined ? undefined : resolve(options.reconcilers);
-  const layout = await planLayout({ ...options, dataDir, reconcilers });
+  const env = { CIRCLET_ALLOWED_HOSTS: options.allowedHosts?.join(',') ?? '' };
+  const layout = await planLayout({ ...options, dataDir, reconcilers, env });
   const supervisor = new Supervisor(layout, natsServer);
   process.once('exit', () => supervisor.killAll());
   let stopping: Promise<void> | undefined;
@@ -83,6 +86,7 @@ program
   .option('--replicas <n>', 'copies of every key', wholeNumber(1, 7), 3)
   .option('--vnodes <n>', 'partitions of the ring, a power of two', wholeNumber(1, 4096), 256)
   .option('--reconcilers <dir>', 'modules that merge concurrent values (docs/concepts/reconciliation.md)')
+  .addOption(allowedHostsOption())
   .action(up);
 
 const verbs: Readonly<Record<ControlCommand, string>> = {

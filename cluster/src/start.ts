@@ -1,9 +1,8 @@
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { Command, InvalidArgumentError, Option } from 'commander';
+import { Command, Option } from 'commander';
 import { coordinatorOptions } from '@circlet/coordinator/options.ts';
 import { ignoredLogEvent, unknownVariables } from '@circlet/shared/config/ignored-settings.ts';
-import { OptionError } from '@circlet/shared/config/options.ts';
 import { stopOnSignal } from '@circlet/shared/adapters/signals.ts';
 import { sendLastSpans } from '@circlet/otel/traces/tracing.ts';
 import { createLogger, writeLog, terminalDestination } from '@circlet/otel/log.ts';
@@ -13,6 +12,7 @@ import { addDevRoutes } from './dev/routes.ts';
 import { startEmbedded } from './embedded.ts';
 import { isFree } from './free-ports.ts';
 import { ADMIN_PORT_AFTER } from './layout.ts';
+import { allowedHostsOption, parsed } from './option-parser.ts';
 import { wholeNumber } from './whole-number.ts';
 import { VERSION } from './version.ts';
 
@@ -27,6 +27,7 @@ const program = new Command('circlet dev')
   .option('--port <n>', 'port of the HTTP API on 127.0.0.1', wholeNumber(0, 65_535), 8080)
   .option('--reconcilers <dir>', 'modules that merge concurrent values (docs/concepts/reconciliation.md)')
   .option('--traces', 'trace every request, and show the last ones in the console')
+  .addOption(allowedHostsOption())
   .addOption(
     new Option('--cors-origins <origins>', 'origins of web pages that may call the API, separated by commas')
       .env('CIRCLET_CORS_ORIGINS')
@@ -51,11 +52,12 @@ interface StartOptions {
   readonly reconcilers?: string;
   readonly traces?: true;
   readonly corsOrigins?: readonly string[];
+  readonly allowedHosts?: readonly string[];
   readonly jaegerUrl?: string;
 }
 
 async function main(): Promise<void> {
-  const { data, memory, port, logLevel, reconcilers, traces, corsOrigins, jaegerUrl } = program
+  const { data, memory, port, logLevel, reconcilers, traces, corsOrigins, allowedHosts, jaegerUrl } = program
     .parse()
     .opts<StartOptions>();
   const dataDir = memory ? undefined : resolve(data);
@@ -72,7 +74,11 @@ async function main(): Promise<void> {
     destination: process.stdout.isTTY ? await terminalDestination() : undefined,
   });
   const why = 'a development cluster does not read it: see --help';
-  for (const ignored of unknownVariables(process.env, ['logLevel', 'corsOrigins', 'jaegerUrl'], why))
+  for (const ignored of unknownVariables(
+    process.env,
+    ['logLevel', 'corsOrigins', 'allowedHosts', 'jaegerUrl'],
+    why,
+  ))
     writeLog(logger, ignoredLogEvent(ignored));
   // Tracing starts before the pods, which check only once whether it is enabled.
   const traced = traces && (await (await import('./local-traces.ts')).startLocalTraces());
@@ -83,6 +89,7 @@ async function main(): Promise<void> {
     version: VERSION,
     ...(reconcilers === undefined ? {} : { reconcilers: resolve(reconcilers) }),
     corsOrigins,
+    allowedHosts,
     console: { devControls: true, localTraces: traced !== undefined, jaegerUrl },
     addRoutes: (app, pod, replicas) => addDevRoutes(app, new DevControls(pod, replicas), traced),
     log: (pod, event) => writeLog(logger.child({ node: pod }), event),
@@ -98,14 +105,6 @@ async function main(): Promise<void> {
     await sendLastSpans(LAST_SPANS_MS);
   }, STOP_WITHIN_MS);
   process.stdout.write(banner(await starting, dataDir, traced !== undefined));
-}
-
-function parsed<T>(option: { parse(given: string): T }, given: string): T {
-  try {
-    return option.parse(given);
-  } catch (error) {
-    throw error instanceof OptionError ? new InvalidArgumentError(error.message) : error;
-  }
 }
 
 /**

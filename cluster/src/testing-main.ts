@@ -17,7 +17,11 @@ async function run(command: Command): Promise<unknown> {
     members: command.replicaCount,
     version: VERSION,
     reconcilers: command.reconcilers,
-    corsOrigins: command.corsOrigins.flatMap(checkedOrigin),
+    corsOrigins: checked('corsOrigins', command.corsOrigins),
+    allowedHosts: checked(
+      'allowedHosts',
+      command.allowedHosts ?? [process.env['CIRCLET_ALLOWED_HOSTS'] ?? ''],
+    ),
     log: (_pod, { event, fields }) => {
       if (event === 'reconciler_refused')
         refused.push(`the reconciler "${fields?.['name']}" was refused: ${fields?.['why']}`);
@@ -32,12 +36,14 @@ async function run(command: Command): Promise<unknown> {
   return { url, adminUrl, replicas };
 }
 
-function checkedOrigin(origin: string): readonly string[] {
-  try {
-    return coordinatorOptions.corsOrigins.parse(origin);
-  } catch (error) {
-    throw error instanceof OptionError ? new Error(`corsOrigins: ${error.message}, not "${origin}"`) : error;
-  }
+function checked(option: 'corsOrigins' | 'allowedHosts', list: readonly string[]): readonly string[] {
+  return list.flatMap((given) => {
+    try {
+      return coordinatorOptions[option].parse(given);
+    } catch (error) {
+      throw error instanceof OptionError ? new Error(`${option}: ${error.message}, not "${given}"`) : error;
+    }
+  });
 }
 
 // The pipe closes when the parent ends, however it ends.

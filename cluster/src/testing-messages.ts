@@ -6,6 +6,8 @@ export type Command =
       /** An absolute path, or empty. */
       readonly reconcilers: string;
       readonly corsOrigins: readonly string[];
+      /** If undefined, CIRCLET_ALLOWED_HOSTS applies. */
+      readonly allowedHosts: readonly string[] | undefined;
     }
   | { readonly kind: 'stopReplica' | 'startReplica'; readonly name: string };
 

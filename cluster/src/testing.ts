@@ -15,6 +15,8 @@ export interface ClusterOptions {
   readonly reconcilers?: string | URL | undefined;
   /** Origins of web pages that may call the API, such as `http://localhost:5173`. */
   readonly corsOrigins?: readonly string[] | undefined;
+  /** Host names to respond to besides `localhost` and IP addresses. The default is the variable `CIRCLET_ALLOWED_HOSTS`. */
+  readonly allowedHosts?: readonly string[] | undefined;
 }
 
 export interface TestCluster {
@@ -56,21 +58,25 @@ function startCommand({
   replicaCount = 3,
   reconcilers,
   corsOrigins = [],
+  allowedHosts,
   ...others
 }: ClusterOptions): Command {
   const [unknown] = Object.keys(others);
   if (unknown !== undefined)
     throw new TypeError(
-      `startCluster has no option "${unknown}": it takes replicaCount, reconcilers and corsOrigins`,
+      `startCluster has no option "${unknown}": it takes replicaCount, reconcilers, corsOrigins and allowedHosts`,
     );
   if (!Number.isInteger(replicaCount) || replicaCount < 3 || replicaCount > 16)
     throw new RangeError(`replicaCount must be a whole number from 3 to 16, not ${replicaCount}`);
   if (!Array.isArray(corsOrigins)) throw new TypeError('corsOrigins must be an array of origins');
+  if (allowedHosts !== undefined && !Array.isArray(allowedHosts))
+    throw new TypeError('allowedHosts must be an array of host names');
   return {
     kind: 'start',
     replicaCount,
     reconcilers: reconcilers === undefined ? '' : pathOf(reconcilers),
     corsOrigins,
+    allowedHosts,
   };
 }
 

@@ -1,6 +1,7 @@
 import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
 import { readSecrets, SecretsError } from '@circlet/shared/adapters/secrets.ts';
 import { exitOnSignal, stopOnSignal } from '@circlet/shared/adapters/signals.ts';
+import { metricsHostCheck } from '@circlet/shared/config/allowed-hosts.ts';
 import { ignoredLogEvent } from '@circlet/shared/config/ignored-settings.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { natsCredentials } from '@circlet/shared/config/cluster-options.ts';
@@ -105,6 +106,7 @@ async function main(): Promise<void> {
     port: options.port,
     connectionsMax: options.connectionsMax,
     corsOrigins: options.corsOrigins,
+    allowedHosts: options.allowedHosts,
     console: options.noConsole ? false : { jaegerUrl: options.jaegerUrl || undefined },
     reconcilers: modules,
     log,
@@ -112,9 +114,22 @@ async function main(): Promise<void> {
   const admin =
     adminAt === undefined
       ? undefined
-      : await serveAdmin({ pod, ...adminAt, log, authenticator: auth?.authenticator, tls });
+      : await serveAdmin({
+          pod,
+          ...adminAt,
+          log,
+          authenticator: auth?.authenticator,
+          tls,
+          allowedHosts: options.allowedHosts,
+        });
   telemetry.observe(() => [{ name: 'circlet.ready', value: isHealthy(api.health.ready()) ? 1 : 0 }]);
-  const health = await serveHealth(api.health, telemetry, options.metricsHost, options.metricsPort);
+  const health = await serveHealth(
+    api.health,
+    telemetry,
+    options.metricsHost,
+    options.metricsPort,
+    metricsHostCheck(options),
+  );
   tuneHeap();
   logger.info({ port: api.port, adminPort: admin?.port, metricsPort: health.port }, 'started');
   stopOnSignal(async () => {

@@ -1,3 +1,4 @@
+import { allowedHosts, isLoopback } from '@circlet/shared/config/allowed-hosts.ts';
 import { clusterOptions, metricsHost, podName } from '@circlet/shared/config/cluster-options.ts';
 import { flag, integer, OptionError, text, words } from '@circlet/shared/config/options.ts';
 import { SIBLINGS_DEFAULT_MAX, SIBLINGS_MAX } from '@circlet/shared/protocol/limits.ts';
@@ -56,6 +57,7 @@ export const coordinatorOptions = {
     fallback: '',
     help: "File or HTTPS URL with the provider's public keys. Without it, they are found by discovery.",
   }),
+  allowedHosts,
   corsOrigins: { ...originList, parse: (given: string) => originList.parse(given).map(checkedOrigin) },
   noConsole: flag({ help: 'Do not serve the web console at /console.' }),
   jaegerUrl: { ...jaegerUrl, parse: (given: string) => jaegerUrl.parse(given).replace(/\/+$/, '') },
@@ -132,8 +134,6 @@ export function adminAddress(adminListen: string): ListenAddress | undefined {
  * reachable from other machines.
  */
 export function checkLoopback(option: string, host: string): void {
-  if (!LOOPBACK.test(host))
+  if (!isLoopback(host))
     throw new OptionError(`--${option}: without credentials only loopback is allowed, not "${host}"`);
 }
-
-const LOOPBACK = /^(?:127(?:\.\d{1,3}){3}|localhost|::1)$/;

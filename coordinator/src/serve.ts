@@ -26,6 +26,8 @@ export interface ApiOptions {
   readonly tls?: Tls | undefined;
   /** Origins of web pages that may call the API. None by default. */
   readonly corsOrigins?: readonly string[] | undefined;
+  /** Without an authenticator: the Host names to respond to, besides localhost and IP addresses. */
+  readonly allowedHosts?: readonly string[] | undefined;
   /** What the web console offers. `false` turns it off. */
   readonly console?: ConsoleOptions | false | undefined;
   /** Adds routes beside the API. Only the local development cluster does. */
@@ -53,6 +55,7 @@ export async function serveApi({
   authenticator,
   tls,
   corsOrigins,
+  allowedHosts = [],
   console: consoleOptions = {},
   addRoutes,
 }: ApiOptions): Promise<Api> {
@@ -79,7 +82,15 @@ export async function serveApi({
   if (consoleOptions !== false)
     mountConsole(app, { ...consoleOptions, needsToken: authenticator !== undefined, loadFiles, log });
   const bounds = { connectionsMax };
-  const server = await serveHttp(app, { host, port, log, bounds, tls, requests: pod.requests });
+  const server = await serveHttp(app, {
+    host,
+    port,
+    log,
+    bounds,
+    tls,
+    requests: pod.requests,
+    allowedHosts: authenticator === undefined ? allowedHosts : undefined,
+  });
   return {
     port: server.port,
     health: new Health(pod.cluster, draining),
@@ -109,11 +120,22 @@ export async function serveAdmin({
   log,
   authenticator,
   tls,
-}: Pick<ApiOptions, 'pod' | 'host' | 'port' | 'log' | 'authenticator' | 'tls'>): Promise<Admin> {
+  allowedHosts = [],
+}: Pick<
+  ApiOptions,
+  'pod' | 'host' | 'port' | 'log' | 'authenticator' | 'tls' | 'allowedHosts'
+>): Promise<Admin> {
   let isDraining = false;
   const app = createAdminApp({ port: pod, draining: () => isDraining, log, authenticator });
   const bounds = { connectionsMax: ADMIN_CONNECTIONS_MAX };
-  const server = await serveHttp(app, { host, port, log, bounds, tls });
+  const server = await serveHttp(app, {
+    host,
+    port,
+    log,
+    bounds,
+    tls,
+    allowedHosts: authenticator === undefined ? allowedHosts : undefined,
+  });
   return {
     port: server.port,
     close: (graceMs) => {

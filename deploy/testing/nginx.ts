@@ -91,6 +91,7 @@ http {
     location ${manifest('ingress.yaml').spec.rules[0].http.paths[0].path}/ {
       proxy_pass http://circlet;
       proxy_http_version 1.1;
+      proxy_set_header Host $host;
       proxy_set_header Connection "";
       proxy_buffering off;
       proxy_buffer_size ${config['proxy-buffer-size']};

@@ -34,13 +34,14 @@ export interface HealthServer {
 
 /**
  * Serves health probes and Prometheus metrics on a separate port, so that they still work when the public
- * listener is saturated.
+ * listener is saturated. `refusalOf` returns why a Host may not read the metrics; probes pass under any Host.
  */
 export async function serveHealth(
   health: Health,
   telemetry: Telemetry,
   host: string,
   port: number,
+  refusalOf: (hostHeader: string | undefined) => string | undefined = () => undefined,
 ): Promise<HealthServer> {
   const reports: Readonly<Record<string, () => HealthReport>> = {
     '/healthz/startup': () => health.startup(),
@@ -49,6 +50,7 @@ export async function serveHealth(
   };
   const server = createServer((request, response) => {
     const report = reports[request.url ?? '']?.();
+    const refusal = refusalOf(request.headers.host);
     if (report !== undefined) {
       const healthy = isHealthy(report);
       response.writeHead(healthy ? 200 : 503, {
@@ -56,6 +58,8 @@ export async function serveHealth(
         'cache-control': 'no-store',
       });
       response.end(JSON.stringify({ status: healthy ? OK : 'failing', ...report }));
+    } else if (refusal !== undefined) {
+      response.writeHead(403, { 'content-type': 'text/plain' }).end(`${refusal}\n`);
     } else if (request.url === '/metrics') {
       const respond = (status: number, text: string) => {
         response.writeHead(status, { 'content-type': 'text/plain; version=0.0.4' });

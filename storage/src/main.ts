@@ -4,6 +4,7 @@ import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
 import { readSecrets, SecretsError } from '@circlet/shared/adapters/secrets.ts';
 import { exitOnSignal, stopOnSignal } from '@circlet/shared/adapters/signals.ts';
 import { foundingConfig, natsCredentials } from '@circlet/shared/config/cluster-options.ts';
+import { metricsHostCheck } from '@circlet/shared/config/allowed-hosts.ts';
 import { ignoredLogEvent } from '@circlet/shared/config/ignored-settings.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { givenOptions, helpText, OptionError, readOptions } from '@circlet/shared/config/options.ts';
@@ -138,6 +139,7 @@ async function main(): Promise<void> {
     telemetry,
     options.metricsHost,
     options.metricsPort,
+    metricsHostCheck(options),
   );
   tuneHeap();
   logger.info({ metricsPort: health.port }, 'started');

@@ -1,3 +1,4 @@
+import { allowedHosts } from '@circlet/shared/config/allowed-hosts.ts';
 import {
   clusterOptions,
   foundingOptions,
@@ -94,6 +95,7 @@ export const storageOptions = {
     fallback: 7,
     help: "Number of this node's backups to keep. Older ones are deleted when a new one is complete.",
   }),
+  allowedHosts,
   metricsHost,
   metricsPort: integer({
     min: 0,

@@ -62,7 +62,9 @@ export function badRequest(seeds: readonly Sample[], prng: Prng): Uint8Array {
     mutatesFraming ? bytes(text) : mutate(bytes(text), bytes(donor), prng);
   const sentBody = prng.u32() % 2 === 0 ? change(body, other.body) : bytes(body);
   const sentHead = prng.u32() % 2 === 0 ? change(head, other.head) : bytes(head);
-  const rest = bytes(`\r\nHost: x\r\nConnection: close\r\nContent-Length: ${sentBody.length}\r\n\r\n`);
+  const rest = bytes(
+    `\r\nHost: localhost\r\nConnection: close\r\nContent-Length: ${sentBody.length}\r\n\r\n`,
+  );
   const all = Buffer.concat([sentHead, rest, sentBody]);
   return mutatesFraming ? mutate(all, bytes(other.head), prng) : all;
 }

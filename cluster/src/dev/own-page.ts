@@ -1,15 +1,12 @@
 import { DEV_HEADER } from '@circlet/api/dev.ts';
 
-const LOOPBACK = /^(?:127\.0\.0\.1|localhost|\[::1\])(?::\d+)?$/;
-
 /**
  * Returns why a request may come from another page than the console, or undefined if it cannot. The routes
- * under `/dev` have no credentials, so every page that the developer has open could otherwise call them.
+ * under `/dev` have no credentials, so every page that the developer has open could otherwise call them. The
+ * listener has already refused a foreign Host.
  */
 export function whyForeign(header: (name: string) => string | undefined): string | undefined {
   const host = header('host') ?? '';
-  // After DNS rebinding, a foreign page has the same origin as this server, but under its own host name.
-  if (!LOOPBACK.test(host)) return 'Open the console at 127.0.0.1 or localhost to use this page.';
   const origin = header('origin');
   if (origin !== undefined && origin !== `http://${host}`)
     return 'Pages of other origins may not call this route, even those in --cors-origins.';

@@ -29,7 +29,7 @@ async function start(options: Partial<EmbeddedOptions> = {}): Promise<EmbeddedCl
 
 /** Uses `node:http`, because `fetch` does not let a caller set `Host`. */
 function send(
-  { url }: EmbeddedCluster,
+  { url }: Pick<EmbeddedCluster, 'url'>,
   method: string,
   path: string,
   headers: Record<string, string> = OWN,
@@ -115,3 +115,19 @@ it('the extra replica survives a restart and the loss of its directory, and leav
   expect(cluster.replicas).toHaveLength(3);
   expect(await (await fetch(`${cluster.url}/v1/kv/b/k?r=all`)).text()).toBe('kept');
 }, 180_000);
+
+it('the listeners refuse a Host that is not allowed, except for health probes', async () => {
+  const cluster = await start({ allowedHosts: ['circlet.test'] });
+  const statusesFor = async (host: string) => {
+    const headers = { ...OWN, host };
+    const responses = await Promise.all([
+      send(cluster, 'PUT', '/v1/kv/b/k', headers),
+      send(cluster, 'GET', '/dev/replicas', headers),
+      send({ url: cluster.adminUrl }, 'GET', '/v1/hints', headers),
+      send(cluster, 'GET', '/healthz/live', headers),
+    ]);
+    return responses.map(({ statusCode }) => statusCode);
+  };
+  expect(await statusesFor('other.example')).toEqual([403, 403, 403, 200]);
+  expect(await statusesFor('circlet.test:8080')).toEqual([204, 200, 200, 200]);
+});

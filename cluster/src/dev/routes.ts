@@ -3,7 +3,7 @@ import type { App } from '@circlet/coordinator/http/mount.ts';
 import { TRACE_HEADER } from '@circlet/coordinator/http/parse/trace-id.ts';
 import { problemReply } from '@circlet/coordinator/http/problem-response.ts';
 import { NO_STORE, type Reply, toResponse, uncachedReply } from '@circlet/coordinator/http/reply.ts';
-import { type Problem, Refused } from '@circlet/coordinator/service/problems.ts';
+import { forMethod, type Problem, Refused } from '@circlet/coordinator/service/problems.ts';
 import { newTraceId } from '@circlet/otel/traces/span.ts';
 import { searchTraces, traceDetail } from '../trace-viewer/trace-search.ts';
 import type { TraceStore } from '../trace-viewer/trace-store.ts';
@@ -19,7 +19,7 @@ export function addDevRoutes(app: App, controls: DevControls, traces: TraceStore
   app.use('/dev/*', async (c, next) => {
     const detail = whyForeign((name) => c.req.header(name));
     if (detail === undefined) return await next();
-    return refusal({ code: 'forbidden', reason: 'origin', detail });
+    return refusal(c.req.method, { code: 'forbidden', reason: 'origin', detail });
   });
   app.get('/dev/replicas', () => respond(() => uncachedReply(200, controls.picture())));
   for (const state of REPLICA_STATES)
@@ -39,21 +39,24 @@ function perform(action: () => void | Promise<void>): Promise<Response> {
   return respond(async () => {
     await action();
     return DONE;
-  });
+  }, 'POST');
 }
 
-async function respond(build: () => Reply | Promise<Reply>): Promise<Response> {
+async function respond(build: () => Reply | Promise<Reply>, method = 'GET'): Promise<Response> {
   try {
     return responseOf(await build(), newTraceId());
   } catch (error) {
     // The only caller is the developer who runs this process, so the cause is theirs to see.
-    return refusal(error instanceof Refused ? error.problem : { code: 'internal', detail: String(error) });
+    return refusal(
+      method,
+      error instanceof Refused ? error.problem : { code: 'internal', detail: String(error) },
+    );
   }
 }
 
-function refusal(problem: Problem): Response {
+function refusal(method: string, problem: Problem): Response {
   const traceId = newTraceId();
-  return responseOf(problemReply(problem, traceId), traceId);
+  return responseOf(problemReply(forMethod(method, problem), traceId), traceId);
 }
 
 function responseOf(reply: Reply, traceId: string): Response {

@@ -118,7 +118,13 @@ function handlersOf(
   const requests = new ObjectRequests(requestOptions);
   const reconcilers = options.reconcilers ?? NO_RECONCILERS;
   const registryRequests = new ObjectRequests({ ...requestOptions, isInternal: true });
-  const buckets = new Buckets({ ...options, requests: registryRequests, replicas, reconcilers });
+  const buckets = new Buckets({
+    ...options,
+    requests: registryRequests,
+    replicas,
+    reconcilers,
+    nowMs: () => clock.nowMs,
+  });
   const properties = new BucketPropertiesHandler({ buckets, reconcilers, limits, replicas });
   const objects = new ObjectHandler({ requests, buckets, clock, limits, replicas, randomBytes });
   const batch = new BatchHandler({

@@ -8,7 +8,7 @@ import { type Bindings, type HttpRequest, requestOf, routedPath, SocketRequest }
 import type { Authenticator } from '../auth/authenticator.ts';
 import type { Cors } from './cors.ts';
 import type { ProblemReporter } from './problem-reporter.ts';
-import { type Problem, problemOf, Refused } from '../service/problems.ts';
+import { forMethod, type Problem, problemOf, Refused } from '../service/problems.ts';
 import type { HandlerResult } from './problem-response.ts';
 import { type Reply, toResponse } from './reply.ts';
 import type { BodyReader } from './parse/request-body.ts';
@@ -113,6 +113,8 @@ export function mount<Id extends string>({
       unsent?.isOverBudget(result, outgoing)
     )
       result = { problem: NO_ROOM_FOR_RESPONSE, headers: {} };
+    if ('problem' in result && route?.isPreview !== true)
+      result = { ...result, problem: forMethod(request.method, result.problem) };
     const problem = 'problem' in result ? result.problem : undefined;
     const reply =
       'problem' in result
@@ -159,12 +161,8 @@ export function mount<Id extends string>({
 }
 
 function problemFrom(error: unknown, { method, traceId }: HttpRequest, reporter: ProblemReporter): Problem {
+  if (error instanceof Refused) return error.problem;
   const isRead = method === 'GET' || method === 'HEAD';
-  if (error instanceof Refused) {
-    const { problem } = error;
-    // Every 5xx response to a write states an outcome, but the authenticator does not know the method.
-    return problem.code === 'issuer_unavailable' && !isRead ? { ...problem, outcome: 'none' } : problem;
-  }
   reporter.alarm('http_handler_failed', error, traceId);
   return problemOf({ code: 'internal', outcome: undefined }, isRead ? 'get' : 'write');
 }

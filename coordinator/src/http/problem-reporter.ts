@@ -34,7 +34,8 @@ export class ProblemReporter {
       event: 'http_problem',
       fields: reason === undefined ? fields : { ...fields, reason },
     });
-    return problemReply(problem, traceId, headers);
+    const isUnsupportedPatch = code === 'unsupported_media_type' && request.method === 'PATCH';
+    return problemReply(problem, traceId, isUnsupportedPatch ? { ...headers, ...ACCEPT_PATCH } : headers);
   }
 
   /** Logs one line with the count of each problem code in a batch, and returns the problems' JSON bodies. */
@@ -55,6 +56,9 @@ export class ProblemReporter {
     this.options.log({ level: 'alarm', event, fields: { stack, ...(traceId && { traceId }) } });
   }
 }
+
+/** RFC 5789, section 2.2. */
+const ACCEPT_PATCH: HeaderFields = { 'Accept-Patch': 'application/json' };
 
 const SEVERITY: readonly LogEvent['level'][] = ['debug', 'info', 'warn', 'alarm'];
 

@@ -36,11 +36,11 @@ export const ROUTES = [
 /** The routes of the admin listener. */
 export const ADMIN_ROUTES = [
   { id: 'move', method: 'GET', path: '/v1/changes' },
-  { id: 'plan', method: 'POST', path: '/v1/changes' },
+  { id: 'plan', method: 'POST', path: '/v1/changes', isPreview: true },
   { id: 'cancel', method: 'DELETE', path: '/v1/changes' },
   { id: 'commit', method: 'POST', path: '/v1/changes/{digest}' },
   { id: 'hints', method: 'GET', path: '/v1/hints' },
-  { id: 'showLoss', method: 'POST', path: '/v1/hints/losses' },
+  { id: 'showLoss', method: 'POST', path: '/v1/hints/losses', isPreview: true },
   { id: 'lose', method: 'POST', path: '/v1/hints/losses/{look}' },
   { id: 'backups', method: 'GET', path: '/v1/backups' },
   { id: 'backUp', method: 'POST', path: '/v1/backups/{node}' },
@@ -52,6 +52,8 @@ export interface AnyRoute<Id extends string = string> {
   readonly path: string;
   /** The route needs no credentials. */
   readonly isOpen?: true;
+  /** The route changes nothing despite its method, so its problems have no outcome. */
+  readonly isPreview?: true;
 }
 
 export type Route = (typeof ROUTES)[number];

@@ -53,3 +53,8 @@ function unknownMethod(packet: Buffer | undefined): ProblemWithHeaders | undefin
   const [, method = '', path] = REQUEST_LINE.exec(packet?.toString('latin1') ?? '') ?? [];
   return path === undefined || METHODS.includes(method) ? undefined : unrouted(path);
 }
+
+/** Returns the method of a request that could not be parsed, if the failing packet begins with one. */
+export function methodIn({ rawPacket }: ParserError): string | undefined {
+  return /^([A-Z]+) /.exec(rawPacket?.toString('latin1', 0, 16) ?? '')?.[1];
+}

@@ -708,3 +708,14 @@ it('serveHttp rejects when its port is in use', async () => {
   });
   await expect(again).rejects.toThrow('EADDRINUSE');
 });
+
+it.each([
+  ['PUT', 'none'],
+  ['GET', undefined],
+])('a %s that never reaches the app has the outcome %s', async (method, outcome) => {
+  const running = await start();
+  for (const headers of ['', `${HOST}Bad Header\r\n`]) {
+    const { status, body } = await exchange(running, `${method} /v1/kv/b/k HTTP/1.1\r\n${headers}\r\n`);
+    expect([status, JSON.parse(body.toString()).outcome]).toEqual([400, outcome]);
+  }
+});

@@ -12,10 +12,11 @@ import { promisify } from 'node:util';
 import { getRequestListener, RequestError } from '@hono/node-server';
 import { newTraceId } from '@circlet/otel/traces/span.ts';
 import { assert } from '@circlet/shared/assert.ts';
+import { HOST_NOT_ALLOWED, isAllowedHost } from '@circlet/shared/config/allowed-hosts.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { BATCH_BYTES_MAX, TIMEOUT_MS_MAX, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { App } from '../http/mount.ts';
-import { problemOf } from '../service/problems.ts';
+import { forMethod, problemOf } from '../service/problems.ts';
 import { problemReply, type ProblemWithHeaders } from '../http/problem-response.ts';
 import { type HeaderFields, type Reply, toResponse } from '../http/reply.ts';
 import { continueSenders } from '../http/parse/request-body.ts';
@@ -25,7 +26,7 @@ import { OpenResponses } from './open-responses.ts';
 import { enforceBounds, IS_BUN, IS_NODE, joinRepeatedHeaders } from './other-runtimes.ts';
 import { RequestPacer } from './request-pacer.ts';
 import { TRACE_HEADER, traceIdOf } from '../http/parse/trace-id.ts';
-import { HEAD_TOO_LARGE, type ParserError, parseErrorProblem } from './parse-errors.ts';
+import { HEAD_TOO_LARGE, methodIn, type ParserError, parseErrorProblem } from './parse-errors.ts';
 
 export interface ServeOptions {
   readonly host: string;
@@ -37,6 +38,8 @@ export interface ServeOptions {
   readonly requests?: RequestCount;
   /** If undefined, the server speaks plain HTTP. */
   readonly tls?: Tls | undefined;
+  /** The Host names to respond to, besides localhost and IP addresses. If undefined, any name is served. */
+  readonly allowedHosts?: readonly string[] | undefined;
 }
 
 /** A certificate and its key, in PEM. */
@@ -149,13 +152,27 @@ function nodeOptions(bounds: ServerBounds): ServerOptions {
   };
 }
 
+interface KnownOfRequest {
+  /** A request whose method is not known may be a write, so its refusal states an outcome. */
+  readonly method?: string | undefined;
+  readonly traceparent?: string | undefined;
+}
+
 function listenTo(server: Server, app: App, options: ServeOptions, bounds: ServerBounds): void {
   const { log } = options;
   /** Logs a request that never reached the app, and returns a problem response that closes the connection. */
-  const refuse = ({ problem, headers }: ProblemWithHeaders, cause: string, traceparent?: string): Reply => {
+  const refuse = (
+    { problem, headers }: ProblemWithHeaders,
+    cause: string,
+    { method, traceparent }: KnownOfRequest = {},
+  ): Reply => {
     const traceId = traceIdOf(traceparent) ?? newTraceId();
     log({ level: 'info', event: 'http_malformed', fields: { code: problem.code, cause, traceId } });
-    return problemReply(problem, traceId, { ...headers, [TRACE_HEADER]: traceId, Connection: 'close' });
+    return problemReply(forMethod(method, problem), traceId, {
+      ...headers,
+      [TRACE_HEADER]: traceId,
+      Connection: 'close',
+    });
   };
   const listenerOf = (autoCleanupIncoming: boolean) =>
     getRequestListener(app.fetch, {
@@ -172,7 +189,7 @@ function listenTo(server: Server, app: App, options: ServeOptions, bounds: Serve
     try {
       send(outgoing, await reply);
     } catch (error) {
-      const failure = refuse(adapterErrorProblem(error, log), 'target');
+      const failure = refuse(adapterErrorProblem(error, log), 'target', { method: outgoing.req.method });
       if (outgoing.headersSent) outgoing.destroy();
       else send(outgoing, failure);
     }
@@ -190,11 +207,12 @@ function listenTo(server: Server, app: App, options: ServeOptions, bounds: Serve
   server.on('request', (incoming, outgoing) => {
     if (IS_BUN) joinRepeatedHeaders(incoming);
     open.add(incoming.socket, outgoing);
-    const refused = refusalOf(incoming, bounds);
+    const refused = refusalOf(incoming, bounds, options.allowedHosts);
     if (refused === undefined) {
       pacer.enqueue(() => serve(incoming, outgoing));
     } else {
-      const reply = refuse(refused.response, refused.cause, incoming.headers['traceparent']?.toString());
+      const traceparent = incoming.headers['traceparent']?.toString();
+      const reply = refuse(refused.response, refused.cause, { method: incoming.method, traceparent });
       outgoing.writeHead(reply.status, withContentLength(reply)).end(reply.body);
     }
   });
@@ -215,7 +233,8 @@ function listenTo(server: Server, app: App, options: ServeOptions, bounds: Serve
       // Bun sends its own response, without a body, so this call only logs.
       refuse(parseErrorProblem(error), error.code ?? 'unknown');
     } else if (error.code !== 'ECONNRESET' && socket.writable && !isResponsePending) {
-      socket.write(rawResponse(refuse(parseErrorProblem(error), error.code ?? 'unknown')));
+      const method = methodIn(error);
+      socket.write(rawResponse(refuse(parseErrorProblem(error), error.code ?? 'unknown', { method })));
       socket.destroySoon();
     } else {
       socket.destroy();
@@ -228,15 +247,26 @@ function listenTo(server: Server, app: App, options: ServeOptions, bounds: Serve
   });
 }
 
-/** Rejects requests that Node's parser accepts: too many headers, or HTTP/1.1 without Host. */
+/** Rejects requests that Node's parser accepts: too many headers, HTTP/1.1 without Host, or a foreign Host. */
 function refusalOf(
-  { rawHeaders, headers, httpVersion }: IncomingMessage,
+  { rawHeaders, headers, httpVersion, url = '' }: IncomingMessage,
   { headersMax }: ServerBounds,
+  allowedHosts: ServeOptions['allowedHosts'],
 ): { readonly response: ProblemWithHeaders; readonly cause: string } | undefined {
   if (rawHeaders.length > headersMax * 2) return { response: HEAD_TOO_LARGE, cause: 'headers' };
   if (headers.host === undefined && httpVersion === '1.1') return { response: NO_HOST, cause: 'host' };
-  return undefined;
+  if (allowedHosts === undefined || isAllowedHost(headers.host, allowedHosts) || PROBE.test(url))
+    return undefined;
+  return { response: FOREIGN_HOST, cause: 'host' };
 }
+
+/** A probe discloses no data, and a load balancer sends it under a name of its own choice. */
+const PROBE = /^\/healthz\/(?:startup|live|ready)(?:\?|$)/;
+
+const FOREIGN_HOST: ProblemWithHeaders = {
+  problem: { code: 'forbidden', reason: 'host', detail: HOST_NOT_ALLOWED },
+  headers: {},
+};
 
 const NO_HOST: ProblemWithHeaders = {
   problem: { code: 'bad_request', detail: 'An HTTP/1.1 request must have a Host header.' },

@@ -1,9 +1,11 @@
 import { decodePatch, type PatchOperation } from '@circlet/shared/atomic/patch-codec.ts';
 import type { AtomicAction, AtomicFailure } from '../core/atomic/contract.ts';
+import { atomicHistoryFullDetail } from './history-full.ts';
 import { type Problem, problemOf } from './problems.ts';
 
 export const NO_ATOMIC_VALUE: Problem = {
   code: 'not_found',
+  reason: 'no_value',
   detail: 'No value is stored under this atomic key. The keys under /v1/kv are separate.',
 };
 
@@ -22,6 +24,7 @@ export function atomicProblemOf(failure: AtomicFailure, action: AtomicAction): P
       detail: `The operations would make the value ${failure.bytes} bytes long, which exceeds the limit of the bucket or cluster; nothing was changed.`,
     };
   }
+  if (failure.code === 'history_full') return { code: failure.code, detail: atomicHistoryFullDetail(action) };
   const problem = problemOf(failure, action.kind === 'get' ? 'get' : 'write');
   const detail = DETAILS[failure.code];
   return detail === undefined ? problem : { ...problem, detail };
@@ -41,8 +44,6 @@ function outOfRange({ by, min, max }: Extract<PatchOperation, { op: 'increment' 
 
 /** The problems whose cause or remedy differs from that of other keys. */
 const DETAILS: Partial<Record<AtomicFailure['code'], string>> = {
-  history_full:
-    'The key has reached the limit on remembered Idempotency-Keys; nothing was written. Each is kept for ten minutes, which allows about three writes a second, or fewer for a value near the size limit. To write more often, use one Idempotency-Key per long-lived writer and add Circlet-Sequence, or send no Idempotency-Key.',
   idempotency_mismatch:
     'This Idempotency-Key (and Circlet-Sequence, if sent) was already used on this key with a different body, content type, metadata, TTL or condition; nothing was written. Give each new write a fresh Idempotency-Key or a higher sequence number.',
 };

@@ -1,10 +1,12 @@
 import { unreachable } from '@circlet/shared/assert.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
+import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
 import type { AtomicAction, AtomicResponse, AtomicValue, RequestIdentity } from '../core/atomic/contract.ts';
 import type { Condition } from '../core/client.ts';
 import { decodeBody } from '../core/request/body.ts';
 import type { OperationReport } from '../core/rpc/report.ts';
 import { atomicProblemOf } from './atomic-problems.ts';
+import { problemWithoutClock } from './clock-unknown.ts';
 import type { Part } from './part.ts';
 import type { CoordinatorPort } from './port.ts';
 import { type Problem, reportsOfFailure } from './problems.ts';
@@ -59,9 +61,9 @@ export type AtomicGetResult =
 export type AtomicWriteResult = Extract<AtomicResponse['result'], { readonly kind: 'written' }> | Failed;
 
 export interface AtomicRequestsOptions {
-  readonly port: Pick<CoordinatorPort, 'atomic'>;
-  /** Milliseconds since the Unix epoch. */
-  readonly nowMs: () => number;
+  readonly port: Pick<CoordinatorPort, 'atomic' | 'cluster'>;
+  /** Milliseconds since the Unix epoch. Undefined while the time is not known. */
+  readonly nowMs: () => number | undefined;
   /** Logs an error that indicates a bug or corrupt data. */
   readonly alarm: (event: string, error: unknown) => void;
 }
@@ -76,6 +78,7 @@ export class AtomicRequests {
 
   async get(target: AtomicTarget): Promise<AtomicGetResult> {
     const atMs = this.nowMs;
+    if (atMs === undefined) return this.withoutClock('get');
     const { result, reports } = await this.submit(target, GET, atMs);
     if (result.kind === 'absent') return result;
     if (result.kind === 'failed') return failed(result, reports, GET);
@@ -89,15 +92,26 @@ export class AtomicRequests {
   }
 
   async write(head: AtomicWriteHead, change: AtomicChange): Promise<AtomicWriteResult> {
+    const atMs = this.nowMs;
+    if (atMs === undefined) return this.withoutClock('write');
     const action = actionOf(head, change);
-    const { result, reports } = await this.submit(head, action, this.nowMs);
+    const { result, reports } = await this.submit(head, action, atMs);
     if (result.kind === 'written') return result;
     if (result.kind === 'failed') return failed(result, reports, action);
     throw new Error('a write of an atomic key was answered as a get');
   }
 
-  private get nowMs(): number {
-    return Math.max(0, Math.floor(this.options.nowMs()));
+  private get nowMs(): number | undefined {
+    const ms = this.options.nowMs();
+    return ms === undefined ? undefined : Math.max(0, Math.floor(ms));
+  }
+
+  private withoutClock(request: 'get' | 'write'): Failed {
+    const { cluster } = this.options.port;
+    return {
+      kind: 'failed',
+      problem: problemWithoutClock(cluster, request, majorityOf(cluster.replicas), 'owners'),
+    };
   }
 
   /** A rejection is a bug in the pod, and a write may already have been sent by then. */

@@ -14,7 +14,9 @@ import type { ClientResponse } from '../core/responses.ts';
 import { etagOf } from '../core/request/etag.ts';
 import type { WriteTicket, WriteNumbers } from '../core/write/write-numbers.ts';
 import { crc32 } from '../node/builtins.ts';
+import { problemWithoutClock } from './clock-unknown.ts';
 import type { CoordinatorPort, Submission, WriteSubmission } from './port.ts';
+import { historyFullDetail } from './history-full.ts';
 import { type Problem, problemOf, invalidParameter, reportsOfFailure } from './problems.ts';
 import {
   CorruptValueError,
@@ -94,8 +96,8 @@ type WriteOutcome = ClientResponse & {
 export interface ObjectRequestsOptions extends Presenter {
   readonly port: CoordinatorPort;
   readonly writeNumbers: WriteNumbers;
-  /** Milliseconds since the Unix epoch. */
-  readonly nowMs: () => number;
+  /** Milliseconds since the Unix epoch. Undefined while the time is not known. */
+  readonly nowMs: () => number | undefined;
   readonly monotonicMs: () => number;
   /** Logs an error that indicates a bug or corrupt data. */
   readonly alarm: (event: string, error: unknown) => void;
@@ -120,7 +122,9 @@ export class ObjectRequests {
   async get(get: ObjectGet): Promise<ObjectResult> {
     const { key, quorum, clientContext } = get;
     const beganMs = this.options.monotonicMs();
-    const request = { kind: 'get' as const, key, quorum, atMs: this.nowMs, atLeast: clientContext?.context };
+    const atMs = this.nowMs;
+    if (atMs === undefined) return this.withoutClock('get', quorum);
+    const request = { kind: 'get' as const, key, quorum, atMs, atLeast: clientContext?.context };
     const response = await this.submit(request, get);
     if (response.kind !== 'read') return this.resultOfOutcome(key, response, 'get');
     const { read } = response;
@@ -210,14 +214,23 @@ export class ObjectRequests {
   /** Assigns the write id, submits the write and converts the outcome. */
   private async submitWrite(write: ObjectWrite): Promise<ObjectResult> {
     checkRetryable(write);
+    const atMs = this.nowMs;
+    if (atMs === undefined) return this.withoutClock('write', write.quorum);
     const { key } = write;
     const body = write.body ?? NO_BODY;
     const { writeId, complete } = this.ticketFor(write, body);
-    const request = this.writeRequest(write, body, writeId);
+    const request = this.writeRequest(write, body, writeId, atMs);
     const response = needsLastWriteRead(write)
       ? await this.submitLastWriteWins(write, request)
       : await this.submit(request, write);
     complete(response);
+    if (response.kind === 'failed' && response.failure.code === 'history_full') {
+      const kind = write.method === 'PUT' ? 'put' : 'delete';
+      return {
+        kind: 'failed',
+        problem: { code: 'history_full', detail: historyFullDetail(kind, write.idempotency) },
+      };
+    }
     // A retryable `lww` put leaves the previous winner beside it, so the ETag of this write alone would match
     // nothing.
     const hasOwnEtag = write.method === 'PUT' && !(replacesUnread(write) && request.write.keyed);
@@ -318,7 +331,12 @@ export class ObjectRequests {
     return { writeId, complete: () => undefined };
   }
 
-  private writeRequest(write: ObjectWrite, body: Uint8Array, writeId: WriteId): WriteSubmission {
+  private writeRequest(
+    write: ObjectWrite,
+    body: Uint8Array,
+    writeId: WriteId,
+    atMs: number,
+  ): WriteSubmission {
     const { key, quorum, method, ttlSeconds, clientContext, condition, returnValue, idempotency } = write;
     const effectiveTtlSeconds = ttlSeconds ?? write.defaultTtlSeconds ?? 0;
     return {
@@ -330,7 +348,7 @@ export class ObjectRequests {
         keyed: idempotency !== undefined,
         isSequenced: idempotency?.sequence !== undefined,
         deleted: method === 'DELETE',
-        writtenAtMs: this.nowMs,
+        writtenAtMs: atMs,
         ttlSeconds: effectiveTtlSeconds > 0 ? effectiveTtlSeconds : undefined,
         check: crc32(body),
         body,
@@ -341,8 +359,15 @@ export class ObjectRequests {
     };
   }
 
-  private get nowMs(): number {
-    return Math.max(0, Math.floor(this.options.nowMs()));
+  private get nowMs(): number | undefined {
+    const ms = this.options.nowMs();
+    return ms === undefined ? undefined : Math.max(0, Math.floor(ms));
+  }
+
+  private withoutClock(request: 'get' | 'write', { r, w, sloppy }: Quorum): ObjectResult {
+    const need = request === 'get' ? r : w;
+    const problem = problemWithoutClock(this.options.port.cluster, request, need, sloppy ? 'any' : 'owners');
+    return { kind: 'failed', problem };
   }
 
   /**

@@ -56,12 +56,26 @@ export function statusOf({ code, status }: Problem): number {
 
 /** Maps a failure of the state machine to the problem that the client receives. */
 export function problemOf(failure: Failure, request: 'get' | 'write'): Problem {
-  const problem = describeFailure(failure);
-  const status = statusOf(problem);
-  // Every 5xx response to a write states an outcome. If the failure has none, it is `unknown`.
-  if (request === 'write' && status >= 500 && problem.outcome === undefined)
-    return { ...problem, outcome: 'unknown' };
-  return problem;
+  const isUnstated = request === 'write' && failure.code === 'internal' && failure.outcome === undefined;
+  const problem = describeFailure(isUnstated ? { ...failure, outcome: 'unknown' } : failure);
+  return request === 'write' ? withOutcome(problem) : problem;
+}
+
+/**
+ * Returns the problem of a write, which always states an outcome. A 4xx guarantees that nothing was written.
+ * After a 5xx that does not say otherwise, the write may have happened.
+ */
+export function withOutcome(problem: Problem): Problem {
+  if (problem.outcome !== undefined) return problem;
+  const isUnsent = statusOf(problem) < 500 || BEFORE_SENDING.has(problem.code);
+  return { ...problem, outcome: isUnsent ? 'none' : 'unknown' };
+}
+
+const BEFORE_SENDING: ReadonlySet<ProblemCode> = new Set(['not_ready', 'issuer_unavailable', 'clock_off']);
+
+/** Returns the problem with an outcome, unless the HTTP method only reads. */
+export function forMethod(method: string | undefined, problem: Problem): Problem {
+  return method === 'GET' || method === 'HEAD' || method === 'OPTIONS' ? problem : withOutcome(problem);
 }
 
 /**
@@ -118,8 +132,7 @@ function describeFailure(failure: Failure): Problem {
     case 'history_full':
       return {
         code: 'history_full',
-        detail:
-          'The key has reached the limit on remembered Idempotency-Keys; nothing was written. Each is kept for one to two days, which allows one write every 11 seconds. To write more often, use one Idempotency-Key per long-lived writer and add Circlet-Sequence, or send no Idempotency-Key.',
+        detail: 'The key has reached the limit on remembered Idempotency-Keys; nothing was written.',
       };
     case 'sequence_passed':
       return {
@@ -167,7 +180,7 @@ function adviceFor(outcome: Outcome | undefined): string {
     case 'none':
       return 'Nothing was sent, so the write can never appear. It is safe to retry.';
     case 'unknown':
-      return 'The write may have reached a replica and may appear later. Read the key, or retry the same write with the same Idempotency-Key.';
+      return 'The write may have reached a replica and may appear later. Read the key or, if the write had an Idempotency-Key, retry the same write with the same Idempotency-Key.';
     default:
       return unreachable(outcome);
   }

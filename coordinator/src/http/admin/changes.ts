@@ -52,8 +52,9 @@ export class ChangeRequests {
   async cancel(request: HttpRequest): Promise<HandlerResult> {
     checkOrigin(request);
     const planned = await this.port.change(CANCEL, undefined);
-    if (planned.kind !== 'changeStatus' || planned.status !== 'planned')
-      return this.respond(planned, undefined);
+    if (planned.kind === 'noResponse')
+      return { problem: { ...noResponseProblem(planned.why, false), outcome: 'none' }, headers: {} };
+    if (planned.status !== 'planned') return this.respond(planned, undefined);
     return this.respond(await this.port.change(CANCEL, planned.digest), planned.digest);
   }
 

@@ -69,7 +69,9 @@ export class HintRequests {
 
   async discard(request: HttpRequest): Promise<HandlerResult> {
     const previewId = parsePreviewId(request.path);
-    return respond(await this.port.discardHints({ ...(await this.parsePair(request)), previewId }));
+    const response = await this.port.discardHints({ ...(await this.parsePair(request)), previewId });
+    if (response.kind !== 'noResponse' || response.why !== 'unreachable') return respond(response);
+    return { problem: { ...noResponseProblem(response.why), outcome: 'none' }, headers: {} };
   }
 
   private async parsePair(request: HttpRequest): Promise<Pick<HintDiscardRequest, 'holder' | 'target'>> {

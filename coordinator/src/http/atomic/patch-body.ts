@@ -9,19 +9,39 @@ import {
 import { elementsOf, membersOf } from '@circlet/shared/atomic/patch-json.ts';
 import type * as z from 'zod';
 import { invalidParameter, Refused } from '../../service/problems.ts';
-import { isDeeperThan, jsonText, parseJson } from '../parse/json-body.ts';
+import { isDeeperThan, isJsonObject, jsonText, parseJson } from '../parse/json-body.ts';
 import type { HttpRequest } from '../request.ts';
 
 /** Reads and validates the body of a PATCH, and returns it encoded for the lead. Throws Refused. */
 export async function patchOf(request: HttpRequest): Promise<Uint8Array> {
   const text = await jsonText(request, PATCH_BYTES_MAX);
   if (isDeeperThan(text, ENVELOPE_DEPTH + PATCH_DEPTH_MAX)) throw invalidParameter('depth', TOO_DEEP);
-  const parsed = patchSchema.safeParse(parseJson(text));
+  const parsed = patchSchema.safeParse(withFewFaults(parseJson(text)));
   if (!parsed.success) throw refusalOf(parsed.error.issues[0]);
   const { operations } = parsed.data;
   const hasSet = operations.some(({ op }) => op === 'set');
   const texts = hasSet ? elementsOf(membersOf(text.trim()).get('operations') ?? '[]') : [];
   return encodePatch(operations.map((operation, index) => checked(operation, index, texts[index])));
+}
+
+/**
+ * Shortens the lists of an invalid body to what shows their first fault, and leaves a valid one as it is. The
+ * schema builds a costly issue for each wrong element, and overflows the stack on 130,000 of them.
+ */
+function withFewFaults(body: unknown): unknown {
+  if (!isJsonObject(body) || !Array.isArray(body['operations'])) return body;
+  const operations = body['operations'].slice(0, PATCH_OPERATIONS_MAX + 1);
+  for (const operation of operations.filter(isJsonObject)) {
+    for (const field of ['path', 'values']) {
+      const list = operation[field];
+      const invalid: unknown = Array.isArray(list)
+        ? list.find((each) => typeof each !== 'string')
+        : undefined;
+      if (invalid !== undefined) operation[field] = [invalid];
+    }
+  }
+  body['operations'] = operations;
+  return body;
 }
 
 /** The body, its list and the operation enclose the value of a `set`. */

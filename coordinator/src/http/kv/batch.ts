@@ -17,7 +17,7 @@ import { type ByteBudget, NO_ROOM_FOR_RESPONSE, BudgetShare } from '../../servic
 import type { HttpRequest } from '../request.ts';
 import { conflictOf } from './conflict.ts';
 import { isoDate } from '../parse/http-date.ts';
-import { jsonBody } from '../parse/json-body.ts';
+import { isJsonObject, jsonBody } from '../parse/json-body.ts';
 import { EncodedItem, listReply } from './json-list.ts';
 import { bucketOf, keyOfText } from '../parse/key-path.ts';
 import {
@@ -28,10 +28,16 @@ import {
   type HttpLimits,
   SIBLINGS_RESPONSE_BYTES_MAX,
 } from '../../service/limits.ts';
-import { checkedContentType, metaOfFields } from '../parse/object-headers.ts';
+import { checkedContentType, META_FIELDS_MAX, metaOfFields } from '../parse/object-headers.ts';
 import type { ObjectRequests, ObjectResult } from '../../service/object-requests.ts';
 import { checkBodyEncoding } from '../parse/preconditions.ts';
-import { NOTHING_STORED, type Problem, Refused, invalidParameter } from '../../service/problems.ts';
+import {
+  NOTHING_STORED,
+  type Problem,
+  Refused,
+  invalidParameter,
+  withOutcome,
+} from '../../service/problems.ts';
 import { batchQuorum } from '../parse/quorum-params.ts';
 import { NO_QUORUM_DEFAULTS, type QuorumDefaults } from '../../service/buckets/quorum-defaults.ts';
 import type { Reply } from '../reply.ts';
@@ -92,7 +98,12 @@ export class BatchHandler {
     // Check admission by length first, because parsing is most of the cost of a rejected batch.
     const length = Number(request.header('content-length') ?? 0);
     if (length > UNPARSED_BYTES) this.admit(Math.min(limits.batchOperations, length / OPERATION_CHARS));
-    const parsed = envelopeSchema.safeParse(await jsonBody(request, limits.batchBytes));
+    const body = await jsonBody(request, limits.batchBytes, {
+      count: (limits.batchOperations + 1) * OPERATION_ITEMS_MAX,
+      reason: 'operations',
+      detail: `A batch may have at most ${limits.batchOperations} operations, each with at most ${META_FIELDS_MAX} metadata names.`,
+    });
+    const parsed = envelopeSchema.safeParse(body);
     if (!parsed.success)
       throw invalidParameter('body', 'The body must be {"operations": [...]}, with no other fields.');
     const { operations } = parsed.data;
@@ -110,7 +121,10 @@ export class BatchHandler {
       monotonicMs() + quorumFor(NO_QUORUM_DEFAULTS).timeoutMs,
     );
     const results = await run.runAll(operations).finally(() => share.release());
-    const problems = results.filter((result) => result instanceof Failed).map(({ problem }) => problem);
+    const problems = results.flatMap((result, at) => {
+      if (!(result instanceof Failed)) return [];
+      return isGet(operations[at]) ? result.problem : withOutcome(result.problem);
+    });
     const bodies = problemBodies(request, problems).values();
     const items = results.map((result) => {
       if (!(result instanceof Failed)) return result;
@@ -134,6 +148,13 @@ export class BatchHandler {
   }
 }
 
+/** The operation may be malformed. Anything but a get may have been meant as a write. */
+function isGet(operation: unknown): boolean {
+  return isJsonObject(operation) && operation['op'] === 'get';
+}
+
+/** Generously more JSON items than a valid operation has. */
+const OPERATION_ITEMS_MAX = 1.5 * META_FIELDS_MAX;
 const UNPARSED_BYTES = 4 * 1024;
 /** The approximate JSON length of a get with a short key. */
 const OPERATION_CHARS = 40;
@@ -353,7 +374,7 @@ export function valueJson({
 }
 
 function parseTask(index: number, input: unknown): Task {
-  const parsed = operationSchema.safeParse(input);
+  const parsed = operationSchema.safeParse(withShortMeta(input));
   if (!parsed.success) {
     // An issue's path contains only schema field names, so this never repeats client input.
     const field = parsed.error.issues[0]?.path[0];
@@ -364,10 +385,19 @@ function parseTask(index: number, input: unknown): Task {
     );
   }
   const operation = parsed.data;
-  // Zod's copy drops the name `__proto__`, which is valid metadata.
   if (operation.op === 'put' && operation.meta !== undefined)
     operation.meta = (input as typeof operation).meta;
   return { index, key: keyOfText(operation.bucket, operation.key), operation };
+}
+
+/**
+ * Returns the operation with only the first invalid member of its metadata, if there is one. The schema would
+ * build a costly issue for each, and its copy would drop the name `__proto__`, which is valid.
+ */
+function withShortMeta(input: unknown): unknown {
+  if (!isJsonObject(input) || !isJsonObject(input['meta'])) return input;
+  const invalid = Object.values(input['meta']).find((value) => typeof value !== 'string');
+  return { ...input, meta: invalid === undefined ? {} : { invalid } };
 }
 
 /** Returns the stored form of a put's value, which is decoded directly behind its head. */
@@ -384,7 +414,10 @@ function bodyOf(
   if (written !== valueBytes || body.toString('base64', head.length) !== valueBase64)
     throw invalidParameter('value', 'valueBase64 must be padded base64.');
   if (valueBytes <= bytesMax) return body;
-  throw new Refused({ code: 'value_too_large', detail: `The value is larger than ${bytesMax} bytes.` });
+  throw new Refused({
+    code: 'value_too_large',
+    detail: `The value is larger than ${bytesMax} bytes, the limit of the bucket or cluster.`,
+  });
 }
 
 function problemIn(error: unknown): Problem {

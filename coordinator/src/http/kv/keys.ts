@@ -11,6 +11,7 @@ import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { ListedKey } from '../../core/list/page.ts';
 import { isUtf8 } from '../../node/builtins.ts';
 import { type ByteBudget, BudgetShare } from '../../service/byte-budget.ts';
+import { CLOCK_UNKNOWN } from '../../service/clock-unknown.ts';
 import type { HttpRequest } from '../request.ts';
 import { EncodedItem, listReply } from './json-list.ts';
 import type { KeySpace } from './key-space.ts';
@@ -27,8 +28,8 @@ export interface KeyListOptions {
   readonly responses: ByteBudget;
   readonly replicas: () => number;
   readonly monotonicMs: () => number;
-  /** Milliseconds since the Unix epoch. */
-  readonly nowMs: () => number;
+  /** Milliseconds since the Unix epoch. Undefined while the time is not known. */
+  readonly nowMs: () => number | undefined;
 }
 
 /** One key of a page. */
@@ -181,7 +182,9 @@ class Page {
     const range = { from, end: this.end, limit: values ? Math.min(limit, this.lanes) : limit };
     // Leave half of the time for reading the keys that the listing is unsure about.
     const timeoutMs = Math.max(TIMEOUT_MS_MIN, Math.floor(this.leftMs / 2));
-    const listing = await port.list({ ...range, r: quorum.r, atMs: nowMs(), timeoutMs });
+    const atMs = nowMs();
+    if (atMs === undefined) throw new Refused(port.cluster.ring === undefined ? NOT_READY : CLOCK_UNKNOWN);
+    const listing = await port.list({ ...range, r: quorum.r, atMs, timeoutMs });
     if (listing.kind === 'noResponse') throw new Refused(LISTING_PROBLEMS[listing.why]);
     for (const vnode of listing.missing) this.missing.add(vnode);
     this.next = listing.next;
@@ -280,6 +283,8 @@ function cursorBytes(text: string): Uint8Array {
 }
 
 function keyBytes(name: string, bytes: Uint8Array): Uint8Array {
-  if (bytes.length <= KEY_BYTES_MAX && isUtf8(bytes) && !bytes.includes(0)) return bytes;
-  throw invalidParameter(name, `${name} must be the start of a key, in percent-encoded UTF-8.`);
+  if (bytes.length > KEY_BYTES_MAX)
+    throw invalidParameter(name, `${name} is longer than ${KEY_BYTES_MAX} bytes, the limit of a key.`);
+  if (isUtf8(bytes) && !bytes.includes(0)) return bytes;
+  throw invalidParameter(name, `${name} must be the start of a key, in percent-encoded UTF-8 without NUL.`);
 }

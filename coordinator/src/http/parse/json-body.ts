@@ -1,12 +1,31 @@
 import type { HttpRequest } from '../request.ts';
 import { Refused, invalidParameter } from '../../service/problems.ts';
 
+/** A limit on the elements and members in a body, and the refusal of a body that has more. */
+export interface ItemLimit {
+  readonly count: number;
+  readonly reason: string;
+  readonly detail: string;
+}
+
+const FEW_ITEMS: ItemLimit = {
+  count: 256,
+  reason: 'body',
+  detail: 'The body has more array elements and object members than any valid one.',
+};
+
 /** Reads and parses a JSON body, or throws Refused. The caller must validate the result. */
-export async function jsonBody(request: HttpRequest, bytesMax: number): Promise<unknown> {
+export async function jsonBody(request: HttpRequest, bytesMax: number, items = FEW_ITEMS): Promise<unknown> {
   const text = await jsonText(request, bytesMax);
-  if (isDeeperThan(text, DEPTH_MAX))
+  const excess = excessOf(text, DEPTH_MAX, items.count);
+  if (excess === 'depth')
     throw invalidParameter('body', `JSON may be nested at most ${DEPTH_MAX} levels deep.`);
+  if (excess === 'items') throw invalidParameter(items.reason, items.detail);
   return parseJson(text);
+}
+
+export function isJsonObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 /** Reads the text of a JSON body, or throws Refused. Check its depth before parsing it. */
@@ -60,24 +79,34 @@ const TOOL_DEFAULT_TYPES: ReadonlySet<string> = new Set([
 ]);
 
 const QUOTE = 0x22;
+const COMMA = 0x2c;
 const BACKSLASH = 0x5c;
 const OPEN_BRACKET = 0x5b;
 const CLOSE_BRACKET = 0x5d;
 const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;
 
-/**
- * Checks the depth before parsing, because 200,000 nested arrays take far more memory than their brackets.
- */
 export function isDeeperThan(text: string, depthMax: number): boolean {
+  return excessOf(text, depthMax, Number.POSITIVE_INFINITY) !== undefined;
+}
+
+/**
+ * Checks the structure before parsing. 200,000 nested arrays take far more memory than their brackets, and a
+ * million small items take far longer to parse and validate than the values that would fill the same body.
+ */
+function excessOf(text: string, depthMax: number, itemsMax: number): 'depth' | 'items' | undefined {
   let depth = 0;
+  let items = 0;
   for (let i = 0; i < text.length; i++) {
     const code = text.charCodeAt(i);
     if (code === QUOTE) i = endOfString(text, i);
     else if (code === CLOSE_BRACKET || code === CLOSE_BRACE) depth--;
-    else if ((code === OPEN_BRACKET || code === OPEN_BRACE) && ++depth > depthMax) return true;
+    else if (code === COMMA || code === OPEN_BRACKET || code === OPEN_BRACE) {
+      if (code !== COMMA && ++depth > depthMax) return 'depth';
+      if (++items > itemsMax) return 'items';
+    }
   }
-  return false;
+  return undefined;
 }
 
 /**

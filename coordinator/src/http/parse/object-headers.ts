@@ -22,6 +22,8 @@ export function metaOf(request: HttpRequest): Body['meta'] {
  */
 export function metaOfFields(fields: object | undefined): Body['meta'] {
   if (fields === undefined) return NO_META;
+  if (Object.keys(fields).length > META_FIELDS_MAX)
+    throw invalidParameter('meta', `A value may have at most ${META_FIELDS_MAX} metadata names.`);
   const meta = Object.entries(fields).map(([name, value]: [string, unknown]) => {
     if (!HEADER_NAME.test(name) || typeof value !== 'string')
       throw invalidParameter(
@@ -30,8 +32,6 @@ export function metaOfFields(fields: object | undefined): Body['meta'] {
       );
     return [name.toLowerCase(), value] as const;
   });
-  if (meta.length > META_FIELDS_MAX)
-    throw invalidParameter('meta', `A value may have at most ${META_FIELDS_MAX} metadata names.`);
   if (new Set(meta.map(([name]) => name)).size < meta.length)
     throw invalidParameter('meta', 'Two metadata names differ only in case.');
   return checkedMeta(meta);
@@ -39,7 +39,7 @@ export function metaOfFields(fields: object | undefined): Body['meta'] {
 
 const HEADER_NAME = /^[\w!#$%&'*+.^`|~-]+$/;
 /** The same as the limit on request headers. */
-const META_FIELDS_MAX = 256;
+export const META_FIELDS_MAX = 256;
 
 function checkedMeta(meta: Body['meta']): Body['meta'] {
   if (meta.length === 0) return NO_META;

@@ -124,7 +124,7 @@ export class BodyReader {
 function tooLarge(bytesMax: number): Refused {
   return new Refused({
     code: 'value_too_large',
-    detail: `The body is larger than ${bytesMax} bytes. GET /v1/cluster lists the limits.`,
+    detail: `The body is larger than ${bytesMax} bytes, the limit for this request.`,
   });
 }
 

@@ -4,11 +4,13 @@ import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { TIMEOUT_MS_DEFAULT, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
+import { CLOCK_UNKNOWN } from '../clock-unknown.ts';
 import { Refused } from '../problems.ts';
 import { NO_QUORUM_DEFAULTS, type QuorumDefaults } from './quorum-defaults.ts';
+import { withEntry } from './registry-room.ts';
 import { StoredRegistry, type StoredRegistryOptions } from './stored-registry.ts';
 import { MISSING_RECONCILER, type Reconcilers, type Resolution } from './reconcile.ts';
-import { EMPTY_REGISTRY, type BucketEntry, propertiesOf, type Registry } from './registry.ts';
+import { EMPTY_REGISTRY, type BucketEntry, isEmpty, propertiesOf, type Registry } from './registry.ts';
 
 /** A bucket's properties in the form that request handlers use. */
 export interface BucketRules {
@@ -46,16 +48,12 @@ const STALE_MS = 4_000;
 const RETRY_MS = 250;
 /** The timeout of a refresh, which requests may be waiting for. */
 const READ_TIMEOUT_MS = 250;
-/**
- * An entry without properties is dropped after this long, when no coordinator can still hold an older
- * version.
- */
-const EMPTY_ENTRY_RETENTION_MS = 30 * 86_400_000;
 
 export interface BucketsOptions extends StoredRegistryOptions {
   readonly reconcilers: Reconcilers;
   readonly monotonicMs: () => number;
-  readonly wallClockMs: () => number;
+  /** Milliseconds since the Unix epoch. Undefined while the time is not known. */
+  readonly nowMs: () => number | undefined;
   readonly log: (event: LogEvent) => void;
 }
 
@@ -125,15 +123,18 @@ export class Buckets {
    * effect.
    */
   async set(bucket: string, properties: BucketProperties): Promise<BucketEntry> {
-    const { registry, clientContext } = await this.read(TIMEOUT_MS_DEFAULT, true);
-    const nowMs = Math.max(0, Math.floor(this.options.wallClockMs()));
+    const { registry, clientContext } = await this.read(TIMEOUT_MS_DEFAULT, true).catch(nothingWritten);
+    const nowMs = this.options.nowMs();
+    if (nowMs === undefined) throw new Refused(CLOCK_UNKNOWN);
     const before = registry.get(bucket);
-    const entry = { bucket, version: (before?.version ?? 0) + 1, changedAtMs: nowMs, properties };
+    const entry = {
+      bucket,
+      version: (before?.version ?? 0) + 1,
+      changedAtMs: Math.max(0, Math.floor(nowMs)),
+      properties,
+    };
     if (before === undefined && isEmpty(entry)) return { ...entry, version: 0, changedAtMs: 0 };
-    const others = [...registry.values()].filter(
-      (other) => !isEmpty(other) || other.changedAtMs > nowMs - EMPTY_ENTRY_RETENTION_MS,
-    );
-    const changed = new Map(others.map((other) => [other.bucket, other])).set(bucket, entry);
+    const changed = withEntry(registry, entry);
     await this.stored.write(changed, clientContext, TIMEOUT_MS_DEFAULT);
     this.adopt(changed, this.options.monotonicMs(), true);
     return entry;
@@ -146,6 +147,7 @@ export class Buckets {
   /** Never rejects: after a failure, the cached properties stay in force. */
   private async refresh(): Promise<void> {
     const beganMs = this.options.monotonicMs();
+    const knowsTime = this.options.nowMs() !== undefined;
     try {
       await this.read(READ_TIMEOUT_MS, true);
       this.hasFailed = false;
@@ -157,7 +159,8 @@ export class Buckets {
       // A read from fewer replicas may be older than the cache, so use one only while the cache is empty.
       if (!this.hasRead) await this.read(READ_TIMEOUT_MS, false).catch(() => undefined);
     }
-    this.lastRefreshMs = beganMs;
+    // Without the time, no read was sent. The first request that can run must still wait for the properties.
+    if (knowsTime) this.lastRefreshMs = beganMs;
     this.refreshing = undefined;
   }
 
@@ -214,6 +217,7 @@ function quorumDefaultsOf(
     : Object.fromEntries(defined.map(([name, value]) => [name, `${value}`]));
 }
 
-function isEmpty({ properties }: Pick<BucketEntry, 'properties'>): boolean {
-  return Object.keys(properties).length === 0;
+/** A change fails before it is sent if the read that precedes it fails. */
+function nothingWritten(error: unknown): never {
+  throw error instanceof Refused ? new Refused({ ...error.problem, outcome: 'none' }) : error;
 }

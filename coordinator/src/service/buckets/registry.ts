@@ -75,3 +75,8 @@ export function propertiesOf({ properties }: BucketEntry): BucketProperties {
   });
   return Object.fromEntries(known);
 }
+
+/** Returns whether the entry is a tombstone: its properties were reset. */
+export function isEmpty({ properties }: Pick<BucketEntry, 'properties'>): boolean {
+  return Object.keys(properties).length === 0;
+}

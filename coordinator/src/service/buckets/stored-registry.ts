@@ -1,4 +1,3 @@
-import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import type { Quorum } from '../../core/client.ts';
 import { SIBLINGS_RESPONSE_BYTES_MAX } from '../limits.ts';
@@ -70,7 +69,6 @@ export class StoredRegistry {
     timeoutMs: number,
   ): Promise<void> {
     const value = encodeRegistry(registry);
-    if (value.length > VALUE_BYTES_MAX) throw new Refused(TOO_MANY);
     const result = await this.options.requests.write({
       principal: 'circlet',
       key: KEY,
@@ -110,9 +108,3 @@ export class StoredRegistry {
 function refusalWithoutReports(problem: Problem): Refused {
   return new Refused({ ...problem, reports: undefined });
 }
-
-const TOO_MANY: Problem = {
-  code: 'value_too_large',
-  reason: 'buckets',
-  detail: `The properties of all buckets together are limited to ${VALUE_BYTES_MAX} bytes. Reset the properties of unused buckets with {}.`,
-};

@@ -15,15 +15,22 @@ function coordinator(aheadMs: number) {
     wallClockMs: () => TRUE_MS + time.ms + time.aheadMs,
     monotonicMs: () => time.ms,
   });
-  const heartbeat = (thereMs: number, backMs: number) => {
+  const heartbeat = (thereMs: number, backMs: number, answering = nodes) => {
     const sent = { sentMs: time.ms, monoMs: 77_000 + time.ms + thereMs, wallMs: TRUE_MS + time.ms + thereMs };
     time.ms += thereMs + backMs;
-    for (const node of nodes) {
+    for (const node of answering) {
       node.recordHeartbeatAck(nodeReport(sent), time.ms);
       view.status.set(node.name, { reachable: true, lastReport: node.lastReport, wallClock: node.wallClock });
     }
   };
-  return { time, view, clock, heartbeat, errorMs: () => clock.nowMs - TRUE_MS - time.ms };
+  return {
+    time,
+    view,
+    nodes,
+    clock,
+    heartbeat,
+    errorMs: () => (clock.nowMs ?? Number.NaN) - TRUE_MS - time.ms,
+  };
 }
 
 describe('the wall clock of a coordinator', () => {
@@ -72,6 +79,50 @@ describe('the wall clock of a coordinator', () => {
     time.ms += 5_000;
     expect(Math.abs(errorMs())).toBeLessThan(2);
   });
+
+  it('the time is unknown until most storage pods have answered, and is corrected from that moment', () => {
+    const { view, nodes, clock, heartbeat, errorMs } = coordinator(3_600_000);
+    view.isSettled = false;
+    expect(clock.nowMs).toBeUndefined();
+    heartbeat(1, 1, nodes.slice(0, 2));
+    expect(clock.nowMs).toBeUndefined();
+    heartbeat(1, 1, nodes.slice(0, 3));
+    expect(Math.abs(errorMs())).toBeLessThan(2);
+  });
+
+  it('a fast storage pod does not set the time by answering first, or by staying reachable alone', () => {
+    const { time, view, nodes, clock, heartbeat, errorMs } = coordinator(0);
+    const wallClock = { offsetMs: TRUE_MS + 3_600_000, errorMs: 1 };
+    view.isSettled = false;
+    view.status.set(NODES[0], { reachable: true, lastReport: undefined, wallClock });
+    expect(clock.nowMs).toBeUndefined();
+    heartbeat(1, 1, nodes.slice(1));
+    expect(errorMs()).toBe(0);
+    for (const { name } of nodes.slice(1)) view.status.delete(name);
+    view.isSettled = true;
+    time.ms += 5_000;
+    expect(errorMs()).toBe(0);
+  });
+
+  it('a minority of the storage pods sets the time once the coordinator stops waiting for the others', () => {
+    const { nodes, heartbeat, errorMs } = coordinator(3_600_000);
+    heartbeat(1, 1, nodes.slice(0, 1));
+    expect(Math.abs(errorMs())).toBeLessThan(2);
+  });
+
+  it.each([true, false])(
+    'a clock that is set wrong during an outage of the bus is corrected (read before the outage: %s)',
+    (wasRead) => {
+      const { time, view, clock, heartbeat, errorMs } = coordinator(0);
+      heartbeat(1, 1);
+      if (wasRead) errorMs();
+      for (const [name, status] of view.status) view.status.set(name, { ...status, reachable: false });
+      view.isSettled = false;
+      time.aheadMs = 3_600_000;
+      expect(Math.abs(errorMs())).toBeLessThan(2);
+      expect(() => clock.check()).toThrow('clock_off');
+    },
+  );
 
   it('a clock that differs from only one of two storage pods does not count as off', () => {
     const { view, clock } = coordinator(0);
