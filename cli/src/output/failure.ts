@@ -96,7 +96,8 @@ const ADVICE: Readonly<Record<string, string>> = {
 
 function adviceOf(error: CircletError): string {
   const { detail, reason } = error.problem ?? {};
-  if (reason === 'no_route')
+  // A missing key is a result, so a 404 that is an error comes from a wrong path, a proxy or an earlier release.
+  if (error.status === 404)
     return 'Check that the URL has no /v1 at its end, and names the right listener. An earlier release may lack the route.';
   // The detail names the cause, and neither a list of nodes nor a longer timeout helps with it.
   if (reason !== undefined && /^(?:bus_|too_few_members|no_topology|disk_full)/.test(reason)) return '';
