@@ -1,3 +1,5 @@
+import { once } from 'node:events';
+import { request } from 'node:http';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Receiver, startReceiver } from './receiver.ts';
 import { TraceStore } from './trace-store.ts';
@@ -107,4 +109,11 @@ describe('the search for traces', () => {
       effects: [{ id: trace('2') }],
     });
   });
+});
+
+it('the receiver refuses spans that are sent under a foreign Host', async () => {
+  const headers = { host: 'other.example', 'content-type': 'application/json' };
+  const sent = request(`${receiver.endpoint}/v1/traces`, { method: 'POST', headers }).end('{}');
+  const [response] = await once(sent, 'response');
+  expect(response.resume().statusCode).toBe(403);
 });

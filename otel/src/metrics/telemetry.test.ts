@@ -62,3 +62,9 @@ it('every series carries the name of its pod', async () => {
   expect(series).toContain('circlet_events_total{event="started",level="info",circlet_pod="storage-7"} 1');
   expect(series.filter((line) => !line.includes('circlet_pod="storage-7"'))).toEqual([]);
 });
+
+it('a refused Host gets the reason instead of the metrics, and still passes the probes', async () => {
+  server = await serveHealth(HEALTH, new Telemetry(), '127.0.0.1', 0, (host) => `not ${host}`);
+  expect(await scrape()).toEqual({ status: 403, text: `not 127.0.0.1:${server.port}\n` });
+  expect((await fetch(`http://127.0.0.1:${server.port}/healthz/live`)).status).toBe(200);
+});

@@ -34,10 +34,8 @@ function withFewFaults(body: unknown): unknown {
   for (const operation of operations.filter(isJsonObject)) {
     for (const field of ['path', 'values']) {
       const list = operation[field];
-      const invalid: unknown = Array.isArray(list)
-        ? list.find((each) => typeof each !== 'string')
-        : undefined;
-      if (invalid !== undefined) operation[field] = [invalid];
+      const fault: unknown = Array.isArray(list) ? list.find((each) => typeof each !== 'string') : undefined;
+      if (fault !== undefined) operation[field] = [fault];
     }
   }
   body['operations'] = operations;

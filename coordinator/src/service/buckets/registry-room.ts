@@ -19,8 +19,6 @@ const TOMBSTONE_RETENTION_MS = 30 * 86_400_000;
 export function withEntry(registry: Registry, entry: BucketEntry): Registry {
   const changed = new Map(registry).set(entry.bucket, entry);
   const before = registry.get(entry.bucket);
-  const propertiesBytes = (each: BucketEntry | undefined): number =>
-    each === undefined || isEmpty(each) ? 0 : JSON.stringify(each.properties).length;
   const tombstones = [...changed.values()].filter(isEmpty).toSorted((a, b) => a.changedAtMs - b.changedAtMs);
   let bytes = encodeRegistry(changed).length;
   const liveBytes = tombstones.reduce((left, each) => left - bytesOf(each), bytes);
@@ -33,6 +31,10 @@ export function withEntry(registry: Registry, entry: BucketEntry): Registry {
   }
   if (bytes > VALUE_BYTES_MAX) throw new Refused(TOO_MANY);
   return changed;
+}
+
+function propertiesBytes(entry: BucketEntry | undefined): number {
+  return entry === undefined || isEmpty(entry) ? 0 : JSON.stringify(entry.properties).length;
 }
 
 /** The size of an entry in the stored list, with its comma. */
