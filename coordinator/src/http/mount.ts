@@ -11,6 +11,7 @@ import type { ProblemReporter } from './problem-reporter.ts';
 import { forMethod, type Problem, problemOf, Refused } from '../service/problems.ts';
 import type { HandlerResult } from './problem-response.ts';
 import { type Reply, toResponse } from './reply.ts';
+import { explainRewrittenTag } from './parse/preconditions.ts';
 import type { BodyReader } from './parse/request-body.ts';
 import { isBucketPath } from './parse/key-path.ts';
 import { type AnyRoute, OBJECTS_PREFIX, patternOf, routeFinder, ROUTES } from './routes.ts';
@@ -114,7 +115,10 @@ export function mount<Id extends string>({
     )
       result = { problem: NO_ROOM_FOR_RESPONSE, headers: {} };
     if ('problem' in result && route?.isPreview !== true)
-      result = { ...result, problem: forMethod(request.method, result.problem) };
+      result = {
+        ...result,
+        problem: forMethod(request.method, explainRewrittenTag(request, result.problem)),
+      };
     const problem = 'problem' in result ? result.problem : undefined;
     const reply =
       'problem' in result

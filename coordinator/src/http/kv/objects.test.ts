@@ -569,10 +569,14 @@ describe('preconditions of a write', () => {
     expect(await (await get(test)).text()).toBe('two');
   });
 
-  it('a weak ETag never matches on a write', async () => {
+  it('a weak ETag never matches on a write, and the refusal names the header with the strong one', async () => {
     const test = testApp();
     const first = etag(await put(test, 'one'));
-    expect((await put(test, 'two', { 'if-match': `W/${first}` })).status).toBe(412);
+    const refused = await put(test, 'two', { 'if-match': `W/${first}` });
+    expect(await refused.json()).toMatchObject({
+      status: 412,
+      detail: expect.stringContaining('Circlet-ETag'),
+    });
   });
 
   it.each<Record<string, string>>([

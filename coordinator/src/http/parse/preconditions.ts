@@ -45,6 +45,18 @@ export const NOT_MATCHED: Problem = {
   detail: 'The current ETag is not listed in If-Match.',
 };
 
+/** A client that echoes the ETag through a compressing proxy fails every condition, and reading again does not help. */
+export function explainRewrittenTag(request: HttpRequest, problem: Problem): Problem {
+  if (
+    problem.code !== 'precondition_failed' ||
+    !/W\/"|-(?:gzip|br|zstd)"/.test(request.header('if-match') ?? '')
+  )
+    return problem;
+  const detail =
+    'If-Match has a tag that a compressing proxy has rewritten, which never matches; nothing was written. Send the tag from the header Circlet-ETag.';
+  return { ...problem, detail };
+}
+
 export function isMatch({ ifMatch }: ReadConditions, etag: string | undefined): boolean {
   return ifMatch === undefined || includes(ifMatch, etag);
 }
