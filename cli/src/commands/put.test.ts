@@ -215,7 +215,7 @@ test('put reports in one line that the cluster refused a value over the limit', 
   expect([result.code, result.stderr]).toEqual([
     1,
     expect.stringMatching(
-      /^circlet: cannot write b\d+\/k: value_too_large \(413\): The body is larger than 524288 bytes\. .* Nothing was written\. \[trace \w{32}\]\n$/,
+      /^circlet: cannot write b\d+\/k: value_too_large \(413\): The body is larger than 524288 bytes, .* Nothing was written\. \[trace \w{32}\]\n$/,
     ),
   ]);
 });

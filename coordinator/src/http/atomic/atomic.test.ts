@@ -375,7 +375,7 @@ it('a listed origin may PATCH an atomic key and read its revision', async () => 
   });
   expect(preflight.headers.get('access-control-allow-methods')).toBe('GET, HEAD, PUT, PATCH, DELETE');
   const { headers } = await send(test, 'PATCH', { headers: { origin } });
-  expect(headers.get('access-control-expose-headers')).toContain('Circlet-Revision, ETag');
+  expect(headers.get('access-control-expose-headers')).toContain('ETag, Circlet-ETag, Circlet-Revision');
 });
 
 describe('a listing of atomic keys', () => {
