@@ -8,7 +8,7 @@ import { quorumQuery } from './query.ts';
 import { batchResults } from './responses.ts';
 import { pause } from './transport/retry.ts';
 import type { BatchOperation, CallOptions, ReadResult } from './types.ts';
-import { needsContext, readOrUndefined } from './writes/blind.ts';
+import { needsContext, readOrUndefined, STRICT } from './writes/blind.ts';
 import { identifyWrite, type WriteIdentity } from './writes/writes.ts';
 
 /** The server's limits for one request. */
@@ -118,7 +118,7 @@ async function runWithContexts(
   const reads = await runBatch(
     http,
     blind.map(({ operation }) => ({ ...operation, op: 'get' })),
-    options,
+    { ...options, ...STRICT },
   );
   const ready = tasks.filter((task) => !isBlind(task));
   const unfinished: Task[] = [];
@@ -210,6 +210,9 @@ async function send(http: Http, tasks: readonly Task[], options: CallOptions): P
       body: toUtf8(`{"operations":[${tasks.map(jsonWithIdentity).join(',')}]}`),
       isWrite: tasks.some(({ identity }) => identity !== undefined),
       idempotent: tasks.every(({ identity }) => identity?.idempotent ?? true),
+      neverHedges: tasks.some(
+        ({ identity }) => identity !== undefined && identity.idempotencyKey === undefined,
+      ),
     },
     options,
   );
@@ -221,8 +224,7 @@ async function send(http: Http, tasks: readonly Task[], options: CallOptions): P
     const result = results[at];
     // The response may be to the runtime's own repeat of a request that was applied.
     const hidesFirst = http.mayResend && result instanceof CircletError && result.retryable;
-    if (response.afterUnknown ? task.identity : hidesFirst && task.identity?.idempotent)
-      task.mayBeApplied = true;
+    task.mayBeApplied ||= task.identity !== undefined && (response.afterUnknown || hidesFirst);
   }
   return results;
 }

@@ -10,6 +10,7 @@ import {
   ValueError,
   withOutcome,
 } from './errors.ts';
+import { contextMissing } from './writes/blind.ts';
 import type { KeyQueue } from './writes/key-queue.ts';
 import { listKeys } from './list-keys.ts';
 import { checkName, keyPath } from './names.ts';
@@ -294,13 +295,8 @@ export class BucketHandle<T> implements Bucket<T> {
 
   /** The write that replaces what was read. Undefined when there is nothing to delete. */
   #writeOver(key: string, read: ReadResult, content: Content, options: WriteOptions): Write | undefined {
-    const { context, traceId } = read;
-    if (context === undefined && read.siblings.length > 0) {
-      throw new CircletError(
-        `A value in bucket ${JSON.stringify(this.name)} came without a Circlet-Context header, so it cannot be replaced. Check that no proxy removes the header.`,
-        { code: 'unexpected_response', traceId },
-      );
-    }
+    const { context } = read;
+    if (context === undefined && read.siblings.length > 0) throw contextMissing(read);
     const target = { bucket: this.name, key, context };
     // A key that reads as missing but has a context may hide values, behind a reconciler for example.
     if (content === undefined) return context === undefined ? undefined : { op: 'delete', ...target };

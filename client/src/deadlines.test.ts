@@ -89,9 +89,32 @@ describe('frozen coordinators', () => {
         code: 'no_response',
         outcome: 'unknown',
       });
-    expect((await timed(failureOf(clientOf([frozen, healthy]).raw.setBucket('b', {})))).ms).toBeGreaterThan(
-      7_000,
-    );
+  });
+
+  it('a write whose late repeat would undo a later write is retried, but not hedged', async () => {
+    const { raw } = clientOf([frozen, healthy], { numberWrites: false });
+    expect((await timed(raw.delete('b', 'k', { context: 'c' }))).ms).toBe(7_001);
+    expect((await timed(failureOf(clientOf([frozen, healthy]).raw.setBucket('b', {})))).ms).toBe(7_001);
+  });
+
+  it('hedges do not use up the retries', async () => {
+    const slowOutage: Script = () => (Date.now() < 2_000 ? { ...UNAVAILABLE, afterMs: 1_200 } : {});
+    expect((await timed(clientOf(range(6).map(() => slowOutage)).keys.increment('k'))).result).toBe(1);
+  });
+
+  it('a call avoids the coordinator that was silent when the previous call was aborted', async () => {
+    const { keys, sent } = clientOf([frozen, healthy]);
+    const caller = new AbortController();
+    setTimeout(() => caller.abort(), 100);
+    await timed(failureOf(keys.get('k', { signal: caller.signal })));
+    await timed(Promise.all([keys.get('k'), keys.get('k')]));
+    expect(sent).toHaveLength(3);
+  });
+
+  it('an atomic write is not sent again after its token function has outlasted the receipt', async () => {
+    const { keys, sent } = clientOf([frozen], { token: () => sleep(sent.length * 660_000).then(() => 't') });
+    expect((await timed(failureOf(keys.increment('k')))).result.outcome).toBe('unknown');
+    expect(sent).toHaveLength(1);
   });
 
   it('a slow coordinator still serves a call whose hedges all fail', async () => {
@@ -180,8 +203,8 @@ describe('the pool of connections', () => {
     expect([ms, ...result.map(({ outcome }) => outcome)]).toEqual([7_000, 'unknown', 'none', 'none']);
   });
 
-  it('a lock is renewed while a long queue waits for connections', async () => {
-    const { keys } = clientOf([() => ({ afterMs: 50 })], { maxConnections: 1 });
+  it('a lock is renewed while other calls take all connections', async () => {
+    const { keys } = clientOf([({ method }) => ({ afterMs: method === 'GET' ? 4_000 : 1 })]);
     const work = () => Promise.all(range(200).map((i) => keys.get(`k${i}`)));
     expect((await timed(keys.withLock('lock', work, { ttlSeconds: 1 }))).result).toHaveLength(200);
   });
@@ -233,12 +256,13 @@ describe('locks', () => {
     expect(ms).toBeLessThanOrEqual(3_500);
   });
 
-  it("the release of withLock ends with the lease, or a second after the caller's signal", async () => {
+  it("the release of withLock ends with the lease, after ten seconds, or a second after the caller's signal", async () => {
     const { keys } = clientOf([({ method }) => (method === 'DELETE' ? 'frozen' : {})]);
     expect(await timed(keys.withLock('k', () => 'done', { ttlSeconds: 3 }))).toEqual({
       result: 'done',
       ms: 3_000,
     });
+    expect((await timed(keys.withLock('k', () => 'done', { ttlSeconds: 3_600 }))).ms).toBe(10_001);
     const caller = new AbortController();
     expect((await timed(keys.withLock('k', () => caller.abort(), { signal: caller.signal }))).ms).toBe(1_001);
     expect(vi.getTimerCount()).toBe(0);

@@ -259,6 +259,23 @@ describe('over a fetch that sends each write twice', () => {
     },
   );
 
+  it('a put with ifMatch * is refused by a key that was deleted', async () => {
+    const [{ raw }, bucket] = [resending(), newBucket()];
+    await raw.put(bucket, 'k', 'v');
+    await raw.delete(bucket, 'k');
+    expect((await failureOf(raw.put(bucket, 'k', 'v', { ifMatch: '*' }))).code).toBe('precondition_failed');
+  });
+
+  it('a delete reads strictly, and fails if a proxy has removed the context', async () => {
+    const proxy = await proxyTo(cluster.url);
+    proxy.failNext('GET', { status: 200, headers: { 'circlet-trace-id': 't' }, body: 'v' });
+    expect(await failureOf(connect({ url: proxy.url, fetch }).raw.delete('b', 'k'))).toMatchObject({
+      code: 'unexpected_response',
+      outcome: 'none',
+    });
+    expect(proxy.seen[0]?.path).toContain('sloppy=false');
+  });
+
   it('a write without a context to a key that was never written has its usual result', async () => {
     const [{ raw }, bucket] = [resending(), newBucket()];
     expect(await raw.delete(bucket, 'k')).toMatchObject({ context: undefined });

@@ -28,7 +28,9 @@ export class StoredNumbers {
     const place = path.map((step) => (typeof step === 'string' ? JSON.stringify(step) : '*')).join('');
     const found = this.#spellings.get(keyOf(number, place)) ?? this.#spellings.get(keyOf(number)) ?? [];
     const [first = plainText(number), ...others] = found;
-    return others.every((other) => decimalOf(other) === decimalOf(first)) ? first : undefined;
+    if (others.some((other) => decimalOf(other) !== decimalOf(first))) return undefined;
+    // Of 1 and 1.0 in one array, a reader that expects an integer accepts only the first.
+    return others.find(isPlain) ?? first;
   }
 
   #add(key: string, text: string): void {

@@ -139,6 +139,7 @@ describe('the numbers of a value that is written back', () => {
       (v: object) => ({ ...v, c: 1 }),
       '{"a":1.0,"b":0.12345678901234567890,"c":1}',
     ],
+    ['an integer beside its other spelling', '[1.0,1]', (v: object) => v, '[1,1]'],
     ['a field that changes', '{"a":1.0}', () => ({ a: 2 }), '{"a":2}'],
     ['an element that shifts', '[1,9007199254740993]', (v: number[]) => v.slice(1), '[9007199254740993]'],
     [

@@ -32,7 +32,7 @@ import type {
   RequestOptions,
   WriteResult,
 } from './types.ts';
-import { needsContext, readOrUndefined } from './writes/blind.ts';
+import { needsContext, readOrUndefined, STRICT } from './writes/blind.ts';
 import { identifyWrite } from './writes/writes.ts';
 
 /** The HTTP API as typed calls, with failover and retries. Values are bytes, and contexts are the caller's business. */
@@ -113,6 +113,8 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
     const options = optionsFor(given);
     const meta = beforeWrite(() => metaHeaders(options.meta));
     const identity = identifyWrite(op, options.atomic ? `/atomic/${path}` : path, options, http);
+    // A renewal names the ETag of its lease, which at most one attempt can match.
+    const isRenewal = options.isUrgent === true && op === 'put';
     try {
       const call: Call = {
         method: METHODS[op],
@@ -129,8 +131,8 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
         },
         body,
         isWrite: true,
-        // A lease names its own ETag, which at most one attempt can match.
-        idempotent: identity.idempotent || (options.isUrgent === true && options.ifMatch !== undefined),
+        idempotent: identity.idempotent || isRenewal,
+        neverHedges: identity.idempotencyKey === undefined && !isRenewal,
         hasReceipt: options.atomic && identity.idempotencyKey !== undefined,
       };
       return await http.send(call, options);
@@ -159,15 +161,13 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
       writeResult(await write(op, path, value, { ...options, ...more }));
     if (!http.mayResend || !needsContext(op, options)) return await send();
     const found = readOrUndefined(
-      await get(bucket, key, { ...options, explain: false }).catch(asCircletError),
+      await get(bucket, key, { ...options, ...STRICT, explain: false }).catch(asCircletError),
     );
     if (found === undefined) return await send();
-    const { context, traceId, omitted } = found;
-    // The key was never written. The coordinator words the refusal of a condition, for a tag that cannot match.
-    if (context === undefined)
-      return options.ifMatch === undefined
-        ? { context, etag: undefined, traceId }
-        : await send({ ifMatch: '"none"' });
+    const { context, traceId, omitted, siblings } = found;
+    // The coordinator words the refusal of a condition, for a tag that cannot match.
+    if (options.ifMatch !== undefined && siblings.length === 0) return await send({ ifMatch: '"none"' });
+    if (context === undefined) return { context, etag: undefined, traceId };
     const result = await send({ context });
     if (omitted === 0) return result;
     // The context covered only the siblings that fitted the response.

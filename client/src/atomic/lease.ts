@@ -26,6 +26,8 @@ const TRUSTED = 0.9;
 
 /** How long a request may take when nothing is left of the lease, or its caller has given up. */
 const GRACE_MS = 1_000;
+/** A long lease is no reason to keep the caller waiting. */
+const RELEASE_MS_MAX = 10_000;
 
 /** A lock that is held. Every write names an ETag of the holder's own value, so none can touch another's lock. */
 export class Lease implements Lock {
@@ -58,7 +60,7 @@ export class Lease implements Lock {
   /** Renews a claim that was slow to arrive. Returns undefined if it has expired. */
   static async begin(target: AtomicKey, claim: Claim, options: LeaseOptions): Promise<Lease | undefined> {
     const lease = new Lease(target, claim, options);
-    if (claim.ageMs() > lease.#ttlMs * RENEW_AT && !(await lease.#extend(options.signal))) return undefined;
+    if (claim.ageMs() > lease.#ttlMs * RENEW_AT && !(await lease.#extend(options))) return undefined;
     if (lease.#leftMs() <= 0) return undefined;
     lease.#schedule();
     return lease;
@@ -105,13 +107,13 @@ export class Lease implements Lock {
 
   /** Gives up when the key expires anyway, or shortly after the caller has. */
   async #delete(ofCaller: AbortSignal | undefined): Promise<boolean> {
-    const limitMs = Math.max(GRACE_MS, this.#ttlMs - this.#ageMs());
+    const limitMs = Math.min(RELEASE_MS_MAX, Math.max(GRACE_MS, this.#ttlMs - this.#ageMs()));
     const late = new AbortController();
     let timer: ReturnType<typeof setTimeout> | undefined;
     const unsubscribe = onAbort(ofCaller, () => (timer = setTimeout(() => late.abort(), GRACE_MS)));
     const request = { ...this.#request, deadlineMs: this.#options.deadlineMs, signal: late.signal };
     try {
-      return await within(limitMs, 'lease', request, (bounded) =>
+      return await within(limitMs, 'time for a release', request, (bounded) =>
         this.#whileOwn((etag) => this.#target.delete(etag, bounded), bounded),
       );
     } finally {
@@ -123,7 +125,7 @@ export class Lease implements Lock {
   async #renewOnce(): Promise<void> {
     const { signal } = this;
     try {
-      if (!(await this.#extend(signal))) this.#end(this.#lost(TAKEN));
+      if (!(await this.#extend({ signal }))) this.#end(this.#lost(TAKEN));
     } catch (error) {
       if (!signal.aborted) throw error;
     }
@@ -132,11 +134,12 @@ export class Lease implements Lock {
     this.#schedule();
   }
 
-  #extend(signal: AbortSignal | undefined): Promise<boolean> {
+  #extend({ signal, deadlineMs }: RequestOptions): Promise<boolean> {
     const { ttlSeconds } = this.#options;
     const request = {
       ...this.#request,
       signal,
+      deadlineMs,
       onFailure: (error: CircletError) => void (this.#renewalError = error),
       endsAtMs: performance.now() + Math.max(GRACE_MS, this.#leftMs()),
     };

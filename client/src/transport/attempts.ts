@@ -13,8 +13,9 @@ export interface Attempt {
   /** Another attempt at this write may have been applied, or may still be. */
   readonly isRetry: boolean;
   readonly beganMs: number;
-  /** Set when the request is handed to the transport. */
   isSent: boolean;
+  /** Called right before the request goes to the transport. Throws if it must not. */
+  onSend(): void;
 }
 
 export interface AttemptsOptions {
@@ -37,6 +38,7 @@ const URGENT_IN_FLIGHT_MAX = 4;
 
 /** An atomic key keeps a receipt for ten minutes. The other five are a margin for slow requests. */
 const RECEIPT_MS = 5 * 60_000;
+const TOO_LATE = 'The write got no response, and is too old to be sent again.';
 
 /**
  * The attempts at one request. The next attempt begins
@@ -58,6 +60,8 @@ export class Attempts {
   #settle: ((result: { readonly reply: Reply } | { readonly error: unknown }) => void) | undefined;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #count = 0;
+  /** How many of the attempts were hedges, which do not use up the retries. */
+  #hedges = 0;
   #position = 0;
   #anySent = false;
   /** An attempt that has ended may have been applied. */
@@ -85,9 +89,16 @@ export class Attempts {
         if ('reply' in result) resolve(result.reply);
         else reject(result.error);
       };
-      unsubscribe = onAbort(signal, () => this.#fail(abortError(signal as AbortSignal, this.#obstacle())));
+      unsubscribe = onAbort(signal, () => this.#onAbort(signal as AbortSignal));
       if (this.#settle !== undefined) this.#begin();
     });
+  }
+
+  /** A caller whose limit is shorter than the wait for a hedge must not meet the same frozen coordinator again. */
+  #onAbort(signal: AbortSignal): void {
+    for (const { coordinator, beganMs, isSent } of this.#inFlight)
+      if (isSent && coordinator.pool.respondedAtMs < beganMs) coordinator.onFailure(this.#parts.now());
+    this.#fail(abortError(signal, this.#obstacle()));
   }
 
   #begin(coordinator = this.#nextCoordinator()): void {
@@ -95,9 +106,14 @@ export class Attempts {
     if (coordinator === undefined) return;
     // An attempt that waits for a connection may be sent at any time.
     const isRetry = this.#call.isWrite && (this.#mayBeApplied || this.#inFlight.size > 0);
-    if (isRetry && this.#parts.now() > this.#repeatUntilMs) return this.#giveUp();
     const controller = new AbortController();
-    const attempt = { coordinator, controller, isRetry, beganMs: performance.now(), isSent: false };
+    const onSend = (): void => {
+      // The token function or the wait for a connection can take long, and so can a machine's sleep.
+      if (isRetry && this.#parts.now() > this.#repeatUntilMs)
+        throw this.#error ?? new CircletError(TOO_LATE, { code: 'no_response' });
+      attempt.isSent = true;
+    };
+    const attempt = { coordinator, controller, isRetry, beganMs: performance.now(), isSent: false, onSend };
     this.#count++;
     this.#inFlight.add(attempt);
     this.#scheduleHedge(attempt);
@@ -123,18 +139,20 @@ export class Attempts {
   }
 
   #scheduleHedge({ coordinator, beganMs }: Attempt): void {
-    const { order, retry } = this.#parts;
+    const { order } = this.#parts;
     const { isUrgent } = this.#options;
     const hasOther = this.#inFlight.size < order.length;
-    const mayTry = this.#count < Math.max(order.length, retry.attempts);
-    if (!this.#call.idempotent || this.#call.neverHedges || !(isUrgent || (hasOther && mayTry))) return;
+    if (!this.#call.idempotent || this.#call.neverHedges || !(isUrgent || hasOther)) return;
     const usualMs = hasOther ? HEDGE_MS_FIRST / 2 ** (this.#inFlight.size - 1) : URGENT_HEDGE_MS;
     const patienceMs = Math.max(HEDGE_MS_MIN, Math.min(usualMs, this.#leftMs() / 4));
     // A coordinator that responds to other requests is only busy, and hedges would add to the cluster's load.
     const check = (): void => {
       const silentMs = performance.now() - Math.max(beganMs, coordinator.pool.respondedAtMs);
-      if (isUrgent || coordinator.pool.respondedAtMs < beganMs || silentMs >= patienceMs) this.#begin();
-      else this.#timer = setTimeout(check, patienceMs - silentMs);
+      if (isUrgent || coordinator.pool.respondedAtMs < beganMs || silentMs >= patienceMs) {
+        const before = this.#count;
+        this.#begin();
+        this.#hedges += this.#count - before;
+      } else this.#timer = setTimeout(check, patienceMs - silentMs);
     };
     this.#timer = setTimeout(check, patienceMs);
   }
@@ -152,7 +170,7 @@ export class Attempts {
     if (response.headers['circlet-final'] === 'true')
       return this.#settle?.({ error: withOutcome(error, call.isWrite ? 'none' : undefined) });
     // This response may be to the runtime's own repeat of a request that was applied.
-    const hidesFirst = this.#parts.mayResend && call.isWrite && call.idempotent && error.retryable;
+    const hidesFirst = this.#parts.mayResend && call.isWrite && error.retryable;
     this.#mayBeApplied ||= error.outcome === 'unknown' || hidesFirst;
     // A hedge could still be applied after this refusal. The refusal of a retry is recorded, and stops it.
     if (call.hasReceipt && !error.retryable && !attempt.isRetry && this.#isInDoubt())
@@ -179,7 +197,7 @@ export class Attempts {
     const isSafe = this.#call.idempotent || !this.#mayBeApplied;
     if (!error.retryable || !isSafe || this.#options.isFinal?.(error)) return this.#fail(error);
     if (failsOver) return this.#begin();
-    let delayMs = this.#parts.retry.delayMs(this.#count, error.retryAfterMs);
+    let delayMs = this.#parts.retry.delayMs(this.#count - this.#hedges, error.retryAfterMs);
     if (delayMs !== undefined && this.#options.isUrgent) delayMs = Math.min(delayMs, this.#leftMs() / 4);
     if (delayMs === undefined || delayMs >= this.#leftMs()) return this.#giveUp();
     clearTimeout(this.#timer);
@@ -189,6 +207,7 @@ export class Attempts {
   /** Begins no further attempt. One that is in flight can still succeed. */
   #giveUp(): void {
     if (this.#inFlight.size === 0) this.#fail(this.#error);
+    else if (!this.#options.isUrgent) clearTimeout(this.#timer);
   }
 
   #fail(error: unknown): void {

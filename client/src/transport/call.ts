@@ -25,7 +25,7 @@ export interface SendOptions extends Bounded {
   readonly isFinal?: (error: CircletError) => boolean;
   /** Tells a lease why its renewal is still not done. */
   readonly onFailure?: (error: CircletError) => void;
-  /** A lease depends on the request, so it passes those that wait for a connection and hedges early. */
+  /** A lease depends on the request, so it has connections of its own and hedges early. */
   readonly isUrgent?: boolean;
 }
 

@@ -2,15 +2,25 @@ import { Pool } from './pool.ts';
 import type { Transport } from './transport.ts';
 
 const CONNECTIONS_DEFAULT = 64;
+const URGENT_CONNECTIONS = 16;
+
+interface Pools {
+  readonly pool: Pool;
+  /** For the requests of held locks, whose leases would end while they wait behind other calls. */
+  readonly urgentPool: Pool;
+}
 
 /** Clients with one transport share its connections, so they share the limit. On Node that is every client of the process. */
-const pools = new WeakMap<Transport, Map<string, Pool>>();
+const pools = new WeakMap<Transport, Map<string, Pools>>();
 
-function poolOf(transport: Transport, url: string, size: number): Pool {
-  const ofTransport = pools.get(transport) ?? new Map<string, Pool>();
-  const pool = ofTransport.get(`${size} ${url}`) ?? new Pool(size);
-  pools.set(transport, ofTransport.set(`${size} ${url}`, pool));
-  return pool;
+function poolsOf(transport: Transport, url: string, size: number): Pools {
+  const ofTransport = pools.get(transport) ?? new Map<string, Pools>();
+  const found = ofTransport.get(`${size} ${url}`) ?? {
+    pool: new Pool(size),
+    urgentPool: new Pool(URGENT_CONNECTIONS),
+  };
+  pools.set(transport, ofTransport.set(`${size} ${url}`, found));
+  return found;
 }
 
 /**
@@ -22,7 +32,7 @@ export class Coordinators {
   #next = 0;
 
   constructor(urls: readonly string[], transport: Transport, connections = CONNECTIONS_DEFAULT) {
-    this.#all = urls.map((url) => new Coordinator(url, poolOf(transport, url, connections)));
+    this.#all = urls.map((url) => new Coordinator(url, poolsOf(transport, url, connections)));
   }
 
   order(nowMs: number): Coordinator[] {
@@ -40,12 +50,14 @@ const AVOID_MS_MAX = 30_000;
 export class Coordinator {
   readonly url: string;
   readonly pool: Pool;
+  readonly urgentPool: Pool;
   avoidUntilMs = 0;
   #failures = 0;
 
-  constructor(url: string, pool: Pool) {
+  constructor(url: string, { pool, urgentPool }: Pools) {
     this.url = url;
     this.pool = pool;
+    this.urgentPool = urgentPool;
   }
 
   onResponse(): void {

@@ -65,15 +65,15 @@ export class Http {
     const timeoutMs = checkedTimeout(options.timeoutMs) + GRACE_MS;
     const traceparent = options.traceparent ?? this.#options.traceparent?.() ?? undefined;
     const fixedHeaders = checkedHeaders({ traceparent, ...call.headers });
-    const isUrgent = options.isUrgent === true;
     return async (attempt) => {
-      const { url: base, pool } = attempt.coordinator;
+      const base = attempt.coordinator.url;
+      const pool = options.isUrgent ? attempt.coordinator.urgentPool : attempt.coordinator.pool;
       const { signal } = attempt.controller;
       const headers = { ...fixedHeaders, ...(await this.#authorization(signal)) };
       // The key then keeps a receipt of a refusal too, so that another attempt cannot be applied later.
       if (call.hasReceipt && attempt.isRetry) headers['circlet-retry'] = 'true';
-      return await pool.run({ signal, timeoutMs, isUrgent }, () => {
-        attempt.isSent = true;
+      return await pool.run(signal, timeoutMs, () => {
+        attempt.onSend();
         return this.#options.transport.send({ method, base, path, headers, body, timeoutMs, signal });
       });
     };
@@ -116,6 +116,8 @@ function checkedHeaders(given: NonNullable<Call['headers']>): Record<string, str
       throw invalidParameter(`${JSON.stringify(name)} is not a valid header name.`);
     if (!/^[\t\x20-\x7e\x80-\xff]*$/.test(`${value}`))
       throw invalidParameter(`The header ${name} must be Latin-1 text without control characters.`);
+    if ('Bun' in globalThis && /[\x80-\xff]/.test(`${value}`))
+      throw invalidParameter(`The header ${name} must be ASCII on Bun, which would change other characters.`);
     headers[name.toLowerCase()] = `${value}`;
   }
   return headers;

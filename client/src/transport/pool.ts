@@ -9,22 +9,17 @@ export class Pool {
   /** When the URL last responded, by `performance.now()`. */
   respondedAtMs = Number.NEGATIVE_INFINITY;
   readonly #size: number;
-  readonly #urgent = new Set<Waiter>();
-  readonly #ordinary = new Set<Waiter>();
+  readonly #waiting = new Set<Waiter>();
   #inFlight = 0;
 
   constructor(size: number) {
     this.#size = size;
   }
 
-  /** Runs the exchange once a place is free. An urgent one passes those that wait. */
-  async run<T>(
-    request: { readonly signal: AbortSignal; readonly timeoutMs: number; readonly isUrgent: boolean },
-    exchange: () => Promise<T>,
-  ): Promise<T> {
-    const { signal, timeoutMs, isUrgent } = request;
+  /** Runs the exchange once a place is free. */
+  async run<T>(signal: AbortSignal, timeoutMs: number, exchange: () => Promise<T>): Promise<T> {
     if (this.#inFlight < this.#size) this.#inFlight++;
-    else await this.#wait(isUrgent ? this.#urgent : this.#ordinary, signal);
+    else await this.#wait(signal);
     const sentAtMs = performance.now();
     try {
       if (signal.aborted) throw new TransportError('aborted', false);
@@ -38,25 +33,23 @@ export class Pool {
         !signal.aborted &&
         this.respondedAtMs < sentAtMs &&
         (!error.sent || performance.now() - sentAtMs > timeoutMs / 2);
-      if (isDown)
-        for (const waiter of [...this.#urgent, ...this.#ordinary])
-          waiter(new TransportError(error.message, false));
+      if (isDown) for (const waiter of this.#waiting) waiter(new TransportError(error.message, false));
       throw error;
     } finally {
-      const [next] = this.#urgent.size > 0 ? this.#urgent : this.#ordinary;
+      const [next] = this.#waiting;
       if (next === undefined) this.#inFlight--;
       else next();
     }
   }
 
-  #wait(queue: Set<Waiter>, signal: AbortSignal): Promise<void> {
+  #wait(signal: AbortSignal): Promise<void> {
     return new Promise((resolve, reject) => {
       const waiter: Waiter = (error) => {
-        queue.delete(waiter);
+        this.#waiting.delete(waiter);
         if (error === undefined) resolve();
         else reject(error);
       };
-      queue.add(waiter);
+      this.#waiting.add(waiter);
       onAbort(signal, () => waiter(new TransportError('aborted', false)));
     });
   }

@@ -19,9 +19,23 @@ export function needsContext(op: string, options: RawDeleteOptions): boolean {
   );
 }
 
+/** Like the coordinator's own read for such a write, this one counts only owners and never degrades. */
+export const STRICT = { sloppy: false } as const;
+
+export function contextMissing({ traceId }: ReadResult): CircletError {
+  return new CircletError(
+    'A value came without a Circlet-Context header, so it cannot be replaced. Check that no proxy removes the header.',
+    { code: 'unexpected_response', traceId },
+  );
+}
+
 /** Undefined if the token may only write. The write then goes without a context, as it must. */
 export function readOrUndefined(read: ReadResult | CircletError): ReadResult | undefined {
-  if (!(read instanceof CircletError)) return read;
+  if (!(read instanceof CircletError)) {
+    if (read.context === undefined && read.siblings.length > 0)
+      throw withOutcome(contextMissing(read), 'none');
+    return read;
+  }
   if (read.code === 'forbidden') return undefined;
   throw withOutcome(read, 'none');
 }
