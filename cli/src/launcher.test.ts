@@ -1,9 +1,18 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
-import { PINNED } from '@circlet/shared/find-node';
+import { PINNED, platformPackage } from '@circlet/shared/find-node';
 import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
 import root from '../../package.json' with { type: 'json' };
 
@@ -47,7 +56,7 @@ test('the launcher installs the Node version that the repository pins', () => {
 });
 
 test('CIRCLET_NODE=none on an old Node ends with one line that names the version needed', () => {
-  expect(launch(['--version'], { CIRCLET_NODE: 'none' })).toMatchObject({
+  expect(launch(['no-such-command'], { CIRCLET_NODE: 'none' })).toMatchObject({
     status: 1,
     stdout: '',
     stderr: expect.stringMatching(
@@ -72,10 +81,43 @@ test('a CIRCLET_NODE that does not run is named in the error', () => {
 
 test("a failed install of Node gives npm's reason and leaves nothing in the cache", () => {
   useAsNpm('echo "npm error code ENOTFOUND" >&2; exit 1');
-  const { status, stderr } = launch(['--version']);
+  const { status, stderr } = launch(['no-such-command']);
   expect(status).toBe(1);
   expect(stderr).toMatch(/failed \(npm error code ENOTFOUND\).*CIRCLET_NODE/);
   expect(readdirSync(join(scratch, 'cache/circlet'))).toEqual([]);
+});
+
+test('the launcher reports the newer Node when it installs it, and is silent afterwards', () => {
+  const bin = `node_modules/${platformPackage()}/bin`;
+  useAsNpm(`mkdir -p ${bin} && ln -s "${process.execPath}" ${bin}/node`);
+  const args = ['no-such-command'];
+  expect(launch(args)).toMatchObject({ stderr: expect.stringContaining(`using Node ${PINNED}`) });
+  expect(launch(args).stderr).toMatch(/^circlet: unknown command [^\n]+\n$/);
+});
+
+test.each([
+  ['--version', root.version],
+  ['import --help', '--header-line'],
+])('"circlet %s" in a checkout installs no Node', (args, text) => {
+  useAsNpm('exit 1');
+  expect(launch(args.split(' '))).toMatchObject({
+    status: 0,
+    stdout: expect.stringContaining(text),
+    stderr: '',
+  });
+});
+
+test.each([
+  ['node_modules/circlet', [], /without its build.*npm pack/],
+  ['node_modules/circlet', ['cli/src/main.ts'], /without its build.*npm pack/],
+  ['clone', ['cli/src/main.ts'], /Run "npm ci"/],
+])('the command in %s with the sources %j and nothing else says what is missing', (folder, sources, line) => {
+  for (const file of ['bin/circlet.mjs', ...sources])
+    cpSync(join(LAUNCHER, '../..', file), join(scratch, folder, file));
+  const { status, stderr } = spawnSync(process.execPath, [join(scratch, folder, 'bin/circlet.mjs')], {
+    encoding: 'utf8',
+  });
+  expect([status, stderr.split('\n')]).toEqual([1, [expect.stringMatching(line), '']]);
 });
 
 test.each(['dev', 'storage', 'coordinator'])(

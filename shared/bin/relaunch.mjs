@@ -7,8 +7,9 @@ const MARK = '_CIRCLET_RELAUNCHED';
 
 /** Continues in another Node process, with the same standard streams, signals and exit status. */
 export function relaunch(node, args) {
-  // The process id stays. An IPC channel would not survive it.
-  if (process.execve !== undefined && process.channel === undefined) process.execve(node, [node, ...args]);
+  // The process id stays. An IPC channel would not survive it. Before Node 22.21.1 and 24.10, the default environment is empty.
+  if (process.execve !== undefined && process.channel === undefined)
+    process.execve(node, [node, ...args], process.env);
   const env = { ...process.env, [MARK]: '1' };
   const child = spawn(node, args, { env, stdio: ['inherit', 'inherit', 'inherit', 'ipc'] });
   const forward = (signal) => child.kill(signal);

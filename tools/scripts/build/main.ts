@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { bundle, ROOT } from './bundle.ts';
 import { embeddedConsole } from './console.ts';
 import { writeDeclarations } from './declarations.ts';
+import { savedHelp } from './help.ts';
 import { noticesOf } from './notices.ts';
 
 /** `npm run build`: dist/ for the `circlet` package and the images, and client/dist/ for `@circlet/client`. */
@@ -39,4 +40,5 @@ const moduleIds = [...chunks.flatMap((chunk) => chunk.moduleIds), ...webConsole.
 writeFileSync(join(dist, 'THIRD-PARTY-NOTICES.txt'), noticesOf(moduleIds));
 // An image holds dist/ alone, without the package's manifest.
 writeFileSync(join(dist, 'package.json'), '{ "type": "module" }\n');
+writeFileSync(join(dist, 'cli/help.json'), savedHelp(join(dist, 'cli/bin/circlet.mjs')));
 cpSync(join(dist, 'client'), clientDist, { recursive: true });
