@@ -239,7 +239,8 @@ test('import counts and prints failed records, and writes them with their reason
     'circlet: line 4: field "id" is missing, or is neither a string nor a number.\n',
   );
   expect(result.stderr).toContain('circlet: cannot store line 3: value_too_large (413)');
-  expect(result.stderr).toContain(`3 records of ${file} failed. Run the import again to retry them: `);
+  expect(result.stderr).toContain(`3 records of ${file} failed. Correct them and run the import again: `);
+  expect(result.stderr).toContain('For a value that is too large, ');
   expect(entriesIn(errors).toSorted((a, b) => a.line - b.line)).toMatchObject([
     { line: 2, record: 2, key: null, code: 'malformed', status: null, outcome: 'none', input: '{"id":' },
     {
@@ -450,11 +451,6 @@ test('an import spreads over two coordinators, and survives the loss of one', as
 });
 
 test.each([
-  [
-    ['b', 'f.txt', '--key', 'id'],
-    2,
-    'the format of f.txt is not clear from its name. Give --format ndjson, json, csv or tsv.',
-  ],
   [['b', '/no/such.csv', '--key', 'id'], 1, 'cannot read /no/such.csv: no such file or directory.'],
   [['b', '/tmp', '--key', 'id', '--format', 'csv'], 1, 'cannot read /tmp: it is a directory.'],
   [

@@ -4,7 +4,7 @@ import type { CircletError } from '@circlet/client/index.ts';
 import { type Command, Option } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { Failure, explain, usageFailure } from '../output/failure.ts';
-import { plural } from '../output/human.ts';
+import { formatCount, plural } from '../output/human.ts';
 import { AtomicSender, EXISTS } from '../import/atomic-sender.ts';
 import { BATCH_OPERATIONS_MAX } from '../import/batches.ts';
 import { showProgress } from '../import/report/display.ts';
@@ -61,7 +61,7 @@ export function addImport(program: Command): void {
     .summary('store the records of a file')
     .description(
       'Store the records of a JSON or CSV file (- for stdin), each under the key that --key names. Without --key, ' +
-        'the file is one that "circlet export" wrote, and its keys are stored as they were. Run it again after an ' +
+        'the file is a JSON object of keys and values, or one that "circlet export" wrote. Run it again after an ' +
         'interruption or a failure: no record is stored twice. A key that has another value gets a sibling, unless ' +
         '--replace is given. An atomic key that has another value fails instead.',
     )
@@ -199,7 +199,7 @@ const EXPORT_READER: KeylessReader = {
     const parsed = readExportLine(source);
     if (parsed === NOT_AN_EXPORT && position.number === 1) {
       throw usageFailure(
-        'required option \'--key <field>\' not specified: only a file that "circlet export" wrote needs none (see --help)',
+        'required option \'--key <field>\' not specified: only a file that "circlet export" wrote needs none, or a JSON object of keys and values with --format map (see --help)',
       );
     }
     if (typeof parsed === 'string') return { kind: 'malformed', ...position, reason: parsed, source };
@@ -258,6 +258,19 @@ function printFailure(record: AnyRecord, error: CircletError | undefined): void 
   else if (error !== undefined) sayWarning(explain(`store line ${record.line}`, error).message);
 }
 
+/** Another run alone helps only with the records whose error may pass. */
+function adviceFor(failed: number, { retryable, failures }: Tally): string {
+  const tooLarge = failures.get('value_too_large') ?? 0;
+  const limit =
+    tooLarge === 0
+      ? ''
+      : ' For a value that is too large, split the record, or store one field of it with --value.';
+  if (retryable >= failed) return 'Run the import again to retry them: no record is stored twice.';
+  const them =
+    retryable === 0 ? 'them' : `the ${formatCount(failed - retryable)} that cannot be stored as they are,`;
+  return `Correct ${them} and run the import again: no record is stored twice.${limit}`;
+}
+
 function conclude(
   ending: Ending,
   tally: Tally,
@@ -281,11 +294,7 @@ function conclude(
     }
     const failed = tally.failed - superseded - existing;
     if (failed === 0) return EXIT.failure;
-    const malformed = tally.failures.get('malformed') ?? 0;
-    const advice =
-      malformed === failed
-        ? 'Correct them and run the import again: no record is stored twice.'
-        : 'Run the import again to retry them: no record is stored twice.';
+    const advice = adviceFor(failed, tally);
     sayError(
       `${plural(failed, failed < tally.failed ? 'other record' : 'record')} of ${path} failed. ${advice}`,
     );

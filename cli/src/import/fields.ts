@@ -1,5 +1,4 @@
 import { isObject } from '@circlet/client/shape.ts';
-import { isJsonSpace } from './read/json-splitter.ts';
 
 /**
  * Finds the field that `--key` or `--value` names: a field of the record itself, or a JSON pointer (RFC 6901) such as
@@ -13,6 +12,28 @@ export function parseFieldPath(text: string): FieldPath {
     .slice(1)
     .split('/')
     .map((part) => part.replaceAll('~1', '/').replaceAll('~0', '~'));
+}
+
+export function formatFieldPath(path: FieldPath): string {
+  const [name = ''] = path;
+  if (path.length === 1 && !name.startsWith('/')) return name;
+  return path.map((part) => `/${part.replaceAll('~', '~0').replaceAll('/', '~1')}`).join('');
+}
+
+/** Returns the names that differ from `name` at most in letter case. */
+export function namesLike(name: string, names: readonly string[]): string[] {
+  return names.filter((each) => each.toLowerCase() === name.toLowerCase());
+}
+
+/** Returns the path as the record spells it, if that differs only in letter case and in one way. */
+export function respelled(record: unknown, path: FieldPath): FieldPath {
+  let value = record;
+  return path.map((name) => {
+    const like = isObject(value) && !Object.hasOwn(value, name) ? namesLike(name, Object.keys(value)) : [];
+    const spelled = (like.length === 1 ? like[0] : undefined) ?? name;
+    value = fieldAt(value, [spelled]);
+    return spelled;
+  });
 }
 
 export function fieldAt(record: unknown, path: FieldPath): unknown {
@@ -92,6 +113,10 @@ function skipSpace(json: Buffer, start: number): number {
   let at = start;
   while (isJsonSpace(json[at])) at++;
   return at;
+}
+
+export function isJsonSpace(byte: number | undefined): boolean {
+  return byte === 0x20 || byte === 0x09 || byte === 0x0a || byte === 0x0d;
 }
 
 function isClosing(byte: number | undefined): boolean {

@@ -236,6 +236,7 @@ export class Importer {
 
   #fail(record: ImportRecord, error: CircletError): void {
     this.#options.tally.recordFailure(codeOf(error));
+    if (error.retryable || (error.status ?? 0) >= 500) this.#options.tally.retryable++;
     this.#options.onFailed(record, error);
     this.#unsettled.delete(record.number);
   }

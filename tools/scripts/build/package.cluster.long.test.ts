@@ -115,9 +115,9 @@ describe.each([
     (version) => {
       const node = () => join(user.home, `node-${version}/node_modules/${platformPackage()}/bin/node`);
       beforeAll(async () => {
-        const spec = `${platformPackage()}@${version}`;
+        const binary = `${platformPackage()}@${version}`;
         await user.run(
-          `npm install --prefix node-${version} --ignore-scripts --no-bin-links ${spec}`,
+          `npm install --prefix node-${version} --ignore-scripts --no-bin-links ${binary}`,
           user.home,
         );
       }, 300_000);

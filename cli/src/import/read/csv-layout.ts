@@ -1,6 +1,8 @@
+import { namesLike } from '../fields.ts';
 import { type Fields, isBlank, parseRows } from './csv.ts';
 import { InputError } from './record.ts';
 import { type Dialect, Splitter } from './splitter.ts';
+import { isComment, TITLE_ROWS_MAX } from './titles.ts';
 
 export interface LayoutOptions {
   /** Column that holds the key. */
@@ -20,18 +22,27 @@ export interface Layout {
   readonly dialect: Dialect;
   /** Empty for a column without a name. */
   readonly names: readonly string[];
+  /** The columns that the options name, as the header spells them. */
+  readonly key: string;
+  readonly value: string | undefined;
+  readonly isHeaderQuoted: boolean;
   readonly headerLine: number;
   readonly titleLines: number;
   readonly blankLines: number;
 }
 
 const SEPARATORS = [',', ';', '\t', '|'];
-/** How many rows with text may stand above a header that `--header-line` does not point to. */
-const TITLE_ROWS_MAX = 50;
+/** Enough of a row to tell whether it is a comment, and which columns it lists. */
+const TEXT_BYTES_MAX = 4096;
 
 interface Row {
   readonly line: number;
   readonly fields: Fields;
+  readonly text: string;
+}
+
+interface Header extends Row {
+  readonly fields: readonly string[];
 }
 
 /** The beginning of the file, parsed with one candidate dialect. */
@@ -40,18 +51,21 @@ interface Candidate {
   /** Without blank rows. */
   readonly rows: readonly Row[];
   /** The first row that has the key column. */
-  readonly header: { readonly line: number; readonly fields: readonly string[] } | undefined;
+  readonly header: Header | undefined;
+  /** The row below the header, blank or not. Undefined if the head ends before it. */
+  readonly next: Row | undefined;
 }
 
 /**
  * Finds the header in the beginning of a file: it is the first row that has the key column under one of the
- * separators. Returns undefined if more of the file is needed, which is never so with `complete`.
+ * separators, or failing that has it in another letter case. Returns undefined if more of the file is needed, which is never so with `complete`.
  */
 export function findLayout(
   head: Buffer,
   complete: boolean,
   options: LayoutOptions,
   bytesMax: number,
+  isRespelled = false,
 ): Layout | undefined {
   const declared = /^"?sep=([\t -!#-~])"?[,;\t]*(?=[\r\n])/i.exec(head.toString('latin1', 0, 256))?.[1];
   const given = options.separator ?? declared;
@@ -59,19 +73,29 @@ export function findLayout(
   const declarations = declared === undefined ? 0 : 1;
   const firstLine = options.headerLine ?? 1 + declarations;
   const { offset, withText } = skipLines(head, firstLine - 1);
+  const rowsMax = options.headerLine === undefined ? TITLE_ROWS_MAX + 1 : 1;
   const read = (separator: string, trim: boolean): Candidate => {
     const dialect = { separator, trim, quotes: options.quotes ?? true };
     const splitter = new Splitter({ dialect, bytesMax, firstLine });
     const pieces = [...splitter.push(head.subarray(offset)), ...(complete ? splitter.end() : [])];
     const rows: Row[] = [];
-    const rowsMax = options.headerLine === undefined ? TITLE_ROWS_MAX + 1 : 1;
+    let header: Header | undefined;
     for (const piece of pieces) {
       const [fields = []] = piece.bytes.length === 0 ? [] : parseRows([piece], dialect);
-      if (typeof fields !== 'string' && fields.includes(options.key))
-        return { dialect, rows, header: { line: piece.line, fields } };
-      if (filled(fields) > 0 && rows.push({ line: piece.line, fields }) === rowsMax) break;
+      const row = { line: piece.line, fields, text: piece.bytes.toString('utf8', 0, TEXT_BYTES_MAX) };
+      if (header !== undefined) {
+        if (options.headerLine !== undefined || !isComment(header.text))
+          return { dialect, rows, header, next: row };
+        if (filled(fields) === 0) continue;
+        // A comment may list the columns above the header.
+        if (!listsColumnsOf(header, fields, options.key)) return { dialect, rows, header, next: row };
+        rows.push(header);
+      }
+      if (typeof fields !== 'string' && filled(fields) > 0 && hasKey(fields, options.key))
+        header = { ...row, fields };
+      else if (filled(fields) > 0 && rows.push(row) >= rowsMax) break;
     }
-    return { dialect, rows, header: undefined };
+    return { dialect, rows, header, next: undefined };
   };
   const candidates = [...new Set([usual, ...(given === undefined ? SEPARATORS : [])])].map((separator) =>
     options.trim === undefined
@@ -81,27 +105,72 @@ export function findLayout(
 
   const chosen = choose(candidates, usual);
   if (chosen?.header === undefined) {
-    if (!complete && candidates.some(({ rows }) => rows.length <= TITLE_ROWS_MAX)) return undefined;
-    throw new InputError(whyNoHeader(candidates, options));
+    if (!complete && candidates.some(({ rows }) => rows.length < rowsMax)) return undefined;
+    const spelled = otherSpelling(candidates, options.key);
+    if (spelled === undefined || isRespelled) throw new InputError(whyNoHeader(candidates, options));
+    return findLayout(head, complete, { ...options, key: spelled }, bytesMax, true);
   }
-  const { dialect, header, rows } = chosen;
+  const { dialect, header, rows, next } = chosen;
   const names = header.fields;
   // A row as full as the header may be the real header with the key column misspelt, and the rows below it data.
-  const rival = rows.find(({ fields }) => filled(fields) >= filled(names));
-  if (rival !== undefined) {
+  const rival = rows.find(({ fields, text }) => filled(fields) >= filled(names) && !isComment(text));
+  if (next === undefined && !complete && (rival !== undefined || isComment(header.text))) return undefined;
+  const [similar] =
+    rival === undefined || typeof rival.fields === 'string' ? [] : namesLike(options.key, rival.fields);
+  // A blank line above the header, and none below it, sets it off from the titles.
+  const isSetOff =
+    header.line > (rows.at(-1)?.line ?? 0) + 1 && next !== undefined && filled(next.fields) > 0;
+  if (rival !== undefined && (!isSetOff || similar !== undefined)) {
     throw new InputError(
       `line ${rival.line} has no column "${options.key}", but line ${header.line} has. ` +
-        `If that line names the columns, give --header-line ${header.line}`,
+        `If that line names the columns, give --header-line ${header.line}` +
+        (similar === undefined ? '' : `, and otherwise --key "${similar}"`),
     );
   }
   const duplicate = names.find((name, i) => name !== '' && names.indexOf(name) !== i);
   if (duplicate !== undefined)
     throw new InputError(`two columns are named "${duplicate}" on line ${header.line}. Rename one`);
-  if (options.value !== undefined && !names.includes(options.value))
-    throw new InputError(noColumn(options.value, names));
+  const value = options.value === undefined ? undefined : valueColumn(options.value, names);
   const titleLines = Math.max(0, withText - declarations) + rows.length;
   const blankLines = Math.max(0, header.line - 1 - declarations - titleLines);
-  return { dialect, names, headerLine: header.line, titleLines, blankLines };
+  const isHeaderQuoted = dialect.quotes && header.text.startsWith('"');
+  const { key } = options;
+  return { dialect, names, key, value, isHeaderQuoted, headerLine: header.line, titleLines, blankLines };
+}
+
+/** The empty key names a first column without a name. */
+function hasKey(fields: readonly string[], key: string): boolean {
+  return key === '' ? fields[0] === '' : fields.includes(key);
+}
+
+function listsColumnsOf(comment: Row, fields: Fields, key: string): boolean {
+  if (typeof fields === 'string') return false;
+  return fields.includes(key) && fields.every((name) => comment.text.includes(name.trim()));
+}
+
+/** Returns the key column as the first row that has it in another letter case spells it. */
+function otherSpelling(candidates: readonly Candidate[], key: string): string | undefined {
+  const [first] = candidates
+    .flatMap(({ rows }) => rows)
+    .flatMap(({ line, fields }) => {
+      if (typeof fields === 'string') return [];
+      const like = namesLike(key, fields).length > 0 ? fields : fields.map((name) => name.trim());
+      const names = [...new Set(namesLike(key, like))].filter((name) => name !== key);
+      return names.length === 0 ? [] : [{ line, names }];
+    })
+    .toSorted((a, b) => a.line - b.line);
+  const [name, other] = first?.names ?? [];
+  if (other !== undefined)
+    throw new InputError(
+      `line ${first?.line} has the columns "${name}" and "${other}". Give --key one of them`,
+    );
+  return name;
+}
+
+function valueColumn(value: string, names: readonly string[]): string {
+  const [name, other] = names.includes(value) ? [value] : namesLike(value, names);
+  if (name === undefined || other !== undefined) throw new InputError(noColumn(value, names));
+  return name;
 }
 
 /**
@@ -162,8 +231,10 @@ function whyNoHeader(candidates: readonly Candidate[], { key, headerLine }: Layo
   const { line, fields } = likeliest;
   if (typeof fields === 'string')
     return `line ${line} should name the columns, but it cannot be read: ${fields}`;
-  const similar = fields.find((name) => name.trim().toLowerCase() === key.toLowerCase());
+  const similar = fields.find((name) => name.replace(/^#/, '').trim().toLowerCase() === key.toLowerCase());
   if (similar !== undefined) return `${noColumn(key, fields)} on line ${line}. Give --key "${similar}"`;
+  if (fields[0] === '' && key !== '')
+    return `${noColumn(key, fields)} on line ${line}. Check --key; --key "" names the first column`;
   const advice = filled(fields) > 1 ? '' : ', --separator and --header-line';
   return `${noColumn(key, fields)} on line ${line}. Check --key${advice}`;
 }

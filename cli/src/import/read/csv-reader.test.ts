@@ -136,17 +136,57 @@ test('any CSV table is read back as it was written, wherever the chunks end', ()
   );
 });
 
-test.each([
-  [
-    'a quoted TSV field swallows whole rows',
-    'id\tname\n1\t"Big\n2\tBob\n3\tend"\n',
-    /^line 2: .*--no-quotes$/,
-  ],
-  ['the first row may be the real header', 'Report,id\nid,name\n1,A\n', /^line 2: .*--header-line 2$/],
-])('the reader warns and names the option when %s', (_, text, warning) => {
+test('the reader warns and names the option when the first row may be the real header', () => {
   const remarks = new Remarks();
   const reader = new CsvReader({ key: 'id', value: undefined }, remarks);
-  reader.push(Buffer.from(text));
+  reader.push(Buffer.from('Report,id\nid,name\n1,A\n'));
   reader.end();
-  expect(remarks.summary().warnings).toEqual([expect.stringMatching(warning)]);
+  expect(remarks.summary().warnings).toEqual([expect.stringMatching(/^line 2: .*--header-line 2$/)]);
+});
+
+function chunksOf(text: string, size: number): Buffer[] {
+  const bytes = Buffer.from(text);
+  return Array.from({ length: Math.ceil(bytes.length / size) }, (_, i) =>
+    bytes.subarray(i * size, (i + 1) * size),
+  );
+}
+
+test('no record of a TSV file with stray quotes holds two rows, wherever the chunks end', () => {
+  const cell = fc.constantFrom('a', 'a', '', '"a', 'a"', '"', '"a" b', 'a "b" c');
+  fc.assert(
+    fc.property(
+      fc.array(fc.tuple(cell, cell), { maxLength: 8 }),
+      fc.constantFrom('\n', '\r\n', '\r'),
+      fc.integer({ min: 1, max: 30 }),
+      fc.constantFrom(20, 1000),
+      (rows, newline, size, recordBytesMax) => {
+        const lines = ['id\ta\tb', ...rows.map((row, i) => [i + 2, ...row].join('\t'))];
+        const text = lines.join(newline) + newline;
+        const records = read(chunksOf(text, size), { key: 'id', recordBytesMax });
+        expect(records).toEqual(read([Buffer.from(text)], { key: 'id', recordBytesMax }));
+        const stored = records.filter((record) => record.kind === 'record');
+        expect(
+          stored.filter(({ key, line, value }) => key !== String(line) || /\\[rn]/.test(String(value))),
+        ).toEqual([]);
+        const failedLines = records.flatMap((record) =>
+          record.kind === 'malformed' ? record.source.toString().split(newline) : [],
+        );
+        expect(stored.length + failedLines.length).toBe(rows.length);
+      },
+    ),
+    { numRuns: 500 },
+  );
+});
+
+test('a quoted TSV field keeps its line breaks and quotes, wherever the chunks end', () => {
+  const cell = field.map((text) => text.replaceAll('\t', ''));
+  fc.assert(
+    fc.property(fc.array(fc.tuple(cell, cell)), fc.integer({ min: 1, max: 30 }), (rows, size) => {
+      const lines = rows.map(([a, b], id) => [written(a, false), id, written(b, false)].join('\t'));
+      const records = read(chunksOf(['a\tid\tb', ...lines].join('\n'), size), { key: 'id', trim: false });
+      expect(records.map(({ source }) => JSON.parse(source.toString()))).toEqual(
+        rows.map(([a, b], id) => ({ a, id: String(id), b })),
+      );
+    }),
+  );
 });

@@ -1,6 +1,6 @@
-import { plural } from '../../output/human.ts';
 import { type Layout, type LayoutOptions, findLayout, separatorName, skipLines } from './csv-layout.ts';
 import { CsvTable } from './csv-table.ts';
+import { Head } from './head.ts';
 import { type AnyRecord, RECORD_BYTES_MAX, type RecordReader } from './record.ts';
 import type { Remarks } from '../report/remarks.ts';
 
@@ -13,8 +13,7 @@ export class CsvReader implements RecordReader {
   readonly #options: CsvOptions;
   readonly #remarks: Remarks;
   readonly #bytesMax: number;
-  #head = Buffer.alloc(0);
-  #searchedBytes = 0;
+  readonly #head = new Head();
   #table: CsvTable | undefined;
 
   constructor(options: CsvOptions, remarks: Remarks) {
@@ -26,11 +25,7 @@ export class CsvReader implements RecordReader {
 
   push(chunk: Buffer): AnyRecord[] {
     if (this.#table !== undefined) return this.#table.push(chunk);
-    this.#head = Buffer.concat([this.#head, chunk]);
-    // Each search starts over, so a long head is searched only when it has doubled.
-    if (this.#searchedBytes > 4096 && this.#head.length < 2 * this.#searchedBytes) return [];
-    this.#searchedBytes = this.#head.length;
-    return this.#begin(this.#head.length > Math.max(this.#bytesMax, RECORD_BYTES_MAX));
+    return this.#head.add(chunk) ? this.#begin(this.#head.isFull) : [];
   }
 
   end(): AnyRecord[] {
@@ -39,16 +34,16 @@ export class CsvReader implements RecordReader {
   }
 
   #begin(complete: boolean): AnyRecord[] {
-    const head = this.#head;
+    const head = this.#head.bytes;
     const layout = findLayout(head, complete, this.#options, this.#bytesMax);
     if (layout === undefined) return [];
-    this.#head = Buffer.alloc(0);
+    this.#head.take();
     this.#describe(layout);
     this.#table = new CsvTable(layout, { ...this.#options, bytesMax: this.#bytesMax }, this.#remarks);
     return this.#table.push(head.subarray(skipLines(head, layout.headerLine - 1).offset));
   }
 
-  #describe({ dialect, names, headerLine, titleLines, blankLines }: Layout): void {
+  #describe({ dialect, names, key, value, headerLine, titleLines, blankLines }: Layout): void {
     const remarks = this.#remarks;
     const { notes, warnings } = remarks;
     const { separator, usualSeparator = ',', trim } = this.#options;
@@ -57,10 +52,9 @@ export class CsvReader implements RecordReader {
     remarks.blankRows += blankLines;
     if (dialect.separator !== (separator ?? usualSeparator))
       notes.push(`Took ${separatorName(dialect.separator)} as the separator`);
-    if (titleLines > 0)
-      notes.push(`Skipped ${plural(titleLines, 'line')} above the header on line ${headerLine}`);
-    const unnamed = names.filter((name) => name === '').length;
-    if (unnamed > 0) notes.push(`Left out ${plural(unnamed, 'column')} without a name`);
+    if (titleLines > 0) remarks.noteTitles(`the header on line ${headerLine}`);
+    remarks.noteSpelling('column', this.#options.key, key);
+    remarks.noteSpelling('column', this.#options.value ?? '', value ?? '');
     if (trim !== undefined) return;
     const spaced = names.find((name) => name !== name.trim());
     if (dialect.trim)

@@ -1,15 +1,20 @@
+import { plural } from '../../output/human.ts';
 import type { Layout } from './csv-layout.ts';
-import { isBlank, parseRows, rowWriter } from './csv.ts';
+import { type Fields, isBlank, parseRows, rowWriter } from './csv.ts';
 import { type AnyRecord, InputError, JSON_TYPE, type RecordReader, TEXT_TYPE, keyFault } from './record.ts';
 import type { Remarks } from '../report/remarks.ts';
 import { type Piece, Splitter } from './splitter.ts';
+import { ROWS_IN_QUOTES, StrayQuotes } from './stray-quotes.ts';
+import { isComment, mayBeginComment } from './titles.ts';
 
 interface TableOptions {
-  readonly key: string;
-  readonly value: string | undefined;
+  readonly quotes?: boolean | undefined;
   readonly trim?: boolean | undefined;
   readonly bytesMax: number;
 }
+
+const NO_QUOTES_ADVICE = '; if quotes are plain text in this file, give --no-quotes';
+const ROW_NUMBER = /^\d+$/;
 
 /** Reads a table of a known layout, from its header on. Each row is stored as a JSON object of strings. */
 export class CsvTable implements RecordReader {
@@ -23,15 +28,22 @@ export class CsvTable implements RecordReader {
   readonly #namedWidth: number;
   readonly #warnOfSpaces: boolean;
   #firstRowWidth: number | undefined;
+  /** The first column has no name and numbers the rows, as pandas and R write it. */
+  #hasIndex = false;
+  /** A record began like a comment, so such a line may be a damaged record. */
+  #hasCommentLikeRecord = false;
+  #hasRecord = false;
   #number = 0;
 
-  constructor(layout: Layout, { key, value, trim, bytesMax }: TableOptions, remarks: Remarks) {
-    const { dialect, names, headerLine } = layout;
+  constructor(layout: Layout, { quotes, trim, bytesMax }: TableOptions, remarks: Remarks) {
+    const { dialect, names, headerLine, key, value, isHeaderQuoted } = layout;
     this.#layout = layout;
     this.#remarks = remarks;
-    this.#splitter = new Splitter({ dialect, bytesMax, firstLine: headerLine });
     this.#toJson = rowWriter(names);
     this.#keyAt = names.indexOf(key);
+    const mayHaveStrays = dialect.separator === '\t' && quotes === undefined;
+    const strayQuotes = mayHaveStrays ? new StrayQuotes(names, this.#keyAt, isHeaderQuoted) : undefined;
+    this.#splitter = new Splitter({ dialect, bytesMax, firstLine: headerLine, strayQuotes });
     this.#valueAt = value === undefined ? undefined : names.indexOf(value);
     this.#namedWidth = names.findLastIndex((name) => name !== '') + 1;
     this.#warnOfSpaces = trim === undefined && !dialect.trim;
@@ -50,14 +62,18 @@ export class CsvTable implements RecordReader {
     const rows = parseRows(pieces, this.#layout.dialect);
     for (const [i, piece] of pieces.entries()) {
       const { line } = piece;
-      const fields = rows[i] ?? [];
       if (line === this.#layout.headerLine) continue;
+      const fields = this.#asPlainText(piece) ?? rows[i] ?? [];
       if (typeof fields !== 'string' && fields.every(isBlank)) {
         this.#remarks.blankRows++;
         continue;
       }
+      if (this.#isComment(piece, fields)) {
+        this.#remarks.comments++;
+        continue;
+      }
       const number = ++this.#number;
-      if (typeof fields !== 'string') this.#warnOfMisreading(piece, fields, number);
+      if (number === 1 && typeof fields !== 'string') this.#warnOfHeader(line, fields);
       const made = typeof fields === 'string' ? fields : this.#make(fields, line);
       if (typeof made === 'string')
         records.push({
@@ -72,31 +88,46 @@ export class CsvTable implements RecordReader {
     return records;
   }
 
-  /** Warns of rows that are well formed but suggest a wrong header line or wrong quoting. */
-  #warnOfMisreading({ line, lastLine, bytes }: Piece, fields: readonly string[], number: number): void {
-    const { names, dialect } = this.#layout;
-    const keyName = names[this.#keyAt] ?? '';
-    if (number === 1 && fields.includes(keyName) && fields[this.#keyAt] !== keyName)
+  /** Returns the fields of a line with a stray quote, unless another of its fields shows that its writer does quote. */
+  #asPlainText(piece: Piece): Fields | undefined {
+    if (piece.mayBePlain !== true) return undefined;
+    const { dialect, isHeaderQuoted } = this.#layout;
+    const [fields] = parseRows([{ ...piece, fault: undefined }], { ...dialect, quotes: false });
+    if (isHeaderQuoted || typeof fields !== 'object' || fields.length < this.#namedWidth) return undefined;
+    if (fields.some((field) => /^"(?:[^"]|"")*"$/.test(field))) return undefined;
+    this.#remarks.warnOfRow(piece.line, `kept a stray quote as text${NO_QUOTES_ADVICE}`);
+    return fields;
+  }
+
+  /** A line that begins like a comment is one if it could not be a record. */
+  #isComment({ line, lastLine, bytes }: Piece, fields: Fields): boolean {
+    if (!mayBeginComment(bytes[0]) || lastLine > line || typeof fields === 'string') return false;
+    const isMarked = isComment(bytes.toString());
+    const fits = fields.length >= this.#namedWidth && fields.length <= this.#layout.names.length;
+    if (!fits || (fields.slice(1).every(isBlank) && this.#keyAt > 0))
+      return isMarked && !this.#hasCommentLikeRecord;
+    if (!isMarked) return false;
+    this.#hasCommentLikeRecord = true;
+    this.#remarks.warnOfRow(
+      line,
+      'the row begins like a comment, but fits the columns and counts as a record',
+    );
+    return false;
+  }
+
+  #warnOfHeader(line: number, fields: readonly string[]): void {
+    const { key } = this.#layout;
+    if (key !== '' && fields.includes(key) && fields[this.#keyAt] !== key)
       this.#remarks.warnOfRow(
         line,
-        `the row also has "${keyName}"; if it is the header, give --header-line ${line}`,
-      );
-    if (lastLine === line || dialect.separator !== '\t' || names.length < 2) return;
-    const lines = bytes
-      .toString()
-      .split(/[\r\n]+/)
-      .filter((each) => each !== '');
-    if (lines.every((each) => each.split('\t').length === names.length))
-      this.#remarks.warnOfRow(
-        line,
-        'a quoted field spans lines that look like rows; if quotes are plain text in this file, give --no-quotes',
+        `the row also has "${key}"; if it is the header, give --header-line ${line}`,
       );
   }
 
   #advice({ line, lastLine, fault, bytes }: Piece): string {
     const lines = lastLine > line ? ` (the record runs to line ${lastLine})` : '';
     if (fault !== undefined && this.#layout.dialect.separator === '\t')
-      return `${lines}; if quotes are plain text in this file, give --no-quotes`;
+      return `${lines}${NO_QUOTES_ADVICE}${fault === ROWS_IN_QUOTES ? ', and otherwise --quotes' : ''}`;
     return lines === '' && bytes.includes('\r')
       ? '; it contains a CR, but the header does not end with one'
       : lines;
@@ -108,15 +139,30 @@ export class CsvTable implements RecordReader {
     const fault = this.#widthFault(fields, line) ?? keyFault(key);
     if (fault !== undefined) return fault;
     this.#warn(fields, key, line);
+    if (!this.#hasRecord) this.#noteUnnamed();
+    this.#hasRecord = true;
     const source = Buffer.from(this.#toJson(fields));
     if (this.#valueAt === undefined) return { key, value: source, contentType: JSON_TYPE, source };
     return { key, value: Buffer.from(fields[this.#valueAt] ?? ''), contentType: TEXT_TYPE, source };
   }
 
+  #noteUnnamed(): void {
+    const { notes } = this.#remarks;
+    if (this.#hasIndex) notes.push('Left out the first column, which has no name and numbers the rows');
+    const unnamed = this.#layout.names.filter((name, at) => name === '' && at !== this.#keyAt).length;
+    const empty = unnamed - (this.#hasIndex ? 1 : 0);
+    if (empty > 0) notes.push(`Left out ${plural(empty, 'column')} without a name`);
+  }
+
   #widthFault(fields: readonly string[], line: number): string | undefined {
     const { names, headerLine } = this.#layout;
+    const isNumbered = names[0] === '' && this.#keyAt !== 0 && ROW_NUMBER.test(fields[0] ?? '');
+    if (this.#firstRowWidth === undefined && isNumbered) this.#hasIndex = true;
     this.#firstRowWidth ??= fields.length;
-    const stray = fields.findIndex((field, at) => (names[at] ?? '') === '' && !isBlank(field));
+    const first = this.#hasIndex && isNumbered ? 1 : 0;
+    const stray = fields.findIndex(
+      (field, at) => at >= first && at !== this.#keyAt && (names[at] ?? '') === '' && !isBlank(field),
+    );
     // One row that is wider than the others has a separator in a value, even if its last field happens to be empty.
     const wider = fields.length > names.length && (fields.length !== this.#firstRowWidth || stray !== -1);
     if (wider || fields.length < this.#namedWidth)
@@ -124,7 +170,8 @@ export class CsvTable implements RecordReader {
     if (stray === -1) return undefined;
     if (this.#number === 1 && stray < this.#namedWidth) {
       throw new InputError(
-        `column ${stray + 1} has no name on line ${headerLine}, but a value on line ${line}. Name or remove the column`,
+        `column ${stray + 1} has no name on line ${headerLine}, but a value on line ${line}. Name or remove the column` +
+          (stray === 0 ? ', or give --key "" if it holds the keys' : ''),
       );
     }
     return `column ${stray + 1} has a value but no name`;

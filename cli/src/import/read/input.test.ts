@@ -15,10 +15,14 @@ interface Read extends InputSummary {
   readonly error: string | undefined;
 }
 
+/** As the first argument, it leaves out `--key id`. */
+const NO_KEY = 'no key';
+
 async function read(name: string, content: string | Buffer, ...args: string[]): Promise<Read> {
   const command = new Command().exitOverride().configureOutput({ writeErr: () => undefined });
   addInputOptions(command);
-  const options = command.parse(['--key', 'id', ...args], { from: 'user' }).opts<InputOptions>();
+  const all = args[0] === NO_KEY ? args.slice(1) : ['--key', 'id', ...args];
+  const options = command.parse(all, { from: 'user' }).opts<InputOptions>();
   writeFileSync(join(folder, name), content);
   const input = await openInput(join(folder, name), options);
   const records: string[] = [];
@@ -70,6 +74,34 @@ test.each<[string, string | Buffer, Partial<Read>, ...string[]]>([
   ['members.csv', Buffer.concat([gzipSync(CSV.slice(0, 2)), gzipSync(CSV.slice(2))]), { gzip: true }],
   ['array.json', `[${ROWS.join(',')}]`, { format: 'json' }],
   ['lines.json', ROWS.join('\n\n'), { format: 'ndjson', blankRows: 1 }],
+  ['array.csv', `[\n${ROWS.join(',\n')}\n]`, { notes: ['Read it as JSON, despite its name'] }],
+  ['lines.csv', ROWS.join('\n'), { format: 'ndjson' }],
+  ['lines.txt', ROWS.join('\n'), { format: 'ndjson', notes: [] }],
+  ['table.json', CSV, { notes: ['Read it as a table, despite its name'] }],
+  ['colons.json', CSV.replaceAll(',', ':'), {}, '--separator', ':'],
+  ['tabs.csv', CSV.replaceAll(',', '\t'), { separator: '\t' }],
+  ['packed', gzipSync(CSV), { gzip: true, format: 'csv' }],
+  ['settings.csv', `{"rows":2}\n${CSV}`, { titleLines: 1 }],
+  ['settings.txt', `{"rows":2}\n${CSV}`, { titleLines: 1 }],
+  ['pandas.csv', ',id,name\n0,1,Zoë\n7,2,Bob\n', { notes: [expect.stringContaining('numbers the rows')] }],
+  ['wide-title.csv', `Customers,March\n\n${CSV}`, { titleLines: 1 }],
+  ['comments.csv', '# Saved on Monday, at 9\n# name,id\nid,name\n1,Zoë\n# more\n2,Bob\n', { titleLines: 2 }],
+  ['comments.txt', `# name,id\n${ROWS.join('\n// more\n')}`, { titleLines: 1, format: 'ndjson' }],
+  ['comments.json', `Customers\n[\n // "a [\n${ROWS.join(', // x\n')}\n // end\n]`, { titleLines: 1 }],
+  ['fenced.csv', `\`\`\`csv\n${CSV}\`\`\`\n`, { titleLines: 1 }],
+  ['fenced.json', `\`\`\`json\n{"data":[${ROWS.join()}]}\n\`\`\`\n`, { titleLines: 1 }],
+  [
+    'data.json',
+    `{"data":[${ROWS.join()}],"next":null}`,
+    { notes: [expect.stringContaining('"data"'), expect.stringContaining('"next"')] },
+  ],
+  ['nested.txt', `{"errors":[],"result":{"users":[${ROWS.join()}]}}`, { format: 'json' }],
+  ['pages.ndjson', ROWS.map((row) => `{"data":[${row}]}`).join('\n'), {}, '--records', 'data'],
+  ['chosen.json', `{"a":[{"id":9}],"b":[${ROWS.join()}]}`, {}, '--records', 'b'],
+  ['keyed-map.json', `{"a":${ROWS[0]},"b":${ROWS[1]}}`, {}],
+  ['map.json', `{"1":${ROWS[0]},"2":${ROWS[1]}}`, { format: 'json' }, NO_KEY],
+  ['wrapped-map.json', `{"data":{"1":${ROWS[0]},"2":${ROWS[1]}}}`, {}, NO_KEY, '--records', 'data'],
+  ['maps.ndjson', `{"1":${ROWS[0]}}\n{"2":${ROWS[1]}}`, {}, NO_KEY, '--format', 'map'],
 ])('%s gives the records of the clean file', async (name, content, summary, ...args) => {
   expect(await read(name, content, ...args)).toMatchObject({
     records: CLEAN,
@@ -93,8 +125,34 @@ test.each<[string, string | Buffer, RegExp, ...string[]]>([
   ['workbook.csv', 'PK\u0003\u0004rest', /save the sheet as CSV/],
   ['two-headers.csv', 'ID,name\n1,a\nid,b\n2,c\n', /line 1 has no column "id".*--header-line 3/],
   ['two-separators.csv', 'id;a|id\n', /line 1 may be ";" or "\|". Give --separator/],
-  ['other-key.csv', 'ID;name\n1;a\n', /no column "id", only "ID", "name" on line 1. Give --key "ID"/],
-  ['index-column.csv', ',id\n0,a\n', /column 1 has no name on line 1, but a value on line 2/],
+  ['other-key.csv', 'nr;name\n1;a\n', /no column "id", only "nr", "name" on line 1. Check --key/],
+  ['other-key.json', 'nr;name\n1;a\n', /no column "id", only "nr", "name" on line 1/],
+  ['two-cases.csv', 'ID,Id\n1,2\n', /the columns "ID" and "Id"/],
+  ['text-index.csv', ',id\nx,a\n', /column 1 has no name on line 1, but a value on line 2.*--key ""/],
+  ['flag-wins.json', ROWS.join('\n'), /line 1/, '--format', 'csv'],
+  ['two-arrays.json', '{"a":[{"id":1}],"b":[{"id":2}]}', /may be in "a" or in "b".*--records "a"/],
+  ['no-such-field.json', '{"a":[]}', /no array or object "b", but it has "a"/, '--records', 'b'],
+  [
+    'lost-bracket.json',
+    '{"a":"n":1,"age":2}}',
+    /lacks a comma, a quote or a bracket/,
+    NO_KEY,
+    '--format',
+    'map',
+  ],
+  ['damaged-map.json', '{"a":1,"b":2,"c":NaN}', /not valid. With --format map/, NO_KEY],
+  ['forgot-key.csv', CSV, /required option '--key/, NO_KEY],
+  ['forgot-key.json', ROWS[0]!, /required option '--key/, NO_KEY],
+  ['forgot-key.ndjson', '{"a":1}\n{"a":2}\n', /required option '--key/, NO_KEY],
+  [
+    'forgot-key-data.json',
+    `{"data":[${ROWS.join()}]}`,
+    /seem to be in "data". Give --key.*--format map/,
+    NO_KEY,
+  ],
+  ['forgot-records.json', '{"data":{"a":1},"next":null}', /Give --records data/, NO_KEY],
+  ['table-option.txt', ROWS.join('\n'), /line 1/, '--separator', 'tab'],
+  ['table-option.json', ROWS.join('\n'), /are for CSV/, '--separator', 'tab'],
   ['short.csv', CSV, /no text on line 9/, '--header-line', '9'],
 ])('%s is refused before any record, with the cause', async (name, content, error, ...args) => {
   expect(await read(name, content, ...args)).toMatchObject({
@@ -165,16 +223,81 @@ test('a value under a column without a name fails its row', async () => {
   ]);
 });
 
-test('the error for an unclosed quote names the lines that it swallowed', async () => {
-  expect((await read('a.tsv', 'id\tn\n1\t"a\n2\tb')).records).toEqual([
-    expect.stringMatching(/^line 2: field 2 has no closing quote \(the record runs to line 3\).*--no-quotes/),
+test('the error for an unclosed quote in CSV names the lines that it swallowed', async () => {
+  expect((await read('a.csv', 'id,n\n1,"a\n2,b')).records).toEqual([
+    'line 2: field 2 has no closing quote (the record runs to line 3)',
   ]);
+});
+
+test.each<[string, string, unknown[], ...string[]]>([
+  ['a quote that a later row closes is text', '1\t"a\n2\tb\n3\t27"\n', ['1="a', '2=b', '3=27"']],
+  ['a quote that nothing closes is text', '1\t"a\n2\tb\n3\t"c\n', ['1="a', '2=b', '3="c']],
+  ['a quotation that the field continues is text', '1\t"a" b\n', ['1="a" b']],
+  ['a quoted field keeps its line break', '1\t"a\nb"\n2\tc\n', ['1=a\nb', '2=c']],
+  ['a last field that may be cut off fails', '1\t"a', [expect.stringContaining('no closing quote')]],
+  [
+    'two lines that may be one row fail',
+    '1\t"a\n2\tb"\n3\tc',
+    [expect.stringMatching(/--no-quotes.*--quotes/), '3=c'],
+  ],
+  ['--quotes makes them one row', '1\t"a\n2\tb"\n', ['1=a\n2\tb'], '--quotes'],
+  ['--no-quotes makes them two rows', '1\t"a\n2\tb"\n', ['1="a', '2=b"'], '--no-quotes'],
+])('in TSV, %s', async (_, rows, records, ...args) => {
+  expect((await read('a.tsv', `id\tn\n${rows}`, '--value', 'n', ...args)).records).toEqual(records);
+});
+
+test.each<[string, string, unknown[], ...string[]]>([
+  ['a header in another case keeps its names', 'ID,Name\n1,a\n', ['1={"ID":"1","Name":"a"}']],
+  ['--value ignores the case of a column', 'ID, Name\n1, a\n', ['1=a'], '--value', 'name'],
+  ['the exact name wins over another case', 'ID,id\n1,2\n', ['2={"ID":"1","id":"2"}']],
+  [
+    'the first JSON record decides the case',
+    '{"ID":1}\n{"Id":2}',
+    ['1={"ID":1}', expect.stringContaining('missing')],
+  ],
+  ['--key "" names a first column without a name', ',n\nx,a\n', ['x={"n":"a"}'], '--key', ''],
+  ['a header may begin with #', '# of items,id\n3,a\n', ['a={"# of items":"3","id":"a"}']],
+  [
+    'a key may begin with #',
+    'id,n\n# 1,a\n#2\n',
+    ['# 1=a', 'line 3: 1 fields under 2 columns'],
+    '--value',
+    'n',
+  ],
+  [
+    'the rest of a damaged record is no title',
+    '1}\n{"id":2}',
+    [expect.stringContaining('line 1'), '2={"id":2}'],
+  ],
+  ['an object with the key is a record', '{"id":1,"data":[{"id":2}]}', ['1={"id":1,"data":[{"id":2}]}']],
+  ['a wrapper may be empty', '{"data":[],"next":null}', []],
+  [
+    'pages name the option that reads them',
+    '{"a":[{"id":1}]}\n{"id":2}',
+    [expect.stringContaining('--records "a"'), '2={"id":2}'],
+  ],
+  ['a map without the key names the remedy', '{"a":{},"b":{}}', [expect.stringContaining('leave out --key')]],
+  [
+    'a map holds text as text and the rest as JSON',
+    '{"a":"x","b":1.50,"c":[null]}',
+    ['a=x', 'b=1.50', 'c=[null]'],
+    NO_KEY,
+  ],
+  [
+    '--value takes a field of each member',
+    '{"a":{"n":"x"},"b":{}}',
+    ['a=x', 'line 1: field "n" is missing'],
+    NO_KEY,
+    '--value',
+    'n',
+  ],
+])('%s', async (_, text, records, ...args) => {
+  expect(await read('input', text, ...args)).toMatchObject({ records, error: undefined });
 });
 
 test.each([
   ['a.csv', '--encoding', 'klingon', 'Give an encoding'],
   ['a.csv', '--separator', '::', 'one ASCII character'],
-  ['a.json', '--separator', 'tab', 'are for CSV'],
 ])('%s with %s %s is a usage error', async (name, option, value, message) => {
   await expect(read(name, CSV, option, value)).rejects.toThrow(message);
 });

@@ -1,5 +1,4 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { usageFailure } from '../../output/failure.ts';
 import { wholeNumber } from '../../support/settings.ts';
 import type { Chunk } from '../importer.ts';
 import type { KeylessReader } from './json-reader.ts';
@@ -7,7 +6,7 @@ import type { InputSummary } from '../report/remarks.ts';
 
 export type { InputSummary, KeylessReader };
 
-const FORMATS = ['ndjson', 'json', 'csv', 'tsv'] as const;
+const FORMATS = ['ndjson', 'json', 'map', 'csv', 'tsv'] as const;
 export type Format = (typeof FORMATS)[number];
 
 /** The options of `import` that say how to read its file. */
@@ -15,6 +14,7 @@ export interface InputOptions {
   readonly key?: string;
   readonly value?: string;
   readonly format?: Format;
+  readonly records?: string;
   readonly encoding?: string;
   readonly separator?: string;
   readonly headerLine?: number;
@@ -36,9 +36,11 @@ export function addInputOptions(command: Command): void {
     .option('--key <field>', 'field or column that holds the key; for JSON also a pointer such as /a/b')
     .option('--value <field>', 'store this field or column instead of the whole record')
     .addOption(
-      new Option('--format <format>', 'format of the input (default: by the name of the file)').choices(
-        FORMATS,
-      ),
+      new Option('--format <format>', 'format of the input (default: by its content)').choices(FORMATS),
+    )
+    .option(
+      '--records <field>',
+      'JSON: the field or pointer that holds the records (default: by the content)',
     )
     .option(
       '--encoding <name>',
@@ -57,6 +59,7 @@ export function addInputOptions(command: Command): void {
     )
     .option('--trim', 'CSV: remove spaces around fields (default: if the header has them)')
     .option('--no-trim', 'CSV: keep spaces around fields')
+    .option('--quotes', 'TSV: a field that begins with " always runs to its closing quote')
     .option('--no-quotes', 'CSV: read " as an ordinary character');
 }
 
@@ -88,30 +91,13 @@ function parseSeparator(text: string): string {
   );
 }
 
-/** Without `options.key`, the input must be JSON, and `keyless` reads each of its records. */
+/** Without `options.key`, the input must be a JSON object of keys and values, or JSON records that `keyless` reads. */
 export async function openInput(
   path: string,
   options: InputOptions,
   keyless?: KeylessReader,
 ): Promise<Input> {
-  const format = formatOf(path, options);
-  const { separator, headerLine, trim, quotes } = options;
-  if (format.endsWith('json') && ((separator ?? headerLine ?? trim) !== undefined || quotes === false))
-    throw usageFailure(
-      '--separator, --header-line, --trim and --no-quotes are for CSV. Leave them out, or give --format csv.',
-    );
   // Loaded on first use, so that the other commands start without the parsers.
   const { readInput } = await import('./read-input.ts');
-  return await readInput(path, { ...options, format }, keyless);
-}
-
-function formatOf(path: string, { key, format }: InputOptions): Format {
-  if (format !== undefined) return format;
-  const name = path.toLowerCase().replace(/\.gz$/, '');
-  if (name.endsWith('.csv')) return 'csv';
-  if (/\.(tsv|tab)$/.test(name)) return 'tsv';
-  if (key === undefined || /\.(ndjson|jsonl|json)$/.test(name)) return 'ndjson';
-  throw usageFailure(
-    `the format of ${path} is not clear from its name. Give --format ndjson, json, csv or tsv.`,
-  );
+  return await readInput(path, options, keyless);
 }

@@ -6,16 +6,15 @@ import type { AnyRecord } from './record.ts';
 import { Remarks } from '../report/remarks.ts';
 
 interface Options {
-  readonly key: string;
+  readonly key: string | undefined;
   readonly value?: string;
   readonly recordBytesMax?: number;
 }
 
 function read(chunks: readonly Buffer[], options: Options): AnyRecord[] {
-  const reader = new JsonReader(
-    { ...options, records: new JsonFields(options.key, options.value) },
-    new Remarks(),
-  );
+  const remarks = new Remarks();
+  const fields = new JsonFields(options.key, options.value, remarks);
+  const reader = new JsonReader({ ...options, fields }, remarks);
   return [...chunks.flatMap((chunk) => reader.push(chunk)), ...reader.end()];
 }
 
@@ -210,13 +209,54 @@ test('an array that is cut off anywhere is an error', () => {
 test.each(['[', '[{"id":1}]'])(
   'the error for the line %s below other text suggests --format json',
   (line) => {
-    const records = read([Buffer.from(`// exported\n${line}\n`)], { key: 'id' });
+    const records = read([Buffer.from(`[INFO] exported\n${line}\n`)], { key: 'id' });
     expect(records[1]).toMatchObject({ reason: expect.stringContaining('--format json') });
   },
 );
 
-test('the error for an object that wraps the records names the field that holds them', () => {
-  expect(one('{"data":[{"id":1}]}', { key: 'id' })).toContain('if the records are in "data"');
+test('the records of a wrapper and the members of a map keep their bytes, wherever the chunks end', () => {
+  const text = fc.string({ unit: fc.constantFrom('"', '\\', ',', ':', '[', ']', '{', '}', '#', 'é') });
+  const data = fc.oneof(fc.jsonValue({ maxDepth: 2 }), text);
+  fc.assert(
+    fc.property(
+      fc.array(fc.tuple(text, data), { minLength: 1 }),
+      text,
+      fc.constantFrom(0, 2),
+      fc.integer({ min: 1, max: 40 }),
+      (entries, beside, indent, size) => {
+        const stored = (json: string, key?: string) => {
+          const bytes = Buffer.from(json);
+          const chunks = Array.from({ length: Math.ceil(bytes.length / size) }, (_, i) =>
+            bytes.subarray(i * size, (i + 1) * size),
+          );
+          return read(chunks, { key }).map((record) =>
+            record.kind === 'record' ? [record.key, record.value.toString()] : record.reason,
+          );
+        };
+        const records = entries.map(([name, v], i) => [
+          `${i}${name}`,
+          JSON.stringify({ id: `${i}${name}`, v }, null, indent),
+        ]);
+        const other = `${JSON.stringify(beside)}:{"data":[${JSON.stringify(beside)}]}`;
+        const elements = records.map(([, json]) => json).join(',\n');
+        expect(stored(`{${other},"data":[${elements}],"z":{${other}}}`, 'id')).toEqual(records);
+        const members = records.map(([key, json]) => `${JSON.stringify(key)}:\n${json}`).join(',\n');
+        expect(stored(`{${members}}`)).toEqual(records);
+        expect(stored(`{${members}}`, 'id')).toEqual(records);
+      },
+    ),
+  );
+});
+
+test.each([
+  ['a wrapper', '{"count":0,"data":[', (i: number) => `{"id":${i},"text":"${'x'.repeat(1000)}"},`, 'id'],
+  ['a map', '{', (i: number) => `"${i}":"${'x'.repeat(1000)}",`, undefined],
+])('the records of %s come out before its end is read', (_, opening, element, key) => {
+  const remarks = new Remarks();
+  const reader = new JsonReader({ fields: new JsonFields(key, undefined, remarks) }, remarks);
+  const text = opening + Array.from({ length: 5_000 }, (__, i) => element(i)).join('');
+  expect(reader.push(Buffer.from(text)).filter(({ kind }) => kind === 'record').length).toBe(5_000);
+  expect(() => reader.end()).toThrow(/its JSON (array|object) ends/);
 });
 
 test('the elements of any array and their fields keep their bytes, wherever the chunks end', () => {

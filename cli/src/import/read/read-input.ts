@@ -1,24 +1,25 @@
+import { existsSync } from 'node:fs';
 import { usageFailure } from '../../output/failure.ts';
+import { parseFieldPath } from '../fields.ts';
 import { CsvReader } from './csv-reader.ts';
 import { decode } from './decode.ts';
+import { DetectingReader, type Kind, formatByName, kindOfFormat } from './format.ts';
 import type { Chunk } from '../importer.ts';
-import type { Format, Input, InputOptions } from './input.ts';
+import type { Input, InputOptions } from './input.ts';
 import { JsonReader, type KeylessReader } from './json-reader.ts';
 import { JsonFields } from './json-record.ts';
-import { InputError, type RecordReader } from './record.ts';
+import { InputError, type RecordReader, missingKey } from './record.ts';
 import { Remarks } from '../report/remarks.ts';
 import { type Source, openSource } from './source.ts';
-
-type Options = InputOptions & { readonly format: Format };
 
 /** Joins the stages of reading: source, decoding, and the reader of the format. */
 export async function readInput(
   path: string,
-  options: Options,
+  options: InputOptions,
   keyless: KeylessReader | undefined,
 ): Promise<Input> {
   const remarks = new Remarks();
-  const reader = readerFor(options, keyless, remarks);
+  const reader = readerFor(path, options, keyless, remarks);
   const source = await openSource(path);
   return {
     totalBytes: source.totalBytes,
@@ -27,21 +28,56 @@ export async function readInput(
   };
 }
 
-function readerFor(options: Options, keyless: KeylessReader | undefined, remarks: Remarks): RecordReader {
-  const { format, key, value } = options;
-  const array = format === 'json';
-  if (format === 'csv' || format === 'tsv') {
-    if (key !== undefined)
-      return new CsvReader(
-        { ...options, key, value, usualSeparator: format === 'tsv' ? '\t' : ',' },
-        remarks,
-      );
-  } else if (key !== undefined) {
-    return new JsonReader({ records: new JsonFields(key, value), array }, remarks);
-  } else if (keyless !== undefined && value === undefined) {
-    return new JsonReader({ records: keyless, array }, remarks);
-  }
-  throw usageFailure("required option '--key <field>' not specified (see --help)");
+/** An option decides the format, else the content, and last the name of the file. */
+function readerFor(
+  path: string,
+  options: InputOptions,
+  keyless: KeylessReader | undefined,
+  remarks: Remarks,
+): RecordReader {
+  const { key, value, records, separator, headerLine, trim, quotes } = options;
+  const format = options.format ?? formatByName(path);
+  const named = format === undefined ? undefined : kindOfFormat(format);
+  const hasTableOption = (separator ?? headerLine ?? trim ?? quotes) !== undefined;
+  const readerOf = (kind: Kind): RecordReader => {
+    if (named !== undefined && kind !== named)
+      remarks.notes.push(`Read it as ${kind === 'json' ? 'JSON' : 'a table'}, despite its name`);
+    if (kind === 'json') {
+      if (hasTableOption) {
+        throw usageFailure(
+          '--separator, --header-line, --trim and --no-quotes are for CSV. Leave them out, or give --format csv.',
+        );
+      }
+      return jsonReader(options, keyless, remarks);
+    }
+    if (records !== undefined)
+      throw usageFailure('--records is for JSON. Leave it out, or give --format json.');
+    if (key === undefined) throw missingKey();
+    return new CsvReader({ ...options, key, value, usualSeparator: format === 'tsv' ? '\t' : ',' }, remarks);
+  };
+  if (options.format !== undefined) return readerOf(kindOfFormat(options.format));
+  if (records !== undefined) return readerOf('json');
+  if (hasTableOption && named !== 'json') return readerOf('table');
+  // Without a file, its name is all that there is to go by.
+  if (named === 'table' && !existsSync(path)) return readerOf('table');
+  return new DetectingReader(key, hasTableOption ? 'table' : named, readerOf);
+}
+
+function jsonReader(
+  { key, value, format, records }: InputOptions,
+  keyless: KeylessReader | undefined,
+  remarks: Remarks,
+): JsonReader {
+  const members = format === 'map' ? [] : undefined;
+  return new JsonReader(
+    {
+      fields: new JsonFields(key, value, remarks),
+      keyless,
+      format: format === 'ndjson' || format === 'json' ? format : undefined,
+      path: records === undefined ? members : parseFieldPath(records),
+    },
+    remarks,
+  );
 }
 
 async function* chunksOf(

@@ -13,6 +13,16 @@ export class RecordBytes {
     return this.#length === 0;
   }
 
+  /** Returns whether these bytes are the ones that make the record too long. */
+  overflowsWith(bytes: Buffer): boolean {
+    return !this.#tooLong && this.#length + bytes.length > this.#bytesMax;
+  }
+
+  /** Returns the record so far followed by `tail`, or undefined if some of it has been dropped. */
+  with(tail: Buffer): Buffer | undefined {
+    return this.#tooLong ? undefined : Buffer.concat([...this.#parts, tail]);
+  }
+
   add(bytes: Buffer): void {
     if (bytes.length === 0 || this.#tooLong) return;
     const room = this.#bytesMax - this.#length;

@@ -1,3 +1,4 @@
+import { type Failure, usageFailure } from '../../output/failure.ts';
 import { nameFault } from '../../support/names.ts';
 
 /** A well-formed record of the input, ready to be stored. */
@@ -65,6 +66,10 @@ export interface RecordReader {
 /** The input as a whole cannot be imported: a header without the key column, say. */
 export class InputError extends Error {
   override name = 'InputError';
+}
+
+export function missingKey(): Failure {
+  return usageFailure("required option '--key <field>' not specified (see --help)");
 }
 
 /** Eight times the default limit of a value: with `--value`, a record may be larger than what is stored of it. */

@@ -1,4 +1,5 @@
 import { RecordBytes } from './record-bytes.ts';
+import { ROWS_IN_QUOTES, type StrayQuotes } from './stray-quotes.ts';
 
 /** The bytes of one record. */
 export interface Piece {
@@ -10,6 +11,10 @@ export interface Piece {
   readonly tooLong: boolean;
   /** What is wrong with the quotes of a CSV record. */
   readonly fault?: string | undefined;
+  /** The record is one line, whose fault goes away if its quotes are taken as text. */
+  readonly mayBePlain?: boolean;
+  /** The bytes are a name and a value in a JSON object. */
+  readonly isMember?: boolean;
 }
 
 export interface Dialect {
@@ -24,6 +29,8 @@ export interface SplitterOptions {
   readonly dialect?: Dialect;
   readonly bytesMax: number;
   readonly firstLine?: number;
+  /** With it, a record after the first whose quote proves to be stray ends with its first line. */
+  readonly strayQuotes?: StrayQuotes | undefined;
 }
 
 type State = 'fieldStart' | 'plain' | 'quoted' | 'quoteInQuoted' | 'closed' | 'closedCr';
@@ -44,6 +51,11 @@ const TAB = 0x09;
 export class Splitter {
   readonly #dialect: Dialect | undefined;
   readonly #record: RecordBytes;
+  readonly #bytesMax: number;
+  readonly #strayQuotes: StrayQuotes | undefined;
+  #isFirst = true;
+  /** The record is being read again, and ends with its first line. */
+  #stray: { readonly mayBePlain: boolean } | undefined;
   #state: State = 'fieldStart';
   #loneCr: 'unknown' | 'ends' | 'data' = 'unknown';
   /** The previous byte was a CR that counted as a line end. */
@@ -54,7 +66,9 @@ export class Splitter {
   #firstLine: number;
   #line: number;
 
-  constructor({ dialect, bytesMax, firstLine = 1 }: SplitterOptions) {
+  constructor({ dialect, bytesMax, firstLine = 1, strayQuotes }: SplitterOptions) {
+    this.#bytesMax = bytesMax;
+    this.#strayQuotes = strayQuotes;
     this.#dialect = dialect?.quotes === true ? dialect : undefined;
     this.#record = new RecordBytes(bytesMax);
     this.#firstLine = firstLine;
@@ -63,6 +77,14 @@ export class Splitter {
 
   push(bytes: Buffer): Piece[] {
     const pieces: Piece[] = [];
+    const unread = [bytes];
+    for (let next = unread.pop(); next !== undefined; next = unread.pop())
+      unread.push(...this.#scan(next, pieces));
+    return pieces;
+  }
+
+  /** Adds to `pieces`. If it meets a stray quote, it returns the bytes after the record and the record, to be read again. */
+  #scan(bytes: Buffer, pieces: Piece[]): Buffer[] {
     const dialect = this.#dialect;
     const separator = dialect?.separator.charCodeAt(0);
     let start = 0;
@@ -82,12 +104,15 @@ export class Splitter {
         }
       }
       if (byte === LF || (byte === CR && this.#loneCr !== 'data')) {
+        const again = this.#rewind(bytes.subarray(start, i), quoted ? 'line' : 'record');
+        if (again !== undefined) return [bytes.subarray(i), again];
         this.#afterCr = byte === CR;
-        if (quoted) {
+        if (quoted && this.#stray === undefined) {
           this.#line++;
           continue;
         }
         if (byte === LF && this.#loneCr === 'unknown') this.#loneCr = 'data';
+        if (quoted) this.#leaveUnclosed();
         this.#record.add(bytes.subarray(start, i));
         pieces.push(this.#finish());
         start = i + 1;
@@ -101,14 +126,60 @@ export class Splitter {
         this.#state = this.#stateAfter(byte, dialect.trim);
       }
     }
+    const again = this.#rewind(bytes.subarray(start), 'chunk');
+    if (again !== undefined) return [again];
     this.#record.add(bytes.subarray(start));
-    return pieces;
+    return [];
   }
 
   /** Returns the last record if the input ends without a line end. */
   end(): Piece[] {
-    if (this.#state === 'quoted') this.#fault ??= `field ${this.#field} has no closing quote`;
-    return this.#record.isEmpty ? [] : [this.#finish()];
+    const pieces: Piece[][] = [];
+    for (;;) {
+      const isCut = this.#state === 'quoted';
+      if (isCut) this.#leaveUnclosed();
+      const again = this.#rewind(Buffer.alloc(0), 'record');
+      if (again !== undefined) {
+        pieces.push(this.push(again));
+        continue;
+      }
+      // An open quote in the last field is also what a file that was cut off ends with.
+      if (isCut && this.#field === this.#strayQuotes?.width) this.#stray = { mayBePlain: false };
+      return [...pieces.flat(), ...(this.#record.isEmpty ? [] : [this.#finish()])];
+    }
+  }
+
+  #leaveUnclosed(): void {
+    this.#fault ??= `field ${this.#field} has no closing quote`;
+    this.#state = 'plain';
+  }
+
+  /**
+   * Judges a record that spans lines, of which `tail` is not yet added, at the end of a line, a chunk or the record. If its
+   * quote is stray, this returns its bytes and goes back to its beginning.
+   */
+  #rewind(tail: Buffer, at: 'line' | 'chunk' | 'record'): Buffer | undefined {
+    const strays = this.#strayQuotes;
+    if (strays === undefined || this.#isFirst || this.#line === this.#firstLine) return undefined;
+    // Giving up at the first such line keeps a file full of stray quotes from being read once for each.
+    const isBroken = at !== 'chunk' && (this.#fault !== undefined || this.#field > strays.width);
+    const overflows = this.#record.overflowsWith(tail);
+    if (!isBroken && !overflows && at !== 'record') return undefined;
+    const record = this.#record.with(tail);
+    if (record === undefined) return undefined;
+    const second = strays.secondLine(record.subarray(0, this.#bytesMax), overflows);
+    // A field that is merely too long fails as one record.
+    if (overflows && second === 'text') return undefined;
+    if (!isBroken && !overflows) {
+      const verdict = strays.judge(record, this.#field);
+      if (verdict === 'doubt') this.#fault = ROWS_IN_QUOTES;
+      if (verdict !== 'rows') return undefined;
+    }
+    this.#record.take();
+    this.#restart(this.#firstLine);
+    this.#afterCr = false;
+    this.#stray = { mayBePlain: second === 'row' || (second === 'none' && !overflows) };
+    return record;
   }
 
   /** A quote inside a field without quotes is data. Text after a closing quote is an error: its meaning is unknown. */
@@ -128,18 +199,29 @@ export class Splitter {
 
   #finish(): Piece {
     const { bytes: all, tooLong } = this.#record.take();
-    const withCr = this.#state !== 'quoted' && !tooLong && all.at(-1) === CR;
+    const withCr = !tooLong && all.at(-1) === CR;
     const piece = {
       line: this.#firstLine,
       lastLine: this.#line,
       bytes: withCr ? all.subarray(0, -1) : all,
       tooLong,
       fault: this.#fault,
+      mayBePlain:
+        this.#strayQuotes !== undefined &&
+        this.#fault !== undefined &&
+        (this.#stray?.mayBePlain ?? this.#line === this.#firstLine),
     };
-    this.#firstLine = ++this.#line;
+    this.#isFirst = false;
+    this.#restart(this.#line + 1);
+    return piece;
+  }
+
+  #restart(line: number): void {
+    this.#firstLine = line;
+    this.#line = line;
     this.#state = 'fieldStart';
     this.#field = 1;
     this.#fault = undefined;
-    return piece;
+    this.#stray = undefined;
   }
 }

@@ -8,7 +8,7 @@ export interface InputSummary {
   /** Null for JSON. */
   readonly separator: string | null;
   readonly blankRows: number;
-  /** Lines above the header of a table. */
+  /** Lines above the header of a table, or above JSON. */
   readonly titleLines: number;
   /** Sentences for the user, without the final period: what was skipped or assumed. Empty for a plain file. */
   readonly notes: readonly string[];
@@ -24,6 +24,8 @@ export class Remarks {
   separator: string | null = null;
   blankRows = 0;
   titleLines = 0;
+  /** Lines among the records. */
+  comments = 0;
   readonly notes: string[] = [];
   readonly warnings: string[] = [];
   readonly #rows = new Map<string, { readonly firstLine: number; count: number }>();
@@ -35,10 +37,19 @@ export class Remarks {
     else seen.count++;
   }
 
+  noteTitles(below: string): void {
+    this.notes.push(`Skipped ${plural(this.titleLines, 'line')} above ${below}`);
+  }
+
+  noteSpelling(what: 'column' | 'field', given: string, spelled: string): void {
+    if (spelled !== given) this.notes.push(`Took the ${what} "${spelled}" for "${given}"`);
+  }
+
   summary(): InputSummary {
     const { format, encoding, gzip, separator, blankRows, titleLines } = this;
     const notes = [...this.notes];
     if (blankRows > 0 && format === 'csv') notes.push(`Skipped ${plural(blankRows, 'blank row')}`);
+    if (this.comments > 0) notes.push(`Skipped ${plural(this.comments, 'comment')}`);
     const rows = [...this.#rows].map(
       ([text, { firstLine, count }]) =>
         `line ${firstLine}${count === 1 ? '' : ` and ${plural(count - 1, 'other')}`}: ${text}`,

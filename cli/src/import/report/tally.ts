@@ -15,6 +15,8 @@ export class Tally {
   /** Records that `--if-absent` skipped because their key had a value from another write. */
   present = 0;
   failed = 0;
+  /** Failed records whose error may pass, so that another run can store them as they are. */
+  retryable = 0;
   /** Bytes of the values that were acknowledged. */
   bytes = 0;
   /** Bytes of input consumed, interpolated within a chunk. */
