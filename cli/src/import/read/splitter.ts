@@ -104,7 +104,8 @@ export class Splitter {
         }
       }
       if (byte === LF || (byte === CR && this.#loneCr !== 'data')) {
-        const again = this.#rewind(bytes.subarray(start, i), quoted ? 'line' : 'record');
+        const tail = bytes.subarray(start, i);
+        const again = this.#rewind(tail, quoted ? 'line' : 'record');
         if (again !== undefined) return [bytes.subarray(i), again];
         this.#afterCr = byte === CR;
         if (quoted && this.#stray === undefined) {
@@ -113,7 +114,7 @@ export class Splitter {
         }
         if (byte === LF && this.#loneCr === 'unknown') this.#loneCr = 'data';
         if (quoted) this.#leaveUnclosed();
-        this.#record.add(bytes.subarray(start, i));
+        this.#record.add(tail);
         pieces.push(this.#finish());
         start = i + 1;
       } else if (quoted) {
