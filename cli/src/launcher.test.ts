@@ -72,6 +72,19 @@ test('CIRCLET_NODE names the Node to use, and the exit code is that of the comma
   expect(existsSync(join(scratch, 'cache'))).toBe(false);
 });
 
+test('a relaunched command keeps its environment on a Node whose execve would drop it', () => {
+  const asNode22 = `
+    Object.defineProperty(process, 'execPath', { value: '/old/node' });
+    const { execve } = process;
+    process.execve = (file, args, env = {}) => execve(file, args, env);`;
+  const { stderr } = launch(
+    ['status', '--url', 'http://127.0.0.1:1'],
+    { CIRCLET_NODE: process.execPath, CIRCLET_TOKEN: 'two\nlines' },
+    ['--import', `data:text/javascript,${encodeURIComponent(asNode22)}`],
+  );
+  expect(stderr).toContain('The token must be');
+});
+
 test('a CIRCLET_NODE that does not run is named in the error', () => {
   expect(launch(['--version'], { CIRCLET_NODE: '/no/such/node' })).toMatchObject({
     status: 1,
