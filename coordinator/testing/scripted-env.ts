@@ -17,6 +17,7 @@ import type {
   RequestFailure,
   StateReply,
 } from '../src/core/rpc/operation.ts';
+import { Reconnections } from '../src/core/cluster/reconnections.ts';
 import { NodeView } from '../src/core/cluster/node-view.ts';
 import { nodeReport } from './node-report.ts';
 
@@ -76,6 +77,7 @@ export class ScriptedEnv implements OperationEnv {
   readonly digestKey = DIGEST_KEY;
   readonly siblingsMax = 1_000;
   awaitsMembers = false;
+  readonly reconnections = new Reconnections();
   /** Every request sent so far. */
   readonly sent: RecordedRequest[] = [];
   readonly counted: string[] = [];
@@ -110,6 +112,9 @@ export class ScriptedEnv implements OperationEnv {
     this.sent.push({ id, node, request, deadlineMs });
     return id;
   }
+
+  /** A test delivers replies itself, and so can leave out the abandoned ones. */
+  abandonRequests(): void {}
 
   wake(_: Operation, atMs: number): void {
     this.wakeMs = atMs;

@@ -10,6 +10,7 @@ import { NO_DIGEST, NO_STATE, type RefusalReason } from '@circlet/shared/protoco
 import { encodeTopology, NO_TOPOLOGY, NO_NODE, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
 import type { GetRequest, WriteRequest } from './client.ts';
+import { RECONNECT_MS } from './cluster/reconnections.ts';
 import type { CoordinatorResponse } from './responses.ts';
 import { Coordinator, type CoordinatorEvent } from './coordinator.ts';
 import { etagOf } from './request/etag.ts';
@@ -661,6 +662,7 @@ describe('writes that read first', () => {
         rig.handle({ kind: 'undelivered', to: { role: 'storage', name }, ids: [requestId] });
       }
     }
+    rig.advance(RECONNECT_MS + 100);
     expect(rig.responses.get(id)).toMatchObject({ failure: { code: 'quorum_unavailable', outcome: 'none' } });
     expect(rig.to('a', 'lead')).toEqual([]);
   });
@@ -723,10 +725,25 @@ describe('a node that leaves the bus', () => {
     for (const { id } of rig.to('b', 'lead')) rig.refuse('b', id, 'busy');
     for (const { id } of rig.to('c', 'lead')) rig.refuse('c', id, 'busy');
     for (const name of ['d', 'e']) for (const { id } of rig.to(name, 'lead')) rig.refuse(name, id, 'busy');
+    rig.advance(RECONNECT_MS);
     expect(rig.responses.get(second)).toMatchObject({ failure: { outcome: 'none' } });
     expect(rig.responses.get(first)).toBeUndefined();
     rig.advance(5_000);
     expect(rig.responses.get(first)).toMatchObject({ failure: { outcome: 'unknown' } });
+  });
+
+  // @rule 20
+  it.each([
+    ['is led again by a lead that has reconnected', 'boot-a', 2],
+    ['is not led again by a lead that has restarted, since the write may have crashed it', 'boot-a2', 1],
+  ])('a write that no other node leads %s', (_, boot, leads) => {
+    const rig = Rig.up();
+    rig.request(put);
+    lost(rig, []);
+    for (const name of 'bcde') for (const { id } of rig.to(name, 'lead')) rig.refuse(name, id, 'busy');
+    rig.ackHeartbeat('a', { boot });
+    rig.advance(100);
+    expect(rig.to('a', 'lead')).toHaveLength(leads);
   });
 
   it('a read stops waiting for a node that has left the bus', () => {

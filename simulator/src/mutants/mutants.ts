@@ -272,6 +272,14 @@ export const MUTANTS: readonly Mutant[] = [
     to: 'if (since === undefined) return undefined;',
   },
   {
+    name: 'reconnect-forgets-attempt',
+    breaks:
+      'rule 14: a write that starts over after a reconnection forgets an attempt that may have minted a dot',
+    file: WRITE,
+    from: '!(lost.includes(each) && hadNoEffect(each))',
+    to: '!lost.includes(each)',
+  },
+  {
     name: 'lead-without-merge',
     breaks: 'design principle 2: a lead replaces its siblings with the new write',
     file: REPLICA,

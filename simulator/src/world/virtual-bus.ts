@@ -121,6 +121,16 @@ export class VirtualBus {
     });
   }
 
+  /** Moves a pod from a server that has died to another. It is off the bus for `gapMs`, and is told only afterwards. */
+  failOver(id: string, gapMs: number): void {
+    const endpoint = must(this.endpoints.get(id), `${id} is on the bus`);
+    endpoint.subscribed = false;
+    this.time.after(gapMs, () => {
+      endpoint.subscribed = !endpoint.process.isDead;
+      endpoint.process.run(() => endpoint.listener?.rerouted?.());
+    });
+  }
+
   isPlugged(id: string): boolean {
     return this.endpoints.get(id)?.subscribed === true;
   }

@@ -6,6 +6,7 @@ import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import { type Failure, type Outcome, overloaded, type Quorum } from '../client.ts';
 import { writeVerdict } from '../request/quorum.ts';
 import type { Command, Operation, OperationEnv, Reply, RequestFailure } from '../rpc/operation.ts';
+import { ReconnectWait, replicasOf } from '../rpc/reconnect-wait.ts';
 import { nodeTimeoutMs } from '../write/node-timeout.ts';
 import { NO_PREFERENCES } from '../write/placement.ts';
 import { clockFor } from './expiry-clock.ts';
@@ -55,6 +56,7 @@ export class ConsensusOperation implements Operation {
   allowance: number | undefined;
   private readonly options: ConsensusOptions;
   private readonly proposals = new Proposals();
+  private readonly reconnect = new ReconnectWait();
   private preferences: PreferenceList = NO_PREFERENCES;
   private votes: Votes | undefined;
   /** The highest ballot of this epoch that a node has reported. */
@@ -77,6 +79,7 @@ export class ConsensusOperation implements Operation {
 
   begin(env: OperationEnv): void {
     this.preferences = env.preferences(vnodeOf(this.options.position, env.ring.vnodes));
+    this.reconnect.reset(env);
     this.propose(env);
   }
 
@@ -143,7 +146,7 @@ export class ConsensusOperation implements Operation {
       if (this.isAnswered) votes?.recordTimeouts(env);
       this.failForQuorum(env, this.outcome === 'none' ? 'quorum_unavailable' : 'timeout');
     } else if (retryAtMs !== undefined) {
-      this.propose(env);
+      this.retry(env);
     } else if (votes !== undefined) {
       votes.recordTimeouts(env);
       if (votes.awaitsLead) {
@@ -196,7 +199,7 @@ export class ConsensusOperation implements Operation {
       ? this.preferences.owners.length >= quorum.w
       : writeVerdict(quorum, votersOf(env, this.preferences).tally()).kind !== 'impossible';
     if (lead === undefined || !mayReachMajority) {
-      if (env.awaitsMembers) this.retryAfter(env, MEMBER_WAIT_MS);
+      if (env.awaitsMembers || this.awaitsReplicas(env)) this.retryAfter(env, MEMBER_WAIT_MS);
       else if (mayReachMajority && this.proposals.isAnyLate) env.wake(this, deadlineMs);
       else this.failForQuorum(env, 'quorum_unavailable');
       return;
@@ -213,6 +216,23 @@ export class ConsensusOperation implements Operation {
     };
     this.proposals.add(env.sendRequest(this, lead, request, deadlineMs), lead, env.nowMs);
     this.wakeAfterTimeout(env, lead);
+  }
+
+  private awaitsReplicas(env: OperationEnv): boolean {
+    return this.reconnect.begin(env, this, replicasOf(this.preferences), this.options.deadlineMs);
+  }
+
+  /** Proposes again after a pause, unless the replicas for which it paused are still expected. */
+  private retry(env: OperationEnv): void {
+    const { reconnect } = this;
+    const wasWaiting = reconnect.isWaiting;
+    if (reconnect.end(env)) {
+      this.failedLeads = this.failedLeads.filter((name) => !reconnect.hasReturned(env, name));
+      reconnect.reset(env);
+    } else if (wasWaiting && this.awaitsReplicas(env)) {
+      return;
+    }
+    this.propose(env);
   }
 
   private mayLead(env: OperationEnv, name: string): boolean {
@@ -249,6 +269,7 @@ export class ConsensusOperation implements Operation {
       return;
     this.proposals.abandonAll();
     this.retryAtMs = undefined;
+    this.reconnect.end(env);
     if (this.failedLeads.includes(node)) this.failedLeads = this.failedLeads.filter((name) => name !== node);
     if (verdict === 'redirected') {
       this.rival = higherBid(this.rival, reply.bid);
@@ -311,7 +332,8 @@ export class ConsensusOperation implements Operation {
   private evaluate(env: OperationEnv, votes: Votes): void {
     if (!this.isAnswered) {
       const { kind } = writeVerdict(this.options.quorum, votes.tally());
-      if (kind === 'impossible') this.failForQuorum(env, 'quorum_unavailable');
+      if (kind === 'impossible' && this.awaitsReplicas(env)) this.retryAfter(env, MEMBER_WAIT_MS);
+      else if (kind === 'impossible') this.failForQuorum(env, 'quorum_unavailable');
       if (kind !== 'met') return;
       if (votes.isForClaim) {
         this.propose(env, { lead: votes.lead, bid: votes.proposed.bid });

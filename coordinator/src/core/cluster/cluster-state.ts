@@ -8,6 +8,7 @@ import { TopologySightings } from '@circlet/shared/ring/topology-sightings.ts';
 import { type PreferenceList, PreferenceLists } from '@circlet/shared/ring/preference-list.ts';
 import { decodeTopology, type Member, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { NodeView } from './node-view.ts';
+import { Reconnections } from './reconnections.ts';
 import { Settling } from './settling.ts';
 import type { Step } from '../step.ts';
 
@@ -20,6 +21,7 @@ export class ClusterState {
   ring: Ring | undefined;
   isConnected = false;
   readonly cluster: string;
+  readonly reconnections = new Reconnections();
   private readonly step: Step;
   private readonly smallBytesMax: number;
   private readonly clusterKey: SipKey;
@@ -118,6 +120,22 @@ export class ClusterState {
     return view;
   }
 
+  /** Skips a node for which the bus found no subscriber. */
+  markMissing(view: NodeView): void {
+    const { nowMs } = this.step;
+    if (view.isUsable(nowMs)) this.reconnections.onLeft(view.name, view.boot, nowMs);
+    view.markMissing();
+  }
+
+  /** Handles a change of server by one node, or by this process. */
+  onRerouted(name: string | undefined): void {
+    for (const view of this.nodes.values()) {
+      if (view.name !== (name ?? view.name)) continue;
+      this.reconnections.onRerouted(view.name);
+      if (!view.isUsable(this.step.nowMs)) this.sendHeartbeat(view);
+    }
+  }
+
   sendHeartbeats(): void {
     const { step, ring } = this;
     if (ring === undefined || this.isAbandoned(ring)) {
@@ -153,7 +171,11 @@ export class ClusterState {
   onHeartbeatAck(from: FrameHeader, view: NodeView, message: MessageOf<'heartbeatAck'>): void {
     const { ring: current, step } = this;
     if (message.sentMs > step.nowMs) return;
+    // A node that was disconnected is not ready until it has heard from a peer.
+    if (!message.ready && view.isUsable(step.nowMs))
+      this.reconnections.onLeft(from.name, from.boot, step.nowMs);
     if (view.recordHeartbeatAck(message, step.nowMs)) step.log('alarm', 'clock_jump', { node: from.name });
+    if (message.ready) this.reconnections.onUsable(from.name, from.boot);
     this.settle();
     if (from.topology === current?.digest) {
       // A node reports ready only if its topology names its disk.
@@ -197,7 +219,11 @@ export class ClusterState {
     this.lists = new PreferenceLists(ring);
     step.effects.push({ kind: 'epoch', epoch, topology: ring.digest });
     step.log('info', 'topology_adopted', { epoch, members: members.length });
-    for (const name of this.nodes.keys()) if (ring.member(name) === undefined) this.nodes.delete(name);
+    for (const name of this.nodes.keys()) {
+      if (ring.member(name) !== undefined) continue;
+      this.nodes.delete(name);
+      this.reconnections.forget(name);
+    }
   }
 
   /**

@@ -3,6 +3,7 @@ import { keyAfter, type ListedName } from '@circlet/shared/protocol/listing.ts';
 import type { OperationEnv, Operation, Reply, RequestFailure } from '../rpc/operation.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Operations } from '../rpc/operations.ts';
+import { ReconnectWait } from '../rpc/reconnect-wait.ts';
 import type { Step } from '../step.ts';
 import type { ListRequest, ListResponse, ListedKey } from './page.ts';
 
@@ -50,6 +51,9 @@ export class ListOperation implements Operation {
   /** Every key before this position is either in the page or absent. */
   private position: Uint8Array;
   private readonly missing = new Set<number>();
+  private readonly reconnect = new ReconnectWait();
+  /** The page has gone on without the missing vnodes, so a node that reconnects can no longer complete it. */
+  private isIncomplete = false;
   private isOver = false;
 
   constructor(id: number, request: ListRequest, deadlineMs: number, done: (response: ListResponse) => void) {
@@ -61,6 +65,8 @@ export class ListOperation implements Operation {
   }
 
   begin(env: OperationEnv): void {
+    this.reconnect.reset(env);
+    if (!this.isIncomplete) this.missing.clear();
     this.sources = [];
     this.tried = new Map();
     const all = Array.from({ length: env.ring.vnodes }, (_, vnode) => vnode);
@@ -105,6 +111,10 @@ export class ListOperation implements Operation {
     if (env.nowMs >= this.deadlineMs) {
       // The page is complete up to this position, and the next page continues from it.
       this.end(env, this.position);
+      return;
+    }
+    if (this.reconnect.end(env)) {
+      this.restart(env);
       return;
     }
     const silent = this.sources.filter(
@@ -183,6 +193,11 @@ export class ListOperation implements Operation {
    */
   private advance(env: OperationEnv): void {
     const { end, limit } = this.request;
+    if (this.missing.size > 0 && !this.isIncomplete) {
+      const members = env.ring.topology.members.map(({ name }) => name);
+      if (this.reconnect.begin(env, this, members, this.deadlineMs)) return;
+      this.isIncomplete = true;
+    }
     while (!this.isOver) {
       let first: Uint8Array | undefined;
       let areAllDone = true;

@@ -6,6 +6,7 @@ import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { type Failure, overloaded, type Quorum, type ReadResult } from '../client.ts';
 import type { OperationEnv, Operation, Reply, RequestFailure } from '../rpc/operation.ts';
+import { ReconnectWait } from '../rpc/reconnect-wait.ts';
 import { issuedIn } from '../request/issued-context.ts';
 import { readVerdict, type Shortfall } from '../request/quorum.ts';
 import { readRepair, planRepair } from './read-repair.ts';
@@ -77,6 +78,7 @@ export class ReadOperation implements Operation {
   stateBytes = 0;
   private readonly options: ReadOptions;
   private readonly replies = new Replies();
+  private readonly reconnect = new ReconnectWait();
   private fallbacks: readonly string[] = [];
   /** Normally not read, but a transition replica may hold a hint from its time as a fallback. */
   private transitionReplicas: readonly (string | undefined)[] = [];
@@ -109,6 +111,7 @@ export class ReadOperation implements Operation {
     const { key, quorum, queriesAll, deadlineMs } = this.options;
     const preferences = env.preferences(vnodeOf(positionOf(key), env.ring.vnodes));
     const { owners, transitionReplicas, fallbacks } = preferences;
+    this.reconnect.reset(env);
     this.replies.owners = owners;
     this.fallbacks = fallbacks;
     this.transitionReplicas = transitionReplicas;
@@ -185,6 +188,11 @@ export class ReadOperation implements Operation {
     }
     if (env.nowMs >= deadlineMs) {
       this.decideAtDeadline(env);
+      return;
+    }
+    if (this.reconnect.end(env)) {
+      env.abandonRequests(this);
+      this.restart(env);
       return;
     }
     // The spares that are queried now may be slow too, so they get a hedge of their own.
@@ -446,8 +454,9 @@ export class ReadOperation implements Operation {
     return owners === 0 && ownersOpen > 0;
   }
 
-  /** Fails the read, unless a late reply before the deadline could still make it succeed. */
+  /** Fails the read, unless a late reply or an owner that reconnects could still make it succeed. */
   private failUnlessLateReply(env: OperationEnv, failure: Failure): void {
+    if (this.reconnect.begin(env, this, this.replies.owners, this.options.deadlineMs)) return;
     if (!this.mayGetLateReply()) this.fail(env, failure);
   }
 

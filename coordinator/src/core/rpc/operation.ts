@@ -8,6 +8,7 @@ import type { Lead, Merge, Read, RefusalReason } from '@circlet/shared/protocol/
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { NodeView } from '../cluster/node-view.ts';
+import type { Reconnections } from '../cluster/reconnections.ts';
 
 /** The services that the coordinator gives an operation while it handles an event. */
 export interface OperationEnv {
@@ -20,10 +21,13 @@ export interface OperationEnv {
    * moment.
    */
   readonly awaitsMembers: boolean;
+  readonly reconnections: Reconnections;
   preferences(vnode: number): PreferenceList;
   node(name: string): NodeView;
   /** Sends a request and returns its id. The operation gets the result through `onReply` or `onFailure`. */
   sendRequest(operation: Operation, node: string, request: OutgoingRequest, deadlineMs: number): number;
+  /** Ignores the replies to all requests that the operation has sent so far. They may still be executed. */
+  abandonRequests(operation: Operation): void;
   /** Schedules the operation's `onTimer` for about this time, replacing any earlier schedule. */
   wake(operation: Operation, atMs: number): void;
   /** Ends the operation: it sends no more requests and no answer. */

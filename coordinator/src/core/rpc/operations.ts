@@ -14,6 +14,7 @@ import { InFlight } from './in-flight.ts';
 import { requestMessage } from './request-message.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { NodeView } from '../cluster/node-view.ts';
+import type { Reconnections } from '../cluster/reconnections.ts';
 import type { Step } from '../step.ts';
 
 /** A request to a replica that has no reply yet. */
@@ -114,6 +115,10 @@ export class Operations implements OperationEnv {
     return this.clusterState.awaitsMembers;
   }
 
+  get reconnections(): Reconnections {
+    return this.clusterState.reconnections;
+  }
+
   preferences(vnode: number): PreferenceList {
     return this.clusterState.preferences(vnode);
   }
@@ -124,6 +129,10 @@ export class Operations implements OperationEnv {
 
   sendRequest(operation: Operation, node: string, request: OutgoingRequest, deadlineMs: number): number {
     return this.send(operation, node, request, deadlineMs, false);
+  }
+
+  abandonRequests(operation: Operation): void {
+    for (const { id } of this.active.get(operation.id)?.sent ?? []) this.outstanding.delete(id);
   }
 
   wake(operation: Operation, atMs: number): void {
@@ -247,7 +256,7 @@ export class Operations implements OperationEnv {
   onUndelivered(node: string, ids: readonly number[]): void {
     const view = this.node(node);
     const isNews = !view.isMissing;
-    view.markMissing();
+    this.clusterState.markMissing(view);
     for (const id of ids) {
       const sent = this.outstanding.get(id);
       if (sent === undefined) continue;
@@ -258,11 +267,12 @@ export class Operations implements OperationEnv {
   }
 
   /**
-   * Resends the pending reads, merges and votes for one node, or for all, after a stalled NATS server has lost
+   * Resends the pending reads, merges and votes for one node, or for all, after a failed NATS server has lost
    * frames. These are idempotent. A request to a lead is not resent (rule 14): its operation tries the next lead
    * after the usual timeout.
    */
   resend(name: string | undefined): void {
+    this.clusterState.onRerouted(name);
     for (const { id, knownAs, operation, node, request, deadlineMs } of this.outstanding.values()) {
       if (node !== (name ?? node) || !RESENT.includes(request.kind)) continue;
       if (this.nowMs >= deadlineMs || this.active.get(operation.id) === undefined) continue;

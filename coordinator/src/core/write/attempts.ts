@@ -11,8 +11,8 @@ export interface Attempt {
   readonly requestId: number;
   readonly sentMs: number;
   /**
-   * `silent`: timed out, but a late reply still counts. `past`: sent under an earlier topology, so its reply
-   * is ignored.
+   * `silent`: timed out, but a late reply still counts. `past`: sent under an earlier topology, or lost when a
+   * NATS server failed, so its reply is ignored.
    */
   status: 'open' | 'led' | 'refused' | 'silent' | 'past';
   /**
@@ -54,6 +54,11 @@ export function markNoReply(attempt: Attempt, status: 'silent' | 'past'): void {
 /** Whether the lead hung or failed with an internal error on this write. */
 export function isBroken({ status, wasSilent, failure }: Attempt): boolean {
   return (wasSilent && status !== 'past') || failure === 'internal';
+}
+
+/** Whether the attempt has failed in a way that its lead's absence from the bus explains. */
+export function mayBeLostOnBus({ status, failure }: Attempt): boolean {
+  return status === 'silent' || failure === 'unreachable' || failure === 'not_ready';
 }
 
 /** Whether the attempt certainly had no effect: its lead refused it, or it never reached the lead. */

@@ -1,7 +1,15 @@
 import { type Context, singleAttemptWrites } from '@circlet/shared/causality/context.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import { type Attempt, dotsOfSuccessor, isBroken, hadNoEffect, markNoReply, newAttempt } from './attempts.ts';
+import {
+  type Attempt,
+  dotsOfSuccessor,
+  isBroken,
+  hadNoEffect,
+  markNoReply,
+  mayBeLostOnBus,
+  newAttempt,
+} from './attempts.ts';
 import type { Failure, FinalRefusal, NewWrite, Outcome, Quorum, ReadResult } from '../client.ts';
 import type { Copy } from './copies.ts';
 import {
@@ -13,6 +21,7 @@ import {
   statePartsOf,
 } from '../rpc/operation.ts';
 import { type MergeRequest, mergeRequests } from '../rpc/merge-requests.ts';
+import { ReconnectWait, replicasOf } from '../rpc/reconnect-wait.ts';
 import { MintedWrite } from './minted.ts';
 import { nodeTimeoutMs } from './node-timeout.ts';
 import { Placement, hintSlotsOf, NO_REQUESTS, type Target } from './placement.ts';
@@ -71,6 +80,7 @@ export class WriteOperation implements Operation {
   readonly tracedFor: number | undefined;
   private readonly options: WriteOptions;
   private readonly placement = new Placement();
+  private readonly reconnect = new ReconnectWait();
   private attempts: Attempt[] = [];
   private readonly minted: MintedWrite;
   /** The epoch in which the state to replicate was read from a replica. */
@@ -88,7 +98,7 @@ export class WriteOperation implements Operation {
   private retryAtMs = Number.POSITIVE_INFINITY;
   private isAnswered = false;
   private isOver = false;
-  /** Nothing has been sent yet, because the quorum needs new members that are about to become ready. */
+  /** Nothing has been sent yet, because the quorum needs members that are about to become usable. */
   private isWaiting = false;
 
   constructor(options: WriteOptions) {
@@ -113,7 +123,8 @@ export class WriteOperation implements Operation {
     this.addTargets(env, preferences.owners, 'owner');
     this.addTargets(env, preferences.transitionReplicas, 'transition');
     const verdict = writeVerdict(this.options.quorum, this.placement.tally());
-    if (verdict.kind === 'impossible' && env.awaitsMembers) {
+    this.reconnect.reset(env);
+    if (verdict.kind === 'impossible' && (env.awaitsMembers || this.awaitsReplicas(env))) {
       this.isWaiting = true;
       env.wake(this, Math.min(this.options.deadlineMs, env.nowMs + MEMBER_WAIT_MS));
       return;
@@ -129,7 +140,7 @@ export class WriteOperation implements Operation {
     }
     if (this.minted.state === undefined) this.leadNext(env);
     else this.sendToIdle(env);
-    env.wake(this, Math.min(this.options.deadlineMs, env.nowMs + this.nodeTimeoutMs(env, undefined)));
+    this.wakeAfter(env, this.nodeTimeoutMs(env, undefined));
   }
 
   restart(env: OperationEnv): void {
@@ -143,6 +154,29 @@ export class WriteOperation implements Operation {
     this.isWaiting = false;
     this.placement.targets = [];
     this.begin(env);
+  }
+
+  private awaitsReplicas(env: OperationEnv): boolean {
+    const replicas = replicasOf(this.placement.preferences);
+    return !this.isAnswered && this.reconnect.begin(env, this, replicas, this.options.deadlineMs);
+  }
+
+  /**
+   * Starts over with the replicas that have reconnected. They may lead again, but an attempt that may have minted a
+   * dot stays on record (rule 14).
+   */
+  private restartAfterReconnect(env: OperationEnv): void {
+    env.abandonRequests(this);
+    const lost = this.attempts.filter(
+      (each) => mayBeLostOnBus(each) && this.reconnect.hasReturned(env, each.node),
+    );
+    this.attempts = this.attempts.filter((each) => !(lost.includes(each) && hadNoEffect(each)));
+    for (const attempt of lost) markNoReply(attempt, 'past');
+    this.restart(env);
+  }
+
+  private wakeAfter(env: OperationEnv, waitMs: number): void {
+    env.wake(this, Math.min(this.options.deadlineMs, env.nowMs + waitMs, this.reconnect.untilMs));
   }
 
   /**
@@ -178,7 +212,7 @@ export class WriteOperation implements Operation {
   onTimer(env: OperationEnv): void {
     if (this.isOver) return;
     if (this.isWaiting && env.nowMs < this.options.deadlineMs) {
-      this.restart(env);
+      this.restartAfterReconnect(env);
       return;
     }
     if (env.nowMs >= this.options.deadlineMs) {
@@ -186,6 +220,12 @@ export class WriteOperation implements Operation {
       this.end(env);
       return;
     }
+    const wasWaiting = this.reconnect.isWaiting;
+    if (this.reconnect.end(env) && !this.isAnswered) {
+      this.restartAfterReconnect(env);
+      return;
+    }
+    if (wasWaiting && !this.attempts.some(({ status }) => status === 'open')) this.leadNext(env);
     this.giveUpOn(env, (node, sentMs) => env.nowMs - sentMs >= this.nodeTimeoutMs(env, node));
     this.evaluate(env);
     if (this.isOver) return;
@@ -194,7 +234,7 @@ export class WriteOperation implements Operation {
       this.leadNext(env);
     }
     if (this.isOver) return;
-    env.wake(this, Math.min(this.options.deadlineMs, env.nowMs + this.options.quorum.timeoutMs / 8));
+    this.wakeAfter(env, this.options.quorum.timeoutMs / 8);
   }
 
   onNodeGone(env: OperationEnv, node: string): void {
@@ -235,6 +275,7 @@ export class WriteOperation implements Operation {
         env.wake(this, Math.min(this.options.deadlineMs, this.retryAtMs));
         return;
       }
+      if (this.awaitsReplicas(env)) return;
       // A lead that timed out may still reply. Only if all have refused is there nothing to wait for.
       if (this.attempts.every((attempt) => attempt.status === 'refused')) this.failWithoutLead(env);
       return;
@@ -468,7 +509,7 @@ export class WriteOperation implements Operation {
       const verdict = writeVerdict(this.options.quorum, this.placement.tally());
       if (verdict.kind === 'met') {
         this.succeed(env);
-      } else if (verdict.kind === 'impossible' && !this.mayGetLateReply()) {
+      } else if (verdict.kind === 'impossible' && !this.awaitsReplicas(env) && !this.mayGetLateReply()) {
         const { need, got, from } = verdict;
         this.fail(env, { code: 'quorum_unavailable', need, got, from, outcome: this.outcome() });
         return;
