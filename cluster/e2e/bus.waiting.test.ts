@@ -156,7 +156,7 @@ it('a pod has exactly one connection to a server that hung briefly, and none aft
   expect(await vi.waitUntil(async () => (await connections()) === 0, { timeout: 5_000 })).toBe(true);
 });
 
-it('a pod configured with one server of a NATS cluster moves to another when that server dies', async () => {
+it('a pod configured with one server of a NATS cluster moves to another when that server dies, and is never disconnected', async () => {
   const [one = 0, other = 0, route = 0, otherRoute = 0] = await freePorts(4);
   const clustered = (own: number, others: number) =>
     [
@@ -168,12 +168,14 @@ it('a pod configured with one server of a NATS cluster moves to another when tha
       'c',
     ] as const;
   const seed = serve(one, ...clustered(route, otherRoute));
-  const { transport, until } = await connectPod([one]);
+  const { transport, until, changed, hearsItself } = await connectPod([one]);
   serve(other, ...clustered(otherRoute, route));
   // The first server announces the second once they are connected, and the test has no event to wait for.
   await delay(2_000);
   seed.kill('SIGKILL');
-  expect(await until(true, false, true)).toBe(true);
+  expect(await changed()).toEqual({ reason: 'lost' });
+  expect(await hearsItself()).toBe(true);
+  expect(await until(true)).toBe(true);
   await transport.close();
 });
 

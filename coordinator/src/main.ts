@@ -1,6 +1,6 @@
 import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
 import { readSecrets, SecretsError } from '@circlet/shared/adapters/secrets.ts';
-import { exitOnSignal, stopOnSignal } from '@circlet/shared/adapters/signals.ts';
+import { exitOnSignal, failWhenIdle, stopOnSignal } from '@circlet/shared/adapters/signals.ts';
 import { ignoredLogEvent } from '@circlet/shared/config/ignored-settings.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { natsCredentials } from '@circlet/shared/config/cluster-options.ts';
@@ -42,6 +42,7 @@ async function main(): Promise<void> {
     return;
   }
   exitOnSignal();
+  failWhenIdle('circlet-coordinator');
   const options = readOptions(coordinatorOptions, process.argv.slice(2), process.env);
   const credentials = natsCredentials(options);
   const requiresAuth = options.accessFile !== '';
@@ -85,6 +86,9 @@ async function main(): Promise<void> {
     bytesMax: options.bytesMax,
     siblingsMax: options.siblingsMax,
   });
+  transport.followMajority(secrets.clusterKey, () =>
+    pod.cluster.ring?.topology.members.map((each) => each.name),
+  );
   const clock = new WallClock({
     view: pod.cluster,
     wallClockMs: Date.now,

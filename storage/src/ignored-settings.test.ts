@@ -27,6 +27,7 @@ it.each([
   ['--engine memory', { CIRCLET_BACKUP_DIR: 'b' }, ['--data-dir', 'CIRCLET_BACKUP_DIR']],
   ['--nats-ca-file ca', {}, ['--nats-ca-file']],
   ['--nats-ca-file ca --nats-nkey-file seed', {}, []],
+  ['--nats-ca-file ca --nats-servers tls://nats', {}, []],
 ])('a storage pod started with "%s" and %j warns that it ignores %j', (flags, env, settings) => {
   expect(ignoredAtStart(...read(flags, env), env).map(({ setting }) => setting)).toEqual(settings);
 });

@@ -2,7 +2,7 @@ import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
 import { readSecrets, SecretsError } from '@circlet/shared/adapters/secrets.ts';
-import { exitOnSignal, stopOnSignal } from '@circlet/shared/adapters/signals.ts';
+import { exitOnSignal, failWhenIdle, stopOnSignal } from '@circlet/shared/adapters/signals.ts';
 import { foundingConfig, natsCredentials } from '@circlet/shared/config/cluster-options.ts';
 import { ignoredLogEvent } from '@circlet/shared/config/ignored-settings.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
@@ -42,6 +42,7 @@ async function main(): Promise<void> {
     return;
   }
   exitOnSignal();
+  failWhenIdle('circlet-storage');
   let isDrainRequested = false;
   let drain = () => {
     isDrainRequested = true;
@@ -124,6 +125,9 @@ async function main(): Promise<void> {
       stop();
     },
   });
+  transport.followMajority(secrets.clusterKey, () =>
+    (pod.topology ?? founding)?.members.map(({ name }) => name),
+  );
   const leftFile = leftFileOf(options.backupDir, options.name);
   if (hasDisk && existsSync(leftFile)) rmSync(leftFile);
   telemetry.observe(() => pod.metrics);

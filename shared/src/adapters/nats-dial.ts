@@ -1,17 +1,16 @@
-import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { createConnection } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import {
+  type Authenticator,
   connect,
-  type ConnectionOptions,
   errors,
   type NatsConnection,
   nkeyAuthenticator,
 } from '@nats-io/transport-node';
-import type { NatsCredentials } from '../config/cluster-options.ts';
+import { type NatsCredentials, requiresTls } from '../config/cluster-options.ts';
 import type { LogEvent, Role } from '../host/machine.ts';
 import { PAYLOAD_BYTES_MAX } from '../protocol/limits.ts';
+import { awaitGreeting, type Certificates, type Endpoint } from './nats-greeting.ts';
 
 /** The settings for connecting to one of the NATS servers. */
 export interface NatsOptions {
@@ -62,7 +61,7 @@ class ServerRefused extends Error {
 
 /** Throws on an invalid server address or an unreadable seed file. */
 export function checkOptions({ servers, credentials }: NatsOptions): void {
-  if (credentials !== undefined) credentialOptions(credentials);
+  if (credentials?.nkeyFile !== undefined) authenticatorOf(credentials.nkeyFile);
   if (servers.length === 0) throw new Error('--nats-servers names no server');
   for (const server of servers) parseAddress(server);
 }
@@ -77,8 +76,7 @@ export async function dial(options: NatsOptions, policy: DialPolicy): Promise<Di
     for (const server of policy.servers()) {
       if (policy.isOver()) return undefined;
       try {
-        await awaitGreeting(server, policy.greetingMs());
-        const connection = await connectTo(server, options);
+        const connection = await connectTo(server, options, policy.greetingMs());
         if (!connection.isClosed()) return { server, connection };
       } catch (error) {
         if (error instanceof ServerRefused) policy.refused(error);
@@ -104,7 +102,15 @@ export function fromRandom(servers: readonly string[]): readonly string[] {
  * waits an hour if the clock is set back by one, and it can reconnect after being closed, creating a second
  * connection.
  */
-async function connectTo(server: string, { role, name, credentials }: NatsOptions): Promise<NatsConnection> {
+export async function connectTo(
+  server: string,
+  options: NatsOptions,
+  greetingMs: number,
+): Promise<NatsConnection> {
+  const { role, name } = options;
+  const nkeyFile = options.credentials?.nkeyFile;
+  const tls = tlsOf(server, options);
+  const { handshakeFirst } = await awaitGreeting(parseAddress(server), tls, greetingMs);
   const connection = await connect({
     servers: server,
     // With several addresses for one name, the client would try the next one even after it has been closed.
@@ -115,16 +121,20 @@ async function connectTo(server: string, { role, name, credentials }: NatsOption
     maxPingOut: PINGS_UNANSWERED_MAX,
     timeout: DIAL_MS,
     noAsyncTraces: true,
-    ...(credentials === undefined ? {} : credentialOptions(credentials)),
+    ...(nkeyFile !== undefined && { authenticator: authenticatorOf(nkeyFile) }),
+    ...(tls !== undefined && { tls: { ...tls, handshakeFirst } }),
   }).catch((error: unknown) => {
+    if (error instanceof Error && error.message === "server does not support 'tls'")
+      throw new Error(`${nameOf(server)} offers no TLS, which tls:// and the certificate options require`, {
+        cause: error,
+      });
     if (!(error instanceof errors.AuthorizationError)) throw error;
-    const { host, port } = parseAddress(server);
     const advice =
-      credentials === undefined
+      nkeyFile === undefined
         ? 'it needs credentials, and --nats-nkey-file (CIRCLET_NATS_NKEY_FILE) is not set'
         : `--nats-nkey-file (CIRCLET_NATS_NKEY_FILE) must hold the seed of its ${role} user`;
     throw new ServerRefused(
-      `the NATS server ${host}:${port} refused this pod (${error.message}): ${advice}. Check --nats-servers too`,
+      `the NATS server ${nameOf(server)} refused this pod (${error.message}): ${advice}. Check --nats-servers too`,
       { cause: error },
     );
   });
@@ -136,44 +146,40 @@ async function connectTo(server: string, { role, name, credentials }: NatsOption
   );
 }
 
-/**
- * Returns the credential options. Files are re-read on each connection, so a rotated Secret applies to the
- * next one.
- */
-function credentialOptions({ nkeyFile, caFile, certFile, keyFile }: NatsCredentials): ConnectionOptions {
+/** The seed is re-read on each connection, so a rotated Secret applies to the next one. */
+function authenticatorOf(nkeyFile: string): Authenticator {
   const seed = () => new TextEncoder().encode(readFileSync(nkeyFile, 'utf8').trim());
   // Read it once now, so that an unreadable file fails at startup instead of at the first connection.
   seed();
-  const files = { caFile, certFile, keyFile };
-  const given = Object.entries(files).filter(([, file]) => file !== undefined);
-  return {
-    authenticator: nkeyAuthenticator(seed),
-    ...(given.length === 0 ? {} : { tls: Object.fromEntries(given) }),
-  };
+  return nkeyAuthenticator(seed);
 }
 
 /**
- * Waits for the server's greeting on a throwaway socket. The NATS client would leak one socket per attempt on
- * a hung server.
+ * Returns the TLS settings for a server, or undefined if the connection may be unencrypted. The files are re-read
+ * on each connection. An advertised address has no scheme, so it needs TLS if any configured address does.
  */
-async function awaitGreeting(server: string, withinMs: number): Promise<void> {
-  const socket = createConnection(parseAddress(server));
-  try {
-    await once(socket, 'data', { signal: AbortSignal.timeout(withinMs) });
-  } catch (error) {
-    if (!(error instanceof Error) || error.name !== 'AbortError') throw error;
-    const { host, port } = parseAddress(server);
-    throw new Error(`${host}:${port} sent no greeting within ${withinMs} ms`, { cause: error });
-  } finally {
-    socket.destroy();
-  }
+function tlsOf(server: string, { servers, credentials }: NatsOptions): Certificates | undefined {
+  const files = { ca: credentials?.caFile, cert: credentials?.certFile, key: credentials?.keyFile };
+  const given = Object.entries(files).flatMap(([name, file]) =>
+    file === undefined ? [] : [[name, readFileSync(file, 'utf8')] as const],
+  );
+  const isRequired = servers.includes(server) ? requiresTls(server) : servers.some(requiresTls);
+  return isRequired || given.length > 0 ? Object.fromEntries(given) : undefined;
 }
 
 /** Parses a server address, or throws. */
-function parseAddress(server: string): { readonly host: string; readonly port: number } {
+function parseAddress(server: string): Endpoint {
   const url = server.includes('://') ? server : `nats://${server}`;
   const { hostname, port, protocol } = URL.canParse(url) ? new URL(url) : {};
   if (hostname === undefined || (protocol !== 'nats:' && protocol !== 'tls:'))
-    throw new Error(`"${server}" is not a NATS server address: use HOST:PORT or nats://HOST:PORT`);
+    throw new Error(
+      `"${server}" is not a NATS server address: use HOST:PORT, nats://HOST:PORT or tls://HOST:PORT`,
+    );
   return { host: hostname.replace(/^\[(.*)\]$/, '$1'), port: Number(port) || NATS_PORT };
+}
+
+/** Returns HOST:PORT, without any password that the address holds. */
+export function nameOf(server: string): string {
+  const { host, port } = parseAddress(server);
+  return `${host}:${port}`;
 }

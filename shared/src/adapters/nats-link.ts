@@ -3,6 +3,7 @@ import { errors, type NatsConnection, type Status, type Subscription } from '@na
 import type { TransportListener } from '../host/ports.ts';
 import { channelOf, listenSubjects, undeliveredPrefix } from '../protocol/subjects.ts';
 import type { Dialled, NatsOptions } from './nats-dial.ts';
+import type { RollCall } from './nats-roll-call.ts';
 import { FrameSocket, socketOf } from './nats-socket.ts';
 
 /** Why a process should switch servers although its connection is still open. */
@@ -29,8 +30,8 @@ const LEAVE_MS = 2_000;
 const LOST = new Set<Status['type']>(['disconnect', 'staleConnection', 'close']);
 
 /**
- * One connection to one server, with this process's subscriptions. It monitors the server and never
- * reconnects.
+ * One connection to one server, with this process's subscriptions once it is confirmed. It monitors the server
+ * and never reconnects.
  */
 export class Link {
   readonly server: string;
@@ -44,7 +45,8 @@ export class Link {
   private readonly frames: FrameSocket | undefined;
   private readonly listener: LinkListener;
   private readonly undelivered: string;
-  private readonly subscriptions: readonly Subscription[];
+  private readonly options: NatsOptions;
+  private subscriptions: readonly Subscription[] = [];
   private readonly lost = Promise.withResolvers<void>();
   private readonly prober: NodeJS.Timeout;
   private isLameDuck: boolean;
@@ -58,6 +60,7 @@ export class Link {
     this.server = server;
     this.connection = connection;
     this.listener = listener;
+    this.options = options;
     this.undelivered = undeliveredPrefix(options.cluster, options.role, options.name);
     this.others = connection.info?.connect_urls ?? [];
     this.isLameDuck = connection.info?.ldm === true;
@@ -68,7 +71,6 @@ export class Link {
     const failed = ({ message }: Error) =>
       options.log?.({ level: 'warn', event: 'nats_unreachable', fields: { reason: message } });
     this.frames = socket && new FrameSocket(socket, failed);
-    this.subscriptions = connection.isClosed() ? [] : this.subscribe(options);
     if (!connection.isClosed()) void this.watch();
   }
 
@@ -77,8 +79,24 @@ export class Link {
     return this.silentProbes >= STALLED_AFTER_PROBES ? 'stalled' : undefined;
   }
 
-  /** The round trip proves that the server has handled the subscriptions. */
+  /** Identifies the server, which may have several addresses or share one with others. */
+  get serverId(): string | undefined {
+    return this.connection.info?.server_id;
+  }
+
+  /**
+   * Returns the nodes that answer through this server, or undefined if the server itself does not respond: silence
+   * then says nothing about the nodes.
+   */
+  async call(roll: RollCall, names: readonly string[] | undefined): Promise<ReadonlySet<string> | undefined> {
+    if (this.isLost || this.connection.isClosed() || this.connection.isDraining()) return undefined;
+    const answered = await roll.call(this.connection, names);
+    return this.isLost || this.trouble !== undefined ? undefined : answered;
+  }
+
+  /** Subscribes. The round trip proves that the server has handled the subscriptions. */
   async confirm(): Promise<'subscribed' | 'denied' | 'lost'> {
+    if (!this.connection.isClosed()) this.subscriptions = this.subscribe(this.options);
     const isAnswered = await Promise.race([this.roundTrip(), this.lost.promise]);
     this.isConfirmed = isAnswered === true;
     if (this.isSubscriptionDenied) return 'denied';

@@ -1,8 +1,21 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import type { BusFault, Transport, TransportListener } from '../host/ports.ts';
+import { must } from '../assert.ts';
+import type { BusFault, BusSplit, Transport, TransportListener } from '../host/ports.ts';
+import type { SipKey } from '../hash/siphash.ts';
 import { PAYLOAD_BYTES_MAX } from '../protocol/limits.ts';
-import { checkOptions, dial, DIAL_MS, type Dialled, fromRandom, type NatsOptions } from './nats-dial.ts';
+import {
+  checkOptions,
+  connectTo,
+  dial,
+  DIAL_MS,
+  type Dialled,
+  fromRandom,
+  nameOf,
+  type NatsOptions,
+} from './nats-dial.ts';
 import { Link } from './nats-link.ts';
+import { RollCall } from './nats-roll-call.ts';
+import { Scout } from './nats-scout.ts';
 
 /**
  * Carries frames over core NATS. During a server switch a frame may arrive twice; the host drops the
@@ -14,6 +27,11 @@ export interface NatsTransport extends Transport {
    * refuses the process.
    */
   readonly reached: Promise<void>;
+  /**
+   * From now on, leaves a server through which no majority of `members` answers, if another server is better.
+   * `members` returns undefined while they are unknown.
+   */
+  followMajority(clusterKey: SipKey, members: () => readonly string[] | undefined): void;
   /** Unsubscribes. Frames that have arrived are still delivered, and responses still go out. */
   quiesce(): Promise<void>;
   /** Flushes queued frames, then disconnects. */
@@ -46,11 +64,25 @@ const REFUSED_MS = 3_000;
 /** After a bus outage, peers need about this long to reconnect and respond to a heartbeat. */
 const RECOVERING_MS = 2_000;
 const ALARM_AGAIN_MS = 60_000;
+/** The longest that frames are held while a lost server is replaced, which normally takes some milliseconds. */
+const HOLD_MS = 1_500;
+const HELD_BYTES_MAX = 16 * 1024 * 1024;
+/** Bounds the advertised addresses that are remembered, since servers may return under new ones. */
+const ADVERTISED_MAX = 16;
+
+/** The frames that wait for the next server. */
+interface Hold {
+  readonly frames: Parameters<Link['publish']>[];
+  bytes: number;
+  readonly timer: NodeJS.Timeout;
+}
 
 /**
  * Keeps the process connected to a working server.
  *
- *     no connection yet, or lost      down; dial any server; subscribe; up
+ *     no connection yet               down; dial any server; subscribe; up
+ *     connection lost                 hold frames; dial any server; subscribe; send there. Down only if none accepts in time.
+ *     server cut off from the nodes   as for a stalled one, to the server that {@link Scout} has found
  *     lame duck, or server stalled    dial another; subscribe; send there; leave the old one. The bus never goes down.
  *     stalled, and no other server    keep the connection and its frames until the server responds or the pings time out
  */
@@ -66,6 +98,11 @@ class FailoverTransport implements NatsTransport {
   private current: Link | undefined;
   /** All open links, including an unconfirmed one and those being drained. */
   private readonly links = new Set<Link>();
+  private hold: Hold | undefined;
+  private scout: Scout<Link> | undefined;
+  private listener: TransportListener | undefined;
+  /** A server stops advertising the others when it loses its routes, which is when they are needed. */
+  private advertised: readonly string[] = [];
   private wake: () => void = () => undefined;
   private isClosing = false;
   private refusedMs = Number.NEGATIVE_INFINITY;
@@ -95,28 +132,58 @@ class FailoverTransport implements NatsTransport {
     const { current } = this;
     const nowMs = performance.now();
     if (nowMs - this.refusedMs < REFUSED_MS) return 'refused';
-    if (current === undefined) return undefined;
+    if (current === undefined) return this.hold && 'recovering';
     if (current.trouble === 'stalled') return 'stalled';
     return nowMs - Math.max(this.regainedMs, current.stalledMs) < RECOVERING_MS ? 'recovering' : undefined;
   }
 
+  get split(): BusSplit | undefined {
+    return this.current && this.scout?.split;
+  }
+
   listen(listener: TransportListener): void {
+    this.listener = listener;
     void this.stayConnected(listener);
   }
 
+  followMajority(clusterKey: SipKey, members: () => readonly string[] | undefined): void {
+    const { options } = this;
+    const listener = must(this.listener, 'the host listens first');
+    const roll = new RollCall(options.cluster, clusterKey, options.role);
+    this.scout = new Scout<Link>(options, {
+      members,
+      current: () => this.current,
+      call: (link, names) => {
+        this.advertisedBy(link);
+        return link.call(roll, names);
+      },
+      visitOthers: (link) => this.visitOthers(link, listener),
+      moveTo: (link) => this.adopt(link, listener, 'isolated'),
+      leave: (link) => link.close(),
+      nameOf: ({ server }) => nameOf(server),
+      nowMs: () => performance.now(),
+    });
+  }
+
   send(subject: string, frame: Uint8Array, token: number): void {
-    // Frames sent while disconnected are dropped; the machine knows that the bus is down and fails fast.
-    this.current?.publish(subject, frame, token);
+    const { current, hold } = this;
+    // Frames sent while the bus is down are dropped; the machine knows that, and fails fast.
+    if (hold === undefined) current?.publish(subject, frame, token);
+    else if ((hold.bytes += frame.length) > HELD_BYTES_MAX) this.goDown();
+    else hold.frames.push([subject, Uint8Array.from(frame), token]);
   }
 
   async quiesce(): Promise<void> {
     this.isClosing = true;
+    this.scout?.stop();
     await Promise.all([...this.links].map((link) => link.quiesce()));
   }
 
   async close(): Promise<void> {
     this.isClosing = true;
     this.current = undefined;
+    this.scout?.stop();
+    this.endHold();
     this.wake();
     await Promise.all([...this.links].map((link) => link.leave()));
     await (await this.first)?.connection.close();
@@ -148,14 +215,62 @@ class FailoverTransport implements NatsTransport {
   private dialAfter(failed: Link): Promise<Dialled | undefined> {
     return dial(this.options, {
       servers: () => {
-        const all = new Set([...fromRandom(this.options.servers), ...fromRandom(failed.others)]);
+        const all = new Set([...fromRandom(this.options.servers), ...fromRandom(this.advertisedBy(failed))]);
         all.delete(failed.server);
         return [...all, failed.server];
       },
-      greetingMs: () => (this.current === undefined ? DIAL_MS : MOVE_GREETING_MS),
+      greetingMs: () => (this.current === undefined && this.hold === undefined ? DIAL_MS : MOVE_GREETING_MS),
       isOver: () => !this.needsServer,
       refused: () => (this.refusedMs = performance.now()),
+      missed: () => this.goDown(),
     });
+  }
+
+  private advertisedBy({ others }: Link): readonly string[] {
+    this.advertised = [...new Set([...others, ...this.advertised])].slice(0, ADVERTISED_MAX);
+    return this.advertised;
+  }
+
+  /**
+   * Connects to each other server that accepts at once, without subscribing. A lone address is dialled again,
+   * because it may be a load balancer's.
+   */
+  private async visitOthers(here: Link, listener: TransportListener): Promise<readonly Link[]> {
+    const all = [...new Set([...this.options.servers, ...this.advertisedBy(here)])];
+    const servers = all.length === 1 ? all : all.filter((server) => server !== here.server);
+    const visits = await Promise.allSettled(
+      servers.map(async (server) =>
+        this.open({ server, connection: await connectTo(server, this.options, MOVE_GREETING_MS) }, listener),
+      ),
+    );
+    const byId = new Map<string | undefined, Link>([[here.serverId, here]]);
+    for (const visit of visits) {
+      // A server that cannot be reached is no alternative. Dialling logs why, if the process ever needs it.
+      if (visit.status === 'rejected') continue;
+      if (byId.has(visit.value.serverId)) await visit.value.close();
+      else byId.set(visit.value.serverId, visit.value);
+    }
+    return [...byId.values()].slice(1);
+  }
+
+  /** Hides a lost connection from the machine for a moment, because another server will probably take over. */
+  private beginHold(lost: Link): void {
+    this.current = undefined;
+    this.wasDown = true;
+    this.hold = { frames: [], bytes: 0, timer: setTimeout(() => this.goDown(), HOLD_MS).unref() };
+    // Every other server has been tried since the stall began.
+    if (lost.trouble === 'stalled') this.goDown();
+  }
+
+  private endHold(): Hold | undefined {
+    const { hold } = this;
+    this.hold = undefined;
+    clearTimeout(hold?.timer);
+    return hold;
+  }
+
+  private goDown(): void {
+    if (this.endHold() !== undefined) this.listener?.connected(false);
   }
 
   private open(dialled: Dialled, listener: TransportListener): Link {
@@ -165,11 +280,7 @@ class FailoverTransport implements NatsTransport {
       denied: (operation, subject) => this.denied(operation, subject),
       changed: (changed) => {
         if (changed.isLost) this.links.delete(changed);
-        if (changed.isLost && changed === this.current) {
-          this.current = undefined;
-          this.wasDown = true;
-          listener.connected(false);
-        }
+        if (changed.isLost && changed === this.current) this.beginHold(changed);
         this.wake();
       },
     });
@@ -178,25 +289,31 @@ class FailoverTransport implements NatsTransport {
   }
 
   /** Makes the link the current one, if its server accepts the subscriptions. */
-  private async adopt(link: Link, listener: TransportListener): Promise<void> {
+  private async adopt(link: Link, listener: TransportListener, why = 'stalled'): Promise<void> {
     const outcome = await link.confirm();
     if (outcome !== 'subscribed' || this.isClosing) {
-      if (outcome === 'denied') await delay(DENIED_RETRY_MS);
+      if (outcome === 'denied') {
+        this.goDown();
+        await delay(DENIED_RETRY_MS);
+      }
       await link.close();
       return;
     }
     const previous = this.current;
     this.current = link;
+    this.advertisedBy(link);
     if (previous === undefined ? this.wasDown : previous.trouble !== 'lame_duck')
       this.regainedMs = performance.now();
-    if (previous === undefined) {
+    const hold = this.endHold();
+    if (previous === undefined && hold === undefined) {
       listener.connected(true);
       return;
     }
-    const fields = { reason: previous.trouble ?? 'stalled' };
+    for (const held of hold?.frames ?? []) link.publish(...held);
+    const fields = { reason: previous === undefined ? 'lost' : (previous.trouble ?? why) };
     this.options.log?.({ level: 'info', event: 'nats_server_changed', fields });
-    if (fields.reason === 'stalled') listener.rerouted?.();
-    setTimeout(() => void previous.leave(), OVERLAP_MS).unref();
+    if (fields.reason !== 'lame_duck') listener.rerouted?.();
+    setTimeout(() => void previous?.leave(), OVERLAP_MS).unref();
   }
 
   private denied(operation: string, subject: string): void {

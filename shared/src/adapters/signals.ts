@@ -9,6 +9,19 @@ export function exitOnSignal(): void {
   for (const signal of SIGNALS) process.on(signal, exit);
 }
 
+/**
+ * Makes a server exit with 1 if its event loop runs empty. Node would exit with 0, which tells a supervisor that the
+ * process was stopped or has left the cluster, and need not be restarted.
+ */
+export function failWhenIdle(program: string): void {
+  process.once('beforeExit', () => {
+    process.stderr.write(
+      `${program}: ended unexpectedly, while waiting for something that can no longer happen\n`,
+    );
+    process.exitCode = 1;
+  });
+}
+
 function exit(): void {
   process.exit(0);
 }

@@ -21,7 +21,7 @@ export const clusterOptions = {
   }),
   natsServers: words({
     fallback: ['nats://127.0.0.1:4222'],
-    help: 'NATS servers, separated by commas. One reachable server is enough.',
+    help: 'NATS servers, separated by commas. List all of them, so that the process can leave one that fails or is cut off. An address with tls:// is used only with TLS.',
   }),
   natsNkeyFile: text({
     fallback: '',
@@ -29,7 +29,7 @@ export const clusterOptions = {
   }),
   natsCaFile: text({
     fallback: '',
-    help: 'File with the CA certificates that verify the NATS servers. Without it, the connection is not encrypted.',
+    help: 'File with the CA certificates that verify the NATS servers. With it, TLS is required; without it, tls:// trusts the CAs that Node trusts.',
   }),
   natsCertFile: text({ fallback: '', help: 'File with the client certificate for NATS.' }),
   natsKeyFile: text({ fallback: '', help: 'File with the private key for --nats-cert-file.' }),
@@ -46,7 +46,7 @@ export const clusterOptions = {
 
 /** The files that authenticate a process to NATS; see `adapters/nats-dial.ts`. */
 export interface NatsCredentials {
-  readonly nkeyFile: string;
+  readonly nkeyFile: string | undefined;
   readonly caFile: string | undefined;
   readonly certFile: string | undefined;
   readonly keyFile: string | undefined;
@@ -91,20 +91,24 @@ export const foundingOptions = {
 
 const file = (path: string) => (path === '' ? undefined : path);
 
-/** Returns undefined for `--insecure-dev` without an nkey file. Throws {@link OptionError}. */
+export function requiresTls(server: string): boolean {
+  return /^tls:\/\//i.test(server);
+}
+
+/** Returns undefined for `--insecure-dev` without an nkey file or `tls://`. Throws {@link OptionError}. */
 export function natsCredentials(
   options: Pick<
     OptionValues<typeof clusterOptions>,
-    'insecureDev' | 'natsNkeyFile' | 'natsCaFile' | 'natsCertFile' | 'natsKeyFile'
+    'insecureDev' | 'natsServers' | 'natsNkeyFile' | 'natsCaFile' | 'natsCertFile' | 'natsKeyFile'
   >,
 ): NatsCredentials | undefined {
   const nkeyFile = file(options.natsNkeyFile);
-  if (nkeyFile === undefined) {
-    if (options.insecureDev) return undefined;
+  if (nkeyFile === undefined && !options.insecureDev) {
     throw new OptionError(
       '--nats-nkey-file is needed: NATS must authenticate this process. To run without credentials, on loopback only, give --insecure-dev',
     );
   }
+  if (nkeyFile === undefined && !options.natsServers.some(requiresTls)) return undefined;
   if ((options.natsCertFile === '') !== (options.natsKeyFile === ''))
     throw new OptionError('--nats-cert-file and --nats-key-file go together: give both, or none');
   return {
@@ -116,11 +120,12 @@ export function natsCredentials(
 }
 
 export function ignoredNatsOptions(
-  { natsNkeyFile }: Pick<OptionValues<typeof clusterOptions>, 'natsNkeyFile'>,
+  { natsNkeyFile, natsServers }: Pick<OptionValues<typeof clusterOptions>, 'natsNkeyFile' | 'natsServers'>,
   given: Given<typeof clusterOptions>,
 ): readonly Ignored[] {
-  if (natsNkeyFile !== '') return [];
-  const why = 'without --nats-nkey-file the pod connects to NATS with no credentials and no certificates';
+  if (natsNkeyFile !== '' || natsServers.some(requiresTls)) return [];
+  const why =
+    'without --nats-nkey-file or a tls:// address the pod connects to NATS with no credentials and no certificates';
   return ignoredOf(given, ['natsCaFile', 'natsCertFile', 'natsKeyFile'], why);
 }
 

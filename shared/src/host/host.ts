@@ -34,7 +34,7 @@ export type HostEvent<Timer> =
   /** The bus found no subscriber for messages with these ids. */
   | { readonly kind: 'undelivered'; readonly to: Address; readonly ids: readonly number[] }
   | { readonly kind: 'bus'; readonly up: boolean }
-  /** The process has switched away from a stalled bus server, and frames were lost in the switch. */
+  /** The process has switched away from a failed bus server, and frames were lost in the switch. */
   | { readonly kind: 'rerouted' }
   /** The last event of a clean stop. Its writes are committed, but its messages may not be delivered. */
   | { readonly kind: 'stop' };

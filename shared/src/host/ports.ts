@@ -23,12 +23,22 @@ export interface Scheduler {
  */
 export type BusFault = 'refused' | 'stalled' | 'recovering';
 
+/** The bus has servers that are up and do not reach the same nodes as this process's server. */
+export interface BusSplit {
+  /** How many such servers there are. */
+  readonly servers: number;
+  /** The members that answer only through those. */
+  readonly stranded: readonly string[];
+}
+
 /** A bus that delivers frames at most once, and in order between each pair of processes. */
 export interface Transport {
   /** The largest frame that the bus accepts, in bytes. */
   readonly payloadBytesMax: number;
   /** Used for error messages and health checks; machines rely on `connected` alone. */
   readonly fault?: BusFault | undefined;
+  /** Used for error messages and status, like `fault`. */
+  readonly split?: BusSplit | undefined;
   /** Set if `send` is done with the frame when it returns, so that the sender may reuse the memory. */
   readonly copiesFrames?: boolean;
   listen(listener: TransportListener): void;
@@ -47,8 +57,8 @@ export interface TransportListener {
   /** Reports whether the bus is connected. Frames sent while it is not are silently lost. */
   connected(up: boolean): void;
   /**
-   * The process switched from a stalled server to another without going down. Frames in both directions were
-   * lost.
+   * The process switched from a stalled, dead or isolated server to another without going down. Frames in both
+   * directions were lost.
    */
   rerouted?(): void;
 }
