@@ -31,6 +31,12 @@ export const clusterSchema = z
       .describe(
         'Why every write with the default quorum fails through this coordinator. Absent if there is no such outage.',
       ),
+    busSplit: z
+      .object({ servers: z.int(), nodes: z.int() })
+      .optional()
+      .describe(
+        "How many NATS servers are up but cut off from this coordinator's, and how many nodes answer only through those. Absent if the coordinator has found no such server.",
+      ),
     version: z.string().describe('The Circlet version of this coordinator.'),
   })
   .meta({ id: 'Cluster' });

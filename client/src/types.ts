@@ -208,6 +208,8 @@ export interface ClusterInfo {
   readonly reaping: { readonly lastAt: string | null; readonly waitsFor: string };
   /** Present while every write with the default quorum fails. */
   readonly outage?: { readonly reason: string; readonly detail: string } | undefined;
+  /** Present while NATS servers are cut off from the coordinator's. `nodes` answer only through those. */
+  readonly busSplit?: { readonly servers: number; readonly nodes: number } | undefined;
   readonly version: string;
 }
 

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { clientAt, failureOf, nodes } from './client.ts';
+import { nodes } from './client.ts';
 import type { LocalCluster } from './local-cluster.ts';
 import { until } from './until.ts';
 
@@ -25,6 +25,27 @@ export async function freezeUnderLoad(
     await delay(forMs);
     process.kill(pid, 'SIGCONT');
   });
+  await allAlive(cluster);
+  return requests;
+}
+
+/** Kills the server and starts it again, and returns the requests that began meanwhile. */
+export async function killUnderLoad(
+  cluster: LocalCluster,
+  server: string,
+  perSecond: number,
+): Promise<readonly RequestResult[]> {
+  const requests = await underLoad(
+    cluster,
+    perSecond,
+    async () => {
+      await cluster.supervisor.kill(server);
+      await delay(WARM_UP_MS);
+    },
+    true,
+  );
+  await cluster.supervisor.start(server);
+  await delay(ROUTES_MS);
   await allAlive(cluster);
   return requests;
 }
@@ -61,6 +82,7 @@ async function underLoad(
   { urls }: LocalCluster,
   perSecond: number,
   fault: () => Promise<void>,
+  hasAtomicKeys = false,
 ): Promise<readonly RequestResult[]> {
   const requests: Promise<RequestResult>[] = [];
   const beganMs = performance.now();
@@ -69,12 +91,18 @@ async function underLoad(
     const due = ((performance.now() - beganMs) * perSecond) / 1000;
     while (requests.length < due) {
       const url = urls[Math.floor(requests.length / 2) % urls.length] ?? '';
-      requests.push(requests.length % 2 === 0 ? send('PUT', url, ++lastKey) : send('GET', url, lastKey - 20));
+      const atomic = hasAtomicKeys && lastKey % 3 === 0;
+      requests.push(
+        requests.length % 2 === 0
+          ? send('PUT', url, ++lastKey, atomic)
+          : send('GET', url, lastKey - 20, atomic),
+      );
     }
   }, 5);
   try {
     await delay(WARM_UP_MS);
-    const before = requests.length;
+    // Requests that are in flight meet the fault too.
+    const before = Math.max(0, requests.length - 10);
     await fault();
     clearInterval(ticker);
     return (await Promise.all(requests)).slice(before);
@@ -83,13 +111,21 @@ async function underLoad(
   }
 }
 
-async function send(method: 'PUT' | 'GET', url: string, key: number): Promise<RequestResult> {
+async function send(
+  method: 'PUT' | 'GET',
+  url: string,
+  key: number,
+  isAtomic: boolean,
+): Promise<RequestResult> {
   const beganMs = performance.now();
-  const client = clientAt(url);
-  const error = await failureOf(
-    method === 'PUT' ? client.put('load', `k${key}`, 'v'.repeat(256)) : client.get('load', `k${key}`),
-  );
-  return { failure: error && `${method} ${error.status} ${error.code}`, tookMs: performance.now() - beganMs };
+  const init = method === 'PUT' ? { method, body: 'v'.repeat(256) } : {};
+  const response = await fetch(`${url}/v1/${isAtomic ? 'atomic' : 'kv'}/load/k${key}`, init);
+  const text = await response.text();
+  const isAnswered = response.ok || (method === 'GET' && response.status === 404);
+  return {
+    failure: isAnswered ? undefined : `${method} ${response.status} ${text}`,
+    tookMs: performance.now() - beganMs,
+  };
 }
 
 async function allAlive({ urls }: LocalCluster): Promise<void> {

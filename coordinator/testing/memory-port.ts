@@ -19,7 +19,7 @@ import {
 } from '@circlet/shared/causality/key-state.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
-import type { BusFault } from '@circlet/shared/host/ports.ts';
+import type { BusFault, BusSplit } from '@circlet/shared/host/ports.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import { keyAfter } from '@circlet/shared/protocol/listing.ts';
 import { PreferenceLists } from '@circlet/shared/ring/preference-list.ts';
@@ -225,6 +225,7 @@ export class MemoryCluster {
   ring: Ring | undefined = new Ring(TOPOLOGY, CLUSTER_KEY);
   connected = true;
   busFault: BusFault | undefined;
+  busSplit: BusSplit | undefined;
   isSettled = true;
   readonly status = new Map<string, NodeStatus>(
     NODES.map((name) => [name, { reachable: true, lastReport: nodeReport({}) }]),

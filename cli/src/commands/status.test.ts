@@ -191,6 +191,17 @@ test('status reports a coordinator without NATS, and shows its nodes as unknown 
   expect(jsonOf(await run('status', '-o', 'json'))).toMatchObject({ cluster: { outage: NO_NATS } });
 });
 
+test('status names a split of NATS as the reason why a node looks down', async () => {
+  const busSplit = { servers: 1, nodes: 1 };
+  show([node('s0', 'a', { status: 'down' }), node('s1', 'a'), node('s2', 'a')], { busSplit });
+  const result = await run('status', '-o', 'json');
+  expect(result.code).toBe(6);
+  expect(result.stderr).toMatch(
+    /^circlet: 1 NATS server is cut off .* 1 node that looks down is running there/,
+  );
+  expect(JSON.parse(result.stdout.toString())).toMatchObject({ cluster: { busSplit } });
+});
+
 test('status exits with 6 when writes fail although every node is up', async () => {
   show([node('s0', 'a')], { outage: { reason: 'too_few_members', detail: 'One pod.' } });
   const result = await run('status');

@@ -8,7 +8,7 @@ import { formatBytes, formatCount, plural, printable } from '../output/human.ts'
 import { type GlobalOptions, clientFrom } from '../support/settings.ts';
 import { type Column, formatTable } from '../output/table.ts';
 import { paint, sayWarning, writeData, writeJson } from '../output/terminal.ts';
-import { busOutageOf } from '../output/bus-outage.ts';
+import { busOutageOf, busSplitWarnings } from '../output/bus-outage.ts';
 import { majorityLossWarnings } from '../output/majority-loss.ts';
 import { reapLine } from '../output/reap-line.ts';
 
@@ -41,7 +41,8 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
     await writeData(isBusDown ? table : table + reapLine(cluster, nodes, Date.now()));
   }
   const problems = [...outageOf(cluster), ...(isBusDown ? [] : nodeProblemsOf(nodes))];
-  for (const line of [...problems, ...majorityLossWarnings(nodes, Date.now())]) sayWarning(line);
+  for (const line of [...busSplitWarnings(cluster), ...problems, ...majorityLossWarnings(nodes, Date.now())])
+    sayWarning(line);
   if (problems.length === 0 && nodes.length < cluster.replicas)
     sayWarning(`The cluster has fewer nodes than its ${cluster.replicas} replicas: w=all fails.`);
   return problems.length === 0 ? EXIT.ok : EXIT.degraded;
@@ -151,6 +152,7 @@ function documentOf(cluster: ClusterInfo, nodes: readonly NodeInfo[]): unknown {
       partitions: cluster.partitions,
       reaping: cluster.reaping,
       outage: cluster.outage ?? null,
+      busSplit: cluster.busSplit,
       version: cluster.version,
     },
     nodes: nodes.map((node) => ({

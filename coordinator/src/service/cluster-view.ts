@@ -13,7 +13,7 @@ export function clusterView(
   clusterId: string,
   version: string,
   clusterState: () => ClusterState,
-  bus: Pick<Transport, 'fault'> = {},
+  bus: Pick<Transport, 'fault' | 'split'> = {},
 ): ClusterView {
   return {
     clusterId,
@@ -29,6 +29,9 @@ export function clusterView(
     },
     get busFault() {
       return bus.fault;
+    },
+    get busSplit() {
+      return bus.split;
     },
     get isSettled() {
       return clusterState().isSettled;

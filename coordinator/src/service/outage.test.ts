@@ -22,6 +22,14 @@ function broken(breakIt: (cluster: MemoryCluster) => unknown) {
 
 it.each<[string, string, (cluster: MemoryCluster) => unknown]>([
   ['bus_down', 'cannot reach a NATS server', (cluster) => (cluster.connected = false)],
+  [
+    'bus_down',
+    'lost the routes',
+    (cluster) => {
+      cluster.status.clear();
+      cluster.busSplit = { servers: 1, stranded: NODES };
+    },
+  ],
   ['bus_down', 'storage pods is unknown', (cluster) => (cluster.busFault = 'stalled')],
   [
     'bus_refused',

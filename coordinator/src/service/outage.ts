@@ -42,6 +42,7 @@ function outageOf(view: ClusterView, need: number, isWrite: boolean): Outage | u
   const members = view.ring?.topology.members ?? [];
   if (view.busFault === 'refused' && !members.some(({ name }) => view.node(name).reachable))
     return BUS_REFUSED;
+  if (view.busSplit?.stranded.some((name) => !view.node(name).reachable) === true) return BUS_SPLIT;
   if (view.ring === undefined) return NO_TOPOLOGY;
   const tooFew = members.length < need ? tooFewMembers(members.length, view.replicas) : undefined;
   if (tooFew !== undefined) return { reason: 'too_few_members', detail: tooFew };
@@ -86,6 +87,12 @@ const BUS_DOWN: Outage = {
 const BUS_RECOVERING: Outage = {
   reason: 'bus_down',
   detail: 'NATS was unreachable until a moment ago, and the storage pods may not have reconnected yet.',
+};
+
+const BUS_SPLIT: Outage = {
+  reason: 'bus_down',
+  detail:
+    'The NATS servers have lost the routes between them: storage pods are running, but on a server that is cut off from this coordinator.',
 };
 
 const BUS_REFUSED: Outage = {

@@ -1,4 +1,4 @@
-import type { BusFault } from '@circlet/shared/host/ports.ts';
+import type { BusFault, BusSplit } from '@circlet/shared/host/ports.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import type { MajorityLoss } from '@circlet/shared/protocol/majority-loss.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
@@ -62,6 +62,7 @@ export interface ClusterView {
   /** Whether the bus is connected. */
   readonly connected: boolean;
   readonly busFault: BusFault | undefined;
+  readonly busSplit?: BusSplit | undefined;
   /**
    * Since it connected, the coordinator has heard from all storage pods or has stopped waiting for the rest.
    */

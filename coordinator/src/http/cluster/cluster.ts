@@ -47,6 +47,7 @@ export class ClusterHandler {
       },
       reaping: { lastAt: isoTimeOf(reaped?.atMs), waitsFor: ring.isMoving ? 'change' : 'nothing' },
       outage: writeOutage(view),
+      busSplit: view.busSplit && { servers: view.busSplit.servers, nodes: view.busSplit.stranded.length },
       version: view.version,
     } satisfies ClusterSummary);
   }
