@@ -40,5 +40,5 @@ const moduleIds = [...chunks.flatMap((chunk) => chunk.moduleIds), ...webConsole.
 writeFileSync(join(dist, 'THIRD-PARTY-NOTICES.txt'), noticesOf(moduleIds));
 // An image holds dist/ alone, without the package's manifest.
 writeFileSync(join(dist, 'package.json'), '{ "type": "module" }\n');
-writeFileSync(join(dist, 'cli/help.json'), savedHelp(join(dist, 'cli/bin/circlet.mjs')));
+writeFileSync(join(dist, 'cli', 'help.json'), savedHelp(join(dist, 'cli/bin/circlet.mjs')));
 cpSync(join(dist, 'client'), clientDist, { recursive: true });

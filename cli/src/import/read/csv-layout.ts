@@ -1,6 +1,6 @@
 import { namesLike } from '../fields.ts';
-import { type Fields, isBlank, parseRows } from './csv.ts';
-import { InputError } from './record.ts';
+import { type Fields, parseRows } from './csv.ts';
+import { isBlank, InputError } from './record.ts';
 import { type Dialect, Splitter } from './splitter.ts';
 import { isComment, TITLE_ROWS_MAX } from './titles.ts';
 

@@ -1,7 +1,15 @@
 import { plural } from '../../output/human.ts';
 import type { Layout } from './csv-layout.ts';
-import { type Fields, isBlank, parseRows, rowWriter } from './csv.ts';
-import { type AnyRecord, InputError, JSON_TYPE, type RecordReader, TEXT_TYPE, keyFault } from './record.ts';
+import { type Fields, parseRows, rowWriter } from './csv.ts';
+import {
+  isBlank,
+  type AnyRecord,
+  InputError,
+  JSON_TYPE,
+  type RecordReader,
+  TEXT_TYPE,
+  keyFault,
+} from './record.ts';
 import type { Remarks } from '../report/remarks.ts';
 import { type Piece, Splitter } from './splitter.ts';
 import { ROWS_IN_QUOTES, StrayQuotes } from './stray-quotes.ts';

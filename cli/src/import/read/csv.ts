@@ -46,10 +46,6 @@ function parseLines(pieces: readonly Piece[], { separator, quotes, trim }: Diale
   }
 }
 
-export function isBlank(field: string): boolean {
-  return field.trim() === '';
-}
-
 /**
  * Returns a function that writes a row as a JSON object. All values stay strings: an import must not guess
  * whether 007 is a number.

@@ -82,3 +82,7 @@ export const TEXT_TYPE = 'text/plain; charset=utf-8';
 export function keyFault(key: string): string | undefined {
   return nameFault('key', key);
 }
+
+export function isBlank(field: string): boolean {
+  return field.trim() === '';
+}

@@ -1,4 +1,4 @@
-import { isBlank } from './csv.ts';
+import { isBlank } from './record.ts';
 
 export const ROWS_IN_QUOTES = 'a quoted field spans lines that look like rows';
 
