@@ -24,6 +24,8 @@ class Bus {
   sides = [0, 0, 0];
   visits = 0;
   calls = 0;
+  /** The nodes that are too slow to answer a call that begins now. */
+  late = (): readonly string[] => [];
   /** Runs when a scout connects to the other servers. */
   onVisit = () => undefined as unknown;
 
@@ -63,7 +65,9 @@ class Bus {
         current: () => pod.link,
         call: async (link, names = this.members) => {
           this.calls += names.length;
-          const answered = this.reachedBy(link).filter((node) => names.includes(node));
+          const answered = this.reachedBy(link).filter(
+            (node) => names.includes(node) && !this.late().includes(node),
+          );
           await delay(answered.length < names.length ? 400 : 2);
           return new Set(answered);
         },
@@ -160,6 +164,17 @@ it('a node that starts or stops while a process looks at the other servers does 
   const bus = new Bus({ s0: 0, s1: 1, s2: 2, c0: 1 });
   for (const name of bus.members) bus.pod(name).isUp = false;
   bus.onVisit = () => (bus.pod('s0').isUp = !bus.pod('s0').isUp);
+  bus.start('c0');
+  await pass(10_000);
+  expect(bus.visits).toBeGreaterThan(2);
+  expect([bus.moves, bus.log.mock.calls]).toEqual([[], []]);
+});
+
+it('nodes that are so slow that they answer only some calls make no process move', async () => {
+  const bus = new Bus({ s0: 0, s1: 1, s2: 2, c0: 1 });
+  let visitedMs = 0;
+  bus.onVisit = () => (visitedMs = Date.now());
+  bus.late = () => (Date.now() - visitedMs === 20 ? [] : ['s0', 's1']);
   bus.start('c0');
   await pass(10_000);
   expect(bus.visits).toBeGreaterThan(2);

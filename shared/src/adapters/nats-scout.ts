@@ -111,12 +111,16 @@ export class Scout<Link> {
     members: readonly string[] | undefined,
     before: Side,
   ): Promise<Survey<Link> | undefined> {
-    const sides = await Promise.all(visited.map((other) => this.port.call(other, members)));
+    // A slow node's answer counts for whichever call it arrives in, so the own server is called at the same time.
+    const [during, ...sides] = await Promise.all([
+      visited.length === 0 ? before : this.callOwn(link, members),
+      ...visited.map((other) => this.port.call(other, members)),
+    ]);
     const others = new Map<Link, Side>();
     for (const [i, other] of visited.entries()) if (sides[i] !== undefined) others.set(other, sides[i]);
     const after = others.size === 0 ? before : await this.callOwn(link, members);
     if (after === undefined || this.isStopped || this.port.current() !== link) return undefined;
-    return { members, before, after, others };
+    return { members, before, after: new Set([...after, ...(during ?? [])]), others };
   }
 
   private report(survey: Survey<Link>): void {

@@ -215,9 +215,10 @@ class FailoverTransport implements NatsTransport {
   private dialAfter(failed: Link): Promise<Dialled | undefined> {
     return dial(this.options, {
       servers: () => {
-        const all = new Set([...fromRandom(this.options.servers), ...fromRandom(this.advertisedBy(failed))]);
-        all.delete(failed.server);
-        return [...all, failed.server];
+        const known = new Set([...fromRandom(this.options.servers), ...fromRandom(failed.others)]);
+        known.delete(failed.server);
+        // Addresses that are no longer advertised may be dead, and each would cost a timeout.
+        return [...new Set([...known, failed.server, ...this.advertisedBy(failed)])];
       },
       greetingMs: () => (this.current === undefined && this.hold === undefined ? DIAL_MS : MOVE_GREETING_MS),
       isOver: () => !this.needsServer,
@@ -232,12 +233,12 @@ class FailoverTransport implements NatsTransport {
   }
 
   /**
-   * Connects to each other server that accepts at once, without subscribing. A lone address is dialled again,
+   * Connects to each other server that accepts at once, without subscribing. A lone configured address is dialled again,
    * because it may be a load balancer's.
    */
   private async visitOthers(here: Link, listener: TransportListener): Promise<readonly Link[]> {
     const all = [...new Set([...this.options.servers, ...this.advertisedBy(here)])];
-    const servers = all.length === 1 ? all : all.filter((server) => server !== here.server);
+    const servers = this.options.servers.length === 1 ? all : all.filter((server) => server !== here.server);
     const visits = await Promise.allSettled(
       servers.map(async (server) =>
         this.open({ server, connection: await connectTo(server, this.options, MOVE_GREETING_MS) }, listener),

@@ -15,9 +15,10 @@ export class Reconnections {
   /** The number of each node's last return. */
   private readonly returns = new Map<string, number>();
 
-  /** Records that a usable node has become unusable. */
+  /** Records that a usable node has become unusable. It may have crashed, so an earlier return no longer counts. */
   onLeft(name: string, boot: string | undefined, nowMs: number): void {
     this.absent.set(name, { sinceMs: nowMs, boot });
+    this.returns.delete(name);
   }
 
   /** A restart is no return: a request that made the node crash must not be sent to it again (rule 20). */
