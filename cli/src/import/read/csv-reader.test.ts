@@ -178,6 +178,14 @@ test('no record of a TSV file with stray quotes holds two rows, wherever the chu
   );
 });
 
+test.each([
+  ['short', 'id\tname\tz\n1\t"a\n2\tb"\ty\n3\tc\tz\n'],
+  ['long', 'id\tname\n1\t"a\n2\tb\textra"\n3\tc\n'],
+])('a stray quote in a TSV file does not merge two rows of which one is too %s', (_fault, text) => {
+  const records = read([Buffer.from(text)], { key: 'id' });
+  expect(records.filter((record) => record.kind === 'record').map(({ key }) => key)).toEqual(['3']);
+});
+
 test('a quoted TSV field keeps its line breaks and quotes, wherever the chunks end', () => {
   const cell = field.map((text) => text.replaceAll('\t', ''));
   fc.assert(

@@ -157,7 +157,8 @@ export class JsonReader implements RecordReader {
   }
 }
 
-const KEYLESS_ADVICE = '; to store each field of this object under its name, leave out --key';
+const KEYLESS_ADVICE =
+  '; to store each field of this object under its name, leave out --key. From pandas, write the file with orient="records"';
 const TOO_LONG_ADVICE = '; if one of its fields holds the records, name that field with --records';
 
 function noteOf(path: FieldPath, hasKey: boolean): string {

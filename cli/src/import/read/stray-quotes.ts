@@ -25,8 +25,8 @@ export class StrayQuotes {
     const areRows = this.#areRows(record);
     const rows = areRows.filter(Boolean).length;
     if (fields < this.#namedWidth || fields > this.width) return rows > 1 ? 'rows' : 'record';
-    // A stray quote is closed by another one, in a row.
-    if (rows < 2 || areRows.at(-1) !== true) return 'record';
+    // A stray quote is closed by another one in a row, which may have too few or too many fields.
+    if (!(rows > 1 && areRows.at(-1) === true) && !(rows > 0 && endsInQuotedRow(record))) return 'record';
     // No table that is pasted into one field looks like this.
     if (rows === areRows.length && rows > 2 && this.width > 1) return 'rows';
     return this.#isHeaderQuoted || /[^\t"]""/.test(record.toString()) ? 'record' : 'doubt';
@@ -50,4 +50,15 @@ export class StrayQuotes {
         return isFull && !isBlank(fields[this.#keyAt] ?? '');
       });
   }
+}
+
+/** Whether the last line begins inside the quotes, with some text and a tab. */
+function endsInQuotedRow(record: Buffer): boolean {
+  const last =
+    record
+      .toString()
+      .trimEnd()
+      .split(/[\r\n]/)
+      .at(-1) ?? '';
+  return /^[^\t"]+\t[^"]*"/.test(last);
 }
