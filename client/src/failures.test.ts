@@ -111,6 +111,7 @@ describe.each([
     proxy.fault = () => ({ status: 503 });
     expect(await failureOf(numbers.set('k', 1))).toMatchObject({
       code: 'http_503',
+      message: expect.stringContaining(`A proxy or another server responded at ${proxy.url}`),
       outcome: 'none',
       retryable: true,
     });

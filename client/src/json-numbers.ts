@@ -2,8 +2,8 @@
  * The digits of the numbers in stored JSON. JavaScript reads each number as a double, so writing a value back
  * would round a 64-bit id and turn `1.0` into `1`, also in fields that the application never looked at.
  *
- * A number keeps its digits while it stays in its field. An integer beyond 2^53 keeps them wherever it moves,
- * since nothing else is likely to equal it. Positions in arrays do not count, because elements shift.
+ * An integer beyond 2^53 keeps its digits wherever it moves, since nothing else is likely to equal it. Any other
+ * number keeps them while it stays in its field. Positions in arrays do not count, because elements shift.
  */
 export class StoredNumbers {
   /** The spellings of each number, by `keyOf`. */
@@ -12,11 +12,7 @@ export class StoredNumbers {
   constructor(documents: readonly string[]) {
     const numbers = documents.flatMap((json) => numbersOf(json));
     if (numbers.every(({ text }) => isPlain(text))) return;
-    for (const { text, place } of numbers) {
-      const number = Number(text);
-      this.#add(keyOf(number, place), text);
-      if (Math.abs(number) > Number.MAX_SAFE_INTEGER) this.#add(keyOf(number), text);
-    }
+    for (const { text, place } of numbers) this.#add(keyOf(Number(text), place), text);
   }
 
   /**
@@ -26,7 +22,7 @@ export class StoredNumbers {
   spell(number: number, path: readonly (string | number)[]): string | undefined {
     if (this.#spellings.size === 0) return plainText(number);
     const place = path.map((step) => (typeof step === 'string' ? JSON.stringify(step) : '*')).join('');
-    const found = this.#spellings.get(keyOf(number, place)) ?? this.#spellings.get(keyOf(number)) ?? [];
+    const found = this.#spellings.get(keyOf(number, place)) ?? [];
     const [first = plainText(number), ...others] = found;
     if (others.some((other) => decimalOf(other) !== decimalOf(first))) return undefined;
     // Of 1 and 1.0 in one array, a reader that expects an integer accepts only the first.
@@ -41,7 +37,8 @@ export class StoredNumbers {
 /** `JSON.stringify` would write -0 as 0. */
 const plainText = (number: number): string => (Object.is(number, -0) ? '-0' : `${number}`);
 const isPlain = (text: string): boolean => plainText(Number(text)) === text;
-const keyOf = (number: number, place = '?'): string => `${plainText(number)} ${place}`;
+const keyOf = (number: number, place: string): string =>
+  Math.abs(number) > Number.MAX_SAFE_INTEGER ? `${number}` : `${plainText(number)} ${place}`;
 
 /** One text for all spellings of a number: its significant digits and its exponent. */
 function decimalOf(text: string): string {

@@ -148,12 +148,7 @@ describe('the numbers of a value that is written back', () => {
       (v: { a: number }) => ({ b: v.a }),
       '{"b":9007199254740993}',
     ],
-    [
-      'two ids that round alike',
-      '{"a":9007199254740993,"b":9007199254740992}',
-      (v: object) => v,
-      '{"a":9007199254740993,"b":9007199254740992}',
-    ],
+    ['a number that is read as Infinity', '[1e400]', (v: object) => v, '[1e400]'],
     [
       'a new number that equals a rounded one',
       '{"a":1e-400}',
@@ -164,8 +159,8 @@ describe('the numbers of a value that is written back', () => {
     expect(encoded(change(JSON.parse(stored)), stored)).toBe(expected);
   });
 
-  it('an array of ids that round alike is refused, since its order may have changed', () => {
-    const stored = '{"ids":[9007199254740993,9007199254740992]}';
+  it('a value with two ids that round alike is refused, since they may have changed places', () => {
+    const stored = '{"from":9007199254740993,"to":9007199254740992}';
     expect(() => encoded(JSON.parse(stored), stored)).toThrow('digits that JavaScript cannot keep');
   });
 });

@@ -30,8 +30,9 @@ export function encodeJson(root: unknown, numbers = NOTHING_STORED): Uint8Array 
   };
 
   const encodeNumber = (number: number): string => {
-    if (!Number.isFinite(number)) throw refuse(`${number}`);
     const text = numbers.spell(number, path);
+    // A stored 1e400 is read as Infinity, and keeps its spelling.
+    if (!Number.isFinite(number) && text === `${number}`) throw refuse(text);
     if (text !== undefined) return text;
     throw new Unstorable(
       "it holds numbers that differ only in digits that JavaScript cannot keep. Use format: 'text', or patch() on an atomic key",

@@ -11,8 +11,8 @@ const WRONG_URL =
   "The server has no such route. Check that the URL is a coordinator's, without /v1 and with its public port, and that the cluster's release has this feature.";
 
 /** The error for a response with a status of 400 or more. */
-export function responseError(response: TransportResponse, isWrite: boolean): CircletError {
-  return problemError(parseJson(fromUtf8(response.body)), response.status, response.headers, isWrite);
+export function responseError(response: TransportResponse, isWrite: boolean, url?: string): CircletError {
+  return problemError(parseJson(fromUtf8(response.body)), response.status, response.headers, isWrite, url);
 }
 
 /** The same for one result of a batch. The body may be anything, because a proxy may have sent it. */
@@ -21,6 +21,7 @@ export function problemError(
   status: number,
   headers: TransportResponse['headers'],
   isWrite: boolean,
+  url?: string,
 ): CircletError {
   const fields = isObject(body) ? body : {};
   const text = (name: string) => (typeof fields[name] === 'string' ? fields[name] : undefined);
@@ -29,7 +30,11 @@ export function problemError(
   const detail = text('detail');
   const outcome = isWrite ? outcomeOf(fields['outcome'], status) : undefined;
   const isWrongUrl = status === 404 && (code === 'http_404' || code === 'not_found') && !saysNoValue(body);
-  const description = isWrongUrl ? WRONG_URL : detail;
+  const foreign =
+    url !== undefined && text('code') === undefined
+      ? `A proxy or another server responded at ${url}, not a coordinator.`
+      : undefined;
+  const description = isWrongUrl ? WRONG_URL : (detail ?? foreign);
   return new CircletError(`${code} (${status})${description === undefined ? '' : `: ${description}`}`, {
     code,
     status,

@@ -91,13 +91,14 @@ describe('atomic keys', () => {
     },
   );
 
-  it('compareAndSet keeps the digits of the entry that it replaces', async () => {
+  it('compareAndSet keeps the digits and the metadata of the entry that it replaces', async () => {
     const { client, name, near } = await setUp<object>();
     const texts = client.atomic(name, { format: 'text' });
-    await texts.set('k', '{"id":7205759403792793611}');
+    await client.raw.put(name, 'k', '{"id":7205759403792793611}', { atomic: true, meta: { a: 'b' } });
     const entry = await near.getEntry('k');
     await near.compareAndSet('k', entry, { ...entry?.value, paid: true });
     expect(await texts.get('k')).toBe('{"id":7205759403792793611,"paid":true}');
+    expect((await client.raw.get(name, 'k', { atomic: true })).siblings[0]?.meta).toEqual({ a: 'b' });
   });
 
   it('an increment that is overtaken by its hedge counts once, also when it arrives after all', async () => {

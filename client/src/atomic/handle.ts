@@ -34,8 +34,8 @@ export interface AtomicParts {
 
 const UPDATE_ATTEMPTS = 100;
 
-/** The bytes behind each entry that `getEntry` returned, so that `compareAndSet` keeps the digits of their numbers. */
-const sources = new WeakMap<object, Uint8Array>();
+/** What is behind each entry that `getEntry` returned, so that `compareAndSet` keeps what the entry does not show. */
+const sources = new WeakMap<object, Stored>();
 
 export class AtomicHandle<T> implements AtomicBucket<T> {
   readonly name: string;
@@ -65,7 +65,7 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
       value: await abortable(this.#decode(key, found), options.signal),
       ttlSeconds,
     };
-    sources.set(entry, found.value);
+    sources.set(entry, found);
     return entry;
   }
 
@@ -92,9 +92,9 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
     return this.#write(key, (target) => {
       const etag = expected === undefined ? undefined : etagOf(expected);
       const source = expected && sources.get(expected);
-      const bytes = this.#codec.encode(value, target, source && [source]);
+      const bytes = this.#codec.encode(value, target, source && [source.value]);
       return this.#client.lanes.exclusive(target.path, options.signal, () =>
-        this.#swap(target, etag, bytes, options),
+        this.#swap(target, etag, bytes, { ...options, ...labelsOf(source) }),
       );
     });
   }
@@ -121,8 +121,8 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
               target,
             );
           const bytes = this.#codec.encode(updated, target, current && [current.value]);
-          const kept = current && { contentType: current.contentType, meta: current.meta };
-          if (await this.#swap(target, current?.etag, bytes, { ...options, ...kept })) return updated;
+          if (await this.#swap(target, current?.etag, bytes, { ...options, ...labelsOf(current) }))
+            return updated;
           if (attempt >= attempts)
             throw new CircletError(
               `Other clients changed a key in bucket ${JSON.stringify(this.name)} during each of ${attempt} attempts to update it. increment() and patch() do not contend.`,
@@ -249,6 +249,10 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
     const ttlSeconds = options.ttlSeconds ?? this.#options.ttlSeconds;
     return { contentType: this.#codec.contentType, ...this.#withTimeout(options), ttlSeconds };
   }
+}
+
+function labelsOf(stored: Stored | undefined): Pick<RawPutOptions, 'contentType' | 'meta'> | undefined {
+  return stored && { contentType: stored.contentType, meta: stored.meta };
 }
 
 function etagOf(expected: Pick<Version, 'etag'>): string {

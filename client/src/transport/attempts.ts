@@ -164,7 +164,7 @@ export class Attempts {
       this.#avoidOvertaken(attempt);
       return this.#settle?.({ reply: { ...response, afterUnknown: this.#isInDoubt() } });
     }
-    const error = responseError(response, call.isWrite);
+    const error = responseError(response, call.isWrite, attempt.coordinator.url);
     this.#lastResponseError = error;
     if (!error.retryable) this.#avoidOvertaken(attempt);
     if (response.headers['circlet-final'] === 'true')
