@@ -1,5 +1,6 @@
 import { join } from 'node:path';
-import { defineConfig } from 'vitest/config';
+import { defineConfig, type Plugin } from 'vitest/config';
+import { mutatorOf } from './simulator/src/mutants/apply.ts';
 
 const exclude = ['**/node_modules/**', '**/dist/**', '.tools/**'];
 
@@ -10,6 +11,16 @@ const resolve = {
     'circlet/testing': join(import.meta.dirname, 'cluster/src/testing.ts'),
   },
 };
+
+/** `npm run sim:mutants` runs a mutant's named test with that mutant. */
+function mutantPlugin(name: string): Plugin {
+  const mutate = mutatorOf(name);
+  return { name: 'mutant', enforce: 'pre', transform: (source, path) => mutate(path, () => source) };
+}
+const mutant = process.env['CIRCLET_MUTANT'];
+const plugins = mutant === undefined ? [] : [mutantPlugin(mutant)];
+/** The cache would hand one mutant's code to the next. */
+const fsModuleCache = mutant === undefined;
 
 /** Tests with real processes run one file at a time. */
 const ONE_BY_ONE = { fileParallelism: false, testTimeout: 180_000, hookTimeout: 120_000 };
@@ -42,6 +53,10 @@ export default defineConfig({
   test: {
     // Vitest would leave one core to itself: that is half of a machine with two.
     maxWorkers: '100%',
-    projects: Object.entries(PROJECTS).map(([name, test]) => ({ resolve, test: { name, ...test } })),
+    projects: Object.entries(PROJECTS).map(([name, test]) => ({
+      resolve,
+      plugins,
+      test: { name, fsModuleCache, ...test },
+    })),
   },
 });

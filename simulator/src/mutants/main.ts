@@ -3,16 +3,19 @@ import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs, promisify } from 'node:util';
 import { atExit } from '@circlet/shared/testing/at-exit.ts';
-import { type Mutant, MUTANTS } from './mutants.ts';
+import { type Mutant, MUTANTS, type NamedTest } from './mutants.ts';
+import { runNamedTest } from './named-test.ts';
 import type { Trial } from './trial.ts';
 
 /**
- * `npm run sim:mutants`: reports which mutants the simulator detects, by which invariant, and at what cost.
+ * `npm run sim:mutants`: runs each mutant against the seeds, or against its named test, and fails if one survives.
  */
 const USAGE = '  npm run sim:mutants [-- --seconds N --jobs J NAME...]\n';
 const { values, positionals } = parseOptions();
 if (values.help) {
-  process.stdout.write(`Checks that the simulator detects deliberately injected bugs.\n${USAGE}`);
+  process.stdout.write(
+    `Checks that the seeds or a named test detect each deliberately injected bug.\n${USAGE}`,
+  );
   process.exit();
 }
 const seconds = Number(values.seconds);
@@ -86,41 +89,47 @@ async function failsAnyway(seed: number): Promise<boolean> {
   return trial === undefined || trial.violation !== undefined;
 }
 
-interface MutantResult {
-  readonly mutant: Mutant;
-  readonly trial: Trial;
-  readonly isFound: boolean;
+interface Verdict {
+  readonly isKilled: boolean;
+  readonly text: string;
 }
 
-const trials: MutantResult[] = [];
+async function verdictOfSeeds(mutant: Mutant): Promise<Verdict> {
+  const trial = await runMutant(mutant);
+  if (trial === undefined)
+    return { isKilled: false, text: `DOES NOT COUNT: a seed did not end within ${timeout / 1000} s` };
+  const { violation, seed } = trial;
+  const cost = `${trial.seeds} seeds, ${trial.cpuSeconds.toFixed(1)} s`.padEnd(20);
+  if (violation === undefined) return { isKilled: false, text: `${cost} NOT FOUND (${mutant.breaks})` };
+  if (await failsAnyway(seed))
+    return { isKilled: false, text: `${cost} DOES NOT COUNT: seed ${seed} also fails without the mutant` };
+  return { isKilled: true, text: `${cost} ${violation.invariant.padEnd(8)} ${violation.what.slice(0, 90)}` };
+}
+
+async function verdictOfTest({ name, breaks }: Mutant, test: NamedTest): Promise<Verdict> {
+  const without = await runNamedTest(test);
+  if (without !== 'passed')
+    return {
+      isKilled: false,
+      text: `DOES NOT COUNT: without the mutant, its test in ${test.file} is ${without}`,
+    };
+  const isKilled = (await runNamedTest(test, name)) === 'failed';
+  return { isKilled, text: `${'named test'.padEnd(20)} ${isKilled ? test.file : `NOT FOUND (${breaks})`}` };
+}
+
+const survivors: string[] = [];
 const waiting = [...wanted];
 async function worker(): Promise<void> {
   for (let mutant = waiting.shift(); mutant !== undefined; mutant = waiting.shift()) {
-    const trial = await runMutant(mutant);
-    if (trial === undefined) {
-      print(`${mutant.name.padEnd(30)} DOES NOT COUNT: a seed did not end within ${timeout / 1000} s`);
-      continue;
-    }
-    const isInconclusive = trial.violation !== undefined && (await failsAnyway(trial.seed));
-    const result = { mutant, trial, isFound: trial.violation !== undefined && !isInconclusive };
-    trials.push(result);
-    const cost = `${trial.seeds} seeds, ${trial.cpuSeconds.toFixed(1)} s`;
-    const verdict = isInconclusive
-      ? `DOES NOT COUNT: seed ${trial.seed} also fails without the mutant`
-      : verdictOn(result);
-    print(`${mutant.name.padEnd(30)} ${cost.padEnd(20)} ${verdict}`);
+    const { isKilled, text } = await (mutant.killedBy === undefined
+      ? verdictOfSeeds(mutant)
+      : verdictOfTest(mutant, mutant.killedBy));
+    print(`${mutant.name.padEnd(30)} ${text}`);
+    if (!isKilled) survivors.push(mutant.name);
   }
-}
-function verdictOn({ mutant, trial: { violation } }: MutantResult): string {
-  if (violation === undefined) return `NOT FOUND (${mutant.breaks})`;
-  return `${violation.invariant.padEnd(8)} ${violation.what.slice(0, 90)}`;
 }
 await Promise.all(Array.from({ length: jobs }, worker));
 
-const found = trials.filter(({ isFound }) => isFound);
-const sorted = found.map(({ trial }) => trial.cpuSeconds).toSorted((a, b) => a - b);
-const median = sorted[Math.floor(sorted.length / 2)] ?? Number.NaN;
-print(
-  `\n${found.length} of ${wanted.length} found (${((found.length / wanted.length) * 100).toFixed(0)} %), median ${median.toFixed(1)} CPU seconds`,
-);
-process.exitCode = found.length >= 0.95 * wanted.length ? 0 : 1;
+print(`\n${wanted.length - survivors.length} of ${wanted.length} found`);
+if (survivors.length > 0) print(`Survivors: ${survivors.join(', ')}`);
+process.exitCode = survivors.length === 0 ? 0 : 1;

@@ -13,6 +13,13 @@ export interface Mutant {
   readonly to: string;
   /** A second replacement, for when another mechanism would mask the first. */
   readonly and?: { readonly file: string; readonly from: string; readonly to: string };
+  /** For a bug that needs a rarer interleaving than the seeds reach: the test that fails with it. */
+  readonly killedBy?: NamedTest;
+}
+
+export interface NamedTest {
+  readonly file: string;
+  readonly title: string;
 }
 
 const CONSENSUS = 'coordinator/src/core/atomic/consensus.ts';
@@ -278,6 +285,11 @@ export const MUTANTS: readonly Mutant[] = [
     file: WRITE,
     from: '!(lost.includes(each) && hadNoEffect(each))',
     to: '!lost.includes(each)',
+    killedBy: {
+      file: 'simulator/src/scenarios/quorums/dead-bus-server.test.ts',
+      title:
+        'a write whose lead was applied unseen never has the outcome none after the lead has reconnected',
+    },
   },
   {
     name: 'lead-without-merge',
@@ -512,6 +524,11 @@ export const MUTANTS: readonly Mutant[] = [
     file: PAGES,
     from: 'if (response !== this.response || count !== this.count) this.received.clear();',
     to: '',
+    killedBy: {
+      file: 'shared/src/protocol/pages.test.ts',
+      title:
+        'a reassembled response is exactly one that was sent, under loss, reordering, duplicates and restarts',
+    },
   },
   // ---- the coordinator ----
   {
@@ -754,6 +771,10 @@ export const MUTANTS: readonly Mutant[] = [
     file: HINT_LEDGER,
     from: 'return this.tally.slotIds.some(isSecondCopy);',
     to: 'return isSecondCopy === undefined;',
+    killedBy: {
+      file: 'simulator/src/scenarios/reconfiguration/hints-of-new-owners.test.ts',
+      title: 'a write survives when a hint holder that became its owner loses its disk during the move (N=2)',
+    },
   },
   {
     name: 'old-plans-are-chosen',
@@ -761,6 +782,11 @@ export const MUTANTS: readonly Mutant[] = [
     file: TOPOLOGY_PAXOS,
     from: 'if (nowMs - this.plannedMs > PLAN_MS) this.giveUpPlan();',
     to: 'void nowMs;',
+    killedBy: {
+      file: 'simulator/src/scenarios/reconfiguration/stale-plans.test.ts',
+      title:
+        'a stale proposal does not finish a move after the new owner lost its disk, so the old owner keeps its rows',
+    },
   },
   {
     name: 'hints-for-seconds-ignored',
@@ -775,6 +801,11 @@ export const MUTANTS: readonly Mutant[] = [
     file: OWN_HINTS,
     from: 'const merged = this.replicas.mergeFromPeer(step, this.name, parts);',
     to: 'const merged = parts;',
+    killedBy: {
+      file: 'simulator/src/scenarios/quorums/holders-that-become-owners.test.ts',
+      title:
+        "a read finds a write that exists only in a hint after the hint's holder has become an owner of the key (rule 7)",
+    },
   },
   {
     name: 'leavers-asked-for-ever',
@@ -795,6 +826,10 @@ export const MUTANTS: readonly Mutant[] = [
     file: COMPARISON,
     from: 'hinted.has(vnode) ||',
     to: '',
+    killedBy: {
+      file: 'storage/src/core/reaping/comparison.test.ts',
+      title: 'a reap round skips a vnode for which a member holds a hint, even if its owners are equal',
+    },
   },
   {
     name: 'reaped-unequal',
@@ -802,6 +837,10 @@ export const MUTANTS: readonly Mutant[] = [
     file: COMPARISON,
     from: "new Set(roots).size === 1 ? 'equal' : 'differ'",
     to: "'equal'",
+    killedBy: {
+      file: 'storage/src/core/reaping/comparison.test.ts',
+      title: 'owners differ if they also differed in a row that is not busy',
+    },
   },
   {
     name: 'reaped-before-all-have-told',
@@ -823,6 +862,11 @@ export const MUTANTS: readonly Mutant[] = [
     file: WRITE,
     from: 'if (this.minted.state !== undefined && this.readEpoch < env.ring.fence) this.discardMintedState();',
     to: '',
+    killedBy: {
+      file: 'simulator/src/scenarios/reaping/reap-rounds.long.test.ts',
+      title:
+        'a write in flight across a reap round is reconfirmed by its lead, so its stale copy resurrects nothing',
+    },
   },
   {
     name: 'repeats-forgotten-at-once',
@@ -903,6 +947,10 @@ export const MUTANTS: readonly Mutant[] = [
     file: RESTORED_ROWS,
     from: 'origin.epoch < ring.reapEpochOf(vnode) &&',
     to: '0 < ring.reapEpochOf(vnode) &&',
+    killedBy: {
+      file: 'simulator/src/scenarios/recovery/backups-and-reaping.long.test.ts',
+      title: 'a backup from after the last reap round brings back a write that only it has',
+    },
   },
   {
     name: 'unsorted-backups-are-told',
@@ -910,6 +958,10 @@ export const MUTANTS: readonly Mutant[] = [
     file: ROUTES,
     from: '(node) => !node.hasOutdatedRows;',
     to: '() => true;',
+    killedBy: {
+      file: 'simulator/src/scenarios/recovery/backups-and-reaping.long.test.ts',
+      title: 'a restored node sends no old row to an owner that refills while the intact owner is down',
+    },
   },
   {
     name: 'cut-logs-vouch',
@@ -957,6 +1009,11 @@ export const MUTANTS: readonly Mutant[] = [
     file: COMPARISON,
     from: 'return new Set(roots).size === 1 ?',
     to: 'return new Set(roots).size === 1 || owners.some(({ rows }) => rows.size > 0) ?',
+    killedBy: {
+      file: 'storage/src/core/reaping/comparison.test.ts',
+      title:
+        'owners differ if one of them has not written the differing row, because that owner would prune it',
+    },
   },
   {
     name: 'run-spans-a-gap',
@@ -971,6 +1028,10 @@ export const MUTANTS: readonly Mutant[] = [
     file: SUPERSEDED_IDS,
     from: '(isRun(other) && covers(runOf(other)))',
     to: 'false',
+    killedBy: {
+      file: 'shared/src/causality/superseded-ids.test.ts',
+      title: 'a run removes a duplicate attempt at an old write but keeps a write that it does not cover',
+    },
   },
   {
     name: 'passed-sequence-is-led',
@@ -986,6 +1047,11 @@ export const MUTANTS: readonly Mutant[] = [
     file: REQUESTS,
     from: 'operation.mayHaveDuplicateAttempt && !write.keyed',
     to: 'false',
+    killedBy: {
+      file: 'simulator/src/scenarios/causality/superseded-writes.test.ts',
+      title:
+        'the coordinator reports a write that two leads accepted, so that its id is never declared settled',
+    },
   },
   {
     name: 'cut-context-is-not-marked',
@@ -1025,6 +1091,10 @@ export const MUTANTS: readonly Mutant[] = [
     file: NODE_VIEW,
     from: 'lastReport.wallMs - lastReport.monoMs + clock.best.offsetMs',
     to: 'lastReport.wallMs - lastReport.sentMs',
+    killedBy: {
+      file: 'coordinator/src/core/cluster/node-view.test.ts',
+      title: "a heartbeat that was delayed on its way does not make the node's wall clock look ahead",
+    },
   },
   {
     name: 'lww-trusts-its-clock',

@@ -129,3 +129,13 @@ describe('failure detection', () => {
     expect(ackHeartbeat(view, 3_000, { monoMs: 5_000_000 })).toBe(true);
   });
 });
+
+// @rule 21
+it("a heartbeat that was delayed on its way does not make the node's wall clock look ahead", () => {
+  const clocksAt = (nowMs: number) => ({ monoMs: nowMs + 1_000_000, wallMs: nowMs + 5_000_000 });
+  const view = readyNode(10, clocksAt(9));
+  const { wallClock } = view;
+  ackHeartbeat(view, 3_000, { sentMs: 1_000, ...clocksAt(2_999) });
+  expect(wallClock?.offsetMs).toBeCloseTo(5_000_000, -1);
+  expect(view.wallClock).toEqual(wallClock);
+});

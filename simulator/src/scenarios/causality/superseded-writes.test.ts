@@ -8,7 +8,7 @@
 import type { Context } from '@circlet/shared/causality/context.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { describe, expect, it } from 'vitest';
-import { foundIn, Story } from '../story.ts';
+import { foundIn, keyNamed, Story } from '../story.ts';
 
 /**
  * A leads X, but its reply is lost, so B leads X again. Returns with A partitioned away, holding a dot that B
@@ -25,11 +25,20 @@ function duplicateAttempts(seed: number) {
   lost.stop();
   expect([story.holds(A), story.holds(B), story.holds(C)]).toEqual([['X'], ['X'], ['X']]);
   expect(story.stateAt(A)?.siblings[0]?.dots).not.toEqual(story.stateAt(B)?.siblings[0]?.dots);
-  return { story, context };
+  return { story, context, response: story.response(put) };
 }
 
 // @rule 1
 describe('a superseded write whose duplicate attempt turns up later (rule 1)', () => {
+  it('the coordinator reports a write that two leads accepted, so that its id is never declared settled', () => {
+    const { story, response } = duplicateAttempts(1);
+    expect(response).toHaveProperty('mayHaveDuplicateAttempt', true);
+    story.world.heal();
+    story.world.run(3_000);
+    const single = story.put('p', 'Y', { key: keyNamed('other'), timeoutMs: 1_000 });
+    expect(story.response(single)).not.toHaveProperty('mayHaveDuplicateAttempt');
+  });
+
   it('a deleted value stays deleted when the lead of its duplicate attempt returns', () => {
     const { story } = duplicateAttempts(1);
     const { world } = story;

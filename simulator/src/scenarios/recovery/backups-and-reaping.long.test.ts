@@ -117,6 +117,23 @@ describe('backups from before a reap round', () => {
     expect(story.found(story.get('p', { r: 3 })).values).toEqual(['V']);
   });
 
+  it('a restored node sends no old row to an owner that refills while the intact owner is down', () => {
+    const { story, restore } = backedUpAndReaped(6);
+    const { world } = story;
+    const [restored = '', wiped = '', intact = ''] = story.preferences(deleted).owners;
+    for (const id of [restored, wiped, intact]) world.crash(id);
+    restore(restored);
+    untilRefilling(story, restored);
+    world.wipe(wiped);
+    world.start(wiped);
+    untilRefilling(story, wiped);
+    world.run(30_000);
+    expect([story.holds(restored, deleted), story.holds(wiped, deleted)]).toEqual([['gone'], []]);
+    world.start(intact);
+    untilActive(story);
+    for (const id of [restored, wiped, intact]) expect(story.holds(id, deleted)).toEqual([]);
+  });
+
   it('a restored node stops dropping old rows when the only intact owner dies', () => {
     type RunSlice = (this: ThrottledScan, ...args: Parameters<ThrottledScan['runSlice']>) => void;
     const { runSlice } = ThrottledScan.prototype as { readonly runSlice: RunSlice };
