@@ -1,8 +1,8 @@
 import { spawnSync } from 'node:child_process';
 
 /**
- * `npm run audit`: fails if a production dependency has a known high or critical vulnerability. A registry
- * mirror may not support audits; the script then reports that it was skipped.
+ * `npm run audit`: exits with 1 if a production dependency has a known high or critical vulnerability, and with 2
+ * if the registry gave no report, as a mirror may not.
  */
 interface Report {
   readonly metadata?: { readonly vulnerabilities: Readonly<Record<string, number>> };
@@ -12,7 +12,8 @@ interface Report {
 const { stdout } = spawnSync('npm', ['audit', '--omit=dev', '--json'], { encoding: 'utf8' });
 const report = read(stdout);
 if (report?.metadata === undefined) {
-  process.stderr.write('SKIPPED: the dependency audit, because the registry returned no audit report\n');
+  process.stderr.write('NOT AUDITED: the registry returned no audit report, so no dependency was checked.\n');
+  process.exitCode = 2;
 } else {
   const serious = Object.entries(report.vulnerabilities ?? {}).filter(([, { severity }]) =>
     ['high', 'critical'].includes(severity),
