@@ -2,6 +2,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { RELEASES } from '@circlet/shared/testing/releases.ts';
 import { expect, it, onTestFinished } from 'vitest';
 import { clientAt } from '../testing/client.ts';
 import { Load } from '../testing/load.ts';
@@ -9,17 +10,16 @@ import { startLocalCluster } from '../testing/local-cluster.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
-const { commit } = JSON.parse(
-  readFileSync(join(ROOT, 'shared/src/protocol/previous-release.json'), 'utf8'),
-) as {
-  readonly commit: string;
-};
-const hasHistory = spawnSync('git', ['cat-file', '-e', commit], { cwd: ROOT }).status === 0;
-if (!hasHistory)
-  process.stderr.write(`SKIPPED: the upgrade of real pods, as this checkout lacks commit ${commit}\n`);
 
-/** Unpacks the previous release. It uses its own workspaces and this checkout's third-party packages. */
-function previousReleaseIn(folder: string): string {
+function hasHistory(commit: string): boolean {
+  const has = spawnSync('git', ['cat-file', '-e', commit], { cwd: ROOT }).status === 0;
+  if (!has)
+    process.stderr.write(`SKIPPED: the upgrade of real pods, as this checkout lacks commit ${commit}\n`);
+  return has;
+}
+
+/** Unpacks an earlier release. It uses its own workspaces and this checkout's third-party packages. */
+function previousReleaseIn(folder: string, commit: string): string {
   const root = join(folder, 'previous');
   mkdirSync(join(root, 'node_modules/@circlet'), { recursive: true });
   execFileSync('git', ['archive', '--output', `${root}.tar`, commit], { cwd: ROOT });
@@ -30,12 +30,13 @@ function previousReleaseIn(folder: string): string {
   return root;
 }
 
-it.runIf(hasHistory)(
-  'a cluster is upgraded pod by pod, and partly rolled back, while clients read and write',
-  async () => {
+it.for(RELEASES)(
+  'a cluster of release $commit is upgraded pod by pod, and partly rolled back, while clients read and write',
+  async ({ commit }, { skip }) => {
+    skip(!hasHistory(commit));
     const folder = mkdtempSync(join(tmpdir(), 'circlet-upgrade-'));
     onTestFinished(() => rmSync(folder, { recursive: true }));
-    const previous = previousReleaseIn(folder);
+    const previous = previousReleaseIn(folder, commit);
     // The symlink acts like an image tag: a pod runs the release that it points to when the pod starts.
     const root = join(folder, 'release');
     symlinkSync(previous, root);

@@ -5,14 +5,18 @@ import { toHex } from '@circlet/shared/codec/bytes.ts';
 import { decodeFrame, FrameBuilder } from '@circlet/shared/protocol/frame.ts';
 import { wireLayout } from '@circlet/shared/protocol/message.ts';
 import { anyHeader, anyKinds } from '@circlet/shared/testing/messages.ts';
+import { RELEASES } from '@circlet/shared/testing/releases.ts';
 import * as fc from 'fast-check';
 
 /**
- * Records the wire layouts and sample frames for the next release's compatibility tests. Run it on the
- * release commit.
+ * Records the layouts and sample frames of the messages that no earlier release has, for the compatibility tests
+ * of all later releases. Run it on the release commit, and add the file to `RELEASES`.
  */
-const frames = Object.values(anyKinds).flatMap((kind, seed) =>
-  fc.sample(fc.tuple(anyHeader, fc.oneof(kind)), { seed, numRuns: 2 }).map(([header, message]) => {
+const recorded = new Set(RELEASES.flatMap(({ frames }) => frames.map(({ kind }) => kind)));
+const kinds = Object.entries(anyKinds).filter(([kind]) => !recorded.has(kind));
+// With few samples, two fields could be equal in all of them, and a codec could swap them unnoticed.
+const frames = kinds.flatMap(([, kind], seed) =>
+  fc.sample(fc.tuple(anyHeader, fc.oneof(kind)), { seed, numRuns: 8 }).map(([header, message]) => {
     const builder = new FrameBuilder();
     builder.begin(header);
     builder.add(message);
@@ -24,7 +28,10 @@ const frames = Object.values(anyKinds).flatMap((kind, seed) =>
   }),
 );
 const commit = execFileSync('git', ['rev-parse', 'HEAD'], { encoding: 'utf8' }).trim();
+const layouts = wireLayout()
+  .split('\n')
+  .filter((layout) => !RELEASES.some((release) => release.layouts.includes(layout)));
 writeFileSync(
-  join(import.meta.dirname, '../../shared/src/protocol/previous-release.json'),
-  `${JSON.stringify({ commit, layouts: wireLayout().split('\n'), frames }, undefined, 2)}\n`,
+  join(import.meta.dirname, `../../shared/testing/releases/${commit.slice(0, 7)}.json`),
+  `${JSON.stringify({ commit, layouts, frames }, undefined, 2)}\n`,
 );

@@ -3,9 +3,21 @@ import { expect, it } from 'vitest';
 import { anyKinds } from '../../testing/messages.ts';
 import { Reader, Writer } from '../codec/bytes.ts';
 import { type Fields, type Schema, struct } from '../codec/schema.ts';
+import { propose, proposeReply, vote, voteReply } from './atomic.ts';
 import { lead, leadReply, merge, mergeReply, read, readReply } from './replica.ts';
 
-const unrolled = { lead, leadReply, merge, mergeReply, read, readReply };
+const unrolled = {
+  lead,
+  leadReply,
+  merge,
+  mergeReply,
+  read,
+  readReply,
+  propose,
+  proposeReply,
+  vote,
+  voteReply,
+};
 
 function encode(schema: Schema<unknown>, value: unknown): Uint8Array {
   const writer = new Writer();
