@@ -108,7 +108,13 @@ export class ReplicaWatch implements WorldWatch {
       this.corruptRows.clearSuspect(pod, name);
     }
     this.provenance.check(at.key, before?.state, held.state, pod);
-    this.atomic.onChanged(pod, table, at.key, held.state);
+    this.atomic.onChanged(
+      pod,
+      table,
+      at.key,
+      held.state,
+      table === 'hints' && (before !== undefined || this.isRestoring(pod)),
+    );
     if (table === 'rows') this.corruptRows.onRowChanged(pod, at.key, before?.state, held.state);
     const ring = this.topologies.of(pod);
     const isWriteReplica = ring !== undefined && isReplicaOf(ring, at.key, pod);
@@ -120,6 +126,11 @@ export class ReplicaWatch implements WorldWatch {
       if (before.isSuspect && !held.isSuspect) this.corruptRows.checkRepaired(pod, at.key, held.state);
     }
     if (table === 'hints') this.hints.onChanged(pod, at.key, before, held);
+  }
+
+  private isRestoring(pod: string): boolean {
+    const disk = this.topologies.of(pod)?.member(pod)?.disk;
+    return disk?.startsWith(RESTORED_DISK) === true && this.refills.isRefilling(pod);
   }
 
   /**
@@ -135,10 +146,9 @@ export class ReplicaWatch implements WorldWatch {
     const wasCorrupt = before === undefined && this.corruptRows.onReplaced(pod, 'rows', at.prefix);
     // A backup from before a reap round: the other owners have all of its data, and its node is not
     // authoritative yet.
-    const isRestored = ring?.member(pod)?.disk.startsWith(RESTORED_DISK) === true;
     const isOlder =
       (this.backupEpochs.get(pod) ?? Number.POSITIVE_INFINITY) < this.histories.reapEpochAt(pod, at);
-    const isOutdated = isRestored && this.refills.isRefilling(pod) && isOlder;
+    const isOutdated = this.isRestoring(pod) && isOlder;
     if (wasCorrupt && !isDropped) {
       if (!isOutdated) this.corruptRows.checkWaited(pod, name);
       this.corruptRows.clearSuspect(pod, name);

@@ -29,7 +29,8 @@ describe('selected seeds', () => {
     ['a session has seen an unacknowledged write whose only copy is lost before a reap round', 1_777],
     ['the only owner of an atomic key loses its disk as the move to it ends', 1_400_793],
     ['the only row of an atomic key is corrupt during a reap round', 1_401_133],
-  ])('no invariant is violated when %s (seed %i)', { timeout: 60_000 }, (_, seed) => {
+    ['a restored backup has an atomic key that has moved to other owners since', 1_501_772],
+  ])('no invariant is violated when %s (seed %i)', (_, seed) => {
     expect(runPlan(drawPlan(seed)).violations).toEqual([]);
   });
 

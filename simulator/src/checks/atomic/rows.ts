@@ -50,14 +50,15 @@ export class AtomicRows {
     return [...(this.keys.get(latin1(key))?.ballots.values() ?? [])];
   }
 
-  onChanged(pod: string, table: Table, key: Uint8Array, state: KeyState): void {
+  /** A hint `isFromBackup` if a restored node made it of a row that it does not replicate, or has since updated it. */
+  onChanged(pod: string, table: Table, key: Uint8Array, state: KeyState, isFromBackup = false): void {
     const seen = this.keys.get(latin1(key));
     if (seen === undefined) return;
     const { ledger, bodies, ballots, claimedMs } = seen;
     const { blame } = this.options;
     if (this.isClaimed(state)) claimedMs.set(pod, this.options.nowMs());
     else claimedMs.delete(pod);
-    if (table === 'hints') blame('I16', `${pod} holds a hint for ${ledger.name}`);
+    if (table === 'hints' && !isFromBackup) blame('I16', `${pod} holds a hint for ${ledger.name}`);
     for (const sibling of state.siblings) {
       const dot = sibling.dots.map(({ actor, counter }) => `${actor}:${counter}`).join();
       const known = bodies.get(dot);

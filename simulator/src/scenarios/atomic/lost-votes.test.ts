@@ -71,3 +71,23 @@ describe('an owner of an atomic key that has lost its votes', () => {
     expect(isAcknowledged ? ['X'] : ['old', 'X']).toContain(atomic.read('q'));
   });
 });
+
+// @rule 26
+it('a backup that is restored to a node which does not own an atomic key delivers it, and undoes no later write', () => {
+  const atomic = new AtomicStory({ storage: 4 });
+  const { story, world, A, B, C } = atomic;
+  const other = world.storage.find((id) => ![A, B, C].includes(id)) as string;
+  atomic.written('p', put('old'));
+  story.settle();
+  const backup = world.takeBackup(A);
+  atomic.written('p', put('new'));
+  const hints = world.tap({ from: other, kind: 'hintOffer' }, 'watch');
+  world.crash(other);
+  world.restore(other, backup);
+  world.start(other);
+  expect(world.until(() => world.memberState(other) === 'refilling', 60_000)).toBeDefined();
+  expect(world.until(() => world.memberState(other) === 'active', 120_000)).toBeDefined();
+  story.untilDrained();
+  expect(hints.seen).toBeGreaterThan(0);
+  expect([atomic.read('q'), ...[A, B, C].map((node) => atomic.holds(node))]).toEqual(Array(4).fill('new'));
+});
