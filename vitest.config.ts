@@ -25,14 +25,31 @@ const fsModuleCache = mutant === undefined;
 /** Tests with real processes run one file at a time. */
 const ONE_BY_ONE = { fileParallelism: false, testTimeout: 180_000, hookTimeout: 120_000 };
 
+/** Pure machines and the simulator keep no state in their modules, so their test files can share a process. */
+const CORES = [
+  'simulator/src/{scenarios,checks,world,swarm}',
+  'storage/src/core',
+  'coordinator/src/core',
+  'shared/src/!(adapters)',
+].map((folder) => `${folder}/**/*.test.ts`);
+const NOT_QUICK = [...exclude, '**/*.{cluster,long,waiting}.test.ts'];
+
 /**
- * `npm test` runs `unit` and `cluster`; `npm run test:long` runs the rest. A file with `cluster` or `waiting` in its name needs
- * nats-server. `waiting` tests take long but little CPU, and run beside `cluster-long`.
+ * `npm test` runs `core`, `unit` and `cluster`; `npm run test:long` runs the rest. A file with `cluster` or `waiting` in its name
+ * needs nats-server. `waiting` tests take long but little CPU, and run beside `cluster-long`.
  */
 const PROJECTS = {
+  core: {
+    include: CORES,
+    exclude: NOT_QUICK,
+    isolate: false,
+    restoreMocks: true,
+    testTimeout: 60_000,
+    hookTimeout: 60_000,
+  },
   unit: {
     include: ['**/*.test.ts'],
-    exclude: [...exclude, '**/*.{cluster,long,waiting}.test.ts'],
+    exclude: [...NOT_QUICK, ...CORES],
     testTimeout: 60_000,
     // Hooks start clusters, and a loaded machine can stall for longer than the defaults allow.
     hookTimeout: 60_000,

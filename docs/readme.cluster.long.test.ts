@@ -22,9 +22,11 @@ it('every README command works in a fresh clone, in the order given', { timeout:
 
   for (const line of lines) {
     const [command = '', comment = ''] = line.split(/ +# /);
-    if (/^npm (run )?test/.test(command)) {
-      // Running the test suite from here would recurse, so check that CI runs the command instead.
-      expect(read('.ci/run').split('\n')).toContain(command);
+    if (/^npm (test|run verify)/.test(command)) {
+      // Running the tests from here would recurse, so check that CI runs the command instead.
+      expect(read(command === 'npm test' ? '.ci/run' : '.github/workflows/verify.yml')).toContain(
+        `${command}\n`,
+      );
     } else if (comment.startsWith('keeps running')) {
       await user.interruptAll();
       await user.start(command, clone, /serving at/);

@@ -170,8 +170,15 @@ it('a pod configured with one server of a NATS cluster moves to another when tha
   const seed = serve(one, ...clustered(route, otherRoute));
   const { transport, until, changed, hearsItself } = await connectPod([one]);
   serve(other, ...clustered(otherRoute, route));
-  // The first server announces the second once they are connected, and the test has no event to wait for.
-  await delay(2_000);
+  // The first server announces the second to all clients once they are connected.
+  const greeting = async () => {
+    const socket = createConnection(one, '127.0.0.1');
+    const [info] = await once(socket, 'data');
+    socket.destroy();
+    return String(info);
+  };
+  await expect.poll(greeting, { timeout: 20_000 }).toContain(`:${other}"`);
+  expect(await hearsItself()).toBe(true);
   seed.kill('SIGKILL');
   expect(await changed()).toEqual({ reason: 'lost' });
   expect(await hearsItself()).toBe(true);

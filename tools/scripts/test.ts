@@ -13,30 +13,31 @@ const hasPath = filters.some((path) => existsSync(path));
 const runsDefault = !isLong;
 const runsLong = isLong || hasPath;
 
+const hasNats = findNatsServer() !== undefined;
+if (!hasNats) process.stdout.write(`SKIPPED: the tests with real processes. ${NATS_SERVER_MISSING}\n`);
+
 process.exitCode = (await allPass()) ? 0 : 1;
 
 async function allPass(): Promise<boolean> {
-  if (runsDefault && !(await passes('unit'))) return false;
-  if (runsLong && !(await passes('long'))) return false;
-  if (findNatsServer() === undefined) {
-    process.stdout.write(`SKIPPED: the tests with real processes. ${NATS_SERVER_MISSING}\n`);
-    return true;
-  }
-  if (runsDefault && !(await passes('cluster'))) return false;
+  if (runsDefault && !(await passBeside(['core', 'unit'], 'cluster'))) return false;
   if (!runsLong) return true;
-  // The tests that mostly wait run concurrently with the others, and their output is printed last.
+  return (await passes(['long'])) && (!hasNats || (await passBeside(['cluster-long'], 'waiting')));
+}
+
+/** Tests with real processes that mostly wait run concurrently with others, and their output is printed last. */
+async function passBeside(projects: readonly string[], waiting: string): Promise<boolean> {
   const buffered: Buffer[] = [];
-  const results = await Promise.all([passes('cluster-long'), passes('waiting', buffered)]);
+  const results = await Promise.all([passes(projects), !hasNats || passes([waiting], buffered)]);
   process.stdout.write(Buffer.concat(buffered));
   return !results.includes(false);
 }
 
-/** Runs one project. Its output is collected in `buffered` if that is given. */
-async function passes(project: string, buffered?: Buffer[]): Promise<boolean> {
+/** Runs the projects. Their output is collected in `buffered` if that is given. */
+async function passes(projects: readonly string[], buffered?: Buffer[]): Promise<boolean> {
   const output = buffered === undefined ? 'inherit' : 'pipe';
   // An existing file belongs to one project only, so the others may be empty. A misspelt path still fails.
   const mayBeEmpty = hasPath ? ['--passWithNoTests'] : [];
-  const args = ['run', '--project', project, ...filters, ...mayBeEmpty];
+  const args = ['run', ...projects.map((name) => `--project=${name}`), ...filters, ...mayBeEmpty];
   const tests = spawn('vitest', args, { stdio: ['inherit', output, output] });
   atExit(() => tests.kill('SIGINT'));
   for (const stream of [tests.stdout, tests.stderr])

@@ -1,0 +1,29 @@
+name: verify
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  verify:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    # Tests install Debian's programs, and chaos needs network namespaces.
+    container:
+      image: node:20-bookworm
+      options: --privileged
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The upgrade test unpacks earlier releases.
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: npm install --global npm@11.19.1
+      - run: apt-get update && apt-get install -y --no-install-recommends iproute2 iptables
+      - run: npm ci
+      - run: npx node tools/scripts/ensure-programs.ts
+      - run: npm run verify
