@@ -9,7 +9,7 @@ import { NO_TOPOLOGY } from '@circlet/shared/ring/topology.ts';
 import { TopologyChanges } from './admin/changes.ts';
 import type { TopologyChangeRequest, HintDiscardRequest } from './admin/operator-requests.ts';
 import type { AtomicRequest } from './atomic/contract.ts';
-import { AtomicRequests } from './atomic/requests.ts';
+import { ConsensusRequests } from './atomic/requests.ts';
 import type { ClientRequest } from './client.ts';
 import { Listings } from './list/listing.ts';
 import type { ListRequest } from './list/page.ts';
@@ -67,7 +67,7 @@ export interface CoordinatorOptions extends RequestLimits {
  * The coordinator's state machine, which does no I/O: it takes one event and returns the effects. Client
  * requests become operations, which send requests to the storage nodes that the cluster state knows:
  *
- *    Requests, AtomicRequests -> Operations (read, write, consensus) -> ClusterState
+ *    Requests, ConsensusRequests -> Operations (read, write, consensus) -> ClusterState
  *
  * It keeps no durable state, so any coordinator can serve a client's next request.
  */
@@ -77,7 +77,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
   private readonly step = new Step();
   private readonly operations: Operations;
   private readonly requests: Requests;
-  private readonly atomicRequests: AtomicRequests;
+  private readonly consensusRequests: ConsensusRequests;
   private readonly changes: TopologyChanges;
   private readonly hintDiscards: HintDiscards;
   private readonly listings: Listings;
@@ -87,7 +87,12 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     this.clusterState = new ClusterState(this.step, cluster, clusterKey, options.smallBytesMax);
     this.operations = new Operations(this.step, this.clusterState, clusterKey, siblingsMax);
     this.requests = new Requests(this.step, this.clusterState, this.operations, options);
-    this.atomicRequests = new AtomicRequests(this.step, this.clusterState, this.operations, this.requests);
+    this.consensusRequests = new ConsensusRequests(
+      this.step,
+      this.clusterState,
+      this.operations,
+      this.requests,
+    );
     this.changes = new TopologyChanges(this.step, this.clusterState);
     this.hintDiscards = new HintDiscards(this.step, this.clusterState);
     this.listings = new Listings(this.step, this.clusterState, this.operations);
@@ -115,7 +120,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         this.requests.begin(event.request);
         break;
       case 'atomic':
-        this.atomicRequests.begin(event.request);
+        this.consensusRequests.begin(event.request);
         break;
       case 'list':
         this.listings.begin(event.request);

@@ -24,7 +24,7 @@ const DEFAULT_REPLICAS = 3;
  *    get                   a strict read; if that does not settle it, consensus
  *    put, delete, patch    consensus
  */
-export class AtomicRequests {
+export class ConsensusRequests {
   private readonly step: Step;
   private readonly clusterState: ClusterState;
   private readonly operations: Operations;

@@ -21,7 +21,7 @@ import { isRow, type KeyPlacement, type Replicas, type ReplicasOptions } from '.
 type AtomicReply = MessageOf<'proposeReply'> | MessageOf<'voteReply'> | MessageOf<'oversize'>;
 
 /** Serves `propose` and `vote`, the two requests about atomic keys. Neither is ever stored as a hint. */
-export class AtomicRequests {
+export class AtomicReplica {
   private readonly options: ReplicasOptions;
   private readonly replicas: Replicas;
   private readonly allowances: Allowances;

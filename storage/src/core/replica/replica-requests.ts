@@ -14,7 +14,7 @@ import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { log, send, type Step } from '../effects.ts';
 import { listKeys } from './listing.ts';
 import { Allowances } from './allowances.ts';
-import { AtomicRequests } from './atomic-requests.ts';
+import { AtomicReplica } from './atomic-requests.ts';
 import type { HintExchange } from '../hints/hint-exchange.ts';
 import type { Readiness } from '../cluster/readiness.ts';
 import { type StoredRow, lead, mergeInto } from './replica.ts';
@@ -43,7 +43,7 @@ export class ReplicaRequests {
   private readonly hintExchange: HintExchange;
   private readonly topologies: TopologyExchange;
   private readonly readiness: Readiness;
-  private readonly atomic: AtomicRequests;
+  private readonly atomic: AtomicReplica;
 
   constructor(
     options: ReplicasOptions,
@@ -57,7 +57,7 @@ export class ReplicaRequests {
     this.hintExchange = hintExchange;
     this.topologies = topologies;
     this.readiness = readiness;
-    this.atomic = new AtomicRequests(options, replicas, this.allowances);
+    this.atomic = new AtomicReplica(options, replicas, this.allowances);
   }
 
   handle(step: Step, from: FrameHeader, message: ReplicaRequest): void {
