@@ -5,7 +5,7 @@ metadata:
   labels:
     app.kubernetes.io/name: circlet
     app.kubernetes.io/component: coordinator
-  # For ingress-nginx; see docs/operations/sizing.md, "Proxies". Traefik's defaults need no change.
+  # For ingress-nginx; see docs/operations/proxies.md. Traefik's defaults need no change.
   annotations:
     # A retried PUT or DELETE is a second write.
     nginx.ingress.kubernetes.io/proxy-next-upstream: "off"
