@@ -8,7 +8,7 @@ import { wireLayout } from './message.ts';
 // that each release has added.
 
 it.each(RELEASES)('every message of release $commit keeps its tag and layout', (previous) => {
-  expect(wireLayout().split('\n')).toEqual(expect.arrayContaining(previous.layouts));
+  expect(wireLayout().split('\n')).toEqual(expect.arrayContaining([...previous.layouts]));
 });
 
 it.each(RELEASES)(
