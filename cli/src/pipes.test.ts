@@ -9,7 +9,7 @@ import { jsonOf, type CliResult, runCli, startCli, temporaryFolder } from '../te
 import { bucket, cluster, problem, proxy, stored, texts, useCluster } from '../testing/cluster.ts';
 import { printable, printableJson } from './output/human.ts';
 import { callCli } from '../testing/in-process.ts';
-import { nameFault } from './support/names.ts';
+import { nameFault } from './support/name-checks.ts';
 import { edit } from '../testing/proxy.ts';
 import { shellWord } from './output/shell.ts';
 

@@ -2,6 +2,7 @@ import type * as wire from '@circlet/api/objects.ts';
 import { bodyBytes, toBase64, toUtf8 } from './bytes.ts';
 import { asCircletError, CircletError, invalidParameter, withOutcome } from './errors.ts';
 import type { Http } from './transport/http.ts';
+import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from './limits.ts';
 import { keyPath } from './names.ts';
 import { checkedOption, isRecord } from './option-types.ts';
 import { quorumQuery } from './query.ts';
@@ -10,10 +11,6 @@ import { pause } from './transport/retry.ts';
 import type { BatchOperation, CallOptions, ReadResult } from './types.ts';
 import { needsContext, readOrUndefined, STRICT } from './writes/blind.ts';
 import { identifyWrite, type WriteIdentity } from './writes/writes.ts';
-
-/** The server's limits for one request. */
-export const BATCH_OPERATIONS_MAX = 256;
-const BATCH_BYTES_MAX = 4 * 1024 * 1024;
 
 /** Room for an operation's idempotency key, its sequence number and its share of the envelope. */
 const IDENTITY_BYTES_MAX = 400;

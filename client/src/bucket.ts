@@ -1,4 +1,3 @@
-import { BATCH_OPERATIONS_MAX } from './batch.ts';
 import { Codec, type StandardSchema } from './codec.ts';
 import { deleteAll, type DeleteAllOptions } from './delete-all.ts';
 import {
@@ -12,6 +11,7 @@ import {
 } from './errors.ts';
 import { contextMissing } from './writes/blind.ts';
 import type { KeyQueue } from './writes/key-queue.ts';
+import { BATCH_OPERATIONS_MAX } from './limits.ts';
 import { listKeys } from './list-keys.ts';
 import { checkName, keyPath } from './names.ts';
 import { withDefaults } from './query.ts';

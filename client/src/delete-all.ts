@@ -1,5 +1,5 @@
-import { BATCH_OPERATIONS_MAX } from './batch.ts';
 import { BatchError, CircletError, invalidParameter, withOutcome } from './errors.ts';
+import { BATCH_OPERATIONS_MAX } from './limits.ts';
 import { withDeadline } from './transport/deadline.ts';
 import type { CallOptions } from './types.ts';
 

@@ -54,6 +54,7 @@ export interface ErrorDetails {
   readonly retryAfterMs?: number | undefined;
   readonly problem?: Problem | undefined;
   readonly explanation?: Explanation | undefined;
+  readonly summary?: string | undefined;
   readonly cause?: unknown;
 }
 
@@ -70,6 +71,7 @@ export class CircletError extends Error {
   readonly retryAfterMs: number | undefined;
   readonly problem: Problem | undefined;
   readonly explanation: Explanation | undefined;
+  readonly #summary: string | undefined;
 
   constructor(message: string, details: ErrorDetails) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause });
@@ -81,6 +83,12 @@ export class CircletError extends Error {
     this.retryAfterMs = details.retryAfterMs;
     this.problem = details.problem;
     this.explanation = details.explanation;
+    this.#summary = details.summary;
+  }
+
+  /** What happened instead of a coordinator's response, if the message adds advice to that or words it differently. */
+  get summary(): string | undefined {
+    return this.#summary;
   }
 }
 

@@ -4,8 +4,8 @@ import { isObject, mismatch, type Shape } from './shape.ts';
 import type { TransportResponse } from './transport/transport.ts';
 import type { Explanation } from './types.ts';
 
-/** 502 comes from a proxy while the coordinator behind it restarts. */
-const RETRYABLE_STATUS = new Set([408, 429, 502, 503, 504]);
+/** 408 means that the request arrived too slowly. 502 comes from a proxy while the coordinator behind it restarts. */
+export const RETRYABLE_STATUS = new Set([408, 429, 502, 503, 504]);
 
 const WRONG_URL =
   "The server has no such route. Check that the URL is a coordinator's, without /v1 and with its public port, and that the cluster's release has this feature.";

@@ -39,21 +39,28 @@ const PAGE: Shape = {
   missing: ['number'],
 };
 
-export function unexpected(response: TransportResponse, why: string, outcome?: Outcome): CircletError {
-  return new CircletError(`Unexpected response (${response.status}): ${why}.`, {
+const NOT_A_COORDINATOR = 'check that the URL is that of a Circlet coordinator';
+
+function unexpected(
+  { status, headers }: TransportResponse,
+  { fault, advice }: { readonly fault?: string; readonly advice?: string },
+  outcome?: Outcome,
+): CircletError {
+  return new CircletError(`Unexpected response (${status}): ${[fault, advice].filter(Boolean).join('; ')}.`, {
     code: 'unexpected_response',
-    status: response.status,
-    traceId: response.headers['circlet-trace-id'],
+    summary: fault === undefined ? `${status}` : `${status}, ${fault}`,
+    status,
+    traceId: headers['circlet-trace-id'],
     outcome,
   });
 }
 
-const NOT_A_COORDINATOR = 'check that the URL is that of a Circlet coordinator';
-
 export function jsonOf(response: TransportResponse, shape: Shape, outcome?: Outcome): unknown {
   const json = parseJson(fromUtf8(response.body));
-  const why = json === undefined ? `the body is not JSON; ${NOT_A_COORDINATOR}` : mismatch(json, shape);
-  if (why !== undefined) throw unexpected(response, why, outcome);
+  if (json === undefined)
+    throw unexpected(response, { fault: 'the body is not JSON', advice: NOT_A_COORDINATOR }, outcome);
+  const fault = mismatch(json, shape);
+  if (fault !== undefined) throw unexpected(response, { fault }, outcome);
   return json;
 }
 
@@ -89,13 +96,13 @@ function isFromCoordinator({ context, traceId }: WriteResult): boolean {
 export function writeResult(response: TransportResponse): WriteResult {
   const head = headOf(response);
   if (response.status === 204 && isFromCoordinator(head)) return head;
-  throw unexpected(response, NOT_A_COORDINATOR, 'unknown');
+  throw unexpected(response, { advice: NOT_A_COORDINATOR }, 'unknown');
 }
 
 export function patchResult(response: TransportResponse): PatchResult {
   const head = headOf(response);
   if (response.status !== 200 || !isFromCoordinator(head))
-    throw unexpected(response, NOT_A_COORDINATOR, 'unknown');
+    throw unexpected(response, { advice: NOT_A_COORDINATOR }, 'unknown');
   const { counter } = jsonOf(response, { 'counter?': 'number' }, 'unknown') as { counter?: number | null };
   return { ...head, counter: counter ?? undefined };
 }
@@ -112,7 +119,8 @@ export function readResult(response: TransportResponse): ReadResult {
     const omitted = Number(response.headers['circlet-siblings-omitted'] ?? 0);
     return { ...head, siblings, omitted, ...(body.conflict && { conflict: body.conflict }) };
   }
-  if (response.status !== 200 || !isFromCoordinator(head)) throw unexpected(response, NOT_A_COORDINATOR);
+  if (response.status !== 200 || !isFromCoordinator(head))
+    throw unexpected(response, { advice: NOT_A_COORDINATOR });
   return { ...head, siblings: [onlySibling(response)], omitted: 0 };
 }
 
@@ -144,7 +152,7 @@ function siblingOf(
   const deleted = 'deleted' in json && json.deleted;
   const base64 = deleted ? '' : json.valueBase64;
   const value = typeof base64 === 'string' ? fromBase64(base64) : undefined;
-  if (value === undefined) throw unexpected(response, 'valueBase64 is not base64');
+  if (value === undefined) throw unexpected(response, { fault: 'valueBase64 is not base64' });
   return { value, deleted, contentType, meta, etag, lastModified, ttlSeconds };
 }
 
@@ -174,7 +182,7 @@ export function batchResults(
   try {
     const { results } = jsonOf(response, { results: [{ ...RESULT, status: 'number' }] }) as wire.BatchAnswer;
     if (results.length !== isWrite.length)
-      throw unexpected(response, `${results.length} results for ${isWrite.length} operations`);
+      throw unexpected(response, { fault: `${results.length} results for ${isWrite.length} operations` });
     return results.map((json, at) => {
       const isGet = isWrite[at] === false;
       if (json.status < 400) return embeddedResult(response, json, isGet);

@@ -1,14 +1,10 @@
 import type { Backup } from '@circlet/api/backups.ts';
+import { pause } from '@circlet/client/transport/retry.ts';
 
 /** The admin calls that `makeBackups` needs. */
 export interface BackupPort {
   backups(): Promise<readonly Backup[]>;
   backUp(name: string): Promise<void>;
-}
-
-export interface PollClock {
-  readonly now: () => number;
-  readonly sleep: (ms: number) => Promise<void>;
 }
 
 /** A backup's final state. `lost`: its pod disappeared or restarted. `ignored`: the pod never started it. */
@@ -24,14 +20,13 @@ const SILENCE_MS_MAX = 15_000;
 export async function makeBackups(
   port: BackupPort,
   names: readonly string[],
-  { now, sleep }: PollClock,
   onProgress: (running: readonly Backup[]) => void,
 ): Promise<readonly BackupResult[]> {
   const before = new Map((await port.backups()).map((backup) => [backup.name, backup]));
   for (const name of names) await port.backUp(name);
   const ended = new Map<string, BackupResult>();
   const started = new Set<string>();
-  const lastReportMs = new Map(names.map((name) => [name, now()]));
+  const lastReportMs = new Map(names.map((name) => [name, performance.now()]));
   for (;;) {
     const states = (await port.backups()).filter(({ name }) => names.includes(name) && !ended.has(name));
     for (const state of states) {
@@ -39,14 +34,14 @@ export async function makeBackups(
       // A backup that was already running counts as the requested one.
       if (previous?.status === 'running' || state.begun !== previous?.begun) started.add(state.name);
       const isOurs = started.has(state.name);
-      if (state.status === 'running') lastReportMs.set(state.name, now());
-      const isSilent = now() - (lastReportMs.get(state.name) ?? 0) > SILENCE_MS_MAX;
+      if (state.status === 'running') lastReportMs.set(state.name, performance.now());
+      const isSilent = performance.now() - (lastReportMs.get(state.name) ?? 0) > SILENCE_MS_MAX;
       const outcome = isOurs ? outcomeOf(state, isSilent) : isSilent ? 'ignored' : undefined;
       if (outcome !== undefined) ended.set(state.name, { ...state, outcome });
     }
     if (ended.size === names.length) return names.flatMap((name) => ended.get(name) ?? []);
     onProgress(states.filter(({ name, status }) => status === 'running' && !ended.has(name)));
-    await sleep(POLL_MS);
+    await pause(POLL_MS);
   }
 }
 

@@ -1,28 +1,24 @@
 import { expect, test } from 'vitest';
 import type { CommitResult } from '../support/admin.ts';
 import { CircletError } from '@circlet/client/index.ts';
+import { useVirtualTime } from '../../testing/virtual-time.ts';
 import { EXIT } from '../output/exit-codes.ts';
 import { untilChosen } from './chosen.ts';
+
+useVirtualTime();
 
 const proposed: CommitResult = { status: 'proposed', digest: 'd' };
 const chosen: CommitResult = { status: 'chosen', digest: 'd', epoch: 8 };
 
-/** Runs `untilChosen` on a virtual clock against scripted responses. The last one repeats for ever. */
+/** Runs `untilChosen` against scripted responses. The last one repeats for ever. */
 function script(...responses: (CommitResult | Error)[]) {
-  let ms = 0;
+  const beganMs = performance.now();
   const attempt = async (): Promise<CommitResult> => {
     const next = (responses.length > 1 ? responses.shift() : responses[0]) ?? proposed;
     if (next instanceof Error) throw next;
     return await Promise.resolve(next);
   };
-  const clock = {
-    now: () => ms,
-    sleep: async (forMs: number) => {
-      ms += forMs;
-      await Promise.resolve();
-    },
-  };
-  return { done: untilChosen(attempt, clock), passed: () => ms };
+  return { done: untilChosen(attempt), passed: () => performance.now() - beganMs };
 }
 
 test('a commit is retried through lost responses and outages until the change is chosen', async () => {

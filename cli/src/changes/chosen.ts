@@ -1,12 +1,8 @@
 import { CircletError } from '@circlet/client/index.ts';
+import { pause } from '@circlet/client/transport/retry.ts';
 import type { CommitResult } from '../support/admin.ts';
 import { EXIT } from '../output/exit-codes.ts';
 import { Failure } from '../output/failure.ts';
-
-export interface PollClock {
-  readonly now: () => number;
-  readonly sleep: (ms: number) => Promise<void>;
-}
 
 const POLL_MS = 500;
 const TIMEOUT_MS = 60_000;
@@ -17,25 +13,24 @@ const TIMEOUT_MS = 60_000;
  */
 export async function untilChosen(
   attempt: () => Promise<CommitResult>,
-  { now, sleep }: PollClock,
 ): Promise<Extract<CommitResult, { status: 'chosen' }>> {
-  const endsMs = now() + TIMEOUT_MS;
+  const endsMs = performance.now() + TIMEOUT_MS;
   for (let isFirst = true; ; isFirst = false) {
     try {
       const response = await attempt();
       if (response.status === 'chosen') return response;
     } catch (error) {
-      if (!(error instanceof CircletError) || !error.retryable || now() >= endsMs) throw error;
+      if (!(error instanceof CircletError) || !error.retryable || performance.now() >= endsMs) throw error;
       // The first request was never sent, so no change is pending. Retrying would only hide a wrong address.
       if (isFirst && error.code === 'unreachable') throw error;
     }
-    if (now() >= endsMs) {
+    if (performance.now() >= endsMs) {
       throw new Failure(
         `the change was proposed but not chosen within ${TIMEOUT_MS / 1_000} s: it needs a majority of the members ("circlet status" shows which are down). ${STILL_PENDING_ADVICE}`,
         EXIT.unavailable,
       );
     }
-    await sleep(POLL_MS);
+    await pause(POLL_MS);
   }
 }
 

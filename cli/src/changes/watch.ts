@@ -1,8 +1,8 @@
 import type { ChangeStatus } from '@circlet/api/changes.ts';
+import { pause } from '@circlet/client/transport/retry.ts';
 import type { AdminClient } from '../support/admin.ts';
 import { plural, printable } from '../output/human.ts';
-import { retry } from '../support/retry.ts';
-import { systemClock } from '../support/system-clock.ts';
+import { withRetry } from '../support/with-retry.ts';
 import { stdoutIsTerminal, stdoutSize, writeData } from '../output/terminal.ts';
 import { explainingAdminErrors } from './explain.ts';
 import { type Fill, FillProgress, fillLines, fillTable } from './fill-progress.ts';
@@ -17,7 +17,6 @@ const REPAINT_MS = 1_000;
 const LOG_MS = 5_000;
 /** Long enough for a coordinator to restart. */
 const RETRY_FOR_MS = 30_000;
-const NEVER = new AbortController().signal;
 
 export async function watchMove(client: AdminClient, { everyMs, json }: WatchOptions): Promise<void> {
   const isTerminal = stdoutIsTerminal() && !json;
@@ -26,7 +25,7 @@ export async function watchMove(client: AdminClient, { everyMs, json }: WatchOpt
   for (let isFirst = true; ; isFirst = false) {
     const move = await explainingAdminErrors(
       'watch the move',
-      fetchStatus(client, isFirst ? 0 : RETRY_FOR_MS),
+      withRetry(() => client.move(), isFirst ? 0 : RETRY_FOR_MS),
     );
     const fills = progress.at(performance.now(), move);
     if (json) await writeData(`${JSON.stringify(documentOf(move, fills))}\n`);
@@ -42,7 +41,7 @@ export async function watchMove(client: AdminClient, { everyMs, json }: WatchOpt
           .map((line) => `${line}\n`)
           .join(''),
       );
-    await systemClock.sleep(everyMs ?? (isTerminal ? REPAINT_MS : LOG_MS), NEVER);
+    await pause(everyMs ?? (isTerminal ? REPAINT_MS : LOG_MS));
   }
 }
 
@@ -54,10 +53,6 @@ function unreadyMembersText({ waitsFor }: ChangeStatus): string {
   if (waitsFor.length === 0) return '';
   const names = waitsFor.map(printable).join(', ');
   return `, but some members are down or not ready (see "circlet status"): ${names}`;
-}
-
-async function fetchStatus(client: AdminClient, forMs: number): Promise<ChangeStatus> {
-  return await retry(async () => await client.move(), { forMs, clock: systemClock, signal: NEVER });
 }
 
 /** Repaints a block of lines on the terminal. */

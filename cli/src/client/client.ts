@@ -164,7 +164,11 @@ export class CircletClient {
   /** Returns each put's result or error, in order. Throws if the whole batch failed. */
   async putBatch(puts: readonly BatchPut[]): Promise<(WriteResult | CircletError)[]> {
     const results = await translated(putBatch(this.#raw, puts, this.#defaults));
-    return results.map((result) => (result instanceof Raw.CircletError ? errorOf(result) : result));
+    return results.map((result) => {
+      if (result instanceof Raw.CircletError) return errorOf(result);
+      const { context, etag, superseded } = result;
+      return { context, etag, ...(superseded && { superseded }) };
+    });
   }
 
   /** Returns a page of a bucket's keys, optionally with their values. */

@@ -1,5 +1,6 @@
 import type * as Raw from '@circlet/client/index.ts';
-import { causeOf, codeOf } from '../support/client-results.ts';
+import { RETRYABLE_STATUS } from '@circlet/client/problems.ts';
+import { codeOf } from '../support/client-results.ts';
 
 /**
  * What became of a failed write. `none`: it can never appear. `unknown`: it may be stored, or appear later.
@@ -58,12 +59,6 @@ export class ProblemError extends CircletError {
   }
 }
 
-/**
- * 408 means that the request arrived too slowly. 502 comes from a proxy while the coordinator behind it
- * restarts.
- */
-const RETRYABLE_STATUS = new Set([408, 429, 502, 503, 504]);
-
 /** No coordinator could be reached, so nothing was sent. */
 export class UnreachableError extends CircletError {
   override readonly code = 'unreachable';
@@ -97,9 +92,10 @@ export function errorOf(error: Raw.CircletError): CircletError {
   // coordinator's 400.
   const { outcome, status = 400, traceId, retryAfterMs, problem = { detail: error.message } } = error;
   const code = codeOf(error);
-  if (code === 'unreachable') return new UnreachableError(causeOf(error), outcome);
-  if (code === 'lost_answer') return new LostAnswerError(causeOf(error), outcome);
-  if (code === 'unexpected_answer') return new UnexpectedAnswerError(causeOf(error), outcome);
+  const summary = error.summary ?? error.message;
+  if (code === 'unreachable') return new UnreachableError(summary, outcome);
+  if (code === 'lost_answer') return new LostAnswerError(summary, outcome);
+  if (code === 'unexpected_answer') return new UnexpectedAnswerError(summary, outcome);
   const { detail, need, got, from, reason } = problem;
   return new ProblemError({
     status,

@@ -8,7 +8,6 @@ import { Failure, usageFailure } from '../output/failure.ts';
 import { formatCount } from '../output/human.ts';
 import { addAdminOption } from '../support/settings.ts';
 import { warnOnSignal } from '../support/signals.ts';
-import { systemClock } from '../support/system-clock.ts';
 import { type Column, formatTable } from '../output/table.ts';
 import { say, sayError, writeData, writeJson } from '../output/terminal.ts';
 
@@ -46,15 +45,11 @@ async function make(client: AdminClient, options: Options, names: readonly strin
   warnOnSignal(() =>
     sayError('interrupted. Backups that have started continue: "circlet backup" shows them.'),
   );
-  const clock = {
-    now: () => performance.now(),
-    sleep: async (ms: number) => await systemClock.sleep(ms, new AbortController().signal),
-  };
-  let reportedMs = clock.now();
+  let reportedMs = performance.now();
   const ended = await explainingBackup(
-    makeBackups(client, wanted, clock, (running) => {
-      if (clock.now() - reportedMs < PROGRESS_EVERY_MS) return;
-      reportedMs = clock.now();
+    makeBackups(client, wanted, (running) => {
+      if (performance.now() - reportedMs < PROGRESS_EVERY_MS) return;
+      reportedMs = performance.now();
       for (const { name, copied, of } of running)
         say(`${name}: ${formatCount(copied)} of about ${formatCount(of)} keys`);
     }),

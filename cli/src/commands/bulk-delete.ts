@@ -1,4 +1,5 @@
 import { CircletError, type KeyPage, type RawClient } from '@circlet/client/index.ts';
+import { pagesOf } from '@circlet/client/list-keys.ts';
 import { type AtomicOption, lacksAtomicRoutes, mayHaveAtomicKeys } from '../support/atomic-option.ts';
 import { deleteAtomicKeys, deleteKeys } from '../support/delete-keys.ts';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
@@ -6,11 +7,10 @@ import { explain, explaining, exitOf, reasonOf, traceOf, usageFailure } from '..
 import { formatCount, plural } from '../output/human.ts';
 import { readLine } from '../support/input.ts';
 import { showLine } from '../output/progress-display.ts';
-import { Interrupted, retry, type RetryOptions } from '../support/retry.ts';
 import { clientFrom, type GlobalOptions, type QuorumOptions } from '../support/settings.ts';
 import { shellWord } from '../output/shell.ts';
 import { onFirstSignal, warnOnSignal } from '../support/signals.ts';
-import { systemClock } from '../support/system-clock.ts';
+import { isInterruption, withRetry } from '../support/with-retry.ts';
 import { say, sayError, sayWarning, stderrIsTerminal, writeData, writeJson } from '../output/terminal.ts';
 import { exitFor } from '../support/pages.ts';
 
@@ -34,7 +34,6 @@ class BulkDelete {
   readonly #options: BulkDeleteOptions;
   readonly #client: RawClient;
   readonly #interrupt = new AbortController();
-  readonly #retry: RetryOptions;
   /** The vnodes whose keys the latest listing may lack. */
   readonly #missing = new Set<number>();
   readonly #failures: string[] = [];
@@ -50,7 +49,6 @@ class BulkDelete {
     this.#options = options;
     // One replica may have missed a write, and its key would then survive.
     this.#client = clientFrom({ ...options, r: options.r ?? 'quorum' });
-    this.#retry = { forMs: options.retryFor, clock: systemClock, signal: this.#interrupt.signal };
   }
 
   async run(): Promise<ExitCode> {
@@ -70,10 +68,11 @@ class BulkDelete {
     if (!mayHaveAtomicKeys(this.#bucket)) return;
     const query = { atomic: true, prefix: this.#options.prefix, limit: 1 };
     try {
-      let page = await this.#client.keyPage(this.#bucket, query);
-      while (page.keys.length === 0 && page.cursor !== undefined)
-        page = await this.#client.keyPage(this.#bucket, { ...query, cursor: page.cursor });
-      if (page.keys.length > 0) sayWarning('atomic keys remain. To delete them, run it again with --atomic.');
+      for await (const { keys } of pagesOf((cursor) =>
+        this.#client.keyPage(this.#bucket, { ...query, cursor }),
+      ))
+        if (keys.length > 0)
+          return sayWarning('atomic keys remain. To delete them, run it again with --atomic.');
     } catch (error) {
       if (!(error instanceof CircletError)) throw error;
       if (!lacksAtomicRoutes(error))
@@ -82,20 +81,22 @@ class BulkDelete {
   }
 
   async *#pages(values: boolean): AsyncGenerator<KeyPage> {
-    const { prefix, atomic } = this.#options;
+    const { prefix, atomic, retryFor } = this.#options;
+    const { signal } = this.#interrupt;
     this.#missing.clear();
     this.#listedToEnd = false;
-    let cursor: string | undefined;
-    do {
-      const attempt = async () =>
-        await this.#client.keyPage(this.#bucket, { prefix, cursor, values, atomic });
-      const page = await retry(attempt, this.#retry);
-      if (this.#interrupt.signal.aborted) return;
+    const pages = pagesOf((cursor) =>
+      withRetry(() => this.#client.keyPage(this.#bucket, { prefix, cursor, values, atomic }), retryFor, {
+        signal,
+      }),
+    );
+    for await (const page of pages) {
+      if (signal.aborted) return;
       for (const vnode of page.missing) this.#missing.add(vnode);
-      ({ cursor } = page);
-      this.#listedToEnd = cursor === undefined;
+      this.#listedToEnd = page.cursor === undefined;
       yield page;
-    } while (cursor !== undefined && !this.#interrupt.signal.aborted);
+      if (signal.aborted) return;
+    }
   }
 
   async #count(): Promise<void> {
@@ -137,10 +138,11 @@ class BulkDelete {
         `interrupted after ${plural(this.#deleted, 'key')}. Waiting for the current page; a second Ctrl-C does not wait.`,
       );
     });
+    const retry = { forMs: this.#options.retryFor, signal: this.#interrupt.signal };
     const remove = this.#options.atomic === true ? deleteAtomicKeys : deleteKeys;
     try {
       for await (const { objects } of this.#pages(true)) {
-        const errors = await remove(this.#client, this.#bucket, objects, this.#retry);
+        const errors = await remove(this.#client, this.#bucket, objects, retry);
         this.#deleted += objects.length - errors.size;
         for (const [key, error] of errors) this.#fail(key, error);
         // Every further page would fail the same way, or use up --retry-for again.
@@ -148,7 +150,7 @@ class BulkDelete {
         if (allFailed || [...errors.values()].some(({ retryable }) => retryable)) return;
       }
     } catch (error) {
-      if (error instanceof Interrupted) return;
+      if (isInterruption(error)) return;
       if (!(error instanceof CircletError)) throw error;
       const { message, exit } = explain(`list the keys of ${this.#bucket}`, error);
       this.#failures.push(message);

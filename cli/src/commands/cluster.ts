@@ -10,7 +10,6 @@ import { usageFailure } from '../output/failure.ts';
 import { addAdminOption, connectionArguments, parseEvery } from '../support/settings.ts';
 import { commandLine } from '../output/shell.ts';
 import { warnOnSignal } from '../support/signals.ts';
-import { systemClock } from '../support/system-clock.ts';
 import { sayError, writeData, writeJson } from '../output/terminal.ts';
 
 interface Options extends AdminOptions {
@@ -119,18 +118,13 @@ function addChange(command: Command): void {
     .argument('<names...>', 'join and leave: NAME...; replace: OLD NEW; weight: NAME=N');
 }
 
-const pollClock = {
-  now: () => systemClock.now(),
-  sleep: async (ms: number) => await systemClock.sleep(ms, new AbortController().signal),
-};
-
 async function commitUntilChosen(
   client: AdminClient,
   change: ChangeRequest,
   digest: string,
   losesData = false,
 ) {
-  return await untilChosen(async () => await client.commit(change, digest, losesData), pollClock);
+  return await untilChosen(async () => await client.commit(change, digest, losesData));
 }
 
 async function cancelUntilChosen(client: AdminClient) {

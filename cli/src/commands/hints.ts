@@ -7,10 +7,9 @@ import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { Failure } from '../output/failure.ts';
 import { formatBytes, formatCount, plural } from '../output/human.ts';
 import { readLine } from '../support/input.ts';
-import { retry } from '../support/retry.ts';
 import { addAdminOption } from '../support/settings.ts';
 import { warnOnSignal } from '../support/signals.ts';
-import { systemClock } from '../support/system-clock.ts';
+import { withRetry } from '../support/with-retry.ts';
 import { type Column, formatTable } from '../output/table.ts';
 import { say, sayError, sayWarning, writeData, writeJson } from '../output/terminal.ts';
 
@@ -92,9 +91,8 @@ async function discardAll(
   const soFar = () =>
     `${formatCount(discarded.keys)} of ${plural(keys, 'hint')} were discarded; the rest remain.`;
   warnOnSignal(() => sayError(`interrupted: ${soFar()}`));
-  const retryOptions = { forMs: RETRY_FOR_MS, clock: systemClock, signal: new AbortController().signal };
   while (discarded.status !== 'lost') {
-    const step = retry(async () => await client.discard(pair, look), retryOptions);
+    const step = withRetry(() => client.discard(pair, look), RETRY_FOR_MS);
     try {
       discarded = await explainingAdminErrors('discard the hints', step);
     } catch (error) {

@@ -1,12 +1,12 @@
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { CircletError } from '@circlet/client/index.ts';
+import { BATCH_OPERATIONS_MAX } from '@circlet/client/limits.ts';
 import { type Command, Option } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { Failure, explain, usageFailure } from '../output/failure.ts';
 import { formatCount, plural } from '../output/human.ts';
 import { AtomicSender, EXISTS } from '../import/atomic-sender.ts';
-import { BATCH_OPERATIONS_MAX } from '../import/batches.ts';
 import { showProgress } from '../import/report/display.ts';
 import { ErrorsFile, errorEntry } from '../import/report/errors-file.ts';
 import { EXPORT_LINE_BYTES_MAX, NOT_AN_EXPORT, readExportLine } from '../import/read/export-line.ts';
@@ -35,10 +35,13 @@ import {
   wholeNumber,
 } from '../support/settings.ts';
 import { onFirstSignal } from '../support/signals.ts';
-import { systemClock } from '../support/system-clock.ts';
 import { say, sayError, sayWarning, writeData, writeJson } from '../output/terminal.ts';
-import { addAtomicOption, type AtomicOption, mayHaveAtomicKeys } from '../support/atomic-option.ts';
-import { BUCKET_BYTES_MAX } from '../support/names.ts';
+import {
+  addAtomicOption,
+  ATOMIC_BUCKET_BYTES_MAX,
+  type AtomicOption,
+  mayHaveAtomicKeys,
+} from '../support/atomic-option.ts';
 import { checkedBucket } from '../support/name-checks.ts';
 
 interface Options extends GlobalOptions, QuorumOptions, InputOptions, AtomicOption {
@@ -175,7 +178,6 @@ function importerFor(bucket: string, options: Options, errorsFile: ErrorsFile | 
     batch: options.batch ?? 1,
     inOrder: mode === 'replace',
     retryForMs: options.retryFor,
-    clock: systemClock,
     send: atomic.beside(sender.send),
     tally,
     stop: stop.signal,
@@ -227,7 +229,7 @@ function unreadable(path: string, error: InputError): Failure {
 function check(bucket: string, path: string, { atomic, batch, ifAbsent, replace, errors }: Options): void {
   checkedBucket(bucket);
   if (atomic === true && !mayHaveAtomicKeys(bucket))
-    throw usageFailure(`the name of a bucket with atomic keys has at most ${BUCKET_BYTES_MAX - 1} bytes.`);
+    throw usageFailure(`the name of a bucket with atomic keys has at most ${ATOMIC_BUCKET_BYTES_MAX} bytes.`);
   if (replace === true && ifAbsent === true)
     throw usageFailure('--replace and --if-absent exclude each other. Give one.');
   if (batch !== undefined && ifAbsent === true) {

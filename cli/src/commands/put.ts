@@ -17,6 +17,7 @@ import {
   parseTtl,
 } from '../support/settings.ts';
 import { sendWrite } from '../support/send-write.ts';
+import { SIBLING_ROUNDS_MAX } from '../support/client-results.ts';
 import { checkedName } from '../support/name-checks.ts';
 import { withRetry } from '../support/with-retry.ts';
 import {
@@ -140,19 +141,13 @@ function conflictWithReplace({ context, ifAbsent, ifMatch, idempotencyKey }: Opt
   return undefined;
 }
 
-/**
- * A key has at most 1,280 siblings and a context covers about 400, so four rounds suffice unless other
- * clients keep adding some.
- */
-const REPLACE_ROUNDS_MAX = 8;
-
 /** A context covers only the siblings that fit one response, so this reads and writes until a read has shown them all. */
 async function replace(client: RawClient, entry: Put, options: Options): Promise<Written> {
   const { bucket, key } = entry;
   let remaining = 0;
   const partialText = (): string =>
     `${bucket}/${key} has the new value, but ${plural(remaining, 'older value')} may remain. Run it again.`;
-  for (let round = 0; round < REPLACE_ROUNDS_MAX; round++) {
+  for (let round = 0; round < SIBLING_ROUNDS_MAX; round++) {
     try {
       const read = withRetry(async () => await client.get(bucket, key), options.retryFor);
       const found = await explaining(`read ${bucket}/${key} to replace it`, read);

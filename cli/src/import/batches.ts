@@ -1,11 +1,12 @@
+import { BATCH_BYTES_MAX } from '@circlet/client/limits.ts';
+
 export interface BatchLimits {
   readonly operations: number;
   readonly bytes: number;
 }
 
-/** The limits of the HTTP API, less room for the JSON around the operations. */
-export const BATCH_OPERATIONS_MAX = 256;
-export const BATCH_BYTES_MAX = 4 * 1024 * 1024 - 1024;
+/** The limit of a batch, less room for the JSON around the operations. */
+export const OPERATIONS_BYTES_MAX = BATCH_BYTES_MAX - 1024;
 
 /**
  * Groups records into units of work within the limits of one request. A record that fills a batch gets a unit

@@ -1,25 +1,13 @@
 import { expect, test } from 'vitest';
 import { CircletError } from '@circlet/client/index.ts';
 import { problemError } from '@circlet/client/problems.ts';
-import { Interrupted, type RetryClock } from '../support/retry.ts';
+import { useVirtualTime } from '../../testing/virtual-time.ts';
 import { type Chunk, type ImportOptions, Importer } from './importer.ts';
 import type { AnyRecord } from './read/record.ts';
 import type { Item, Send } from './sender.ts';
 import { Tally } from './report/tally.ts';
 
-/** Creates a clock whose sleeps take one turn of the event loop and advance virtual time. */
-function virtualClock(): RetryClock {
-  let nowMs = 0;
-  return {
-    now: () => nowMs,
-    random: () => 0.5,
-    sleep: async (ms, signal) => {
-      await new Promise<void>((resolve) => setImmediate(resolve));
-      if (signal.aborted) throw new Interrupted();
-      nowMs += ms;
-    },
-  };
-}
+useVirtualTime();
 
 function record(number: number, key = `k${number}`, value = `v${number}`): AnyRecord {
   const bytes = Buffer.from(value);
@@ -59,7 +47,6 @@ function setup(send: Send, changes: Partial<ImportOptions> = {}) {
     concurrency: 4,
     batch: 1,
     retryForMs: 120_000,
-    clock: virtualClock(),
     send,
     tally,
     onFailed: (each, error: CircletError | undefined) =>

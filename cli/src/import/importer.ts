@@ -1,7 +1,8 @@
+import { abortError } from '@circlet/client/errors.ts';
 import { CircletError } from '@circlet/client/index.ts';
 import { codeOf } from '../support/client-results.ts';
-import { Interrupted, type RetryClock, retry } from '../support/retry.ts';
-import { BATCH_BYTES_MAX, Batches, operationBytes } from './batches.ts';
+import { isInterruption, withRetry } from '../support/with-retry.ts';
+import { Batches, operationBytes, OPERATIONS_BYTES_MAX } from './batches.ts';
 import { RepeatCounter, idempotencyKey, identityOf, keyDigest } from './idempotency.ts';
 import { type AnyRecord, type ImportRecord, putsOf } from './read/record.ts';
 import type { Item, Send, SendResult } from './sender.ts';
@@ -18,7 +19,6 @@ export interface ImportOptions {
   /** Send the records of one key sequentially, in input order. */
   readonly inOrder?: boolean;
   readonly retryForMs: number;
-  readonly clock: RetryClock;
   readonly send: Send;
   readonly tally: Tally;
   readonly onStored?: (record: ImportRecord) => void;
@@ -68,13 +68,12 @@ export class Importer {
   readonly #lastOfKey = new Map<string, Promise<void>>();
   #ending: Ending = { kind: 'finished' };
   #successes = 0;
-  #lastSuccessMs: number;
+  #lastSuccessMs = performance.now();
 
   constructor(options: ImportOptions) {
     this.#options = options;
     this.#slots = new Semaphore(options.concurrency);
-    this.#lastSuccessMs = options.clock.now();
-    this.#batches = new Batches({ operations: options.batch, bytes: BATCH_BYTES_MAX }, ({ record }) =>
+    this.#batches = new Batches({ operations: options.batch, bytes: OPERATIONS_BYTES_MAX }, ({ record }) =>
       operationBytes(options.bucket, record.key, valueBytes(record)),
     );
     if (options.stop.aborted) this.#end({ kind: 'stopped' });
@@ -172,11 +171,11 @@ export class Importer {
   }
 
   async #settle(unit: readonly Item[]): Promise<void> {
-    const { clock, tally, retryForMs } = this.#options;
+    const { tally, retryForMs } = this.#options;
     const successesBefore = this.#successes;
     let pending: readonly Pending[] = [];
     const attempt = async (): Promise<void> => {
-      if (this.#halt.signal.aborted) throw new Interrupted();
+      if (this.#halt.signal.aborted) throw abortError(this.#halt.signal);
       pending = await this.#attempt(pending.length === 0 ? unit : pending.map(({ item }) => item));
       const [first] = pending;
       if (first !== undefined) throw first.error;
@@ -186,9 +185,9 @@ export class Importer {
       tally.trouble = codeOf(error);
     };
     try {
-      await retry(attempt, { forMs: retryForMs, clock, signal: this.#halt.signal, onRetry });
+      await withRetry(attempt, retryForMs, { signal: this.#halt.signal, onRetry });
     } catch (error) {
-      if (error instanceof Interrupted) return;
+      if (isInterruption(error)) return;
       if (!(error instanceof CircletError)) throw error;
       for (const each of pending) this.#fail(each.item.record, each.error);
       if (this.#successes === successesBefore) this.#considerGivingUp(error);
@@ -200,8 +199,8 @@ export class Importer {
    * errors.
    */
   async #attempt(items: readonly Item[]): Promise<Pending[]> {
-    const { clock, tally, send } = this.#options;
-    const startedMs = clock.now();
+    const { tally, send } = this.#options;
+    const startedMs = performance.now();
     const results = await resultsOf(send, items);
     const retryable: Pending[] = [];
     let succeeded = false;
@@ -220,7 +219,7 @@ export class Importer {
         tally.recordError(codeOf(result));
         if (affectsAllRecords(result)) {
           this.#end({ kind: 'refused', error: result });
-          throw new Interrupted();
+          throw abortError(this.#halt.signal);
         }
         if (result.retryable) retryable.push({ item, error: result });
         else this.#fail(item.record, result);
@@ -228,7 +227,7 @@ export class Importer {
     }
     if (succeeded) {
       this.#successes++;
-      this.#lastSuccessMs = clock.now();
+      this.#lastSuccessMs = performance.now();
       tally.recordSuccess(this.#lastSuccessMs - startedMs);
     }
     return retryable;
@@ -247,7 +246,7 @@ export class Importer {
    */
   #considerGivingUp(error: CircletError): void {
     if (!error.retryable) return;
-    if (this.#options.clock.now() - this.#lastSuccessMs < GIVE_UP_MS_MIN) return;
+    if (performance.now() - this.#lastSuccessMs < GIVE_UP_MS_MIN) return;
     this.#end({ kind: 'unavailable', error });
   }
 

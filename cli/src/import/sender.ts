@@ -6,6 +6,7 @@ import {
   type ReadResult,
 } from '@circlet/client/index.ts';
 import { withOutcome } from '@circlet/client/errors.ts';
+import { SIBLING_ROUNDS_MAX } from '../support/client-results.ts';
 import { replacingKey } from './idempotency.ts';
 import { BatchReader } from './reads.ts';
 import { type ImportRecord, type Put, putsOf } from './read/record.ts';
@@ -52,8 +53,6 @@ interface JobWrite extends Write {
   readonly job: Job;
 }
 
-/** A key has at most 1,280 siblings and a context covers about 400. */
-const REPLACE_ROUNDS_MAX = 8;
 /** If the import ends before it has deleted the placeholder, it expires. */
 const PLACEHOLDER_TTL_SECONDS = 600;
 
@@ -105,7 +104,7 @@ export class Sender {
     // rounds.
     for (
       let round = 0;
-      found.omitted > 0 && found.context !== undefined && round < REPLACE_ROUNDS_MAX;
+      found.omitted > 0 && found.context !== undefined && round < SIBLING_ROUNDS_MAX;
       round++
     ) {
       const { context } = found;

@@ -1,13 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
-import {
-  type BucketInfo,
-  type BucketProperties,
-  CircletError,
-  type RawClient,
-  type Sibling,
-} from '@circlet/client/index.ts';
-import { retry } from '../support/retry.ts';
-import { systemClock } from '../support/system-clock.ts';
+import { type BucketProperties, CircletError, type RawClient, type Sibling } from '@circlet/client/index.ts';
+import { withRetry } from '../support/with-retry.ts';
 import type { Put } from './read/record.ts';
 import { orError } from './writes.ts';
 
@@ -36,10 +29,7 @@ export class TargetBucket {
    * properties.
    */
   async #read(): Promise<BucketProperties> {
-    const read = async (): Promise<BucketInfo> => await this.#client.getBucket(this.#bucket);
-    const found = await orError(
-      retry(read, { forMs: RETRY_FOR_MS, clock: systemClock, signal: new AbortController().signal }),
-    );
+    const found = await orError(withRetry(() => this.#client.getBucket(this.#bucket), RETRY_FOR_MS));
     if (!(found instanceof CircletError)) return found.properties;
     this.unreadable = found;
     return {};

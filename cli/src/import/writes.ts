@@ -1,6 +1,8 @@
+import { asCircletError } from '@circlet/client/errors.ts';
 import { type CallOptions, CircletError, type RawClient, type WriteResult } from '@circlet/client/index.ts';
+import { BATCH_OPERATIONS_MAX } from '@circlet/client/limits.ts';
 import { putBatch } from '../support/put-batch.ts';
-import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX, operationBytes } from './batches.ts';
+import { operationBytes, OPERATIONS_BYTES_MAX } from './batches.ts';
 import type { Put } from './read/record.ts';
 
 export interface Write {
@@ -20,7 +22,7 @@ export class BatchWriter {
   readonly #bucket: string;
   readonly #quorum: CallOptions;
   /** The size of the smallest batch that got a 413. A proxy may allow less than a coordinator does. */
-  #refusedBytes = BATCH_BYTES_MAX + 1;
+  #refusedBytes = OPERATIONS_BYTES_MAX + 1;
 
   constructor(client: RawClient, bucket: string, quorum: CallOptions) {
     this.#client = client;
@@ -67,10 +69,5 @@ function bytesOf(bucket: string, { key, put, context = '' }: Write): number {
 }
 
 export async function orError<T>(call: Promise<T>): Promise<T | CircletError> {
-  try {
-    return await call;
-  } catch (error) {
-    if (error instanceof CircletError) return error;
-    throw error;
-  }
+  return await call.catch(asCircletError);
 }

@@ -1,5 +1,6 @@
 import { CircletError, type Problem } from '@circlet/client/index.ts';
-import { causeOf, codeOf } from '../support/client-results.ts';
+import { RETRYABLE_STATUS } from '@circlet/client/problems.ts';
+import { codeOf } from '../support/client-results.ts';
 import { EXIT, type ExitCode } from './exit-codes.ts';
 import { plural } from './human.ts';
 
@@ -55,7 +56,9 @@ const CAUSES: Readonly<Record<string, string>> = {
 export function reasonOf(error: CircletError, code = codeOf(error)): string {
   const { status, problem } = error;
   if (problem === undefined)
-    return code in CAUSES ? `${CAUSES[code]} (${causeOf(error)})` : error.message.replace(/\.$/, '');
+    return code in CAUSES
+      ? `${CAUSES[code]} (${error.summary ?? error.message})`
+      : error.message.replace(/\.$/, '');
   const { reason, detail } = problem;
   const head = `${code} (${status}${reason === undefined ? '' : `, ${reason}`})`;
   const description = detail === undefined ? quorumText(problem) : detail.trim().replace(/\.$/, '');
@@ -104,13 +107,11 @@ function adviceOf(error: CircletError): string {
   return OPTION_ADVICE[codeOf(error)] ?? (detail === undefined ? ADVICE[error.code] : '') ?? '';
 }
 
-export const UNAVAILABLE_STATUS = new Set([408, 429, 502, 503, 504]);
-
 export function exitOf(error: CircletError): ExitCode {
   if (error.outcome === 'unknown') return EXIT.unavailable;
   if (error.code === 'unreachable' || error.code === 'no_response') return EXIT.unavailable;
   if (error.problem === undefined) return EXIT.failure;
-  if (UNAVAILABLE_STATUS.has(error.status ?? 0)) return EXIT.unavailable;
+  if (RETRYABLE_STATUS.has(error.status ?? 0)) return EXIT.unavailable;
   if (error.status === 412 || error.code === 'out_of_range') return EXIT.precondition;
   return error.status === 400 ? EXIT.usage : EXIT.failure;
 }

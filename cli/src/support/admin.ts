@@ -2,9 +2,9 @@ import type { Backup, BackupList } from '@circlet/api/backups.ts';
 import type { ChangePlan, ChangeProgress, ChangeRequest, ChangeStatus } from '@circlet/api/changes.ts';
 import type { HintList, HintDiscardStatus, HintPair } from '@circlet/api/hints.ts';
 import { CircletError, connect, type RawClient, type RawRequest } from '@circlet/client/index.ts';
+import { RETRYABLE_STATUS } from '@circlet/client/problems.ts';
 import { jsonOf } from '@circlet/client/responses.ts';
 import type { Shape } from '@circlet/client/shape.ts';
-import { UNAVAILABLE_STATUS } from '../output/failure.ts';
 import { type GlobalOptions, tokenFrom } from './settings.ts';
 
 /** The options of commands that use the admin listener. */
@@ -126,7 +126,7 @@ export class AdminClient {
       // The client treats a POST as a write, and would mark a 500 as retryable because its outcome is
       // unknown.
       const { code, status = 0, traceId, retryAfterMs, problem } = error;
-      const retryable = UNAVAILABLE_STATUS.has(status);
+      const retryable = RETRYABLE_STATUS.has(status);
       throw new CircletError(error.message, { code, status, traceId, retryAfterMs, problem, retryable });
     }
   }

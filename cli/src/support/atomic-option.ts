@@ -1,6 +1,6 @@
 import { CircletError } from '@circlet/client/index.ts';
+import { NAME_BYTES_MAX } from '@circlet/client/names.ts';
 import { type Command, Option } from 'commander';
-import { BUCKET_BYTES_MAX } from './names.ts';
 
 export interface AtomicOption {
   readonly atomic?: boolean | undefined;
@@ -12,9 +12,10 @@ export function addAtomicOption(command: Command, description = 'use the atomic 
   );
 }
 
-/** The cluster appends a byte to the name of a bucket to store its atomic keys. */
+export const ATOMIC_BUCKET_BYTES_MAX = NAME_BYTES_MAX['bucket of atomic keys'];
+
 export function mayHaveAtomicKeys(bucket: string): boolean {
-  return Buffer.byteLength(bucket) < BUCKET_BYTES_MAX;
+  return Buffer.byteLength(bucket) <= ATOMIC_BUCKET_BYTES_MAX;
 }
 
 /** Whether a listing or write of atomic keys met an earlier release, or a proxy that passes only `/v1/kv`. */

@@ -32,10 +32,8 @@ export function codeOf({ code, outcome }: CircletError): string {
   return code === 'unexpected_response' ? 'unexpected_answer' : code;
 }
 
-/** Strips the client's advice from an error message, because each command adds its own. */
-export function causeOf({ message }: CircletError): string {
-  return message
-    .replace(/^Unexpected response \((\d+)\): check that .*$/, '$1')
-    .replace(/^Unexpected response \((\d+)\): (.*?)(?:; check that .*)?\.$/, '$1, $2')
-    .replaceAll('no response within', 'no answer within');
-}
+/**
+ * How often a command reads and writes a key to replace all its siblings. A key has at most 1,280 and a context
+ * covers about 400, so four rounds suffice unless other clients keep adding some.
+ */
+export const SIBLING_ROUNDS_MAX = 8;

@@ -1,48 +1,66 @@
-import {
-  type BatchOperation,
-  CircletError,
-  type KeyPage,
-  type RawClient,
-  type ReadResult,
-} from '@circlet/client/index.ts';
-import { Interrupted, retry, type RetryOptions } from './retry.ts';
+import { asCircletError } from '@circlet/client/errors.ts';
+import { CircletError, type KeyPage, type RawClient, type ReadResult } from '@circlet/client/index.ts';
+import { SIBLING_ROUNDS_MAX } from './client-results.ts';
+import { isInterruption, withRetry } from './with-retry.ts';
+
+/**
+ * Deletes the values that a listing saw, and no later ones. The client's `deleteMany` cannot do that: it deletes
+ * what a read of its own finds, so a second attempt would also delete a write that was made in between.
+ */
 
 /** A key that a listing has read, with the context of that read. */
 type Listed = Pick<KeyPage['objects'][number], 'key' | 'context' | 'omitted'>;
 
-/**
- * A key has at most 1,280 siblings and a context covers about 400, so more rounds mean that writers keep
- * adding some.
- */
-const ROUNDS_MAX = 8;
+interface Retry {
+  readonly forMs: number;
+  readonly signal: AbortSignal;
+}
 
-/**
- * Deletes what a listing saw of these keys, and returns the error of each key that may remain. Every attempt sends the same
- * context, so a retry cannot delete a write that was made in between.
- */
+const NO_ETAG = new CircletError('it was read without an ETag', { code: 'unexpected_response' });
+const NO_CONTEXT = new CircletError('it was read without a context', { code: 'unexpected_response' });
+const SIBLINGS_REMAIN = new CircletError(
+  `it still has concurrent values after ${SIBLING_ROUNDS_MAX} deletes`,
+  {
+    code: 'incomplete_siblings',
+  },
+);
+
+/** Returns the error of each key that may remain. */
 export async function deleteKeys(
   client: RawClient,
   bucket: string,
   keys: readonly Listed[],
-  retryOptions: RetryOptions,
+  retry: Retry,
 ): Promise<Map<string, CircletError>> {
   const errors = new Map<string, CircletError>();
+  /** Runs a batch, and retries only the operations that failed transiently. Returns the results of the others. */
   const run = async (op: 'get' | 'delete', some: readonly Listed[]): Promise<Map<string, ReadResult>> => {
-    const operations = some.map(({ key, context }) => ({
+    const succeeded = new Map<string, ReadResult>();
+    let operations = some.map(({ key, context }) => ({
       op,
       bucket,
       key,
       ...(op === 'delete' && { context }),
     }));
-    const succeeded = new Map<string, ReadResult>();
-    for (const [key, result] of await batchWithRetries(client, operations, retryOptions)) {
-      if (result instanceof CircletError) errors.set(key, result);
-      else succeeded.set(key, result);
-    }
+    const error = await lastError(retry, async () => {
+      const results = await client.batch(operations);
+      for (const [at, { key }] of operations.entries()) {
+        const result = results[at] as ReadResult | CircletError;
+        if (result instanceof CircletError) errors.set(key, result);
+        else {
+          errors.delete(key);
+          succeeded.set(key, result);
+        }
+      }
+      operations = operations.filter(({ key }) => errors.get(key)?.retryable);
+      if (operations[0] !== undefined) throw errors.get(operations[0].key);
+    });
+    // A retryable error is that of an operation, and is recorded.
+    if (error?.retryable === false) throw error;
     return succeeded;
   };
   let pending = keys;
-  for (let round = 0; round < ROUNDS_MAX && pending.length > 0; round++) {
+  for (let round = 0; round < SIBLING_ROUNDS_MAX && pending.length > 0; round++) {
     // Without a context, the coordinator would delete whatever it finds.
     for (const { key, context } of pending) if (context === undefined) errors.set(key, NO_CONTEXT);
     const deleted = await run(
@@ -73,24 +91,16 @@ export async function deleteAtomicKeys(
   client: RawClient,
   bucket: string,
   keys: KeyPage['objects'],
-  retryOptions: RetryOptions,
+  retry: Retry,
 ): Promise<Map<string, CircletError>> {
   const errors = new Map<string, CircletError>();
   const pending = keys.values();
   /** The remaining keys fail with it, rather than each use up the time for retries. */
   let outage: CircletError | undefined;
   const deleteOne = async (key: string, ifMatch: string): Promise<CircletError | undefined> => {
-    let last: CircletError | undefined;
-    try {
-      const attempt = () => client.delete(bucket, key, { atomic: true, ifMatch });
-      await retry(attempt, { ...retryOptions, onRetry: (error) => (last = error) });
-      return undefined;
-    } catch (thrown) {
-      const error = thrown instanceof Interrupted ? last : thrown;
-      if (!(error instanceof CircletError)) throw thrown;
-      if (error.retryable) outage = error;
-      return error.code === 'precondition_failed' ? undefined : error;
-    }
+    const error = await lastError(retry, () => client.delete(bucket, key, { atomic: true, ifMatch }));
+    if (error?.retryable) outage = error;
+    return error?.code === 'precondition_failed' ? undefined : error;
   };
   const work = async (): Promise<void> => {
     for (const { key, etag } of pending) {
@@ -102,41 +112,16 @@ export async function deleteAtomicKeys(
   return errors;
 }
 
-const NO_ETAG = new CircletError('it was read without an ETag', { code: 'unexpected_response' });
-const NO_CONTEXT = new CircletError('it was read without a context', { code: 'unexpected_response' });
-const SIBLINGS_REMAIN = new CircletError(`it still has concurrent values after ${ROUNDS_MAX} deletes`, {
-  code: 'incomplete_siblings',
-});
-
-/**
- * Runs a batch, retries only the operations that failed transiently, and returns the last result for each
- * key.
- */
-async function batchWithRetries(
-  client: RawClient,
-  operations: readonly BatchOperation[],
-  retryOptions: RetryOptions,
-): Promise<Map<string, ReadResult | CircletError>> {
-  const results = new Map<string, ReadResult | CircletError>();
-  let pending = operations;
-  let last: CircletError | undefined;
-  const attempt = async (): Promise<void> => {
-    const replies = await client.batch(pending);
-    pending = pending.filter(({ key }, at) => {
-      const reply = replies[at] as ReadResult | CircletError;
-      results.set(key, reply);
-      return isRetryable(reply);
-    });
-    last = replies.find(isRetryable);
-    if (last !== undefined) throw last;
-  };
-  await retry(attempt, retryOptions).catch((error: unknown) => {
-    // The results hold the last error of every operation.
-    if (error !== last && !(error instanceof Interrupted)) throw error;
-  });
-  return results;
-}
-
-function isRetryable(result: ReadResult | CircletError): result is CircletError {
-  return result instanceof CircletError && result.retryable;
+/** Retries until the attempt succeeds, the time is up or the user interrupts. Returns the error of the last attempt. */
+async function lastError(
+  { forMs, signal }: Retry,
+  attempt: () => Promise<unknown>,
+): Promise<CircletError | undefined> {
+  let retried: CircletError | undefined;
+  try {
+    await withRetry(attempt, forMs, { signal, onRetry: (error) => (retried = error) });
+    return undefined;
+  } catch (error) {
+    return isInterruption(error) ? retried : asCircletError(error);
+  }
 }

@@ -1,4 +1,5 @@
 import type { KeyPage, RawClient } from '@circlet/client/index.ts';
+import { pagesOf } from '@circlet/client/list-keys.ts';
 import { type Command, Option } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { explaining } from '../output/failure.ts';
@@ -34,18 +35,19 @@ export async function eachPage(
   values: boolean,
   onPage: (page: KeyPage) => Promise<void>,
 ): Promise<number> {
-  let cursor: string | undefined;
+  const action = `list the ${atomic === true ? 'atomic ' : ''}keys of ${bucket}`;
+  const pages = pagesOf((cursor) =>
+    explaining(
+      action,
+      withRetry(() => client.keyPage(bucket, { prefix, cursor, values, atomic }), retryFor),
+    ),
+  );
   const missing = new Set<number>();
-  do {
-    const attempt = async () => await client.keyPage(bucket, { prefix, cursor, values, atomic });
-    const page = await explaining(
-      `list the ${atomic === true ? 'atomic ' : ''}keys of ${bucket}`,
-      withRetry(attempt, retryFor),
-    );
+  for await (const page of pages) {
     for (const vnode of page.missing) missing.add(vnode);
     await onPage(page);
-    ({ cursor } = page);
-  } while (cursor !== undefined && !stdoutIsClosed());
+    if (stdoutIsClosed()) break;
+  }
   return missing.size;
 }
 

@@ -1,8 +1,6 @@
-import type { BatchAnswer } from '@circlet/api/objects.ts';
-import type { BatchPut, CallOptions, CircletError, RawClient, WriteResult } from '@circlet/client/index.ts';
-import { problemError } from '@circlet/client/problems.ts';
+import type { BatchPut, CallOptions, CircletError, RawClient, ReadResult } from '@circlet/client/index.ts';
 import { quorumQuery } from '@circlet/client/query.ts';
-import { jsonOf, unexpected } from '@circlet/client/responses.ts';
+import { batchResults } from '@circlet/client/responses.ts';
 import { bufferOf } from './client-results.ts';
 
 /**
@@ -13,7 +11,7 @@ export async function putBatch(
   raw: RawClient,
   puts: readonly Omit<BatchPut, 'op'>[],
   options: CallOptions,
-): Promise<(Pick<WriteResult, 'context' | 'etag' | 'superseded'> | CircletError)[]> {
+): Promise<(ReadResult | CircletError)[]> {
   const operations = puts.map(
     ({ bucket, key, value, contentType, meta, context, idempotencyKey, sequence, ttlSeconds }) => {
       const valueBase64 = bufferOf(value).toString('base64');
@@ -38,12 +36,8 @@ export async function putBatch(
     body: Buffer.from(JSON.stringify({ operations })),
     idempotent: puts.every((put) => put.idempotencyKey !== undefined),
   });
-  const { results } = jsonOf(response, { results: [{ status: 'number' }] }, 'unknown') as BatchAnswer;
-  if (results.length !== puts.length)
-    throw unexpected(response, `${results.length} results for ${puts.length} operations`, 'unknown');
-  return results.map(({ status, context, etag, superseded, problem }) =>
-    status >= 200 && status < 300
-      ? { context, etag, ...(superseded && { superseded }) }
-      : problemError(problem, status, response.headers, true),
+  return batchResults(
+    response,
+    puts.map(() => true),
   );
 }

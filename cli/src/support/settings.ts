@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { type CallOptions, connect, type QuorumOptions, type RawClient } from '@circlet/client/index.ts';
+import { TIMEOUT_MS_MAX, TIMEOUT_MS_MIN } from '@circlet/client/limits.ts';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { parseDuration } from '../output/duration.ts';
 import { fileFailure, usageFailure } from '../output/failure.ts';
@@ -24,8 +25,6 @@ const NO_ADMIN =
   '--url or CIRCLET_URL is set, but the admin listener of that cluster cannot be derived from it: ' +
   'name it with --admin or CIRCLET_ADMIN.';
 const EVERY_MS_MIN = 50;
-const TIMEOUT_MS_MIN = 10;
-const TIMEOUT_MS_MAX = 60_000;
 
 export function addGlobalOptions(program: Command): void {
   program
@@ -102,8 +101,8 @@ export function addAdminOption(command: Command): void {
 }
 
 /**
- * Creates a client that fails over but does not retry. `retry.ts` retries instead, because `--retry-for` is a
- * time and not a number of attempts.
+ * Creates a client that fails over but does not retry. `withRetry` repeats whole steps instead, because
+ * `--retry-for` is a time and not a number of attempts.
  */
 export function clientFrom(options: GlobalOptions & QuorumOptions): RawClient {
   const url = options.url ?? URL_DEFAULT;

@@ -56,7 +56,7 @@ export class Attempts {
   readonly #repeatUntilMs: number;
   readonly #inFlight = new Set<Attempt>();
   /** What each URL that gave no response did instead. */
-  readonly #unreachable = new Map<string, string>();
+  readonly #unreachable = new Map<string, TransportError>();
   #settle: ((result: { readonly reply: Reply } | { readonly error: unknown }) => void) | undefined;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #count = 0;
@@ -184,10 +184,8 @@ export class Attempts {
     if (!(thrown instanceof TransportError)) return this.#fail(thrown);
     coordinator.onFailure(this.#parts.now());
     this.#anySent ||= sent;
-    this.#unreachable.set(coordinator.url, `${coordinator.url}: ${thrown.message}`);
-    const code = this.#anySent ? 'no_response' : 'unreachable';
-    const error = new CircletError([...this.#unreachable.values()].join('; '), { code, retryable: true });
-    this.#onFailure(error, this.#count < this.#parts.order.length);
+    this.#unreachable.set(coordinator.url, thrown);
+    this.#onFailure(noResponse(this.#unreachable, this.#anySent), this.#count < this.#parts.order.length);
   }
 
   #onFailure(error: CircletError, failsOver: boolean): void {
@@ -234,4 +232,19 @@ export class Attempts {
   #leftMs(): number {
     return (this.#options.endsAtMs ?? Number.POSITIVE_INFINITY) - performance.now();
   }
+}
+
+function noResponse(failures: ReadonlyMap<string, TransportError>, anySent: boolean): CircletError {
+  const list = (textOf: (failure: TransportError) => string): string =>
+    [...failures].map(([url, failure]) => `${url}: ${textOf(failure)}`).join('; ');
+  return new CircletError(
+    list(({ message }) => message),
+    {
+      code: anySent ? 'no_response' : 'unreachable',
+      summary: list(({ message, silentMs }) =>
+        silentMs === undefined ? message : `no answer within ${silentMs} ms`,
+      ),
+      retryable: true,
+    },
+  );
 }

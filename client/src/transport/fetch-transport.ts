@@ -39,12 +39,12 @@ async function send(
   { method, base, path, headers, body, timeoutMs, signal }: TransportRequest,
 ): Promise<TransportResponse> {
   const controller = new AbortController();
-  let failure: string | undefined;
-  const fail = (reason: string): void => {
-    failure = reason;
+  let failure: TransportError | undefined;
+  const fail = (reason: string, silentMs?: number): void => {
+    failure = new TransportError(reason, true, silentMs);
     controller.abort();
   };
-  const onTimeout = (): void => fail(`no response within ${timeoutMs} ms`);
+  const onTimeout = (): void => fail(`no response within ${timeoutMs} ms`, timeoutMs);
   let timer = setTimeout(onTimeout, timeoutMs);
   const unsubscribe = onAbort(signal, () => fail('aborted'));
   const mayReuse = connected.has(base);
@@ -69,7 +69,7 @@ async function send(
     }
     return { status: response.status, headers: Object.fromEntries(response.headers), body: concat(chunks) };
   } catch (error) {
-    if (failure !== undefined) throw new TransportError(failure, true);
+    if (failure !== undefined) throw failure;
     const { message, sent } = transportError(error);
     if (!sent) connected.delete(base);
     throw new TransportError(message, sent || mayReuse);

@@ -1,4 +1,5 @@
 import { CircletError, invalidParameter, withOutcome } from '../errors.ts';
+import { TIMEOUT_MS_DEFAULT } from '../limits.ts';
 import { abortable } from './abort.ts';
 import { type Attempt, Attempts } from './attempts.ts';
 import type { Call, Reply, SendOptions } from './call.ts';
@@ -20,8 +21,6 @@ export interface HttpOptions {
   /** The clock that decides how long a failed coordinator is avoided. */
   readonly now?: (() => number) | undefined;
 }
-
-const TIMEOUT_MS_DEFAULT = 5_000;
 
 /** The coordinator responds at its deadline. The network and a busy machine add a little. */
 const GRACE_MS = 2_000;
@@ -100,10 +99,8 @@ async function callForToken(source: () => unknown): Promise<unknown> {
   }
 }
 
-const TIMEOUT_MS_MAX = TIMER_MS_MAX - GRACE_MS;
-
 function checkedTimeout(timeoutMs = TIMEOUT_MS_DEFAULT): number {
-  if (Number.isInteger(timeoutMs) && timeoutMs > 0 && timeoutMs <= TIMEOUT_MS_MAX) return timeoutMs;
+  if (Number.isInteger(timeoutMs) && timeoutMs > 0 && timeoutMs + GRACE_MS <= TIMER_MS_MAX) return timeoutMs;
   throw invalidParameter('timeoutMs must be a positive whole number of milliseconds.');
 }
 

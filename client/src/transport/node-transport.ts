@@ -72,16 +72,16 @@ function send(
       timer = undefined;
       unsubscribe?.();
     };
-    const fail = (reason: string): void => {
+    const fail = (reason: string, silentMs?: number): void => {
       finish();
       outgoing.destroy();
-      reject(new TransportError(reason, connected));
+      reject(new TransportError(reason, connected, silentMs));
     };
     const onError = ({ code, message }: NodeJS.ErrnoException): void =>
       fail(code === undefined ? message : (reasonOf(code) ?? `${message || 'failed'} (${code})`));
     const expect = (what: string, ms: number): void => {
       clearTimeout(timer);
-      timer = setTimeout(() => fail(`no ${what} within ${ms} ms`), ms);
+      timer = setTimeout(() => fail(`no ${what} within ${ms} ms`, connected ? ms : undefined), ms);
     };
     const onConnected = (): void => {
       connected = true;

@@ -33,7 +33,8 @@ export class Pool {
         !signal.aborted &&
         this.respondedAtMs < sentAtMs &&
         (!error.sent || performance.now() - sentAtMs > timeoutMs / 2);
-      if (isDown) for (const waiter of this.#waiting) waiter(new TransportError(error.message, false));
+      if (isDown)
+        for (const waiter of this.#waiting) waiter(new TransportError(error.message, false, error.silentMs));
       throw error;
     } finally {
       const [next] = this.#waiting;

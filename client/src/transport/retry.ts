@@ -1,5 +1,5 @@
 import { abortable } from './abort.ts';
-import { invalidParameter } from '../errors.ts';
+import { CircletError, invalidParameter } from '../errors.ts';
 
 export interface RetryOptions {
   /** Attempts at one request, including the first: 6 by default. Every URL is tried even if there are more. */
@@ -29,12 +29,37 @@ export class RetryPolicy {
   /** How long to wait after this many failed attempts. Undefined means to give up. */
   delayMs(failures: number, retryAfterMs = 0): number | undefined {
     if (failures >= this.attempts || retryAfterMs > RETRY_AFTER_MS_MAX) return undefined;
+    return retryAfterMs + this.backoffMs(failures);
+  }
+
+  /** Without jitter, the clients of an overloaded cluster would retry in step and keep it overloaded. */
+  backoffMs(failures: number): number {
     const ceilingMs = Math.min(this.#maxDelayMs, this.#baseDelayMs * 2 ** (failures - 1));
-    return retryAfterMs + (ceilingMs * (1 + Math.random())) / 2;
+    return (ceilingMs * (1 + Math.random())) / 2;
   }
 }
 
-export async function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
+/**
+ * Repeats a step while it fails with a retryable error for which `delayMs` returns a wait, and then throws that
+ * error. The signal ends a wait, but not the step.
+ */
+export async function repeat<T>(
+  step: () => Promise<T>,
+  delayMs: (failures: number, error: CircletError) => number | undefined,
+  signal: AbortSignal | undefined,
+): Promise<T> {
+  for (let failures = 1; ; failures++) {
+    try {
+      return await step();
+    } catch (error) {
+      const waitMs = error instanceof CircletError && error.retryable ? delayMs(failures, error) : undefined;
+      if (waitMs === undefined) throw error;
+      await pause(waitMs, signal);
+    }
+  }
+}
+
+export async function pause(ms: number, signal?: AbortSignal): Promise<void> {
   let timer: ReturnType<typeof setTimeout> | undefined;
   try {
     await abortable(new Promise((resolve) => (timer = setTimeout(resolve, ms))), signal);

@@ -37,10 +37,13 @@ export class TransportError extends Error {
   override name = 'TransportError';
   /** False only if the request certainly did not reach the server. */
   readonly sent: boolean;
+  /** How long the server was silent, if that is why the transport gave up. */
+  readonly silentMs: number | undefined;
 
-  constructor(message: string, sent: boolean) {
+  constructor(message: string, sent: boolean, silentMs?: number) {
     super(message);
     this.sent = sent;
+    this.silentMs = silentMs;
   }
 }
 

@@ -1,3 +1,4 @@
+import { CONTENT_TYPE_BYTES_MAX, META_BYTES_MAX, TTL_SECONDS_MAX } from '@circlet/client/limits.ts';
 import { isUtf8 } from 'node:buffer';
 import { isObject } from '@circlet/client/shape.ts';
 import { isJsonType, onOneLine } from '../../output/export-format.ts';
@@ -120,13 +121,10 @@ function checkFields(fields: Fields, known: readonly string[]): void {
     throw new Malformed(`field "${unknown}" does not belong there, and would be lost`);
 }
 
-/** The server's limits. It would refuse such a value too, but as an invalid parameter, which ends the whole import. */
-const TTL_SECONDS_MAX = 10 * 366 * 86_400;
-const CONTENT_TYPE_BYTES_MAX = 256;
-const META_BYTES_MAX = 4096;
 const HEADER_NAME = /^[a-z0-9!#$%&'*+.^_`|~-]+$/;
 const HEADER_TEXT = /^(?![ \t])[\t\x20-\x7e\x80-\xff]*(?<![ \t])$/;
 
+/** The server would refuse a value beyond its limits too, but as an invalid parameter, which ends the whole import. */
 function putOf(fields: Fields, text: string): Put {
   const { contentType, meta = {}, ttlSeconds } = fields;
   if (!isHeaderText(contentType) || contentType === '' || contentType.length > CONTENT_TYPE_BYTES_MAX)

@@ -1,5 +1,5 @@
 import { type Failure, usageFailure } from '../../output/failure.ts';
-import { nameFault } from '../../support/names.ts';
+import { nameFault } from '../../support/name-checks.ts';
 
 /** A well-formed record of the input, ready to be stored. */
 export interface ImportRecord {
