@@ -7,16 +7,16 @@ export interface BackupPort {
   backUp(name: string): Promise<void>;
 }
 
-/** A backup's final state. `lost`: its pod disappeared or restarted. `ignored`: the pod never started it. */
+/** A backup's final state. `lost`: its node disappeared or restarted. `ignored`: the node never started it. */
 export type BackupResult = Backup & { readonly outcome: 'done' | 'failed' | 'lost' | 'ignored' };
 
 const POLL_MS = 500;
 /**
- * How long to wait for a report from a pod. Pods report once a second, and a restart takes several seconds.
+ * How long to wait for a report from a node. Nodes report once a second, and a restart takes several seconds.
  */
 const SILENCE_MS_MAX = 15_000;
 
-/** Starts a backup on each named storage pod, and polls until all of them have ended. */
+/** Starts a backup on each named storage node, and polls until all of them have ended. */
 export async function makeBackups(
   port: BackupPort,
   names: readonly string[],

@@ -16,9 +16,9 @@ export function changeFrom(verb: Verb, words: readonly string[]): ChangeRequest 
   if (verb === 'weight') return weightFrom(words);
   const names = words.map(checkedName);
   const duplicate = names.find((name, i) => names.indexOf(name) !== i);
-  if (duplicate !== undefined) throw usageFailure(`"${duplicate}" is named twice: name each pod once.`);
+  if (duplicate !== undefined) throw usageFailure(`"${duplicate}" is named twice: name each node once.`);
   if (verb === 'replace' && names.length !== 2)
-    throw usageFailure('replace takes two names: the old member and the new pod.');
+    throw usageFailure('replace takes two names: the old member and the new node.');
   if (names.length > NAMES_MAX)
     throw usageFailure(`${names.length} names are too many: ${verb} at most ${NAMES_MAX} at once.`);
   return { verb, names };
@@ -35,5 +35,5 @@ function weightFrom(words: readonly string[]): ChangeRequest {
 
 function checkedName(name: string): string {
   if (NAME.test(name)) return name;
-  throw usageFailure(`"${name}" is not a valid pod name: use lower-case letters, digits and dashes.`);
+  throw usageFailure(`"${name}" is not a valid node name: use lower-case letters, digits and dashes.`);
 }

@@ -20,18 +20,18 @@ const PROGRESS_EVERY_MS = 5_000;
 export function addBackup(program: Command): void {
   const command = program
     .command('backup')
-    .summary('back up storage pods, or show their backups')
+    .summary('back up storage nodes, or show their backups')
     .description(
-      'Back up running storage pods, each to its --backup-dir, and wait until they finish. ' +
-        "Without names or --all, show the state of each pod's backup.",
+      'Back up running storage nodes, each to its --backup-dir, and wait until they finish. ' +
+        "Without names or --all, show the state of each node's backup.",
     )
-    .argument('[names...]', 'storage pods')
-    .option('--all', 'every storage pod');
+    .argument('[names...]', 'storage nodes')
+    .option('--all', 'every storage node');
   addAdminOption(command);
   command.action(async (names: string[]) => {
     const options = command.optsWithGlobals<Options>();
     if (names.length > 0 && options.all === true)
-      throw usageFailure('pod names and --all exclude each other. Give one.');
+      throw usageFailure('node names and --all exclude each other. Give one.');
     const client = new AdminClient(options);
     if (names.length === 0 && options.all !== true)
       await show(options, await explainingBackup(client.backups()));

@@ -38,7 +38,7 @@ function addPlan(cluster: Command): void {
     .summary('show what a change would move')
     .description(
       'Show what a change would move, and the command that commits it. To join, or to replace a member, ' +
-        'a pod must be running with an empty disk.',
+        'a node must be running with an empty disk.',
     );
   addChange(command);
   command.action(async (verb: Verb, words: string[]) => {

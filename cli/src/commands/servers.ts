@@ -2,9 +2,9 @@ import type { Command } from 'commander';
 import { usageFailure } from '../output/failure.ts';
 
 const SERVERS = {
-  dev: 'run a development cluster in this process: three storage pods and a coordinator',
-  storage: 'run a storage pod',
-  coordinator: 'run a coordinator pod',
+  dev: 'run a development cluster in this process: three storage nodes and a coordinator',
+  storage: 'run a storage node',
+  coordinator: 'run a coordinator',
 } as const;
 
 /** Lists the servers in the help. The launcher (bin/circlet.mjs) starts them, when they are its first argument. */

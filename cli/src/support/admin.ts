@@ -109,7 +109,7 @@ export class AdminClient {
     return (await this.#call<BackupList>('GET', '/v1/backups', { nodes: [BACKUP] })).nodes;
   }
 
-  /** Starts a backup on the pod, unless one is running. {@link backups} shows the result. */
+  /** Starts a backup on the node, unless one is running. {@link backups} shows the result. */
   async backUp(name: string): Promise<void> {
     await this.#call('POST', `/v1/backups/${encodeURIComponent(name)}`, BACKUP);
   }

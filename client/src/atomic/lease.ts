@@ -19,7 +19,7 @@ interface LeaseOptions extends RequestOptions {
   readonly renew: boolean;
 }
 
-/** Shares of the TTL. The holder gives up before the end, because the cluster's clocks may disagree. */
+/** Shares of the TTL. The owner gives up before the end, because the cluster's clocks may disagree. */
 const RENEW_AT = 1 / 3;
 const RETRY_AFTER = 1 / 20;
 const TRUSTED = 0.9;
@@ -29,7 +29,7 @@ const GRACE_MS = 1_000;
 /** A long lease is no reason to keep the caller waiting. */
 const RELEASE_MS_MAX = 10_000;
 
-/** A lock that is held. Every write names an ETag of the holder's own value, so none can touch another's lock. */
+/** A lock that is held. Every write names an ETag of the owner's own value, so none can touch another's lock. */
 export class Lease implements Lock {
   readonly token: bigint;
   readonly #target: AtomicKey;
@@ -154,7 +154,7 @@ export class Lease implements Lock {
     }, request);
   }
 
-  /** Repeats a refused write while the key has this holder's value: a renewal may have changed the ETag unseen. */
+  /** Repeats a refused write while the key has this owner's value: a renewal may have changed the ETag unseen. */
   async #whileOwn(write: (etag: string) => Promise<boolean>, request: SendOptions): Promise<boolean> {
     for (let etag = this.#etag; !(await write(etag)); ) {
       const found = await this.#target.read(request);

@@ -62,9 +62,9 @@ export interface PatchOptions extends AtomicWriteOptions {
 }
 
 export interface LockOptions extends RequestOptions {
-  /** The length of the lease, 15 by default. Others wait this long for the lock of a holder that crashed. */
+  /** The length of the lease, 15 by default. Others wait this long for the lock of an owner that crashed. */
   readonly ttlSeconds?: number | undefined;
-  /** How long to wait for another holder, or for an outage to end. 0 tries once. The default is no limit. */
+  /** How long to wait for another owner, or for an outage to end. 0 tries once. The default is no limit. */
   readonly waitMs?: number | undefined;
   /** With `false`, the lease is not renewed in the background. */
   readonly renew?: boolean | undefined;
@@ -73,13 +73,13 @@ export interface LockOptions extends RequestOptions {
 }
 
 export interface Lock {
-  /** The fencing token: every later holder of this lock has a higher one. Renewals do not change it. */
+  /** The fencing token: every later owner of this lock has a higher one. Renewals do not change it. */
   readonly token: bigint;
   /** Aborts with `lock_lost` when the lease may have ended, and with `lock_released` on release. */
   readonly signal: AbortSignal;
   /** Extends the lease now. Throws the reason of `signal` if the lock is no longer held. */
   renew(): Promise<void>;
-  /** Returns false if the lock had expired or was taken. It never removes another holder's lock. */
+  /** Returns false if the lock had expired or was taken. It never removes another owner's lock. */
   release(): Promise<boolean>;
 }
 

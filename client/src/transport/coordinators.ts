@@ -43,7 +43,7 @@ export class Coordinators {
   }
 }
 
-/** A pod that restarts is back within seconds. One that is gone costs one attempt every half minute. */
+/** A coordinator that restarts is back within seconds. One that is gone costs one attempt every half minute. */
 const AVOID_MS_FIRST = 500;
 const AVOID_MS_MAX = 30_000;
 
