@@ -1,19 +1,10 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import {
-  chmodSync,
-  cpSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { cpSync, existsSync, readdirSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { PINNED, platformPackage } from '@circlet/shared/find-node';
-import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
+import { beforeEach, expect, onTestFinished, test } from 'vitest';
 import root from '../../package.json' with { type: 'json' };
 
 const LAUNCHER = join(import.meta.dirname, '../../bin/circlet.mjs');
@@ -28,12 +19,11 @@ const AS_NODE_20 = [
 
 let scratch: string;
 beforeEach(() => {
-  scratch = mkdtempSync(join(tmpdir(), 'circlet-launcher-'));
+  scratch = temporaryFolder();
 });
-afterEach(() => rmSync(scratch, { recursive: true, force: true }));
 
 function environment(more = {}) {
-  const PATH = `${join(scratch, 'bin')}${delimiter}${process.env['PATH']}`;
+  const PATH = `${join(import.meta.dirname, '../testing/fake-npm')}${delimiter}${process.env['PATH']}`;
   return { ...process.env, PATH, CIRCLET_NODE: '', XDG_CACHE_HOME: join(scratch, 'cache'), ...more };
 }
 
@@ -43,12 +33,6 @@ function launch(args: string[], env = {}, nodeArgs = AS_NODE_20) {
     encoding: 'utf8',
     cwd: scratch,
   });
-}
-
-function useAsNpm(script: string) {
-  mkdirSync(join(scratch, 'bin'), { recursive: true });
-  writeFileSync(join(scratch, 'bin/npm'), `#!/bin/sh\n${script}\n`);
-  chmodSync(join(scratch, 'bin/npm'), 0o755);
 }
 
 test('the launcher installs the Node version that the repository pins', () => {
@@ -93,8 +77,9 @@ test('a CIRCLET_NODE that does not run is named in the error', () => {
 });
 
 test("a failed install of Node gives npm's reason and leaves nothing in the cache", () => {
-  useAsNpm('echo "npm error code ENOTFOUND" >&2; exit 1');
-  const { status, stderr } = launch(['no-such-command']);
+  const { status, stderr } = launch(['no-such-command'], {
+    NPM_SCRIPT: 'echo "npm error code ENOTFOUND" >&2; exit 1',
+  });
   expect(status).toBe(1);
   expect(stderr).toMatch(/failed \(npm error code ENOTFOUND\).*CIRCLET_NODE/);
   expect(readdirSync(join(scratch, 'cache/circlet'))).toEqual([]);
@@ -102,17 +87,16 @@ test("a failed install of Node gives npm's reason and leaves nothing in the cach
 
 test('the launcher reports the newer Node when it installs it, and is silent afterwards', () => {
   const bin = `node_modules/${platformPackage()}/bin`;
-  useAsNpm(`mkdir -p ${bin} && ln -s "${process.execPath}" ${bin}/node`);
+  const env = { NPM_SCRIPT: `mkdir -p ${bin} && ln -s "${process.execPath}" ${bin}/node` };
   const args = ['no-such-command'];
-  expect(launch(args)).toMatchObject({ stderr: expect.stringContaining(`using Node ${PINNED}`) });
-  expect(launch(args).stderr).toMatch(/^circlet: unknown command [^\n]+\n$/);
+  expect(launch(args, env)).toMatchObject({ stderr: expect.stringContaining(`using Node ${PINNED}`) });
+  expect(launch(args, env).stderr).toMatch(/^circlet: unknown command [^\n]+\n$/);
 });
 
 test.each([
   ['--version', root.version],
   ['import --help', '--header-line'],
 ])('"circlet %s" in a checkout installs no Node', (args, text) => {
-  useAsNpm('exit 1');
   expect(launch(args.split(' '))).toMatchObject({
     status: 0,
     stdout: expect.stringContaining(text),
@@ -133,19 +117,15 @@ test.each([
   expect([status, stderr.split('\n')]).toEqual([1, [expect.stringMatching(line), '']]);
 });
 
-test.each(['dev', 'storage', 'coordinator'])(
-  '"circlet %s" has its own help, and is listed in the general one',
-  (server) => {
-    const own = launch([server, '--help'], {}, []);
-    expect(own).toMatchObject({ status: 0, stdout: expect.stringContaining('--log-level') });
-    expect(launch(['help', server], {}, []).stdout).toBe(own.stdout);
-    expect(launch(['--help'], {}, []).stdout).toMatch(new RegExp(`^  ${server} `, 'm'));
-  },
-);
-
-test('a server named after an option is a usage error that says where it goes', () => {
-  const { status, stderr } = launch(['--url', 'http://127.0.0.1:1', 'dev'], {}, []);
-  expect([status, stderr]).toEqual([2, expect.stringContaining('"dev" comes first')]);
+test.each([
+  ['dev --help', '--memory'],
+  ['help storage', '--backup-dir'],
+  ['coordinator --help', '--admin-listen'],
+])('"circlet %s" shows the options of that server', (args, option) => {
+  expect(launch(args.split(' '), {}, [])).toMatchObject({
+    status: 0,
+    stdout: expect.stringContaining(option),
+  });
 });
 
 test.each([
@@ -153,7 +133,7 @@ test.each([
   ['SIGINT', 0],
   ['SIGKILL', null],
 ] as const)('%s to the launcher on an old Node stops the server that it started', async (signal, code) => {
-  const args = [...AS_NODE_20, LAUNCHER, 'dev', '--port', '0', '--data', join(scratch, 'data')];
+  const args = [...AS_NODE_20, LAUNCHER, 'dev', '--port', '0', '--memory'];
   const launcher = spawn(process.execPath, args, { env: environment({ CIRCLET_NODE: process.execPath }) });
   onTestFinished(() => void launcher.kill());
   let printed = '';

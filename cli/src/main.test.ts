@@ -1,13 +1,13 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { deadUrl, respond, silence } from '@circlet/cluster/testing/fault-proxy.ts';
 import { expect, test } from 'vitest';
-import { runCli, startCli } from '../testing/cli.ts';
-import { problem, proxy, useCluster } from '../testing/cluster.ts';
+import { jsonOf, runCli, startCli } from '../testing/cli.ts';
+import { bucket, cluster, problem, proxy, useCluster } from '../testing/cluster.ts';
 import { callCli } from '../testing/in-process.ts';
 import { EXIT, EXIT_CODES_HELP } from './output/exit-codes.ts';
-import { deadUrl, respond, silence } from '../testing/proxy.ts';
 
-useCluster();
+await useCluster();
 
 test.each([
   [[]],
@@ -92,10 +92,19 @@ test('the process exits with 0 after --help, and with 2 and one line after a usa
 });
 
 test('circlet without a command shows its help and fails', async () => {
-  const result = await runCli([]);
+  const result = await callCli([]);
   expect(result.code).toBe(2);
   expect(result.stderr).toContain('Usage: circlet');
 });
+
+test.each(['dev', 'storage', 'coordinator'])(
+  'the help lists "%s", and naming it after an option is a usage error that says where it goes',
+  async (server) => {
+    expect((await callCli(['--help'])).stdout.toString()).toMatch(new RegExp(`^  ${server} `, 'm'));
+    const { code, stderr } = await callCli(['--url', proxy.url, server]);
+    expect([code, stderr]).toEqual([2, expect.stringContaining(`"${server}" comes first`)]);
+  },
+);
 
 test('CIRCLET_URL names the coordinator, and --url overrides it', async () => {
   const env = { CIRCLET_URL: await deadUrl() };
@@ -109,7 +118,7 @@ test('CIRCLET_URL names the coordinator, and --url overrides it', async () => {
 
 test('CIRCLET_TOKEN is sent as a bearer token, and an empty one counts as none', async () => {
   for (const token of ['secret', ''])
-    expect((await runCli(['ls', 'b', '--url', proxy.url], { env: { CIRCLET_TOKEN: token } })).code).toBe(0);
+    expect((await callCli(['ls', 'b', '--url', proxy.url], { env: { CIRCLET_TOKEN: token } })).code).toBe(0);
   const listings = proxy.seen.filter(({ path }) => path === '/v1/kv/b');
   expect(listings.map(({ headers }) => headers.authorization)).toEqual(['Bearer secret', undefined]);
 });
@@ -157,4 +166,26 @@ test.each([
   await expect.poll(() => proxy.seen.length, { timeout: 20_000 }).toBe(1);
   running.child.kill(signal);
   expect((await running.done).code).toBe(code);
+});
+
+// One test, because a coordinator first waits 1.5 s for the nodes to return.
+test('with two of three replicas stopped, each command that needs a quorum exits with 5', async () => {
+  const run = (command: string, ...args: string[]) => callCli([command, bucket, ...args, '--url', proxy.url]);
+  await run('put', 'k', '1', '--w', 'all');
+  await run('put', 'k', '1', '--atomic');
+  for (const name of cluster.replicas.slice(1)) await cluster.stopReplica(name);
+  expect(await run('get', 'k', '--pr', '2')).toEqual({
+    code: 5,
+    stdout: Buffer.alloc(0),
+    stderr: expect.stringMatching(
+      /^circlet: cannot read b\d+\/k: quorum_unavailable \(503, nodes_down\): .* 2 owners of this key were needed, but 1 could be reached\. .* "circlet status" shows which nodes are down\. \[trace \w{32}\]\n$/,
+    ),
+  });
+  const refused = { code: 5, stderr: expect.stringContaining('quorum_unavailable (503') };
+  expect(await run('put', 'k', 'v')).toMatchObject(refused);
+  expect(await run('get', 'k', '--atomic')).toMatchObject(refused);
+  expect(await run('increment', 'k')).toMatchObject(refused);
+  expect((await run('ls', '--atomic', '--retry-for', '0s')).code).toBe(5);
+  const deleted = await run('delete', '--all', '--yes', '--retry-for', '0s', '-o', 'json');
+  expect([deleted.code, jsonOf(deleted)]).toMatchObject([5, { deleted: 0, complete: false }]);
 });

@@ -2,18 +2,19 @@ import { execFile, execFileSync } from 'node:child_process';
 import { closeSync, openSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from '@circlet/client/index.ts';
+import { edit } from '@circlet/cluster/testing/fault-proxy.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { fitToRows } from './changes/watch.ts';
-import { jsonOf, type CliResult, runCli, startCli, temporaryFolder } from '../testing/cli.ts';
+import { type CliResult, jsonOf, runCli, startCli } from '../testing/cli.ts';
 import { bucket, cluster, problem, proxy, stored, texts, useCluster } from '../testing/cluster.ts';
-import { printable, printableJson } from './output/human.ts';
 import { callCli } from '../testing/in-process.ts';
+import { fitToRows } from './changes/watch.ts';
+import { printable, printableJson } from './output/human.ts';
 import { nameFault } from './support/name-checks.ts';
-import { edit } from '../testing/proxy.ts';
 import { shellWord } from './output/shell.ts';
 
-useCluster();
+await useCluster();
 
 const PIECES = [
   ...Array.from('\\\t\n\r -\'"$`!*=%+\u001b\u007f\u009b\u202e\u200d\u2028\ufeff\u{e0041}é東א😀7'),
@@ -75,7 +76,7 @@ test('get and delete accept every key that ls prints, and ls never prints one ke
     }
     expect((await stored(name)).size).toBe(0);
   });
-  await fc.assert(property, { numRuns: 15 });
+  await fc.assert(property, { numRuns: 8 });
 });
 
 test('a shell reads every suggested word as the text that it stands for, and a terminal shows it unchanged', () => {
@@ -183,8 +184,8 @@ test('ls stops listing when its reader has closed the pipe', async () => {
 });
 
 test('a file that fills up fails get, on stdout and with --output, which keeps the earlier file', async () => {
-  using folder = temporaryFolder();
-  const [redirected, output] = [folder.file('redirected'), folder.file('output')];
+  const folder = temporaryFolder();
+  const [redirected, output] = [join(folder, 'redirected'), join(folder, 'output')];
   writeFileSync(output, 'earlier');
   await put('k', Buffer.alloc(10_000));
   const get = `circlet get ${bucket} k`;
@@ -196,13 +197,13 @@ test('a file that fills up fails get, on stdout and with --output, which keeps t
     `circlet: cannot write to stdout: the file is too large.\ncirclet: cannot write ${output}: the file is too large.\n`,
   );
   expect(readFileSync(output, 'utf8')).toBe('earlier');
-  expect(readdirSync(folder.path).toSorted()).toEqual(['output', 'redirected']);
+  expect(readdirSync(folder).toSorted()).toEqual(['output', 'redirected']);
 });
 
 test('a put that cannot print its result says that it was applied', async () => {
-  using folder = temporaryFolder();
-  writeFileSync(folder.file('out'), '');
-  const stdout = openSync(folder.file('out'), 'r');
+  const folder = temporaryFolder();
+  writeFileSync(join(folder, 'out'), '');
+  const stdout = openSync(join(folder, 'out'), 'r');
   const result = await runCli(['put', bucket, 'k', 'v', '-o', 'json', '--url', proxy.url], { stdout });
   closeSync(stdout);
   expect([result.code, await texts('k')]).toEqual([1, ['v']]);

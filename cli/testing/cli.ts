@@ -1,6 +1,4 @@
 import { type ChildProcess, spawn } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 /** The result of running the command. */
@@ -56,16 +54,6 @@ export function startCli(
 
 export async function runCli(args: readonly string[], options: RunOptions = {}): Promise<CliResult> {
   return await startCli(args, options).done;
-}
-
-/** Creates a folder that is removed when the enclosing block ends. */
-export function temporaryFolder(): { path: string; file: (name: string) => string } & Disposable {
-  const path = mkdtempSync(join(tmpdir(), 'circlet-cli-'));
-  return {
-    path,
-    file: (name) => join(path, name),
-    [Symbol.dispose]: () => rmSync(path, { recursive: true, force: true }),
-  };
 }
 
 /** Stdout as JSON, for matchers. */

@@ -2,9 +2,10 @@ import { PROBLEMS, type ProblemCode } from '@circlet/api/codes.ts';
 import type { BatchResult, KeyPage } from '@circlet/api/objects.ts';
 import type { ProblemBody } from '@circlet/api/problems.ts';
 import type { EmbeddedCluster } from '@circlet/cluster/embedded.ts';
-import { startCluster } from '@circlet/cluster/testing.ts';
-import { afterAll, afterEach, beforeAll, beforeEach, expect } from 'vitest';
-import { type Fault, FaultProxy, respond } from './proxy.ts';
+import { type Fault, type FaultProxy, respond } from '@circlet/cluster/testing/fault-proxy.ts';
+import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
+import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
+import { beforeEach, expect } from 'vitest';
 
 /** A real cluster in memory, shared by the tests of one file. */
 export let cluster: EmbeddedCluster;
@@ -14,20 +15,16 @@ export let proxy: FaultProxy;
 export let bucket: string;
 
 /** Sets up the three above for the calling file. The proxy leads to the named listener. */
-export function useCluster(
+export async function useCluster(
   listener: 'url' | 'adminUrl' = 'url',
-  start: () => Promise<EmbeddedCluster> = startCluster,
-): void {
+  given?: EmbeddedCluster,
+): Promise<void> {
   let tests = 0;
-  beforeAll(async () => {
-    cluster = await start();
-  });
+  cluster = given ?? (await clusterForFile());
   beforeEach(async () => {
     bucket = `b${++tests}`;
-    proxy = await FaultProxy.start(cluster[listener]);
+    proxy = await proxyTo(cluster[listener]);
   });
-  afterEach(async () => await proxy[Symbol.asyncDispose]());
-  afterAll(async () => await cluster.stop());
 }
 
 /** Responds in place of the cluster with a problem that a test cannot provoke at a chosen request. */
@@ -95,8 +92,6 @@ export async function valueCount(): Promise<number> {
   return [...(await stored()).values()].flat().length;
 }
 
-export const VALUE_BYTES_MAX = 512 * 1024;
-
 /** Gives a key 16 siblings that are just within its limit of 8 MiB. A response holds 15 of them. */
 export async function overfill(key: string): Promise<void> {
   for (let i = 0; i < 16; i++) {
@@ -104,13 +99,4 @@ export async function overfill(key: string): Promise<void> {
     const response = await fetch(`${cluster.url}/v1/kv/${bucket}/${key}?w=all`, { method: 'PUT', body });
     expect(response.status).toBe(204);
   }
-}
-
-/** Stops the replicas until the end of the block. */
-export async function stopped(...names: readonly string[]): Promise<AsyncDisposable> {
-  for (const name of names) await cluster.stopReplica(name);
-  return {
-    [Symbol.asyncDispose]: async () =>
-      void (await Promise.all(names.map((name) => cluster.startReplica(name)))),
-  };
 }

@@ -1,3 +1,4 @@
+import { Readable } from 'node:stream';
 import { CommanderError } from 'commander';
 import { vi } from 'vitest';
 import type { CliResult } from './cli.ts';
@@ -8,21 +9,25 @@ import { sayError } from '../src/output/terminal.ts';
 
 interface CallOptions {
   readonly env?: Readonly<Record<string, string>>;
+  readonly stdin?: Buffer | string | undefined;
   /** The stream that should appear to be a terminal. */
   readonly terminal?: 'stdout' | 'stderr';
 }
 
 /**
- * Runs a command line in the test's process, which saves the 0.2 s that a new one takes. Tests of standard input, pipes,
+ * Runs a command line in the test's process, which saves the 0.2 s that a new one takes. Tests of pipes,
  * signals and of the process's end use `runCli`.
  */
 export async function callCli(
   args: readonly string[],
-  { env = {}, terminal }: CallOptions = {},
+  { env = {}, stdin = '', terminal }: CallOptions = {},
 ): Promise<CliResult> {
   for (const name of Object.keys(process.env))
     if (/^CIRCLET_|_COLOR$/.test(name)) vi.stubEnv(name, undefined);
   for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
+  using _ = vi
+    .spyOn(process, 'stdin', 'get')
+    .mockReturnValue(Readable.from([Buffer.from(stdin)], { objectMode: false }) as typeof process.stdin);
   using stdout = captured(process.stdout, terminal === 'stdout');
   using stderr = captured(process.stderr, terminal === 'stderr');
   try {

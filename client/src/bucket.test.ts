@@ -1,7 +1,8 @@
 import { inspect } from 'node:util';
+import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
 import { describe, expect, expectTypeOf, it } from 'vitest';
 import * as z from 'zod';
-import { all, clusterForFile, failureOf, newBucket, proxyTo, range, union } from '../testing/cluster.ts';
+import { all, failureOf, newBucket, range, union } from '../testing/helpers.ts';
 import { BatchError, type BucketProperties, ConflictError, connect, ValueError } from './index.ts';
 
 const { url } = await clusterForFile({ reconcilers: new URL('../../examples/reconcilers', import.meta.url) });

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it, vi } from 'vitest';
-import { all, failureOf, range } from '../testing/cluster.ts';
+import { all, failureOf, range } from '../testing/helpers.ts';
 import { type ConnectOptions, connect, TransportError, type TransportRequest } from './index.ts';
 
 /** How long calls take when coordinators are frozen, slow or down. The coordinators are scripted, and time is virtual. */
@@ -233,6 +233,31 @@ describe('locks', () => {
       expect((await timed(held)).result).toBe('done');
     },
   );
+
+  it('a lock renews itself after a failed renewal, and keeps its token', async () => {
+    let revision = 0;
+    const script: Script = () =>
+      ++revision === 2 ? UNAVAILABLE : { headers: { 'circlet-revision': `${revision}` } };
+    const { result: lock } = await timed(
+      clientOf([script], { retry: false }).keys.lock('k', { ttlSeconds: 3 }),
+    );
+    await timed(sleep(10_000));
+    expect([lock.signal.aborted, lock.token]).toEqual([false, 1n]);
+  });
+
+  it.each([
+    ['with renew: false sends no renewal', false, undefined],
+    ['whose renewals are refused has that as its cause', true, 503],
+  ])('a lock %s, and is lost before its lease ends', async (_lock, renew, status) => {
+    const { keys, sent } = clientOf([({ headers }) => (headers['if-match'] ? UNAVAILABLE : {})]);
+    const { signal } = (await timed(keys.lock('k', { ttlSeconds: 2, renew }))).result;
+    await timed(sleep(1_990));
+    expect([signal.reason.code, signal.reason.cause?.status, sent.length > 1]).toEqual([
+      'lock_lost',
+      status,
+      renew,
+    ]);
+  });
 
   it('a standby outlives an outage, also with a deadline for calls', async () => {
     const script: Script = ({ method }) => {

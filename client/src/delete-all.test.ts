@@ -1,5 +1,7 @@
+import { respond } from '@circlet/cluster/testing/fault-proxy.ts';
+import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
 import { expect, it } from 'vitest';
-import { all, clusterForFile, failureOf, newBucket, proxyTo, range } from '../testing/cluster.ts';
+import { all, failureOf, newBucket, range } from '../testing/helpers.ts';
 import { type Bucket, BatchError, connect, type DeleteAllOptions } from './index.ts';
 
 const { url } = await clusterForFile();
@@ -44,12 +46,12 @@ it('a write between the read and the delete of deleteAll survives', async () => 
   proxy.fault = async ({ body }) => void (body.includes('"delete"') && (await bucket.set('k', 'new')));
   await connect({ url: proxy.url }).bucket(bucket.name).deleteAll();
   expect(await failureOf(bucket.get('k'))).toMatchObject({ values: ['new'], deleted: true });
-  expect(proxy.seen.filter(({ path }) => !path.includes('r=quorum'))).toEqual([]);
+  expect(proxy.seen.filter(({ query }) => query.get('r') !== 'quorum')).toEqual([]);
 });
 
 it('deleteAll throws when the listing is incomplete', async () => {
   const proxy = await proxyTo(url);
-  proxy.failNext('GET', { status: 200, body: JSON.stringify({ keys: [], complete: false, missing: [7] }) });
+  proxy.failNext('GET', respond(200, { keys: [], complete: false, missing: [7] }));
   const error = await failureOf(connect({ url: proxy.url, retry: false }).bucket('b').deleteAll());
   expect(error).toMatchObject({ code: 'incomplete_listing', outcome: 'none' });
 });
@@ -58,7 +60,7 @@ it('deleteAll throws when a later batch fails, and its outcome says that keys we
   const bucket = await filled(range(257).map(String));
   const proxy = await proxyTo(url);
   let deleted = 0;
-  proxy.fault = () => (deleted > 0 ? { status: 403 } : undefined);
+  proxy.fault = () => (deleted > 0 ? respond(403) : undefined);
   const handle = connect({ url: proxy.url }).bucket(bucket.name);
   const error = await failureOf(handle.deleteAll({ onProgress: (progress) => ({ deleted } = progress) }));
   expect(error).toBeInstanceOf(BatchError);

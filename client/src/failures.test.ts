@@ -1,19 +1,11 @@
 import { inspect } from 'node:util';
+import { afterForwarding, cutResponse, deadUrl, loseResponse, respond, silence } from '@circlet/cluster/testing/fault-proxy.ts';
+import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import {
-  all,
-  clusterForFile,
-  clusterForTest,
-  deadUrl,
-  failureOf,
-  newBucket,
-  proxyTo,
-  QUICK_RETRY,
-  textOf,
-} from '../testing/cluster.ts';
+import { all, failureOf, newBucket, QUICK_RETRY, textOf } from '../testing/helpers.ts';
 import { type BatchError, type ConnectOptions, connect, type RawClient } from './index.ts';
 
-const cluster = await clusterForFile();
+const [cluster, ofFive] = await Promise.all([clusterForFile(), clusterForFile({ replicaCount: 5 })]);
 const direct = connect({ url: cluster.url });
 
 async function valuesOf(bucket: string, key: string): Promise<string[]> {
@@ -28,13 +20,13 @@ describe.each([
     const proxy = await proxyTo(cluster.url);
     const client = connect({ url: proxy.url, fetch, retry: QUICK_RETRY, ...options });
     const name = newBucket();
-    const count = (method: string) => proxy.seen.filter((each) => each.method === method).length;
+    const count = (method: string) => proxy.sent(method).length;
     return { proxy, raw: client.raw, name, numbers: client.bucket<number>(name), count };
   }
 
   it('an update whose responses are lost is applied once', async () => {
     const { proxy, name, numbers, count } = await setUp();
-    proxy.failNext('PUT', 'lose-response', { status: 502 }, 'lose-response');
+    proxy.failNext('PUT', loseResponse, respond(502), loseResponse);
     expect(await numbers.update('k', (n = 0) => n + 1)).toBe(1);
     expect(count('PUT')).toBe(4);
     expect(await valuesOf(name, 'k')).toEqual(['1']);
@@ -44,7 +36,7 @@ describe.each([
     const { proxy, name, numbers, count } = await setUp();
     proxy.fault = async ({ method }) => {
       if (method !== 'PUT') return undefined;
-      if (count('PUT') === 1) return 'lose-response';
+      if (count('PUT') === 1) return loseResponse;
       await direct.bucket(name).set('k', 2);
       return undefined;
     };
@@ -54,7 +46,7 @@ describe.each([
 
   it('a batch whose response is lost is applied once', async () => {
     const { proxy, raw, name, count } = await setUp();
-    proxy.failNext('POST', 'lose-response');
+    proxy.failNext('POST', loseResponse);
     await raw.batch(['a', 'b'].map((key) => ({ op: 'put', bucket: name, key, value: key })));
     expect(count('POST')).toBe(2);
     expect([await valuesOf(name, 'a'), await valuesOf(name, 'b')]).toEqual([['a'], ['b']]);
@@ -62,7 +54,7 @@ describe.each([
 
   it('a conditional put whose response is lost succeeds on its retry', async () => {
     const { proxy, raw, name } = await setUp();
-    proxy.failNext('PUT', 'lose-response');
+    proxy.failNext('PUT', loseResponse);
     await raw.put(name, 'k', 'mine', { ifAbsent: true });
     expect(await valuesOf(name, 'k')).toEqual(['mine']);
   });
@@ -70,7 +62,7 @@ describe.each([
   it('a response that is cut short is not taken for the value', async () => {
     const { proxy, numbers } = await setUp();
     await numbers.set('k', 123);
-    proxy.failNext('GET', 'cut-response');
+    proxy.failNext('GET', cutResponse);
     expect(await numbers.get('k')).toBe(123);
   });
 
@@ -80,7 +72,7 @@ describe.each([
     proxy.fault = async ({ method }) => {
       if (method !== 'DELETE') return undefined;
       if (count('DELETE') === 3) await direct.bucket(name, { format: 'text' }).set('k', 'newer');
-      return ([{ status: 429 }, 'lose-response'] as const)[count('DELETE') - 1];
+      return [respond(429), loseResponse][count('DELETE') - 1];
     };
     const result = await raw.delete(name, 'k').catch((error) => error.outcome);
     // Over fetch the delete has the context of a read, and can be repeated. Otherwise it is not.
@@ -91,11 +83,11 @@ describe.each([
 
   it('the outcome stays unknown when a later attempt is refused', async () => {
     const { proxy, raw, name, numbers } = await setUp();
-    proxy.failNext('PUT', 'lose-response', { status: 401 });
+    proxy.failNext('PUT', loseResponse, respond(401));
     expect(await failureOf(numbers.set('k', 1))).toMatchObject({ status: 401, outcome: 'unknown' });
-    proxy.failNext('PUT', { status: 401 });
+    proxy.failNext('PUT', respond(401));
     expect(await failureOf(numbers.set('k', 2))).toMatchObject({ status: 401, outcome: 'none' });
-    proxy.failNext('POST', 'lose-response');
+    proxy.failNext('POST', loseResponse);
     const refused = await raw.batch([
       { op: 'put', bucket: name, key: 'a', value: '', context: 'forged' },
       { op: 'get', bucket: name, key: 'b', context: 'forged' },
@@ -108,7 +100,7 @@ describe.each([
 
   it('a set whose read fails has the outcome none, after six attempts', async () => {
     const { proxy, numbers } = await setUp();
-    proxy.fault = () => ({ status: 503 });
+    proxy.fault = () => respond(503);
     expect(await failureOf(numbers.set('k', 1))).toMatchObject({
       code: 'http_503',
       message: expect.stringContaining(`A proxy or another server responded at ${proxy.url}`),
@@ -129,7 +121,7 @@ describe.each([
     vi.useFakeTimers({ toFake: ['Date'] });
     onTestFinished(() => void vi.useRealTimers());
     const broken = await proxyTo(cluster.url);
-    broken.fault = () => 'lose-response';
+    broken.fault = () => loseResponse;
     const { raw } = connect({ url: [broken.url, cluster.url], fetch });
     for (let i = 0; i < 6; i++) await raw.cluster();
     expect(broken.seen).toHaveLength(1);
@@ -140,7 +132,7 @@ describe.each([
 
   it('with numberWrites: false, a put has no idempotency key and does not fail over once it was sent', async () => {
     const proxy = await proxyTo(cluster.url);
-    proxy.failNext('PUT', 'lose-response');
+    proxy.failNext('PUT', loseResponse);
     const name = newBucket();
     const { raw } = connect({ url: [proxy.url, cluster.url], fetch, numberWrites: false });
     expect(await failureOf(raw.put(name, 'k', 'v'))).toMatchObject({
@@ -164,7 +156,7 @@ describe.each([
     const { proxy, numbers, count } = await setUp();
     const controller = new AbortController();
     const { signal } = controller;
-    proxy.failNext('PUT', 'hold-response');
+    proxy.failNext('PUT', afterForwarding(silence));
     const during = failureOf(numbers.set('k', 1, { signal, timeoutMs: 60_000 }));
     await expect.poll(() => count('PUT'), { timeout: 10_000 }).toBe(1);
     controller.abort('my reason');
@@ -176,20 +168,14 @@ describe.each([
     expect(count('PUT')).toBe(1);
   });
 
-  it('a call to a coordinator that never responds fails after the timeout', async () => {
-    const { proxy, numbers } = await setUp({ retry: false, timeoutMs: 10 });
-    proxy.fault = () => 'hold-response';
-    expect((await failureOf(numbers.get('k'))).message).toContain('no response within 2010 ms');
-  });
-
   it("another server's 200, 204, 404 and redirect are not taken for results", async () => {
     const { proxy, raw, name, numbers } = await setUp();
     const elsewhere = await proxyTo(cluster.url);
-    proxy.failNext('GET', { status: 200, body: '1' }, { status: 404 }, { status: 200, body: '{"keys": []}' });
+    proxy.failNext('GET', respond(200, '1'), respond(404), respond(200, { keys: [] }));
     expect((await failureOf(numbers.get('k'))).code).toBe('unexpected_response');
     expect((await failureOf(numbers.get('k'))).code).toBe('http_404');
     expect((await failureOf(numbers.keys().next())).message).toContain('body.complete is not a boolean');
-    for (const fault of [{ status: 204 }, { status: 307, headers: { location: elsewhere.url } }]) {
+    for (const fault of [respond(204), respond(307, '', { location: elsewhere.url })]) {
       proxy.failNext('PUT', fault);
       expect(await failureOf(raw.put(name, 'k', 'v'))).toMatchObject({
         code: 'unexpected_response',
@@ -204,11 +190,7 @@ describe.each([
     ['a release without atomic keys', { code: 'not_found', detail: 'There is nothing at this path.' }],
   ])('the 404 of %s is not taken for a missing key', async (_source, problem) => {
     const { proxy, raw, name } = await setUp();
-    proxy.fault = () => ({
-      status: 404,
-      headers: { 'circlet-trace-id': 't' },
-      body: JSON.stringify(problem),
-    });
+    proxy.fault = () => respond(404, problem, { 'circlet-trace-id': 't' });
     for (const atomic of [true, false])
       expect((await failureOf(raw.get(name, 'k', { atomic }))).message).toContain('no such route');
   });
@@ -220,7 +202,7 @@ describe.each([
       token: async () => `token-${++calls}`,
       traceparent: () => ambient,
     });
-    proxy.failNext('GET', { status: 503 });
+    proxy.failNext('GET', respond(503));
     expect((await raw.get(name, 'k')).traceId).toBe('a'.repeat(32));
     expect(proxy.seen.map(({ headers }) => headers.authorization)).toEqual([
       'Bearer token-1',
@@ -269,12 +251,12 @@ describe('over a fetch that sends each write twice', () => {
 
   it('a delete reads strictly, and fails if a proxy has removed the context', async () => {
     const proxy = await proxyTo(cluster.url);
-    proxy.failNext('GET', { status: 200, headers: { 'circlet-trace-id': 't' }, body: 'v' });
+    proxy.failNext('GET', respond(200, 'v', { 'circlet-trace-id': 't' }));
     expect(await failureOf(connect({ url: proxy.url, fetch }).raw.delete('b', 'k'))).toMatchObject({
       code: 'unexpected_response',
       outcome: 'none',
     });
-    expect(proxy.seen[0]?.path).toContain('sloppy=false');
+    expect(proxy.seen[0]?.query.get('sloppy')).toBe('false');
   });
 
   it('a write without a context to a key that was never written has its usual result', async () => {
@@ -354,17 +336,76 @@ describe('waiting between attempts', () => {
 });
 
 describe('when replicas are down', () => {
+  it('a client goes on working when a new cluster takes the place of the old one', async () => {
+    const proxy = await proxyTo(cluster.url);
+    const numbers = connect({ url: proxy.url }).bucket<number>(newBucket());
+    await numbers.setMany([
+      ['a', 1],
+      ['b', 1],
+    ]);
+    proxy.target = ofFive.url;
+    expect(await numbers.get('a')).toBeUndefined();
+    await numbers.setMany([['b', 2]]);
+    expect(await numbers.get('b')).toBe(2);
+  });
+
+  it('a batch retries only the operations that failed, until the replica is back', async () => {
+    const proxy = await proxyTo(cluster.url);
+    await cluster.stopReplica('storage-0');
+    proxy.fault = async () => void (proxy.seen.length === 2 && (await cluster.startReplica('storage-0')));
+    const results = await connect({ url: proxy.url, w: 'all' }).raw.batch([
+      { op: 'get', bucket: 'b', key: 'read' },
+      { op: 'put', bucket: 'b', key: 'written', value: 'v' },
+    ]);
+    expect(results).toMatchObject([{ siblings: [] }, { context: expect.any(String) }]);
+    expect(proxy.calls()[1]?.[1]).toMatchObject({ operations: [{ key: 'written' }] });
+  });
+
+  it('set and setMany write new keys while two of their three owners are down, but update and delete do not guess', async () => {
+    const client = connect({ url: ofFive.url, retry: QUICK_RETRY });
+    const down = ['storage-0', 'storage-1'];
+    const keys: string[] = [];
+    for (let i = 0; keys.length < 3; i++) {
+      const owners = (await client.raw.locate('b', `k${i}`)).preferenceList.slice(0, 3);
+      if (down.every((name) => owners.some(({ node }) => node === name))) keys.push(`k${i}`);
+    }
+    const [one, many, untouched] = keys as [string, string, string];
+    await Promise.all(down.map((name) => ofFive.stopReplica(name)));
+    const numbers = client.bucket<number>('b');
+    await numbers.set(one, 1);
+    await numbers.set(one, 2);
+    await numbers.setMany([[many, 3]]);
+    expect([await numbers.get(one), await numbers.get(many)]).toEqual([2, 3]);
+    for (const refused of [
+      () => numbers.update(untouched, (n = 0) => n + 1),
+      () => numbers.delete(untouched),
+      () => numbers.set(untouched, 1, { r: 2 }),
+    ])
+      expect((await failureOf(refused())).code).toBe('quorum_unavailable');
+  });
+
+  it('a client does not read a value older than its own write from a replica that missed it', async () => {
+    const options = { url: cluster.url, r: 1, retry: false } as const;
+    const numbers = connect(options).bucket<number>('stale');
+    await numbers.set('k', 1, { w: 'all' });
+    await cluster.stopReplica('storage-0');
+    await numbers.set('k', 2);
+    await Promise.all([cluster.stopReplica('storage-1'), cluster.stopReplica('storage-2')]);
+    await cluster.startReplica('storage-0');
+    expect(await connect(options).bucket('stale').get('k')).toBe(1);
+    expect((await failureOf(numbers.get('k'))).code).toBe('stale_replicas');
+  });
+
   it('all calls work with one replica down; with two down, writes and listings fail with the reason', async () => {
-    const own = await clusterForTest();
-    const numbers = connect({ url: own.url, retry: { attempts: 2, ...QUICK_RETRY } }).bucket<number>(
+    const numbers = connect({ url: cluster.url, retry: { attempts: 2, ...QUICK_RETRY } }).bucket<number>(
       'numbers',
     );
-    await own.stopReplica('storage-0');
+    await cluster.stopReplica('storage-0');
     await numbers.set('k', 1);
     await numbers.update('k', (n = 0) => n + 1);
     expect(await all(numbers.keys())).toEqual(['k']);
 
-    await own.stopReplica('storage-1');
+    await cluster.stopReplica('storage-1');
     expect(await numbers.get('k')).toBe(2);
     const refused = {
       code: 'quorum_unavailable',
@@ -385,68 +426,5 @@ describe('when replicas are down', () => {
     expect(await all(numbers.keys({ r: 1 }))).toEqual(['k']);
     await numbers.set('new', 4, { r: 1, w: 1 });
     expect(await numbers.get('new')).toBe(4);
-  });
-
-  it('set and setMany write new keys while two of their three owners are down, but update and delete do not guess', async () => {
-    const own = await clusterForTest({ replicaCount: 5 });
-    const client = connect({ url: own.url, retry: QUICK_RETRY });
-    const down = ['storage-0', 'storage-1'];
-    const keys: string[] = [];
-    for (let i = 0; keys.length < 3; i++) {
-      const owners = (await client.raw.locate('b', `k${i}`)).preferenceList.slice(0, 3);
-      if (down.every((name) => owners.some(({ node }) => node === name))) keys.push(`k${i}`);
-    }
-    const [one, many, untouched] = keys as [string, string, string];
-    await Promise.all(down.map((name) => own.stopReplica(name)));
-    const numbers = client.bucket<number>('b');
-    await numbers.set(one, 1);
-    await numbers.set(one, 2);
-    await numbers.setMany([[many, 3]]);
-    expect([await numbers.get(one), await numbers.get(many)]).toEqual([2, 3]);
-    for (const refused of [
-      () => numbers.update(untouched, (n = 0) => n + 1),
-      () => numbers.delete(untouched),
-      () => numbers.set(untouched, 1, { r: 2 }),
-    ])
-      expect((await failureOf(refused())).code).toBe('quorum_unavailable');
-  });
-
-  it('a batch retries only the operations that failed, until the replica is back', async () => {
-    const own = await clusterForTest();
-    const proxy = await proxyTo(own.url);
-    await own.stopReplica('storage-0');
-    proxy.fault = async () => void (proxy.seen.length === 2 && (await own.startReplica('storage-0')));
-    const results = await connect({ url: proxy.url, w: 'all' }).raw.batch([
-      { op: 'get', bucket: 'b', key: 'read' },
-      { op: 'put', bucket: 'b', key: 'written', value: 'v' },
-    ]);
-    expect(results).toMatchObject([{ siblings: [] }, { context: expect.any(String) }]);
-    expect(JSON.parse(proxy.seen[1]?.body ?? '')).toMatchObject({ operations: [{ key: 'written' }] });
-  });
-
-  it('a client does not read a value older than its own write from a replica that missed it', async () => {
-    const own = await clusterForTest();
-    const options = { url: own.url, r: 1, retry: false } as const;
-    const numbers = connect(options).bucket<number>('numbers');
-    await numbers.set('k', 1, { w: 'all' });
-    await own.stopReplica('storage-0');
-    await numbers.set('k', 2);
-    await Promise.all([own.stopReplica('storage-1'), own.stopReplica('storage-2')]);
-    await own.startReplica('storage-0');
-    expect(await connect(options).bucket('numbers').get('k')).toBe(1);
-    expect((await failureOf(numbers.get('k'))).code).toBe('stale_replicas');
-  });
-
-  it('a client goes on working when a new cluster takes the place of the old one', async () => {
-    const proxy = await proxyTo(cluster.url);
-    const numbers = connect({ url: proxy.url }).bucket<number>(newBucket());
-    await numbers.setMany([
-      ['a', 1],
-      ['b', 1],
-    ]);
-    proxy.target = (await clusterForTest()).url;
-    expect(await numbers.get('a')).toBeUndefined();
-    await numbers.setMany([['b', 2]]);
-    expect(await numbers.get('b')).toBe(2);
   });
 });

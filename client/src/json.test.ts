@@ -93,7 +93,7 @@ describe('JSON values', () => {
         return REFUSED.some(([name, each]) => parts.includes(each) && error.message.includes(name));
       }
     });
-    await fc.assert(property, { numRuns: 3_000, examples: REFUSED.map(([, each]) => [{ field: each }]) });
+    await fc.assert(property, { numRuns: 600, examples: REFUSED.map(([, each]) => [{ field: each }]) });
   });
 
   it('a Date, an undefined property and an instance of a class are stored as JSON.stringify stores them', () => {

@@ -1,5 +1,6 @@
+import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
 import { describe, expect, it } from 'vitest';
-import { clusterForFile, failureOf, newBucket, range, union } from '../testing/cluster.ts';
+import { failureOf, newBucket, range, union } from '../testing/helpers.ts';
 import { type BatchError, connect } from './index.ts';
 
 const { url } = await clusterForFile();

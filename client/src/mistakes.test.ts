@@ -1,17 +1,12 @@
+import { deadUrl, loseResponse, respond } from '@circlet/cluster/testing/fault-proxy.ts';
+import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
 import { expect, it } from 'vitest';
-import {
-  clusterForFile,
-  clusterForTest,
-  failureOf,
-  newBucket,
-  proxyTo,
-  QUICK_RETRY,
-  range,
-} from '../testing/cluster.ts';
+import { failureOf, newBucket, QUICK_RETRY, range } from '../testing/helpers.ts';
 import { connect } from './index.ts';
 import { ATOMIC_CALLS, BUCKET_CALLS, RAW_CALLS } from './options.ts';
 
-const { url, adminUrl } = await clusterForFile();
+const cluster = await clusterForFile();
+const { url, adminUrl } = cluster;
 const circlet = connect({ url });
 /** What a JavaScript caller can pass. */
 const wrong = (value: unknown) => value as never;
@@ -131,14 +126,20 @@ it.each([
     expect((await failureOf(call())).message).toContain('Check that the URL');
 });
 
+it("a coordinator's error is reported even if the last URL that was tried is dead", async () => {
+  const proxy = await proxyTo(url);
+  proxy.fault = () => respond(503, { code: 'quorum_unavailable' });
+  const client = connect({ url: [proxy.url, await deadUrl()], retry: { ...QUICK_RETRY, attempts: 2 } });
+  expect((await failureOf(client.raw.get('b', 'k'))).code).toBe('quorum_unavailable');
+});
+
 it('an error after a lost response does not advise sending the write again', async () => {
-  const own = await clusterForTest();
-  const proxy = await proxyTo(own.url);
+  const proxy = await proxyTo(url);
   let puts = 0;
   proxy.fault = async ({ method }) => {
     if (method !== 'PUT') return undefined;
-    if (++puts === 1) return 'lose-response';
-    await Promise.all([own.stopReplica('storage-0'), own.stopReplica('storage-1')]);
+    if (++puts === 1) return loseResponse;
+    await Promise.all([cluster.stopReplica('storage-0'), cluster.stopReplica('storage-1')]);
     return undefined;
   };
   const retry = { ...QUICK_RETRY, attempts: 2 };
@@ -146,13 +147,4 @@ it('an error after a lost response does not advise sending the write again', asy
   expect(error).toMatchObject({ code: 'quorum_unavailable', outcome: 'unknown' });
   expect(error.message).toContain('may have been applied');
   expect(error.stack).not.toContain('send it again');
-});
-
-it("a coordinator's error is reported even if the last URL that was tried is dead", async () => {
-  const dead = await clusterForTest();
-  await dead.stop();
-  const proxy = await proxyTo(url);
-  proxy.fault = () => ({ status: 503, body: '{"code":"quorum_unavailable"}' });
-  const client = connect({ url: [proxy.url, dead.url], retry: { ...QUICK_RETRY, attempts: 2 } });
-  expect((await failureOf(client.raw.get('b', 'k'))).code).toBe('quorum_unavailable');
 });

@@ -1,12 +1,13 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePorts } from '@circlet/cluster/free-ports.ts';
+import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, it, onTestFinished } from 'vitest';
+import { newBucket } from '../testing/helpers.ts';
 import { findProgram } from '../../tools/scripts/ensure-programs.ts';
-import { clusterForFile, newBucket } from '../testing/cluster.ts';
 import { connect } from './index.ts';
 
 const cluster = await clusterForFile();
@@ -33,7 +34,7 @@ const PROXIES = {
 };
 
 async function start(name: keyof typeof PROXIES): Promise<string> {
-  const folder = mkdtempSync(join(tmpdir(), 'circlet-proxy-'));
+  const folder = temporaryFolder();
   const [port = 0] = await freePorts(1);
   writeFileSync(join(folder, 'config'), PROXIES[name].config(port));
   const proxy = spawn(findProgram(name) as string, PROXIES[name].args, {
@@ -45,7 +46,6 @@ async function start(name: keyof typeof PROXIES): Promise<string> {
   onTestFinished(async () => {
     proxy.kill('SIGKILL');
     await ended;
-    rmSync(folder, { recursive: true });
   });
   const url = `http://127.0.0.1:${port}`;
   await expect.poll(async () => (await fetch(`${url}/healthz/ready`)).status, { timeout: 30_000 }).toBe(200);

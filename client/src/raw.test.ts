@@ -1,6 +1,8 @@
 import { inspect } from 'node:util';
+import { respond } from '@circlet/cluster/testing/fault-proxy.ts';
+import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
 import { describe, expect, it } from 'vitest';
-import { clusterForFile, failureOf, newBucket, proxyTo, textOf } from '../testing/cluster.ts';
+import { failureOf, newBucket, textOf } from '../testing/helpers.ts';
 import { CircletError, connect } from './index.ts';
 
 const { url, adminUrl } = await clusterForFile();
@@ -88,7 +90,7 @@ describe('the raw client', () => {
     const proxy = await proxyTo(url);
     const client = connect({ url: proxy.url, r: 1, w: 1, sloppy: false, timeoutMs: 9000 });
     await client.bucket('b', { r: 2, w: 2 }).get('k', { r: 'all', w: undefined });
-    expect(proxy.seen[0]?.path).toBe('/v1/kv/b/k?r=all&w=2&sloppy=false&timeout=9000');
+    expect(proxy.seen[0]?.query.toString()).toBe('r=all&w=2&sloppy=false&timeout=9000');
   });
 
   it('the explain option explains a write, a read of a missing key and a failed condition', async () => {
@@ -100,6 +102,17 @@ describe('the raw client', () => {
     ]);
     const error = await failureOf(raw.put(name, 'k', '', { explain, ifAbsent: true }));
     expect(error.explanation?.traceId).toBe(error.traceId);
+  });
+
+  it.each([
+    [{ siblings: 7 }, 'siblings is not a list'],
+    [{ siblings: [{ valueBase64: 'a*b' }] }, 'valueBase64 is not base64'],
+    [{ siblings: [7] }, 'siblings[] is not an object'],
+    ['--boundary', 'not JSON'],
+  ])('a 300 response with the malformed body %j is refused', async (body, message) => {
+    const proxy = await proxyTo(url);
+    proxy.next(respond(300, body));
+    await expect(connect({ url: proxy.url }).raw.get('b', 'k')).rejects.toThrow(message);
   });
 
   it('raw.keyPage lists keys page by page', async () => {

@@ -1,22 +1,21 @@
 import { execFile, execFileSync } from 'node:child_process';
-import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { createRequire } from 'node:module';
-import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
+import { afterForwarding, deadUrl, listen, loseResponse, silence } from '@circlet/cluster/testing/fault-proxy.ts';
+import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { chromium } from 'playwright-core';
 import { build } from 'rolldown';
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
-import { findProgram } from '../../tools/scripts/ensure-programs.ts';
-import { clusterForFile, deadUrl, newBucket, proxyTo } from '../testing/cluster.ts';
+import { newBucket } from '../testing/helpers.ts';
 import type { Setup } from '../testing/scenario.ts';
+import { findProgram } from '../../tools/scripts/ensure-programs.ts';
 import { connect } from './index.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'circlet-client-'));
-afterAll(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder();
 
 const bundle = join(folder, 'scenario.mjs');
 await build({
@@ -32,9 +31,8 @@ async function serveSite(): Promise<string> {
       response.setHeader('content-type', 'text/javascript').end(readFileSync(bundle));
     else response.setHeader('content-type', 'text/html').end('<!doctype html>');
   });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
   afterAll(() => void server.close());
-  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return await listen(server);
 }
 
 const [listedSite, unlistedSite] = [await serveSite(), await serveSite()];
@@ -44,8 +42,8 @@ async function setUp(): Promise<Setup> {
   const proxy = await proxyTo(cluster.url);
   let puts = 0;
   proxy.fault = ({ method }) => {
-    if (method === 'PUT' && ++puts <= 2) return 'lose-response';
-    return method === 'DELETE' ? 'hold-response' : undefined;
+    if (method === 'PUT' && ++puts <= 2) return loseResponse;
+    return method === 'DELETE' ? afterForwarding(silence) : undefined;
   };
   const bucket = newBucket();
   const relay = await proxyTo(cluster.url);
@@ -54,10 +52,10 @@ async function setUp(): Promise<Setup> {
     if (method === 'GET' || method === 'OPTIONS' || !path.includes('/cut-') || lost.has(path))
       return undefined;
     lost.add(path);
-    return 'lose-response';
-  };
-  relay.beforeLoss = async ({ method }) => {
-    if (method === 'DELETE') await connect({ url: cluster.url }).bucket(bucket).set('cut-old', 'newer');
+    return afterForwarding(async () => {
+      if (method === 'DELETE') await connect({ url: cluster.url }).bucket(bucket).set('cut-old', 'newer');
+      return 'drop';
+    });
   };
   return { url: cluster.url, deadUrl: await deadUrl(), faultyUrl: proxy.url, relayUrl: relay.url, bucket };
 }

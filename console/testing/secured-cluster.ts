@@ -5,11 +5,10 @@ import type { Grant } from '../../coordinator/src/auth/principal.ts';
 import { CoordinatorPod } from '@circlet/coordinator/pod.ts';
 import { serveApi } from '@circlet/coordinator/serve.ts';
 import { NO_RECONCILERS } from '@circlet/coordinator/service/buckets/reconcile.ts';
-import { startEmbedded } from '@circlet/cluster/embedded.ts';
+import { embeddedClusterForFile } from '@circlet/cluster/testing/fixtures.ts';
 import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
 import { readSecrets } from '@circlet/shared/adapters/secrets.ts';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { afterAll, vi } from 'vitest';
@@ -30,12 +29,9 @@ const log = (): void => undefined;
 
 /** A cluster in this process, for all tests of a file. */
 export async function securedClusterForFile(tokens: Tokens): Promise<SecuredCluster> {
-  const dataDir = mkdtempSync(join(tmpdir(), 'circlet-console-'));
+  const dataDir = temporaryFolder();
   const bus = new MemoryBus();
-  const fatal = (error: unknown): never => {
-    throw error;
-  };
-  const cluster = await startEmbedded({ dataDir, bus, version: 'test', log, fatal });
+  const cluster = await embeddedClusterForFile({ dataDir, bus });
   const secrets = readSecrets(join(dataDir, 'secrets'));
   const pod = new CoordinatorPod({
     name: 'secured',
@@ -71,8 +67,6 @@ export async function securedClusterForFile(tokens: Tokens): Promise<SecuredClus
   afterAll(async () => {
     await api.close(0);
     pod.stop();
-    await cluster.stop();
-    rmSync(dataDir, { recursive: true });
   });
   await vi.waitUntil(
     () => pod.cluster.ring !== undefined && api.health.ready().unusable === undefined,

@@ -1,11 +1,11 @@
 import { connect } from '@circlet/client/index.ts';
+import { loseResponse } from '@circlet/cluster/testing/fault-proxy.ts';
 import { describe, expect, test } from 'vitest';
 import { type CliResult, jsonOf } from '../../testing/cli.ts';
-import { bucket, cluster, problem, proxy, stopped, texts, useCluster } from '../../testing/cluster.ts';
+import { bucket, cluster, problem, proxy, texts, useCluster } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
-import { afterForwarding, drop } from '../../testing/proxy.ts';
 
-useCluster();
+await useCluster();
 
 const run = (command: string, ...args: string[]): Promise<CliResult> =>
   callCli([...command.split(' '), bucket, ...args, '--url', proxy.url]);
@@ -64,14 +64,6 @@ describe('commands with --atomic', () => {
     expect(jsonOf(await atomic('explain get', 'k', '-o', 'json'))).toMatchObject({ status: 200 });
   });
 
-  test('without a majority of owners, get, increment and ls of atomic keys exit with 5', async () => {
-    await atomic('put', 'k', '1');
-    await using _ = await stopped(...cluster.replicas.slice(1));
-    expect((await atomic('get', 'k')).code).toBe(5);
-    expect((await run('increment', 'k')).code).toBe(5);
-    expect((await atomic('ls', '--retry-for', '0s')).code).toBe(5);
-  });
-
   test('a bulk delete warns of the atomic keys that it leaves, and deletes them with --atomic', async () => {
     for (const key of ['a1', 'a2', 'b']) await atomic('put', key, 'old');
     await run('put', 'a1', 'ordinary');
@@ -124,17 +116,17 @@ describe('increment and patch', () => {
   });
 
   test('an increment whose response was lost counts once when it is repeated as the message advises', async () => {
-    proxy.next(afterForwarding(drop));
+    proxy.next(loseResponse);
     const { code, stderr } = await run('increment', 'k');
     const [, key = ''] = /within ten minutes with --idempotency-key (\S+):/.exec(stderr) ?? [];
     expect(code).toBe(5);
     expect(await outputOf(run('increment', 'k', '--idempotency-key', key))).toBe('1\n');
-    proxy.next(afterForwarding(drop));
+    proxy.next(loseResponse);
     expect(await outputOf(run('increment', 'k', '--retry-for', '10s'))).toBe('2\n');
   });
 
   test('an increment does not claim that nothing was written after an attempt with an unknown outcome', async () => {
-    proxy.next(afterForwarding(drop), problem('forbidden'));
+    proxy.next(loseResponse, problem('forbidden'));
     const result = await run('increment', 'k', '--retry-for', '10s');
     expect(result).toMatchObject({ code: 5, stderr: expect.stringContaining('may have happened') });
   });

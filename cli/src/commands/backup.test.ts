@@ -1,32 +1,32 @@
 import type { Backup } from '@circlet/api/backups.ts';
+import { type Fault, respond } from '@circlet/cluster/testing/fault-proxy.ts';
 import { describe, expect, test } from 'vitest';
-import { jsonOf, type CliResult } from '../../testing/cli.ts';
+import { type CliResult, jsonOf } from '../../testing/cli.ts';
 import { proxy, useCluster } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
 import { EXIT } from '../output/exit-codes.ts';
-import { type Fault, respond } from '../../testing/proxy.ts';
 
 // An in-memory cluster has no backup directory, so the proxy supplies the states of running backups.
-useCluster('adminUrl');
+await useCluster('adminUrl');
 
 const [EARLIER, NOW] = ['2026-12-16T06:00:00.000Z', '2026-12-17T06:00:00.000Z'];
 
-function pod(name: string, fields: Partial<Backup> = {}): Backup {
+function node(name: string, fields: Partial<Backup> = {}): Backup {
   return { name, status: 'none', begun: null, copied: 0, of: 0, reason: null, whole: EARLIER, ...fields };
 }
 
 const backupList = (...nodes: Backup[]): Fault => respond(200, { nodes });
-const running = (name: string) => pod(name, { status: 'running', begun: NOW, copied: 5, of: 1_200 });
+const running = (name: string) => node(name, { status: 'running', begun: NOW, copied: 5, of: 1_200 });
 const done = (name: string) =>
-  pod(name, { status: 'done', begun: NOW, copied: 1_200, of: 1_200, whole: NOW });
+  node(name, { status: 'done', begun: NOW, copied: 1_200, of: 1_200, whole: NOW });
 
 async function run(...args: string[]): Promise<CliResult> {
   return await callCli(['backup', ...args], { env: { CIRCLET_ADMIN: proxy.url } });
 }
 
 describe('backup', () => {
-  test('backup without a name shows the last complete backup of each pod', async () => {
-    proxy.next(backupList(pod('a'), pod('b', { status: 'off', whole: null })));
+  test('backup without a name shows the last complete backup of each node', async () => {
+    proxy.next(backupList(node('a'), node('b', { status: 'off', whole: null })));
     const result = await run();
     expect(result).toMatchObject({ code: 0, stderr: '' });
     expect(result.stdout.toString()).toBe(
@@ -34,13 +34,13 @@ describe('backup', () => {
     );
   });
 
-  test('backup --all starts a backup on every pod and waits until each has finished', async () => {
+  test('backup --all starts a backup on every node and waits until each has finished', async () => {
     proxy.next(
-      backupList(pod('a'), pod('b', { status: 'done', begun: EARLIER })),
-      backupList(pod('a'), pod('b', { status: 'done', begun: EARLIER })),
-      respond(202, pod('a')),
-      respond(202, pod('b')),
-      backupList(running('a'), pod('b', { status: 'done', begun: EARLIER })),
+      backupList(node('a'), node('b', { status: 'done', begun: EARLIER })),
+      backupList(node('a'), node('b', { status: 'done', begun: EARLIER })),
+      respond(202, node('a')),
+      respond(202, node('b')),
+      backupList(running('a'), node('b', { status: 'done', begun: EARLIER })),
       backupList(done('a'), running('b')),
       backupList(done('a'), done('b')),
     );
@@ -53,13 +53,13 @@ describe('backup', () => {
     ]);
   });
 
-  test('backup reports why a backup failed, and that a pod restarted during one', async () => {
+  test('backup reports why a backup failed, and that a node restarted during one', async () => {
     proxy.next(
-      backupList(pod('a'), pod('b')),
-      respond(202, pod('a')),
-      respond(202, pod('b')),
+      backupList(node('a'), node('b')),
+      respond(202, node('a')),
+      respond(202, node('b')),
       backupList(running('a'), running('b')),
-      backupList({ ...running('a'), status: 'failed', reason: 'ENOSPC: no space left' }, pod('b')),
+      backupList({ ...running('a'), status: 'failed', reason: 'ENOSPC: no space left' }, node('b')),
     );
     const result = await run('a', 'b');
     expect(result.code).toBe(EXIT.failure);
@@ -78,7 +78,7 @@ describe('backup', () => {
 
   test('backup -o json prints the response of the coordinator', async () => {
     const nodes = ['storage-0', 'storage-1', 'storage-2'].map((name) =>
-      pod(name, { status: 'off', whole: null }),
+      node(name, { status: 'off', whole: null }),
     );
     expect(jsonOf(await run('-o', 'json'))).toEqual({ nodes });
   });

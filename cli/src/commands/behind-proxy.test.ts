@@ -1,11 +1,11 @@
+import { edit, type Fault, respond, withHeaders } from '@circlet/cluster/testing/fault-proxy.ts';
 import { describe, expect, test } from 'vitest';
 import { type CliResult, jsonOf } from '../../testing/cli.ts';
 import { bucket, proxy, useCluster } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
-import { edit, type Fault, respond } from '../../testing/proxy.ts';
 import { CircletClient } from '../client/client.ts';
 
-useCluster();
+await useCluster();
 
 const run = (command: string, ...args: string[]): Promise<CliResult> =>
   callCli([...command.split(' '), bucket, 'k', ...args, '--url', proxy.url]);
@@ -51,9 +51,6 @@ test('get --atomic reports a missing key through a release whose 404 has no reas
 
 test('get prints the tag in Circlet-ETag if a compressing proxy has rewritten ETag', async () => {
   const { etag } = jsonOf(await run('put --atomic', 'v', '-o', 'json')) as { etag: string };
-  proxy.next(async (forward) => {
-    const reply = await forward();
-    return { ...reply, headers: { ...reply.headers, etag: '"rewritten"', 'circlet-etag': etag } };
-  });
+  proxy.next(withHeaders({ etag: '"rewritten"', 'circlet-etag': etag }));
   expect(jsonOf(await run('get --atomic', '-o', 'json'))).toMatchObject({ siblings: [{ etag }] });
 });

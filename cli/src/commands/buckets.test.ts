@@ -1,12 +1,12 @@
 import type { BucketList } from '@circlet/api/buckets.ts';
+import { edit } from '@circlet/cluster/testing/fault-proxy.ts';
 import { expect, test } from 'vitest';
-import { jsonOf, type CliResult } from '../../testing/cli.ts';
+import { type CliResult, jsonOf } from '../../testing/cli.ts';
 import { bucket, cluster, proxy, useCluster } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
 import { EXIT } from '../output/exit-codes.ts';
-import { edit } from '../../testing/proxy.ts';
 
-useCluster();
+await useCluster();
 
 async function run(...args: readonly string[]): Promise<CliResult> {
   return await callCli(['buckets', ...args], { env: { CIRCLET_URL: proxy.url } });

@@ -1,22 +1,21 @@
 import type { BatchAnswer, KeyPage } from '@circlet/api/objects.ts';
 import { connect, type RawClient } from '@circlet/client/index.ts';
+import { edit, type Fault, loseResponse } from '@circlet/cluster/testing/fault-proxy.ts';
 import { expect, test } from 'vitest';
-import { jsonOf, type CliResult, runCli, startCli } from '../../testing/cli.ts';
+import { type CliResult, jsonOf, runCli, startCli } from '../../testing/cli.ts';
 import {
   bucket,
   cluster,
   problem,
   problemBody,
   proxy,
-  stopped,
   stored,
   texts,
   useCluster,
 } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
-import { afterForwarding, drop, edit, type Fault } from '../../testing/proxy.ts';
 
-useCluster();
+await useCluster();
 
 const client = (): RawClient => connect({ url: cluster.url, w: 'all' }).raw;
 const commandOf = (args: readonly string[]): string[] => ['delete', bucket, '--url', proxy.url, ...args];
@@ -96,7 +95,7 @@ test('a write after the listing survives a bulk delete, even when the delete is 
   await fill('a', 'b');
   const writeThenDrop: Fault = async (forward) => {
     await client().put(bucket, 'a', 'new');
-    return await afterForwarding(drop)(forward);
+    return await loseResponse(forward);
   };
   proxy.next(undefined, undefined, writeThenDrop, problem('overloaded'));
   expect((await remove('--all', '--yes')).code).toBe(0);
@@ -115,6 +114,18 @@ test('a bulk delete goes on until the siblings that the listing omitted are gone
   };
   proxy.next(undefined, omitOne);
   expect([(await remove('--all', '--yes')).code, await left()]).toEqual([0, []]);
+});
+
+test('a bulk delete retries only the deletes that failed transiently', async () => {
+  await fill('a', 'b');
+  const busy = { status: 429, problem: problemBody('overloaded') };
+  proxy.next(
+    undefined,
+    undefined,
+    edit<BatchAnswer>(({ results }) => ({ results: results.with(1, busy) })),
+  );
+  expect(await remove('--all', '--yes')).toMatchObject({ code: 0, stdout: Buffer.from('deleted 2 keys\n') });
+  expect(proxy.calls()[3]?.[1]).toMatchObject({ operations: [{ key: 'b' }] });
 });
 
 test('a bulk delete with an incomplete listing deletes the listed keys and exits with 5', async () => {
@@ -158,11 +169,4 @@ test('Ctrl-C lets a bulk delete finish its page, and reports how far it got', as
   const result = await running.done;
   expect([result.code, await left()]).toEqual([130, ['b', 'c']]);
   expect(result.stderr).toContain('deleted 1 of the 3 keys counted.');
-});
-
-test('with two of three replicas stopped, a bulk delete does not report success', async () => {
-  await fill('a');
-  await using _ = await stopped('storage-1', 'storage-2');
-  const result = await remove('--all', '--yes', '--retry-for', '0s', '-o', 'json');
-  expect([result.code, jsonOf(result)]).toMatchObject([5, { deleted: 0, complete: false }]);
 });

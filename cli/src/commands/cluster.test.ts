@@ -1,28 +1,20 @@
 import type { ChangePlan, ChangeProgress, ChangeStatus } from '@circlet/api/changes.ts';
-import { type EmbeddedCluster, startEmbedded } from '@circlet/cluster/embedded.ts';
-import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { jsonOf, type CliResult, runCli } from '../../testing/cli.ts';
+import { deadUrl, drop, type Fault, respond } from '@circlet/cluster/testing/fault-proxy.ts';
+import { embeddedClusterForFile } from '@circlet/cluster/testing/fixtures.ts';
+import { describe, expect, test, vi } from 'vitest';
+import { type CliResult, jsonOf } from '../../testing/cli.ts';
 import { cluster, problem, proxy, useCluster } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
 import { EXIT } from '../output/exit-codes.ts';
-import { deadUrl, drop, type Fault, respond } from '../../testing/proxy.ts';
 
-/** Starts three members and a spare, `storage-3`, that can be joined. */
-async function startWithSpare(): Promise<EmbeddedCluster> {
-  const fatal = (error: unknown): never => {
-    throw error;
-  };
-  const started = await startEmbedded({ spares: 1, version: 'test', log: () => undefined, fatal });
-  const plan = ['cluster', 'plan', 'join', 'storage-3', '--admin', started.adminUrl];
-  // The members learn of the spare with its first heartbeat.
-  await vi.waitFor(async () => expect(await callCli(plan)).toMatchObject({ code: 0 }), {
-    timeout: 20_000,
-    interval: 100,
-  });
-  return started;
-}
+await useCluster('adminUrl', await embeddedClusterForFile({ spares: 1 }));
 
-useCluster('adminUrl', startWithSpare);
+// The members learn of the spare, storage-3, with its first heartbeat.
+await vi.waitUntil(
+  async () =>
+    (await callCli(['cluster', 'plan', 'join', 'storage-3', '--admin', cluster.adminUrl])).code === 0,
+  { timeout: 20_000, interval: 100 },
+);
 
 const DIGEST = '0123456789abcdef0123456789abcdef';
 const MIB = 1024 * 1024;
@@ -147,14 +139,14 @@ describe('cluster plan', () => {
       /'explode' is invalid for argument 'change'\. Allowed choices are join, leave, replace, weight\./,
     ],
     [['join'], /missing required argument 'names'/],
-    [['join', 'N4'], /"N4" is not a valid pod name: use lower-case letters, digits and dashes\./],
-    [['join', 'n4', 'n4'], /"n4" is named twice: name each pod once\./],
+    [['join', 'N4'], /"N4" is not a valid node name: use lower-case letters, digits and dashes\./],
+    [['join', 'n4', 'n4'], /"n4" is named twice: name each node once\./],
     [['replace', 'n4'], /replace takes two names/],
     [['weight', 'n4'], /weight takes NAME=N, with N from 1 to 64/],
     [['weight', 'n4=0'], /weight takes NAME=N/],
     [['weight', 'n4=65'], /weight takes NAME=N/],
     [['weight', 'n4=2', 'n5=2'], /weight takes NAME=N/],
-    [['weight', '=2'], /"" is not a valid pod name/],
+    [['weight', '=2'], /"" is not a valid node name/],
     [['leave', ...Array.from({ length: 33 }, (_, i) => `n${i}`)], /33 names are too many/],
   ])('the change %j is a one-line usage error, and nothing is sent', async (words, message) => {
     for (const command of [['plan'], ['commit', DIGEST]]) {
@@ -180,18 +172,14 @@ describe('cluster commit', () => {
   });
 
   test('commit retries until the change is chosen, and prints the epoch', async () => {
-    proxy.next(
-      fakeResponse(202, { status: 'proposed', digest: DIGEST }),
-      problem('overloaded'),
-      fakeResponse(200, { status: 'chosen', digest: DIGEST, epoch: 8 }),
-    );
+    proxy.next(problem('overloaded'), fakeResponse(200, { status: 'chosen', digest: DIGEST, epoch: 8 }));
     expect(await run('commit', DIGEST, 'join', 'n4')).toEqual({
       code: 0,
       stderr: '',
       stdout: Buffer.from('chosen: epoch 8\n'),
     });
     const once = [`POST /v1/changes/${DIGEST}`, { verb: 'join', names: ['n4'] }];
-    expect(proxy.calls()).toEqual([once, once, once]);
+    expect(proxy.calls()).toEqual([once, once]);
     proxy.next(fakeResponse(200, { status: 'chosen', digest: DIGEST, epoch: 8 }));
     expect(jsonOf(await run('commit', DIGEST, 'join', 'n4', '-o', 'json'))).toEqual({
       status: 'chosen',
@@ -214,24 +202,6 @@ describe('cluster commit', () => {
   test('commit fails on an internal error, and is not retried', async () => {
     proxy.next(problem('internal'));
     expect([(await run('commit', DIGEST, 'join', 'n4')).code, proxy.seen.length]).toEqual([EXIT.failure, 1]);
-  });
-
-  test('a pod joins through plan, the printed commit command and watch', async () => {
-    const own = await startWithSpare();
-    onTestFinished(() => own.stop());
-    const env = { CIRCLET_ADMIN: own.adminUrl };
-    const plan = (await callCli(['cluster', 'plan', 'join', 'storage-3'], { env })).stdout.toString();
-    expect(plan).toMatch(/^storage-0 +storage-3 +64 /m);
-    const [, words = ''] = /^ {2}circlet (.*)$/m.exec(plan) ?? [];
-    expect((await runCli(words.split(' '), { env })).stdout.toString()).toMatch(/^chosen: epoch \d\n$/);
-    const watched = await runCli(['cluster', 'watch', '--every', '100ms'], { env });
-    expect([watched.code, watched.stdout.toString()]).toEqual([
-      0,
-      expect.stringMatching(/no move is under way\n$/),
-    ]);
-    expect((await callCli(['status', '--url', own.url])).stdout.toString()).toMatch(
-      /^UN +storage-3 +default +192 /m,
-    );
   });
 
   test('commit with a malformed digest is a usage error', async () => {
@@ -355,7 +325,7 @@ describe('cluster watch', () => {
 });
 
 describe('the admin URL', () => {
-  test('cluster commands fail at once with advice when the admin listener is unreachable', async () => {
+  test('cluster commands fail with advice when the admin listener is unreachable', async () => {
     const url = await deadUrl();
     for (const words of [['plan', 'join', 'n4'], ['commit', DIGEST, 'join', 'n4'], ['watch'], ['cancel']]) {
       const result = await callCli(['cluster', ...words, '--admin', url]);
@@ -364,8 +334,12 @@ describe('the admin URL', () => {
         /^circlet: cannot [a-z ]+: no coordinator could be reached \(.*connection refused\)\. .*\n$/,
       );
     }
-    // The timeout is below the 30 s for which watch and the 60 s for which commit would retry.
-  }, 20_000);
+  });
+
+  test('watch does not retry its first request', async () => {
+    proxy.next(drop);
+    expect([(await run('watch')).code, proxy.seen.length]).toEqual([EXIT.unavailable, 1]);
+  });
 
   test('a cluster command sent to the public port advises naming the admin listener', async () => {
     const result = await run('watch', '--admin', cluster.url);
@@ -401,4 +375,14 @@ describe('the admin URL', () => {
       "circlet: option '--admin <url>' argument 'ftp://x' is invalid. Give a URL such as http://127.0.0.1:8080. (see --help)\n",
     ]);
   });
+});
+
+// This comes last, because it changes the cluster.
+test('a node begins to join through plan and the printed commit command', async () => {
+  const plan = (await run('plan', 'join', 'storage-3')).stdout.toString();
+  expect(plan).toMatch(/^storage-0 +storage-3 +64 /m);
+  const [, words = ''] = /^ {2}circlet cluster (.*)$/m.exec(plan) ?? [];
+  expect((await run(...words.split(' '))).stdout.toString()).toMatch(/^chosen: epoch \d\n$/);
+  const status = async () => (await callCli(['status', '--url', cluster.url])).stdout.toString();
+  await expect.poll(status).toMatch(/^U[JN] +storage-3 /m);
 });

@@ -1,29 +1,29 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { connect, type RawClient } from '@circlet/client/index.ts';
-import { afterEach, beforeEach, expect, test } from 'vitest';
-import { type CliResult, jsonOf, temporaryFolder } from '../../testing/cli.ts';
+import { afterForwarding, edit, type Fault } from '@circlet/cluster/testing/fault-proxy.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
+import { beforeEach, expect, test } from 'vitest';
+import { type CliResult, jsonOf } from '../../testing/cli.ts';
 import { bucket, cluster, problem, proxy, stored, useCluster } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
-import { afterForwarding, edit, type Fault } from '../../testing/proxy.ts';
 
-useCluster();
+await useCluster();
 
-let folder: ReturnType<typeof temporaryFolder>;
+let folder: string;
 let raw: RawClient;
 let file: string;
 let copy: string;
 
 beforeEach(async () => {
   folder = temporaryFolder();
-  file = folder.file('export.ndjson');
+  file = join(folder, 'export.ndjson');
   copy = `${bucket}-copy`;
   ({ raw } = connect({ url: cluster.url }));
   await raw.put(bucket, 'k', 'same', { contentType: 'text/plain' });
   await raw.put(bucket, 'k', 'same', { contentType: 'text/plain', atomic: true });
   await raw.patch(bucket, 'count', [{ op: 'increment', by: 7 }]);
 });
-
-afterEach(() => folder[Symbol.dispose]());
 
 const run = (...args: string[]): Promise<CliResult> => callCli([...args, '--url', proxy.url]);
 const linesOf = (text: string | Buffer): Record<string, unknown>[] =>
@@ -63,7 +63,7 @@ test.each([[[]], [['--batch', '10']]])(
 );
 
 test('import --atomic loads counters from a CSV file, and a second run sets none of them back', async () => {
-  const csv = folder.file('stock.csv');
+  const csv = join(folder, 'stock.csv');
   writeFileSync(csv, 'item,count\ntea,5\nrice,9\n');
   const load = (...options: string[]) =>
     run('import', copy, csv, '--key', 'item', '--value', 'count', '--atomic', '-o', 'json', ...options);
@@ -80,7 +80,7 @@ test('import --atomic converts the ordinary keys of an export, except one that h
   await raw.put(bucket, 'torn', 'a');
   await raw.put(bucket, 'torn', 'b');
   await run('export', bucket, '--no-atomic', '--file', file);
-  const errors = folder.file('errors.ndjson');
+  const errors = join(folder, 'errors.ndjson');
   const result = await run('import', copy, file, '--atomic', '--errors', errors);
   expect(linesOf(readFileSync(errors))).toMatchObject([{ key: 'torn' }]);
   expect(result).toMatchObject({ code: 1, stderr: expect.stringContaining('line 2: the key has siblings') });

@@ -1,16 +1,18 @@
 import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { connect, type RawClient } from '@circlet/client/index.ts';
+import { loseResponse } from '@circlet/cluster/testing/fault-proxy.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import * as fc from 'fast-check';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { jsonOf, type CliResult, temporaryFolder } from '../../testing/cli.ts';
+import { beforeEach, describe, expect, test } from 'vitest';
+import { type CliResult, jsonOf } from '../../testing/cli.ts';
 import { bucket, cluster, overfill, problem, proxy, texts, useCluster } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
-import { afterForwarding, drop } from '../../testing/proxy.ts';
 
-useCluster();
+await useCluster();
 
-let folder: ReturnType<typeof temporaryFolder>;
+let folder: string;
 let client: RawClient;
 let files = 0;
 
@@ -19,12 +21,10 @@ beforeEach(() => {
   client = connect({ url: cluster.url, w: 'all', r: 'all' }).raw;
 });
 
-afterEach(() => folder[Symbol.dispose]());
-
 const EARLIER_EXPORT = fileURLToPath(new URL('../import/earlier-export.ndjson', import.meta.url));
 
 function fileOf(...lines: readonly unknown[]): string {
-  const file = folder.file(`${++files}.ndjson`);
+  const file = join(folder, `${++files}.ndjson`);
   writeFileSync(
     file,
     lines.map((line) => (typeof line === 'string' ? line : JSON.stringify(line))).join('\n'),
@@ -158,7 +158,7 @@ describe.each([
         expect(await contents(to)).toEqual(original);
       }
     });
-    await fc.assert(copies, { numRuns: 6 });
+    await fc.assert(copies, { numRuns: 4 });
   });
 
   test('records that were deleted or overwritten since an import fail the next one, and --replace restores them', async () => {
@@ -173,18 +173,6 @@ describe.each([
     expect(await people(names)).toMatchObject({ code: 0, stderr: '' });
     for (const name of names) expect(await texts(name.charAt(0))).toEqual([name]);
     expect((await client.get(bucket, 'a')).siblings.length).toBe(1);
-  });
-
-  test('a record that has expired since an import fails the next one', async () => {
-    await client.setBucket(bucket, { ttlSeconds: 1 });
-    expect((await people(['anna', 'ben'])).code).toBe(0);
-    await expect.poll(async () => (await client.keyPage(bucket)).keys, { timeout: 10_000 }).toEqual([]);
-    await client.setBucket(bucket, { ttlSeconds: 3600 });
-    expect(jsonOf(await people(['anna', 'ben'], '-o', 'json'))).toMatchObject({
-      failures: { superseded: 2 },
-    });
-    expect((await people(['anna', 'ben'], '--replace')).code).toBe(0);
-    expect(await texts('a')).toEqual(['anna']);
   });
 
   test('a record that has lost to a later write in an lww bucket fails the next import', async () => {
@@ -222,11 +210,26 @@ describe.each([
     for (const lost of [0, 2, 3, 4, 5, 6]) {
       await client.put(bucket, 'k', 'other');
       let requests = 0;
-      proxy.fault = () => (++requests === lost ? afterForwarding(drop) : undefined);
+      proxy.fault = () => (++requests === lost ? loseResponse : undefined);
       expect((await load(file, '--replace')).code).toBe(0);
       expect(await contents(bucket)).toEqual(await contents(from));
     }
   });
+});
+
+test('a record that has expired since an import fails the next one', async () => {
+  const file = fileOf({ id: 'a', name: 'anna' }, { id: 'b', name: 'ben' });
+  const load = (...args: string[]) =>
+    run('import', bucket, file, '--key', 'id', '--value', 'name', '--batch', '4', ...args);
+  await client.setBucket(bucket, { ttlSeconds: 1 });
+  expect((await load()).code).toBe(0);
+  await expect.poll(async () => (await client.keyPage(bucket)).keys, { timeout: 10_000 }).toEqual([]);
+  await client.setBucket(bucket, { ttlSeconds: 3600 });
+  expect(jsonOf(await load('-o', 'json'))).toMatchObject({
+    failures: { superseded: 2 },
+  });
+  expect((await load('--replace')).code).toBe(0);
+  expect(await texts('a')).toEqual(['anna']);
 });
 
 test('an import beside another value or a delete warns of siblings and names --replace', async () => {

@@ -1,13 +1,14 @@
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { dirname } from 'node:path';
+import { dirname, join } from 'node:path';
 import type { KeyPage } from '@circlet/api/objects.ts';
+import { edit } from '@circlet/cluster/testing/fault-proxy.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, test } from 'vitest';
-import { jsonOf, type CliResult, runCli, temporaryFolder } from '../../testing/cli.ts';
+import { type CliResult, jsonOf } from '../../testing/cli.ts';
 import { bucket, cluster, overfill, proxy, useCluster } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
-import { edit } from '../../testing/proxy.ts';
 
-useCluster();
+await useCluster();
 
 const run = async (...args: string[]): Promise<CliResult> =>
   await callCli(['export', '--url', proxy.url, bucket, ...args]);
@@ -38,8 +39,8 @@ test('export fetches and writes the siblings that did not fit in the page', asyn
   for (const value of values) await put('k', value);
   const page = (await (await fetch(`${cluster.url}/v1/kv/${bucket}?values=1`)).json()) as KeyPage;
   expect(page.objects).toMatchObject([{ siblingsOmitted: 1 }]);
-  using folder = temporaryFolder();
-  const file = folder.file('b.ndjson');
+  const folder = temporaryFolder();
+  const file = join(folder, 'b.ndjson');
   expect((await run('--file', file)).code).toBe(0);
   const { siblings } = JSON.parse(readFileSync(file, 'utf8')) as { siblings: { value: string }[] };
   expect(siblings.map(({ value }) => values.indexOf(value)).toSorted((a, b) => a - b)).toEqual([0, 1, 2]);
@@ -56,7 +57,7 @@ test('a key with more values than any response holds is marked, and export and g
     expect.stringContaining('the export is incomplete: 1 key had'),
   ]);
   expect(jsonOf(result)).toMatchObject(partial);
-  const got = await runCli(['get', '--url', proxy.url, bucket, 'k', '-o', 'json']);
+  const got = await callCli(['get', '--url', proxy.url, bucket, 'k', '-o', 'json']);
   expect(got.stderr).toContain('has 16 concurrent values');
   expect(jsonOf(got)).toMatchObject(partial);
 });
@@ -86,8 +87,8 @@ test.each([
   ['is incomplete', [], 5, 'b.ndjson was not written'],
 ])('an export that %s leaves the earlier file as it was', async (_, args, code, message) => {
   await put('k', 'one');
-  using folder = temporaryFolder();
-  const file = folder.file('b.ndjson');
+  const folder = temporaryFolder();
+  const file = join(folder, 'b.ndjson');
   writeFileSync(file, 'earlier');
   if (args.length === 0) proxy.next(edit<KeyPage>((page) => ({ ...page, complete: false, missing: [3] })));
   const result = await run('--file', file, ...args);
@@ -100,14 +101,14 @@ test('a failed export to stdout ends with a truncated line, so that importing it
   proxy.next(edit<KeyPage>((page) => ({ ...page, cursor: 'invalid' })));
   const exported = await run();
   expect(exported.code).not.toBe(0);
-  using folder = temporaryFolder();
-  writeFileSync(folder.file('part.ndjson'), exported.stdout);
+  const folder = temporaryFolder();
+  writeFileSync(join(folder, 'part.ndjson'), exported.stdout);
   const imported = await callCli([
     'import',
     '--url',
     cluster.url,
     `${bucket}-copy`,
-    folder.file('part.ndjson'),
+    join(folder, 'part.ndjson'),
   ]);
   expect([imported.code, imported.stderr]).toEqual([1, expect.stringContaining('the export is incomplete')]);
 });

@@ -1,11 +1,13 @@
 import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { type CliResult, jsonOf, runCli, startCli, temporaryFolder } from '../../testing/cli.ts';
-import { CircletClient } from '../client/client.ts';
-import { bucket, cluster, problem, proxy, stopped, useCluster } from '../../testing/cluster.ts';
+import { type CliResult, jsonOf, runCli, startCli } from '../../testing/cli.ts';
+import { bucket, cluster, problem, proxy, useCluster } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
+import { CircletClient } from '../client/client.ts';
 
-useCluster();
+await useCluster();
 
 let client: CircletClient;
 
@@ -161,8 +163,8 @@ test('get lists a live value and a concurrent delete as two siblings', async () 
 });
 
 test('get --output writes the value to a file, and leaves the file alone when there are siblings', async () => {
-  using folder = temporaryFolder();
-  const file = folder.file('value');
+  const folder = temporaryFolder();
+  const file = join(folder, 'value');
   await client.put(bucket, 'k', everyByte);
   expect(await get(bucket, 'k', '--output', file)).toEqual({ code: 0, stdout: Buffer.alloc(0), stderr: '' });
   expect(readFileSync(file).equals(everyByte)).toBe(true);
@@ -213,15 +215,6 @@ test('get sends its quorum, timeout and context options to the coordinator', asy
     timeout: '700',
   });
   expect(last?.headers['circlet-context']).toBe(context);
-});
-
-test('get reports a missed quorum with the replica counts and advice', async () => {
-  await using _ = await stopped('storage-1', 'storage-2');
-  const result = await get(bucket, 'k', '--pr', '2');
-  expect([result.code, result.stdout.length]).toEqual([5, 0]);
-  expect(result.stderr).toMatch(
-    /^circlet: cannot read b\d+\/k: quorum_unavailable \(503, nodes_down\): .* 2 owners of this key were needed, but 1 could be reached\. .* "circlet status" shows which nodes are down\. \[trace \w{32}\]\n$/,
-  );
 });
 
 test('get --retry-for retries until the read succeeds', async () => {

@@ -1,22 +1,19 @@
 import type { HintList, HintDiscardStatus } from '@circlet/api/hints.ts';
-import { startCluster } from '@circlet/cluster/testing.ts';
+import { type Fault, respond } from '@circlet/cluster/testing/fault-proxy.ts';
+import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
 import { expect, test } from 'vitest';
-import { jsonOf, type CliResult, runCli } from '../../testing/cli.ts';
-import { bucket, cluster, problem, proxy, stopped, useCluster } from '../../testing/cluster.ts';
+import { type CliResult, jsonOf } from '../../testing/cli.ts';
+import { bucket, cluster, problem, proxy, useCluster } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
 import { EXIT } from '../output/exit-codes.ts';
-import { type Fault, respond } from '../../testing/proxy.ts';
 
-useCluster('adminUrl', () => startCluster({ replicaCount: 4 }));
+await useCluster('adminUrl', await clusterForFile({ replicaCount: 4 }));
 
 /** Fakes a response, for states that take days or thousands of hints to reach. */
 const fakeResponse = (body: HintList | HintDiscardStatus): Fault => respond(200, body);
 
 async function run(args: readonly string[], stdin?: string): Promise<CliResult> {
-  const env = { CIRCLET_ADMIN: proxy.url };
-  return await (stdin === undefined
-    ? callCli(['hints', ...args], { env })
-    : runCli(['hints', ...args], { env, stdin }));
+  return await callCli(['hints', ...args], { env: { CIRCLET_ADMIN: proxy.url }, stdin });
 }
 
 const HELD: HintList = {
@@ -169,7 +166,7 @@ test('lose-data reports its progress when the holder invalidates the preview', a
 });
 
 test('hints for a stopped replica are listed, and lose-data discards them', async () => {
-  await using _ = await stopped('storage-1');
+  await cluster.stopReplica('storage-1');
   for (let i = 0; i < 8; i++)
     await fetch(`${cluster.url}/v1/kv/${bucket}/k${i}?w=all`, { method: 'PUT', body: 'v' });
   const held = async () => ((await (await fetch(`${cluster.adminUrl}/v1/hints`)).json()) as HintList).hints;

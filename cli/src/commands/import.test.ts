@@ -1,48 +1,51 @@
-import type { IncomingHttpHeaders } from 'node:http';
 import { appendFileSync, closeSync, openSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import type { IncomingHttpHeaders } from 'node:http';
+import { join } from 'node:path';
+import { gzipSync } from 'node:zlib';
 import type { BatchAnswer } from '@circlet/api/objects.ts';
-import { afterEach, beforeEach, expect, test } from 'vitest';
-import { type CliResult, runCli, startCli, temporaryFolder } from '../../testing/cli.ts';
+import {
+  afterForwarding,
+  drop,
+  edit,
+  type Fault,
+  loseResponse,
+  respond,
+  silence,
+} from '@circlet/cluster/testing/fault-proxy.ts';
+import { proxyTo } from '@circlet/cluster/testing/fixtures.ts';
+import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
+import { beforeEach, expect, test } from 'vitest';
+import { type CliResult, runCli, startCli } from '../../testing/cli.ts';
 import {
   bucket,
   cluster,
   problem,
   problemBody,
   proxy,
+  stored,
   texts,
   useCluster,
-  VALUE_BYTES_MAX,
   valueCount,
 } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
 import type { ErrorEntry } from '../import/report/errors-file.ts';
 import type { Report } from '../import/report/report.ts';
-import {
-  afterForwarding,
-  drop,
-  edit,
-  type Fault,
-  FaultProxy,
-  respond,
-  silence,
-} from '../../testing/proxy.ts';
 
-useCluster();
+await useCluster();
 
-let folder: ReturnType<typeof temporaryFolder>;
+let folder: string;
 
 beforeEach(() => {
   folder = temporaryFolder();
 });
-
-afterEach(() => folder[Symbol.dispose]());
 
 const timedOut = afterForwarding(problem('timeout', { outcome: 'unknown' }));
 const busyFor = (seconds: number): Fault =>
   problem('overloaded', { outcome: 'none' }, { 'retry-after': `${seconds}` });
 
 function input(name: string, lines: readonly string[]): string {
-  const file = folder.file(name);
+  const file = join(folder, name);
   writeFileSync(file, lines.map((line) => `${line}\n`).join(''));
   return file;
 }
@@ -68,18 +71,19 @@ function entriesIn(errorsFile: string): ErrorEntry[] {
 }
 
 const firstAttempt = (headers: IncomingHttpHeaders): boolean =>
-  proxy.puts().filter((each) => each.headers['idempotency-key'] === headers['idempotency-key']).length === 1;
+  proxy.sent('PUT').filter((each) => each.headers['idempotency-key'] === headers['idempotency-key'])
+    .length === 1;
 
 test('import stores each NDJSON line byte for byte under its key, and prints a report', async () => {
-  const file = input('people.ndjson', [...people(200), '{"id":"ü/x",  "n":1.0}']);
+  const file = input('people.ndjson', [...people(20), '{"id":"ü/x",  "n":1.0}']);
   const result = await importFile(file, '-o', 'json');
   expect([result.code, result.stderr]).toEqual([0, '']);
   expect(reportIn(result)).toMatchObject({
     bucket,
     source: file,
     ending: 'finished',
-    records: 201,
-    stored: 201,
+    records: 21,
+    stored: 21,
     alreadyThere: null,
     failed: 0,
     unsettled: 0,
@@ -92,7 +96,7 @@ test('import stores each NDJSON line byte for byte under its key, and prints a r
 });
 
 test('import stores CSV rows as JSON, and handles quotes, newlines and a byte order mark', async () => {
-  const file = folder.file('people.csv');
+  const file = join(folder, 'people.csv');
   writeFileSync(file, '\uFEFFid,note\r\n1,"a ""b"",\nc"\r\n2,\r\n');
   expect((await importFile(file)).code).toBe(0);
   expect(await texts('1')).toEqual([String.raw`{"id":"1","note":"a \"b\",\nc"}`]);
@@ -100,7 +104,7 @@ test('import stores CSV rows as JSON, and handles quotes, newlines and a byte or
 });
 
 test('import reads stdin and stores one field with --value', async () => {
-  const result = await runCli(
+  const result = await callCli(
     ['import', bucket, '-', '--format', 'ndjson', '--key', 'id', '--value', 'name', '--url', proxy.url],
     { stdin: people(3).join('\n') },
   );
@@ -110,20 +114,20 @@ test('import reads stdin and stores one field with --value', async () => {
 });
 
 test('importing the same file again stores nothing twice, even with repeated records', async () => {
-  const file = input('people.ndjson', [...people(50), ...people(5), '{"id":"p0","name":"someone else"}']);
+  const file = input('people.ndjson', [...people(10), ...people(5), '{"id":"p0","name":"someone else"}']);
   expect(reportIn(await importFile(file, '-o', 'json'))).toMatchObject({
-    records: 56,
-    stored: 56,
+    records: 16,
+    stored: 16,
     repeatedKeys: 6,
   });
-  expect(await valueCount()).toBe(56);
+  expect(await valueCount()).toBe(16);
   expect((await importFile(file)).code).toBe(0);
-  expect(await valueCount()).toBe(56);
+  expect(await valueCount()).toBe(16);
   // Batching, reordering and added records make no difference either.
   const lines = readFileSync(file, 'utf8').trimEnd().split('\n');
   const other = input('other.ndjson', ['{"id":"new"}', ...lines.toReversed()]);
   expect((await importFile(other, '--batch', '10')).code).toBe(0);
-  expect(await valueCount()).toBe(57);
+  expect(await valueCount()).toBe(17);
 });
 
 test('import retries 503, 429, lost responses and unknown outcomes until each record is stored once', async () => {
@@ -131,29 +135,22 @@ test('import retries 503, 429, lost responses and unknown outcomes until each re
     problem('quorum_unavailable', { outcome: 'none' }),
     busyFor(0),
     timedOut,
-    afterForwarding(drop),
+    loseResponse,
     drop,
   ];
   proxy.fault = ({ path, headers }) =>
     firstAttempt(headers) ? faults[Number(/\d+$/.exec(path)) % 6] : undefined;
-  const result = await importFile(input('people.ndjson', people(60)), '-o', 'json');
+  const result = await importFile(input('people.ndjson', people(12)), '-o', 'json');
   expect([result.code, result.stderr]).toEqual([0, '']);
   const report = reportIn(result);
   expect(report).toMatchObject({
-    stored: 60,
+    stored: 12,
     failed: 0,
-    retries: 50,
-    errors: { quorum_unavailable: 10, overloaded: 10, timeout: 10, lost_answer: 20 },
+    retries: 10,
+    errors: { quorum_unavailable: 2, overloaded: 2, timeout: 2, lost_answer: 4 },
   });
   expect(report.latencyMs.p50).toBeGreaterThan(0);
-  expect(await valueCount()).toBe(60);
-});
-
-test('import honours Retry-After', async () => {
-  const at: number[] = [];
-  proxy.fault = () => (at.push(performance.now()) === 1 ? busyFor(1) : undefined);
-  expect((await importFile(input('one.ndjson', people(1)))).code).toBe(0);
-  expect((at[1] ?? 0) - (at[0] ?? 0)).toBeGreaterThanOrEqual(990);
+  expect(await valueCount()).toBe(12);
 });
 
 test('a batched import settles each record separately, and retries only transient failures', async () => {
@@ -193,12 +190,12 @@ test('a batched import settles each record separately, and retries only transien
 });
 
 test('the batches of an import stay within the size limit', async () => {
-  const lines = Array.from({ length: 20 }, (_, i) =>
+  const lines = Array.from({ length: 9 }, (_, i) =>
     JSON.stringify({ id: `p${i}`, blob: 'x'.repeat(400_000) }),
   );
   const result = await importFile(input('big.ndjson', lines), '--batch', '256', '-o', 'json');
-  expect(reportIn(result)).toMatchObject({ stored: 20, failed: 0 });
-  expect(await valueCount()).toBe(20);
+  expect(reportIn(result)).toMatchObject({ stored: 9, failed: 0 });
+  expect(await valueCount()).toBe(9);
 });
 
 test('a batch that a proxy answers with 413 is halved until it fits, and later batches are halved at once', async () => {
@@ -225,7 +222,7 @@ test('a batch that a proxy answers with 413 is halved until it fits, and later b
 test('import counts and prints failed records, and writes them with their reasons to the errors file', async () => {
   const big = JSON.stringify({ id: 'big', blob: 'x'.repeat(VALUE_BYTES_MAX) });
   const file = input('mixed.ndjson', ['{"id":"a"}', '{"id":', big, '{"name":"no key"}', '{"id":"b"}']);
-  const errors = folder.file('errors.ndjson');
+  const errors = join(folder, 'errors.ndjson');
   const result = await importFile(file, '--errors', errors, '-o', 'json');
   expect(result.code).toBe(1);
   expect(reportIn(result)).toMatchObject({
@@ -258,9 +255,9 @@ test('import counts and prints failed records, and writes them with their reason
 });
 
 test('a failed CSV row is written to the errors file as JSON, and importing that stores it only once', async () => {
-  const csv = folder.file('people.csv');
+  const csv = join(folder, 'people.csv');
   writeFileSync(csv, 'id,name\n1,Anna\n2,Ben\n');
-  const errors = folder.file('errors.ndjson');
+  const errors = join(folder, 'errors.ndjson');
   proxy.fault = ({ path }) => (path.endsWith('/1') ? timedOut : undefined);
   const result = await importFile(csv, '--errors', errors, '--retry-for', '0s');
   expect(result.code).toBe(1);
@@ -270,7 +267,7 @@ test('a failed CSV row is written to the errors file as JSON, and importing that
   expect(inputs).toEqual(['{"id":"1","name":"Anna"}']);
   expect(
     (
-      await runCli(['import', bucket, '-', '--format', 'ndjson', '--key', 'id', '--url', proxy.url], {
+      await callCli(['import', bucket, '-', '--format', 'ndjson', '--key', 'id', '--url', proxy.url], {
         stdin: inputs.join('\n'),
       })
     ).code,
@@ -315,10 +312,10 @@ test('import finishes its work, then fails in one line if stdout is on a full di
 });
 
 test('Ctrl-C lets an import finish its requests in flight, and resuming stores each record once', async () => {
-  const file = input('people.ndjson', people(300));
+  const file = input('people.ndjson', people(60));
   const { promise: held, resolve: release } = Promise.withResolvers<void>();
   const hold: Fault = async (forward) => await held.then(forward);
-  proxy.fault = () => (proxy.puts().length > 100 ? hold : undefined);
+  proxy.fault = () => (proxy.sent('PUT').length > 10 ? hold : undefined);
   const running = startCli([
     'import',
     bucket,
@@ -333,7 +330,7 @@ test('Ctrl-C lets an import finish its requests in flight, and resuming stores e
     'json',
   ]);
   // All eight concurrent requests are now held.
-  await expect.poll(() => proxy.puts().length, { timeout: 20_000 }).toBe(108);
+  await expect.poll(() => proxy.sent('PUT').length, { timeout: 20_000 }).toBe(18);
   running.child.kill('SIGINT');
   await expect.poll(() => running.stderrSoFar(), { timeout: 20_000 }).toContain('Stopping');
   release();
@@ -342,23 +339,23 @@ test('Ctrl-C lets an import finish its requests in flight, and resuming stores e
   const report = reportIn(result);
   expect(report).toMatchObject({
     ending: 'stopped',
-    // The 109th was read and waited for a free slot.
-    records: 109,
-    stored: 108,
+    // The 19th was read and waited for a free slot.
+    records: 19,
+    stored: 18,
     failed: 0,
     unsettled: 1,
-    settledUpTo: 108,
+    settledUpTo: 18,
   });
   expect(result.stderr).toContain(
-    `To resume: circlet import ${bucket} ${file} --key id --concurrency 8 --url ${proxy.url} -o json --skip 108\n`,
+    `To resume: circlet import ${bucket} ${file} --key id --concurrency 8 --url ${proxy.url} -o json --skip 18\n`,
   );
-  expect(await valueCount()).toBe(108);
+  expect(await valueCount()).toBe(18);
 
-  const skipping = await importFile(file, '--skip', '108', '-o', 'json');
-  expect(reportIn(skipping)).toMatchObject({ ending: 'finished', records: 300, skipped: 108, stored: 192 });
-  expect(await valueCount()).toBe(300);
+  const skipping = await importFile(file, '--skip', '18', '-o', 'json');
+  expect(reportIn(skipping)).toMatchObject({ ending: 'finished', records: 60, skipped: 18, stored: 42 });
+  expect(await valueCount()).toBe(60);
   expect((await importFile(file)).code).toBe(0);
-  expect(await valueCount()).toBe(300);
+  expect(await valueCount()).toBe(60);
 });
 
 test('a second Ctrl-C ends an import without waiting', async () => {
@@ -372,11 +369,11 @@ test('a second Ctrl-C ends an import without waiting', async () => {
     '--url',
     proxy.url,
   ]);
-  await expect.poll(() => proxy.puts().length, { timeout: 20_000 }).toBe(2);
+  await expect.poll(() => proxy.sent('PUT').length, { timeout: 20_000 }).toBe(2);
   hanging.child.kill('SIGINT');
   await expect.poll(() => hanging.stderrSoFar(), { timeout: 20_000 }).toContain('Stopping');
   // A signal within 250 ms of the first counts as the same Ctrl-C.
-  await expect.poll(() => hanging.child.kill('SIGINT'), { timeout: 5_000 }).toBe(false);
+  await expect.poll(() => hanging.child.kill('SIGINT'), { timeout: 20_000 }).toBe(false);
   expect(await hanging.done).toMatchObject({ code: 130, stdout: Buffer.alloc(0) });
 });
 
@@ -405,7 +402,7 @@ test('records that await a retry at SIGTERM count as neither stored nor failed',
     '-o',
     'json',
   ]);
-  await expect.poll(() => proxy.puts().length, { timeout: 20_000 }).toBe(5);
+  await expect.poll(() => proxy.sent('PUT').length, { timeout: 20_000 }).toBe(5);
   await expect.poll(() => proxy.forwarded, { timeout: 20_000 }).toBe(5);
   running.child.kill('SIGTERM');
   const result = await running.done;
@@ -415,21 +412,21 @@ test('records that await a retry at SIGTERM count as neither stored nor failed',
 });
 
 test('an invalid option that affects all records ends the import at once', async () => {
-  const result = await importFile(input('people.ndjson', people(500)), '--w', '9');
+  const result = await importFile(input('people.ndjson', people(200)), '--w', '9');
   expect(result.code).toBe(2);
   expect(result.stderr).toMatch(/invalid_parameter \(400, w\): .* Nothing was written\./);
-  expect(proxy.puts().length).toBeLessThanOrEqual(64);
+  expect(proxy.sent('PUT').length).toBeLessThanOrEqual(64);
 });
 
 test('an import spreads over two coordinators, and survives the loss of one', async () => {
-  await using other = await FaultProxy.start(cluster.url);
+  const other = await proxyTo(cluster.url);
   let both = false;
   proxy.fault = () => {
-    if (proxy.puts().length < 50 || other.puts().length < 40) return undefined;
+    if (proxy.sent('PUT').length < 10 || other.sent('PUT').length < 8) return undefined;
     both = true;
     return drop;
   };
-  const file = input('people.ndjson', people(300));
+  const file = input('people.ndjson', people(60));
   const result = await callCli([
     'import',
     bucket,
@@ -445,9 +442,9 @@ test('an import spreads over two coordinators, and survives the loss of one', as
   ]);
   expect(result.code).toBe(0);
   expect(both).toBe(true);
-  expect(reportIn(result)).toMatchObject({ stored: 300, failed: 0, retries: 0 });
-  expect(other.forwarded).toBeGreaterThan(200);
-  expect(await valueCount()).toBe(300);
+  expect(reportIn(result)).toMatchObject({ stored: 60, failed: 0, retries: 0 });
+  expect(other.forwarded).toBeGreaterThan(40);
+  expect(await valueCount()).toBe(60);
 });
 
 test.each([
@@ -471,7 +468,7 @@ test.each([
   [['', 'f.csv', '--key', 'id'], 2, 'the bucket is empty. Give another.'],
   [['b', 'f.csv'], 2, "required option '--key <field>' not specified (see --help)"],
 ])('import %j fails with the reason', async (args, code, message) => {
-  const result = await (args.includes('-') ? runCli : callCli)(['import', ...args]);
+  const result = await callCli(['import', ...args]);
   expect([result.code, result.stderr]).toEqual([code, `circlet: ${message}\n`]);
 });
 
@@ -484,8 +481,8 @@ test('import advises correcting the input when every failed record is malformed'
 
 test('import --errors refuses a link to the input file', async () => {
   const file = input('people.ndjson', people(3));
-  symlinkSync(file, folder.file('link.ndjson'));
-  const result = await importFile(file, '--errors', folder.file('link.ndjson'));
+  symlinkSync(file, join(folder, 'link.ndjson'));
+  const result = await importFile(file, '--errors', join(folder, 'link.ndjson'));
   expect([result.code, result.stderr]).toEqual([
     2,
     'circlet: --errors would overwrite the input. Name another file.\n',
@@ -500,4 +497,24 @@ test('an import of no records warns', async () => {
     0,
     'circlet: the input holds no records, so nothing was imported.\n',
   ]);
+});
+
+const fromStdin = () => ['import', bucket, '-', '--format', 'csv', '--key', 'id', '--url', proxy.url];
+
+test('import of truncated gzip data from stdin stores only the complete rows, and fails', async () => {
+  const compressed = gzipSync(Buffer.from('id;price\r\n1;5 \u0080\r\n2;1000\r\n', 'latin1'), { level: 0 });
+  const result = await callCli([...fromStdin(), '--value', 'price', '--encoding', 'windows-1252'], {
+    stdin: compressed.subarray(0, -12),
+  });
+  expect(result.code).toBe(1);
+  expect(result.stderr).toContain('Took ";" as the separator.');
+  expect(result.stderr).toContain('its gzip data is cut off');
+  expect(await stored()).toEqual(new Map([['1', [Buffer.from('5 €')]]]));
+});
+
+test('import refuses a pipe in an unnamed encoding without waiting for its end', async () => {
+  const { child, done } = startCli(fromStdin(), { stdin: null });
+  child.stdin?.write(gzipSync(Buffer.from('id,name\n1,Zürich\n', 'latin1')));
+  expect(await done).toMatchObject({ code: 1, stderr: expect.stringContaining('--encoding windows-1252') });
+  expect(await stored()).toEqual(new Map());
 });

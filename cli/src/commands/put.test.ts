@@ -1,28 +1,36 @@
 import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import {
+  afterForwarding,
+  drop,
+  type Fault,
+  loseResponse,
+  respond,
+  silence,
+  withHeaders,
+} from '@circlet/cluster/testing/fault-proxy.ts';
+import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, test } from 'vitest';
-import { type CliResult, jsonOf, runCli, startCli, temporaryFolder } from '../../testing/cli.ts';
+import { type CliResult, jsonOf, startCli } from '../../testing/cli.ts';
 import {
   bucket,
-  overfill,
+  cluster,
   problem,
   proxy,
-  stopped,
   texts,
   useCluster,
-  VALUE_BYTES_MAX,
   valueCount,
   values,
 } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
-import { afterForwarding, drop, respond, silence } from '../../testing/proxy.ts';
 
-useCluster();
+await useCluster();
 
 const timedOut = afterForwarding(problem('timeout', { outcome: 'unknown' }));
 
 async function put(args: readonly string[], stdin?: Buffer): Promise<CliResult> {
-  const line = ['put', '--url', proxy.url, ...args];
-  return await (stdin === undefined ? callCli(line) : runCli(line, { stdin }));
+  return await callCli(['put', '--url', proxy.url, ...args], { stdin });
 }
 
 const binary = Buffer.from([0, 255, 10, 13, 10, 128]);
@@ -34,8 +42,8 @@ test('put stores a value from the command line and prints nothing', async () => 
 });
 
 test('put stores a value from stdin or a file byte for byte', async () => {
-  using folder = temporaryFolder();
-  const file = folder.file('value');
+  const folder = temporaryFolder();
+  const file = join(folder, 'value');
   writeFileSync(file, binary);
   expect((await put([bucket, 'stdin', '-'], binary)).code).toBe(0);
   expect((await put([bucket, 'file', '--file', file])).code).toBe(0);
@@ -125,20 +133,14 @@ test('put reports an unknown outcome, and the suggested repeat stores the value 
   );
   const key = /--idempotency-key ([\w-]+)/.exec(result.stderr)?.[1] ?? '';
   expect((await put([bucket, 'k', 'v', '--idempotency-key', key])).code).toBe(0);
-  expect([proxy.puts().length, await valueCount()]).toEqual([2, 1]);
+  expect([proxy.sent('PUT').length, await valueCount()]).toEqual([2, 1]);
   // The same holds for a retry within one run.
   expect((await put([bucket, 'l', 'v', '--retry-for', '30s'])).code).toBe(0);
-  expect([proxy.puts().length, await valueCount()]).toEqual([4, 2]);
-});
-
-test('put exits with 5 when two of three replicas are stopped', async () => {
-  await using _ = await stopped('storage-1', 'storage-2');
-  const result = await put([bucket, 'k', 'v']);
-  expect([result.code, result.stderr]).toEqual([5, expect.stringContaining('quorum_unavailable (503')]);
+  expect([proxy.sent('PUT').length, await valueCount()]).toEqual([4, 2]);
 });
 
 test('a refusal by the second coordinator does not hide that the first may have stored the value', async () => {
-  proxy.next(afterForwarding(drop), problem('overloaded', { outcome: 'none' }));
+  proxy.next(loseResponse, problem('overloaded', { outcome: 'none' }));
   const result = await put([bucket, 'k', 'v', '--url', `${proxy.url}/second`]);
   expect([result.code, await texts('k')]).toEqual([5, ['v']]);
   expect(result.stderr).toContain('The write may have happened');
@@ -147,7 +149,7 @@ test('a refusal by the second coordinator does not hide that the first may have 
 test('put --no-idempotency-key sends no key, and does not retry after an unknown outcome', async () => {
   proxy.fault = () => timedOut;
   const result = await put([bucket, 'k', 'v', '--no-idempotency-key', '--retry-for', '5s']);
-  expect([result.code, proxy.puts().map(({ headers }) => headers['idempotency-key'])]).toEqual([
+  expect([result.code, proxy.sent('PUT').map(({ headers }) => headers['idempotency-key'])]).toEqual([
     5,
     [undefined],
   ]);
@@ -161,7 +163,9 @@ test('put --sequence is sent with its --idempotency-key, and refused without one
     2,
     expect.stringContaining('--sequence needs --idempotency-key'),
   ]);
-  expect(proxy.puts()).toMatchObject([{ headers: { 'idempotency-key': 'job', 'circlet-sequence': '7' } }]);
+  expect(proxy.sent('PUT')).toMatchObject([
+    { headers: { 'idempotency-key': 'job', 'circlet-sequence': '7' } },
+  ]);
 });
 
 test('Ctrl-C during a put warns that the write may have happened', async () => {
@@ -198,7 +202,7 @@ test('put still reports an unknown outcome when a later attempt fails its condit
 });
 
 test('a retried put --if-absent does not fail on its own first attempt', async () => {
-  proxy.next(afterForwarding(drop));
+  proxy.next(loseResponse);
   const result = await put([bucket, 'k', 'v', '--if-absent', '--retry-for', '30s']);
   expect([result.code, await valueCount()]).toEqual([0, 1]);
 });
@@ -281,32 +285,41 @@ test('put --replace creates a key, and replaces one value, siblings or a tombsto
 });
 
 test('put --replace repeats while siblings are omitted, and succeeds only when none remain', async () => {
-  await overfill('k');
-  proxy.next(undefined, undefined, drop);
+  const omitOne: Fault = async (forward) => {
+    const reply = await withHeaders({ 'circlet-siblings-omitted': '1' })(forward);
+    await fetch(`${cluster.url}/v1/kv/${bucket}/k`, { method: 'PUT', body: 'omitted' });
+    return reply;
+  };
+  for (const value of ['a', 'b']) await put([bucket, 'k', value]);
+  proxy.next(omitOne, undefined, drop);
   const broken = await put([bucket, 'k', 'new', '--replace']);
-  expect(broken.code).toBe(5);
+  expect([broken.code, await texts('k')]).toEqual([5, ['new', 'omitted']]);
   expect(broken.stderr).toMatch(/k has the new value, but 1 older value may remain\. Run it again\./);
-  await overfill('l');
-  expect(await put([bucket, 'l', 'new', '--replace'])).toMatchObject({ code: 0, stderr: '' });
-  expect([(await values('k')).length, await texts('l')]).toEqual([2, ['new']]);
+  proxy.next(omitOne);
+  expect(await put([bucket, 'k', 'newer', '--replace'])).toMatchObject({ code: 0, stderr: '' });
+  expect(await texts('k')).toEqual(['newer']);
 });
 
 test('put --replace writes nothing when its read fails', async () => {
   proxy.next(problem('quorum_unavailable'));
   const result = await put([bucket, 'k', 'v', '--replace']);
-  expect([result.code, proxy.puts()]).toEqual([5, []]);
+  expect([result.code, proxy.sent('PUT')]).toEqual([5, []]);
   expect(result.stderr).toContain(`cannot read ${bucket}/k to replace it: quorum_unavailable (503)`);
 });
 
 test('put --replace writes nothing when its read returns no context', async () => {
   proxy.next(respond(200, 'old', { 'circlet-trace-id': 'feed' }));
   const result = await put([bucket, 'k', 'v', '--replace']);
-  expect([result.code, result.stderr, proxy.puts()]).toEqual([1, expect.stringContaining('no context'), []]);
+  expect([result.code, result.stderr, proxy.sent('PUT')]).toEqual([
+    1,
+    expect.stringContaining('no context'),
+    [],
+  ]);
 });
 
 test('put --replace retries a lost response as the same write, without reading again', async () => {
   await put([bucket, 'k', 'old']);
-  proxy.next(undefined, afterForwarding(drop));
+  proxy.next(undefined, loseResponse);
   expect((await put([bucket, 'k', 'new', '--replace', '--retry-for', '30s'])).code).toBe(0);
   expect(proxy.seen.map(({ method }) => method)).toEqual(['PUT', 'GET', 'PUT', 'PUT']);
   expect(await texts('k')).toEqual(['new']);

@@ -1,7 +1,9 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, test } from 'vitest';
-import { jsonOf, runCli, temporaryFolder } from '../../testing/cli.ts';
+import { jsonOf, runCli } from '../../testing/cli.ts';
+import { callCli } from '../../testing/in-process.ts';
 
 const CART = join(import.meta.dirname, '../../../examples/reconcilers/cart.ts');
 const FIRST = 'export const samples = ["tea", "cup"]; export const merge = ([first]) => first.value;';
@@ -15,8 +17,8 @@ test('reconcile check accepts a valid module and prints the number of cases', as
 });
 
 test('reconcile check refuses a non-commutative module with a counter-example', async () => {
-  using folder = temporaryFolder();
-  const file = folder.file('first.mjs');
+  const folder = temporaryFolder();
+  const file = join(folder, 'first.mjs');
   writeFileSync(file, FIRST);
   const refused = [
     'merge is not commutative: the result depends on the order of the siblings.',
@@ -25,19 +27,19 @@ test('reconcile check refuses a non-commutative module with a counter-example', 
     '  merge([a, b]) = tea',
     '  merge([b, a]) = cup',
   ].join('\n');
-  const result = await runCli(['reconcile', 'check', file]);
+  const result = await callCli(['reconcile', 'check', file]);
   expect({ ...result, stdout: result.stdout.toString() }).toEqual({
     code: 1,
     stdout: `${refused}\n`,
     stderr: 'circlet: a coordinator would refuse first, and leave siblings as they are.\n',
   });
-  const json = await runCli(['reconcile', 'check', file, '-o', 'json']);
+  const json = await callCli(['reconcile', 'check', file, '-o', 'json']);
   expect([json.code, jsonOf(json)]).toEqual([1, { name: 'first', status: 'refused', refused }]);
 });
 
 test('reconcile check warns when merge throws on most generated values', async () => {
-  using folder = temporaryFolder();
-  const file = folder.file('strict.mjs');
+  const folder = temporaryFolder();
+  const file = join(folder, 'strict.mjs');
   writeFileSync(
     file,
     `export const samples = [1, 2, 3, 4].map((n) => ({ n, twice: 2 * n }));
@@ -47,17 +49,17 @@ test('reconcile check warns when merge throws on most generated values', async (
       return pairs.reduce((a, b) => (b.n > a.n ? b : a));
     };`,
   );
-  const result = await runCli(['reconcile', 'check', file]);
+  const result = await callCli(['reconcile', 'check', file]);
   expect(result.code).toBe(0);
   expect(result.stderr).toMatch(/^circlet: merge threw in \d+ of \d+ cases .* Add more samples\.\n$/);
 });
 
 test('reconcile check fails for a missing file and for a file that is not a module', async () => {
-  using folder = temporaryFolder();
-  const result = await runCli(['reconcile', 'check', folder.file('gone.ts')]);
+  const folder = temporaryFolder();
+  const result = await callCli(['reconcile', 'check', join(folder, 'gone.ts')]);
   expect([result.code, result.stderr]).toEqual([
     1,
     expect.stringMatching(/gone\.ts: no such file or directory/),
   ]);
-  expect((await runCli(['reconcile', 'check', 'cart.json'])).code).toBe(2);
+  expect((await callCli(['reconcile', 'check', 'cart.json'])).code).toBe(2);
 });

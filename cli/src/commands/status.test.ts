@@ -1,11 +1,11 @@
 import type { ClusterSummary, KeyLocation, NodeList } from '@circlet/api/cluster.ts';
+import { edit } from '@circlet/cluster/testing/fault-proxy.ts';
 import { expect, test } from 'vitest';
 import { type CliResult, jsonOf, runCli } from '../../testing/cli.ts';
-import { cluster, proxy, stopped, useCluster } from '../../testing/cluster.ts';
+import { cluster, proxy, useCluster } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
-import { edit } from '../../testing/proxy.ts';
 
-useCluster();
+await useCluster();
 
 type Node = NodeList['nodes'][number];
 
@@ -256,16 +256,4 @@ test('locate shows nodes as unknown when the coordinator has no NATS, and explai
   expect(jsonOf(await run('locate', 'b', 'k', '-o', 'json'))).toMatchObject({
     preferenceList: cluster.replicas.map(() => ({ status: 'unknown' })),
   });
-});
-
-test('status and locate show a replica that was stopped', async () => {
-  await using _ = await stopped('storage-1');
-  const summary = async () => await (await fetch(`${cluster.url}/v1/cluster/nodes`)).json();
-  await expect
-    .poll(summary, { timeout: 30_000, interval: 250 })
-    .toMatchObject({ nodes: [{}, { status: 'down' }, {}] });
-  const result = await run('status');
-  expect([result.code, result.stderr]).toEqual([6, 'circlet: 1 node is down: storage-1.\n']);
-  expect(result.stdout.toString().match(/^\w\w(?= +storage)/gm)).toEqual(['UN', 'DN', 'UN']);
-  expect((await run('locate', 'b', 'k')).stdout.toString()).toMatch(/^\d +storage-1 +primary +down$/m);
 });

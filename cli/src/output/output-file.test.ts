@@ -12,13 +12,14 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, test } from 'vitest';
-import { temporaryFolder } from '../../testing/cli.ts';
 import { openOutputFile, writeOutputFile } from './output-file.ts';
 
 test('an output file replaces the earlier one only on commit, and keeps its mode', async () => {
-  using folder = temporaryFolder();
-  const path = folder.file('out');
+  const folder = temporaryFolder();
+  const path = join(folder, 'out');
   writeFileSync(path, 'earlier');
   chmodSync(path, 0o640);
   await using file = await openOutputFile(path);
@@ -28,34 +29,34 @@ test('an output file replaces the earlier one only on commit, and keeps its mode
   await file.commit();
   expect(readFileSync(path, 'utf8')).toBe('new text');
   expect(statSync(path).mode & 0o777).toBe(0o640);
-  expect(readdirSync(folder.path)).toEqual(['out']);
+  expect(readdirSync(folder)).toEqual(['out']);
 });
 
 test('an output file that is not committed leaves no file and no listener behind', async () => {
-  using folder = temporaryFolder();
+  const folder = temporaryFolder();
   const listeners = process.listenerCount('exit');
   {
-    await using file = await openOutputFile(folder.file('out'));
+    await using file = await openOutputFile(join(folder, 'out'));
     await file.write('half');
   }
-  expect(readdirSync(folder.path)).toEqual([]);
+  expect(readdirSync(folder)).toEqual([]);
   expect(process.listenerCount('exit')).toBe(listeners);
 });
 
 test('an output file follows a symbolic link, even to a file that does not exist yet', async () => {
-  using folder = temporaryFolder();
-  mkdirSync(folder.file('dated'));
-  symlinkSync('dated/today', folder.file('latest'));
+  const folder = temporaryFolder();
+  mkdirSync(join(folder, 'dated'));
+  symlinkSync('dated/today', join(folder, 'latest'));
   for (const text of ['first', 'second']) {
-    await writeOutputFile(folder.file('latest'), text);
-    expect(readFileSync(folder.file('dated/today'), 'utf8')).toBe(text);
-    expect(lstatSync(folder.file('latest')).isSymbolicLink()).toBe(true);
+    await writeOutputFile(join(folder, 'latest'), text);
+    expect(readFileSync(join(folder, 'dated/today'), 'utf8')).toBe(text);
+    expect(lstatSync(join(folder, 'latest')).isSymbolicLink()).toBe(true);
   }
 });
 
 test('a FIFO is written directly and stays a FIFO', async () => {
-  using folder = temporaryFolder();
-  const path = folder.file('fifo');
+  const folder = temporaryFolder();
+  const path = join(folder, 'fifo');
   execFileSync('mkfifo', [path]);
   const [read] = await Promise.all([readFile(path, 'utf8'), writeOutputFile(path, 'through')]);
   expect(read).toBe('through');
@@ -63,12 +64,12 @@ test('a FIFO is written directly and stays a FIFO', async () => {
 });
 
 test('a descriptor that was opened for appending keeps what its file holds', async () => {
-  using folder = temporaryFolder();
-  writeFileSync(folder.file('log'), 'earlier ');
-  const descriptor = openSync(folder.file('log'), 'a');
+  const folder = temporaryFolder();
+  writeFileSync(join(folder, 'log'), 'earlier ');
+  const descriptor = openSync(join(folder, 'log'), 'a');
   await writeOutputFile(`/dev/fd/${descriptor}`, 'later');
   closeSync(descriptor);
-  expect(readFileSync(folder.file('log'), 'utf8')).toBe('earlier later');
+  expect(readFileSync(join(folder, 'log'), 'utf8')).toBe('earlier later');
 });
 
 test.each([
@@ -76,9 +77,9 @@ test.each([
   ['.', 'it is a directory'],
   ['loop', 'too many levels of symbolic links'],
 ])('the output path %s is refused with its cause', async (name, cause) => {
-  using folder = temporaryFolder();
-  symlinkSync('loop', folder.file('loop'));
-  const path = folder.file(name);
+  const folder = temporaryFolder();
+  symlinkSync('loop', join(folder, 'loop'));
+  const path = join(folder, name);
   await expect(openOutputFile(path)).rejects.toThrow(`cannot write ${path}: ${cause}.`);
-  expect(readdirSync(folder.path)).toEqual(['loop']);
+  expect(readdirSync(folder)).toEqual(['loop']);
 });

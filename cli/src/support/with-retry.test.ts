@@ -4,7 +4,7 @@ import { useVirtualTime } from '../../testing/virtual-time.ts';
 import { isInterruption, withRetry } from './with-retry.ts';
 
 useVirtualTime();
-beforeEach(() => vi.spyOn(Math, 'random').mockReturnValue(1).mockRestore);
+beforeEach(() => void vi.spyOn(Math, 'random').mockReturnValue(1));
 
 const busy = (retryAfterMs?: number) =>
   new CircletError('busy', { code: 'overloaded', retryable: true, retryAfterMs });

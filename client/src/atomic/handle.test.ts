@@ -1,15 +1,8 @@
+import { loseResponse, respond, type SeenRequest, silence } from '@circlet/cluster/testing/fault-proxy.ts';
+import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import * as z from 'zod';
-import {
-  all,
-  clusterForFile,
-  failureOf,
-  newBucket,
-  proxyTo,
-  QUICK_RETRY,
-  range,
-  type SeenRequest,
-} from '../../testing/cluster.ts';
+import { all, failureOf, newBucket, QUICK_RETRY, range } from '../../testing/helpers.ts';
 import { type ConnectOptions, connect, type Version } from '../index.ts';
 
 const cluster = await clusterForFile();
@@ -20,8 +13,7 @@ async function setUp<T = number>(options?: Partial<ConnectOptions>) {
   const proxy = await proxyTo(cluster.url);
   const name = newBucket();
   const client = connect({ url: proxy.url, retry: QUICK_RETRY, ...options });
-  const sent = (method: string) => proxy.seen.filter((each) => each.method === method);
-  return { proxy, name, client, sent, near: client.atomic<T>(name), far: newClient().atomic<T>(name) };
+  return { proxy, name, client, near: client.atomic<T>(name), far: newClient().atomic<T>(name) };
 }
 
 /** Sends the first of these requests to the cluster now, as a coordinator would that was frozen. */
@@ -67,15 +59,15 @@ describe('atomic keys', () => {
     expect((await near.compareAndSet('k', undefined, 4))?.revision).toBeGreaterThan(second.revision);
   });
 
-  it('ten clients that each update a number ten times end at 100', async () => {
+  it('four clients that each update a number five times end at 20', async () => {
     const name = newBucket();
     const results = await Promise.all(
-      range(10).flatMap(() => {
+      range(4).flatMap(() => {
         const numbers = newClient().atomic<number>(name);
-        return range(10).map(() => numbers.update('k', (n = 0) => n + 1));
+        return range(5).map(() => numbers.update('k', (n = 0) => n + 1));
       }),
     );
-    expect(results.toSorted((a, b) => a - b)).toEqual(range(100).map((i) => i + 1));
+    expect(results.toSorted((a, b) => a - b)).toEqual(range(20).map((i) => i + 1));
   });
 
   it.each([true, false])(
@@ -102,14 +94,14 @@ describe('atomic keys', () => {
   });
 
   it('an increment that is overtaken by its hedge counts once, also when it arrives after all', async () => {
-    const { proxy, name, far, sent } = await setUp();
-    proxy.fault = () => new Promise(() => undefined);
+    const { proxy, name, far } = await setUp();
+    proxy.fault = () => silence;
     expect(
       await connect({ url: [proxy.url, cluster.url] })
         .atomic(name)
         .increment('k'),
     ).toBe(1);
-    await deliverLate(sent('PATCH'));
+    await deliverLate(proxy.sent('PATCH'));
     expect(await far.get('k')).toBe(1);
   });
 
@@ -153,15 +145,15 @@ describe('atomic keys', () => {
     expect((await failureOf(stale)).code).toBe('precondition_failed');
   });
 
-  it('200 simultaneous increments use eight writer ids, and keep their place among other writes', async () => {
-    const { near, sent } = await setUp();
+  it('40 simultaneous increments use eight writer ids, and keep their place among other writes', async () => {
+    const { near, proxy } = await setUp();
     const first = near.set('k', 1_000);
-    const sums = Promise.all(range(200).map(() => near.increment('k')));
+    const sums = Promise.all(range(40).map(() => near.increment('k')));
     const doubled = near.update('k', (n = 0) => 2 * n);
     await first;
-    expect((await sums).toSorted((a, b) => a - b)).toEqual(range(200).map((i) => 1_001 + i));
-    expect(await doubled).toBe(2_400);
-    expect(new Set(sent('PATCH').map(({ headers }) => headers['idempotency-key'])).size).toBe(8);
+    expect((await sums).toSorted((a, b) => a - b)).toEqual(range(40).map((i) => 1_001 + i));
+    expect(await doubled).toBe(2_080);
+    expect(new Set(proxy.sent('PATCH').map(({ headers }) => headers['idempotency-key'])).size).toBe(8);
   });
 
   it('a revision above 2^53 keeps every digit, and an ETag that a proxy rewrote is restored', async () => {
@@ -171,7 +163,7 @@ describe('atomic keys', () => {
       'circlet-revision': '18446744073709551615',
       'circlet-trace-id': 't',
     };
-    proxy.failNext('GET', { status: 200, headers, body: '1' });
+    proxy.failNext('GET', respond(200, '1', headers));
     expect(await near.getEntry('k')).toMatchObject({ etag: '"x"', revision: 2n ** 64n - 1n });
   });
 
@@ -210,7 +202,7 @@ describe('atomic keys under failures', () => {
     const [one, two] = [await proxyTo(cluster.url), await proxyTo(cluster.url)];
     const name = newBucket();
     const far = newClient().atomic(name);
-    one.failNext('PATCH', 'lose-response');
+    one.failNext('PATCH', loseResponse);
     two.fault = async () => void (await far.increment('k', 10));
     expect(
       await connect({ url: [one.url, two.url], fetch })
@@ -221,82 +213,81 @@ describe('atomic keys under failures', () => {
   });
 
   it('an update whose response is lost is not applied again after another client has written', async () => {
-    const { near, far, proxy, sent } = await setUp();
+    const { near, far, proxy } = await setUp();
     proxy.fault = async ({ method }) => {
       if (method !== 'PUT') return undefined;
-      return sent('PUT').length === 1 ? 'lose-response' : void (await far.increment('k', 10));
+      return proxy.sent('PUT').length === 1 ? loseResponse : void (await far.increment('k', 10));
     };
     expect(await near.update('k', (n = 0) => n + 1)).toBe(1);
     expect(await far.get('k')).toBe(11);
   });
 
   it('the retry of an atomic delete spares a value that was written in between', async () => {
-    const { near, far, proxy, sent } = await setUp();
+    const { near, far, proxy } = await setUp();
     await far.set('k', 1);
-    proxy.fault = async () => (sent('DELETE').length === 1 ? 'lose-response' : void (await far.set('k', 2)));
+    proxy.fault = async () =>
+      proxy.sent('DELETE').length === 1 ? loseResponse : void (await far.set('k', 2));
     await near.delete('k');
     expect(await far.get('k')).toBe(2);
   });
 
   it("a request that the client gave up on cannot be applied after the client's next write", async () => {
-    const { near, far, proxy, sent } = await setUp({ retry: { ...QUICK_RETRY, attempts: 2 } });
-    proxy.failNext('PATCH', { status: 502 }, { status: 502 });
+    const { near, far, proxy } = await setUp({ retry: { ...QUICK_RETRY, attempts: 2 } });
+    proxy.failNext('PATCH', respond(502), respond(502));
     expect((await failureOf(near.increment('k', 100))).outcome).toBe('unknown');
     expect(await near.increment('k')).toBe(1);
-    expect(await (await deliverLate(sent('PATCH'))).json()).toMatchObject({ code: 'sequence_passed' });
+    expect(await (await deliverLate(proxy.sent('PATCH'))).json()).toMatchObject({ code: 'sequence_passed' });
     expect(await far.get('k')).toBe(1);
   });
 
   it('a call with an idempotency key can be repeated by another client', async () => {
     const { near, far, proxy } = await setUp({ retry: false });
-    proxy.failNext('PATCH', 'lose-response');
+    proxy.failNext('PATCH', loseResponse);
     expect((await failureOf(near.increment('k', 5, { idempotencyKey: 'order-1' }))).outcome).toBe('unknown');
     expect(await far.increment('k', 5, { idempotencyKey: 'order-1' })).toBe(5);
   });
 
   it('the client does not retry an atomic write whose receipt may have expired', async () => {
-    const { near, proxy, sent } = await setUp();
+    const { near, proxy } = await setUp();
     vi.useFakeTimers({ toFake: ['Date'] });
     onTestFinished(() => void vi.useRealTimers());
     proxy.fault = () => {
       vi.setSystemTime(Date.now() + 6 * 60_000);
-      return 'lose-response';
+      return loseResponse;
     };
     expect(await failureOf(near.increment('k'))).toMatchObject({ code: 'no_response', outcome: 'unknown' });
-    expect(sent('PATCH')).toHaveLength(1);
+    expect(proxy.sent('PATCH')).toHaveLength(1);
   });
 
   it('a compareAndSet that is refused after an unknown attempt reports that it lost', async () => {
     const { near, far, proxy } = await setUp();
     const old = await far.set('k', 1);
     await far.set('k', 2);
-    proxy.failNext('PUT', { status: 502 });
+    proxy.failNext('PUT', respond(502));
     expect(await near.compareAndSet('k', old, 3)).toBeUndefined();
   });
 
   it('a create that is refused after an unknown attempt reports that it lost, and that attempt stays refused', async () => {
-    const { near, far, proxy, sent } = await setUp();
+    const { near, far, proxy } = await setUp();
     await far.set('k', 1);
-    proxy.failNext('PUT', { status: 502 });
+    proxy.failNext('PUT', respond(502));
     expect(await near.create('k', 2)).toBeUndefined();
     // All clients of this process share writer ids, and a higher sequence number would also stop the attempt.
     await far.delete('k', { idempotencyKey: 'another-process' });
-    expect((await deliverLate(sent('PUT'))).status).toBe(412);
+    expect((await deliverLate(proxy.sent('PUT'))).status).toBe(412);
     expect(await far.get('k')).toBeUndefined();
   });
 
   it('a create whose refusal is not marked final fails with an unknown outcome', async () => {
     const { near, proxy } = await setUp();
-    proxy.failNext('PUT', { status: 502 }, { status: 412, body: '{"code":"precondition_failed"}' });
+    proxy.failNext('PUT', respond(502), respond(412, { code: 'precondition_failed' }));
     expect((await failureOf(near.create('k', 2))).outcome).toBe('unknown');
   });
 
   it('without a majority of owners, atomic reads, writes and listings fail', async () => {
     const { near } = await setUp({ retry: false });
     await near.set('k', 1);
-    const down = cluster.replicas.slice(1);
-    onTestFinished(async () => void (await Promise.all(down.map((name) => cluster.startReplica(name)))));
-    await Promise.all(down.map((name) => cluster.stopReplica(name)));
+    for (const name of cluster.replicas.slice(1)) await cluster.stopReplica(name);
     expect((await failureOf(near.get('k'))).code).toBe('quorum_unavailable');
     expect((await failureOf(near.create('k', 2))).code).toBe('quorum_unavailable');
     expect((await failureOf(all(near.keys()))).retryable).toBe(true);

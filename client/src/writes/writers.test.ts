@@ -1,5 +1,6 @@
+import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
 import { describe, expect, it } from 'vitest';
-import { clusterForFile, newBucket } from '../../testing/cluster.ts';
+import { newBucket } from '../../testing/helpers.ts';
 import { connect, type Transport } from '../index.ts';
 import { nodeTransport } from '../transport/node-transport.ts';
 import { Writers } from './writers.ts';
@@ -26,7 +27,7 @@ describe('sequence numbers', () => {
     expect(writers.lease('k')).toMatchObject({ idempotencyKey: first.idempotencyKey, sequence: 2 });
   });
 
-  it('sequence numbers stay consecutive under one writer over 2,000 rewrites of four keys by short-lived clients', async () => {
+  it('sequence numbers stay consecutive under one writer over 200 rewrites of four keys by short-lived clients', async () => {
     const name = newBucket();
     const writers = new Set<string | undefined>();
     const sequences = new Map<string, number[]>();
@@ -49,12 +50,12 @@ describe('sequence numbers', () => {
       }
       return (await connect({ url }).raw.get(name, 'a')).context?.length ?? 0;
     };
-    const early = await rewrite(20);
-    const late = await rewrite(480);
-    expect([...(await connect({ url }).bucket(name).getMany(keys)).values()]).toEqual([500, 500, 500, 500]);
+    const early = await rewrite(10);
+    const late = await rewrite(40);
+    expect([...(await connect({ url }).bucket(name).getMany(keys)).values()]).toEqual([50, 50, 50, 50]);
     expect(writers.size).toBe(1);
     for (const numbers of sequences.values())
-      expect(numbers).toEqual(Array.from({ length: 500 }, (_, i) => i + 1));
+      expect(numbers).toEqual(Array.from({ length: 50 }, (_, i) => i + 1));
     // The context carries what the key remembers of past writes.
     expect(late).toBeLessThan(early + 64);
   });

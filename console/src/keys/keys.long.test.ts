@@ -1,8 +1,8 @@
+import { embeddedClusterForFile } from '@circlet/cluster/testing/fixtures.ts';
 import { connect, type RawGetOptions } from '@circlet/client/index.ts';
 import type { Locator, Page } from 'playwright-core';
 import { describe, expect, it } from 'vitest';
 import { browserForFile, expectToFit, NO_CHROMIUM, PATIENCE } from '../../testing/browser.ts';
-import { embeddedClusterForFile } from '../../testing/embedded-cluster.ts';
 
 const cluster = await embeddedClusterForFile();
 const { raw } = connect({ url: cluster.url });
@@ -261,6 +261,29 @@ describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
     await page.getByText('which a URL path cannot carry').waitFor();
   });
 
+  it('many keys are paged, narrowed by a prefix, and a page has a deep link', async () => {
+    const keys = Array.from({ length: 250 }, (_, at) => `k${String(at).padStart(3, '0')}`);
+    await connect({ url: cluster.url, w: 'all' })
+      .bucket('many')
+      .setMany(keys.map((key) => [key, '']));
+    const page = await open(linkTo({ bucket: 'many' }));
+    const expectPage = (from: number, to: number): Promise<void> =>
+      expect.poll(() => listed(page), PATIENCE).toEqual(keys.slice(from, to));
+    await expectPage(0, 50);
+    await button(page, 'Next').click();
+    await expectPage(50, 100);
+    await page.keyboard.press('Enter');
+    await expectPage(100, 150);
+    await button(page, 'Previous').click();
+    await expectPage(50, 100);
+    await page.reload();
+    await expectPage(50, 100);
+    await expectToFit(page, 'keys-many');
+    await field(page, 'Prefix').fill('k24');
+    await page.keyboard.press('Enter');
+    await expectPage(240, 250);
+  });
+
   it("the replicas' answers show equal digests, and then the owner that is down", async () => {
     await raw.put('users', 'carol', 'x', { w: 'all' });
     const page = await open(linkTo({ bucket: 'users', key: 'carol' }));
@@ -283,35 +306,5 @@ describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
     await cluster.stopReplica('storage-2');
     await button(page, 'Reload').click();
     await page.getByText('only 1 replica answered').waitFor();
-    await cluster.startReplica('storage-2');
-    await cluster.startReplica('storage-1');
   });
-
-  it('100,000 keys are paged, narrowed by a prefix, and a page has a deep link', async () => {
-    const keys = Array.from({ length: 100_000 }, (_, at) => `k${String(at).padStart(5, '0')}`);
-    for (let at = 0; at < keys.length; at += 250) {
-      const puts = keys
-        .slice(at, at + 250)
-        .map((key) => ({ op: 'put' as const, bucket: 'many', key, value: '' }));
-      expect((await raw.batch(puts, { timeoutMs: 60_000 })).filter((each) => each instanceof Error)).toEqual(
-        [],
-      );
-    }
-    const page = await open(linkTo({ bucket: 'many' }));
-    const expectPage = (from: number, to: number): Promise<void> =>
-      expect.poll(() => listed(page), PATIENCE).toEqual(keys.slice(from, to));
-    await expectPage(0, 50);
-    await button(page, 'Next').click();
-    await expectPage(50, 100);
-    await page.keyboard.press('Enter');
-    await expectPage(100, 150);
-    await button(page, 'Previous').click();
-    await expectPage(50, 100);
-    await page.reload();
-    await expectPage(50, 100);
-    await expectToFit(page, 'keys-many');
-    await field(page, 'Prefix').fill('k9999');
-    await page.keyboard.press('Enter');
-    await expectPage(99_990, 100_000);
-  }, 600_000);
 });

@@ -1,21 +1,12 @@
 import type { ChangePlan, ChangeStatus } from '@circlet/api/changes.ts';
 import type { ClusterSummary, NodeList } from '@circlet/api/cluster.ts';
-import { startEmbedded } from '@circlet/cluster/embedded.ts';
+import { embeddedClusterForFile } from '@circlet/cluster/testing/fixtures.ts';
 import type { Page } from 'playwright-core';
-import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { browserForFile, expectToFit, NO_CHROMIUM, PATIENCE } from '../../testing/browser.ts';
 import type { Node } from './findings.ts';
 
-const cluster = await startEmbedded({
-  members: 4,
-  spares: 1,
-  version: '0.1.0',
-  log: () => undefined,
-  fatal: (error) => {
-    throw error;
-  },
-});
-afterAll(() => cluster.stop());
+const cluster = await embeddedClusterForFile({ members: 4, spares: 1, version: '0.1.0' });
 const { url } = cluster;
 const open = browserForFile();
 
@@ -23,13 +14,6 @@ const region = (page: Page, name: string) => page.getByRole('region', { name });
 const verdict = (page: Page) => region(page, 'State of the cluster').getByRole('heading').innerText();
 const cellsOf = (page: Page, node: string) =>
   page.getByRole('row').filter({ hasText: node }).getByRole('cell').allInnerTexts();
-
-async function stop(...names: readonly string[]): Promise<void> {
-  for (const name of names) await cluster.stopReplica(name);
-  onTestFinished(async () => {
-    await Promise.all(names.map((name) => cluster.startReplica(name)));
-  });
-}
 
 /** Changes the real response of a route, for states that a small cluster in memory cannot reach. */
 async function alter<T>(page: Page, path: string, change: (real: T) => T): Promise<void> {
@@ -56,7 +40,7 @@ describe.skipIf(NO_CHROMIUM)('the overview', () => {
 
   it('the overview names a stopped node, and counts the hints for it', async () => {
     const page = await open(`${url}/console`);
-    await stop('storage-2');
+    await cluster.stopReplica('storage-2');
     const keys = Array.from({ length: 20 }, (_, i) => `${url}/v1/kv/b/key-${i}`);
     await Promise.all(keys.map((key) => fetch(key, { method: 'PUT', body: 'v' })));
     await expect.poll(() => verdict(page), PATIENCE).toBe('Serving, with 1 of 4 nodes unavailable');
@@ -69,7 +53,7 @@ describe.skipIf(NO_CHROMIUM)('the overview', () => {
 
   it('the overview says why a cluster with too few nodes does not serve writes', async () => {
     const page = await open(`${url}/console`);
-    await stop('storage-0', 'storage-1', 'storage-2');
+    for (const name of cluster.replicas.slice(0, 3)) await cluster.stopReplica(name);
     await expect.poll(() => verdict(page), PATIENCE).toBe('Not serving writes');
     await page.getByText('Of 4 storage pods, 3 do not answer.').waitFor();
   });

@@ -1,10 +1,10 @@
+import { embeddedClusterForFile } from '@circlet/cluster/testing/fixtures.ts';
 import type { ChangePlan } from '@circlet/api/changes.ts';
 import { connect } from '@circlet/client/index.ts';
 import { planPlacement } from '@circlet/shared/placement/planner.ts';
 import type { Page } from 'playwright-core';
 import { describe, expect, it, vi } from 'vitest';
 import { browserForFile, expectToFit, NO_CHROMIUM, PATIENCE } from '../../testing/browser.ts';
-import { embeddedClusterForFile } from '../../testing/embedded-cluster.ts';
 
 const cluster = await embeddedClusterForFile({ members: 5, spares: 1 });
 const { raw } = connect({ url: cluster.url });

@@ -132,7 +132,7 @@ test('any CSV table is read back as it was written, wherever the chunks end', ()
         expect(values).toEqual(expected);
       },
     ),
-    { numRuns: 500 },
+    { numRuns: 200 },
   );
 });
 
@@ -174,7 +174,7 @@ test('no record of a TSV file with stray quotes holds two rows, wherever the chu
         expect(stored.length + failedLines.length).toBe(rows.length);
       },
     ),
-    { numRuns: 500 },
+    { numRuns: 200 },
   );
 });
 

@@ -1,13 +1,12 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { Command } from 'commander';
-import { afterAll, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { type InputOptions, type InputSummary, addInputOptions, openInput } from './input.ts';
 
-const folder = mkdtempSync(join(tmpdir(), 'circlet-input-'));
-afterAll(() => rmSync(folder, { recursive: true }));
+const folder = temporaryFolder();
 
 interface Read extends InputSummary {
   /** `key=value`, or `line N: reason` for a malformed record. */

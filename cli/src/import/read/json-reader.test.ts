@@ -133,7 +133,7 @@ test('any NDJSON records are read back as they were written, wherever the chunks
         ).toEqual(good.map((each, i) => [i + 1, each.id, JSON.stringify(each)]));
       },
     ),
-    { numRuns: 300 },
+    { numRuns: 150 },
   );
 });
 

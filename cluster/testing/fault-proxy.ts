@@ -28,17 +28,17 @@ export type Fault = (forward: () => Promise<Reply>) => Promise<Reply | 'drop'>;
 export class FaultProxy {
   readonly seen: SeenRequest[] = [];
   /** Chooses the fault for each request. Without one, the request is forwarded. */
-  fault: (request: SeenRequest) => Fault | undefined = () => undefined;
+  fault: (request: SeenRequest) => Fault | undefined | Promise<Fault | undefined> = () => undefined;
   /** How many requests the cluster has answered. */
   forwarded = 0;
   url = '';
-  readonly #target: URL;
+  target: string;
   readonly #agent = new http.Agent({ keepAlive: true });
   readonly #pending = new Set<Promise<unknown>>();
   readonly #server = http.createServer((request, response) => void this.#serve(request, response));
 
   private constructor(target: string) {
-    this.#target = new URL(target);
+    this.target = target;
   }
 
   static async start(target: string): Promise<FaultProxy> {
@@ -53,8 +53,14 @@ export class FaultProxy {
     this.fault = () => queue.shift();
   }
 
-  puts(): SeenRequest[] {
-    return this.seen.filter(({ method }) => method === 'PUT');
+  /** The same for the requests with this method. */
+  failNext(method: string, ...faults: readonly Fault[]): void {
+    const queue = [...faults];
+    this.fault = (request) => (request.method === method ? queue.shift() : undefined);
+  }
+
+  sent(method: string): SeenRequest[] {
+    return this.seen.filter((request) => request.method === method);
   }
 
   /** Each request as `METHOD path` and its JSON body. */
@@ -86,13 +92,14 @@ export class FaultProxy {
       this.#pending.add(pending);
       return await pending.finally(() => this.#pending.delete(pending));
     };
-    const reply = await (this.fault(seen)?.(forward) ?? forward());
+    const fault = await this.fault(seen);
+    const reply = await (fault?.(forward) ?? forward());
     if (reply === 'drop') request.socket.destroy();
     else response.writeHead(reply.status, reply.headers).end(reply.body);
   }
 
   async #forward(path: string, { method, headers, body }: SeenRequest): Promise<Reply> {
-    const { hostname, port } = this.#target;
+    const { hostname, port } = new URL(this.target);
     const incoming = await new Promise<http.IncomingMessage>((resolve, reject) => {
       const options = { hostname, port, path, method, headers, agent: this.#agent };
       http.request(options, resolve).on('error', reject).end(body);
@@ -111,7 +118,7 @@ export const drop: Fault = async () => 'drop';
 export const silence: Fault = async () => await new Promise(() => undefined);
 
 /** Responds in place of the cluster: with JSON, or with a string as an HTML page. */
-export function respond(status: number, body: unknown, headers: http.OutgoingHttpHeaders = {}): Fault {
+export function respond(status: number, body: unknown = '', headers: http.OutgoingHttpHeaders = {}): Fault {
   const isPage = typeof body === 'string';
   return async () => ({
     status,
@@ -125,6 +132,27 @@ export function afterForwarding(fault: Fault): Fault {
   return async (forward) => {
     await forward();
     return await fault(forward);
+  };
+}
+
+/** The cluster carries the request out, and the connection closes without a response. */
+export const loseResponse = afterForwarding(drop);
+
+/** The connection closes before the last byte of the response. */
+export const cutResponse: Fault = async (forward) => {
+  const { status, headers, body } = await forward();
+  return {
+    status,
+    headers: { ...headers, 'content-length': body.length, connection: 'close' },
+    body: body.subarray(0, -1),
+  };
+};
+
+/** Changes the headers that the cluster responded with. */
+export function withHeaders(headers: http.OutgoingHttpHeaders): Fault {
+  return async (forward) => {
+    const reply = await forward();
+    return { ...reply, headers: { ...reply.headers, ...headers } };
   };
 }
 
