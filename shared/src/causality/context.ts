@@ -1,6 +1,6 @@
 import { assert } from '../assert.ts';
 import type { Reader, Writer } from '../codec/bytes.ts';
-import { bool, id, list, optional, unrolled, varint } from '../codec/schema.ts';
+import { bool, id, list, optional, struct, varint } from '../codec/schema.ts';
 import { CONTEXT_BYTES_MAX, SIBLINGS_MAX } from '../protocol/limits.ts';
 import { type SupersededIds, compact, isSuperseded, sortedIds } from './superseded-ids.ts';
 import type { Dot } from './dot.ts';
@@ -204,13 +204,7 @@ assert(
   4 * SIBLINGS_MAX + LEGACY_TRUNCATION_WRITES <= SEEN_MAX,
   'a context can cover the siblings written on four sides of a partition',
 );
-const seenWrite = unrolled({ writeId: id(WRITE_ID_BYTES), singleAttempt: bool }, (f) => ({
-  write: (writer, value) => {
-    f.writeId.write(writer, value.writeId);
-    f.singleAttempt.write(writer, value.singleAttempt);
-  },
-  read: (reader) => ({ writeId: f.writeId.read(reader), singleAttempt: f.singleAttempt.read(reader) }),
-}));
+const seenWrite = struct({ writeId: id(WRITE_ID_BYTES), singleAttempt: bool });
 const seenWrites = list(seenWrite, SEEN_MAX);
 
 const supersededWrite = optional(id(WRITE_ID_BYTES));

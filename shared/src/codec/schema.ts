@@ -186,20 +186,3 @@ export function struct<const F extends Fields>(fields: F): Schema<Struct<F>> {
     layout: `{${names.map((name, i) => `${name}:${(schemas[i] as Schema<unknown>).layout}`).join(',')}}`,
   };
 }
-
-/** A struct with a reader and writer of its own. Tests check that they agree with `struct(fields)`. */
-export interface Unrolled<F extends Fields> extends Schema<Struct<F>> {
-  readonly fields: F;
-}
-
-/**
- * A {@link struct} for the path of every request. All structs share one loop, in which V8 can predict neither
- * a field's name nor its schema. Code that names each field is compiled for that struct alone.
- */
-export function unrolled<const F extends Fields>(
-  fields: F,
-  code: (fields: F) => Omit<Schema<Struct<F>>, 'layout'>,
-): Unrolled<F> {
-  const { write, read } = code(fields);
-  return { write, read, layout: struct(fields).layout, fields };
-}

@@ -1,19 +1,7 @@
 import { FINGERPRINT_BYTES, RECEIPT_BYTES, WRITER_BYTES } from '../atomic/receipts.ts';
 import { TAG_BYTES } from '../atomic/register.ts';
 import { actorId, nodeName } from '../causality/dot.ts';
-import {
-  bool,
-  bytes,
-  type Infer,
-  id,
-  list,
-  optional,
-  struct,
-  u32,
-  unrolled,
-  varint,
-  word,
-} from '../codec/schema.ts';
+import { bool, bytes, type Infer, id, list, optional, struct, u32, varint, word } from '../codec/schema.ts';
 import { BODY_BYTES_MAX, FRAME_BYTES_MAX, FULL_KEY_BYTES_MAX, REPLICAS_MAX } from './limits.ts';
 
 /**
@@ -29,88 +17,39 @@ const bid = optional(struct({ round: varint, actor: actorId }));
 /** More tags than fit in the headers of an HTTP request. */
 export const CONDITION_TAGS_MAX = 4_096;
 
-export const propose = unrolled(
-  {
-    id: varint,
-    deadlineMs: varint,
-    key,
-    /** The receiver's claim that a majority has granted. The receiver has merged their states. */
-    promised: bid,
-    /** The highest ballot of this epoch that the coordinator has heard of. */
-    rival: bid,
-    /** Owners that the coordinator cannot use. The receiver may take the key over from them. */
-    unavailable: list(nodeName, REPLICAS_MAX),
-    action: word('get', 'put', 'delete', 'patch'),
-    /** The coordinator's wall clock, which starts a TTL and decides expiry. */
-    atMs: varint,
-    condition: word('none', 'absent', 'exists', 'tags'),
-    tags: list(id(TAG_BYTES), CONDITION_TAGS_MAX),
-    /** Derived from the Idempotency-Key. Without one, the writer is the sender's boot and `lane`. */
-    writer: optional(id(WRITER_BYTES)),
-    /** Another attempt may still arrive, so a refusal must be recorded too. */
-    isRetry: bool,
-    lane: varint,
-    sequence: varint,
-    fingerprint: id(FINGERPRINT_BYTES),
-    /** 0 for a value that never expires. */
-    ttlSeconds: varint,
-    /** The largest value that a patch may produce. */
-    valueBytesMax: varint,
-    /** The length of the content type and metadata at the start of `payload`. */
-    headBytes: varint,
-    /** The CRC-32 of `payload`. */
-    check: u32,
-    /** After its head, the value of a put or the operations of a patch. */
-    payload: bytes(BODY_BYTES_MAX),
-  },
-  (f) => ({
-    write: (writer, value) => {
-      f.id.write(writer, value.id);
-      f.deadlineMs.write(writer, value.deadlineMs);
-      f.key.write(writer, value.key);
-      f.promised.write(writer, value.promised);
-      f.rival.write(writer, value.rival);
-      f.unavailable.write(writer, value.unavailable);
-      f.action.write(writer, value.action);
-      f.atMs.write(writer, value.atMs);
-      f.condition.write(writer, value.condition);
-      f.tags.write(writer, value.tags);
-      f.writer.write(writer, value.writer);
-      f.isRetry.write(writer, value.isRetry);
-      f.lane.write(writer, value.lane);
-      f.sequence.write(writer, value.sequence);
-      f.fingerprint.write(writer, value.fingerprint);
-      f.ttlSeconds.write(writer, value.ttlSeconds);
-      f.valueBytesMax.write(writer, value.valueBytesMax);
-      f.headBytes.write(writer, value.headBytes);
-      f.check.write(writer, value.check);
-      f.payload.write(writer, value.payload);
-    },
-    read: (reader) => ({
-      kind: 'propose',
-      id: f.id.read(reader),
-      deadlineMs: f.deadlineMs.read(reader),
-      key: f.key.read(reader),
-      promised: f.promised.read(reader),
-      rival: f.rival.read(reader),
-      unavailable: f.unavailable.read(reader),
-      action: f.action.read(reader),
-      atMs: f.atMs.read(reader),
-      condition: f.condition.read(reader),
-      tags: f.tags.read(reader),
-      writer: f.writer.read(reader),
-      isRetry: f.isRetry.read(reader),
-      lane: f.lane.read(reader),
-      sequence: f.sequence.read(reader),
-      fingerprint: f.fingerprint.read(reader),
-      ttlSeconds: f.ttlSeconds.read(reader),
-      valueBytesMax: f.valueBytesMax.read(reader),
-      headBytes: f.headBytes.read(reader),
-      check: f.check.read(reader),
-      payload: f.payload.read(reader),
-    }),
-  }),
-);
+export const propose = struct({
+  id: varint,
+  deadlineMs: varint,
+  key,
+  /** The receiver's claim that a majority has granted. The receiver has merged their states. */
+  promised: bid,
+  /** The highest ballot of this epoch that the coordinator has heard of. */
+  rival: bid,
+  /** Owners that the coordinator cannot use. The receiver may take the key over from them. */
+  unavailable: list(nodeName, REPLICAS_MAX),
+  action: word('get', 'put', 'delete', 'patch'),
+  /** The coordinator's wall clock, which starts a TTL and decides expiry. */
+  atMs: varint,
+  condition: word('none', 'absent', 'exists', 'tags'),
+  tags: list(id(TAG_BYTES), CONDITION_TAGS_MAX),
+  /** Derived from the Idempotency-Key. Without one, the writer is the sender's boot and `lane`. */
+  writer: optional(id(WRITER_BYTES)),
+  /** Another attempt may still arrive, so a refusal must be recorded too. */
+  isRetry: bool,
+  lane: varint,
+  sequence: varint,
+  fingerprint: id(FINGERPRINT_BYTES),
+  /** 0 for a value that never expires. */
+  ttlSeconds: varint,
+  /** The largest value that a patch may produce. */
+  valueBytesMax: varint,
+  /** The length of the content type and metadata at the start of `payload`. */
+  headBytes: varint,
+  /** The CRC-32 of `payload`. */
+  check: u32,
+  /** After its head, the value of a put or the operations of a patch. */
+  payload: bytes(BODY_BYTES_MAX),
+});
 
 /**
  * `claimed`: the operation has not run, and `state` has a claim that needs votes. `redirected`: another owner
@@ -131,93 +70,36 @@ const verdict = word(
   'value_too_large',
 );
 
-export const proposeReply = unrolled(
-  {
-    id: varint,
-    verdict,
-    /** The ballot of the claim, or of the owner that holds the key. */
-    bid,
-    /** The operation's receipt. Empty for a get, and for a refusal that was not recorded. */
-    receipt: bytes(RECEIPT_BYTES),
-    /** The index of a refused patch operation, or the size of a value that is too large. */
-    detail: varint,
-    state,
-  },
-  (f) => ({
-    write: (writer, value) => {
-      f.id.write(writer, value.id);
-      f.verdict.write(writer, value.verdict);
-      f.bid.write(writer, value.bid);
-      f.receipt.write(writer, value.receipt);
-      f.detail.write(writer, value.detail);
-      f.state.write(writer, value.state);
-    },
-    read: (reader) => ({
-      kind: 'proposeReply',
-      id: f.id.read(reader),
-      verdict: f.verdict.read(reader),
-      bid: f.bid.read(reader),
-      receipt: f.receipt.read(reader),
-      detail: f.detail.read(reader),
-      state: f.state.read(reader),
-    }),
-  }),
-);
+export const proposeReply = struct({
+  id: varint,
+  verdict,
+  /** The ballot of the claim, or of the owner that holds the key. */
+  bid,
+  /** The operation's receipt. Empty for a get, and for a refusal that was not recorded. */
+  receipt: bytes(RECEIPT_BYTES),
+  /** The index of a refused patch operation, or the size of a value that is too large. */
+  detail: varint,
+  state,
+});
 
-export const vote = unrolled(
-  {
-    id: varint,
-    deadlineMs: varint,
-    key,
-    /** Set for a claim, whose lead must learn what the voters have accepted. */
-    wantsState: bool,
-    state,
-  },
-  (f) => ({
-    write: (writer, value) => {
-      f.id.write(writer, value.id);
-      f.deadlineMs.write(writer, value.deadlineMs);
-      f.key.write(writer, value.key);
-      f.wantsState.write(writer, value.wantsState);
-      f.state.write(writer, value.state);
-    },
-    read: (reader) => ({
-      kind: 'vote',
-      id: f.id.read(reader),
-      deadlineMs: f.deadlineMs.read(reader),
-      key: f.key.read(reader),
-      wantsState: f.wantsState.read(reader),
-      state: f.state.read(reader),
-    }),
-  }),
-);
+export const vote = struct({
+  id: varint,
+  deadlineMs: varint,
+  key,
+  /** Set for a claim, whose lead must learn what the voters have accepted. */
+  wantsState: bool,
+  state,
+});
 
-export const voteReply = unrolled(
-  {
-    id: varint,
-    /** `suspect`: the receiver stored the state, but may have forgotten a promise or a value. */
-    verdict: word('granted', 'outbid', 'suspect'),
-    /** The higher ballot that outbid the lead. */
-    rival: bid,
-    /** Empty unless it was requested and the receiver has something that the lead lacks. */
-    state,
-  },
-  (f) => ({
-    write: (writer, value) => {
-      f.id.write(writer, value.id);
-      f.verdict.write(writer, value.verdict);
-      f.rival.write(writer, value.rival);
-      f.state.write(writer, value.state);
-    },
-    read: (reader) => ({
-      kind: 'voteReply',
-      id: f.id.read(reader),
-      verdict: f.verdict.read(reader),
-      rival: f.rival.read(reader),
-      state: f.state.read(reader),
-    }),
-  }),
-);
+export const voteReply = struct({
+  id: varint,
+  /** `suspect`: the receiver stored the state, but may have forgotten a promise or a value. */
+  verdict: word('granted', 'outbid', 'suspect'),
+  /** The higher ballot that outbid the lead. */
+  rival: bid,
+  /** Empty unless it was requested and the receiver has something that the lead lacks. */
+  state,
+});
 
 export type Propose = Infer<typeof propose>;
 export type ProposeReply = Infer<typeof proposeReply>;

@@ -154,7 +154,7 @@ export function readMessages(reader: Reader): readonly Message[] {
       continue;
     }
     const message = reader.within(length, known.schema.read) as { kind?: MessageKind };
-    message.kind ??= known.kind;
+    message.kind = known.kind;
     messages.push(message as Message);
   }
   return messages;

@@ -13,7 +13,6 @@ import {
   struct,
   u8,
   u32,
-  unrolled,
   varint,
   word,
 } from '../codec/schema.ts';
@@ -33,88 +32,43 @@ import {
  *     lead    mint a dot for this write, merge it, commit     -> leadReply  | refused
  *     merge   merge this state, commit                        -> mergeReply | refused
  *     read    return your state, as a digest or in full       -> readReply  | refused
- *
- * Their readers also set `kind`, so that `readMessages` does not have to reshape the object to add it.
  */
 export const writeId = id(WRITE_ID_BYTES);
 export const digest = id(16);
 const key = bytes(FULL_KEY_BYTES_MAX);
 const state = bytes(FRAME_BYTES_MAX);
-export const dot = unrolled({ actor: actorId, counter: varint }, (f) => ({
-  write: (writer, value) => {
-    f.actor.write(writer, value.actor);
-    f.counter.write(writer, value.counter);
-  },
-  read: (reader) => ({ actor: f.actor.read(reader), counter: f.counter.read(reader) }),
-}));
+export const dot = struct({ actor: actorId, counter: varint });
 /**
  * Bit s set: the receiver is the fallback for slot s and stores the write as a hint for it. 0 for an owner.
  */
 const hintSlots = u8;
 
-export const lead = unrolled(
-  {
-    id: varint,
-    deadlineMs: varint,
-    key,
-    hintSlots,
-    writeId,
-    /**
-     * The write id derives from an Idempotency-Key: 8 bytes identify that key, the rest the content. False for
-     * a sequenced id.
-     */
-    keyed: bool,
-    context: contextSchema,
-    /**
-     * Dots that the receiver minted for this write before a reap round began. It mints none now and reports the
-     * write's current state, because state read before a round must not be sent after it (rule 8).
-     */
-    reconfirms: list(dot, DOTS_PER_WRITE_MAX),
-    deleted: bool,
-    writtenAtMs: varint,
-    /** Set for a put that expires. */
-    ttlSeconds: optional(varint),
-    check: u32,
-    body: bytes(BODY_BYTES_MAX),
-    /** A put is refused if it would increase the lead's siblings to more than this (rule 19). */
-    siblingsMax: varint,
-  },
-  (f) => ({
-    write: (writer, value) => {
-      f.id.write(writer, value.id);
-      f.deadlineMs.write(writer, value.deadlineMs);
-      f.key.write(writer, value.key);
-      f.hintSlots.write(writer, value.hintSlots);
-      f.writeId.write(writer, value.writeId);
-      f.keyed.write(writer, value.keyed);
-      f.context.write(writer, value.context);
-      f.reconfirms.write(writer, value.reconfirms);
-      f.deleted.write(writer, value.deleted);
-      f.writtenAtMs.write(writer, value.writtenAtMs);
-      f.ttlSeconds.write(writer, value.ttlSeconds);
-      f.check.write(writer, value.check);
-      f.body.write(writer, value.body);
-      f.siblingsMax.write(writer, value.siblingsMax);
-    },
-    read: (reader) => ({
-      kind: 'lead',
-      id: f.id.read(reader),
-      deadlineMs: f.deadlineMs.read(reader),
-      key: f.key.read(reader),
-      hintSlots: f.hintSlots.read(reader),
-      writeId: f.writeId.read(reader),
-      keyed: f.keyed.read(reader),
-      context: f.context.read(reader),
-      reconfirms: f.reconfirms.read(reader),
-      deleted: f.deleted.read(reader),
-      writtenAtMs: f.writtenAtMs.read(reader),
-      ttlSeconds: f.ttlSeconds.read(reader),
-      check: f.check.read(reader),
-      body: f.body.read(reader),
-      siblingsMax: f.siblingsMax.read(reader),
-    }),
-  }),
-);
+export const lead = struct({
+  id: varint,
+  deadlineMs: varint,
+  key,
+  hintSlots,
+  writeId,
+  /**
+   * The write id derives from an Idempotency-Key: 8 bytes identify that key, the rest the content. False for
+   * a sequenced id.
+   */
+  keyed: bool,
+  context: contextSchema,
+  /**
+   * Dots that the receiver minted for this write before a reap round began. It mints none now and reports the
+   * write's current state, because state read before a round must not be sent after it (rule 8).
+   */
+  reconfirms: list(dot, DOTS_PER_WRITE_MAX),
+  deleted: bool,
+  writtenAtMs: varint,
+  /** Set for a put that expires. */
+  ttlSeconds: optional(varint),
+  check: u32,
+  body: bytes(BODY_BYTES_MAX),
+  /** A put is refused if it would increase the lead's siblings to more than this (rule 19). */
+  siblingsMax: varint,
+});
 
 /**
  * The epoch for a context built from this reply (rule 9). A row that is unchanged since the current epoch
@@ -122,187 +76,82 @@ export const lead = unrolled(
  */
 const contextEpoch = varint;
 
-export const leadReply = unrolled(
-  {
-    id: varint,
-    /**
-     * `held`: a duplicate attempt arrived first, so nothing was minted. `closed`: the write is already
-     * superseded.
-     */
-    outcome: word('minted', 'held', 'closed'),
-    /** The write's context without what reap rounds have pruned, if that makes it smaller. */
-    context: optional(contextSchema),
-    /** The dots of the write; none when it is superseded. */
-    dots: list(dot, DOTS_PER_WRITE_MAX),
-    /** The time and TTL of the stored write. A retry may have been sent with different ones. */
-    writtenAtMs: varint,
-    ttlSeconds: optional(varint),
-    contextEpoch,
-    /**
-     * The lead's whole state, in parts. It is sent when the write is superseded, so that the coordinator can
-     * still prove W copies (rule 22), and when the context is truncated.
-     */
-    part: varint,
-    parts: varint,
-    state,
-  },
-  (f) => ({
-    write: (writer, value) => {
-      f.id.write(writer, value.id);
-      f.outcome.write(writer, value.outcome);
-      f.context.write(writer, value.context);
-      f.dots.write(writer, value.dots);
-      f.writtenAtMs.write(writer, value.writtenAtMs);
-      f.ttlSeconds.write(writer, value.ttlSeconds);
-      f.contextEpoch.write(writer, value.contextEpoch);
-      f.part.write(writer, value.part);
-      f.parts.write(writer, value.parts);
-      f.state.write(writer, value.state);
-    },
-    read: (reader) => ({
-      kind: 'leadReply',
-      id: f.id.read(reader),
-      outcome: f.outcome.read(reader),
-      context: f.context.read(reader),
-      dots: f.dots.read(reader),
-      writtenAtMs: f.writtenAtMs.read(reader),
-      ttlSeconds: f.ttlSeconds.read(reader),
-      contextEpoch: f.contextEpoch.read(reader),
-      part: f.part.read(reader),
-      parts: f.parts.read(reader),
-      state: f.state.read(reader),
-    }),
-  }),
-);
+export const leadReply = struct({
+  id: varint,
+  /**
+   * `held`: a duplicate attempt arrived first, so nothing was minted. `closed`: the write is already
+   * superseded.
+   */
+  outcome: word('minted', 'held', 'closed'),
+  /** The write's context without what reap rounds have pruned, if that makes it smaller. */
+  context: optional(contextSchema),
+  /** The dots of the write; none when it is superseded. */
+  dots: list(dot, DOTS_PER_WRITE_MAX),
+  /** The time and TTL of the stored write. A retry may have been sent with different ones. */
+  writtenAtMs: varint,
+  ttlSeconds: optional(varint),
+  contextEpoch,
+  /**
+   * The lead's whole state, in parts. It is sent when the write is superseded, so that the coordinator can
+   * still prove W copies (rule 22), and when the context is truncated.
+   */
+  part: varint,
+  parts: varint,
+  state,
+});
 
-export const merge = unrolled(
-  {
-    id: varint,
-    deadlineMs: varint,
-    key,
-    hintSlots,
-    /**
-     * Writes known to have no duplicate attempt. The receiver keeps the mark, and need not store their ids once
-     * superseded.
-     */
-    singleAttempt: list(writeId, FRAME_BYTES_MAX / WRITE_ID_BYTES),
-    /**
-     * The state includes what every other owner returned to a read whose deadline is `deadlineMs`, so it can
-     * repair a suspect row.
-     */
-    clearsSuspect: bool,
-    /** The dots of the earlier parts of a split state (`causality/parts.ts`). */
-    requires: list(dot, FRAME_BYTES_MAX / 16),
-    state,
-  },
-  (f) => ({
-    write: (writer, value) => {
-      f.id.write(writer, value.id);
-      f.deadlineMs.write(writer, value.deadlineMs);
-      f.key.write(writer, value.key);
-      f.hintSlots.write(writer, value.hintSlots);
-      f.singleAttempt.write(writer, value.singleAttempt);
-      f.clearsSuspect.write(writer, value.clearsSuspect);
-      f.requires.write(writer, value.requires);
-      f.state.write(writer, value.state);
-    },
-    read: (reader) => ({
-      kind: 'merge',
-      id: f.id.read(reader),
-      deadlineMs: f.deadlineMs.read(reader),
-      key: f.key.read(reader),
-      hintSlots: f.hintSlots.read(reader),
-      singleAttempt: f.singleAttempt.read(reader),
-      clearsSuspect: f.clearsSuspect.read(reader),
-      requires: f.requires.read(reader),
-      state: f.state.read(reader),
-    }),
-  }),
-);
+export const merge = struct({
+  id: varint,
+  deadlineMs: varint,
+  key,
+  hintSlots,
+  /**
+   * Writes known to have no duplicate attempt. The receiver keeps the mark, and need not store their ids once
+   * superseded.
+   */
+  singleAttempt: list(writeId, FRAME_BYTES_MAX / WRITE_ID_BYTES),
+  /**
+   * The state includes what every other owner returned to a read whose deadline is `deadlineMs`, so it can
+   * repair a suspect row.
+   */
+  clearsSuspect: bool,
+  /** The dots of the earlier parts of a split state (`causality/parts.ts`). */
+  requires: list(dot, FRAME_BYTES_MAX / 16),
+  state,
+});
 
-export const mergeReply = unrolled({ id: varint }, (f) => ({
-  write: (writer, value) => {
-    f.id.write(writer, value.id);
-  },
-  read: (reader) => ({ kind: 'mergeReply', id: f.id.read(reader) }),
-}));
+export const mergeReply = struct({ id: varint });
 
-export const read = unrolled(
-  {
-    id: varint,
-    deadlineMs: varint,
-    key,
-    want: word('digest', 'state'),
-  },
-  (f) => ({
-    write: (writer, value) => {
-      f.id.write(writer, value.id);
-      f.deadlineMs.write(writer, value.deadlineMs);
-      f.key.write(writer, value.key);
-      f.want.write(writer, value.want);
-    },
-    read: (reader) => ({
-      kind: 'read',
-      id: f.id.read(reader),
-      deadlineMs: f.deadlineMs.read(reader),
-      key: f.key.read(reader),
-      want: f.want.read(reader),
-    }),
-  }),
-);
+export const read = struct({
+  id: varint,
+  deadlineMs: varint,
+  key,
+  want: word('digest', 'state'),
+});
 
-export const readReply = unrolled(
-  {
-    id: varint,
-    /**
-     * `holder`: a fallback that holds the key as a hint. `stranger`: neither owner nor holder; its reply does
-     * not count.
-     */
-    role: word('owner', 'holder', 'stranger'),
-    /**
-     * `suspect`: the row failed its checksum or may be incomplete, so it needs repair and does not count
-     * towards R. Whatever the row holds now is still returned, as digest or state, because it may help to
-     * repair other replicas.
-     */
-    content: word('absent', 'digest', 'state', 'suspect'),
-    digest,
-    /** The {@link SingleAttemptMask} of its siblings. */
-    singleAttempt: binary(SINGLE_ATTEMPT_MASK_BYTES_MAX),
-    part: varint,
-    parts: varint,
-    state,
-    contextEpoch,
-    /** Nodes that hold hints which the replying node has not pulled yet (rule 7). */
-    hintHolders: list(nodeName, NODES_MAX),
-  },
-  (f) => ({
-    write: (writer, value) => {
-      f.id.write(writer, value.id);
-      f.role.write(writer, value.role);
-      f.content.write(writer, value.content);
-      f.digest.write(writer, value.digest);
-      f.singleAttempt.write(writer, value.singleAttempt);
-      f.part.write(writer, value.part);
-      f.parts.write(writer, value.parts);
-      f.state.write(writer, value.state);
-      f.contextEpoch.write(writer, value.contextEpoch);
-      f.hintHolders.write(writer, value.hintHolders);
-    },
-    read: (reader) => ({
-      kind: 'readReply',
-      id: f.id.read(reader),
-      role: f.role.read(reader),
-      content: f.content.read(reader),
-      digest: f.digest.read(reader),
-      singleAttempt: f.singleAttempt.read(reader),
-      part: f.part.read(reader),
-      parts: f.parts.read(reader),
-      state: f.state.read(reader),
-      contextEpoch: f.contextEpoch.read(reader),
-      hintHolders: f.hintHolders.read(reader),
-    }),
-  }),
-);
+export const readReply = struct({
+  id: varint,
+  /**
+   * `holder`: a fallback that holds the key as a hint. `stranger`: neither owner nor holder; its reply does
+   * not count.
+   */
+  role: word('owner', 'holder', 'stranger'),
+  /**
+   * `suspect`: the row failed its checksum or may be incomplete, so it needs repair and does not count
+   * towards R. Whatever the row holds now is still returned, as digest or state, because it may help to
+   * repair other replicas.
+   */
+  content: word('absent', 'digest', 'state', 'suspect'),
+  digest,
+  /** The {@link SingleAttemptMask} of its siblings. */
+  singleAttempt: binary(SINGLE_ATTEMPT_MASK_BYTES_MAX),
+  part: varint,
+  parts: varint,
+  state,
+  contextEpoch,
+  /** Nodes that hold hints which the replying node has not pulled yet (rule 7). */
+  hintHolders: list(nodeName, NODES_MAX),
+});
 
 /**
  * The request was not carried out. `monoMs` and the frame's boot id let the sender correct its view of the
