@@ -51,6 +51,9 @@ export interface WriteOptions {
   readonly done: (env: OperationEnv, result: WriteOperationResult) => void;
 }
 
+/** In `waiting`, nothing has been sent, because the quorum needs members that are about to become usable. */
+type Phase = 'waiting' | 'leading' | 'replicating' | 'answered' | 'over';
+
 /**
  * After two leads have hung or failed, no third is tried: the write itself may be what breaks them (rule 20).
  */
@@ -67,8 +70,8 @@ const BACKOFF_MS_MAX = 1_000;
  * Runs one quorum write in two phases. First one replica, the lead, mints a dot and commits the write. Then
  * the coordinator sends the result to the other replicas, which merge it.
  *
- *    leading --leadReply--> replicating --W slots acked--> client answered --all copies and hints placed--> over
- *       \--refused, unreachable or timed out--> leading through the next replica (same write id)
+ *    waiting --> leading --leadReply--> replicating --W slots acked--> answered --all copies placed--> over
+ *                   \--refused, unreachable or timed out--> leading through the next replica (same write id)
  *
  * A fallback stores a hint for each unreachable owner. The hint counts towards W in sloppy mode, but never
  * towards `pw`. While a slot moves, its transition replica is treated like its owner ({@link Copy}). Two
@@ -78,6 +81,7 @@ const BACKOFF_MS_MAX = 1_000;
 export class WriteOperation implements Operation {
   readonly id: number;
   readonly tracedFor: number | undefined;
+  private phase: Phase = 'leading';
   private readonly options: WriteOptions;
   private readonly placement = new Placement();
   private readonly reconnect = new ReconnectWait();
@@ -96,10 +100,6 @@ export class WriteOperation implements Operation {
    */
   private backoffMs = 0;
   private retryAtMs = Number.POSITIVE_INFINITY;
-  private isAnswered = false;
-  private isOver = false;
-  /** Nothing has been sent yet, because the quorum needs members that are about to become usable. */
-  private isWaiting = false;
 
   constructor(options: WriteOptions) {
     this.id = options.id;
@@ -115,6 +115,14 @@ export class WriteOperation implements Operation {
     return this.originalLead !== undefined || (!this.minted.isSingleAttempt && this.outcome() !== 'none');
   }
 
+  private get isAnswered(): boolean {
+    return this.phase === 'answered' || this.isOver;
+  }
+
+  private get isOver(): boolean {
+    return this.phase === 'over';
+  }
+
   begin(env: OperationEnv): void {
     if (this.options.found !== undefined && this.readEpoch === 0) this.readEpoch = env.ring.topology.epoch;
     const vnode = vnodeOf(positionOf(this.options.key), env.ring.vnodes);
@@ -125,7 +133,7 @@ export class WriteOperation implements Operation {
     const verdict = writeVerdict(this.options.quorum, this.placement.tally());
     this.reconnect.reset(env);
     if (verdict.kind === 'impossible' && (env.awaitsMembers || this.awaitsReplicas(env))) {
-      this.isWaiting = true;
+      this.phase = 'waiting';
       env.wake(this, Math.min(this.options.deadlineMs, env.nowMs + MEMBER_WAIT_MS));
       return;
     }
@@ -138,20 +146,19 @@ export class WriteOperation implements Operation {
       this.end(env);
       return;
     }
-    if (this.minted.state === undefined) this.leadNext(env);
+    this.phase = this.minted.state === undefined ? 'leading' : 'replicating';
+    if (this.phase === 'leading') this.leadNext(env);
     else this.sendToIdle(env);
     this.wakeAfter(env, this.nodeTimeoutMs(env, undefined));
   }
 
   restart(env: OperationEnv): void {
-    if (this.isOver) return;
     if (this.isAnswered) {
       this.end(env);
       return;
     }
     for (const attempt of this.attempts) if (attempt.status === 'open') markNoReply(attempt, 'past');
     if (this.minted.state !== undefined && this.readEpoch < env.ring.fence) this.discardMintedState();
-    this.isWaiting = false;
     this.placement.targets = [];
     this.begin(env);
   }
@@ -211,7 +218,7 @@ export class WriteOperation implements Operation {
 
   onTimer(env: OperationEnv): void {
     if (this.isOver) return;
-    if (this.isWaiting && env.nowMs < this.options.deadlineMs) {
+    if (this.phase === 'waiting' && env.nowMs < this.options.deadlineMs) {
       this.restartAfterReconnect(env);
       return;
     }
@@ -256,7 +263,7 @@ export class WriteOperation implements Operation {
   // ---- phase 1: the lead mints a dot ----
 
   private leadNext(env: OperationEnv): void {
-    if (this.minted.state !== undefined || this.isAnswered || this.isOver) return;
+    if (this.phase !== 'leading') return;
     const broken = this.attempts.filter(isBroken).length;
     const next = broken >= BROKEN_LEADS_MAX ? undefined : this.nextLead(env);
     if (next === undefined && this.originalLead !== undefined) {
@@ -345,12 +352,12 @@ export class WriteOperation implements Operation {
     attempt.status = 'led';
     attempt.dots = reply.outcome === 'closed' ? dotsOfSuccessor(parts) : reply.dots;
     this.markAcked(attempt.node);
-    const isFirst = this.minted.state === undefined;
     this.minted.addReply(parts, reply);
     this.readEpoch = env.ring.topology.epoch;
-    if (!isFirst) {
+    if (this.phase !== 'leading') {
       this.sendDuplicateDot(env);
     } else {
+      this.phase = 'replicating';
       // If only this coordinator knows the id and the first lead minted the dot, no other lead will ever be
       // tried.
       const isOnlyMint = this.attempts.length === 1 && !attempt.possiblyDone && reply.outcome === 'minted';
@@ -430,7 +437,7 @@ export class WriteOperation implements Operation {
   private onLeadRefused(env: OperationEnv, attempt: Attempt, failure: RequestFailure): void {
     attempt.status = 'refused';
     attempt.failure = failure;
-    if (this.minted.state !== undefined) {
+    if (this.phase !== 'leading') {
       // Another node has led the write meanwhile. A node that cannot lead may still accept its copy.
       const target = this.placement.targetOf(attempt.node);
       if (target?.status === 'open' && target.unacked.length === 0) this.sendState(env, target);
@@ -504,8 +511,7 @@ export class WriteOperation implements Operation {
    * placed.
    */
   private evaluate(env: OperationEnv): void {
-    if (this.isOver) return;
-    if (!this.isAnswered && this.minted.state !== undefined) {
+    if (this.phase === 'replicating') {
       const verdict = writeVerdict(this.options.quorum, this.placement.tally());
       if (verdict.kind === 'met') {
         this.succeed(env);
@@ -515,7 +521,7 @@ export class WriteOperation implements Operation {
         return;
       }
     }
-    if (this.isAnswered && this.placement.isSettled) this.end(env);
+    if (this.phase === 'answered' && this.placement.isSettled) this.end(env);
   }
 
   /** Whether a node that timed out could still reply before the deadline. */
@@ -524,7 +530,7 @@ export class WriteOperation implements Operation {
   }
 
   private succeed(env: OperationEnv): void {
-    this.isAnswered = true;
+    this.phase = 'answered';
     const { generation } = env.ring.topology;
     this.options.done(env, {
       kind: 'written',
@@ -572,7 +578,7 @@ export class WriteOperation implements Operation {
 
   private fail(env: OperationEnv, failure: Failure): void {
     if (!this.isAnswered) {
-      this.isAnswered = true;
+      this.phase = 'answered';
       this.options.done(env, { kind: 'failed', failure });
     }
     // Keep replicating a write that has a copy: its outcome is unknown anyway, and more copies do no harm.
@@ -581,7 +587,7 @@ export class WriteOperation implements Operation {
 
   private end(env: OperationEnv): void {
     if (this.isOver) return;
-    this.isOver = true;
+    this.phase = 'over';
     env.finish(this);
   }
 }
