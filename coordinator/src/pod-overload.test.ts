@@ -44,11 +44,11 @@ async function rig(reply: (id: number) => Message | undefined) {
 const OVERLOADED = { failure: { code: 'overloaded', retryAfterMs: 1_000 } };
 
 it('a request beyond --requests-max is refused without waiting for the state machine', async () => {
-  const { pod, get } = await rig(() => undefined);
+  const { pod, get, received } = await rig(() => undefined);
   for (let i = 0; i < 10; i++) void get();
-  expect(await get()).toMatchObject(OVERLOADED);
-  const active = pod.metrics.find(({ name }) => name === 'circlet.request.active');
-  expect(active?.value).toBe(0);
+  expect(await Promise.race([get(), Promise.resolve('waiting')])).toMatchObject(OVERLOADED);
+  expect(received.filter(({ kind }) => kind === 'read')).toEqual([]);
+  expect(pod.metrics.find(({ name }) => name === 'circlet.request.active')?.value).toBe(10);
 });
 
 it('atomic requests share --requests-max with other requests, and a refused write has no effect', async () => {
@@ -64,7 +64,7 @@ it('atomic requests share --requests-max with other requests, and a refused writ
   const refused = [await get(), (await remove()).result];
   expect(refused).toMatchObject([OVERLOADED, { failure: { code: 'overloaded', outcome: 'none' } }]);
   await Promise.all(admitted);
-  expect(pod.requests.active).toBe(0);
+  expect(pod.admission.active).toBe(0);
   const counts = pod.metrics.filter(({ name }) => name === 'circlet.quorum.count');
   expect(counts).toContainEqual(
     expect.objectContaining({ value: 2, attributes: { 'circlet.quorum.outcome': 'overloaded' } }),
@@ -85,7 +85,7 @@ it('unsent responses that fill the budget block a client’s large read, but not
   const { pod, get, received } = await rig((id) =>
     isLarge ? { kind: 'oversize', id, bytes: 100_000 } : undefined,
   );
-  pod.responses.bytes = 1_000;
+  pod.admission.responses.bytes = 1_000;
   expect(await get()).toMatchObject(OVERLOADED);
   isLarge = false;
   void get({ isInternal: true });

@@ -9,7 +9,7 @@ import { Host } from '@circlet/shared/host/host.ts';
 import type { Transport } from '@circlet/shared/host/ports.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { TopologyDigest } from '@circlet/shared/ring/topology.ts';
-import { ByteBudget } from './service/byte-budget.ts';
+import { Admission, type AdmissionLimits } from './core/admission/admission.ts';
 import { clusterView } from './service/cluster-view.ts';
 import type {
   TopologyChange,
@@ -34,12 +34,13 @@ import { InFlight } from './core/rpc/in-flight.ts';
 import type { ListResponse, ListRequest } from './core/list/page.ts';
 import type { CoordinatorTimer } from './core/step.ts';
 import type { AdminPort, ClusterView, CoordinatorPort, Submission } from './service/port.ts';
-import { RequestCount } from './service/request-count.ts';
 import { RequestMetrics } from './telemetry/request-metrics.ts';
 import { withInitialSkipReasons } from './telemetry/skipped-nodes.ts';
 import { RequestTraces } from './telemetry/request-traces.ts';
 
-export interface CoordinatorPodOptions extends Omit<CoordinatorOptions, 'clusterKey' | 'responses'> {
+export interface CoordinatorPodOptions
+  extends Omit<CoordinatorOptions, 'clusterKey' | 'admission'>,
+    AdmissionLimits {
   readonly name: string;
   readonly secrets: Secrets;
   readonly version: string;
@@ -78,11 +79,7 @@ function isOtherResponse(response: Exclude<CoordinatorResponse, OperationEvent>)
 export class CoordinatorPod implements CoordinatorPort, AdminPort {
   readonly cluster: ClusterView;
   readonly requestMetrics = new RequestMetrics();
-  /**
-   * The HTTP server counts unsent responses here, and the machine admits large reads against what remains.
-   */
-  readonly responses: ByteBudget;
-  readonly requests: RequestCount;
+  readonly admission: Admission;
   private readonly options: CoordinatorPodOptions;
   private readonly host: Host<ApiEvent, CoordinatorTimer, CoordinatorResponse>;
   private machine: Coordinator;
@@ -99,9 +96,8 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
     const { clusterKey } = options.secrets;
     const identity = identityOf(options.cluster, clusterKey, 'coordinator', options.name);
     this.options = options;
-    this.requests = new RequestCount(options.requestsMax);
-    this.responses = new ByteBudget(options.bytesMax);
-    const build = () => new Coordinator({ ...options, clusterKey, responses: this.responses });
+    this.admission = new Admission(options);
+    const build = () => new Coordinator({ ...options, clusterKey, admission: this.admission });
     this.machine = build();
     this.cluster = clusterView(
       options.cluster,
@@ -112,7 +108,10 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
     this.host = new Host({
       identity,
       build: (boot) => {
-        if (boot !== identity.boot) this.machine = build();
+        if (boot !== identity.boot) {
+          this.admission.forgetOperations();
+          this.machine = build();
+        }
         return this.machine;
       },
       transport: options.transport,
@@ -139,19 +138,20 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
 
   /** The samples for the metrics port. */
   get metrics(): readonly MetricSample[] {
-    const { clusterState, active } = this.machine;
+    const { clusterState } = this.machine;
+    const { active, smallBytes, largeBytes, responses } = this.admission;
     const members = clusterState.ring?.topology.members ?? [];
     return [
       ...this.requestMetrics.samples(),
       { name: 'circlet.request.active', value: active },
       {
         name: 'circlet.request.memory',
-        value: this.machine.bytesHeld,
+        value: smallBytes + largeBytes,
         attributes: { 'circlet.held': 'values' },
       },
       {
         name: 'circlet.request.memory',
-        value: this.responses.bytes,
+        value: responses.bytes,
         attributes: { 'circlet.held': 'responses' },
       },
       ...members.flatMap(({ name }) => {
@@ -169,22 +169,24 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
 
   submit(request: Submission): Promise<ClientResponse> {
     const isInternal = request.isInternal === true;
-    if (!isInternal && this.requests.isFull)
+    const id = ++this.lastId;
+    if (!this.admission.admit(id, isInternal))
       return Promise.resolve(this.refuse(failed(overloaded(request.kind === 'write' ? 'none' : undefined))));
     return new Promise((resolve) => {
-      const { id, isTraced } = this.track(failed, resolve, request.isExplained === true, isInternal);
+      const { isTraced } = this.track(id, failed, resolve, request.isExplained === true, isInternal);
       this.deliver({ kind: 'request', request: clientRequestOf(request, id, isTraced) });
     });
   }
 
   atomic(request: Omit<AtomicRequest, 'id'>): Promise<AtomicResponse> {
     const { key, action, atMs, timeoutMs, isExplained = false } = request;
-    if (this.requests.isFull)
+    const id = ++this.lastId;
+    if (!this.admission.admit(id, false))
       return Promise.resolve(
         this.refuse(atomicFailed(overloaded(action.kind === 'get' ? undefined : 'none'))),
       );
     return new Promise((resolve) => {
-      const { id, isTraced } = this.track(atomicFailed, resolve, isExplained, false);
+      const { isTraced } = this.track(id, atomicFailed, resolve, isExplained, false);
       this.deliver({ kind: 'atomic', request: { id, key, action, atMs, timeoutMs, isExplained, isTraced } });
     });
   }
@@ -215,13 +217,12 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
 
   /** Registers a request for a key. The machine responds to each kind in kind, which makes the cast safe. */
   private track<R extends KeyResponse>(
+    id: number,
     fail: (failure: Failure) => R,
     resolve: (response: R) => void,
     isExplained: boolean,
     isInternal: boolean,
   ): PendingRequest {
-    const id = ++this.lastId;
-    this.requests.active++;
     const serverSpan = this.traces && requestSpan.getStore();
     const isSampled = serverSpan !== undefined && !isInternal;
     if (isSampled) this.traces?.follow(id, serverSpan);
@@ -242,13 +243,11 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
    * was in flight (`unknown`).
    */
   private abort(id: number, outcome: Outcome): void {
+    this.admission.release(id);
     const response = this.pending.get(id)?.fail({ code: 'internal', outcome });
     if (response !== undefined) this.settle(id, response);
   }
 
-  /**
-   * Refuses a request for overload. The machine would do the same, but only after working through its inbox.
-   */
   private refuse<R extends KeyResponse>(response: R): R {
     this.options.log({ level: 'debug', event: 'request_refused_overloaded' });
     this.requestMetrics.recordOutcome(response);
@@ -291,7 +290,6 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
       return;
     }
     const pending = this.pending.get(id);
-    if (pending !== undefined) this.requests.active--;
     this.pending.delete(id);
     this.traces?.onResponse(id);
     if (pending?.isInternal !== true) this.requestMetrics.recordOutcome(response);

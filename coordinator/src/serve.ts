@@ -74,7 +74,7 @@ export async function serveApi({
     reconcilers,
     tracer: processTracer(),
     metrics: pod.requestMetrics,
-    responses: pod.responses,
+    admission: pod.admission,
     authenticator,
     corsOrigins,
   });
@@ -88,7 +88,7 @@ export async function serveApi({
     log,
     bounds,
     tls,
-    requests: pod.requests,
+    admission: pod.admission,
     allowedHosts: authenticator === undefined ? allowedHosts : undefined,
   });
   return {

@@ -7,6 +7,7 @@ import type {
   HintDiscardRequest,
 } from '../src/core/admin/operator-requests.ts';
 import { type AdminAppOptions, createAdminApp } from '../src/http/admin-app.ts';
+import { inProcess } from './in-process.ts';
 import { CLUSTER_KEY, MemoryCluster } from './memory-port.ts';
 import type { App } from '../src/http/mount.ts';
 import type { AdminPort } from '../src/service/port.ts';
@@ -34,7 +35,7 @@ export class AdminTest implements AdminPort {
       draining: () => false,
       log: (event) => void this.log.push(event),
     };
-    this.app = createAdminApp(this.options);
+    this.app = inProcess(createAdminApp(this.options));
   }
 
   async change(

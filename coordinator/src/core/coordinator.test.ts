@@ -12,6 +12,7 @@ import { describe, expect, it } from 'vitest';
 import type { GetRequest, WriteRequest } from './client.ts';
 import { RECONNECT_MS } from './cluster/reconnections.ts';
 import type { CoordinatorResponse } from './responses.ts';
+import { Admission } from './admission/admission.ts';
 import { Coordinator, type CoordinatorEvent } from './coordinator.ts';
 import { etagOf } from './request/etag.ts';
 import { nodeReport } from '../../testing/node-report.ts';
@@ -44,10 +45,8 @@ class Rig {
     this.coordinator = new Coordinator({
       cluster: 'test',
       clusterKey: DIGEST_KEY,
-      requestsMax: 100,
-      bytesMax: 1_000,
+      admission: new Admission({ requestsMax: 100, bytesMax: 1_000, ...options }),
       siblingsMax: 10,
-      ...options,
     });
     this.handle({ kind: 'start' });
   }

@@ -98,16 +98,6 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     this.listings = new Listings(this.step, this.clusterState, this.operations);
   }
 
-  /** The number of client requests that await their response. */
-  get active(): number {
-    return this.requests.active;
-  }
-
-  /** The bytes reserved for the values of requests in flight. */
-  get bytesHeld(): number {
-    return this.requests.bytesHeld;
-  }
-
   handle(event: CoordinatorEvent, now: Now): readonly CoordinatorEffect[] {
     this.step.begin(now);
     this.mutations++;
@@ -221,7 +211,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         this.hintDiscards.expire(timer.messageId);
         break;
       case 'admission':
-        this.requests.admission.expire(timer.id);
+        this.requests.transfers.expire(timer.id);
         break;
       case 'operations':
         this.operations.onTimer(timer.atMs);

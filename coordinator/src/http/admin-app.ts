@@ -6,7 +6,7 @@ import { HintRequests } from './admin/hints.ts';
 import { type App, mount } from './mount.ts';
 import type { AdminPort } from '../service/port.ts';
 import { ProblemReporter } from './problem-reporter.ts';
-import { BodyReader } from './parse/request-body.ts';
+import { Admission } from '../core/admission/admission.ts';
 import { ADMIN_ROUTES } from './routes.ts';
 
 export interface AdminAppOptions {
@@ -35,7 +35,7 @@ export function createAdminApp(options: AdminAppOptions): App {
       backups: () => backups.list(),
       backUp: (request) => backups.begin(request),
     },
-    bodyReader: new BodyReader(BODIES_IN_FLIGHT_MAX * CHANGE_BYTES_MAX),
+    admission: new Admission({ bodyBytesMax: BODIES_IN_FLIGHT_MAX * CHANGE_BYTES_MAX }),
     reporter: new ProblemReporter(options),
     draining: options.draining,
     // Admin requests are rare, and their effects appear in the cluster's logs.

@@ -15,7 +15,7 @@ import { atomicKeySpace } from './atomic/atomic-key-space.ts';
 import { AtomicHandler } from './atomic/atomic.ts';
 import { BatchHandler } from './kv/batch.ts';
 import { BucketPropertiesHandler } from './kv/bucket-properties.ts';
-import { ByteBudget } from '../service/byte-budget.ts';
+import { Admission } from '../core/admission/admission.ts';
 import { ClusterHandler } from './cluster/cluster.ts';
 import { TrafficHandler } from './cluster/traffic.ts';
 import { ContextTokens } from '../service/context-token.ts';
@@ -32,9 +32,7 @@ import type { OpenApi } from './openapi/openapi.ts';
 import type { CoordinatorPort } from '../service/port.ts';
 import { ProblemReporter } from './problem-reporter.ts';
 import { uncachedReply } from './reply.ts';
-import { BodyReader } from './parse/request-body.ts';
 import { type RouteId, ROUTES } from './routes.ts';
-import { UnsentResponses } from './unsent.ts';
 
 /**
  * The dependencies of the public API. All are injected, so tests can call the app without a socket and with
@@ -55,8 +53,8 @@ export interface AppOptions {
   readonly draining: () => boolean;
   readonly log: (event: LogEvent) => void;
   readonly limits?: Partial<HttpLimits>;
-  /** The budget for responses that are being built or sent. Default: no limit. */
-  readonly responses?: ByteBudget;
+  /** The pod's own, so that handlers and operations count against the same limits. */
+  readonly admission?: Admission;
   /** Modules that merge siblings, in addition to the built-in `siblings` and `lww`. Default: none. */
   readonly reconcilers?: Reconcilers;
   /** If undefined, requests need no credentials and have all rights. */
@@ -69,7 +67,7 @@ export interface AppOptions {
 }
 
 /**
- * Builds the public HTTP API as a function from Request to Response. A PUT passes through:
+ * Builds the public HTTP API. A PUT passes through:
  *
  *    mount.ts                     routing, tracing, authentication, error responses
  *    kv/objects.ts                validation of the key, query, headers and body
@@ -83,12 +81,11 @@ export function createApp(options: AppOptions): App {
   const limits = { ...DEFAULT_HTTP_LIMITS, ...options.limits };
   assert(limits.valueBytes <= VALUE_BYTES_MAX, 'a value fits a frame');
   const { corsOrigins = [] } = options;
-  const responses = options.responses ?? new ByteBudget(Number.POSITIVE_INFINITY);
+  const admission = options.admission ?? new Admission();
   return mount({
     routes: ROUTES,
-    handlers: handlersOf({ ...options, responses }, limits, reporter),
-    unsent: new UnsentResponses(responses),
-    bodyReader: new BodyReader(limits.bodyBytesInFlight),
+    handlers: handlersOf({ ...options, admission }, limits, reporter),
+    admission,
     reporter,
     draining: options.draining,
     tracer: options.tracer,
@@ -99,7 +96,7 @@ export function createApp(options: AppOptions): App {
 }
 
 function handlersOf(
-  options: AppOptions & { readonly responses: ByteBudget },
+  options: AppOptions & { readonly admission: Admission },
   limits: HttpLimits,
   reporter: ProblemReporter,
 ): Record<RouteId, Handler> {
@@ -134,7 +131,7 @@ function handlersOf(
     limits,
     replicas,
     monotonicMs: options.monotonicMs,
-    responses: options.responses,
+    admission: options.admission,
     problemBodies: (request, problems) => reporter.batch(request, problems),
   });
   const cluster = new ClusterHandler(port.cluster, limits.valueBytes);

@@ -1,41 +1,39 @@
 import { ATOMIC_PREFIX } from '@circlet/api/codes.ts';
 import { newTraceId } from '@circlet/otel/traces/span.ts';
 import { requestSpan, type Tracer } from '@circlet/otel/traces/tracing.ts';
+import { must } from '@circlet/shared/assert.ts';
 import { type Context, Hono } from 'hono';
+import type { Admission } from '../core/admission/admission.ts';
 import type { IncomingMessage, ServerResponse } from '../node/builtins.ts';
-import { NO_ROOM_FOR_RESPONSE } from '../service/byte-budget.ts';
-import { type Bindings, type HttpRequest, requestOf, routedPath, SocketRequest } from './request.ts';
+import { countBodyBytes } from '../node/heap.ts';
+import { HttpRequest, pathOf } from './request.ts';
 import type { Authenticator } from '../auth/authenticator.ts';
 import type { Cors } from './cors.ts';
 import type { ProblemReporter } from './problem-reporter.ts';
-import { forMethod, type Problem, problemOf, Refused } from '../service/problems.ts';
+import { forMethod, NO_ROOM_FOR_RESPONSE, type Problem, problemOf, Refused } from '../service/problems.ts';
 import type { HandlerResult } from './problem-response.ts';
-import { type Reply, toResponse } from './reply.ts';
+import { isStream, toResponse } from './reply.ts';
 import { explainRewrittenTag } from './parse/preconditions.ts';
-import type { BodyReader } from './parse/request-body.ts';
+import { BodyReader } from './parse/request-body.ts';
 import { isBucketPath } from './parse/key-path.ts';
-import { type AnyRoute, OBJECTS_PREFIX, patternOf, routeFinder, ROUTES } from './routes.ts';
+import { type AnyRoute, OBJECTS_PREFIX, patternOf, ROUTES } from './routes.ts';
 import { ServerSpans } from './server-spans.ts';
 import { TRACE_HEADER, traceIdOf } from './parse/trace-id.ts';
-import type { UnsentResponses } from './unsent.ts';
+import { UnsentResponses } from './unsent.ts';
 import { unrouted } from './unrouted.ts';
 
-/** A function from Request to Response, as Hono provides it, with a shortcut for Node's server. */
-export type App = Hono<{ Bindings: Bindings }> & {
-  /**
-   * Serves a request without building a `Request`, a `Response` or Hono's context. The caller sends the reply
-   * and may add to its headers. Returns undefined, having done nothing, if only `fetch` can route the request.
-   */
-  replyTo(incoming: IncomingMessage, outgoing: ServerResponse): Promise<Reply> | undefined;
-};
+/** The server passes Node's own request and response along. Deno and Bun have them too. */
+interface Env {
+  readonly Bindings: { readonly incoming: IncomingMessage; readonly outgoing: ServerResponse };
+}
+
+export type App = Hono<Env>;
 export type Handler = (request: HttpRequest) => HandlerResult | Promise<HandlerResult>;
 
 export interface MountOptions<Id extends string> {
   readonly routes: readonly AnyRoute<Id>[];
   readonly handlers: Readonly<Record<Id, Handler>>;
-  readonly bodyReader: BodyReader;
-  /** If undefined, unsent responses are not counted. */
-  readonly unsent?: UnsentResponses;
+  readonly admission: Admission;
   readonly reporter: ProblemReporter;
   readonly draining: () => boolean;
   /** Undefined if tracing is off. */
@@ -71,8 +69,7 @@ function reportedRoute(matched: AnyRoute | undefined, path: string): AnyRoute | 
 export function mount<Id extends string>({
   routes,
   handlers,
-  bodyReader,
-  unsent,
+  admission,
   reporter,
   draining,
   tracer,
@@ -81,16 +78,15 @@ export function mount<Id extends string>({
   cors,
 }: MountOptions<Id>): App {
   const spans = tracer && new ServerSpans(tracer);
-  const hono = new Hono<{ Bindings: Bindings }>({
-    getPath: (request, options) => routedPath(request, options?.env),
-  });
+  const bodyReader = new BodyReader(admission);
+  const unsent = new UnsentResponses(admission);
 
   const serve = async (
-    request: HttpRequest,
-    outgoing: ServerResponse | undefined,
+    { env: { incoming, outgoing } }: Context<Env>,
     matched: AnyRoute | undefined,
     handler: Handler,
-  ): Promise<Reply> => {
+  ): Promise<Response> => {
+    const request = new HttpRequest(incoming, bodyReader);
     const beganMs = observer?.nowMs() ?? 0;
     const route = reportedRoute(matched, request.path);
     const traceparent = request.header('traceparent');
@@ -107,12 +103,7 @@ export function mount<Id extends string>({
     }
     request.release();
     // Only a GET can be rejected after its handler has run, because it changed nothing.
-    if (
-      outgoing !== undefined &&
-      request.method === 'GET' &&
-      'body' in result &&
-      unsent?.isOverBudget(result, outgoing)
-    )
+    if (request.method === 'GET' && 'body' in result && unsent.isOverBudget(result, outgoing))
       result = { problem: NO_ROOM_FOR_RESPONSE, headers: {} };
     if ('problem' in result && route?.isPreview !== true)
       result = {
@@ -131,37 +122,26 @@ export function mount<Id extends string>({
     traced[TRACE_HEADER] = request.traceId;
     const headers = cors?.addHeaders(request, traced) ?? traced;
     if (draining()) headers['Connection'] = 'close';
-    const { body } = outgoing === undefined || unsent === undefined ? reply : unsent.hold(reply, outgoing);
-    return { status: reply.status, headers, body };
+    const { body } = unsent.hold(reply, outgoing);
+    countBodyBytes(
+      Number(request.header('content-length') ?? 0) + (isStream(body) ? 0 : (body?.length ?? 0)),
+    );
+    return toResponse({ status: reply.status, headers, body }, request.method === 'HEAD');
   };
 
-  const serveFetch = async (
-    c: Context<{ Bindings: Bindings }>,
-    matched: AnyRoute | undefined,
-    handler: Handler,
-  ): Promise<Response> => {
-    const request = requestOf(c, bodyReader);
-    const isHead = request.method === 'HEAD';
-    const outgoing = isHead ? undefined : (c.env as Bindings | undefined)?.outgoing;
-    return toResponse(await serve(request, outgoing, matched, handler), isHead);
-  };
-  for (const route of routes) {
-    const { id, method } = route;
-    const handler = handlers[id];
-    if (method === 'HEAD') continue;
-    hono.on(method, patternOf(route), (c) => serveFetch(c, route, handler));
-  }
-  hono.notFound((c) =>
-    serveFetch(c, undefined, (request) => cors?.preflight(request, routes) ?? unrouted(request.path, routes)),
+  // Routing by the raw path makes `/v1/kv/../admin` an invalid key, and not another route.
+  const app = new Hono<Env>({ getPath: (_, options) => pathOf(must(options?.env, 'bindings').incoming) });
+  for (const route of routes)
+    if (route.method !== 'HEAD')
+      app.on(route.method, patternOf(route), (c) => serve(c, route, handlers[route.id]));
+  app.notFound((c) =>
+    serve(c, undefined, (request) => cors?.preflight(request, routes) ?? unrouted(request.path, routes)),
   );
-
-  const findRoute = routeFinder(routes);
-  const replyTo: App['replyTo'] = (incoming, outgoing) => {
-    const request = new SocketRequest(incoming, bodyReader);
-    const route = findRoute(request.method, request.path);
-    return route && serve(request, outgoing, route, handlers[route.id]);
-  };
-  return Object.assign(hono, { replyTo });
+  // The server logs it and responds with a problem. Hono would print it and respond with plain text.
+  app.onError((error) => {
+    throw error;
+  });
+  return app;
 }
 
 function problemFrom(error: unknown, { method, traceId }: HttpRequest, reporter: ProblemReporter): Problem {

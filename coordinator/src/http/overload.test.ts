@@ -2,16 +2,17 @@ import { connect } from 'node:net';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { overloaded } from '../core/client.ts';
 import { problemOfResponse, testApp } from '../../testing/app.ts';
-import { ByteBudget } from '../service/byte-budget.ts';
+import { Admission } from '../core/admission/admission.ts';
 import { RawClient } from '../../testing/raw-client.ts';
 import { serveHttp } from '../node/server.ts';
 
 const MIB = 1024 * 1024;
 const LARGE = 'x'.repeat(500_000);
 
-function rig(bytesMax = 64 * MIB, bodyBytesInFlight = 64 * MIB) {
-  const responses = new ByteBudget(bytesMax);
-  const test = testApp({ responses, limits: { bodyBytesInFlight } });
+function rig(bytesMax = 64 * MIB, bodyBytesMax = 64 * MIB) {
+  const admission = new Admission({ bytesMax, bodyBytesMax });
+  const { responses } = admission;
+  const test = testApp({ admission });
   const put = async (keys: Iterable<string>, body = 'v') => {
     for (const key of keys) await test.app.request(`/v1/kv/b/${key}`, { method: 'PUT', body });
   };

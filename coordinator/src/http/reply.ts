@@ -2,7 +2,12 @@
 export interface Reply {
   readonly status: number;
   readonly headers: HeaderFields;
-  readonly body: string | Uint8Array | null;
+  /** A stream is sent as it is produced, and is cancelled if the client disconnects. */
+  readonly body: string | Uint8Array | ReadableStream<Uint8Array> | null;
+}
+
+export function isStream(body: Reply['body']): body is ReadableStream<Uint8Array> {
+  return body instanceof ReadableStream;
 }
 
 export type HeaderFields = Record<string, string>;
@@ -20,13 +25,23 @@ export const NO_STORE: HeaderFields = { 'Cache-Control': 'no-store' };
 
 /**
  * Converts a reply to a `Response`. Plain headers and a complete body keep `@hono/node-server` on its fast
- * path: no Headers object, no stream, and a Content-Length. A HEAD response states the length of the omitted
- * body.
+ * path: no Headers object, and a Content-Length. A HEAD response states the length of the omitted body.
  */
-export function toResponse(reply: Reply, isHead: boolean): Response {
-  const { status, headers, body } = reply;
-  if (!isHead || body === null)
-    return new Response(body as string | Uint8Array<ArrayBuffer> | null, { status, headers });
-  const length = typeof body === 'string' ? Buffer.byteLength(body) : body.length;
-  return new Response(null, { status, headers: { ...headers, 'Content-Length': `${length}` } });
+export function toResponse({ status, headers, body }: Reply, isHead: boolean): Response {
+  // Otherwise Node would throw inside the adapter, which responds with the error's text and raises no alarm.
+  for (const name in headers)
+    if (NOT_IN_HEADER.test(headers[name] as string)) throw new TypeError(`invalid character in ${name}`);
+  if (!isHead || body === null) return new Response(body as Body, { status, headers });
+  if (isStream(body)) {
+    void body.cancel();
+    return new Response(null, { status, headers });
+  }
+  return new Response(null, {
+    status,
+    headers: { ...headers, 'Content-Length': `${Buffer.byteLength(body)}` },
+  });
 }
+
+type Body = ConstructorParameters<typeof Response>[0];
+
+const NOT_IN_HEADER = /[^\t\x20-\x7e\x80-\xff]/;

@@ -68,26 +68,6 @@ export function patternOf({ path }: AnyRoute): string {
   return brace < 0 ? path : `${path.slice(0, brace)}*`;
 }
 
-/**
- * Returns a function that finds the first route with a method and path, as Hono would. It leaves the rare
- * matches to Hono: HEAD, and a path that ends before the slash of its wildcard.
- */
-export function routeFinder<R extends AnyRoute>(
-  routes: readonly R[],
-): (method: string, path: string) => R | undefined {
-  const entries = routes
-    .filter(({ method }) => method !== 'HEAD')
-    .map((route) => ({
-      route,
-      prefix: route.path.includes('{') ? patternOf(route).slice(0, -1) : undefined,
-    }));
-  return (method, path) =>
-    entries.find(
-      ({ route, prefix }) =>
-        route.method === method && (prefix === undefined ? path === route.path : path.startsWith(prefix)),
-    )?.route;
-}
-
 /** Returns the methods that a path accepts, for a 405 or a preflight. Empty for an unknown path. */
 export function methodsOf(path: string, routes: readonly AnyRoute[]): readonly string[] {
   const covering = routes.filter((route) => covers(patternOf(route), path));

@@ -1,26 +1,23 @@
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { ServerResponse, Socket } from '../node/builtins.ts';
-import { type ByteBudget, BudgetShare } from '../service/byte-budget.ts';
-import type { Reply } from './reply.ts';
+import type { Admission } from '../core/admission/admission.ts';
+import { BudgetShare } from '../core/admission/byte-budget.ts';
+import { isStream, type Reply } from './reply.ts';
 
 /**
  * Counts response bodies against a budget until the kernel has accepted them, which a slow client can delay.
  */
 export class UnsentResponses {
-  private readonly budget: ByteBudget;
+  private readonly admission: Admission;
   private readonly bySocket = new WeakMap<Socket, Set<BudgetShare>>();
 
-  constructor(budget: ByteBudget) {
-    this.budget = budget;
+  constructor(admission: Admission) {
+    this.admission = admission;
   }
 
-  /**
-   * Returns whether a finished response must be dropped. Value reads are rejected earlier, at a lower
-   * threshold. This check catches responses whose size is unknown until they are built, such as key listings,
-   * and small ones that pile up in a pipeline.
-   */
+  /** Returns whether a finished response must be dropped. */
   isOverBudget({ body }: Reply, outgoing: ServerResponse): boolean {
-    return this.budget.bytes > 1.5 * this.budget.bytesMax && isCounted(body, outgoing);
+    return !this.admission.hasRoomForResponse && isCounted(body, outgoing);
   }
 
   /** Counts the reply against the budget until it is sent, and returns the reply to send. */
@@ -29,7 +26,7 @@ export class UnsentResponses {
     if (!isCounted(reply.body, outgoing) || socket.destroyed) return reply;
     // Encode now: a socket would keep both the string and its encoding until they are written.
     const body = typeof reply.body === 'string' ? Buffer.from(reply.body) : reply.body;
-    const share = new BudgetShare(this.budget);
+    const share = new BudgetShare(this.admission.responses);
     share.add(body.length);
     const shares = this.sharesOf(socket).add(share);
     outgoing.once('close', () => {
@@ -57,7 +54,9 @@ export class UnsentResponses {
 
 /**
  * Counts large bodies, and responses that wait behind another on their connection (these have no socket yet).
+ * A stream is read only as fast as its client reads, and a response to HEAD sends no body.
  */
 function isCounted(body: Reply['body'], outgoing: ServerResponse): body is string | Uint8Array {
-  return body !== null && (body.length > SMALL_BYTES_MAX || outgoing.socket === null);
+  if (body === null || isStream(body) || outgoing.req.method === 'HEAD') return false;
+  return body.length > SMALL_BYTES_MAX || outgoing.socket === null;
 }

@@ -1,13 +1,13 @@
 import { setImmediate as iteration } from 'node:timers/promises';
 import { afterEach, expect, it, vi } from 'vitest';
-import { RequestCount } from '../service/request-count.ts';
+import { Admission } from '../core/admission/admission.ts';
 import { RequestPacer } from './request-pacer.ts';
 
 afterEach(() => void vi.useRealTimers());
 
 function rig(requestsMax = Number.POSITIVE_INFINITY) {
   vi.useFakeTimers({ toFake: ['performance'] });
-  const count = new RequestCount(requestsMax);
+  const count = new Admission({ requestsMax });
   const pacer = new RequestPacer(count);
   const started: number[] = [];
   let sent = 0;

@@ -1,4 +1,4 @@
-import type { RequestCount } from '../service/request-count.ts';
+import type { Admission } from '../core/admission/admission.ts';
 
 /**
  * Keeps event loop iterations short when thousands of connections are busy. By default, Node starts every
@@ -12,20 +12,20 @@ import type { RequestCount } from '../service/request-count.ts';
  *   many that will be rejected.
  */
 export class RequestPacer {
-  private readonly count: RequestCount;
-  private readonly admitted = new Lane();
+  private readonly admission: Admission;
+  private readonly admitted = new Queue();
   /**
-   * Requests that arrived over the limit. They have their own lane, so that their 429 does not wait behind
+   * Requests that arrived over the limit. They have their own queue, so that their 429 does not wait behind
    * admitted requests.
    */
-  private readonly surplus = new Lane();
+  private readonly surplus = new Queue();
   private hasAccepted = false;
   /** Defined while connections are being accepted. */
   private holdUntilMs: number | undefined;
   private isScheduled = false;
 
-  constructor(count: RequestCount) {
-    this.count = count;
+  constructor(admission: Admission) {
+    this.admission = admission;
   }
 
   onConnection(): void {
@@ -36,8 +36,8 @@ export class RequestPacer {
 
   enqueue(begin: () => void): void {
     this.schedule();
-    (this.count.isFull ? this.surplus : this.admitted).add(begin, this.holdUntilMs !== undefined);
-    this.count.queued = this.admitted.length;
+    (this.admission.isFull ? this.surplus : this.admitted).add(begin, this.holdUntilMs !== undefined);
+    this.admission.queued = this.admitted.length;
   }
 
   private schedule(): void {
@@ -54,7 +54,7 @@ export class RequestPacer {
       const most = this.hasAccepted ? WAITING_MAX : REQUESTS_PER_ITERATION;
       this.holdUntilMs = undefined;
       this.admitted.release(most);
-      this.count.queued = this.admitted.length;
+      this.admission.queued = this.admitted.length;
       this.surplus.release(most);
     }
     this.hasAccepted = false;
@@ -63,7 +63,7 @@ export class RequestPacer {
 }
 
 /** A queue of requests in arrival order. */
-class Lane {
+class Queue {
   private readonly waiting: (() => void)[] = [];
   /** Requests started without waiting in this iteration. */
   private started = 0;

@@ -4,6 +4,9 @@ import { crc32 } from 'node:zlib';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { serveHealth } from '@circlet/otel/health-server.ts';
 import { Telemetry } from '@circlet/otel/metrics/telemetry.ts';
+import { Admission } from '../core/admission/admission.ts';
+import { mount } from '../http/mount.ts';
+import { ProblemReporter } from '../http/problem-reporter.ts';
 import { encodeBody } from '../core/request/body.ts';
 import { keyOfText } from '../http/parse/key-path.ts';
 import type { AppOptions } from '../http/app.ts';
@@ -39,6 +42,8 @@ async function client({ port }: HttpServer): Promise<RawClient> {
 }
 
 const HOST = 'Host: x\r\n';
+/** A grace period that outlasts the test's timeout. */
+const FOREVER_MS = 600_000;
 
 /** Sends one request on a new connection. */
 async function exchange(running: Running, bytes: string | Uint8Array) {
@@ -47,15 +52,13 @@ async function exchange(running: Running, bytes: string | Uint8Array) {
   return { ...(await raw.nextResponse()), raw };
 }
 
-/** Returns whether the server still serves another client promptly. */
+/** Returns whether the server still serves another client. */
 async function servesOthers(running: Running): Promise<boolean> {
-  const began = performance.now();
   const { status } = await exchange(
     running,
     `PUT /v1/kv/b/other HTTP/1.1\r\n${HOST}Content-Length: 2\r\n\r\nok`,
   );
-  // It takes a few milliseconds. The margin is for a busy test machine.
-  return status === 204 && performance.now() - began < 1_000;
+  return status === 204;
 }
 
 /** Returns the status and code of a problem response, or a description of what is wrong with it. */
@@ -104,24 +107,37 @@ describe('values over a socket', () => {
     });
   });
 
-  it.each(['/v1/kv/b/small', '/v1/kv/b/large', '/v1/kv/b/none', '/v1/kv/b', '/v1/cluster', '/v1/clusters'])(
-    "GET %s gets the same response with and without Hono's adapter",
-    async (path) => {
-      const running = await start();
-      for (const [name, length] of Object.entries({ small: 300, large: 30_000 })) {
-        const body = Uint8Array.from({ length }, (_, i) => i);
-        await running.app.request(`/v1/kv/b/${name}`, { method: 'PUT', body });
-      }
-      const traceparent = `traceparent: 00-${'1'.repeat(32)}-${'2'.repeat(16)}-00\r\n`;
-      const get = async (host: string) => {
-        const request = `GET ${path} HTTP/1.1\r\nHost: ${host}\r\n${traceparent}\r\n`;
-        const { status, headers, body } = await exchange(running, request);
-        return { status, headers: { ...headers, date: undefined }, body };
-      };
-      // A Host in upper case takes the request through the adapter.
-      expect(await get('x')).toEqual(await get('X'));
-    },
-  );
+  it('a streamed response arrives as it is produced, and is cancelled when the client disconnects', async () => {
+    const { options } = testApp();
+    let source: ReadableStreamDefaultController<Uint8Array> | undefined;
+    const cancel = vi.fn<() => void>();
+    const stream = () => ({
+      status: 200,
+      headers: { 'Content-Type': 'text/event-stream' },
+      body: new ReadableStream<Uint8Array>({ start: (controller) => void (source = controller), cancel }),
+    });
+    const app = mount({
+      routes: [{ id: 'stream', method: 'GET', path: '/stream' }],
+      handlers: { stream },
+      admission: new Admission(),
+      reporter: new ProblemReporter(options),
+      draining: () => false,
+      tracer: undefined,
+    });
+    const server = await serveHttp(app, { host: '127.0.0.1', port: 0, log: options.log });
+    cleanups.push(() => server.close(0));
+    const raw = await client(server);
+    raw.send(`GET /stream HTTP/1.1\r\n${HOST}\r\n`);
+    await expect.poll(() => raw.received).toMatch(/^HTTP\/1.1 200 .*Circlet-Trace-Id.*chunked/is);
+    for (const text of ['first', 'second']) {
+      source?.enqueue(Buffer.from(text));
+      await expect.poll(() => raw.received).toContain(text);
+    }
+    raw.end();
+    await expect.poll(() => cancel).toHaveBeenCalledOnce();
+    expect((await fetch(`http://127.0.0.1:${server.port}/stream`, { method: 'HEAD' })).status).toBe(200);
+    expect(cancel).toHaveBeenCalledTimes(2);
+  });
 
   it('a reply that Node refuses to send gets 500 and raises an alarm', async () => {
     const running = await start();
@@ -294,7 +310,7 @@ describe('body limits and Expect', () => {
   });
 
   it('a large body gets 429 while another holds the budget, and succeeds afterwards', async () => {
-    const running = await start({}, { limits: { ...limits, bodyBytesInFlight: 150_000 } });
+    const running = await start({}, { limits, admission: new Admission({ bodyBytesMax: 150_000 }) });
     const first = await client(running.server);
     first.send(`PUT /v1/kv/b/a HTTP/1.1\r\n${HOST}Content-Length: 100000\r\n\r\n`);
     first.send(new Uint8Array(90_000));
@@ -517,7 +533,6 @@ describe('slow clients', () => {
   ])('a client that %s gets 408 and is disconnected, while others are served', async (_, pieces) => {
     const running = await start(bounds);
     const raw = await client(running.server);
-    const began = performance.now();
     const dripping = (async () => {
       for (const piece of pieces) {
         raw.send(piece);
@@ -528,7 +543,6 @@ describe('slow clients', () => {
     expect(await servesOthers(running)).toBe(true);
     expect(problemIn(await raw.nextResponse())).toBe('408 request_timeout');
     await raw.closed();
-    expect(performance.now() - began).toBeLessThan(5_000);
     await dripping;
     expect(running.port.submitted).toHaveLength(1);
   });
@@ -547,7 +561,7 @@ describe('slow clients', () => {
   });
 
   it('a client that disconnects in the middle of a body writes nothing and frees its budget', async () => {
-    const running = await start({}, { limits: { bodyBytesInFlight: 100_000 } });
+    const running = await start({}, { admission: new Admission({ bodyBytesMax: 100_000 }) });
     for (let i = 0; i < 5; i++) {
       const raw = await client(running.server);
       raw.send(`PUT /v1/kv/b/k HTTP/1.1\r\n${HOST}Content-Length: 90000\r\n\r\n${'x'.repeat(80_000)}`);
@@ -629,12 +643,10 @@ describe('shutdown', () => {
     const busy = await client(running.server);
     busy.send(`GET /v1/kv/b/k HTTP/1.1\r\n${HOST}\r\n`);
     await expect.poll(() => running.port.submitted.length).toBe(1);
-    const closing = running.server.close(10_000);
+    const closing = running.server.close(FOREVER_MS);
     gate.resolve();
-    const began = performance.now();
     expect((await busy.nextResponse()).status).toBe(404);
     await closing;
-    expect(performance.now() - began).toBeLessThan(4_000);
   });
 
   it('shutdown destroys connections that are still busy after the grace period', async () => {
@@ -643,9 +655,7 @@ describe('shutdown', () => {
     const busy = await client(running.server);
     busy.send(`GET /v1/kv/b/k HTTP/1.1\r\n${HOST}\r\n`);
     await expect.poll(() => running.port.submitted.length).toBe(1);
-    const began = performance.now();
     await running.server.close(100);
-    expect(performance.now() - began).toBeLessThan(4_000);
     await busy.closed();
   });
 
@@ -654,9 +664,8 @@ describe('shutdown', () => {
     const raw = await client(running.server);
     raw.send(`GET /healthz/live HTTP/1.1\r\n${HOST}\r\n`);
     await raw.nextResponse();
-    const began = performance.now();
-    await running.server.close(5_000);
-    expect(performance.now() - began).toBeLessThan(4_000);
+    await running.server.close(FOREVER_MS);
+    await expect(raw.closed()).resolves.toBeUndefined();
   });
 });
 

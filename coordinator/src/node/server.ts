@@ -20,8 +20,7 @@ import { forMethod, problemOf } from '../service/problems.ts';
 import { problemReply, type ProblemWithHeaders } from '../http/problem-response.ts';
 import { type HeaderFields, type Reply, toResponse } from '../http/reply.ts';
 import { continueSenders } from '../http/parse/request-body.ts';
-import { RequestCount } from '../service/request-count.ts';
-import { isOrdinary, send } from './direct.ts';
+import { Admission } from '../core/admission/admission.ts';
 import { OpenResponses } from './open-responses.ts';
 import { enforceBounds, IS_BUN, IS_NODE, joinRepeatedHeaders } from './other-runtimes.ts';
 import { RequestPacer } from './request-pacer.ts';
@@ -34,8 +33,8 @@ export interface ServeOptions {
   readonly port: number;
   readonly log: (event: LogEvent) => void;
   readonly bounds?: Partial<ServerBounds>;
-  /** The request count of the pod behind the app. */
-  readonly requests?: RequestCount;
+  /** That of the pod behind the app, so that waiting requests count against its limit. */
+  readonly admission?: Admission;
   /** If undefined, the server speaks plain HTTP. */
   readonly tls?: Tls | undefined;
   /** The Host names to respond to, besides localhost and IP addresses. If undefined, any name is served. */
@@ -185,24 +184,14 @@ function listenTo(server: Server, app: App, options: ServeOptions, bounds: Serve
   // oversized body. But a client that sends a valid body before it reads would get a reset instead of its
   // 429, so Node drains such bodies.
   const [forBounded, forUnbounded] = [listenerOf(false), listenerOf(true)];
-  const sendWhenReady = async (outgoing: ServerResponse, reply: Promise<Reply>): Promise<void> => {
-    try {
-      send(outgoing, await reply);
-    } catch (error) {
-      const failure = refuse(adapterErrorProblem(error, log), 'target', { method: outgoing.req.method });
-      if (outgoing.headersSent) outgoing.destroy();
-      else send(outgoing, failure);
-    }
-  };
   const serve = (incoming: IncomingMessage, outgoing: ServerResponse): void => {
     const bytesMax = incoming.method === 'POST' ? BATCH_BYTES_MAX : VALUE_BYTES_MAX;
-    const reply = IS_NODE && isOrdinary(incoming, bytesMax) ? app.replyTo(incoming, outgoing) : undefined;
-    if (reply !== undefined) void sendWhenReady(outgoing, reply);
-    else if (Number(incoming.headers['content-length']) <= bytesMax) void forBounded(incoming, outgoing);
-    else void forUnbounded(incoming, outgoing);
+    const { 'content-length': length = 0, 'transfer-encoding': encoding } = incoming.headers;
+    const isBounded = encoding === undefined && Number(length) <= bytesMax;
+    void (isBounded ? forBounded : forUnbounded)(incoming, outgoing);
   };
   const open = new OpenResponses();
-  const pacer = new RequestPacer(options.requests ?? new RequestCount(Number.POSITIVE_INFINITY));
+  const pacer = new RequestPacer(options.admission ?? new Admission());
   server.on('connection', () => pacer.onConnection());
   server.on('request', (incoming, outgoing) => {
     if (IS_BUN) joinRepeatedHeaders(incoming);
@@ -213,7 +202,7 @@ function listenTo(server: Server, app: App, options: ServeOptions, bounds: Serve
     } else {
       const traceparent = incoming.headers['traceparent']?.toString();
       const reply = refuse(refused.response, refused.cause, { method: incoming.method, traceparent });
-      outgoing.writeHead(reply.status, withContentLength(reply)).end(reply.body);
+      outgoing.writeHead(reply.status, withContentLength(reply)).end(textOf(reply.body));
     }
   });
   server.on('checkContinue', (incoming, outgoing) => {

@@ -5,17 +5,12 @@ export interface HttpLimits {
   readonly valueBytes: number;
   readonly batchBytes: number;
   readonly batchOperations: number;
-  /** Total bytes of large request bodies on all connections, counted from the headers until the response. */
-  readonly bodyBytesInFlight: number;
 }
 
 export const DEFAULT_HTTP_LIMITS: HttpLimits = {
   valueBytes: VALUE_BYTES_MAX,
   batchBytes: BATCH_BYTES_MAX,
   batchOperations: BATCH_OPERATIONS_MAX,
-  // Room for 128 maximum-size values. At the default request timeout, a stalled upload holds its share for 15
-  // s.
-  bodyBytesInFlight: 64 * 1024 * 1024,
 };
 
 /** Bytes of sibling values in one response. At least one sibling is always returned. */
@@ -33,4 +28,4 @@ export const BATCH_OPERATION_BYTES = 4 * 1024;
  * Keys of one batch in flight at once: enough to fill frames. It also bounds how far a batch overshoots its
  * byte limit.
  */
-export const BATCH_LANES = 64;
+export const BATCH_CONCURRENCY = 64;

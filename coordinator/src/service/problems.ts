@@ -189,3 +189,9 @@ function adviceFor(outcome: Outcome | undefined): string {
 export function invalidParameter(reason: string, detail: string): Refused {
   return new Refused({ code: 'invalid_parameter', reason, detail });
 }
+
+export const NO_ROOM_FOR_RESPONSE: Problem = {
+  code: 'overloaded',
+  detail: 'This coordinator has too many response bytes in flight. Retry after the time in Retry-After.',
+  retryAfterMs: 1_000,
+};

@@ -6,6 +6,7 @@ import type { ClientResponse } from '@circlet/coordinator/core/responses.ts';
 import type { CoordinatorPort } from '@circlet/coordinator/service/port.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
+import { inProcess } from '@circlet/coordinator/testing/in-process.ts';
 import type { Story } from './story.ts';
 import type { World } from '../world/world.ts';
 
@@ -19,7 +20,7 @@ export class SimulatedHttp {
   constructor(story: Story, coordinator: string) {
     const { world } = story;
     this.world = world;
-    this.app = createApp({
+    const app = createApp({
       port: portOf(world, coordinator),
       clusterKey: world.clusterKey,
       contextKeys: CONTEXT_KEYS,
@@ -30,6 +31,7 @@ export class SimulatedHttp {
       draining: () => false,
       log: () => undefined,
     });
+    this.app = inProcess(app);
   }
 
   /** Sends a request and advances virtual time until there is a response. */

@@ -1,4 +1,4 @@
-import { WINDOW_BYTES } from '@circlet/coordinator/core/rpc/admission.ts';
+import { WINDOW_BYTES } from '@circlet/coordinator/core/admission/transfers.ts';
 import { must } from '@circlet/shared/assert.ts';
 import type { ClientCall } from '../world/call.ts';
 import type { RequestOptions } from '../scenarios/story.ts';

@@ -2,6 +2,7 @@ import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { encodeTopology, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { beforeEach, expect, it } from 'vitest';
+import { Admission } from '../admission/admission.ts';
 import { Coordinator, type CoordinatorEvent } from '../coordinator.ts';
 import type { CoordinatorEffect } from '../step.ts';
 import { nodeReport } from '../../../testing/node-report.ts';
@@ -24,8 +25,7 @@ beforeEach(() => {
   coordinator = new Coordinator({
     cluster: 'test',
     clusterKey: DIGEST_KEY,
-    requestsMax: 10,
-    bytesMax: 1_000,
+    admission: new Admission(),
     siblingsMax: 10,
   });
   handle({ kind: 'start' });

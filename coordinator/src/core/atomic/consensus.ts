@@ -10,7 +10,7 @@ import { ReconnectWait, replicasOf } from '../rpc/reconnect-wait.ts';
 import { nodeTimeoutMs } from '../write/node-timeout.ts';
 import { NO_PREFERENCES } from '../write/placement.ts';
 import { clockFor } from './expiry-clock.ts';
-import type { Holders } from './holders.ts';
+import type { KnownLeads } from './known-leads.ts';
 import { Proposals } from './proposals.ts';
 import { Votes, votersOf } from './votes.ts';
 
@@ -26,7 +26,7 @@ export interface ConsensusOptions {
   /** A strict majority of N. */
   readonly quorum: Quorum;
   readonly deadlineMs: number;
-  readonly holders: Holders;
+  readonly knownLeads: KnownLeads;
   readonly tracedFor: number | undefined;
   /** Called when a row exceeds the allowance. The operation then waits for `resume` or `refuse`. */
   readonly onOversize: (bytes: number) => void;
@@ -42,18 +42,23 @@ const BROKEN_LEADS_MAX = 2;
 /**
  * Runs one operation on an atomic key through its lead, by CASPaxos (rules 26 to 31).
  *
- *    proposing --verdict--> voting --majority--> client answered --all have voted--> over
- *      ^  |  \--claim--> voting --majority--> proposing, with the promise
- *      |  \--refused, silent or redirected--> proposing through another owner
+ *    deciding --a majority has voted--> answered --all have voted--> over
+ *
+ * While it is deciding, it goes round this loop. It has `votes` exactly while they are being cast.
+ *
+ *    propose --verdict--> votes --majority--> the client's answer
+ *      ^  |  \--claim--> votes --majority--> propose, with the promise
+ *      |  \--refused, silent or redirected--> propose through another owner
  *      \--outbid, or a new epoch
  *
  * Every verdict waits for a majority, including reads, refusals and repeats: a lead cannot know by itself that
- * it still holds the key. Proposing again is always safe, because a receipt identifies the operation.
+ * it still leads the key. Proposing again is always safe, because a receipt identifies the operation.
  */
 export class ConsensusOperation implements Operation {
   readonly id: number;
   readonly tracedFor: number | undefined;
   allowance: number | undefined;
+  private phase: 'deciding' | 'answered' | 'over' = 'deciding';
   private readonly options: ConsensusOptions;
   private readonly proposals = new Proposals();
   private readonly reconnect = new ReconnectWait();
@@ -68,8 +73,6 @@ export class ConsensusOperation implements Operation {
   /** Set while the operation waits before it proposes again. */
   private retryAtMs: number | undefined;
   private awaitsMemory = false;
-  private isAnswered = false;
-  private isOver = false;
 
   constructor(options: ConsensusOptions) {
     this.id = options.id;
@@ -85,7 +88,7 @@ export class ConsensusOperation implements Operation {
 
   /** Votes count only within one epoch, because the owners and their disks may differ in the next. */
   restart(env: OperationEnv): void {
-    if (this.isAnswered) {
+    if (this.phase !== 'deciding') {
       this.end(env);
       return;
     }
@@ -108,7 +111,7 @@ export class ConsensusOperation implements Operation {
   }
 
   onReply(env: OperationEnv, node: string, requestId: number, reply: Reply): void {
-    if (this.isOver) return;
+    if (this.phase === 'over') return;
     // Never count a reply after the deadline: the repair of a corrupt row relies on that bound (rule 13).
     if (env.nowMs > this.options.deadlineMs) this.onTimer(env);
     else if (reply.kind === 'proposeReply') this.onProposeReply(env, node, requestId, reply);
@@ -117,7 +120,7 @@ export class ConsensusOperation implements Operation {
   }
 
   onFailure(env: OperationEnv, node: string, requestId: number, failure: RequestFailure): void {
-    if (this.isOver) return;
+    if (this.phase === 'over') return;
     if (this.votes?.has(requestId) === true) {
       this.onVoteDenied(env, this.votes, node, requestId);
       return;
@@ -139,11 +142,11 @@ export class ConsensusOperation implements Operation {
   }
 
   onTimer(env: OperationEnv): void {
-    if (this.isOver) return;
+    if (this.phase === 'over') return;
     const { votes, retryAtMs } = this;
     const { open } = this.proposals;
-    if (this.isAnswered || env.nowMs >= this.options.deadlineMs) {
-      if (this.isAnswered) votes?.recordTimeouts(env);
+    if (this.phase === 'answered' || env.nowMs >= this.options.deadlineMs) {
+      if (this.phase === 'answered') votes?.recordTimeouts(env);
       this.failForQuorum(env, this.outcome === 'none' ? 'quorum_unavailable' : 'timeout');
     } else if (retryAtMs !== undefined) {
       this.retry(env);
@@ -164,7 +167,7 @@ export class ConsensusOperation implements Operation {
   }
 
   onNodeGone(env: OperationEnv, node: string): void {
-    if (this.isOver) return;
+    if (this.phase === 'over') return;
     const { votes } = this;
     const { open } = this.proposals;
     if (open?.node === node) {
@@ -184,7 +187,7 @@ export class ConsensusOperation implements Operation {
     env: OperationEnv,
     promised?: { readonly lead: string; readonly bid: Bid | undefined },
   ): void {
-    if (this.isOver) return;
+    if (this.phase === 'over') return;
     const { command, quorum, deadlineMs } = this.options;
     this.votes = undefined;
     this.retryAtMs = undefined;
@@ -244,16 +247,16 @@ export class ConsensusOperation implements Operation {
   }
 
   /**
-   * Chooses the owner that is known to hold the key, then the preferred lead, then the others in slot order.
+   * Chooses the owner that is known to lead the key, then the preferred lead, then the others in slot order.
    * Latency plays no part, because all coordinators must make the same choice (rule 31).
    */
   private chooseLead(env: OperationEnv, unavailable: readonly string[]): string | undefined {
     const { owners, lead } = this.preferences;
-    const { holders, position } = this.options;
-    const holder = this.rival
+    const { knownLeads, position } = this.options;
+    const known = this.rival
       ? bidderOf(this.rival)
-      : holders.of(prefixOf(position), env.ring.topology.epoch);
-    if (holder !== undefined && owners.includes(holder) && !unavailable.includes(holder)) return holder;
+      : knownLeads.of(prefixOf(position), env.ring.topology.epoch);
+    if (known !== undefined && owners.includes(known) && !unavailable.includes(known)) return known;
     return unavailable.includes(lead) ? owners.find((name) => !unavailable.includes(name)) : lead;
   }
 
@@ -301,7 +304,7 @@ export class ConsensusOperation implements Operation {
     if (reply.verdict === 'granted') {
       votes.onGranted(env, requestId, reply);
       this.evaluate(env, votes);
-    } else if (reply.verdict === 'outbid' && !this.isAnswered) {
+    } else if (reply.verdict === 'outbid' && this.phase === 'deciding') {
       this.onOutbid(env, reply.rival);
     } else {
       this.onVoteDenied(env, votes, node, requestId);
@@ -330,7 +333,7 @@ export class ConsensusOperation implements Operation {
   }
 
   private evaluate(env: OperationEnv, votes: Votes): void {
-    if (!this.isAnswered) {
+    if (this.phase === 'deciding') {
       const { kind } = writeVerdict(this.options.quorum, votes.tally());
       if (kind === 'impossible' && this.awaitsReplicas(env)) this.retryAfter(env, MEMBER_WAIT_MS);
       else if (kind === 'impossible') this.failForQuorum(env, 'quorum_unavailable');
@@ -347,13 +350,13 @@ export class ConsensusOperation implements Operation {
   // ---- completion ----
 
   private answer(env: OperationEnv, { lead, proposed }: Votes): void {
-    const { holders, position, done } = this.options;
-    holders.learn(prefixOf(position), env.ring.topology.epoch, lead, this.preferences.lead);
+    const { knownLeads, position, done } = this.options;
+    knownLeads.learn(prefixOf(position), env.ring.topology.epoch, lead, this.preferences.lead);
     if (!this.isFinal(proposed)) {
       this.failForQuorum(env, 'timeout');
       return;
     }
-    this.isAnswered = true;
+    this.phase = 'answered';
     done({ kind: 'chosen', reply: proposed });
   }
 
@@ -388,16 +391,16 @@ export class ConsensusOperation implements Operation {
   }
 
   private fail(env: OperationEnv, failure: Failure): void {
-    if (!this.isAnswered) {
-      this.isAnswered = true;
+    if (this.phase === 'deciding') {
+      this.phase = 'answered';
       this.options.done({ kind: 'failed', failure });
     }
     this.end(env);
   }
 
   private end(env: OperationEnv): void {
-    if (this.isOver) return;
-    this.isOver = true;
+    if (this.phase === 'over') return;
+    this.phase = 'over';
     env.finish(this);
   }
 }

@@ -1,17 +1,17 @@
 import { hasExpired, hasPendingClaim, registerOf, valueOf } from '@circlet/shared/atomic/register.ts';
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
-import { positionOf, prefixOf, vnodeOf } from '@circlet/shared/ring/position.ts';
+import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { GetRequest, Outcome, Quorum } from '../client.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Requests } from '../request/requests.ts';
 import type { Operations } from '../rpc/operations.ts';
 import type { Step } from '../step.ts';
-import { commandOf } from './command.ts';
-import { ConsensusOperation, type ConsensusResult } from './consensus.ts';
+import { bytesOf, ConsensusRun, type RunEnv } from './consensus-run.ts';
+import type { ConsensusResult } from './consensus.ts';
 import type { AtomicRequest, AtomicResult } from './contract.ts';
 import { clockFor } from './expiry-clock.ts';
-import { Holders } from './holders.ts';
+import { KnownLeads } from './known-leads.ts';
 import { Lanes } from './lanes.ts';
 import { failed, resultOfRead, resultOfVerdict } from './results.ts';
 
@@ -29,22 +29,22 @@ export class ConsensusRequests {
   private readonly clusterState: ClusterState;
   private readonly operations: Operations;
   private readonly requests: Requests;
-  private readonly lanes = new Lanes();
-  private readonly holders = new Holders();
+  private readonly runEnv: RunEnv;
 
   constructor(step: Step, clusterState: ClusterState, operations: Operations, requests: Requests) {
     this.step = step;
     this.clusterState = clusterState;
     this.operations = operations;
     this.requests = requests;
+    this.runEnv = { operations, requests, lanes: new Lanes(), knownLeads: new KnownLeads() };
   }
 
   begin(request: AtomicRequest): void {
-    const { id, action, timeoutMs } = request;
+    const { action, timeoutMs } = request;
     const w = Math.floor((this.clusterState.ring?.topology.replicas ?? DEFAULT_REPLICAS) / 2) + 1;
     const quorum = { r: w, rIsExplicit: true, w, pr: w, pw: w, sloppy: false, timeoutMs };
     const deadlineMs = this.step.nowMs + timeoutMs;
-    const refusal = this.requests.open(id, quorum, action.kind === 'get' ? undefined : bytesOf(request));
+    const refusal = this.requests.open(request, quorum, action.kind === 'get' ? undefined : bytesOf(request));
     if (refusal !== undefined) this.respond(request, failed(refusal));
     else if (action.kind === 'get' && !this.isMoving(request)) this.read(request, quorum, deadlineMs);
     else this.runConsensus(request, quorum, deadlineMs);
@@ -98,75 +98,8 @@ export class ConsensusRequests {
   }
 
   private runConsensus(request: AtomicRequest, quorum: Quorum, deadlineMs: number): void {
-    const { key, action } = request;
-    const { operations, requests } = this;
-    const id = this.step.nextId();
-    const position = positionOf(key);
-    const needsLane = action.kind !== 'get' && action.identity === undefined;
-    const lane = needsLane ? this.lanes.take(prefixOf(position)) : 0;
-    const subject = { does: action.kind === 'get' ? ('read' as const) : ('write' as const), key, quorum };
-    let release: (() => void) | undefined;
-    let isBegun = false;
-    let isOver = false;
-    const releaseMemory = (): void => {
-      const held = release;
-      release = undefined;
-      held?.();
-    };
-    const onFinish = (): void => {
-      isOver = true;
-      releaseMemory();
-    };
-    // Every replica is sent the whole row, however small the operation.
-    const admit = (rowBytes: number | undefined): void => {
-      releaseMemory();
-      const start = (onRelease: () => void): void => {
-        release = onRelease;
-        // Leave room for growth, as a read does.
-        if (rowBytes !== undefined) operation.allowance = 2 * rowBytes;
-        if (isOver) {
-          releaseMemory();
-        } else if (isBegun) {
-          operation.resume(operations);
-        } else {
-          isBegun = true;
-          requests.start(operation, subject, onFinish);
-        }
-      };
-      const bytes =
-        action.kind === 'put'
-          ? Math.max(bytesOf(request), rowBytes ?? 0)
-          : bytesOf(request) + (rowBytes ?? 0);
-      requests.reserve({ bytes, deadlineMs, start, refuse: () => operation.refuse(operations) });
-    };
-    const operation: ConsensusOperation = new ConsensusOperation({
-      id,
-      key,
-      position,
-      command: commandOf(request, lane, id),
-      quorum,
-      deadlineMs,
-      holders: this.holders,
-      tracedFor: request.isTraced === true ? request.id : undefined,
-      onOversize: (bytes) => {
-        operations.largeKeys.learn(key, bytes);
-        admit(bytes);
-      },
-      done: (result) => {
-        if (needsLane) this.lanes.release(prefixOf(position), lane);
-        if (result.kind === 'chosen' && operation.allowance !== undefined)
-          requests.correctSizeEstimate(key, operation.allowance / 2, result.reply.state.length);
-        if (isBegun)
-          requests.recordResult(
-            request,
-            operation,
-            subject,
-            result.kind === 'chosen' ? 'met' : result.failure.code,
-          );
-        this.respond(request, this.resultOf(request, result));
-      },
-    });
-    admit(operations.largeKeys.bytesOf(key));
+    const done = (result: ConsensusResult): void => this.respond(request, this.resultOf(request, result));
+    new ConsensusRun(this.runEnv, { id: this.step.nextId(), request, quorum, deadlineMs, done }).begin();
   }
 
   private resultOf({ action }: AtomicRequest, result: ConsensusResult): AtomicResult {
@@ -191,11 +124,4 @@ export class ConsensusRequests {
       reports === undefined ? { kind: 'atomic', result } : { kind: 'atomic', result, reports },
     );
   }
-}
-
-function bytesOf({ key, action }: AtomicRequest): number {
-  return (
-    key.length +
-    (action.kind === 'put' ? action.body.length : action.kind === 'patch' ? action.patch.length : 0)
-  );
 }

@@ -3,7 +3,8 @@ import { knowsWrite, type WriteId } from '@circlet/shared/causality/key-state.ts
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { OperationReport, ResultCode, OperationSubject } from '../rpc/report.ts';
-import { Admission, type Transfer } from '../rpc/admission.ts';
+import type { Admission } from '../admission/admission.ts';
+import { type Transfer, Transfers } from '../admission/transfers.ts';
 import {
   type ClientRequest,
   type Failure,
@@ -24,27 +25,13 @@ import type { Step } from '../step.ts';
 import { WriteOperation, type WriteOperationResult } from '../write/write.ts';
 
 export interface RequestLimits {
-  /** The limit on requests in flight. Further ones get 429. */
-  readonly requestsMax: number;
-  /**
-   * The limit on value bytes held by operations, including those that continue after the response. Further
-   * large reads and writes are refused.
-   */
-  readonly bytesMax: number;
-  /** The bytes of responses that clients have not received yet. For reads, they count against `bytesMax`. */
-  readonly responses?: { readonly bytes: number };
+  readonly admission: Admission;
   /**
    * Defaults to `SMALL_BYTES_MAX`. The simulator lowers it, so that its short values take the path of large
    * ones.
    */
   readonly smallBytesMax?: number | undefined;
 }
-
-/**
- * How many internal requests bypass all limits. The number is bounded because clients can cause them through
- * `/v1/buckets`.
- */
-const INTERNAL_RESERVE = 8;
 
 /** One read for a request. It takes several operations if the row turns out to be larger than expected. */
 interface PendingRead {
@@ -57,7 +44,7 @@ interface PendingRead {
 }
 
 /**
- * Admits client requests, and runs each as a sequence of read and write operations:
+ * Runs each client request as a sequence of read and write operations:
  *
  *    get                                          read
  *    put, delete                                  write
@@ -65,17 +52,12 @@ interface PendingRead {
  *    write that returns the value                 ..., then read a state at least as new as the write
  */
 export class Requests {
-  readonly admission: Admission;
+  readonly transfers: Transfers;
   private readonly step: Step;
   private readonly clusterState: ClusterState;
   private readonly operations: Operations;
-  private readonly limits: RequestLimits;
+  private readonly admission: Admission;
   private readonly smallBytesMax: number;
-  /** The bytes of the writes in flight that bypassed `admission`. */
-  private smallBytes = 0;
-  private unanswered = 0;
-  /** The unanswered requests that use the internal reserve. */
-  private readonly reserved = new Set<number>();
   /** The unanswered requests whose write may have a second dot. */
   private readonly withDuplicateAttempt = new Set<number>();
   /** The operation reports collected so far, by request id. */
@@ -85,24 +67,14 @@ export class Requests {
     this.step = step;
     this.clusterState = clusterState;
     this.operations = operations;
-    this.limits = limits;
+    this.admission = limits.admission;
     this.smallBytesMax = limits.smallBytesMax ?? SMALL_BYTES_MAX;
-    this.admission = new Admission(step, limits.bytesMax);
-  }
-
-  /** The number of requests that await their response. */
-  get active(): number {
-    return this.unanswered;
-  }
-
-  get bytesHeld(): number {
-    return this.smallBytes + this.admission.bytes;
+    this.transfers = new Transfers(step, limits.admission);
   }
 
   begin(request: ClientRequest): void {
-    if (request.isInternal === true && this.reserved.size < INTERNAL_RESERVE) this.reserved.add(request.id);
     const refusal = this.open(
-      request.id,
+      request,
       request.quorum,
       request.kind === 'write' ? bytesOf(request) : undefined,
     );
@@ -134,37 +106,40 @@ export class Requests {
    * Counts a request as active until {@link close}, and returns the reason to refuse it before it starts, if any.
    * Nothing was sent, so a refused write never takes effect. `writeBytes` is undefined for a read.
    */
-  open(id: number, quorum: Quorum, writeBytes: number | undefined): Failure | undefined {
-    const others = this.unanswered++;
+  open(
+    { id, isInternal = false }: Pick<ClientRequest, 'id' | 'isInternal'>,
+    quorum: Quorum,
+    writeBytes: number | undefined,
+  ): Failure | undefined {
+    const { admission } = this;
     const outcome = writeBytes === undefined ? undefined : ('none' as const);
     if (this.clusterState.ring === undefined || !this.clusterState.isConnected) {
       const need = writeBytes === undefined ? quorum.r : quorum.w;
       const from = quorum.sloppy ? 'any' : 'owners';
       return { code: 'quorum_unavailable', need, got: 0, from, outcome };
     }
-    const { requestsMax, bytesMax } = this.limits;
-    // Large transfers are not counted here, so that they cannot crowd out small ones.
-    const isFull = others >= requestsMax || this.smallBytes + (writeBytes ?? 0) > bytesMax;
-    return isFull && !this.reserved.has(id) ? this.overloaded(outcome) : undefined;
+    const isAdmitted =
+      admission.admit(id, isInternal) &&
+      (admission.hasRoomForWrite(writeBytes ?? 0) || admission.isExempt(id));
+    return isAdmitted ? undefined : this.overloaded(outcome);
   }
 
   /** Ends a request that is about to be answered, and returns its operation reports. */
   close(id: number): readonly OperationReport[] | undefined {
-    this.unanswered--;
-    this.reserved.delete(id);
+    this.admission.release(id);
     const reports = this.reports.get(id);
     this.reports.delete(id);
     return reports;
   }
 
-  /** Reserves memory for a write: at once if it is small, and otherwise through `admission`. */
+  /** Reserves memory for a write: at once if it is small, and otherwise through `transfers`. */
   reserve(transfer: Transfer, isExempt = false): void {
     const { bytes } = transfer;
     if (bytes <= this.smallBytesMax || isExempt) {
-      this.smallBytes += bytes;
-      transfer.start(() => (this.smallBytes -= bytes));
+      this.admission.smallBytes += bytes;
+      transfer.start(() => (this.admission.smallBytes -= bytes));
     } else {
-      this.admission.enter(transfer, this.smallBytes);
+      this.transfers.enter(transfer, 'write');
     }
   }
 
@@ -248,7 +223,7 @@ export class Requests {
     const rowBytes = largeKeys.isHeavy(key) || isTruncated(context) ? (largeKeys.bytesOf(key) ?? 0) : 0;
     const bytes = Math.max(bytesOf(request), rowBytes);
     const refuse = () => this.fail(request, this.overloaded(found === undefined ? 'none' : 'unknown'));
-    this.reserve({ bytes, deadlineMs, start, refuse }, this.reserved.has(request.id));
+    this.reserve({ bytes, deadlineMs, start, refuse }, this.admission.isExempt(request.id));
   }
 
   private readBack(request: WriteRequest, atLeast: Context, deadlineMs: number): void {
@@ -277,12 +252,8 @@ export class Requests {
     const { request, deadlineMs, done } = read;
     const start = (onFinish: (() => void) | undefined) => this.startRead(read, bytes, onFinish);
     const refuse = () => done?.({ kind: 'failed', failure: this.overloaded(undefined) });
-    if (this.reserved.has(request.id) && this.step.nowMs < deadlineMs) start(undefined);
-    else
-      this.admission.enter(
-        { bytes, deadlineMs, start, refuse },
-        this.smallBytes + (this.limits.responses?.bytes ?? 0),
-      );
+    if (this.admission.isExempt(request.id) && this.step.nowMs < deadlineMs) start(undefined);
+    else this.transfers.enter({ bytes, deadlineMs, start, refuse }, 'read');
   }
 
   /** Starts a read operation. `bytes` is the memory reserved for a large row. */

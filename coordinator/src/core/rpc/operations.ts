@@ -7,7 +7,7 @@ import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { OperationReport, SentRequest, OperationEvent, OperationSubject } from './report.ts';
 import { buildReport } from './build-report.ts';
-import { LargeKeys } from './admission.ts';
+import { LargeKeys } from '../admission/large-keys.ts';
 import type { OperationEnv, Operation, OutgoingRequest, Reply, RequestFailure } from './operation.ts';
 import { HedgeBudget } from '../read/hedge-budget.ts';
 import { InFlight } from './in-flight.ts';

@@ -6,14 +6,15 @@ import {
 } from '@circlet/api/objects.ts';
 import type { ProblemBody } from '@circlet/api/problems.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
-import { SMALL_BYTES_MAX, TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
+import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Principal } from '../../auth/principal.ts';
 import type { BucketRules, Buckets } from '../../service/buckets/buckets.ts';
 import type { WallClock } from '../../service/buckets/wall-clock.ts';
 import type { Quorum } from '../../core/client.ts';
 import { encodeBodyHead } from '../../core/request/body.ts';
-import { type ByteBudget, NO_ROOM_FOR_RESPONSE, BudgetShare } from '../../service/byte-budget.ts';
+import type { Admission } from '../../core/admission/admission.ts';
+import { BudgetShare } from '../../core/admission/byte-budget.ts';
 import type { HttpRequest } from '../request.ts';
 import { conflictOf } from './conflict.ts';
 import { isoDate } from '../parse/http-date.ts';
@@ -22,7 +23,7 @@ import { EncodedItem, listReply } from './json-list.ts';
 import { bucketOf, keyOfText } from '../parse/key-path.ts';
 import {
   BATCH_RESPONSE_BYTES_MAX,
-  BATCH_LANES,
+  BATCH_CONCURRENCY,
   BATCH_OPERATION_BYTES,
   BATCH_SIBLINGS_BYTES_MAX,
   type HttpLimits,
@@ -32,6 +33,7 @@ import { checkedContentType, META_FIELDS_MAX, metaOfFields } from '../parse/obje
 import type { ObjectRequests, ObjectResult } from '../../service/object-requests.ts';
 import { checkBodyEncoding } from '../parse/preconditions.ts';
 import {
+  NO_ROOM_FOR_RESPONSE,
   NOTHING_STORED,
   type Problem,
   Refused,
@@ -48,9 +50,9 @@ import { checkedIdempotency } from '../../service/write-id.ts';
 /**
  * `POST /v1/batch` runs many operations, each as if it were a request of its own (rule 19).
  *
- *    lane 1   put a -> get a -> delete a        operations on one key run in order
- *    lane 2   get b
- *    lane 3   put c -> put c                    different keys run concurrently
+ *    put a -> get a -> delete a        operations on one key run in order
+ *    get b
+ *    put c -> put c                    different keys run concurrently
  *
  * A batch is not atomic: each operation has its own write id and outcome. All share one deadline, so the
  * response arrives within the requested timeout.
@@ -79,7 +81,7 @@ export interface BatchOptions {
   readonly limits: HttpLimits;
   readonly replicas: () => number;
   readonly monotonicMs: () => number;
-  readonly responses: ByteBudget;
+  readonly admission: Admission;
   /** Logs the problems of one batch together and returns their JSON bodies. */
   readonly problemBodies: (request: HttpRequest, problems: readonly Problem[]) => readonly ProblemBody[];
 }
@@ -111,7 +113,7 @@ export class BatchHandler {
       throw invalidParameter('operations', `A batch may have at most ${limits.batchOperations} operations.`);
     }
     this.admit(operations.length);
-    const share = new BudgetShare(this.options.responses);
+    const share = new BudgetShare(this.options.admission.responses);
     share.add(operations.length * BATCH_OPERATION_BYTES);
     const run = new BatchRun(
       this.options,
@@ -136,14 +138,8 @@ export class BatchHandler {
     return isRefused ? { ...reply, headers: { ...reply.headers, 'Retry-After': '1' } } : reply;
   }
 
-  /**
-   * Throws Refused if the operations do not fit into half of the budget. The other half is reserved for
-   * admitted batches' values.
-   */
   private admit(operations: number): void {
-    const { responses } = this.options;
-    const bytes = operations * BATCH_OPERATION_BYTES;
-    if (bytes > SMALL_BYTES_MAX && !responses.hasRoom(bytes + responses.bytesMax / 2))
+    if (!this.options.admission.hasRoomForBatch(operations * BATCH_OPERATION_BYTES))
       throw new Refused({ ...NO_ROOM_FOR_RESPONSE, outcome: 'none' });
   }
 }
@@ -212,10 +208,10 @@ class BatchRun {
       }
     });
     const queues = byKey.values();
-    // A get may be rejected only because other lanes hold the budget. Retry it alone, followed by the rest of
+    // A get may be rejected only because other keys hold the budget. Retry it alone, followed by the rest of
     // its key's operations.
     const deferred: Task[] = [];
-    const lanes = Array.from({ length: Math.min(BATCH_LANES, byKey.size) }, async () => {
+    const workers = Array.from({ length: Math.min(BATCH_CONCURRENCY, byKey.size) }, async () => {
       for (const tasks of queues) {
         for (const task of tasks) {
           const result = await this.runTask(task);
@@ -226,7 +222,7 @@ class BatchRun {
         }
       }
     });
-    await Promise.all(lanes);
+    await Promise.all(workers);
     for (const task of deferred) {
       const result = await this.runTask(task);
       results[task.index] = result;
@@ -298,7 +294,9 @@ class BatchRun {
   private obstacleToGet(): Problem | undefined {
     if (this.responseBytes > BATCH_RESPONSE_BYTES_MAX) return RESPONSE_TOO_LARGE;
     if (this.refusal !== undefined) return this.refusal;
-    return this.responseBytes > SMALL_BYTES_MAX && !this.share.hasRoom(0) ? NO_ROOM_FOR_RESPONSE : undefined;
+    return this.options.admission.hasRoomForValues(this.share, this.responseBytes)
+      ? undefined
+      : NO_ROOM_FOR_RESPONSE;
   }
 
   /**

@@ -10,13 +10,14 @@ import { type FullKey, fullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { ListedKey } from '../../core/list/page.ts';
 import { isUtf8 } from '../../node/builtins.ts';
-import { type ByteBudget, BudgetShare } from '../../service/byte-budget.ts';
+import type { Admission } from '../../core/admission/admission.ts';
+import { BudgetShare } from '../../core/admission/byte-budget.ts';
 import { CLOCK_UNKNOWN } from '../../service/clock-unknown.ts';
 import type { HttpRequest } from '../request.ts';
 import { EncodedItem, listReply } from './json-list.ts';
 import type { KeySpace } from './key-space.ts';
 import { bucketInPath } from '../parse/key-path.ts';
-import { BATCH_LANES, SIBLINGS_RESPONSE_BYTES_MAX } from '../../service/limits.ts';
+import { BATCH_CONCURRENCY, SIBLINGS_RESPONSE_BYTES_MAX } from '../../service/limits.ts';
 import type { CoordinatorPort } from '../../service/port.ts';
 import { NOT_READY, type Problem, Refused, invalidParameter } from '../../service/problems.ts';
 import type { ListParams } from '../parse/quorum-params.ts';
@@ -25,7 +26,7 @@ import { prefixWarning } from './warnings.ts';
 
 export interface KeyListOptions {
   readonly port: CoordinatorPort;
-  readonly responses: ByteBudget;
+  readonly admission: Admission;
   readonly replicas: () => number;
   readonly monotonicMs: () => number;
   /** Milliseconds since the Unix epoch. Undefined while the time is not known. */
@@ -65,7 +66,7 @@ export class KeyListHandler {
     const bucket = space.storedBucket(Buffer.from(name));
     const params = space.params(request.query, this.options.replicas());
     if (params.values) request.principal.authorize('read', name);
-    const share = new BudgetShare(this.options.responses);
+    const share = new BudgetShare(this.options.admission.responses);
     const page = new Page(this.options, space, share, bucket, params);
     const count = params.values ? 1 : 0;
     // Reject early under overload: storage pods load rows to list them, so a page rejected later has already
@@ -166,10 +167,10 @@ class Page {
   }
 
   /** The number of keys to read at once: no more than would fill the page, at the average size so far. */
-  private get lanes(): number {
-    if (!this.params.values) return BATCH_LANES;
+  private get concurrency(): number {
+    if (!this.params.values) return BATCH_CONCURRENCY;
     const each = this.items.length === 0 ? VALUE_BYTES_MAX : this.bytes / this.items.length;
-    return Math.min(BATCH_LANES, Math.ceil((SIBLINGS_RESPONSE_BYTES_MAX - this.bytes) / each));
+    return Math.min(BATCH_CONCURRENCY, Math.ceil((SIBLINGS_RESPONSE_BYTES_MAX - this.bytes) / each));
   }
 
   private get leftMs(): number {
@@ -179,7 +180,7 @@ class Page {
   private async fetchKeys(from: Uint8Array, limit: number): Promise<void> {
     const { port, nowMs } = this.options;
     const { quorum, values } = this.params;
-    const range = { from, end: this.end, limit: values ? Math.min(limit, this.lanes) : limit };
+    const range = { from, end: this.end, limit: values ? Math.min(limit, this.concurrency) : limit };
     // Leave half of the time for reading the keys that the listing is unsure about.
     const timeoutMs = Math.max(TIMEOUT_MS_MIN, Math.floor(this.leftMs / 2));
     const atMs = nowMs();
@@ -199,7 +200,7 @@ class Page {
         return;
       }
       if (isToRead) {
-        const group = toRead.slice(read.size, read.size + this.lanes);
+        const group = toRead.slice(read.size, read.size + this.concurrency);
         const found = await Promise.all(group.map((each) => this.read(each.key)));
         group.forEach((each, at) => read.set(each, found[at]));
       }
@@ -219,7 +220,7 @@ class Page {
   }
 
   private async read(key: FullKey): Promise<KeyReadResult> {
-    if (this.params.values && this.share.bytes > SMALL_BYTES_MAX && !this.share.hasRoom(0))
+    if (this.params.values && !this.options.admission.hasRoomForValues(this.share, this.share.bytes))
       return 'overloaded';
     const result = await this.space.read(key, { ...this.params.readQuorum, timeoutMs: this.leftMs });
     if (result.kind === 'absent') return undefined;

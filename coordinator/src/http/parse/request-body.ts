@@ -1,6 +1,6 @@
-import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { IncomingMessage } from '../../node/builtins.ts';
-import { ByteBudget, BudgetShare } from '../../service/byte-budget.ts';
+import type { Admission } from '../../core/admission/admission.ts';
+import { BudgetShare } from '../../core/admission/byte-budget.ts';
 import { ByteAccumulator, NO_PREFIX } from './byte-accumulator.ts';
 import { Refused } from '../../service/problems.ts';
 
@@ -23,24 +23,24 @@ export interface BodyOptions {
  * freed.
  */
 export class BodyReader {
-  private readonly budget: ByteBudget;
+  private readonly admission: Admission;
   /** The time by which all bodies rejected so far should have been retried. */
   private retriesDueMs = 0;
 
-  constructor(bytesMax: number) {
-    this.budget = new ByteBudget(bytesMax);
+  constructor(admission: Admission) {
+    this.admission = admission;
   }
 
   /** Returns a budget share for one request, which holds it until the response is ready. */
   share(): BudgetShare {
-    return new BudgetShare(this.budget);
+    return new BudgetShare(this.admission.bodies);
   }
 
   /**
-   * Reads a body from a socket. One of known length is admitted whole or rejected unread, or concurrent
+   * Reads a body. One of known length is admitted whole or rejected unread, or concurrent
    * uploads could all fail halfway.
    */
-  fromSocket(
+  read(
     incoming: IncomingMessage,
     bytesMax: number,
     share: BudgetShare,
@@ -53,13 +53,7 @@ export class BodyReader {
       return Promise.resolve(prefix ?? NO_PREFIX);
     // The connection closed while the request was queued, so no `close` event will follow.
     if (incoming.destroyed) return Promise.reject(connectionClosed());
-    const reserve = (bytes: number): boolean => {
-      const more = copies * bytes - share.bytes;
-      if (bytes <= SMALL_BYTES_MAX || more <= 0) return true;
-      if (!share.hasRoom(more)) return false;
-      share.add(more);
-      return true;
-    };
+    const reserve = (bytes: number): boolean => this.admission.admitBody(share, bytes, copies);
     if (!reserve(announced)) return Promise.reject(this.overloaded(announced));
     continueSenders.get(incoming)?.();
     return new Promise((resolve, reject) => {
@@ -101,23 +95,6 @@ export class BodyReader {
       outcome: 'none',
       retryAfterMs,
     });
-  }
-
-  async fromStream(
-    stream: ReadableStream<Uint8Array> | null,
-    bytesMax: number,
-    { prefix }: BodyOptions,
-  ): Promise<Uint8Array> {
-    const body = new ByteAccumulator(0, prefix);
-    const reader = stream?.getReader();
-    for (let part = await reader?.read(); part?.value !== undefined; part = await reader?.read()) {
-      body.add(part.value);
-      if (body.length > bytesMax) {
-        await reader?.cancel();
-        throw tooLarge(bytesMax);
-      }
-    }
-    return body.toBytes();
   }
 }
 

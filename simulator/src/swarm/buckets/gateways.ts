@@ -6,6 +6,7 @@ import type { App } from '@circlet/coordinator/http/mount.ts';
 import type { Submission } from '@circlet/coordinator/service/port.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { splitKey } from '@circlet/shared/ring/key.ts';
+import { inProcess } from '@circlet/coordinator/testing/in-process.ts';
 import type { Story } from '../../scenarios/story.ts';
 import type { World } from '../../world/world.ts';
 
@@ -120,7 +121,7 @@ export class Gateways {
       draining: () => false,
       log: () => undefined,
     });
-    const gateway: Gateway = { deaths, app, knowsBuckets: false, degradedReads: new Map() };
+    const gateway: Gateway = { deaths, app: inProcess(app), knowsBuckets: false, degradedReads: new Map() };
     this.gateways.set(via, gateway);
     return gateway;
   }

@@ -1,3 +1,4 @@
+import { Admission } from '@circlet/coordinator/core/admission/admission.ts';
 import type { CoordinatorResponse } from '@circlet/coordinator/core/responses.ts';
 import { Coordinator, type CoordinatorEvent } from '@circlet/coordinator/core/coordinator.ts';
 import type { CoordinatorTimer } from '@circlet/coordinator/core/step.ts';
@@ -32,8 +33,7 @@ export class CoordinatorPod extends Pod {
         this.machine = new Coordinator({
           cluster: CLUSTER,
           clusterKey,
-          requestsMax: options.requestsMax ?? 100_000,
-          bytesMax: options.bytesMax ?? 2 ** 32,
+          admission: new Admission(options),
           smallBytesMax: options.smallBytesMax,
           siblingsMax: options.siblingsMax ?? SIBLINGS_DEFAULT_MAX,
         });

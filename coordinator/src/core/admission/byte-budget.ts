@@ -1,5 +1,3 @@
-import type { Problem } from './problems.ts';
-
 /** Counts the bytes that concurrent requests hold, against a soft limit. */
 export class ByteBudget {
   bytes = 0;
@@ -40,9 +38,3 @@ export class BudgetShare {
     this.add(-this.bytes);
   }
 }
-
-export const NO_ROOM_FOR_RESPONSE: Problem = {
-  code: 'overloaded',
-  detail: 'This coordinator has too many response bytes in flight. Retry after the time in Retry-After.',
-  retryAfterMs: 1_000,
-};

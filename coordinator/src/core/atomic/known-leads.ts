@@ -1,22 +1,22 @@
 /**
- * Remembers the keys that an owner other than the preferred lead holds, as it does after a failover. A wrong
+ * Remembers the keys that an owner other than the preferred one leads, as happens after a failover. A wrong
  * or missing entry costs one redirect.
  */
-export class Holders {
+export class KnownLeads {
   /** By the ring prefix of the key, oldest first. */
   private readonly nodes = new Map<number, string>();
-  /** A lead holds a key for one epoch at most. */
+  /** A node leads a key for one epoch at most. */
   private epoch = 0;
 
   of(prefix: number, epoch: number): string | undefined {
     return epoch === this.epoch && this.nodes.size > 0 ? this.nodes.get(prefix) : undefined;
   }
 
-  learn(prefix: number, epoch: number, holder: string, preferred: string): void {
+  learn(prefix: number, epoch: number, lead: string, preferred: string): void {
     if (epoch !== this.epoch) this.nodes.clear();
     this.epoch = epoch;
-    if (holder === preferred) this.nodes.delete(prefix);
-    else this.nodes.set(prefix, holder);
+    if (lead === preferred) this.nodes.delete(prefix);
+    else this.nodes.set(prefix, lead);
     if (this.nodes.size > KEYS_MAX) this.nodes.delete(this.nodes.keys().next().value as number);
   }
 }

@@ -1,30 +1,33 @@
 import { describe, expect, it } from 'vitest';
-import { Admission, LargeKeys, WINDOW_BYTES } from './admission.ts';
+import { Admission } from './admission.ts';
+import { LargeKeys } from './large-keys.ts';
+import { Transfers, WINDOW_BYTES } from './transfers.ts';
 import { Step } from '../step.ts';
 
 const MIB = 1024 * 1024;
 
 function rig(bytesMax: number) {
   const step = new Step();
-  const admission = new Admission(step, bytesMax);
+  const admission = new Admission({ bytesMax });
+  const transfers = new Transfers(step, admission);
   const running = new Map<string, () => void>();
   const refused: string[] = [];
-  const enter = (name: string, bytes: number, otherBytes = 0) =>
-    admission.enter(
+  const enter = (name: string, bytes: number, does: 'read' | 'write' = 'write') =>
+    transfers.enter(
       {
         bytes,
         deadlineMs: step.nowMs + 5_000,
         start: (onFinish) => running.set(name, onFinish),
         refuse: () => refused.push(name),
       },
-      otherBytes,
+      does,
     );
   const finish = (name: string) => {
     running.get(name)?.();
     running.delete(name);
   };
   const at = (monoMs: number) => step.begin({ monoMs, wallMs: 0 });
-  return { step, admission, running, refused, enter, finish, at };
+  return { step, admission, transfers, running, refused, enter, finish, at };
 }
 
 describe('admission of large transfers', () => {
@@ -35,14 +38,16 @@ describe('admission of large transfers', () => {
     finish('b');
     expect([...running.keys()]).toEqual(['a', 'c']);
     for (const name of 'acd') finish(name);
-    expect(admission.bytes).toBe(0);
+    expect(admission.largeBytes).toBe(0);
   });
 
-  it('admission counts bytes held elsewhere against the budget', () => {
-    const { refused, enter } = rig(2 * MIB);
-    enter('a', MIB, MIB + 1);
-    enter('b', MIB, MIB);
-    expect(refused).toEqual(['a']);
+  it('small writes count against the budget of all transfers, and unsent responses against that of reads', () => {
+    const { admission, refused, enter } = rig(3 * MIB);
+    admission.smallBytes = admission.responses.bytes = MIB;
+    enter('a', MIB + 1, 'read');
+    enter('b', 2 * MIB + 1, 'write');
+    enter('c', 2 * MIB, 'write');
+    expect(refused).toEqual(['a', 'b']);
   });
 
   it('a transfer larger than the whole budget is admitted if it is alone', () => {
@@ -53,16 +58,16 @@ describe('admission of large transfers', () => {
   });
 
   it('a transfer that has queued for half of its time is refused, and its bytes are freed', () => {
-    const { step, admission, running, refused, enter, finish, at } = rig(64 * MIB);
+    const { step, admission, transfers, running, refused, enter, finish, at } = rig(64 * MIB);
     enter('a', WINDOW_BYTES);
     enter('b', MIB);
     const [wake] = step.effects;
     if (wake?.kind !== 'schedule' || wake.timer.kind !== 'admission') throw new Error('no timer was set');
     expect(wake.afterMs).toBe(2_500);
     at(2_500);
-    admission.expire(wake.timer.id);
+    transfers.expire(wake.timer.id);
     finish('a');
-    expect([running.size, refused, admission.bytes]).toEqual([0, ['b'], 0]);
+    expect([running.size, refused, admission.largeBytes]).toEqual([0, ['b'], 0]);
   });
 
   it('a transfer is refused at once behind a stalled queue', () => {
@@ -77,7 +82,7 @@ describe('admission of large transfers', () => {
   });
 
   it('admission drains a long queue of operations that fail as they start', () => {
-    const { admission, enter, finish } = rig(1024 * MIB);
+    const { admission, transfers, enter, finish } = rig(1024 * MIB);
     enter('a', WINDOW_BYTES);
     const failing = {
       bytes: 20_000,
@@ -85,9 +90,9 @@ describe('admission of large transfers', () => {
       start: (end: () => void) => end(),
       refuse: () => expect.fail('refused'),
     };
-    for (let i = 0; i < 20_000; i++) admission.enter(failing, 0);
+    for (let i = 0; i < 20_000; i++) transfers.enter(failing, 'write');
     finish('a');
-    expect(admission.bytes).toBe(0);
+    expect(admission.largeBytes).toBe(0);
   });
 });
 
