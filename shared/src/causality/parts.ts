@@ -31,7 +31,7 @@ export interface StatePart {
   readonly state: KeyState;
   /** The dots of the earlier parts, which the receiver must have seen. Empty for a state in one part. */
   readonly requires: readonly Dot[];
-  /** The bytes that `state` was decoded from, if the holder has them. A replica may store them as they are. */
+  /** The bytes that `state` was decoded from, if they are at hand. A replica may store them as they are. */
   readonly encoded?: Uint8Array;
 }
 

@@ -166,10 +166,10 @@ export function withDisk(topology: Topology, name: string, disk: string): Topolo
 /** Returns `lost` updated for the vnodes whose last complete copy was on this member's disk. */
 function lostWith(topology: Topology, index: number): Topology['lost'] {
   const { move, lost, epoch } = topology;
-  const isLost = dataHoldersOf(topology).map((holders, vnode) => {
+  const isLost = nodesWithDataOf(topology).map((nodes, vnode) => {
     // A future owner may hold the last copy too.
-    const had = holders.includes(index) || move?.transitionReplicas[vnode]?.includes(index) === true;
-    return had && !hasOther(topology, holders, index);
+    const had = nodes.includes(index) || move?.transitionReplicas[vnode]?.includes(index) === true;
+    return had && !hasOther(topology, nodes, index);
   });
   if (!isLost.includes(true)) return lost;
   return isLost.map((isNow, vnode) => (isNow ? epoch + 1 : (lost[vnode] ?? 0)));
@@ -310,8 +310,8 @@ function replaceDead(topology: Topology, { name, by }: Change & { readonly kind:
 }
 
 function hasOnlyCopy(topology: Topology, index: number): boolean {
-  return dataHoldersOf(topology).some(
-    (holders) => holders.includes(index) && !hasOther(topology, holders, index),
+  return nodesWithDataOf(topology).some(
+    (nodes) => nodes.includes(index) && !hasOther(topology, nodes, index),
   );
 }
 
@@ -319,14 +319,14 @@ function hasOnlyCopy(topology: Topology, index: number): boolean {
  * Returns, for each vnode, the nodes that should have all its data: the owners and, while switching, the
  * previous owners.
  */
-function dataHoldersOf({ owners, move }: Topology): readonly (readonly number[])[] {
+function nodesWithDataOf({ owners, move }: Topology): readonly (readonly number[])[] {
   if (move?.phase !== 'switching') return owners;
   return owners.map((row, vnode) => [...row, ...(move.transitionReplicas[vnode] ?? [])]);
 }
 
 /** Returns whether another of these nodes has a complete copy. A refilling member does not. */
-function hasOther({ members }: Topology, holders: readonly number[], index: number): boolean {
-  return holders.some((i) => i !== index && i !== NO_NODE && members[i]?.state !== 'refilling');
+function hasOther({ members }: Topology, nodes: readonly number[], index: number): boolean {
+  return nodes.some((i) => i !== index && i !== NO_NODE && members[i]?.state !== 'refilling');
 }
 
 /**

@@ -109,7 +109,7 @@ export function lostMajorities(
     const slots = ring
       .owners(vnode)
       .map((owner, slot) => [owner, formerOwners[slot]].filter((name) => name !== undefined))
-      .filter((holders) => holders.every((name) => lacking.has(name)));
+      .filter((owners) => owners.every((name) => lacking.has(name)));
     if (slots.length > replicas / 2) lost.set(vnode, slots.flat());
   }
   return lost;

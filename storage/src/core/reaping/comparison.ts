@@ -28,8 +28,12 @@ export function compareOwners(
     busy: Map.groupBy(busy.get(name) ?? [], ({ vnode }) => vnode),
   }));
   return ring.topology.owners.map((_, vnode) => {
-    const holders = members.filter(({ roots }) => roots.has(vnode));
-    if (hinted.has(vnode) || holders.length === 0 || holders.some(({ name }) => !ring.isOwner(vnode, name)))
+    const reporters = members.filter(({ roots }) => roots.has(vnode));
+    if (
+      hinted.has(vnode) ||
+      reporters.length === 0 ||
+      reporters.some(({ name }) => !ring.isOwner(vnode, name))
+    )
       return 'skipped';
     const owners = members
       .filter(({ name }) => ring.isOwner(vnode, name))

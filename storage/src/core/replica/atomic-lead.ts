@@ -73,8 +73,8 @@ export function propose(row: Row | undefined, request: Propose, setting: LeadSet
     if (!stored.isClaim || isPromised) return operate(turn, stored.round);
     return withoutOperation('claimed', stored, encodeState(withoutLosers(state, register)), minter.serial);
   }
-  const holder = highest === undefined ? minter.node : bidderOf(highest);
-  if (holder !== minter.node && !request.unavailable.includes(holder))
+  const leadNode = highest === undefined ? minter.node : bidderOf(highest);
+  if (leadNode !== minter.node && !request.unavailable.includes(leadNode))
     return withoutOperation('redirected', highest, NO_STATE, minter.serial);
   return claim(turn, (highest?.round ?? 0) + 1);
 }
