@@ -1,18 +1,17 @@
 import { must } from '@circlet/shared/assert.ts';
 import { toHex } from '@circlet/shared/codec/bytes.ts';
-import type { LogEvent } from '@circlet/shared/host/machine.ts';
-import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
+import type { Address } from '@circlet/shared/host/machine.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { decodeTopology, type Topology } from '@circlet/shared/ring/topology.ts';
-import type { StorageEvent } from '../src/core/effects.ts';
+import type { StorageEffect, StorageEvent } from '../src/core/effects.ts';
 import { MemoryStore } from '../src/core/store/memory-store.ts';
-import { configOf, Pod, wired } from './pods.ts';
+import { configOf, Net, type Pod, wired } from './pods.ts';
 import { diskOf } from './ring.ts';
 
 /**
  * Nodes that found a cluster while the test decides everything else: which frame arrives when and how often,
  * which node crashes before or after a commit, and which loses its disk. Frames are kept for replay. Only
- * messages about topologies are carried.
+ * messages about topologies are carried, and no timer fires by itself.
  */
 export const NAMES = ['a', 'b', 'c'];
 const CONFIG = configOf(...NAMES);
@@ -27,54 +26,44 @@ export type Crash = 'beforeCommit' | 'afterCommit';
 
 interface Sent {
   readonly to: string;
-  readonly header: FrameHeader;
-  readonly message: Message;
+  readonly event: StorageEvent;
 }
 
-export class FoundingWorld {
+export class FoundingWorld extends Net {
   /** Every frame ever sent. */
-  readonly sent: Sent[] = [];
+  readonly frames: Sent[] = [];
   /** The frames not yet delivered, in order. */
   pending: Sent[] = [];
-  readonly logs: (LogEvent & { readonly by: string })[] = [];
   /** Every topology that any node has adopted, by its encoding. */
   readonly documents = new Map<string, Topology>();
   /** Every signature that each disk has stored, by disk id. */
   readonly signatures = new Map<string, Set<string>>();
   /** Events handled so far. */
-  events = 0;
+  handled = 0;
   /** Called before each event. Returns whether the node crashes before or after the commit. */
   crashPoint: (name: string) => Crash | undefined = () => undefined;
-  private readonly pods = new Map<string, Pod>();
   private readonly disks = new Map<string, MemoryStore>();
   private fresh = 0;
-  private boots = 0;
+  private crashing: Crash | undefined;
 
-  start(name: string): void {
-    const store = this.disks.get(name) ?? this.freshDisk(name);
-    const boot = `boot-${String(this.boots++).padStart(6, '0')}`;
-    this.pods.set(name, new Pod(name, boot, { store, founding: CONFIG }));
-    this.handle(name, { kind: 'start' });
-    this.handle(name, { kind: 'bus', up: true });
+  override start(name: string): Pod {
+    const pod = super.start(name, { store: this.disks.get(name) ?? this.freshDisk(name), founding: CONFIG });
+    this.deliver({ to: name, event: { kind: 'bus', up: true } });
+    return pod;
   }
 
   startAll(): void {
     for (const name of NAMES) if (!this.pods.has(name)) this.start(name);
   }
 
-  restart(name: string): void {
-    this.pods.delete(name);
-    this.start(name);
-  }
-
   /** Restarts the node with a new, empty disk. */
   wipe(name: string): void {
     this.freshDisk(name);
-    this.restart(name);
+    this.start(name);
   }
 
   poll(name: string): void {
-    this.handle(name, { kind: 'timer', timer: { kind: 'founding' } });
+    this.deliver({ to: name, event: { kind: 'timer', timer: { kind: 'founding' } } });
   }
 
   deliverNext(): void {
@@ -82,8 +71,9 @@ export class FoundingWorld {
     if (next !== undefined) this.deliver(next);
   }
 
-  deliver({ to, header, message }: Sent): void {
-    this.handle(to, { kind: 'message', from: header, message });
+  deliver({ to, event }: Sent): void {
+    const pod = this.pods.get(to);
+    if (pod !== undefined) this.handle(pod, event);
   }
 
   /** Removes and returns the i-th pending frame, modulo their number. */
@@ -114,46 +104,33 @@ export class FoundingWorld {
     return must(this.disks.get(name), `${name} has a disk`).disk;
   }
 
+  override handle(pod: Pod, event: StorageEvent): readonly StorageEffect[] {
+    this.crashing = this.crashPoint(pod.name);
+    this.nowMs = ++this.handled;
+    return super.handle(pod, event);
+  }
+
+  protected override commit(pod: Pod): boolean {
+    if (this.crashing === 'beforeCommit') pod.store.rollback();
+    else pod.store.commit();
+    this.observe(pod);
+    if (this.crashing !== undefined) this.crash(pod.name);
+    return this.crashing === undefined;
+  }
+
+  protected override send(pod: Pod, to: Address, message: Message): void {
+    if (to.role !== 'storage' || !CARRIED.has(message.kind)) return;
+    const event = wired({ ...pod.header, toBoot: to.boot }, message);
+    for (const name of to.name === '*' ? NAMES.filter((other) => other !== pod.name) : [to.name]) {
+      this.frames.push({ to: name, event });
+      this.pending.push({ to: name, event });
+    }
+  }
+
   private freshDisk(name: string): MemoryStore {
     const store = new MemoryStore(diskOf(`${name}-${this.fresh++}.`));
     this.disks.set(name, store);
     return store;
-  }
-
-  private handle(name: string, event: StorageEvent): void {
-    const pod = this.pods.get(name);
-    if (pod === undefined) return;
-    const crash = this.crashPoint(name);
-    this.events++;
-    pod.store.begin();
-    const effects = pod.node.handle(event, { monoMs: this.events, wallMs: 1_700_000_000_000 });
-    if (crash === 'beforeCommit') {
-      pod.store.rollback();
-      this.pods.delete(name);
-      return;
-    }
-    pod.store.commit();
-    this.observe(pod);
-    if (crash === 'afterCommit') {
-      this.pods.delete(name);
-      return;
-    }
-    for (const effect of effects) {
-      if (effect.kind === 'epoch') Object.assign(pod, { epoch: effect.epoch, topology: effect.topology });
-      else if (effect.kind === 'log') this.logs.push({ ...effect.entry, by: name });
-      else if (effect.kind === 'send' && effect.to.role === 'storage' && CARRIED.has(effect.message.kind)) {
-        const others = NAMES.filter((other) => other !== name);
-        const receivers = effect.to.name === '*' ? others : [effect.to.name];
-        const header = { ...pod.header, toBoot: effect.to.boot };
-        for (const to of receivers) {
-          for (const received of wired(header, effect.message)) {
-            const frame = { to, ...received };
-            this.sent.push(frame);
-            this.pending.push(frame);
-          }
-        }
-      }
-    }
   }
 
   /** Records the node's committed topology and signature. */

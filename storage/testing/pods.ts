@@ -1,10 +1,10 @@
 import { assert, must } from '@circlet/shared/assert.ts';
-import { TimerQueue } from '@circlet/shared/host/timer-queue.ts';
 import type { Address, LogEvent } from '@circlet/shared/host/machine.ts';
 import { decodeFrame, FrameBuilder, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { Message, MessageKind, MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { FoundingConfig } from '@circlet/shared/ring/founding.ts';
 import { encodeTopology, NO_TOPOLOGY, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
+import { VirtualNetwork } from '@circlet/shared/testing/virtual-network.ts';
 import type { RepairOptions } from '../src/core/anti-entropy/anti-entropy.ts';
 import type { Backups } from '../src/core/backup/backups.ts';
 import type { StorageEffect, StorageEvent } from '../src/core/effects.ts';
@@ -67,22 +67,10 @@ export class Pod {
   }
 }
 
-interface PendingEvent {
-  readonly to: Pod;
-  readonly event: StorageEvent;
-}
-
-export class Net {
-  nowMs = 0;
-  readonly pods = new Map<string, Pod>();
+export class Net extends VirtualNetwork<Pod, StorageEvent, Message> {
   readonly logs: (LogEvent & { readonly by: string })[] = [];
   /** Every message that a node has sent. */
   readonly sent: { readonly from: string; readonly to: Address; readonly message: Message }[] = [];
-  /** Decides which frames are lost. */
-  loses: (from: string, to: string, message: Message) => boolean = () => false;
-  /** If set, every frame arrives a second time, later. */
-  doubles = false;
-  private readonly queue = new TimerQueue<PendingEvent>();
   private boots = 0;
 
   /** Starts a process under this name, replacing any previous one. */
@@ -90,34 +78,15 @@ export class Net {
     const pod = new Pod(name, `boot-${String(this.boots++).padStart(6, '0')}`, options);
     this.pods.set(name, pod);
     this.handle(pod, { kind: 'start' });
-    this.queue.push(this.nowMs, { to: pod, event: { kind: 'bus', up: true } });
+    this.schedule(0, pod, { kind: 'bus', up: true });
     return pod;
-  }
-
-  pod(name: string): Pod {
-    return must(this.pods.get(name), `${name} runs`);
-  }
-
-  stop(name: string): void {
-    this.pods.delete(name);
-  }
-
-  run(ms: number): void {
-    const untilMs = this.nowMs + ms;
-    for (let due = this.queue.nextMs; due !== undefined && due <= untilMs; due = this.queue.nextMs) {
-      this.nowMs = due;
-      const pending = this.queue.pop(due);
-      if (pending !== undefined && this.pods.get(pending.to.name) === pending.to)
-        this.handle(pending.to, pending.event);
-    }
-    this.nowMs = untilMs;
   }
 
   /** Handles one event in its own transaction. */
   handle(pod: Pod, event: StorageEvent): readonly StorageEffect[] {
     pod.store.begin();
     const effects = pod.node.handle(event, { monoMs: this.nowMs, wallMs: 1_700_000_000_000 + this.nowMs });
-    pod.store.commit();
+    if (!this.commit(pod)) return [];
     for (const effect of effects) this.perform(pod, effect);
     return effects;
   }
@@ -136,12 +105,7 @@ export class Net {
       topology,
     };
     const header = { ...coordinator, ...from };
-    const [received] = wired(header, message);
-    const effects = this.handle(pod, {
-      kind: 'message',
-      from: must(received, 'one message').header,
-      message: must(received, 'one message').message,
-    });
+    const effects = this.handle(pod, wired(header, message));
     return effects.flatMap((effect) =>
       effect.kind === 'send' && effect.to.name === header.name && effect.to.role === header.role
         ? [effect.message]
@@ -173,16 +137,23 @@ export class Net {
     );
   }
 
+  protected delayMs(): number {
+    return 1;
+  }
+
+  /** Ends an event's transaction. Returns whether the process lives on to perform the effects. */
+  protected commit(pod: Pod): boolean {
+    pod.store.commit();
+    return true;
+  }
+
   private perform(pod: Pod, effect: StorageEffect): void {
     switch (effect.kind) {
       case 'send':
         this.send(pod, effect.to, effect.message);
         break;
       case 'schedule':
-        this.queue.push(this.nowMs + effect.afterMs, {
-          to: pod,
-          event: { kind: 'timer', timer: effect.timer },
-        });
+        this.schedule(effect.afterMs, pod, { kind: 'timer', timer: effect.timer });
         break;
       case 'epoch':
         pod.epoch = effect.epoch;
@@ -196,35 +167,24 @@ export class Net {
     }
   }
 
-  private send(pod: Pod, to: Address, message: Message): void {
+  protected send(pod: Pod, to: Address, message: Message): void {
     this.sent.push({ from: pod.name, to, message });
-    const header = { ...pod.header, toBoot: to.boot };
-    if (to.role !== 'storage') return void wired(header, message);
-    const targets = to.name === '*' ? [...this.pods.values()] : [this.pods.get(to.name)];
-    for (const target of targets) {
-      for (const received of wired(header, message)) {
-        const event: StorageEvent =
-          target === undefined
-            ? { kind: 'undelivered', to, ids: [] }
-            : { kind: 'message', from: received.header, message: received.message };
-        const arrives = target === undefined || !this.loses(pod.name, target.name, message);
-        if (arrives) this.queue.push(this.nowMs + 1, { to: target ?? pod, event });
-        if (arrives && this.doubles) this.queue.push(this.nowMs + 700, { to: target ?? pod, event });
-      }
+    const event = wired({ ...pod.header, toBoot: to.boot }, message);
+    if (to.role !== 'storage') return;
+    for (const name of to.name === '*' ? this.pods.keys() : [to.name]) {
+      if (this.pods.has(name)) this.transmit(pod.name, name, message, event);
+      else this.schedule(1, pod, { kind: 'undelivered', to, ids: [] });
     }
   }
 }
 
-/** Passes a message through a frame, so that one which cannot be encoded fails here. */
-export function wired(
-  header: FrameHeader,
-  message: Message,
-): readonly { readonly header: FrameHeader; readonly message: Message }[] {
+/** Returns the event for a message that has passed through a frame. One that cannot be encoded fails here. */
+export function wired(header: FrameHeader, message: Message): StorageEvent {
   const builder = new FrameBuilder();
   builder.begin(header);
   builder.add(message);
   const frame = decodeFrame(builder.finish());
-  return frame.messages.map((each) => ({ header: frame.header, message: each }));
+  return { kind: 'message', from: frame.header, message: must(frame.messages[0], 'one message') };
 }
 
 export function configOf(...names: readonly string[]): FoundingConfig {

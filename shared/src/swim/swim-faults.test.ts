@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { must } from '../assert.ts';
 import type { MemberUpdate } from './member.ts';
-import { VirtualCluster } from '../../testing/swim-cluster.ts';
+import { SwimCluster } from '../../testing/swim-cluster.ts';
 
 /**
  * Bounds in simulated milliseconds, for n members, the default config and delays of 1-20 ms. Each comment
@@ -30,11 +30,11 @@ const calmMs = (n: number): number => 10_000 + backMs(n);
 const seed = fc.nat();
 const size = fc.integer({ min: 3, max: 16 });
 
-const everywhere = (check: (cluster: VirtualCluster) => void, numRuns = 40): void =>
+const everywhere = (check: (cluster: SwimCluster) => void, numRuns = 40): void =>
   fc.assert(
     fc.property(size, seed, fc.boolean(), (members, from, busHints) => {
-      const cluster = new VirtualCluster({ size: members, seed: from, busHints });
-      cluster.runFor(3_000);
+      const cluster = new SwimCluster({ size: members, seed: from, busHints });
+      cluster.run(3_000);
       check(cluster);
     }),
     { numRuns },
@@ -43,17 +43,17 @@ const everywhere = (check: (cluster: VirtualCluster) => void, numRuns = 40): voi
 describe('without faults', () => {
   it('without faults no member is suspected, and each sends two messages a second whatever the cluster size', () => {
     everywhere((cluster) => {
-      cluster.runFor(57_000);
+      cluster.run(57_000);
       expect(cluster.changes).toEqual([]);
       expect(cluster.violations).toEqual([]);
-      expect(cluster.totalSent() / cluster.size / 60).toBeLessThanOrEqual(2.05);
+      expect(cluster.transmitted / cluster.size / 60).toBeLessThanOrEqual(2.05);
     });
   });
 
   it('without faults no member of a one- or two-node cluster is suspected', () => {
     for (const members of [1, 2]) {
-      const cluster = new VirtualCluster({ size: members, seed: 1 });
-      cluster.runFor(60_000);
+      const cluster = new SwimCluster({ size: members, seed: 1 });
+      cluster.run(60_000);
       expect(cluster.changes).toEqual([]);
     }
   });
@@ -79,25 +79,25 @@ describe('a crash', () => {
   });
 
   it('in a two-node cluster a crash is detected without helpers', () => {
-    const cluster = new VirtualCluster({ size: 2, seed: 3 });
+    const cluster = new SwimCluster({ size: 2, seed: 3 });
     cluster.crash(cluster.name(1));
     expect(cluster.runUntil(() => cluster.agree([cluster.name(1)], 'down'), 7_000)).toBeDefined();
   });
 
   it('a crash costs each member a bounded number of messages, whatever the cluster size', () => {
     const rates = [5, 16].map((members) => {
-      const cluster = new VirtualCluster({ size: members, seed: 11, busHints: true });
-      cluster.runFor(3_000);
+      const cluster = new SwimCluster({ size: members, seed: 11, busHints: true });
+      cluster.run(3_000);
       cluster.crash(cluster.name(0));
-      const before = cluster.totalSent();
+      const before = cluster.transmitted;
       const tookMs =
         cluster.runUntil(() => cluster.agree([cluster.name(0)], 'down'), crashSeenMs(cluster.size)) ??
         Number.NaN;
-      const during = (cluster.totalSent() - before) / (members - 1) / (tookMs / 1_000);
-      cluster.runFor(10_000);
-      const settled = cluster.totalSent();
-      cluster.runFor(60_000);
-      return { during, after: (cluster.totalSent() - settled) / (members - 1) / 60 };
+      const during = (cluster.transmitted - before) / (members - 1) / (tookMs / 1_000);
+      cluster.run(10_000);
+      const settled = cluster.transmitted;
+      cluster.run(60_000);
+      return { during, after: (cluster.transmitted - settled) / (members - 1) / 60 };
     });
     for (const { during, after } of rates) {
       expect(during).toBeLessThan(14);
@@ -113,12 +113,12 @@ describe('a pause of ten seconds', () => {
       everywhere((cluster) => {
         const sleeper = cluster.name(0);
         cluster.pause(sleeper);
-        cluster.runFor(10_000);
+        cluster.run(10_000);
         cluster.resume(sleeper, mail);
         expect(
           cluster.runUntil(() => cluster.agree(cluster.names, 'alive'), backMs(cluster.size)),
         ).toBeDefined();
-        cluster.runFor(30_000);
+        cluster.run(30_000);
         expect(cluster.agree(cluster.names, 'alive')).toBe(true);
         expect(cluster.changes.filter(({ name }) => name !== sleeper)).toEqual([]);
       });
@@ -133,8 +133,8 @@ describe('a restart', () => {
       for (const absentMs of [500, 40_000]) {
         for (const name of [first, second]) {
           cluster.crash(name);
-          cluster.runFor(absentMs);
-          cluster.restart(name);
+          cluster.run(absentMs);
+          cluster.start(name);
           expect(
             cluster.runUntil(() => cluster.agree(cluster.names, 'alive'), backMs(cluster.size)),
           ).toBeDefined();
@@ -144,18 +144,18 @@ describe('a restart', () => {
   });
 
   it('a restarted member is alive again even if its old incarnation was in the thousands', () => {
-    const cluster = new VirtualCluster({ size: 5, seed: 5 });
+    const cluster = new SwimCluster({ size: 5, seed: 5 });
     const name = cluster.name(0);
     for (let i = 0; i < 3; i += 1) {
       const known = cluster.swim(name).members()[0]?.incarnation ?? 0;
       const updates: MemberUpdate[] = [{ name, status: 'suspect', incarnation: known + 1_000 }];
       cluster.forge(cluster.name(1), name, { kind: 'ack', seq: 1, incarnation: 0, updates });
-      cluster.runFor(20_000);
+      cluster.run(20_000);
     }
     expect(cluster.swim(cluster.name(1)).members()[0]).toEqual({ name, status: 'alive', incarnation: 3_003 });
     cluster.crash(name);
-    cluster.runFor(40_000);
-    cluster.restart(name);
+    cluster.run(40_000);
+    cluster.start(name);
     expect(cluster.runUntil(() => cluster.agree(cluster.names, 'alive'), backMs(cluster.size))).toBeDefined();
   });
 });
@@ -166,7 +166,7 @@ describe('a partition', () => {
       const [a, b] = [cluster.name(0), cluster.name(1)];
       for (const split of [() => cluster.partitions.add(`${a}>${b}`), () => cluster.partition(a, b)]) {
         split();
-        cluster.runFor(60_000);
+        cluster.run(60_000);
       }
       expect(cluster.changes).toEqual([]);
     });
@@ -190,7 +190,7 @@ describe('a partition', () => {
       const middle = Math.floor(cluster.size / 2);
       for (const left of cluster.names.slice(0, middle))
         for (const right of cluster.names.slice(middle)) cluster.partition(left, right);
-      cluster.runFor(60_000);
+      cluster.run(60_000);
       expect(cluster.swim(cluster.name(0)).status(cluster.name(middle))).toBe('down');
       cluster.partitions.clear();
       expect(
@@ -203,7 +203,7 @@ describe('a partition', () => {
     everywhere((cluster) => {
       const deaf = cluster.name(0);
       for (const name of cluster.names) cluster.partitions.add(`${name}>${deaf}`);
-      cluster.runFor(60_000);
+      cluster.run(60_000);
       const verdicts = cluster.changes.filter(
         ({ observer, status }) => observer !== deaf && status === 'down',
       );
@@ -217,7 +217,7 @@ describe('20 % loss', () => {
   it('all false verdicts caused by message loss are withdrawn once it stops', () => {
     everywhere((cluster) => {
       cluster.loss = 0.2;
-      cluster.runFor(60_000);
+      cluster.run(60_000);
       cluster.loss = 0;
       expect(
         cluster.runUntil(() => cluster.agree(cluster.names, 'alive'), calmMs(cluster.size)),
@@ -228,9 +228,9 @@ describe('20 % loss', () => {
   it('in a two-node cluster, message loss causes false verdicts that are later refuted', () => {
     let verdicts = 0;
     for (let from = 0; from < 20; from += 1) {
-      const cluster = new VirtualCluster({ size: 2, seed: from });
+      const cluster = new SwimCluster({ size: 2, seed: from });
       cluster.loss = 0.4;
-      cluster.runFor(60_000);
+      cluster.run(60_000);
       verdicts += cluster.changes.filter(({ status }) => status === 'down').length;
       cluster.loss = 0;
       expect(
@@ -255,9 +255,9 @@ describe('20 % loss', () => {
  * Sends every other member a message claiming that all but the liar are down, at absurd, current or plausible
  * incarnations.
  */
-function lie(cluster: VirtualCluster, round: number): void {
+function lie(cluster: SwimCluster, round: number): void {
   const victims = cluster.names.slice(1);
-  for (const to of victims) {
+  for (const to of victims.filter((name) => cluster.pods.has(name))) {
     const updates = cluster
       .swim(to)
       .members()
@@ -270,23 +270,23 @@ function lie(cluster: VirtualCluster, round: number): void {
   }
 }
 
-function underLies(cluster: VirtualCluster): void {
+function underLies(cluster: SwimCluster): void {
   for (let round = 0; round < 300; round += 1) {
     lie(cluster, round);
-    cluster.runFor(100);
+    cluster.run(100);
   }
 }
 
 describe('a liar that accuses all members ten times a second', () => {
   it('a liar gets no member marked down, causes little traffic, and leaves no lasting effect', () => {
     everywhere((cluster) => {
-      const before = cluster.totalSent();
+      const before = cluster.transmitted;
       underLies(cluster);
       expect(cluster.changes.filter(({ status }) => status === 'down')).toEqual([]);
-      expect((cluster.totalSent() - before) / cluster.size / 30).toBeLessThan(8);
+      expect((cluster.transmitted - before) / cluster.size / 30).toBeLessThan(8);
       expect(cluster.largestMessage).toBeLessThanOrEqual(16);
-      expect(cluster.violations.some(({ notice }) => notice === 'malformed')).toBe(true);
-      expect(cluster.violations.some(({ notice }) => notice === 'version jump refused')).toBe(true);
+      expect(cluster.violations).toContain('malformed');
+      expect(cluster.violations).toContain('version jump refused');
       expect(
         cluster.runUntil(() => cluster.agree(cluster.names, 'alive'), backMs(cluster.size)),
       ).toBeDefined();

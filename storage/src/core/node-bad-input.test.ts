@@ -5,7 +5,6 @@ import { INCARNATION_JUMP_MAX } from '@circlet/shared/swim/member.ts';
 import { NO_TOPOLOGY } from '@circlet/shared/ring/topology.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { StorageEvent } from './effects.ts';
 import { MemoryStore } from './store/memory-store.ts';
 import { messages, type Sender, senders } from '../../testing/messages.ts';
 import { copyOf } from '../../testing/one-key.ts';
@@ -109,16 +108,6 @@ function headerOf(to: Pod, { role, name, boot, toBoot: bootChoice, epoch }: Send
   return { cluster: 'cluster!', role, name, boot, toBoot, number: 0, epoch: shown, topology };
 }
 
-/** Returns the event for a message that has passed through a frame. */
-function eventOf(to: Pod, message: Message, sender: Sender): StorageEvent {
-  const [received] = wired(headerOf(to, sender), message);
-  return {
-    kind: 'message',
-    from: received?.header ?? headerOf(to, sender),
-    message: received?.message ?? message,
-  };
-}
-
 describe('arbitrary messages', () => {
   it('a node handles any message without throwing, responds within the frame limit, and keeps serving', () => {
     fc.assert(
@@ -131,7 +120,7 @@ describe('arbitrary messages', () => {
           const net = readyNet(FIVE, {}, ['a', 'b', 'c']);
           const a = net.pod('a');
           for (const { message, sender, waitMs } of inputs) {
-            net.handle(a, eventOf(a, message, sender));
+            net.handle(a, wired(headerOf(a, sender), message));
             net.run(waitMs);
           }
           expect(a.node.readiness.ready).toBe(true);
@@ -262,7 +251,7 @@ class MachinePair {
 
   handle(message: Message, sender: Sender, failAt: number | undefined): 'handled' | 'dropped' | 'discarded' {
     const now = { monoMs: this.nowMs++, wallMs: 1_700_000_000_000 };
-    const event = eventOf(this.victim, message, sender);
+    const event = wired(headerOf(this.victim, sender), message);
     const before = this.victim.node.mutations;
     this.victimStore.callsLeft = failAt ?? Number.POSITIVE_INFINITY;
     this.victimStore.begin();

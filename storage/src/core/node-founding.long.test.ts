@@ -370,7 +370,7 @@ describe('a second cluster is never founded beside the first', () => {
     net.run(3000);
     const first = documentOf(net.pod('c'));
     const third = net.pod('c').store;
-    net.stop('c');
+    net.crash('c');
     for (const name of ['a', 'b']) {
       net.start(name, { founding: CONFIG, store: new MemoryStore(diskOf(`new-${name}`)) });
     }
@@ -505,7 +505,7 @@ function run(world: FoundingWorld, steps: readonly Step[]): ReadonlySet<string> 
   for (const each of steps) {
     if (each.kind === 'pump') for (let i = 0; i < each.count; i++) world.deliverNext();
     else if (each.kind === 'call') world.poll(each.pod);
-    else if (each.kind === 'restart') world.restart(each.pod);
+    else if (each.kind === 'restart') world.start(each.pod);
     else if (each.kind === 'wipe') {
       wiped.add(each.pod);
       world.wipe(each.pod);
@@ -516,7 +516,7 @@ function run(world: FoundingWorld, steps: readonly Step[]): ReadonlySet<string> 
         return each.at;
       };
     } else if (each.kind === 'replay') {
-      const old = world.sent[each.index % Math.max(1, world.sent.length)];
+      const old = world.frames[each.index % Math.max(1, world.frames.length)];
       if (old !== undefined) world.deliver(old);
     } else {
       const taken = world.take(each.index);
@@ -582,7 +582,7 @@ describe('founding under reordering, duplication, loss and crashes', () => {
     world.settle();
     return world;
   };
-  const length = orderly(() => undefined).events;
+  const length = orderly(() => undefined).handled;
 
   it('founding completes if any founder crashes before or after any commit', () => {
     for (let at = 0; at < length; at++) {
@@ -590,7 +590,7 @@ describe('founding under reordering, duplication, loss and crashes', () => {
         const world = new FoundingWorld();
         let crashed = false;
         world.crashPoint = () => {
-          if (crashed || world.events !== at) return undefined;
+          if (crashed || world.handled !== at) return undefined;
           crashed = true;
           return crash;
         };
@@ -608,9 +608,9 @@ describe('founding under reordering, duplication, loss and crashes', () => {
     for (let at = 0; at < length; at++) {
       for (const name of NAMES) {
         const world = orderly((running) => {
-          if (running.events === at) running.wipe(name);
+          if (running.handled === at) running.wipe(name);
         });
-        for (const old of world.sent.slice()) world.deliver(old);
+        for (const old of world.frames.slice()) world.deliver(old);
         world.settle();
         expectOneCluster(world, new Set([name]));
         if (world.documents.size > 0) {
@@ -633,8 +633,8 @@ describe('founding under reordering, duplication, loss and crashes', () => {
       for (let other = one; other < length; other += 3) {
         for (const [first = '', second = ''] of pairs) {
           const world = orderly((running) => {
-            if (running.events === one) running.wipe(first);
-            if (running.events >= other && running.events < other + 3) running.wipe(second);
+            if (running.handled === one) running.wipe(first);
+            if (running.handled >= other && running.events < other + 3) running.wipe(second);
           });
           expectOneCluster(world, new Set([first, second]));
         }

@@ -347,7 +347,7 @@ describe('two processes under one name', () => {
 describe('gossip', () => {
   it('gossip detects that a member is down, and that it is back', () => {
     const net = readyNet(TOPOLOGY);
-    net.stop('c');
+    net.crash('c');
     net.run(30_000);
     const seen = () =>
       net

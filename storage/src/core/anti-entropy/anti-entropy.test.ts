@@ -199,7 +199,7 @@ describe('an interrupted transfer', () => {
     const arrived = () => net.pod('b').store.count('rows');
     while (arrived() < 500) net.run(50);
     const { store } = net.pod(dies);
-    net.stop(dies);
+    net.crash(dies);
     net.run(2_000);
     const before = store.count('rows');
     net.start(dies, { store, repair: slow, seed: 99 });
@@ -232,7 +232,7 @@ describe('rounds in a large cluster', () => {
     const pairs = many.members.flatMap((_, i) => many.members.slice(i + 1).map((__, j) => [i, i + 1 + j]));
     const net = readyNet({ ...many, replicas: 2, owners: pairs.slice(0, 64) }, { repair: REPAIR });
     const { store } = net.pod('c');
-    net.stop('c');
+    net.crash('c');
     net.run(35_000);
     net.sent.length = 0;
     net.start('c', { store, repair: REPAIR });
@@ -311,7 +311,7 @@ describe('repair beside requests', () => {
   const rowsSentWhenLate = (lateMs: number, steps: number): number => {
     const net = pods({ a: all(), c: all() });
     const a = net.pod('a');
-    net.stop('b');
+    net.crash('b');
     net.run(20_000);
     const store = storeWith('b', ABC);
     net.start('b', { store, seed: seedOf('b') });
@@ -381,7 +381,7 @@ describe('a corrupt row', () => {
 
   it('a repaired row stays suspect while another owner is down', () => {
     const net = pods({ a: all(), b: all(), c: all() });
-    net.stop('c');
+    net.crash('c');
     damage(net.pod('b'), 'rows', at);
     net.run(3 * IN_FLIGHT_MS_MAX);
     const readDigest = () => net.fromCoordinator(net.pod('b'), read(net, { key, want: 'digest' }))[0];

@@ -80,7 +80,7 @@ describe('Paxos liveness with a majority alive', () => {
           const { cluster, rivals, propose } = begin(competition);
           rivals.forEach((name, i) => {
             if (cluster.pod(name).epoch === 1) propose(name);
-            cluster.runUntil(() => false, pauses[i] ?? 0);
+            cluster.run(pauses[i] ?? 0);
           });
           const allAdopted = () => cluster.alive.every(({ epoch }) => epoch === 2);
           expect(cluster.runUntil(allAdopted, CHOSEN_MS)).toBeDefined();
@@ -156,7 +156,7 @@ describe('Paxos liveness after a proposer dies', () => {
         const accepted = () => cluster.alive.every(({ vote }) => vote.accepted !== undefined);
         expect(cluster.runUntil(accepted, CHOSEN_MS)).toBeDefined();
         cluster.crash(dying);
-        cluster.sent = 0;
+        cluster.transmitted = 0;
         expect(
           cluster.runUntil(() => cluster.alive.every(({ epoch }) => epoch === 2), TAKEOVER_MS),
         ).toBeDefined();
@@ -164,7 +164,7 @@ describe('Paxos liveness after a proposer dies', () => {
         expect(cluster.alive[0]?.ring.topology).toEqual(planOf(names, dying));
         // Only one or two members take over. A ballot and its announcement cost about five messages per
         // member.
-        expect(cluster.sent / members).toBeLessThan(25);
+        expect(cluster.transmitted / members).toBeLessThan(25);
       }
     },
   );
@@ -197,9 +197,9 @@ describe('Paxos liveness after a proposer dies', () => {
     const allAdopted = () => cluster.alive.every(({ epoch }) => epoch === 2);
     expect(cluster.runUntil(allAdopted, ABANDONED_MS)).toBeDefined();
     expect(cluster.pod(other).ring.topology).toEqual({ ...topologyOf(names), epoch: 2 });
-    cluster.sent = 0;
-    cluster.runUntil(() => false, 60_000);
-    expect(cluster.sent).toBe(0);
+    cluster.transmitted = 0;
+    cluster.run(60_000);
+    expect(cluster.transmitted).toBe(0);
   });
 
   it('all members agree on one topology when a proposer restarts with a document that only it accepted', () => {
@@ -240,7 +240,7 @@ describe('Paxos with half of the members dead', () => {
     expect(cluster.runUntil(() => cluster.pod(proposer).epoch === 2, 600_000)).toBeUndefined();
     expect(cluster.pod(proposer).machine.proposal).toBe('given_up');
     // Three messages per attempt, at most twice a second: a rate that can be sustained for days.
-    expect(cluster.sent).toBeLessThan(600 * 2 * 3);
+    expect(cluster.transmitted).toBeLessThan(600 * 2 * 3);
     cluster.start(third);
     expect(cluster.runUntil(() => cluster.pod(proposer).epoch === 2, ABANDONED_MS)).toBeDefined();
     expect(cluster.pod(proposer).ring.topology).toEqual({ ...topologyOf(names), epoch: 2 });

@@ -27,7 +27,7 @@ function withoutA(options: { readonly rows?: number; readonly repair?: RepairOpt
     net.start(name, { store, seed: name.charCodeAt(0), ...options });
   }
   net.run(5_000);
-  net.stop('a');
+  net.crash('a');
   net.run(15_000);
   net.logs.length = 0;
   net.sent.length = 0;
@@ -124,7 +124,7 @@ describe('replacing a lost disk (rule 13)', () => {
   it('a disk is not replaced until a majority can choose the epoch', () => {
     const net = withoutA();
     const { store } = net.pod('c');
-    net.stop('c');
+    net.crash('c');
     const a = startNew(net);
     net.run(30_000);
     expect([storedTopology(net.pod('b')).epoch, a.node.readiness.ready]).toEqual([1, false]);
@@ -148,7 +148,7 @@ describe('replacing a lost disk (rule 13)', () => {
     const responses = () => net.messages('refillResponse').length;
     while (responses() < 12) net.run(10);
     const { store } = net.pod(dies);
-    net.stop(dies);
+    net.crash(dies);
     net.run(8_000);
     net.start(dies, { store, seed: 5 });
     net.run(90_000);
@@ -179,7 +179,7 @@ describe('replacing a lost disk (rule 13)', () => {
     const net = withoutA();
     startNew(net);
     net.run(60_000);
-    net.stop('a');
+    net.crash('a');
     net.run(15_000);
     // Each boot draws its own seed, and so its own request ids. Reused ids would get no response.
     const a = net.start('a', { store: new MemoryStore('e'.repeat(32)), seed: 78 });
@@ -244,7 +244,7 @@ describe('what may replace a member', () => {
     fill(old, KEYS.slice(0, 5));
     startNew(net);
     net.run(60_000);
-    net.stop('a');
+    net.crash('a');
     net.run(15_000);
     const a = startNew(net, old);
     net.run(60_000);
