@@ -13,15 +13,16 @@ import { Traffic } from '@circlet/shared/host/traffic.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { decodeFrame, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
 import { copyOf, KEY, leadOf, writes } from '../testing/one-key.ts';
 import { configOf } from '../testing/pods.ts';
 import { sqliteEngine } from './engines/sqlite.ts';
 import { StoragePod, type StoragePodOptions } from './pod.ts';
-import { scratch, works } from '../testing/sqlite/scratch.ts';
+import { works } from '../testing/sqlite/programs.ts';
 
 const SECRETS = parseSecrets(newSecrets(), 'test');
-const directory = scratch();
+const directory = temporaryFolder();
 let running: StoragePod[] = [];
 
 afterEach(() => {

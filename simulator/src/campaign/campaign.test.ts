@@ -1,18 +1,14 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { campaign, type CampaignOptions } from './campaign.ts';
 import { read } from './ledger-file.ts';
 
 describe('campaigns', () => {
-  let folder = '';
   let path = '';
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), 'circlet-campaign-'));
-    path = join(folder, 'ledger.jsonl');
+    path = join(temporaryFolder(), 'ledger.jsonl');
   });
-  afterEach(() => rmSync(folder, { recursive: true }));
 
   async function runCampaign(options: Partial<CampaignOptions>) {
     const lines: string[] = [];

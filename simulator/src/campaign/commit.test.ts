@@ -1,9 +1,9 @@
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
+import { beforeEach, expect, it } from 'vitest';
 import { commitOf, filesOf } from './commit.ts';
 
 let root: string;
@@ -20,7 +20,7 @@ const REAL_WORKER = fileURLToPath(new URL('worker.ts', import.meta.url));
 const WORKER = 'simulator/src/worker.ts';
 
 beforeEach(() => {
-  root = realpathSync(mkdtempSync(join(tmpdir(), 'circlet-')));
+  root = temporaryFolder();
   git('init');
   write('package-lock.json', '{}');
   write(WORKER, "import {\n  a,\n} from '../../storage/src/a.ts';\n");
@@ -30,7 +30,6 @@ beforeEach(() => {
   git('add', '.');
   git('commit', '-m', 'first');
 });
-afterEach(() => rmSync(root, { recursive: true }));
 
 it('the ledger id changes only when a file that the simulator loads changes', () => {
   const first = commitOf(root, WORKER);

@@ -1,7 +1,7 @@
-import { appendFileSync, mkdtempSync, rmSync, truncateSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { appendFileSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { countsOf, totals } from './counts.ts';
 import { fakeOutcome, fakePlan } from '../../testing/fakes.ts';
 import { append, type LedgerEntry, read, remaining } from './ledger-file.ts';
@@ -20,10 +20,9 @@ describe('the ledger file', () => {
   let folder = '';
   let path = '';
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), 'circlet-ledger-'));
+    folder = temporaryFolder();
     path = join(folder, 'deeper', 'c0ffee.jsonl');
   });
-  afterEach(() => rmSync(folder, { recursive: true }));
 
   it('a ledger starts empty and returns the entries that were appended', () => {
     expect(read(path)).toEqual([]);

@@ -1,7 +1,7 @@
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { fakeClientStep, fakeCrash, fakeOutcome, fakePlan } from '../../testing/fakes.ts';
 import { oneRun, type RunPlan } from './one-run.ts';
 import { readPlan } from './plan-file.ts';
@@ -19,10 +19,9 @@ describe('single runs', () => {
   let folder = '';
   let failureFile = '';
   beforeEach(() => {
-    folder = mkdtempSync(join(tmpdir(), 'circlet-run-'));
+    folder = temporaryFolder();
     failureFile = join(folder, 'failures', 'seed-7.json');
   });
-  afterEach(() => rmSync(folder, { recursive: true }));
 
   function runOne(input = plan, changes: { story?: boolean; minimiseRuns?: number } = {}) {
     const lines: string[] = [];

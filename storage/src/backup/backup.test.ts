@@ -11,13 +11,14 @@ import {
 import { join } from 'node:path';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { encodeTopology, RESTORED_DISK } from '@circlet/shared/ring/topology.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { afterAll, afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { fill, keysOf, putRow, rowsOf, stateWith } from '../../testing/rows.ts';
 import { locate } from '../core/hints/hint-ledger.ts';
 import { DIGEST_KEY } from '../../testing/one-key.ts';
 import { topologyOf } from '../../testing/ring.ts';
 import { decodeRow, encodeRow, stateFields } from '../core/store/row.ts';
-import { scratch, works } from '../../testing/sqlite/scratch.ts';
+import { works } from '../../testing/sqlite/programs.ts';
 import { corruptMarkerPathOf } from '../sqlite/integrity/quarantine.ts';
 import { SqliteStore } from '../sqlite/sqlite-store.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
@@ -26,7 +27,7 @@ import { BackupUnusable, type Manifest, MANIFEST_FILE, ROWS_FILE } from './manif
 import { PodBackups, type PodBackupsOptions } from './pod-backups.ts';
 import { restoreBackup } from './restore-backup.ts';
 
-const root = scratch();
+const root = temporaryFolder();
 const small = join(root, 'small');
 mkdirSync(small);
 const canMount = works(

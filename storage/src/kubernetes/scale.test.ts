@@ -1,14 +1,14 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:https';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { selfSigned } from '@circlet/shared/testing/certificate.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { isScaledAway } from './scale.ts';
 
 /** The service account for a mock API server, whose certificate only this account's `ca.crt` trusts. */
-const account = mkdtempSync(join(tmpdir(), 'circlet-account-'));
+const account = temporaryFolder();
 let server: Server;
 let nextResponse: { status: number; body: unknown };
 const requests: string[] = [];
@@ -27,7 +27,6 @@ beforeAll(async () => {
 
 afterAll(() => {
   server.close();
-  rmSync(account, { recursive: true });
 });
 
 const check = (pod: string, status: number, body: unknown) => {

@@ -1,14 +1,14 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { must } from '@circlet/shared/assert.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { afterEach, expect, it, vi } from 'vitest';
 import { locatorOf, storedWrites, valueOf } from '../../testing/sqlite/committer.ts';
-import { scratch } from '../../testing/sqlite/scratch.ts';
 import { readCommittedWal } from './integrity/wal.ts';
 import { watermarkPathOf } from './integrity/wal-watermark.ts';
 import { SqliteStore } from './sqlite-store.ts';
 
-const directory = scratch();
+const directory = temporaryFolder();
 let stores = 0;
 
 afterEach(() => vi.restoreAllMocks());

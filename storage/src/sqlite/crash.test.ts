@@ -3,12 +3,13 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Prng } from '@circlet/shared/prng.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { describe, expect, it } from 'vitest';
 import { ackedIn, storedWrites, type SyncMode } from '../../testing/sqlite/committer.ts';
-import { COMMITTER, scratch, works } from '../../testing/sqlite/scratch.ts';
+import { COMMITTER, works } from '../../testing/sqlite/programs.ts';
 import { SqliteStore } from './sqlite-store.ts';
 
-const directory = scratch();
+const directory = temporaryFolder();
 
 function syncs(name: string, count: number, sync: SyncMode): number {
   const log = join(directory, `${name}.syncs`);

@@ -1,17 +1,18 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { afterAll, describe, expect, it, vi } from 'vitest';
 import { bytes, everything, got, put, inTransaction } from '../../testing/store-conformance.ts';
 import { ackedIn, locatorOf, storedWrites, valueOf } from '../../testing/sqlite/committer.ts';
-import { COMMITTER, scratch, works } from '../../testing/sqlite/scratch.ts';
+import { COMMITTER, works } from '../../testing/sqlite/programs.ts';
 import { isDiskFull, isFatalStoreError } from './errors.ts';
 import { MetaMirror, mirrorPathOf } from './integrity/meta-mirror.ts';
 import { WalWatermark } from './integrity/wal-watermark.ts';
 import { availableBytes } from './disk-space.ts';
 import { SqliteStore } from './sqlite-store.ts';
 
-const directory = scratch();
+const directory = temporaryFolder();
 const small = join(directory, 'small');
 mkdirSync(small);
 const canMount = works('a full disk is not tried', 'mount', '-t', 'tmpfs', '-o', 'size=2m', 'tmpfs', small);

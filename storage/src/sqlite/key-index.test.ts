@@ -1,11 +1,11 @@
 import { DatabaseSync } from 'node:sqlite';
 import { join } from 'node:path';
 import { prefixEnd } from '@circlet/shared/protocol/listing.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, it } from 'vitest';
 import { fill, keysOf } from '../../testing/rows.ts';
 import { Scrub } from '../core/scrub/scrub.ts';
 import { Trees } from '../core/anti-entropy/trees.ts';
-import { scratch } from '../../testing/sqlite/scratch.ts';
 import { SqliteStore } from './sqlite-store.ts';
 
 const KEYS = keysOf(300);
@@ -14,7 +14,7 @@ const LAST = prefixEnd(Uint8Array.of(0xfe));
 
 // The key index has no checksums, and a listing that queries a single owner would omit the key.
 it('the scrub finds and restores corrupt entries of the key index', () => {
-  const path = join(scratch(), 'store.sqlite');
+  const path = join(temporaryFolder(), 'store.sqlite');
   const open = () => new SqliteStore({ path, cacheKiB: 1024 });
   const before = open();
   fill(before, KEYS);

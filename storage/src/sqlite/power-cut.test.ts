@@ -1,5 +1,6 @@
 import { join } from 'node:path';
 import { Prng } from '@circlet/shared/prng.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { describe, expect, it } from 'vitest';
 import { storedWrites } from '../../testing/sqlite/committer.ts';
 import {
@@ -9,12 +10,12 @@ import {
   restore,
   traced,
 } from '../../testing/sqlite/power-cut.ts';
-import { scratch, works } from '../../testing/sqlite/scratch.ts';
+import { works } from '../../testing/sqlite/programs.ts';
 import { SqliteStore } from './sqlite-store.ts';
 
 const WRITES = 120;
 
-const directory = scratch();
+const directory = temporaryFolder();
 
 const isAck = (call: TracedCall) => call.kind === 'ack';
 const INTACT = { withLoss: 0, mayHaveLostCommits: 0, unusable: [] };

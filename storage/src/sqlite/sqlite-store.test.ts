@@ -3,17 +3,18 @@ import { mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { assert } from '@circlet/shared/assert.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { describe, expect, it } from 'vitest';
 import { fill, firstWrongLeaf, keysOf } from '../../testing/rows.ts';
 import { Trees } from '../core/anti-entropy/trees.ts';
 import { at, bytes, conforms, everything, got, put, inTransaction } from '../../testing/store-conformance.ts';
 import type { Locator, Store, Table } from '../core/store/store.ts';
 import { connectionOf } from '../../testing/sqlite/connection.ts';
-import { COMMITTER, scratch } from '../../testing/sqlite/scratch.ts';
+import { COMMITTER } from '../../testing/sqlite/programs.ts';
 import { isFatalStoreError, StoreUnusable } from './errors.ts';
 import { SqliteStore } from './sqlite-store.ts';
 
-const directory = scratch();
+const directory = temporaryFolder();
 let files = 0;
 
 const freshPath = (): string => join(directory, String(files++), 'store.sqlite');

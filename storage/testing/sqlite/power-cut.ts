@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Prng } from '@circlet/shared/prng.ts';
 import type { Layout, SyncMode } from './committer.ts';
-import { COMMITTER } from './scratch.ts';
+import { COMMITTER } from './programs.ts';
 
 /**
  * Simulates what a power cut leaves of a directory, from the traced system calls of a process that wrote to

@@ -1,14 +1,14 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Prng } from '@circlet/shared/prng.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { describe, expect, it } from 'vitest';
 import { locatorOf, valueOf } from '../../../testing/sqlite/committer.ts';
-import { scratch } from '../../../testing/sqlite/scratch.ts';
 import { isFatalStoreError } from '../errors.ts';
 import { SqliteStore } from '../sqlite-store.ts';
 
 const WRITES = 40;
-const path = join(scratch(), 'store.sqlite');
+const path = join(temporaryFolder(), 'store.sqlite');
 
 /** Returns the file of a closed store, which holds all of its data. */
 function intactFile(): Buffer {

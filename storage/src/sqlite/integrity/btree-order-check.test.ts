@@ -2,14 +2,14 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { must } from '@circlet/shared/assert.ts';
 import { Prng } from '@circlet/shared/prng.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { describe, expect, it } from 'vitest';
 import { justBefore, type Locator, RING_END } from '../../core/store/store.ts';
 import { isCorruption } from '../errors.ts';
 import { connectionOf } from '../../../testing/sqlite/connection.ts';
-import { scratch } from '../../../testing/sqlite/scratch.ts';
 import { SqliteStore } from '../sqlite-store.ts';
 
-const path = join(scratch(), 'store.sqlite');
+const path = join(temporaryFolder(), 'store.sqlite');
 const random = new Prng(1).next;
 /** In the upper half of the ring, so that each key is eight bytes in the file. */
 const ROWS: readonly Locator[] = Array.from({ length: 60 }, (_, i) => ({

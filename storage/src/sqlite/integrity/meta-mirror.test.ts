@@ -1,11 +1,11 @@
-import { mkdirSync, mkdtempSync, rmdirSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, it } from 'vitest';
 import { MetaMirror } from './meta-mirror.ts';
 
 it('the mirror writes a record that it failed to write with the next commit, even after a rollback in between', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'circlet-kept-'));
+  const directory = temporaryFolder();
   const path = join(directory, 'store.kept');
   const mirror = new MetaMirror(path);
   mirror.put('vote', Uint8Array.of(1));
@@ -18,5 +18,4 @@ it('the mirror writes a record that it failed to write with the next commit, eve
   mirror.afterCommit();
   mirror.close();
   expect(new MetaMirror(path).all).toEqual({ vote: 'AQ==' });
-  rmSync(directory, { recursive: true });
 });

@@ -1,15 +1,14 @@
-import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, it } from 'vitest';
 import { locatorOf } from '../../../testing/sqlite/committer.ts';
-import { scratch } from '../../../testing/sqlite/scratch.ts';
 import { openOrQuarantine, markIfCorrupt } from './quarantine.ts';
 import { StoreDamaged, StoreUnusable } from '../errors.ts';
 import { SqliteStore } from '../sqlite-store.ts';
 
-const directory = scratch();
-const fresh = () => join(mkdtempSync(join(directory, 'aside-')), 'store.sqlite');
+const fresh = () => join(temporaryFolder(), 'store.sqlite');
 const open = (path: string) => new SqliteStore({ path, cacheKiB: 1024 });
 
 function openWithQuarantine(path: string): {

@@ -1,0 +1,15 @@
+import { existsSync, mkdtempSync, realpathSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, onTestFinished, TestRunner } from 'vitest';
+
+/** A memory file system if there is one: the tests check which calls are made, not the disk underneath. */
+const ROOT = realpathSync(existsSync('/dev/shm') ? '/dev/shm' : tmpdir());
+
+/** Creates a folder that is removed after the running test or, outside a test, after the file's tests. */
+export function temporaryFolder(): string {
+  const folder = mkdtempSync(join(ROOT, 'circlet-'));
+  const afterwards = TestRunner.getCurrentTest() === undefined ? afterAll : onTestFinished;
+  afterwards(() => rmSync(folder, { recursive: true, force: true }));
+  return folder;
+}
