@@ -446,7 +446,7 @@ describe('node n replaces member a', () => {
     },
   );
 
-  it('a vnode is marked lost in the epoch in which its future owner, the last holder, loses its disk', () => {
+  it('a vnode is marked lost in the epoch in which its future owner, which has the last copy, loses its disk', () => {
     const first = withDisk(filling(1), 'a', disk(77));
     const second = withDisk(first, 'n', disk(78));
     expect(new Set(lost(second))).toEqual(new Set([second.epoch]));

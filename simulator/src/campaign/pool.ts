@@ -44,7 +44,7 @@ class Pool {
     kill.addEventListener('abort', killAll);
     stop.addEventListener('abort', stopAll);
     try {
-      await Promise.all(Array.from({ length: jobs }, () => this.lane()));
+      await Promise.all(Array.from({ length: jobs }, () => this.runJob()));
       await Promise.all([...this.workers].map(async (worker) => await worker.dismiss()));
     } finally {
       killAll();
@@ -53,7 +53,8 @@ class Pool {
     }
   }
 
-  private async lane(): Promise<void> {
+  /** Runs one chunk after another on one worker, and replaces the worker if it dies. */
+  private async runJob(): Promise<void> {
     let worker: WorkerProcess | undefined;
     for (let chunk = this.next(); chunk !== undefined; chunk = this.next()) {
       worker ??= this.newWorker();

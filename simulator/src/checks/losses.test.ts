@@ -20,9 +20,9 @@ const WRITE = 'w'.repeat(16);
 
 /**
  * Sets up owners a, b and c of one key, and one write that was acknowledged with two copies and is stored on
- * `holders`.
+ * `pods`.
  */
-function written(...holders: readonly string[]) {
+function written(...pods: readonly string[]) {
   const blamed: string[] = [];
   const clock = { ms: 0 };
   const ledger = new KeyLedger(
@@ -63,7 +63,7 @@ function written(...holders: readonly string[]) {
     deadlineMs: 1_000,
   });
   const take = (pod: string) => copies.diskOf(pod).rows.set(NAME, HELD);
-  for (const pod of holders) take(pod);
+  for (const pod of pods) take(pod);
   ledger.conclude(record, 'ok', 10, 2, 2);
   return {
     record,

@@ -7,7 +7,7 @@ import { ResponseChecks, type Claims } from './response-checks.ts';
 import { Calls } from './calls.ts';
 import { TokenCheck } from './token-check.ts';
 import { describeOptions } from './describe.ts';
-import { inLanes } from './lanes.ts';
+import { runBatch } from './batch.ts';
 import { Listings } from './listings.ts';
 import type { Client, ClientsOptions, Operation } from './operation.ts';
 import type { ClientStep } from './plan.ts';
@@ -89,7 +89,7 @@ export class Clients {
       const inTime = { ...step, quorum: { ...step.quorum, timeoutMs } };
       this.begin({ step: inTime, client, key, held: held.get(key), ended });
     };
-    inLanes(steps, act, () => {
+    runBatch(steps, act, () => {
       client.isBusy = false;
       const next = client.waiting.shift();
       if (next !== undefined) this.send(client, next);

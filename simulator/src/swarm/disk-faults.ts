@@ -175,13 +175,13 @@ export class DiskFaults {
       step.isAtomic === true ? atomicKeyNamed(`atomic-${step.key}`) : keyNamed(`key-${step.key}`),
     );
     const { world, watch } = this;
-    const holders =
+    const candidates =
       step.of === 'rows'
         ? watch.copies.ownersOf(at.key)
         : world.storage.filter((pod) => world.store(pod).get('hints', at).kind === 'found');
-    const pod = holders.includes(step.pod)
+    const pod = candidates.includes(step.pod)
       ? step.pod
-      : holders[Number(step.pod.slice(1)) % Math.max(1, holders.length)];
+      : candidates[Number(step.pod.slice(1)) % Math.max(1, candidates.length)];
     if (pod === undefined || !world.corrupt(pod, step.of, at)) return false;
     watch.onCorrupted(pod, step.of, at);
     if (step.of === 'rows') this.hasCorruptRow = true;

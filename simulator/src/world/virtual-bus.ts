@@ -275,10 +275,11 @@ export class VirtualBus {
     }
   }
 
-  private deliver(frame: Frame, lane: string): void {
+  /** Frames of one `stream` arrive in the order in which they were sent. */
+  private deliver(frame: Frame, stream: string): void {
     const endpoint = this.endpoints.get(frame.to);
     if (endpoint === undefined) return;
-    this.hop(lane, frame.to, () =>
+    this.hop(stream, frame.to, () =>
       endpoint.process.run(() => {
         if (!endpoint.subscribed) return;
         this.onDelivery(frame);

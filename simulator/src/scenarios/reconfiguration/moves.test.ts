@@ -77,10 +77,10 @@ class Load {
     story.settle(5_000);
     const members = world.newest?.members.map(({ name }) => name) ?? [];
     for (const key of keys) {
-      const holders = members.filter((node) => story.row(node, 'rows', key) !== undefined);
+      const withRow = members.filter((node) => story.row(node, 'rows', key) !== undefined);
       const owners = ownersNow(story, key).toSorted();
-      if (holders.join() !== owners.join())
-        throw new Error(`the key is on ${holders.join()}, but its owners are ${owners.join()}`);
+      if (withRow.join() !== owners.join())
+        throw new Error(`the key is on ${withRow.join()}, but its owners are ${owners.join()}`);
     }
   }
 

@@ -110,7 +110,7 @@ for (const [how, forgetting] of Object.entries(FORGETTING)) {
 }
 
 /**
- * Deletes the key, then takes one holder of the tombstone down and makes the owners forget the key, as after
+ * Deletes the key, then takes one node with the tombstone down and makes the owners forget the key, as after
  * an unsafe reap.
  */
 function doomed(seed: number, keeps: (story: Story) => string) {

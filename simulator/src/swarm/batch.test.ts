@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { fakeClientStep } from '../../testing/fakes.ts';
-import { inLanes } from './lanes.ts';
+import { runBatch } from './batch.ts';
 
-describe('batch lanes', () => {
+describe('batches', () => {
   it('a batch runs different keys concurrently and one key in order, and ends with its last step', () => {
     const steps = [1, 2, 1, 1].map((key, id) => fakeClientStep(id, { key }));
     const log: string[] = [];
@@ -11,7 +11,7 @@ describe('batch lanes', () => {
       log.push(`begin ${id}`);
       inFlight.set(id, done);
     };
-    inLanes(steps, act, () => log.push('over'));
+    runBatch(steps, act, () => log.push('over'));
     for (const id of [0, 1, 2, 3]) {
       log.push(`end ${id}`);
       inFlight.get(id)?.();
@@ -32,7 +32,7 @@ describe('batch lanes', () => {
   it('a batch whose steps complete synchronously ends exactly once', () => {
     let ended = 0;
     const steps = [1, 2].map((key, id) => fakeClientStep(id, { key }));
-    inLanes(
+    runBatch(
       steps,
       (_, done) => done(),
       () => ended++,
