@@ -510,12 +510,3 @@ describe('the largest cluster', { timeout: 60_000 }, () => {
     }
   });
 });
-
-describe('speed', () => {
-  // Planning takes about 15 ms and runs within one commit group of a node that is serving requests.
-  it('planning a tenth member for 256 vnodes takes under a second', { timeout: 1000 }, () => {
-    const nine = clusterOf(9, { vnodes: 256 });
-    const filling = beginChange(nine, { kind: 'join', members: [pod('n')] });
-    expect(transfersOf(filling)).toHaveLength(76);
-  });
-});

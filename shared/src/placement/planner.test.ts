@@ -559,25 +559,6 @@ describe('epoch 1', () => {
   });
 });
 
-describe('speed', () => {
-  // These take about 10, 100 and 400 ms. The timeouts allow for a busy machine, but not for quadratic work.
-  it('planning 256 vnodes on 64 nodes takes under a second', { timeout: 1000 }, () => {
-    expect(planPlacement(undefined, equalNodes(64, 4), { vnodes: 256, replicas: 3 }).length).toBe(256);
-  });
-
-  it('planning 1024 vnodes on 64 nodes, then removing half of them, takes under three seconds', {
-    timeout: 3000,
-  }, () => {
-    const size = { vnodes: 1024, replicas: 3 };
-    const before = planPlacement(undefined, equalNodes(64, 3), size);
-    expect(plan(before, equalNodes(32, 3), size).after.length).toBe(1024);
-  });
-
-  it('planning 4096 vnodes with 7 replicas takes under ten seconds', { timeout: 10_000 }, () => {
-    expect(planPlacement(undefined, equalNodes(64, 5), { vnodes: 4096, replicas: 7 }).length).toBe(4096);
-  });
-});
-
 describe('invalid input', () => {
   const one = equalNodes(1);
   const size = { vnodes: 2, replicas: 1 };

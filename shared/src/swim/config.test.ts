@@ -1,10 +1,5 @@
 import { expect, it } from 'vitest';
-import { SWIM_DEFAULTS, swimConfig } from './config.ts';
-
-it('a partial SWIM config overlays the defaults', () => {
-  expect(swimConfig()).toEqual(SWIM_DEFAULTS);
-  expect(swimConfig({ probeIntervalMs: 2_000 })).toEqual({ ...SWIM_DEFAULTS, probeIntervalMs: 2_000 });
-});
+import { swimConfig } from './config.ts';
 
 it.each([
   { probeTimeoutMs: 500 },

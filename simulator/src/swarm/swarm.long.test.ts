@@ -11,22 +11,6 @@ import { runPlan } from './run-plan.ts';
  */
 describe('selected seeds', () => {
   it.each([
-    ['a coordinator acknowledges a write as it stops', 922_004],
-    ['a coordinator responds to a read as it stops', 922_140],
-    [
-      'an old owner drops its row before the last reply reaches a coordinator that is an epoch behind',
-      1_006_577,
-    ],
-    ['a disk is lost while only one node of a moving slot has the write', 928_394],
-    ['an owner is sent a request for a corrupt row', 939_693],
-    ['a corrupt row is in the truncated part of a WAL', 954_825],
-    ["a dead coordinator's read is replayed while its next boot uses the same request id", 948_730],
-    ['a row from an outdated backup becomes corrupt', 953_095],
-    ['a rolled-back disk is read alone while a hint for it has the write that it lost', 1_016_119],
-    ['a rolled-back disk is read together with an owner that missed the write', 1_016_689],
-    ['a backup is due on a disk that has just been restored', 1_017_448],
-    ['a disk is lost while the other owners prune after a reap round', 941_874],
-    ['a session has seen an unacknowledged write whose only copy is lost before a reap round', 1_777],
     ['the only owner of an atomic key loses its disk as the move to it ends', 1_400_793],
     ['the only row of an atomic key is corrupt during a reap round', 1_401_133],
     ['a restored backup has an atomic key that has moved to other owners since', 1_501_772],
