@@ -55,16 +55,6 @@ export class Operator {
     this.send(node, { kind: 'changeRequest', id: ++this.lastId, ...request }, 'changeResponse', onResponse);
   }
 
-  /**
-   * Previews the hints that `holder` has for `target`. Given the id of a preview, discards one slice of them.
-   */
-  discardHints(holder: string, target: string, look?: number): MessageOf<'discardResponse'> {
-    const message = { kind: 'discardRequest' as const, id: ++this.lastId, target, previewId: look };
-    return this.awaitResponse(holder, (onResponse) =>
-      this.send(holder, message, 'discardResponse', onResponse),
-    );
-  }
-
   private awaitChangeResponse(
     node: string,
     request: Omit<ChangeRequestMessage, 'id'>,

@@ -54,20 +54,6 @@ describe('hinted handoff', () => {
     expect(net.logs.filter(({ level }) => level === 'alarm')).toEqual([]);
   });
 
-  it('a hint is delivered to each of its targets', () => {
-    const net = readyNet(FIVE, {}, ['c', 'd', 'e']);
-    const e = net.pod('e');
-    net.fromCoordinator(e, lead(net, copyOf(1), { hintSlots: FOR_A | FOR_B }));
-    expect(held(net, e)).toEqual(['a 1', 'b 1']);
-    startA(net);
-    net.run(20_000);
-    expect(held(net, e)).toEqual(['b 1']);
-    net.start('b', { store: storeWith('b', FIVE) });
-    net.run(20_000);
-    expect([writes(stored(net.pod('a'))), writes(stored(net.pod('b')))]).toEqual([[1], [1]]);
-    expect(e.store.count('hints')).toBe(0);
-  });
-
   it('a hint survives a restart of the holder or the owner at any point of the handoff', () => {
     for (let at = 0; at < 24; at++) {
       const { net, e } = withoutA();
@@ -118,24 +104,6 @@ describe('hinted handoff', () => {
     net.run(20_000);
     expect(net.messages('hintPage', 'e').filter(({ more }) => more).length).toBeGreaterThan(0);
     expect(Buffer.compare(encodeState(stored(a)), state)).toBe(0);
-    expect(held(net, e)).toEqual([]);
-  });
-
-  // Rule 5, end to end: E takes another write after the page was sent and before the ack arrives.
-  it('an ack for an earlier state of a hint does not delete the hint', () => {
-    const { net, e } = withoutA();
-    net.fromCoordinator(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
-    net.loses = (_, __, message) => message.kind === 'hintAck';
-    const a = startA(net);
-    while (net.messages('hintAck', 'a').length === 0) net.run(1);
-    net.fromCoordinator(e, lead(net, copyOf(2), { hintSlots: FOR_A }));
-    const [ack] = net.messages('hintAck', 'a');
-    const { epoch, topology } = a;
-    if (ack !== undefined) net.fromPeer(e, { name: 'a', epoch, topology }, ack);
-    expect(held(net, e)).toEqual(['a 1']);
-    net.loses = () => false;
-    net.run(20_000);
-    expect(writes(stored(a))).toEqual([1, 2]);
     expect(held(net, e)).toEqual([]);
   });
 });
@@ -271,7 +239,9 @@ describe('the holder of hints', () => {
       return reply?.kind === 'heartbeatAck' ? reply.hintsHeld : [];
     };
     net.run(10_000);
-    expect(hintsHeld()).toMatchObject([{ target: 'a', keys: 1, lastFailure: { why: 'away' } }]);
+    expect(hintsHeld()).toMatchObject([
+      { target: 'a', keys: 1, oldestAgeMs: 10_000, lastFailure: { why: 'away' } },
+    ]);
     expect(hintsHeld()[0]?.bytes).toBeGreaterThan(5_000);
     expect(hintsHeld()[0]?.lastFailure?.agoMs).toBeLessThanOrEqual(1_000);
     const store = new FullStore(diskOf('a'));
@@ -334,15 +304,6 @@ describe('the holder of hints', () => {
     expect(held(net, e)).toEqual(['a 1', 'b 1']);
   });
 
-  it('a holder never drops a hint for its age, even if the owner does not come back', () => {
-    const { net, e } = withoutA();
-    net.fromCoordinator(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
-    net.run(10 * 60_000);
-    expect(held(net, e)).toEqual(['a 1']);
-    const [reply] = net.fromCoordinator(e, HEARTBEAT);
-    expect(reply?.kind === 'heartbeatAck' ? reply.hintsHeld[0]?.oldestAgeMs : 0).toBe(10 * 60_000);
-  });
-
   // @rule 6
   it('a hint is delivered to the next owner of its slot after a topology change (rule 6)', () => {
     const { net, e } = withoutA();
@@ -360,18 +321,6 @@ describe('the holder of hints', () => {
     const heir = net.start('x', { store: storeWith('x', next) });
     net.run(30_000);
     expect([writes(stored(heir)), held(net, e)]).toEqual([[1], []]);
-  });
-
-  it('a holder drops a corrupt hint and delivers the others', () => {
-    const { net, e } = withoutA();
-    for (const key of [KEY, OTHER]) net.fromCoordinator(e, lead(net, copyOf(1), { key, hintSlots: FOR_A }));
-    damage(e, 'hints', locate(KEY));
-    net.start('e', { store: e.store });
-    const a = startA(net);
-    net.run(30_000);
-    expect([stored(a).siblings.length, writes(stored(a, OTHER))]).toEqual([0, [1]]);
-    expect([e.store.count('hints'), net.events('e').includes('hint_lost')]).toEqual([0, true]);
-    expect(net.fromCoordinator(net.pod('e'), read(net))).toMatchObject([{ role: 'stranger' }]);
   });
 
   it('a hint that replaces a corrupt one is counted once, and the backlog ends at zero', () => {

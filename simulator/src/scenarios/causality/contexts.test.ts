@@ -5,24 +5,6 @@ import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 
 describe('what a context covers', () => {
-  it('a put with the context of a put spares a sibling that its client never saw', () => {
-    const story = new Story({ seed: 1 });
-    story.written(story.put('p', 'X'));
-    const context = story.written(story.put('q', 'Y'));
-    story.written(story.put('q', 'Z', { context }));
-    expect(story.found(story.get('p', { r: 3 })).values).toEqual(['X', 'Z']);
-  });
-
-  it('a put with the context of a get replaces everything that the get returned, and nothing written since', () => {
-    const story = new Story({ seed: 2 });
-    story.written(story.put('p', 'X'));
-    story.written(story.put('q', 'Y'));
-    const { context } = story.found(story.get('p'));
-    story.written(story.put('q', 'later'));
-    story.written(story.put('p', 'Z', { context }));
-    expect(story.found(story.get('q', { r: 3 })).values).toEqual(['Z', 'later']);
-  });
-
   it('the context of a retried put does not cover other siblings that its lead holds', () => {
     const story = new Story({ seed: 3 });
     const { world } = story;

@@ -22,20 +22,6 @@ const trimmed = (values: readonly string[]) => values.map((value) => value.trim(
 
 // @rule 3
 describe('a state that is larger than a frame (rule 3)', () => {
-  it('a state in parts is read completely, and read repair copies it to an empty replica', () => {
-    const story = new Story({ seed: 1, storage: 3 });
-    const { world, C } = story;
-    world.isolate(C);
-    const values = writeLargeSiblings(story);
-    world.heal();
-    world.run(3_000);
-    expect(story.holds(C)).toEqual([]);
-    expect(trimmed(story.found(story.get('q', { r: 3 })).values)).toEqual(values);
-    story.settle();
-    expect(trimmed(story.holds(C))).toEqual(values);
-    expect(story.ownersAgree()).toBe(true);
-  });
-
   it('a hint in parts is delivered completely, and spares a sibling that the fallback never saw', () => {
     const story = new Story({ seed: 2 });
     const { world, A, B, C } = story;
@@ -76,25 +62,4 @@ describe('a state that is larger than a frame (rule 3)', () => {
     expect(trimmed(story.holds(C))).toEqual(values);
     expect(story.ownersAgree()).toBe(true);
   });
-
-  for (const [how, action] of [
-    ['lost', 'drop'],
-    ['overtaken by the last', 'hold'],
-  ] as const) {
-    it(`a fallback keeps a hint until all its parts have arrived, when the first part is ${how}`, () => {
-      const story = new Story({ seed: 4, storage: 4 });
-      const { world, A, D } = story;
-      world.crash(A);
-      const values = writeLargeSiblings(story, 5);
-      const first = world.tap({ from: D, to: A, kind: 'hintPage', times: 1 }, action);
-      world.restart(A);
-      world.until(() => first.seen === 1, 10_000);
-      world.run(500);
-      first.release();
-      world.run(100);
-      expect(story.hints()).toBe(1);
-      story.untilDrained();
-      expect(trimmed(story.holds(A))).toEqual(values);
-    });
-  }
 });

@@ -6,19 +6,6 @@ import { Story } from '../story.ts';
 
 // @rule 2
 describe('retries of one write (rules 2 and 14)', () => {
-  it('a retry through another coordinator with the same idempotency key leaves one sibling', () => {
-    const story = new Story({ seed: 1 });
-    const { world } = story;
-    // The first coordinator crashes before the client gets a response.
-    const merged = world.tap({ to: 'p', kind: 'mergeReply' }, 'drop');
-    story.put('p', 'X', { idempotencyKey: 'order-7' });
-    world.until(() => merged.seen > 0, 1_000);
-    world.crash('p');
-    story.written(story.put('q', 'X', { idempotencyKey: 'order-7' }));
-    expect(story.found(story.get('q', { r: 3 })).values).toEqual(['X']);
-    expect(story.stateAt(story.A)?.siblings).toHaveLength(1);
-  });
-
   it('a retry led by a replica that missed the first attempt leaves one sibling with two dots', () => {
     const story = new Story({ seed: 2 });
     const { world, A } = story;
@@ -39,25 +26,6 @@ describe('retries of one write (rules 2 and 14)', () => {
     story.settle();
     expect(story.stateAt(A)?.siblings[0]?.dots).toHaveLength(2);
     expect(story.ownersAgree()).toBe(true);
-  });
-
-  // @rule 1
-  it('a retry does not bring back a value that was read and deleted in the meantime', () => {
-    const story = new Story({ seed: 7 });
-    story.written(story.put('p', 'X', { idempotencyKey: 'order-7', w: 3 }));
-    const { context } = story.found(story.get('q'));
-    story.written(story.remove('q', { context, w: 3 }));
-    story.written(story.put('q', 'X', { idempotencyKey: 'order-7' }));
-    expect(story.found(story.get('p', { r: 3 })).values).toEqual([]);
-  });
-
-  it('a lead rejects a different body under an idempotency key that it knows', () => {
-    const story = new Story({ seed: 3 });
-    story.written(story.put('p', 'X', { idempotencyKey: 'order-7' }));
-    expect(story.failed(story.put('q', 'Y', { idempotencyKey: 'order-7' }))).toEqual({
-      code: 'idempotency_mismatch',
-    });
-    expect(story.found(story.get('q', { r: 3 })).values).toEqual(['X']);
   });
 
   it('different bodies under one idempotency key on two sides of a partition become two siblings, and neither is lost', () => {

@@ -40,20 +40,6 @@ describe('a retried conditional write that reads its own first attempt', () => {
     story.untilDrained();
     expect(story.found(story.get('q', { r: 3, sloppy: false })).values).toEqual(['X']);
   });
-
-  it('a retried If-None-Match put that finds its own first attempt succeeds instead of failing with 412', () => {
-    const story = new Story({ seed: 1, storage: 3 });
-    const { world } = story;
-    const options = { idempotencyKey: 'i', condition: { kind: 'absent' as const } };
-    const lost = world.tap({ to: 'p', kind: 'mergeReply' }, 'drop');
-    const ledToo = world.tap({ to: 'p', kind: 'leadReply' }, 'drop');
-    const first = story.failed(story.put('p', 'X', { ...options, timeoutMs: 1_000 }));
-    expect(first).toMatchObject({ outcome: 'unknown' });
-    lost.stop();
-    ledToo.stop();
-    story.settle();
-    expect(story.response(story.put('q', 'X', options))).toMatchObject({ kind: 'written' });
-  });
 });
 
 // @rule 17

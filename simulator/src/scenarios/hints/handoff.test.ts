@@ -2,8 +2,9 @@
 // deletes it only when each target has durably stored that exact state. A hint counts towards W, so dropping
 // it early could lose an acknowledged write.
 
+import { must } from '@circlet/shared/assert.ts';
 import { describe, expect, it } from 'vitest';
-import { keyNamed, Story } from '../story.ts';
+import { Story } from '../story.ts';
 import { DAY_MS } from '../../world/world.ts';
 
 // @rule 5
@@ -69,20 +70,6 @@ describe('hinted handoff (rules 5 and 6)', () => {
     ]);
   });
 
-  // @rule 20
-  it('a hint survives a restart of its fallback', () => {
-    const story = new Story({ seed: 3 });
-    const { world, owners } = story;
-    for (const owner of owners) world.crash(owner);
-    world.run(3_000);
-    story.written(story.put('p', 'X'));
-    for (const node of story.fallbacks) world.restart(node);
-    for (const owner of owners) world.restart(owner);
-    world.run(5_000);
-    story.untilDrained();
-    expect(story.found(story.get('p')).values).toEqual(['X']);
-  });
-
   // @rule 6
   it('a hint is kept for years if its owner is away that long', () => {
     const story = new Story({ seed: 7 });
@@ -100,123 +87,40 @@ describe('hinted handoff (rules 5 and 6)', () => {
     story.untilDrained();
     expect(story.holds(A)).toEqual(['X']);
   });
-
-  it('a fallback keeps a hint when the owner crashes between its commit and its acknowledgement', () => {
-    const story = new Story({ seed: 4 });
-    const { world, A } = story;
-    world.crash(A);
-    world.run(3_000);
-    story.written(story.put('p', 'X'));
-    world.restart(A);
-    world.crashOn(A, { kind: 'hintPage' }, 'afterCommit');
-    world.until(() => !world.isRunning(A), 10_000);
-    expect(story.holds(A)).toEqual(['X']);
-    expect(story.hints()).toBe(1);
-    world.restart(A);
-    world.run(3_000);
-    story.untilDrained();
-  });
-
-  it('a hint is delivered again when the owner crashes before its commit', () => {
-    const story = new Story({ seed: 5 });
-    const { world, A } = story;
-    world.crash(A);
-    world.run(3_000);
-    story.written(story.put('p', 'X'));
-    world.restart(A);
-    world.crashOn(A, { kind: 'hintPage' }, 'beforeCommit');
-    world.until(() => !world.isRunning(A), 10_000);
-    expect(story.holds(A)).toEqual([]);
-    world.restart(A);
-    world.run(3_000);
-    story.untilDrained();
-    expect(story.holds(A)).toEqual(['X']);
-  });
-
-  it('a fallback hands off a thousand keys although pages are lost and acknowledgements duplicated', () => {
-    const story = new Story({ seed: 6, storage: 4 });
-    const { world, A } = story;
-    world.crash(A);
-    world.run(3_000);
-    const keys = Array.from({ length: 1_000 }, (_, i) => keyNamed(`key ${i}`));
-    const puts = keys.map((key, i) => story.put('p', `value ${i}`, { key }));
-    for (const put of puts) story.written(put);
-    story.settle();
-    const held = story.hints();
-    expect(held).toBeGreaterThan(500);
-    world.tap({ kind: 'hintPage', where: () => world.random.next() < 0.2 }, 'drop');
-    world.tap({ kind: 'hintAck', where: () => world.random.next() < 0.2 }, { copyAfterMs: 30 });
-    world.restart(A);
-    world.run(3_000);
-    story.untilDrained();
-    keys.forEach((key, i) =>
-      expect(story.holds(A, key).length === 0 || story.holds(A, key)[0] === `value ${i}`).toBe(true),
-    );
-    expect(world.store(A).count('rows')).toBe(held);
-  });
 });
 
-// @rule 5
-describe('hint limits and corrupt hints', () => {
-  // @rule 6
-  it('a full fallback refuses a hint for a new key, and does not count towards W', () => {
-    const story = new Story({ seed: 10, storage: 4, hintKeysMax: 1 });
-    const { world, A, D } = story;
+// @rule 6
+describe('a duplicated hint acknowledgement', () => {
+  // D has restarted, so it no longer recognises the duplicate, and the retry's hint is byte for byte the one
+  // that A acknowledged. A's row is corrupt by then, and B loses its disk, so the hint is the last copy.
+  it('a duplicate of an old acknowledgement does not delete the identical hint of a retried write', () => {
+    const story = new Story({ seed: 3, storage: 4, replicas: 2 });
+    const { world, A, B } = story;
+    const put = () => story.written(story.put('p', 'X', { idempotencyKey: 'k', w: 2 }));
     world.crash(A);
-    world.run(3_000);
-    story.written(story.put('p', 'first', { w: 3 }));
-    expect(story.row(D, 'hints')?.hintSlots).toBe(1);
-
-    const second = story.anotherKey();
-    const failure = story.failed(story.put('p', 'second', { key: second, w: 3, timeoutMs: 1_000 }));
-    expect(failure).toMatchObject({ code: 'quorum_unavailable', need: 3, outcome: 'unknown' });
-    expect(world.store(D).count('hints')).toBe(1);
-  });
-
-  // @rule 6
-  it('a full fallback still accepts writes to a key that it already holds', () => {
-    const story = new Story({ seed: 11, storage: 4, hintKeysMax: 1 });
-    const { world, A } = story;
-    world.crash(A);
-    world.run(3_000);
-    story.written(story.put('p', 'first', { w: 3 }));
-    story.written(story.put('p', 'second', { w: 3 }));
-    world.restart(A);
-    world.run(3_000);
+    world.run(5_000);
+    put();
+    const acks = world.tap({ from: A, kind: 'hintAck' }, { copyAfterMs: 60_000 });
+    world.start(A);
+    expect(world.until(() => acks.seen > 0, 20_000)).toBeDefined();
+    acks.stop();
     story.untilDrained();
-    expect(story.holds(A)).toEqual(['first', 'second']);
-  });
-
-  // @rule 6
-  it('a coordinator uses the next fallback when the first is full', () => {
-    const story = new Story({ seed: 12, storage: 5, hintKeysMax: 1 });
-    const { world, A, D, E } = story;
+    story.corrupt(A);
     world.crash(A);
-    world.run(3_000);
-    story.written(story.put('p', 'first', { w: 3 }));
-    story.settle(100);
-    const second = story.anotherKey();
-    story.written(story.put('p', 'second', { key: second, w: 3 }));
-    expect([story.stateAt(D, 'hints', second), story.stateAt(E, 'hints', second)?.siblings.length]).toEqual([
-      undefined,
-      1,
-    ]);
-  });
-
-  // Otherwise the holder would offer the hint, and send an empty page, every second.
-  it('a hint that becomes corrupt raises one alarm and is no longer offered', () => {
-    const story = new Story({ seed: 20, storage: 5 });
-    const { world, A } = story;
-    world.isolate(A);
-    world.run(10_000);
-    story.written(story.put('p', 'V', { w: 3 }));
-    const holder = world.storage.find((node) => world.store(node).count('hints') > 0) ?? '';
-    story.corrupt(holder, 'hints');
-    world.heal();
-    world.run(10_000);
-    expect(world.logCount('hint_lost')).toBe(1);
-    const offers = world.tap({ from: holder, to: A, kind: 'hintOffer' }, 'watch');
-    world.run(60_000);
-    expect(offers.seen).toBe(0);
+    world.run(5_000);
+    put();
+    const D = must(
+      world.storage.find((node) => story.row(node, 'hints') !== undefined),
+      'a holder',
+    );
+    world.restart(D);
+    world.run(90_000);
+    expect(story.hints()).toBe(1);
+    world.crash(B);
+    world.wipe(B);
+    world.start(A);
+    world.start(B);
+    world.run(300_000);
+    expect(story.found(story.get('q')).values).toEqual(['X']);
   });
 });

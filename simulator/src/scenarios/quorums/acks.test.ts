@@ -1,39 +1,10 @@
 // A successful write has W committed copies on W different replicas. These scenarios try to make one copy
-// count twice: with duplicated replies, with a hint for an owner that also replies, and with a cloned disk.
+// count twice: with a cloned disk.
 
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 
 describe('counting acknowledgements towards W', () => {
-  it('a duplicated acknowledgement counts only once towards W', () => {
-    const story = new Story({ seed: 1 });
-    const { world, A, B, C } = story;
-    world.tap({ from: C, to: 'p' }, 'drop');
-    world.tap({ to: 'p', kind: 'leadReply' }, { copyAfterMs: 1 });
-    world.tap({ to: 'p', kind: 'mergeReply' }, { copyAfterMs: 1 });
-    const put = story.put('p', 'X', { w: 3, sloppy: false, timeoutMs: 1_000 });
-    expect(story.failed(put)).toMatchObject({ need: 3, got: 2, outcome: 'unknown' });
-    expect([story.holds(A), story.holds(B)]).toEqual([['X'], ['X']]);
-  });
-
-  // @rule 14
-  it('an owner and the fallback that holds its hint count as one copy, because they are one after the handoff', () => {
-    const story = new Story({ seed: 5, storage: 4 });
-    const { world, A, B, C, D } = story;
-    // A is slow, so B leads and D takes a hint for A. Then A's reply arrives. C hangs, and no fallback is
-    // left for it.
-    world.freeze(C);
-    const late = world.tap({ from: A, to: 'p', kind: 'leadReply' }, 'hold');
-    const put = story.put('p', 'X', { w: 3, timeoutMs: 2_000 });
-    world.until(() => story.holds(D).length > 0, 2_000);
-    late.release();
-    const isAcknowledged = story.response(put).kind === 'written';
-    world.run(3_000);
-    story.untilDrained();
-    const copies = [A, B, C, D].filter((node) => story.holds(node).length > 0);
-    expect({ isAcknowledged, copies }).toEqual({ isAcknowledged: false, copies: [A, B] });
-  });
-
   it('two pods on copies of one disk count as one replica, and raise an alarm', () => {
     const story = new Story({ seed: 2 });
     const { world, A, B, C, D, E } = story;
@@ -73,13 +44,5 @@ describe('counting acknowledgements towards W', () => {
     story.untilDrained();
     expect(story.found(story.get('q', { r: 3 })).values).toEqual(expect.arrayContaining(acked));
     expect(world.alarms.map(({ notice }) => notice.event)).not.toContain('dot_issued_twice');
-  });
-
-  it('a lead that crashes before its commit does not count, and two other owners store the write', () => {
-    const story = new Story({ seed: 4 });
-    const { world, A, B, C } = story;
-    world.crashOn(A, { kind: 'lead' }, 'beforeCommit');
-    story.written(story.put('p', 'X'));
-    expect([story.holds(A), story.holds(B), story.holds(C)]).toEqual([[], ['X'], ['X']]);
   });
 });

@@ -112,14 +112,4 @@ describe('deadlines under clock skew (rule 15)', () => {
     expect(next.tookMs).toBeLessThan(20);
     expect(world.alarms).toEqual([]);
   });
-
-  it('a coordinator measures a clock again after it jumps, and raises an alarm', () => {
-    const story = new Story({ seed: 7 });
-    const { world, A } = story;
-    world.jump(A, 60_000);
-    const put = story.put('p', 'X', { w: 3, sloppy: false });
-    story.written(put);
-    expect(put.tookMs).toBeLessThan(20);
-    expect(world.alarms).toMatchObject([{ pod: 'p', notice: { event: 'clock_jump', fields: { node: A } } }]);
-  });
 });

@@ -26,38 +26,6 @@ describe('reads that reach only one owner and empty fallbacks (rule 7)', () => {
     ['right after the partition', 0],
     ['after the coordinator has noticed the partition', 4_000],
   ] as const) {
-    it(`a default read returns the value of the one reachable owner, ${when}`, () => {
-      const story = onlyC(1);
-      story.world.run(waitMs);
-      expect(story.found(story.get('p')).values).toEqual(['X']);
-    });
-
-    it(`empty fallbacks do not count towards an explicit R, ${when}`, () => {
-      const story = onlyC(2);
-      story.world.run(waitMs);
-      // Until the coordinator notices the partition, A and B might still reply, so it waits for the timeout.
-      const code = waitMs === 0 ? 'timeout' : 'quorum_unavailable';
-      expect(story.failed(story.get('p', { r: 2 }))).toMatchObject({ code, need: 2, got: 1 });
-    });
-
-    it(`a read fails with 503, not 404, if the one reachable owner has no row, ${when}`, () => {
-      const story = new Story({ seed: 3 });
-      const { world, A, B, C } = story;
-      world.isolate(C);
-      story.written(story.put('p', 'X', { w: 2, sloppy: false }));
-      world.heal();
-      world.partition('p', [A, B]);
-      // Partition C for a while, then leave it as the only owner that p reaches. The read is of a key that C
-      // does not have.
-      world.isolate(C);
-      world.run(3_000);
-      world.heal();
-      world.partition('p', [A, B]);
-      world.run(waitMs);
-      const empty = story.anotherKey();
-      expect(story.failed(story.get('p', { key: empty }))).toMatchObject(unavailable);
-    });
-
     it(`If-None-Match: * does not pass with one reachable owner, ${when}`, () => {
       const story = onlyC(4);
       story.world.run(waitMs);

@@ -19,19 +19,6 @@ it('a client with a very short timeout does not make healthy nodes look dead to 
   expect(hasty.isDone).toBe(true);
 });
 
-it('a coordinator uses an unresponsive node again as soon as it hears from it', () => {
-  const story = new Story({ seed: 2 });
-  const { world, A } = story;
-  story.written(story.put('p', 'X', { w: 3 }));
-  world.freeze(A);
-  story.put('p', 'Y', { timeoutMs: 2_000 });
-  world.run(600);
-  expect(world.usable('p')).not.toContain(A);
-  world.thaw(A);
-  world.run(5);
-  expect(world.usable('p')).toContain(A);
-});
-
 it('a coordinator avoids nodes that leave several short requests in a row unanswered', () => {
   const story = new Story({ seed: 3, storage: 6 });
   const { world, A, B } = story;

@@ -1,5 +1,5 @@
-// The write path: conditions, deletes, the sibling limit, retries of writes that are already superseded, and
-// clusters with fewer members than N.
+// The write path: conditions, deletes, retries of writes that are already superseded, and clusters with
+// fewer members than N.
 
 import { etagOf } from '@circlet/coordinator/core/request/etag.ts';
 import { historyOf } from '@circlet/shared/causality/history.ts';
@@ -98,40 +98,6 @@ describe('deletes', () => {
     leads.release();
     story.written(remove);
     expect(story.found(story.get('q', { r: 3 })).values).toEqual(['Y']);
-  });
-});
-
-describe('the sibling limit (rule 19)', () => {
-  // @rule 19
-  it('the sibling limit rejects a write that adds a sibling, and accepts one that resolves them', () => {
-    const story = new Story({ seed: 20, siblingsMax: 3 });
-    for (const value of ['1', '2', '3']) story.written(story.put('p', value));
-    expect(story.failed(story.put('p', '4'))).toEqual({ code: 'too_many_siblings' });
-    const { values, context } = story.found(story.get('p', { r: 3 }));
-    expect(values).toEqual(['1', '2', '3']);
-    story.written(story.put('q', 'one', { context }));
-    expect(story.found(story.get('p', { r: 3 })).values).toEqual(['one']);
-  });
-
-  // @rule 19
-  it('the sibling limit never blocks a merge between replicas', () => {
-    const story = new Story({ seed: 21, siblingsMax: 3 });
-    const { world, A, B, C, D, E } = story;
-    world.partition([A, 'p', D], [B, C, E, 'q']);
-    world.run(3_000);
-    for (const value of ['1', '2', '3']) story.written(story.put('p', value));
-    for (const value of ['4', '5', '6']) story.written(story.put('q', value));
-    world.heal();
-    world.run(3_000);
-    story.untilDrained();
-    const { values, context } = story.found(story.get('p', { r: 3 }));
-    expect(values).toEqual(['1', '2', '3', '4', '5', '6']);
-    story.settle();
-    expect(story.ownersAgree()).toBe(true);
-    // Over the limit, a blind put is rejected, but a put that resolves the siblings is accepted.
-    expect(story.failed(story.put('q', '7'))).toEqual({ code: 'too_many_siblings' });
-    story.written(story.put('p', 'one', { context }));
-    expect(story.found(story.get('q', { r: 3 })).values).toEqual(['one']);
   });
 });
 

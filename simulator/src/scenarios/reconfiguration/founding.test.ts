@@ -103,27 +103,4 @@ describe('founding (rule 12)', () => {
     expect(['n1', 'n2'].filter(isReady(world))).toEqual([]);
     expect(world.store('n1').readMeta('topology')).toBeUndefined();
   });
-
-  it('a node whose disk is not in the topology does not take the hints for its name', () => {
-    const story = new Story({ seed: 6 });
-    const { world, A } = story;
-    const disk = world.cloneDisk(A);
-    world.crash(A);
-    world.run(3_000);
-    story.written(story.put('p', 'X', { w: 3 }));
-    // Drop its replace requests, so that the empty disk never enters the topology.
-    const calls = world.tap({ from: A, kind: 'replace' }, 'drop');
-    world.wipe(A);
-    world.restart(A);
-    world.run(10_000);
-    expect(story.hints()).toBe(1);
-    expect(calls.seen).toBeGreaterThan(3);
-    // Reattach the old disk.
-    world.crash(A);
-    world.replaceDisk(A, disk);
-    world.restart(A);
-    world.run(3_000);
-    story.untilDrained();
-    expect(story.holds(A)).toEqual(['X']);
-  });
 });

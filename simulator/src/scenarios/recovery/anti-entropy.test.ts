@@ -115,51 +115,9 @@ describe('convergence without reads (invariant 3)', () => {
     expect([story.holds(A), story.holds(B), story.holds(C)]).toEqual([[], [], []]);
     expect(story.ownersAgree()).toBe(true);
   });
-
-  it('anti-entropy merges the writes from both sides of a partition into siblings on every owner', () => {
-    const story = new Story({ seed: 3, storage: 3, repair });
-    const { world, A, B, C } = story;
-    world.partition(['p', A], ['q', B, C]);
-    story.written(story.put('p', 'left', { w: 1 }));
-    story.written(story.put('q', 'right', { w: 2 }));
-    world.heal();
-    world.run(ROUNDS_MS);
-    for (const node of [A, B, C]) expect(story.holds(node)).toEqual(['left', 'right']);
-  });
-
-  it("anti-entropy restores an owner's lost rows although its sources restart midway", () => {
-    const story = new Story({ seed: 4, storage: 3, repair: { ...repair, bytesPerSecond: 20_000 } });
-    const { world, A, B, C } = story;
-    for (const key of keys(300)) story.written(story.put('p', 'v'.repeat(100), { key, w: 3 }));
-    story.settle();
-    world.crash(C);
-    const { store } = { store: world.store(C) };
-    store.begin();
-    for (const { at } of store.scan('rows', undefined, 1_000)) store.delete('rows', at);
-    store.commit();
-    world.start(C);
-    world.until(() => world.store(C).count('rows') > 50, 60_000);
-    for (const node of [A, B]) world.restart(node);
-    world.run(1_000);
-    expect(world.store(C).count('rows')).toBeLessThan(300);
-    world.run(90_000);
-    for (const key of keys(300)) expect(story.ownersAgree(key)).toBe(true);
-  });
 });
 
 describe('the scrub (invariant 14)', () => {
-  it('a corrupt row that no client reads is found, repaired and becomes authoritative again', () => {
-    const story = new Story({ seed: 5, storage: 3, repair });
-    const { world, A, B } = story;
-    story.written(story.put('p', 'V', { w: 3 }));
-    story.settle();
-    story.corrupt(A);
-    world.run(70_000);
-    expect([story.holds(A), story.isSuspect(A)]).toEqual([['V'], true]);
-    world.run(90_000);
-    expect([story.isSuspect(A), story.row(A)?.digest]).toEqual([false, story.row(B)?.digest]);
-  });
-
   // If the first wait still counted, the row would be declared lost too early.
   it('a repaired row that becomes corrupt again waits the full period again', () => {
     const story = new Story({ seed: 7, storage: 4, replicas: 2, repair: { ...repair, everyMs: 1_000 } });

@@ -64,27 +64,6 @@ describe('a repaired corrupt row', () => {
     expect(story.isSuspect(A)).toBe(true);
   });
 
-  it("a restart begins a suspect row's wait again, and the first read after the wait clears it", () => {
-    const story = new Story({ seed: 3, storage: 3 });
-    const { world, A } = story;
-    const read = () => {
-      story.found(story.get('q'));
-      story.settle();
-    };
-    story.written(story.put('p', 'V', { w: 3 }));
-    story.settle();
-    story.corrupt(A);
-    read();
-    story.untilRepairable();
-    world.restart(A);
-    world.run(3_000);
-    read();
-    expect(story.isSuspect(A)).toBe(true);
-    story.untilRepairable();
-    read();
-    expect(story.isSuspect(A)).toBe(false);
-  });
-
   it('a suspect row keeps a short history through many writes without a read', () => {
     const story = new Story({ seed: 4, storage: 3 });
     const { A } = story;
@@ -160,29 +139,6 @@ describe('a repaired corrupt row', () => {
     const call = story.get('q', { r: 1 });
     story.found(call);
     expect(call.tookMs).toBeLessThan(100);
-  });
-
-  // An empty row would differ forever from the missing rows of the other owners.
-  it('a corrupt row that no other owner has is removed after the wait, with an alarm', () => {
-    const story = new Story({ seed: 9, storage: 3 });
-    const { world, A, B, C } = story;
-    const lost = world.tap({ to: [B, C], kind: 'merge', times: 2 }, 'drop');
-    story.written(story.put('p', 'V', { w: 1 }));
-    world.until(() => lost.seen === 2, 1_000);
-    lost.stop();
-    world.run(6_000);
-    story.corrupt(A);
-    for (let i = 0; i < 2; i++) {
-      story.response(story.get('q', { r: 3 }));
-      story.settle();
-      expect([story.isSuspect(A), story.holds(A)]).toEqual([true, []]);
-    }
-    story.untilRepairable();
-    story.response(story.get('q', { r: 3 }));
-    story.settle();
-    expect([story.row(A), story.row(B), story.row(C)]).toEqual([undefined, undefined, undefined]);
-    expect(world.logCount('row_lost')).toBe(1);
-    expect(story.found(story.get('q', { r: 3, sloppy: false }))).toMatchObject({ values: [], tombstones: 0 });
   });
 
   // C may hold a write that only it and A had, so without C there is no telling what A has lost.

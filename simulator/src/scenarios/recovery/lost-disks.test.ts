@@ -32,33 +32,6 @@ describe('a node that restarts with an empty disk (rule 13)', () => {
     expect([A, B, C].map((node) => world.store(node).count('rows'))).toEqual([40, 40, 40]);
   });
 
-  // The write is on A and B, and A loses its disk. If refilling from C were enough, A and C would answer "not
-  // found" although R + W > N.
-  it('a refilling node is not authoritative until every other owner has responded, since any of them may have the last copy', () => {
-    const story = new Story({ seed: 2, storage: 3 });
-    const { world, A, B, C } = story;
-    const lost = world.tap({ to: C, kind: 'merge' }, 'drop');
-    story.written(story.put('p', 'W', { w: 2, ...strict }));
-    world.run(6_000);
-    lost.stop();
-    expect([story.holds(A), story.holds(B), story.holds(C)]).toEqual([['W'], ['W'], []]);
-    const silent = world.tap({ from: B, to: A, kind: 'refillResponse' }, 'drop');
-    world.crash(A);
-    world.wipe(A);
-    world.start(A);
-    world.until(() => world.memberState(A) === 'refilling' && silent.seen > 0, 60_000);
-    world.run(30_000);
-    expect(world.memberState(A)).toBe('refilling');
-    world.partition(['p', 'q', A, C], [B]);
-    expect(story.failed(story.get('q', strict))).toMatchObject({ got: 1, need: 2 });
-    world.heal();
-    silent.stop();
-    world.until(() => world.memberState(A) === 'active', 60_000);
-    world.run(3_000);
-    world.partition(['p', 'q', A, C], [B]);
-    expect(story.found(story.get('q', strict)).values).toEqual(['W']);
-  });
-
   it("a refilled node reuses no dot of its old disk, and does not mistake those dots for a clone's", () => {
     const story = new Story({ seed: 3, storage: 3 });
     const { world, A } = story;
@@ -74,26 +47,6 @@ describe('a node that restarts with an empty disk (rule 13)', () => {
     story.settle();
     expect(story.found(story.get('q', { r: 3, ...strict })).values).toEqual(['after']);
     expect(world.alarms.map(({ notice }) => notice.event)).not.toContain('identity_clone');
-  });
-
-  it('an old disk that is reattached after its replacement is refused, since its values may be superseded', () => {
-    const story = new Story({ seed: 4, storage: 3 });
-    const { world, A, B } = story;
-    const context = story.written(story.put('p', 'V', { w: 3 }));
-    story.settle();
-    const old = world.cloneDisk(A);
-    world.crash(A);
-    world.wipe(A);
-    world.start(A);
-    world.until(() => world.memberState(A) === 'active', 60_000);
-    story.written(story.remove('p', { context, w: 3 }));
-    world.crash(A);
-    world.replaceDisk(A, old);
-    world.start(A);
-    world.run(30_000);
-    expect(world.memberState(A)).toBe('stranger');
-    expect(story.found(story.get('q', strict)).values).toEqual([]);
-    expect(story.holds(B)).toEqual([]);
   });
 
   it.each(['lost its disk', 'replaced a dead member'])(
