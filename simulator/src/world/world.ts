@@ -373,10 +373,9 @@ export class World {
 
   /** The newest topology on any disk. */
   get newest(): Topology | undefined {
-    const topologies = [...this.pods.values()].flatMap((pod) => {
-      const stored = pod.role === 'storage' ? pod.store.readMeta('topology') : undefined;
-      return stored === undefined ? [] : [decodeTopology(stored)];
-    });
+    const topologies = [...this.pods.values()].flatMap((pod) =>
+      pod.role === 'storage' ? (pod.storedTopology ?? []) : [],
+    );
     return topologies.toSorted((a, b) => b.epoch - a.epoch)[0];
   }
 

@@ -1,7 +1,9 @@
+import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import { Host } from '@circlet/shared/host/host.ts';
 import type { PendingSync, Transaction } from '@circlet/shared/host/ports.ts';
 import { fullHash } from '@circlet/shared/merkle/hash.ts';
 import { wholeVnode } from '@circlet/shared/merkle/range.ts';
+import { decodeTopology, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { StorageEvent, StorageTimer } from '@circlet/storage/core/effects.ts';
 import { StorageNode } from '@circlet/storage/core/node.ts';
 import { Overtaking } from '@circlet/storage/core/replica/overtaking.ts';
@@ -24,11 +26,21 @@ export class StoragePod extends Pod {
   node: StorageNode | undefined;
   /** Whether a crash during a sync loses the commit. By default every other one does. */
   losesUnsynced: boolean | undefined;
+  private decoded: { readonly bytes: Uint8Array; readonly topology: Topology } | undefined;
 
   constructor(around: PodEnv, id: string, name: string, disk: Disk) {
     super(around, id, name);
     this.disk = disk;
     this.store = this.open();
+  }
+
+  /** The topology on the disk. Conditions read it after every event, so it is decoded only when it changes. */
+  get storedTopology(): Topology | undefined {
+    const bytes = this.store.readMeta('topology');
+    if (bytes === undefined) return undefined;
+    if (this.decoded === undefined || !equalBytes(this.decoded.bytes, bytes))
+      this.decoded = { bytes, topology: decodeTopology(bytes) };
+    return this.decoded.topology;
   }
 
   replaceDisk(disk: Disk): void {
