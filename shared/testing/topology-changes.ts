@@ -1,5 +1,6 @@
 import * as fc from 'fast-check';
 import { expect } from 'vitest';
+import { cases, runs } from './cases.ts';
 import { must } from '../src/assert.ts';
 import { Reader, Writer } from '../src/codec/bytes.ts';
 import { sipKey } from '../src/hash/siphash.ts';
@@ -176,7 +177,7 @@ export function runSequence({
   cluster: Topology;
   changes: readonly Change[];
 }): SequenceResult {
-  const runs: ChangeRun[] = [];
+  const changeRuns: ChangeRun[] = [];
   const singleSteps: { change: Change; before: Topology; after: Topology }[] = [];
   const refusals: string[] = [];
   let topology = cluster;
@@ -195,11 +196,11 @@ export function runSequence({
       topology = withAllRefilled(first);
     } else {
       const run = runChange(before, change);
-      runs.push(run);
+      changeRuns.push(run);
       topology = run.after;
     }
   }
-  return { runs, singleSteps, refusals };
+  return { runs: changeRuns, singleSteps, refusals };
 }
 
 const KINDS: readonly Change['kind'][] = ['join', 'leave', 'replace', 'weight'];
@@ -215,8 +216,8 @@ export function everyChangeRun(check: (run: ChangeRun) => void, kinds = KINDS): 
         check(run);
       }
     }),
-    { numRuns: 1200 / kinds.length },
+    runs(1200 / kinds.length),
   );
-  // The four kinds together yield 243 changes, give or take 16, so this bound leaves a wide margin.
-  expect(count).toBeGreaterThan(40 * kinds.length);
+  // With all cases the four kinds yield 243 changes, give or take 16, so this bound leaves a wide margin.
+  expect(count).toBeGreaterThan(cases(40 * kinds.length));
 }

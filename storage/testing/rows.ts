@@ -95,7 +95,7 @@ export function rowsOf({ store }: Pick<Pod, 'store'>): readonly string[] {
 }
 
 function digestIn(value: Uint8Array): string {
-  return toHex(value).slice(-80);
+  return toHex(value.subarray(-40));
 }
 
 /** Computes the expected hash of a leaf from the stored rows. */

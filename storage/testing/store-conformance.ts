@@ -1,4 +1,5 @@
 import { must } from '@circlet/shared/assert.ts';
+import { runs } from '@circlet/shared/testing/cases.ts';
 import * as fc from 'fast-check';
 import { afterEach, describe, expect, it } from 'vitest';
 import {
@@ -419,7 +420,7 @@ export function conforms(engine: Engine): void {
         }
         store.close();
       }),
-      { numRuns: 60 },
+      runs(60),
     );
   });
 

@@ -1,5 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { cases, runs } from '../../testing/cases.ts';
 import { must } from '../assert.ts';
 import { toHex } from '../codec/bytes.ts';
 import { contextOf, contextWith, delta, emptyContext } from './context.ts';
@@ -180,7 +181,7 @@ describe('merging in random executions', () => {
         const { replicas, singleAttempt } = execute(plan);
         expect(everyMerge(replicas, singleAttempt)).toHaveLength(1);
       }),
-      { numRuns: 500 },
+      runs(500),
     );
   });
 
@@ -202,7 +203,7 @@ describe('merging in random executions', () => {
           }
         }
       }),
-      { numRuns: 300 },
+      runs(300),
     );
   });
 
@@ -213,7 +214,7 @@ describe('merging in random executions', () => {
         const final = execution.replicas.reduce((a, b) => merge(a, b, execution.singleAttempt).state);
         expect(ids(final)).toEqual(execution.expected());
       }),
-      { numRuns: 2000 },
+      runs(2000),
     );
   });
 
@@ -224,7 +225,7 @@ describe('merging in random executions', () => {
         expect(wrong).toEqual([]);
         expect(replicas.map(ids)).toEqual(meanings.map(shownBy));
       }),
-      { numRuns: 3000 },
+      runs(3000),
     );
   });
 
@@ -234,7 +235,7 @@ describe('merging in random executions', () => {
         const execution = execute(plan);
         expect(execution.replicas.flatMap((replica) => falseSiblings(execution, replica))).toEqual([]);
       }),
-      { numRuns: 2000 },
+      runs(2000),
     );
   });
 
@@ -261,10 +262,10 @@ describe('merging in random executions', () => {
           }
         }
       }),
-      { numRuns: 5000, seed: 1 },
+      { ...runs(5000), seed: 1 },
     );
-    expect(count.false).toBeGreaterThan(20);
-    expect(count.ended).toBeGreaterThan(20);
+    expect(count.false).toBeGreaterThan(cases(20));
+    expect(count.ended).toBeGreaterThan(cases(20));
   });
 
   // @rule 1
@@ -437,7 +438,7 @@ describe("a subset of a state's siblings (rule 3)", () => {
           }
         }
       }),
-      { numRuns: 300 },
+      runs(300),
     );
   });
 });

@@ -1,5 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { cases, runs } from '../../testing/cases.ts';
 import { writeIdOf } from '../../testing/executions.ts';
 import { type Dot, makeActor } from './dot.ts';
 import { historyOf } from './history.ts';
@@ -44,7 +45,7 @@ it('a merge that returns the incoming state as it is agrees with the general mer
       shortcuts++;
       expect(merged).toEqual(mergeSiblings(a, b, singleAttempt));
     }),
-    { numRuns: 10_000 },
+    runs(10_000),
   );
-  expect(shortcuts).toBeGreaterThan(50);
+  expect(shortcuts).toBeGreaterThan(cases(50));
 });

@@ -1,5 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { runs } from '../../testing/cases.ts';
 import { DecodeError, toHex } from '../codec/bytes.ts';
 import { bitFlips, truncations, readOrRefusal } from '../../testing/corruption.ts';
 import { sipKey } from '../hash/siphash.ts';
@@ -153,7 +154,7 @@ describe('non-canonical bytes', () => {
       fc.property(fc.oneof(damaged, fc.uint8Array()), (bytes) => {
         expect(misread(bytes)).toBeUndefined();
       }),
-      { numRuns: 1000 },
+      runs(1000),
     );
   });
 

@@ -1,5 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { cases, runs } from '../../testing/cases.ts';
 import { TIMEOUT_MS_MAX } from '../protocol/limits.ts';
 import { ReplayWindow, SENDERS_MAX } from './replay-window.ts';
 
@@ -48,9 +49,9 @@ describe('duplicate detection', () => {
           number = Math.max(0, model.highest + jump);
         }
       }),
-      { numRuns: 150 },
+      runs(150),
     );
-    expect(Math.min(...Object.values(seen))).toBeGreaterThan(100);
+    expect(Math.min(...Object.values(seen))).toBeGreaterThan(cases(100));
   });
 
   it('each sender has its own replay window', () => {
@@ -69,15 +70,18 @@ describe('duplicate detection', () => {
           expect(window.isFirst(boot, number, 0)).toBe(model.isFirst(number));
         }
       }),
-      { numRuns: 100 },
+      runs(100),
     );
   });
 
   it('a replay window accepts each number of a long run once, in ascending or descending order', () => {
     const window = new ReplayWindow();
-    for (let n = 0; n < 3 * WINDOW; n++) expect(window.isFirst(A, n, 0)).toBe(true);
-    for (let n = 3 * WINDOW; n-- > 0; ) if (window.isFirst(A, n, 0)) expect.unreachable(`${n} twice`);
-    for (let n = WINDOW; n-- > 0; ) expect(window.isFirst(B, n, 0)).toBe(true);
+    const ascending = Array.from({ length: 3 * WINDOW }, (_, n) => n);
+    const accepted = (boot: string, numbers: readonly number[]) =>
+      numbers.filter((n) => window.isFirst(boot, n, 0)).length;
+    expect(accepted(A, ascending)).toBe(3 * WINDOW);
+    expect(accepted(A, ascending.toReversed())).toBe(0);
+    expect(accepted(B, ascending.slice(0, WINDOW).toReversed())).toBe(WINDOW);
   });
 });
 

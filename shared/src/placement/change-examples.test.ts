@@ -1,4 +1,6 @@
+import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, it } from 'vitest';
+import { cases } from '../../testing/cases.ts';
 import { must } from '../assert.ts';
 import { DOCUMENT_BYTES_MAX } from '../protocol/paxos.ts';
 import { NODES_MAX, REPLICAS_MAX } from '../protocol/limits.ts';
@@ -161,7 +163,7 @@ describe('replacing a dead member while slots move', () => {
         }
       }
     });
-    expect(replaced).toBeGreaterThan(500);
+    expect(replaced).toBeGreaterThan(cases(500));
   });
 
   it("after a cancel, a dead member's replacement is a member only if the dead one would have been", () => {
@@ -505,7 +507,7 @@ describe('the largest cluster', { timeout: 60_000 }, () => {
       for (const document of documentsOf(run)) {
         const bytes = encodeTopology(document);
         expect(bytes.length).toBeLessThan(DOCUMENT_BYTES_MAX);
-        expect(decodeTopology(bytes)).toEqual(document);
+        expect(isDeepStrictEqual(decodeTopology(bytes), document)).toBe(true);
       }
     }
   });

@@ -1,5 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { cases, runs } from '../../testing/cases.ts';
 import { must } from '../assert.ts';
 import {
   throughWire,
@@ -115,7 +116,7 @@ describe('random membership changes', { timeout: 30_000 }, () => {
         }
       }
     });
-    expect(laterWaves).toBeGreaterThan(5);
+    expect(laterWaves).toBeGreaterThan(cases(5));
   });
 
   it('owners that span N zones before and after a change do so at every step', () => {
@@ -136,9 +137,9 @@ describe('random membership changes', { timeout: 30_000 }, () => {
           for (const document of documentsOf(run)) expect(new Set(zonesOf(document))).toEqual(new Set([3]));
         }
       }),
-      { numRuns: 100 },
+      runs(100),
     );
-    expect(laterWaves).toBeGreaterThan(50);
+    expect(laterWaves).toBeGreaterThan(cases(50));
   });
 
   it('new members are joining and departing ones leaving during a change, and all are active after it', () => {
@@ -213,7 +214,7 @@ describe('random membership changes', { timeout: 30_000 }, () => {
         expect(left.members.filter(({ name }) => membersOf(before).includes(name))).toEqual(before.members);
       }
     });
-    expect(seen).toBeGreaterThan(5);
+    expect(seen).toBeGreaterThan(cases(5));
   });
 
   it("a replacement moves the old member's slots to the new one and nothing else", () => {
@@ -341,9 +342,9 @@ describe('arbitrary change requests', { timeout: 30_000 }, () => {
           }
         }
       }),
-      { numRuns: 1000 },
+      runs(1000),
     );
-    expect(seen.documents).toBeGreaterThan(1000);
-    expect(seen.refusals).toBeGreaterThan(1000);
+    expect(seen.documents).toBeGreaterThan(cases(1000));
+    expect(seen.refusals).toBeGreaterThan(cases(1000));
   });
 });

@@ -1,5 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { runs } from '../../testing/cases.ts';
 import { FlowNetwork } from './min-cost-flow.ts';
 
 interface Edge {
@@ -83,7 +84,7 @@ describe('min-cost flow', () => {
         const asMuch = flows.filter((flow) => surplus(edges, flow)[SOURCE] === sent);
         expect(costOf(edges, units)).toBe(Math.min(...asMuch.map((flow) => costOf(edges, flow))));
       }),
-      { numRuns: 300 },
+      runs(300),
     );
   });
 
@@ -103,7 +104,7 @@ describe('min-cost flow', () => {
         const asMuch = kept.filter((flow) => surplus(edges, flow)[SECOND] === second);
         expect(costOf(edges, units)).toBe(Math.min(...asMuch.map((flow) => costOf(edges, flow))));
       }),
-      { numRuns: 300 },
+      runs(300),
     );
   });
 

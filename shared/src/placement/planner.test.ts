@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { runs } from '../../testing/cases.ts';
 import { type Placement, type PlannedMember, planPlacement } from './planner.ts';
 
 /** A plan with everything it was made from. */
@@ -239,7 +240,7 @@ describe('random placements', { timeout: 30_000 }, () => {
       fc.property(sequences, vnodes, (sequence, ringSize) => {
         for (const step of planAll(sequence, ringSize)) expect(brokenGuarantees(step)).toEqual([]);
       }),
-      { numRuns: 150 },
+      runs(150),
     );
   });
 
@@ -260,7 +261,7 @@ describe('random placements', { timeout: 30_000 }, () => {
       fc.property(chaos, ({ members, replicas, before }) => {
         expect(brokenGuarantees(plan(before, members, { vnodes: 64, replicas }))).toEqual([]);
       }),
-      { numRuns: 150 },
+      runs(150),
     );
   });
 
@@ -281,7 +282,7 @@ describe('random placements', { timeout: 30_000 }, () => {
         const fewerOthers = others.filter((member) => fewer.includes(member));
         expect(planPlacement(first, fewerOthers, size)).toEqual(planPlacement(first, fewer, size));
       }),
-      { numRuns: 80 },
+      runs(80),
     );
   });
 
@@ -291,7 +292,7 @@ describe('random placements', { timeout: 30_000 }, () => {
         const { after, members, replicas } = planAll(sequence, ringSize).at(-1)!;
         expect(planPlacement(after, members, { vnodes: ringSize, replicas })).toEqual(after);
       }),
-      { numRuns: 80 },
+      runs(80),
     );
   });
 });
@@ -394,7 +395,7 @@ describe('comparison with exhaustive search', { timeout: 30_000 }, () => {
           expect(swapsOf(step)).toBe(fewestSwaps(step));
         }
       }),
-      { numRuns: 1000 },
+      runs(1000),
     );
   });
 });
@@ -416,6 +417,7 @@ describe('one zone of equal nodes', { timeout: 30_000 }, () => {
         expect(movesOf(joined)).toBe(tally(joined.after.flat())(`node-${nodes}`));
         expect(movesOf(joined)).toBeLessThanOrEqual(Math.ceil((ringSize * replicas) / (nodes + 1)));
       }),
+      runs(100),
     );
   });
 
@@ -433,6 +435,7 @@ describe('one zone of equal nodes', { timeout: 30_000 }, () => {
         );
         expect(movesOf(left)).toBe(tally(before.flat())(leaver));
       }),
+      runs(100),
     );
   });
 

@@ -1,5 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { runs } from '../../testing/cases.ts';
 import { must } from '../assert.ts';
 import type { MemberUpdate } from './member.ts';
 import { SwimCluster } from '../../testing/swim-cluster.ts';
@@ -37,7 +38,7 @@ const everywhere = (check: (cluster: SwimCluster) => void, numRuns = 40): void =
       cluster.run(3_000);
       check(cluster);
     }),
-    { numRuns },
+    runs(numRuns),
   );
 
 describe('without faults', () => {

@@ -29,8 +29,8 @@ describe('the simulated world', () => {
   it('a world advances virtual time by exactly the requested amount', () => {
     const story = new Story({ seed: 2 });
     const { nowMs } = story.world;
-    story.world.run(3_600_000);
-    expect(story.world.nowMs).toBe(nowMs + 3_600_000);
+    story.world.run(12_345);
+    expect(story.world.nowMs).toBe(nowMs + 12_345);
   });
 });
 

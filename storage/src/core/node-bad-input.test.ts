@@ -3,6 +3,7 @@ import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { INCARNATION_JUMP_MAX } from '@circlet/shared/swim/member.ts';
 import { NO_TOPOLOGY } from '@circlet/shared/ring/topology.ts';
+import { cases, runs } from '@circlet/shared/testing/cases.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { MemoryStore } from './store/memory-store.ts';
@@ -128,7 +129,7 @@ describe('arbitrary messages', () => {
           expect(net.fromCoordinator(a, read(net))).toMatchObject([{ kind: 'readReply' }]);
         },
       ),
-      { numRuns: 150 },
+      runs(150),
     );
   });
 });
@@ -209,11 +210,11 @@ describe('rule 20: a machine throws only before its first mutation, or reports t
           if (outcome === 'discarded') return;
         }
       }),
-      { numRuns: 400 },
+      runs(400),
     );
-    expect(seen.dropped).toBeGreaterThan(50);
-    expect(seen.discarded).toBeGreaterThan(10);
-    expect(seen.handled).toBeGreaterThan(1000);
+    expect(seen.dropped).toBeGreaterThan(cases(50));
+    expect(seen.discarded).toBeGreaterThan(cases(10));
+    expect(seen.handled).toBeGreaterThan(cases(1000));
   });
 
   // @rule 20

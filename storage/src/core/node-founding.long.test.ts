@@ -634,7 +634,7 @@ describe('founding under reordering, duplication, loss and crashes', () => {
         for (const [first = '', second = ''] of pairs) {
           const world = orderly((running) => {
             if (running.handled === one) running.wipe(first);
-            if (running.handled >= other && running.events < other + 3) running.wipe(second);
+            if (running.handled >= other && running.handled < other + 3) running.wipe(second);
           });
           expectOneCluster(world, new Set([first, second]));
         }

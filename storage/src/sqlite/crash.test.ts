@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Prng } from '@circlet/shared/prng.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
+import { cases } from '@circlet/shared/testing/cases.ts';
 import { describe, expect, it } from 'vitest';
 import { ackedIn, storedWrites, type SyncMode } from '../../testing/sqlite/committer.ts';
 import { COMMITTER, works } from '../../testing/sqlite/programs.ts';
@@ -39,12 +40,12 @@ describe.skipIf(!works('syncs are not counted', 'strace', '-V'))('syncing of com
 });
 
 describe('a process killed with SIGKILL at a random moment', () => {
-  it('a process that is killed 20 times loses no acknowledged write', async () => {
+  it('a process that is killed repeatedly loses no acknowledged write', async () => {
     const prng = new Prng(11);
     const path = join(directory, 'killed', 's.sqlite');
     const acked = new Set<number>();
     let killedWhileWriting = 0;
-    for (let boot = 0; boot < 20; boot++) {
+    for (let boot = 0; boot < cases(20); boot++) {
       const first = acked.size === 0 ? 0 : Math.max(...acked) + 1;
       const output = await killed([path, String(first), '999'], prng.next() * 40);
       const newlyAcked = ackedIn(output);
@@ -56,7 +57,7 @@ describe('a process killed with SIGKILL at a random moment', () => {
       expect([...acked].filter((write) => !stored.has(write))).toEqual([]);
       expect(output).not.toContain('failed');
     }
-    expect(killedWhileWriting).toBeGreaterThan(10);
+    expect(killedWhileWriting).toBeGreaterThan(cases(10));
   });
 });
 

@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
+import { cases } from '@circlet/shared/testing/cases.ts';
 import { afterAll, describe, expect, it, vi } from 'vitest';
 import { bytes, everything, got, put, inTransaction } from '../../testing/store-conformance.ts';
 import { ackedIn, locatorOf, storedWrites, valueOf } from '../../testing/sqlite/committer.ts';
@@ -184,7 +185,7 @@ describe.skipIf(!works('failing writes are not tried', 'strace', '-V'))('a write
     ['EIO', 'is fatal', 'fatal=true full=false'],
   ])('a write that fails with %s %s, and loses no acknowledged write', (errno, _, verdict) => {
     // Try several offsets, so that the database, the WAL and the side files are each the first to fail.
-    for (let from = 200; from < 208; from++) {
+    for (let from = 200; from < 200 + cases(8); from++) {
       const path = join(directory, `${errno}-${from}`, 's.sqlite');
       const inject = `inject=pwrite64:error=${errno}:when=${from}+`;
       const strace = ['-qq', '-e', 'trace=pwrite64', '-e', inject, '-o', '/dev/null'];

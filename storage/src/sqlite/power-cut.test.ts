@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { Prng } from '@circlet/shared/prng.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
+import { cases } from '@circlet/shared/testing/cases.ts';
 import { describe, expect, it } from 'vitest';
 import { storedWrites } from '../../testing/sqlite/committer.ts';
 import {
@@ -61,8 +62,8 @@ function simulatePowerCuts(
 
 describe.skipIf(!works('power cuts are not simulated', 'strace', '-V'))('a power cut', () => {
   it.each([
-    ['blocking', 600],
-    ['background', 200],
+    ['blocking', cases(600)],
+    ['background', cases(200)],
   ] as const)(
     'a power cut at any moment neither loses nor corrupts a write acknowledged after a %s sync',
     (sync, images) => {
@@ -76,14 +77,16 @@ describe.skipIf(!works('power cuts are not simulated', 'strace', '-V'))('a power
     const calls = traced(join(directory, 'journal'), WRITES, 'background', 'journal');
     expect(calls.filter(isAck)).toHaveLength(WRITES);
     expect(calls.some((call) => call.kind === 'write' && call.bytes.includes('TABLE journal'))).toBe(true);
-    expect(simulatePowerCuts(calls, 200, 3)).toEqual({ images: 200, ...INTACT });
-    expect(simulatePowerCuts(calls, 100, 4, calls.findLastIndex(isAck))).toEqual({ images: 100, ...INTACT });
+    const images = cases(200);
+    expect(simulatePowerCuts(calls, images, 3)).toEqual({ images, ...INTACT });
+    const inStop = simulatePowerCuts(calls, images / 2, 4, calls.findLastIndex(isAck));
+    expect(inStop).toEqual({ images: images / 2, ...INTACT });
   });
 
   it('negative control: a power cut loses acknowledged writes that were not synced', () => {
     const calls = traced(join(directory, 'never'), WRITES, 'never');
-    const found = simulatePowerCuts(calls, 60, 2);
-    expect(found.withLoss).toBeGreaterThan(20);
+    const found = simulatePowerCuts(calls, cases(60), 2);
+    expect(found.withLoss).toBeGreaterThan(cases(20));
   });
 });
 

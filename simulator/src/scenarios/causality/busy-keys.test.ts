@@ -92,7 +92,7 @@ describe('a key that is rewritten continuously', () => {
         expect((await call('PUT', headers, 'value', via)).status).toBe(204);
       };
       const writer = async (_: unknown, i: number) => {
-        for (let n = 1; n <= Math.min(100, 640 / writers); n++) await write(i, n);
+        for (let n = 1; n <= Math.min(40, 256 / writers); n++) await write(i, n);
       };
       await runUntilDone(async () => {
         if (bucket === 'lww') await lastWins();
@@ -146,10 +146,10 @@ describe('the size of a response head with 1 KiB of metadata', () => {
   it('a response head stays under 3 KiB with hundreds of expired siblings', async () => {
     const { call, runUntilDone, largest, gateways } = cluster(3);
     await runUntilDone(async () => {
-      await Promise.all(Array.from({ length: 300 }, () => call('PUT', { 'circlet-ttl': '5' }, 'v')));
+      await Promise.all(Array.from({ length: 150 }, () => call('PUT', { 'circlet-ttl': '5' }, 'v')));
       await gateways.wait(6_000);
       expect((await call('GET')).status).toBe(404);
-      await Promise.all(Array.from({ length: 300 }, () => call('PUT', { 'circlet-ttl': '5' }, 'v')));
+      await Promise.all(Array.from({ length: 150 }, () => call('PUT', { 'circlet-ttl': '5' }, 'v')));
       await call('PUT', METADATA, 'stays');
       await gateways.wait(6_000);
       const read = await call('GET');

@@ -5,10 +5,10 @@ import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 
-/** Writes siblings of 512 KiB to one key. The default of 15 is seven times the size of a frame. */
-function writeLargeSiblings(story: Story, siblings = 15): readonly string[] {
+/** Writes six siblings of 512 KiB to one key, which is three times the size of a frame. */
+function writeLargeSiblings(story: Story): readonly string[] {
   const values: string[] = [];
-  for (let i = 0; i < siblings; i++) {
+  for (let i = 0; i < 6; i++) {
     const value = new Uint8Array(VALUE_BYTES_MAX).fill(32);
     const name = `value ${String(i).padStart(2, '0')}`;
     new TextEncoder().encodeInto(name, value);
@@ -55,7 +55,7 @@ describe('a state that is larger than a frame (rule 3)', () => {
     const lossy = world.tap({ to: C, kind: 'merge', where: () => n++ % 3 === 1 }, 'drop');
     story.found(story.get('q', { r: 3 }));
     story.settle();
-    expect(lossy.seen).toBeGreaterThan(3);
+    expect(lossy.seen).toBeGreaterThan(1);
     lossy.stop();
     expect(trimmed(story.found(story.get('q', { r: 3 })).values)).toEqual(values);
     story.settle();

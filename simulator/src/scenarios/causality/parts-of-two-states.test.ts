@@ -3,6 +3,7 @@
 // which deletes that sibling on every replica that merges the state.
 
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
+import { seeds } from '@circlet/shared/testing/cases.ts';
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 
@@ -18,9 +19,7 @@ const trimmed = (values: readonly string[]) => values.map((each) => each.trim())
 describe('two leads that each reply "superseded" in parts', () => {
   it('a coordinator does not join the reply parts of two leads', () => {
     // Random write ids decide which siblings share a part, so try many seeds.
-    const outcomes: string[] = [];
-    for (let seed = 1; seed <= 40 && !outcomes.some((each) => each.startsWith('lost')); seed++)
-      outcomes.push(supersededInParts(seed));
+    const outcomes = seeds(40).map(supersededInParts);
     expect(outcomes.filter((each) => each.startsWith('lost'))).toEqual([]);
   });
 });
@@ -75,12 +74,8 @@ function supersededInParts(seed: number): string {
 // @rule 3
 describe('a read whose parts come from two boots of a node', () => {
   it("a read does not join parts from before and after a replica's restart: it returns every acknowledged value or fails", () => {
-    const outcomes: string[] = [];
     // Random write ids decide which siblings share a part, so try many seeds.
-    for (let seed = 1; seed <= 40 && !outcomes.some(isWrong); seed++) {
-      const outcome = readAcrossRestart(seed);
-      if (outcome !== undefined) outcomes.push(outcome);
-    }
+    const outcomes = seeds(40).flatMap((seed) => readAcrossRestart(seed) ?? []);
     expect(outcomes.length).toBeGreaterThan(0);
     expect(outcomes.filter(isWrong)).toEqual([]);
   });

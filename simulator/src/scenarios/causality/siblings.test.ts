@@ -1,17 +1,18 @@
 // A key has exactly one sibling for each write that no later write has seen (invariant 4): no false siblings
 // under read-modify-write, and none lost under blind puts, up to the limits on their number and size.
 
+import { cases } from '@circlet/shared/testing/cases.ts';
 import { describe, expect, it } from 'vitest';
 import type { ClientCall } from '../../world/call.ts';
 import { Story } from '../story.ts';
 
 describe('sibling counts (invariant 4)', () => {
-  it('two clients that read, modify and write one key 1,000 times never see more than two siblings', () => {
+  it('two clients that read, modify and write one key hundreds of times never see more than two siblings', () => {
     const story = new Story({ seed: 1 });
     const { world } = story;
     const clients = ['p', 'q'].map((via) => ({ via, call: undefined as ClientCall | undefined, written: 0 }));
     let most = 0;
-    while (clients.some((client) => client.written < 500)) {
+    while (clients.some((client) => client.written < cases(500))) {
       for (const client of clients) {
         const { call, via } = client;
         if (call !== undefined && !call.isDone) continue;
@@ -36,7 +37,7 @@ describe('sibling counts (invariant 4)', () => {
     // The history has one actor per lead, however many writes there were.
     expect(story.stateAt(story.A)?.history.actors.length).toBeLessThanOrEqual(3);
     // A superseded id is kept only for a write that was read before it was known to be single-attempt.
-    expect(story.stateAt(story.A)?.supersededIds.length).toBeLessThan(50);
+    expect(story.stateAt(story.A)?.supersededIds.length).toBeLessThan(cases(50));
   });
 
   it('two read-modify-write clients never see more than two siblings, although the lead hangs now and then', () => {
@@ -58,10 +59,11 @@ describe('sibling counts (invariant 4)', () => {
     }
   });
 
-  it('a thousand blind puts are a thousand siblings, and the next one is refused', () => {
-    const story = new Story({ seed: 3 });
+  it('every blind put is a sibling up to the limit, and the next one is refused', () => {
+    const siblingsMax = cases(1_000);
+    const story = new Story({ seed: 3, siblingsMax });
     const { world } = story;
-    const names = Array.from({ length: 1_000 }, (_, i) => `value ${String(i).padStart(4, '0')}`);
+    const names = Array.from({ length: siblingsMax }, (_, i) => `value ${String(i).padStart(4, '0')}`);
     for (let i = 0; i < names.length; i += 50) {
       const calls = names.slice(i, i + 50).map((name, k) => story.put(k % 2 === 0 ? 'p' : 'q', name));
       for (const call of calls) story.written(call);

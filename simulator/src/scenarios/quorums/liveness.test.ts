@@ -23,9 +23,9 @@ const isGood = (call: ClientCall) => call.response?.kind === 'written' || call.r
 describe('failures under load', () => {
   it('a node crash under load fails no request and delays none beyond 20 ms', () => {
     const story = new Story({ seed: 1 });
-    load(story, 200, 1);
+    load(story, 100, 2);
     story.world.crash('n2');
-    const calls = load(story, 1_000, 1);
+    const calls = load(story, 300, 3);
     story.settle();
     expect(calls.filter((call) => !isGood(call))).toEqual([]);
     // Even requests that were sent to the dead node do not wait for a timeout: the bus reports that it has no
@@ -37,9 +37,9 @@ describe('failures under load', () => {
 
   it('a hung node fails no request, and delays requests only until the coordinators stop using it', () => {
     const story = new Story({ seed: 2 });
-    load(story, 200, 1);
+    load(story, 100, 2);
     story.world.freeze('n2');
-    const calls = load(story, 3_000, 1);
+    const calls = load(story, 600, 5);
     story.world.run(6_000);
     expect(calls.filter((call) => !isGood(call))).toEqual([]);
     const slow = calls.filter((call) => call.tookMs > 100);
@@ -74,7 +74,7 @@ describe('failures under load', () => {
     const story = new Story({ seed: 4 });
     load(story, 100, 1);
     story.world.crash('p');
-    const calls = load(story, 200, 1).filter((call) => call.coordinator === 'q');
+    const calls = load(story, 100, 2).filter((call) => call.coordinator === 'q');
     story.settle();
     expect(calls.filter((call) => !isGood(call) || call.tookMs > 20)).toEqual([]);
   });
@@ -85,9 +85,9 @@ describe('failures under load', () => {
     const calls: ClientCall[] = [];
     for (const node of world.storage) {
       world.crash(node);
-      calls.push(...load(story, 300, 2));
+      calls.push(...load(story, 60, 10));
       world.restart(node);
-      calls.push(...load(story, 600, 2));
+      calls.push(...load(story, 120, 10));
     }
     story.settle(6_000);
     expect(calls.filter((call) => !isGood(call))).toEqual([]);

@@ -7,6 +7,7 @@
 
 import { describe, expect, it } from 'vitest';
 import type { Failure } from '@circlet/coordinator/core/client.ts';
+import { seeds } from '@circlet/shared/testing/cases.ts';
 import { Story } from '../story.ts';
 
 /** Writes X to all three owners, then partitions coordinator p from A and B. The fallbacks hold nothing. */
@@ -110,7 +111,7 @@ function writeOnlyInHints(seed: number) {
 // @rule 7
 describe('a write that exists only in hints (rule 7)', () => {
   it("a read with the write's context finds it in hints, even before the owners were offered them", () => {
-    for (let seed = 10; seed < 30; seed++) {
+    for (const seed of seeds(20)) {
       const { story, context } = writeOnlyInHints(seed);
       const { world, A, B } = story;
       world.until(() => world.usable('p').includes(A) && world.usable('p').includes(B), 5_000);

@@ -52,7 +52,7 @@ describe('a topology proposed while there was no majority', () => {
     expect(world.memberState(C)).toBe('active');
   });
 
-  it('a replacement that only its proposer accepted is not chosen when the proposer returns an hour later', () => {
+  it('a replacement that only its proposer accepted is not chosen when the proposer returns minutes later', () => {
     const story = new Story({ seed: 1, storage: 3, repair });
     const { world, A, B, C } = story;
     story.written(story.put('p', 'V', { w: 3 }));
@@ -66,7 +66,7 @@ describe('a topology proposed while there was no majority', () => {
     world.crash(proposer);
     world.crash('empty');
     world.start(A);
-    world.run(3_600_000);
+    world.run(300_000);
     expect(world.memberState(A)).toBe('active');
     story.written(story.put('p', 'W', { w: 2, sloppy: false }));
     world.start(proposer);

@@ -5,6 +5,7 @@
 import { describe, expect, it } from 'vitest';
 import { TIMEOUT_MS_MAX } from '@circlet/shared/protocol/limits.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
+import { seeds } from '@circlet/shared/testing/cases.ts';
 import { keyNamed, Story } from '../story.ts';
 
 const repair = { everyMs: 5_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100 };
@@ -73,13 +74,13 @@ describe('convergence without reads (invariant 3)', () => {
     lost.stop();
     const lacking = () => only.filter((key) => story.holds('n3', key).length === 0);
     expect(lacking()).toHaveLength(only.length);
-    world.run(600_000);
+    for (let i = 0; i < 60 && lacking().length > 0; i++) world.run(10_000);
     expect(lacking()).toHaveLength(0);
   });
 
   it('fruitless exchanges over a row that is in the tree but not on disk do not starve another owner', () => {
     // The nodes' exchange schedules are drawn at startup, so try several seeds.
-    for (let seed = 1; seed <= 12; seed++) {
+    for (const seed of seeds(12)) {
       const story = new Story({ seed, storage: 3, repair: { ...repair, everyMs: 3_000 } });
       const { world, B, C } = story;
       const fromA = world.tap({ kind: 'treeRoots', from: story.A }, 'drop');

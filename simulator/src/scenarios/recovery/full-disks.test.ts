@@ -1,6 +1,7 @@
 // A node whose disk is full keeps running read-only (rule 20). It must go on serving the data that it has,
 // and must not disturb moves, anti-entropy or reap rounds that it cannot take part in.
 
+import { seeds } from '@circlet/shared/testing/cases.ts';
 import { describe, expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 
@@ -31,7 +32,7 @@ describe('a node with a full disk (rule 20)', () => {
 
   it('a full node that resends a large stale row in every exchange does not starve the repair of another owner', () => {
     // The nodes' exchange schedules are drawn at startup, so try several seeds.
-    for (let seed = 1; seed <= 12; seed++) {
+    for (const seed of seeds(12)) {
       const story = new Story({ seed, storage: 3, repair: { ...repair, everyMs: 3_000 } });
       const { world, A, B, C } = story;
       for (const letter of 'ab') story.written(story.put('p', letter.repeat(500_000), { w: 3 }));

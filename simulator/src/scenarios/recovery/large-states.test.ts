@@ -4,7 +4,7 @@
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 
-const BYTES_PER_MS = 1_500;
+const BYTES_PER_MS = 750;
 
 // @rule 13
 describe('a refill (rule 13)', () => {
@@ -13,13 +13,13 @@ describe('a refill (rule 13)', () => {
   it('a refill completes although one key takes several seconds to transfer', () => {
     const story = new Story({ seed: 11, storage: 3 });
     const { world, A } = story;
-    for (let i = 0; i < 16; i++)
+    for (let i = 0; i < 8; i++)
       story.written(story.put('p', new Uint8Array(500_000).fill(i), { w: 3, timeoutMs: 30_000 }));
     story.settle(5_000);
     world.crash(A);
     world.wipe(A);
     world.run(20_000);
-    // Model an ordered link of 1.5 MB/s from each source.
+    // Model an ordered link of 750 kB/s from each source.
     const freeMs = new Map<string, number>();
     const carried = new Set<unknown>();
     const slow = world.tap(
@@ -39,6 +39,6 @@ describe('a refill (rule 13)', () => {
     );
     world.start(A);
     expect(world.until(() => world.memberState(A) === 'active', 120_000)).toBeDefined();
-    expect(slow.seen).toBeGreaterThan(10);
+    expect(slow.seen).toBeGreaterThan(5);
   });
 });

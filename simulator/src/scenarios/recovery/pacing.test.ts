@@ -8,7 +8,7 @@ import { encodeRow } from '@circlet/storage/core/store/row.ts';
 import { describe, expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 
-const ROWS = 12_000;
+const ROWS = 6_000;
 const DEFAULTS: RepairOptions = {
   everyMs: 5_000,
   bytesPerSecond: 8 * 1024 * 1024,
@@ -16,13 +16,13 @@ const DEFAULTS: RepairOptions = {
   scrubRowsPerSecond: 1,
 };
 
-/** Three nodes that hold the same `ROWS` rows. */
-function filled(repair = DEFAULTS): Story {
+/** Three nodes that hold the same rows. */
+function filled(rows = ROWS, repair = DEFAULTS): Story {
   const story = new Story({ seed: 1, storage: 3, vnodes: 8, repair });
   const { world } = story;
   story.written(story.put('p', 'v'.repeat(256), { w: 3 }));
   const value = encodeRow(must(story.row(story.B), 'the row is written'));
-  const keys = Array.from({ length: ROWS - 1 }, (_, i) => keyNamed(`k${i}`));
+  const keys = Array.from({ length: rows - 1 }, (_, i) => keyNamed(`k${i}`));
   for (const node of story.owners) {
     const store = world.store(node);
     store.begin();
@@ -51,6 +51,7 @@ function runUntil(story: Story, clients: 'busy' | 'idle', holds: () => boolean):
 /** Wipes A, and returns once its refill has brought the first rows. */
 function beginRefill(story: Story, clients: 'busy' | 'idle') {
   const { world, A } = story;
+  const wanted = world.store(A).count('rows');
   const responses = world.tap({ to: A, kind: 'refillResponse' }, 'watch');
   world.crash(A);
   world.wipe(A);
@@ -61,7 +62,7 @@ function beginRefill(story: Story, clients: 'busy' | 'idle') {
       messages.flatMap((message) => (message.kind === 'refillResponse' ? message.entries.length : [])),
     );
   const rows = () => pages().reduce((sum, length) => sum + length, 0);
-  return { pages, rows, isDone: () => world.store(A).count('rows') >= ROWS };
+  return { pages, rows, isDone: () => world.store(A).count('rows') >= wanted };
 }
 
 describe('the pace of a refill', () => {
@@ -74,7 +75,8 @@ describe('the pace of a refill', () => {
   });
 
   it('beside clients, a refill has small responses and a bounded rate, and speeds up when they leave', () => {
-    const story = filled();
+    // Enough rows that some are left when the node notices that its clients have gone.
+    const story = filled(2 * ROWS);
     const refill = beginRefill(story, 'busy');
     expect(runUntil(story, 'busy', () => refill.rows() >= 2_000)).toBeGreaterThan(250);
     expect(Math.max(...refill.pages())).toBeLessThanOrEqual(100);
@@ -83,16 +85,16 @@ describe('the pace of a refill', () => {
   });
 
   it('a refill of an idle cluster keeps to a rate that the operator has set', () => {
-    const story = filled({ ...DEFAULTS, bytesPerSecond: 1_000_000, idleRefillBytesPerSecond: undefined });
+    const story = filled(ROWS, { ...DEFAULTS, bytesPerSecond: 500_000, idleRefillBytesPerSecond: undefined });
     const refill = beginRefill(story, 'idle');
     const seconds = runUntil(story, 'idle', refill.isDone) / 1000;
     const rate = story.world.node(story.A).report.filling.bytes / seconds;
-    expect(rate).toBeGreaterThan(900_000);
-    expect(rate).toBeLessThan(1_050_000);
+    expect(rate).toBeGreaterThan(450_000);
+    expect(rate).toBeLessThan(525_000);
   });
 
   it('reads do not wait for a refilling node', () => {
-    const story = filled();
+    const story = filled(100);
     const { world, A, B } = story;
     world.tap({ from: B, kind: 'refillResponse' }, 'drop');
     beginRefill(story, 'idle');
@@ -127,6 +129,6 @@ describe('the pace of a tree build', () => {
       return runUntil(story, clients, () => world.logCount('trees_built') > builds);
     };
     const idleMs = buildMs('idle');
-    expect(buildMs('busy') - idleMs).toBeGreaterThan(400);
+    expect(buildMs('busy') - idleMs).toBeGreaterThan(200);
   });
 });

@@ -7,6 +7,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { must } from '@circlet/shared/assert.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { IN_FLIGHT_MS_MAX } from '@circlet/storage/core/replica/replica.ts';
+import { seeds } from '@circlet/shared/testing/cases.ts';
 import { SqliteDisk } from '../../world/disks/sqlite-disk.ts';
 import { keyNamed, Story } from '../story.ts';
 
@@ -46,7 +47,7 @@ function withTruncatedWal(seed: number): Story {
 }
 
 describe('an owner whose WAL was truncated by a bit flip', () => {
-  it.each([1, 2, 3, 4, 5])(
+  it.each(seeds(5))(
     'an owner detects a truncated WAL, and is not authoritative until it has recovered from all other owners (seed %i)',
     (seed) => {
       const story = withTruncatedWal(seed);
@@ -68,7 +69,7 @@ describe('an owner whose WAL was truncated by a bit flip', () => {
 
   // The mock acts like SQLITE_FULL during a checkpoint. Commits continue in the space that the WAL file
   // already has.
-  it.each([1, 2, 3, 4, 5])(
+  it.each(seeds(5))(
     'an owner detects a truncated WAL even if its disk was too full for a checkpoint (seed %i)',
     (seed) => {
       const story = onDisks(seed);

@@ -14,6 +14,7 @@ import {
 import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
+import { cases, seeds } from '@circlet/shared/testing/cases.ts';
 import { describe, expect, it } from 'vitest';
 import type { ClientCall } from '../../world/call.ts';
 import type { Disk } from '../../world/disk.ts';
@@ -199,32 +200,30 @@ function statesIn(message: Message): readonly Uint8Array[] {
 
 describe('a cluster whose nodes forget', () => {
   // kv679_eqc: put, get, replicate and forget in any order, then compare the merged siblings with the model.
-  for (let first = 1; first <= 100; first += 50) {
-    it(`a cluster whose nodes forget keeps exactly the unsuperseded writes and reuses no dot, with seeds ${first} to ${first + 49}`, () => {
-      let forgot = 0;
-      let written = 0;
-      for (let seed = first; seed < first + 50; seed++) {
-        const cluster = new ForgetfulCluster(seed);
-        for (let i = 0; i < 60; i++) cluster.step();
-        cluster.story.world.run(400);
-        const { merged, expected, vanished, dots } = cluster;
-        const doubles = [...dots].filter(([, writes]) => writes.size > 1).map(([dot]) => dot);
-        const alarms = cluster.story.world.alarms.map(({ notice }) => notice.event);
-        expect({ seed, doubles, vanished, merged }).toEqual({
-          seed,
-          doubles: [],
-          vanished: [],
-          merged: expected,
-        });
-        expect({ seed, alarms: alarms.filter((event) => event !== 'row_suspect') }).toEqual({
-          seed,
-          alarms: [],
-        });
-        forgot += cluster.forgot;
-        written += cluster.puts.filter(({ call }) => call.response?.kind === 'written').length;
-      }
-      expect(forgot).toBeGreaterThan(200);
-      expect(written).toBeGreaterThan(700);
-    });
-  }
+  it('a cluster whose nodes forget keeps exactly the unsuperseded writes and reuses no dot', () => {
+    let forgot = 0;
+    let written = 0;
+    for (const seed of seeds(100)) {
+      const cluster = new ForgetfulCluster(seed);
+      for (let i = 0; i < 60; i++) cluster.step();
+      cluster.story.world.run(400);
+      const { merged, expected, vanished, dots } = cluster;
+      const doubles = [...dots].filter(([, writes]) => writes.size > 1).map(([dot]) => dot);
+      const alarms = cluster.story.world.alarms.map(({ notice }) => notice.event);
+      expect({ seed, doubles, vanished, merged }).toEqual({
+        seed,
+        doubles: [],
+        vanished: [],
+        merged: expected,
+      });
+      expect({ seed, alarms: alarms.filter((event) => event !== 'row_suspect') }).toEqual({
+        seed,
+        alarms: [],
+      });
+      forgot += cluster.forgot;
+      written += cluster.puts.filter(({ call }) => call.response?.kind === 'written').length;
+    }
+    expect(forgot).toBeGreaterThan(cases(400));
+    expect(written).toBeGreaterThan(cases(1_400));
+  });
 });

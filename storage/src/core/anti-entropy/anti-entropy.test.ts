@@ -2,6 +2,7 @@ import { Writer } from '@circlet/shared/codec/bytes.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { type Message, schemaOf } from '@circlet/shared/protocol/message.ts';
 import { prefixOf, positionOf } from '@circlet/shared/ring/position.ts';
+import { cases, runs } from '@circlet/shared/testing/cases.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { locate } from '../hints/hint-ledger.ts';
@@ -106,7 +107,7 @@ describe('owners that differ', () => {
         expect(areEqual(net)).toBe(true);
         expect(net.logs.filter(({ level }) => level === 'alarm')).toEqual([]);
       }),
-      { numRuns: 25 },
+      runs(25),
     );
   });
 
@@ -476,7 +477,7 @@ describe('invalid and excessive messages', () => {
     },
   );
 
-  it('ten thousand requests for all rows are served within the budget', () => {
+  it('thousands of requests for all rows are served within the budget', () => {
     const net = pods({ a: all() });
     const a = net.pod('a');
     net.sent.length = 0;
@@ -485,7 +486,7 @@ describe('invalid and excessive messages', () => {
       id: 0,
       prefixes: KEYS.map((key) => prefixOf(positionOf(key))),
     };
-    for (let i = 0; i < 10_000; i++)
+    for (let i = 0; i < cases(10_000); i++)
       net.fromPeer(a, { name: 'b', epoch: a.epoch, topology: a.topology }, ask);
     net.run(1_000);
     const bytes = entriesSent(net, 'a') * 100;

@@ -4,6 +4,7 @@ import { wholeVnode } from '@circlet/shared/merkle/range.ts';
 import { LEAVES } from '@circlet/shared/merkle/tree.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { vnodeOf, positionOf } from '@circlet/shared/ring/position.ts';
+import { runs } from '@circlet/shared/testing/cases.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { locate } from '../hints/hint-ledger.ts';
@@ -91,7 +92,7 @@ describe('Merkle trees', () => {
         rows.build(3);
         expect(firstWrongLeaf(rows.store, rows.trees, VNODES)).toBeUndefined();
       }),
-      { numRuns: 300 },
+      runs(300),
     );
   });
 

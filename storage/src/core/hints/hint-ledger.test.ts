@@ -8,6 +8,7 @@ import { STATE_PART_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { beginChange, cancelChange, finishChange, switchReads } from '@circlet/shared/placement/change.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
+import { runs } from '@circlet/shared/testing/cases.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { connectionOf } from '../../../testing/sqlite/connection.ts';
@@ -292,7 +293,7 @@ describe('hint pages', () => {
           hints.reduce((sum, { hintSlots }) => sum + hintSlots.toString(2).replaceAll('0', '').length, 0),
         );
       }),
-      { numRuns: 40 },
+      runs(40),
     );
   });
 });
@@ -364,7 +365,7 @@ describe('hint totals after a restart', () => {
       holder.ledger.scanSlice();
       expect(sums(holder.ledger)).toEqual(sums(new HintLedger(store, ring)));
     });
-    fc.assert(check, { numRuns: 200 });
+    fc.assert(check, runs(200));
   });
 
   it('a ledger on an empty store has no backlog', () => {

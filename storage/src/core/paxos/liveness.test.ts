@@ -1,6 +1,7 @@
 import { Prng } from '@circlet/shared/prng.ts';
 import { withDisk } from '@circlet/shared/placement/change.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
+import { cases, runs, seeds } from '@circlet/shared/testing/cases.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { topologyOf } from '../../../testing/ring.ts';
@@ -67,7 +68,7 @@ describe('Paxos liveness with a majority alive', () => {
         const ends = rivals.map((name) => cluster.pod(name).machine.proposal);
         expect(ends.toSorted()).toEqual([...rivals.slice(1).map(() => 'another_won'), 'won']);
       }),
-      { numRuns: 300 },
+      runs(300),
     );
   });
 
@@ -87,7 +88,7 @@ describe('Paxos liveness with a majority alive', () => {
           expect(documents(cluster)).toHaveLength(1);
         },
       ),
-      { numRuns: 300 },
+      runs(300),
     );
   });
 
@@ -106,13 +107,13 @@ describe('Paxos liveness with a majority alive', () => {
         expect(cluster.runUntil(allEnded, CHOSEN_UNDER_LOSS_MS)).toBeDefined();
         expect(documents(cluster)).toHaveLength(1);
       }),
-      { numRuns: 300 },
+      runs(300),
     );
   });
 
   // @rule 11
   it('a proposer whose disk takes two seconds per commit still has its plan chosen', () => {
-    for (let seed = 0; seed < 20; seed++) {
+    for (const seed of seeds(20)) {
       const names = namesOf(5);
       const cluster = new PaxosCluster(topologyOf(names), seed);
       const [slow = ''] = names;
@@ -131,7 +132,7 @@ describe('Paxos liveness with a majority alive', () => {
   });
 
   it('a proposer that can send but not receive does not block the others', () => {
-    for (let seed = 0; seed < 50; seed++) {
+    for (const seed of seeds(50)) {
       const names = namesOf(5);
       const cluster = new PaxosCluster(topologyOf(names), seed);
       const [deaf = '', other = ''] = names;
@@ -144,10 +145,10 @@ describe('Paxos liveness with a majority alive', () => {
 });
 
 describe('Paxos liveness after a proposer dies', () => {
-  it.each([3, 5, 16, 254])(
+  it.each([3, 5, 16, cases(254)])(
     'another member completes a dead proposer’s document that all %i members accepted and none learned',
     (members) => {
-      for (let seed = 0; seed < (members > 16 ? 1 : 30); seed++) {
+      for (const seed of seeds(members > 16 ? 1 : 30)) {
         const names = namesOf(members);
         const cluster = new PaxosCluster(topologyOf(names), seed);
         const [dying = ''] = names;
@@ -171,7 +172,7 @@ describe('Paxos liveness after a proposer dies', () => {
 
   // @rule 11
   it('the only other acceptor of a dead proposer’s document completes it once it reaches a majority', () => {
-    for (let seed = 0; seed < 50; seed++) {
+    for (const seed of seeds(50)) {
       const names = namesOf(3);
       const cluster = new PaxosCluster(topologyOf(names), seed);
       const [dying = '', other = '', third = ''] = names;
@@ -203,7 +204,7 @@ describe('Paxos liveness after a proposer dies', () => {
   });
 
   it('all members agree on one topology when a proposer restarts with a document that only it accepted', () => {
-    for (let seed = 0; seed < 50; seed++) {
+    for (const seed of seeds(50)) {
       const names = namesOf(3);
       const cluster = new PaxosCluster(topologyOf(names), seed);
       const [dying = ''] = names;

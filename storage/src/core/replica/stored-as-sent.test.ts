@@ -1,5 +1,6 @@
 import { decodeState, encodeState } from '@circlet/shared/causality/state-codec.ts';
 import { execute, plans, singleAttemptPlans, statesOf } from '@circlet/shared/testing/executions.ts';
+import { runs } from '@circlet/shared/testing/cases.ts';
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { copyOf, put, Replica } from '../../../testing/one-key.ts';
@@ -35,6 +36,6 @@ it('a merge gives the same row whether or not the replica has the encoding of th
         replica.merge(state, marked);
       }
     }),
-    { numRuns: 40 },
+    runs(40),
   );
 });

@@ -7,6 +7,7 @@ import {
   emptyContext,
 } from '@circlet/shared/causality/context.ts';
 import { emptyState, type KeyState, merge, type WriteId } from '@circlet/shared/causality/key-state.ts';
+import { cases, runs } from '@circlet/shared/testing/cases.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type Copy, copyOf, joined, leadOf, Replica } from '../../../testing/one-key.ts';
@@ -244,8 +245,8 @@ describe('replicas that lead, merge and lose state in any order', () => {
         expect(world.violations).toEqual([]);
         expect(world.everythingMerged()).toEqual(world.expected());
       }),
-      { numRuns: 1500 },
+      runs(1500),
     );
-    expect(minted).toBeGreaterThan(5000);
+    expect(minted).toBeGreaterThan(cases(5000));
   });
 });

@@ -2,6 +2,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Prng } from '@circlet/shared/prng.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
+import { cases } from '@circlet/shared/testing/cases.ts';
 import { describe, expect, it } from 'vitest';
 import { locatorOf, valueOf } from '../../../testing/sqlite/committer.ts';
 import { isFatalStoreError } from '../errors.ts';
@@ -92,10 +93,10 @@ describe('a store file with one flipped bit', () => {
   it('a flipped bit anywhere in the file never yields a value that was not written', () => {
     const prng = new Prng(7);
     const all: Verdict[] = [];
-    for (let i = 0; i < 1500; i++) all.push(...verdicts(Math.floor(prng.next() * good.length * 8)));
+    for (let i = 0; i < cases(1500); i++) all.push(...verdicts(Math.floor(prng.next() * good.length * 8)));
     const counts = count(all);
     expect(counts.wrong).toBeUndefined();
-    expect(counts.corrupt).toBeGreaterThan(200);
-    expect(counts.absent ?? 0).toBeLessThan(200);
+    expect(counts.corrupt).toBeGreaterThan(cases(200));
+    expect(counts.absent ?? 0).toBeLessThan(cases(200));
   });
 });

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { must } from '@circlet/shared/assert.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
+import { cases } from '@circlet/shared/testing/cases.ts';
 import { describe, expect, it } from 'vitest';
 import { justBefore, type Locator, RING_END } from '../../core/store/store.ts';
 import { isCorruption } from '../errors.ts';
@@ -57,7 +58,9 @@ function unlessCorrupt<T>(read: () => T): T | undefined {
 function withEachFlip(keys: readonly number[], check: (store: SqliteStore) => void): void {
   expect(keys.length).toBeGreaterThan(2);
   for (const key of keys) {
-    for (let bit = 0; bit < 24; bit++) {
+    for (let i = 0; i < cases(24); i++) {
+      // Steps of five visit all 24 bits, and reach each of the three bytes early.
+      const bit = (5 * i) % 24;
       const bad = Buffer.from(good);
       bad.writeUInt8(bad.readUInt8(key + (bit >> 3)) ^ (1 << (bit & 7)), key + (bit >> 3));
       writeFileSync(path, bad);

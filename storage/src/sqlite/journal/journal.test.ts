@@ -4,6 +4,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { must } from '@circlet/shared/assert.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
+import { seeds } from '@circlet/shared/testing/cases.ts';
 import { describe, expect, it } from 'vitest';
 import { connectionOf } from '../../../testing/sqlite/connection.ts';
 import { at, bytes, got, inTransaction, put } from '../../../testing/store-conformance.ts';
@@ -78,7 +79,7 @@ const textOf = (entries: readonly Entry[]) =>
   );
 
 describe('a store with a journal', () => {
-  it.each([1, 2, 3])(
+  it.each(seeds(3))(
     'agrees with the memory store through rollbacks, crashes and restarts (seed %i)',
     (seed) => {
       const random = new Prng(seed).next;

@@ -1,0 +1,20 @@
+/**
+ * How many cases a randomised test tries. `npm test` tries a fifth of them, and the same ones every time.
+ * `npm run test:long` sets CIRCLET_ALL_CASES, and tries all.
+ */
+const TRIES_ALL = process.env['CIRCLET_ALL_CASES'] !== undefined;
+
+/** Scales a number of cases, or a bound that grows with it. */
+export function cases(all: number): number {
+  return TRIES_ALL ? all : Math.ceil(all / 5);
+}
+
+/** Returns the seeds from 1 on, for a test that loops over them. */
+export function seeds(all: number): readonly number[] {
+  return Array.from({ length: cases(all) }, (_, i) => i + 1);
+}
+
+/** Returns the parameters for `fc.assert`. */
+export function runs(all: number): { readonly numRuns: number; readonly seed?: number } {
+  return { numRuns: cases(all), ...(!TRIES_ALL && { seed: 1 }) };
+}
