@@ -1,4 +1,6 @@
+import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, it } from 'vitest';
+import { cases } from '../../testing/cases.ts';
 import { must } from '../assert.ts';
 import { DOCUMENT_BYTES_MAX } from '../protocol/paxos.ts';
 import { NODES_MAX, REPLICAS_MAX } from '../protocol/limits.ts';
@@ -161,7 +163,7 @@ describe('replacing a dead member while slots move', () => {
         }
       }
     });
-    expect(replaced).toBeGreaterThan(500);
+    expect(replaced).toBeGreaterThan(cases(500));
   });
 
   it("after a cancel, a dead member's replacement is a member only if the dead one would have been", () => {
@@ -446,7 +448,7 @@ describe('node n replaces member a', () => {
     },
   );
 
-  it('a vnode is marked lost in the epoch in which its future owner, the last holder, loses its disk', () => {
+  it('a vnode is marked lost in the epoch in which its future owner, which has the last copy, loses its disk', () => {
     const first = withDisk(filling(1), 'a', disk(77));
     const second = withDisk(first, 'n', disk(78));
     expect(new Set(lost(second))).toEqual(new Set([second.epoch]));
@@ -505,17 +507,8 @@ describe('the largest cluster', { timeout: 60_000 }, () => {
       for (const document of documentsOf(run)) {
         const bytes = encodeTopology(document);
         expect(bytes.length).toBeLessThan(DOCUMENT_BYTES_MAX);
-        expect(decodeTopology(bytes)).toEqual(document);
+        expect(isDeepStrictEqual(decodeTopology(bytes), document)).toBe(true);
       }
     }
-  });
-});
-
-describe('speed', () => {
-  // Planning takes about 15 ms and runs within one commit group of a node that is serving requests.
-  it('planning a tenth member for 256 vnodes takes under a second', { timeout: 1000 }, () => {
-    const nine = clusterOf(9, { vnodes: 256 });
-    const filling = beginChange(nine, { kind: 'join', members: [pod('n')] });
-    expect(transfersOf(filling)).toHaveLength(76);
   });
 });

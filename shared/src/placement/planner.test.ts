@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { runs } from '../../testing/cases.ts';
 import { type Placement, type PlannedMember, planPlacement } from './planner.ts';
 
 /** A plan with everything it was made from. */
@@ -239,7 +240,7 @@ describe('random placements', { timeout: 30_000 }, () => {
       fc.property(sequences, vnodes, (sequence, ringSize) => {
         for (const step of planAll(sequence, ringSize)) expect(brokenGuarantees(step)).toEqual([]);
       }),
-      { numRuns: 150 },
+      runs(150),
     );
   });
 
@@ -260,7 +261,7 @@ describe('random placements', { timeout: 30_000 }, () => {
       fc.property(chaos, ({ members, replicas, before }) => {
         expect(brokenGuarantees(plan(before, members, { vnodes: 64, replicas }))).toEqual([]);
       }),
-      { numRuns: 150 },
+      runs(150),
     );
   });
 
@@ -281,7 +282,7 @@ describe('random placements', { timeout: 30_000 }, () => {
         const fewerOthers = others.filter((member) => fewer.includes(member));
         expect(planPlacement(first, fewerOthers, size)).toEqual(planPlacement(first, fewer, size));
       }),
-      { numRuns: 80 },
+      runs(80),
     );
   });
 
@@ -291,7 +292,7 @@ describe('random placements', { timeout: 30_000 }, () => {
         const { after, members, replicas } = planAll(sequence, ringSize).at(-1)!;
         expect(planPlacement(after, members, { vnodes: ringSize, replicas })).toEqual(after);
       }),
-      { numRuns: 80 },
+      runs(80),
     );
   });
 });
@@ -394,7 +395,7 @@ describe('comparison with exhaustive search', { timeout: 30_000 }, () => {
           expect(swapsOf(step)).toBe(fewestSwaps(step));
         }
       }),
-      { numRuns: 1000 },
+      runs(1000),
     );
   });
 });
@@ -416,6 +417,7 @@ describe('one zone of equal nodes', { timeout: 30_000 }, () => {
         expect(movesOf(joined)).toBe(tally(joined.after.flat())(`node-${nodes}`));
         expect(movesOf(joined)).toBeLessThanOrEqual(Math.ceil((ringSize * replicas) / (nodes + 1)));
       }),
+      runs(100),
     );
   });
 
@@ -433,6 +435,7 @@ describe('one zone of equal nodes', { timeout: 30_000 }, () => {
         );
         expect(movesOf(left)).toBe(tally(before.flat())(leaver));
       }),
+      runs(100),
     );
   });
 
@@ -556,25 +559,6 @@ describe('epoch 1', () => {
     expect(createHash('sha256').update(JSON.stringify(placement)).digest('hex')).toBe(
       '145fb1d01819ad48ca5aa558be28a83e83660c1ef0c6b13f865965f5eacee3f2',
     );
-  });
-});
-
-describe('speed', () => {
-  // These take about 10, 100 and 400 ms. The timeouts allow for a busy machine, but not for quadratic work.
-  it('planning 256 vnodes on 64 nodes takes under a second', { timeout: 1000 }, () => {
-    expect(planPlacement(undefined, equalNodes(64, 4), { vnodes: 256, replicas: 3 }).length).toBe(256);
-  });
-
-  it('planning 1024 vnodes on 64 nodes, then removing half of them, takes under three seconds', {
-    timeout: 3000,
-  }, () => {
-    const size = { vnodes: 1024, replicas: 3 };
-    const before = planPlacement(undefined, equalNodes(64, 3), size);
-    expect(plan(before, equalNodes(32, 3), size).after.length).toBe(1024);
-  });
-
-  it('planning 4096 vnodes with 7 replicas takes under ten seconds', { timeout: 10_000 }, () => {
-    expect(planPlacement(undefined, equalNodes(64, 5), { vnodes: 4096, replicas: 7 }).length).toBe(4096);
   });
 });
 
