@@ -21,7 +21,14 @@ process.exitCode = (await allPass()) ? 0 : 1;
 async function allPass(): Promise<boolean> {
   if (runsDefault && !(await passBeside(['core', 'unit'], 'cluster'))) return false;
   if (!runsLong) return true;
+  if (filters.length === 0 && !(await allCasesPass())) return false;
   return (await passes(['long'])) && (!hasNats || (await passBeside(['cluster-long'], 'waiting')));
+}
+
+/** `npm test` tries only some cases of the randomised tests (shared/testing/cases.ts). */
+async function allCasesPass(): Promise<boolean> {
+  process.env['CIRCLET_ALL_CASES'] = '1';
+  return await passes(['core', 'unit'], undefined, ['shared/src', 'storage/src', 'simulator/src']);
 }
 
 /** Tests with real processes that mostly wait run concurrently with others, and their output is printed last. */
@@ -33,11 +40,11 @@ async function passBeside(projects: readonly string[], waiting: string): Promise
 }
 
 /** Runs the projects. Their output is collected in `buffered` if that is given. */
-async function passes(projects: readonly string[], buffered?: Buffer[]): Promise<boolean> {
+async function passes(projects: readonly string[], buffered?: Buffer[], paths = filters): Promise<boolean> {
   const output = buffered === undefined ? 'inherit' : 'pipe';
   // An existing file belongs to one project only, so the others may be empty. A misspelt path still fails.
   const mayBeEmpty = hasPath ? ['--passWithNoTests'] : [];
-  const args = ['run', ...projects.map((name) => `--project=${name}`), ...filters, ...mayBeEmpty];
+  const args = ['run', ...projects.map((name) => `--project=${name}`), ...paths, ...mayBeEmpty];
   const tests = spawn('vitest', args, { stdio: ['inherit', output, output] });
   atExit(() => tests.kill('SIGINT'));
   for (const stream of [tests.stdout, tests.stderr])
