@@ -3,9 +3,9 @@ import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { INCARNATION_JUMP_MAX } from '@circlet/shared/swim/member.ts';
 import { NO_TOPOLOGY } from '@circlet/shared/ring/topology.ts';
+import { cases, runs } from '@circlet/shared/testing/cases.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { StorageEvent } from './effects.ts';
 import { MemoryStore } from './store/memory-store.ts';
 import { messages, type Sender, senders } from '../../testing/messages.ts';
 import { copyOf } from '../../testing/one-key.ts';
@@ -109,16 +109,6 @@ function headerOf(to: Pod, { role, name, boot, toBoot: bootChoice, epoch }: Send
   return { cluster: 'cluster!', role, name, boot, toBoot, number: 0, epoch: shown, topology };
 }
 
-/** Returns the event for a message that has passed through a frame. */
-function eventOf(to: Pod, message: Message, sender: Sender): StorageEvent {
-  const [received] = wired(headerOf(to, sender), message);
-  return {
-    kind: 'message',
-    from: received?.header ?? headerOf(to, sender),
-    message: received?.message ?? message,
-  };
-}
-
 describe('arbitrary messages', () => {
   it('a node handles any message without throwing, responds within the frame limit, and keeps serving', () => {
     fc.assert(
@@ -131,7 +121,7 @@ describe('arbitrary messages', () => {
           const net = readyNet(FIVE, {}, ['a', 'b', 'c']);
           const a = net.pod('a');
           for (const { message, sender, waitMs } of inputs) {
-            net.handle(a, eventOf(a, message, sender));
+            net.handle(a, wired(headerOf(a, sender), message));
             net.run(waitMs);
           }
           expect(a.node.readiness.ready).toBe(true);
@@ -139,7 +129,7 @@ describe('arbitrary messages', () => {
           expect(net.fromCoordinator(a, read(net))).toMatchObject([{ kind: 'readReply' }]);
         },
       ),
-      { numRuns: 150 },
+      runs(150),
     );
   });
 });
@@ -220,11 +210,11 @@ describe('rule 20: a machine throws only before its first mutation, or reports t
           if (outcome === 'discarded') return;
         }
       }),
-      { numRuns: 400 },
+      runs(400),
     );
-    expect(seen.dropped).toBeGreaterThan(50);
-    expect(seen.discarded).toBeGreaterThan(10);
-    expect(seen.handled).toBeGreaterThan(1000);
+    expect(seen.dropped).toBeGreaterThan(cases(50));
+    expect(seen.discarded).toBeGreaterThan(cases(10));
+    expect(seen.handled).toBeGreaterThan(cases(1000));
   });
 
   // @rule 20
@@ -262,7 +252,7 @@ class MachinePair {
 
   handle(message: Message, sender: Sender, failAt: number | undefined): 'handled' | 'dropped' | 'discarded' {
     const now = { monoMs: this.nowMs++, wallMs: 1_700_000_000_000 };
-    const event = eventOf(this.victim, message, sender);
+    const event = wired(headerOf(this.victim, sender), message);
     const before = this.victim.node.mutations;
     this.victimStore.callsLeft = failAt ?? Number.POSITIVE_INFINITY;
     this.victimStore.begin();
