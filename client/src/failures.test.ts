@@ -1,5 +1,12 @@
 import { inspect } from 'node:util';
-import { afterForwarding, cutResponse, deadUrl, loseResponse, respond, silence } from '@circlet/cluster/testing/fault-proxy.ts';
+import {
+  afterForwarding,
+  cutResponse,
+  deadUrl,
+  loseResponse,
+  respond,
+  silence,
+} from '@circlet/cluster/testing/fault-proxy.ts';
 import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { all, failureOf, newBucket, QUICK_RETRY, textOf } from '../testing/helpers.ts';

@@ -4,7 +4,13 @@ import { createServer } from 'node:http';
 import { createRequire } from 'node:module';
 import { delimiter, join } from 'node:path';
 import { promisify } from 'node:util';
-import { afterForwarding, deadUrl, listen, loseResponse, silence } from '@circlet/cluster/testing/fault-proxy.ts';
+import {
+  afterForwarding,
+  deadUrl,
+  listen,
+  loseResponse,
+  silence,
+} from '@circlet/cluster/testing/fault-proxy.ts';
 import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { chromium } from 'playwright-core';
