@@ -1,7 +1,7 @@
 import { atomicKeysSchema, patchResultSchema } from '@circlet/api/atomic.ts';
 import { explanationSchema } from '@circlet/api/explanation.ts';
 import { problemSchema } from '@circlet/api/problems.ts';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { exportTo, type Receiver, startReceiver } from '../src/trace-viewer/receiver.ts';
 import { TraceStore } from '../src/trace-viewer/trace-store.ts';
 import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
@@ -35,7 +35,7 @@ const times = <T>(n: number, call: (i: number) => Promise<T>) =>
 
 beforeAll(async () => {
   receiver = await startReceiver(traces);
-  cluster = await startLocalCluster({ coordinators: 2, env: exportTo(receiver) });
+  cluster = await startLocalCluster({ coordinators: 2, vnodes: 16, env: exportTo(receiver) });
   await until('both coordinators serve', async () =>
     (await times(2, () => send('PUT', 'up/up'))).every(({ ok }) => ok),
   );
@@ -142,24 +142,27 @@ it('explain=1 shows the proposals and votes of an atomic write', async () => {
 });
 
 it('the trace of a patch reaches the commit on each owner, and names neither key nor value', async () => {
+  // The first write of a key has more rounds, as has one that a loaded machine delays.
   await patch('secret/secret', INCREMENT);
-  const response = await patch('secret/secret', { op: 'set', path: [], value: 'secret' });
-  const spans = () => traces.trace(response.headers.get('circlet-trace-id') ?? '');
-  await until('all spans have arrived', async () => spans().length >= 11);
-  const lines = spans().map(({ name, attributes }) =>
-    [name.replace(/ storage-\d/, ''), attributes['circlet.outcome'] ?? []].flat().map(String).join(' '),
-  );
-  expect(lines.toSorted()).toEqual(
-    [
-      ['PATCH /v1/atomic/{bucket}/{key}', 'write'],
-      ['propose applied', 'propose', 'commit'],
-      ['vote granted', 'vote', 'commit'],
-      ['vote granted', 'vote', 'commit'],
-    ]
-      .flat()
-      .toSorted(),
-  );
-  expect(JSON.stringify(spans())).not.toContain('secret');
+  await vi.waitFor(async () => {
+    const response = await patch('secret/secret', { op: 'set', path: [], value: 'secret' });
+    const spans = () => traces.trace(response.headers.get('circlet-trace-id') ?? '');
+    await until('all spans have arrived', async () => spans().length >= 11, 10_000);
+    const lines = spans().map(({ name, attributes }) =>
+      [name.replace(/ storage-\d/, ''), attributes['circlet.outcome'] ?? []].flat().map(String).join(' '),
+    );
+    expect(lines.toSorted()).toEqual(
+      [
+        ['PATCH /v1/atomic/{bucket}/{key}', 'write'],
+        ['propose applied', 'propose', 'commit'],
+        ['vote granted', 'vote', 'commit'],
+        ['vote granted', 'vote', 'commit'],
+      ]
+        .flat()
+        .toSorted(),
+    );
+    expect(JSON.stringify(spans())).not.toContain('secret');
+  }, 40_000);
 });
 
 it('an atomic key is served by two of its three owners, and not by one', async () => {

@@ -11,7 +11,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { clientAt, textOf } from '../testing/client.ts';
 import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 import { natsAuthorization } from '../src/nats-server.ts';
-import { until, untilSucceeds } from '../testing/until.ts';
+import { untilSucceeds } from '../testing/until.ts';
 
 /** A cluster with authentication on: clients present tokens, and pods present the nkey of their role. */
 const folder = mkdtempSync(join(tmpdir(), 'circlet-credentials-'));
@@ -37,6 +37,7 @@ let url: string;
 
 beforeAll(async () => {
   cluster = await startLocalCluster({
+    vnodes: 16,
     natsAuthorization: natsAuthorization('local', {
       storage: users.storage.getPublicKey(),
       coordinator: users.coordinator.getPublicKey(),
@@ -83,15 +84,13 @@ it('the CLI authenticates with CIRCLET_TOKEN, and creates a token that works onc
     sha256: hash('sha256', token, 'hex'),
     grants: [{ buckets: ['carts'], may: ['read', 'list'] }],
   });
-  await run(['put', 'b', 'by-cli', 'v'], 'secret');
-  expect((await run(['get', 'b', 'by-cli'], 'secret')).stdout).toBe('v');
-  await expect(run(['get', 'b', 'by-cli'], token)).rejects.toMatchObject({ code: 1 });
+  await clientAt(url, 'secret').put('carts', 'k', 'v');
+  const get = () => run(['get', 'carts', 'k'], token);
+  await expect(get()).rejects.toMatchObject({ code: 1 });
   // The coordinator picks up the changed file within two seconds.
   file('access.json', JSON.stringify({ tokens: [...access.tokens, { ...entry, name: 'shop' }] }));
-  await until('the new token is known', async () => {
-    await run(['ls', 'carts'], token);
-    return true;
-  });
+  await untilSucceeds('the new token is known', () => clientAt(url, token).get('carts', 'k'));
+  expect((await get()).stdout).toBe('v');
 });
 
 it('the admin API rejects a request without a token, and a token without "admin" on all buckets', async () => {

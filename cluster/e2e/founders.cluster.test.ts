@@ -2,7 +2,6 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
 import { expect, it, onTestFinished } from 'vitest';
-import { circlet } from '../testing/circlet.ts';
 import { clientAt, textAt } from '../testing/client.ts';
 import { startLocalCluster } from '../testing/local-cluster.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
@@ -15,16 +14,23 @@ it("a cluster's only founder that was replaced founds no second cluster when it 
   await untilSucceeds('it serves', () => clientAt(url).put('b', 'k', 'kept'));
   const founder = cluster.pid('storage-0');
   await supervisor.addStorage('n4');
-  const change = async (...words: readonly string[]) =>
-    await until('the change is chosen', async () => {
-      const { digest } = await circlet<{ digest: string }>(cluster, 'cluster', 'plan', ...words);
-      await circlet(cluster, 'cluster', 'commit', digest, ...words);
-      return true;
+  const admin = clientAt(`http://127.0.0.1:${layout.coordinators[0]?.adminPort}`);
+  const change = (verb: string, ...names: readonly string[]) =>
+    untilSucceeds('the change is chosen', async () => {
+      const post = (path: string) =>
+        admin.request({
+          method: 'POST',
+          path,
+          headers: { 'content-type': 'application/json' },
+          body: JSON.stringify({ verb, names }),
+        });
+      const { digest } = JSON.parse(Buffer.from((await post('/v1/changes')).body).toString());
+      await post(`/v1/changes/${digest}`);
     });
   await change('replace', 'storage-0', 'n4');
   await until('the founder has exited', () => Promise.resolve(!cluster.pids().includes(founder)), 60_000);
 
-  for (const name of ['coordinator-0', 'n4']) await supervisor.stop(name);
+  await Promise.all(['coordinator-0', 'n4'].map((name) => supervisor.stop(name)));
   const log = () => readFileSync(join(layout.shape.dataDir, 'logs', 'storage-0.log'), 'utf8');
   const before = log().length;
   const servers = layout.nats.map(({ ports }) => `127.0.0.1:${ports.client}`);

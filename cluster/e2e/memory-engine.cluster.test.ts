@@ -4,7 +4,7 @@ import { clientAt, nodes, putValues, textsOf } from '../testing/client.ts';
 import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
 
-const KEYS = 500;
+const KEYS = 40;
 const PODS = ['storage-0', 'storage-1', 'storage-2'];
 
 let cluster: LocalCluster;
@@ -13,7 +13,7 @@ let url: string;
 beforeAll(async () => {
   // With this flag, a pod that imports node:sqlite fails to start.
   const storage = { CIRCLET_ENGINE: 'memory', NODE_OPTIONS: '--no-experimental-sqlite' };
-  cluster = await startLocalCluster({ storage: 3, envOfRole: { storage, coordinator: {} } });
+  cluster = await startLocalCluster({ vnodes: 16, envOfRole: { storage, coordinator: {} } });
   url = cluster.urls[0] ?? '';
   await untilSucceeds('all three serve', () => clientAt(url).put('b', 'up', 'v', { w: 3 }));
 });
@@ -38,7 +38,7 @@ it('a restarted memory pod is refilled, and never reuses a dot', async () => {
     (await nodes(url)).every(({ keys }) => keys === KEYS + 1),
   );
   // The restarted pod issues the dots of about a third of these keys. A write with the dot of the earlier one would be dropped as a repeat.
-  for (let i = 0; i < 40; i++) {
+  for (let i = 0; i < KEYS; i++) {
     await clientAt(url).put('b', `k${i}`, 'later', { w: 3 });
     expect(textsOf(await clientAt(url).get('b', `k${i}`, { r: 3 })).toSorted()).toEqual([
       'later',

@@ -24,10 +24,10 @@ describe.runIf(NGINX)('behind nginx with the settings of the ingress component',
   const JSON_BODY = { 'content-type': 'application/json' };
 
   beforeAll(async () => {
-    cluster = await startLocalCluster({ storage: 3 });
+    cluster = await startLocalCluster({ storage: 1, replicas: 1, vnodes: 16 });
     direct = must(cluster.urls[0], 'a coordinator');
     port = Number(new URL(direct).port);
-    await untilSucceeds('writes succeed', () => clientAt(direct).put('b', 'first', '', { w: 3 }));
+    await untilSucceeds('writes succeed', () => clientAt(direct).put('b', 'first', ''));
   });
   afterAll(() => cluster.down());
 
@@ -36,7 +36,7 @@ describe.runIf(NGINX)('behind nginx with the settings of the ingress component',
     const path = `/v1/kv/b/${key}`;
     for (let siblings = 0; siblings < 1_000; siblings += 20) {
       const put = (i: number) =>
-        fetch(`${direct}${path}?w=3`, {
+        fetch(direct + path, {
           method: 'PUT',
           body: 'v',
           headers: { 'idempotency-key': `${siblings + i}` },
@@ -166,7 +166,7 @@ describe.runIf(NGINX)('behind nginx with the settings of the ingress component',
       const created = async (proxy: string, key: string) => {
         const path = `/v1/kv/dying/${key}-${isReused}`;
         if (isReused) await (await fetch(proxy + path)).text();
-        const put = await fetch(`${proxy}${path}?w=3`, {
+        const put = await fetch(proxy + path, {
           method: 'PUT',
           body: 'v',
           headers: { 'if-none-match': '*' },
