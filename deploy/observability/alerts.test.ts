@@ -167,33 +167,45 @@ const ruleOf = (name: string) =>
 function promtoolErrors(args: readonly string[], documents: Readonly<Record<string, object>>): string {
   const cwd = mkdtempSync(join(tmpdir(), 'circlet-alerts-'));
   onTestFinished(() => rmSync(cwd, { recursive: true }));
-  writeFileSync(join(cwd, 'alerts.yaml'), RULES);
   for (const [name, document] of Object.entries(documents))
     writeFileSync(join(cwd, name), JSON.stringify(document));
   const { status, stdout, stderr } = spawnSync(must(PROMTOOL, 'promtool'), args, { cwd, encoding: 'utf8' });
   return status === 0 ? '' : `exit code ${status}: ${stdout}${stderr}`;
 }
 
-/** Checks with `promtool test rules` that exactly these instances of the alert fire. */
-function ruleTestErrors(
-  alert: string,
-  input: readonly object[],
-  minutes: number,
-  firing: readonly object[],
-): string {
-  const { labels, annotations } = ruleOf(alert);
-  const expected = firing.map((own) => ({ exp_labels: { ...labels, ...own }, exp_annotations: annotations }));
-  const test = {
-    interval: '1m',
-    input_series: input,
-    alert_rule_test: [{ alertname: alert, eval_time: `${minutes}m`, exp_alerts: expected }],
-  };
-  const cases = {
-    rule_files: ['alerts.yaml'],
-    evaluation_interval: minutes > 1_000 ? '10m' : '1m',
-    tests: [test],
-  };
-  return promtoolErrors(['test', 'rules', 'cases.yaml'], { 'cases.yaml': cases });
+/** Exactly the instances in `firing` fire after this many minutes of the input. */
+interface RuleTest {
+  readonly alert: string;
+  readonly when: string;
+  readonly input: readonly object[];
+  readonly minutes: number;
+  readonly firing: readonly object[];
+}
+
+/** Runs the tests in one process. Each gets only its own rule, since promtool evaluates all that it is given. */
+function ruleTestErrors(tests: readonly RuleTest[]): string {
+  const documents: Record<string, object> = {};
+  for (const [i, { alert, when, input, minutes, firing }] of tests.entries()) {
+    const rule = ruleOf(alert);
+    const expected = firing.map((own) => ({
+      exp_labels: { ...rule.labels, ...own },
+      exp_annotations: rule.annotations,
+    }));
+    documents[`${alert}.yaml`] = { groups: [{ name: alert, rules: [rule] }] };
+    documents[`${i}.yaml`] = {
+      rule_files: [`${alert}.yaml`],
+      evaluation_interval: minutes > 1_000 ? '10m' : '1m',
+      tests: [
+        {
+          name: when,
+          interval: '1m',
+          input_series: input,
+          alert_rule_test: [{ alertname: alert, eval_time: `${minutes}m`, exp_alerts: expected }],
+        },
+      ],
+    };
+  }
+  return promtoolErrors(['test', 'rules', ...tests.map((_, i) => `${i}.yaml`)], documents);
 }
 
 it('every alert has a case and a link to its runbook', () => {
@@ -205,26 +217,29 @@ it('every alert has a case and a link to its runbook', () => {
 });
 
 describe.runIf(PROMTOOL)('promtool', () => {
-  it.each(CASES)(
-    '$alert fires only for the cluster where $when',
-    ({ alert, series, minutes = 90, labels }) => {
+  it('each alert fires for the cluster in trouble, and not for the healthy one', () => {
+    const tests = CASES.map(({ alert, when, series, minutes = 90, labels }) => {
       const input = Object.entries(series).flatMap(([selector, values]) =>
         ['production', 'staging'].map((namespace, i) => {
           const [name, matchers = '}'] = selector.split('{');
           return { series: `${name}{namespace="${namespace}",instance="pod",${matchers}`, values: values[i] };
         }),
       );
-      expect(ruleTestErrors(alert, input, minutes, [{ namespace: 'production', ...labels }])).toBe('');
-    },
-  );
+      return { alert, when, input, minutes, firing: [{ namespace: 'production', ...labels }] };
+    });
+    expect(ruleTestErrors(tests)).toBe('');
+  });
 
-  it.each([
-    ['fires when Prometheus finds no pod at all', [], [{}]],
-    ['fires without namespaces when no coordinator is ready', ['0x9', '0x9'], [{}]],
-    ['is silent while one coordinator is ready', ['0x9', '1x9'], []],
-  ])('CircletNobodyServes %s', (_, pods, firing) => {
-    const input = pods.map((values, i) => ({ series: `circlet_ready{instance="${i}"}`, values }));
-    expect(ruleTestErrors('CircletNobodyServes', input, 9, firing)).toBe('');
+  it('without namespaces, CircletNobodyServes fires unless a coordinator is ready', () => {
+    const tests = [
+      { when: 'Prometheus finds no pod at all', pods: [], firing: [{}] },
+      { when: 'no coordinator is ready', pods: ['0x9', '0x9'], firing: [{}] },
+      { when: 'one coordinator is ready', pods: ['0x9', '1x9'], firing: [] },
+    ].map(({ when, pods, firing }) => {
+      const input = pods.map((values, i) => ({ series: `circlet_ready{instance="${i}"}`, values }));
+      return { alert: 'CircletNobodyServes', when, input, minutes: 9, firing };
+    });
+    expect(ruleTestErrors(tests)).toBe('');
   });
 
   it('the panel of siblings shows 1 where every key has one value', () => {
@@ -244,11 +259,12 @@ describe.runIf(PROMTOOL)('promtool', () => {
     expect(promtoolErrors(['test', 'rules', 'cases.yaml'], { 'cases.yaml': { tests: [test] } })).toBe('');
   });
 
-  it('parses every query of the dashboards', () => {
+  it('parses the alert rules and every query of the dashboards', () => {
     const rules = Object.values(DASHBOARDS)
       .flatMap(({ panels }) => panels.flatMap(({ lines }) => Object.values(lines)))
       .map((expr, i) => ({ record: `query_${i}`, expr: expr.replaceAll('$__rate_interval', '5m') }));
     const queries = { groups: [{ name: 'dashboards', rules }] };
-    expect(promtoolErrors(['check', 'rules', 'queries.yaml'], { 'queries.yaml': queries })).toBe('');
+    const documents = { 'queries.yaml': queries, 'alerts.yaml': { groups } };
+    expect(promtoolErrors(['check', 'rules', ...Object.keys(documents)], documents)).toBe('');
   });
 });

@@ -2,8 +2,9 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { type IncomingMessage, request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout as realDelay } from 'node:timers/promises';
 import type { DevCluster } from '@circlet/api/dev.ts';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { type EmbeddedCluster, type EmbeddedOptions, startEmbedded } from '../embedded.ts';
 import { TraceStore } from '../trace-viewer/trace-store.ts';
 import { DevControls } from './controls.ts';
@@ -11,7 +12,6 @@ import { addDevRoutes } from './routes.ts';
 
 const OWN = { 'circlet-dev': '1' };
 const LISTED = 'http://localhost:5173';
-const PATIENCE = { timeout: 60_000, interval: 100 };
 
 async function start(options: Partial<EmbeddedOptions> = {}): Promise<EmbeddedCluster> {
   const cluster = await startEmbedded({
@@ -45,8 +45,23 @@ async function picture({ url }: EmbeddedCluster): Promise<DevCluster> {
   return (await (await fetch(`${url}/dev/replicas`, { headers: OWN })).json()) as DevCluster;
 }
 
-const memberships = (cluster: EmbeddedCluster) => async () =>
-  (await picture(cluster)).replicas.map(({ membership }) => membership);
+/** A move takes a step each second. While `work` runs, the fake clock goes up to five times as fast as the real one. */
+async function hurried<T>(work: Promise<T>): Promise<T> {
+  const done = new AbortController();
+  const hurry = async () => {
+    for (; !done.signal.aborted; await realDelay(5)) vi.advanceTimersByTime(20);
+  };
+  return (await Promise.all([work.finally(() => done.abort()), hurry()]))[0];
+}
+
+const untilActive = (cluster: EmbeddedCluster, count: number) =>
+  vi.waitFor(
+    async () => {
+      const { replicas } = await picture(cluster);
+      expect(replicas.map(({ membership }) => membership)).toEqual(Array(count).fill('active'));
+    },
+    { timeout: 60_000 },
+  );
 
 it('no other origin can call the dev routes: not a listed one, a form or a rebound host name', async () => {
   const cluster = await start({ corsOrigins: [LISTED] });
@@ -92,26 +107,30 @@ it('the extra replica survives a restart and the loss of its directory, and leav
   const dataDir = mkdtempSync(join(tmpdir(), 'circlet-extra-'));
   onTestFinished(() => rmSync(dataDir, { recursive: true }));
   const extraDir = join(dataDir, 'storage-3');
-  const active = (count: number) => Array.from({ length: count }, () => 'active');
+  vi.useFakeTimers({
+    shouldAdvanceTime: true,
+    toNotFake: ['setImmediate', 'clearImmediate', 'nextTick', 'queueMicrotask'],
+  });
+  onTestFinished(() => void vi.useRealTimers());
   let cluster = await start({ dataDir });
   await fetch(`${cluster.url}/v1/kv/b/k?w=all`, { method: 'PUT', body: 'kept' });
-  expect((await send(cluster, 'POST', '/dev/extra-replica')).statusCode).toBe(204);
+  expect((await hurried(send(cluster, 'POST', '/dev/extra-replica'))).statusCode).toBe(204);
 
   // This restart interrupts the move.
   await cluster.stop();
-  cluster = await start({ dataDir });
-  await expect.poll(memberships(cluster), PATIENCE).toEqual(active(4));
+  cluster = await hurried(start({ dataDir }));
+  await hurried(untilActive(cluster, 4));
 
   await cluster.stop();
   rmSync(extraDir, { recursive: true });
-  cluster = await start({ dataDir });
+  cluster = await hurried(start({ dataDir }));
   expect(cluster.replicas).toHaveLength(4);
   await send(cluster, 'DELETE', '/dev/extra-replica');
-  await expect.poll(memberships(cluster), PATIENCE).toEqual(active(3));
+  await hurried(untilActive(cluster, 3));
   expect(existsSync(extraDir)).toBe(false);
 
   await cluster.stop();
-  cluster = await start({ dataDir });
+  cluster = await hurried(start({ dataDir }));
   expect(cluster.replicas).toHaveLength(3);
   expect(await (await fetch(`${cluster.url}/v1/kv/b/k?r=all`)).text()).toBe('kept');
 }, 180_000);
