@@ -1,38 +1,37 @@
-import { Command } from 'commander';
 import {
   freezeUnderLoad,
   replaceUnderLoad,
   type RequestResult,
 } from '@circlet/cluster/testing/bus-faults.ts';
-import { startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
+import { Command } from 'commander';
+import { BenchCluster } from './runner/cluster.ts';
+import { type Row, tablePrinter } from './runner/report.ts';
 
 /**
- * `npm run bench:bus`: request failures and latency while one of three NATS servers is frozen or replaced (3
- * storage pods, 2 coordinators, N=3). Pods choose their server at random, so the benchmark disrupts each
- * server in turn.
+ * Request failures and latency while one of three NATS servers is frozen or replaced (3 storage pods, 2
+ * coordinators, N=3). Pods choose their server at random, so the benchmark disrupts each server in turn.
  */
-const { rate, seconds } = new Command('bench:bus')
+export const preset = new Command('bench:bus')
   .option('--rate <n>', 'requests per second, half of them puts', Number, 200)
   .option('--seconds <n>', 'how long a server is frozen', Number, 10)
-  .parse()
-  .opts<{ rate: number; seconds: number }>();
+  .action(async ({ rate, seconds }: { rate: number; seconds: number }) => {
+    await using cluster = await BenchCluster.start(1, { coordinators: 2, nats: 3 });
+    const { local } = cluster;
+    const printRow = tablePrinter(16);
+    for (const { name } of local.layout.nats)
+      printRow(rowOf(`${name} frozen`, await freezeUnderLoad(local, name, seconds * 1000, rate)));
+    for (const { name } of local.layout.nats)
+      printRow(rowOf(`${name} replaced`, await replaceUnderLoad(local, name, rate)));
+  });
 
-function report(scenario: string, requests: readonly RequestResult[]): void {
-  const share = (count: number) => `${count} (${((100 * count) / requests.length).toFixed(1)} %)`;
-  const failed = requests.filter(({ failure }) => failure !== undefined).length;
-  const slow = requests.filter(({ tookMs }) => tookMs > 1_000).length;
-  const slowestMs = requests.reduce((most, { tookMs }) => Math.max(most, tookMs), 0);
-  process.stdout.write(
-    `${scenario}: ${requests.length} requests, ${share(failed)} failed, ${share(slow)} took over 1 s, the slowest ${slowestMs.toFixed(0)} ms\n`,
-  );
-}
-
-const cluster = await startLocalCluster({ storage: 3, coordinators: 2, nats: 3 });
-try {
-  for (const { name } of cluster.layout.nats)
-    report(`${name} frozen`, await freezeUnderLoad(cluster, name, seconds * 1000, rate));
-  for (const { name } of cluster.layout.nats)
-    report(`${name} replaced`, await replaceUnderLoad(cluster, name, rate));
-} finally {
-  await cluster.down();
+function rowOf(fault: string, requests: readonly RequestResult[]): Row {
+  const share = ({ length }: readonly unknown[]) =>
+    `${length} (${((100 * length) / requests.length).toFixed(1)} %)`;
+  return {
+    fault,
+    requests: requests.length,
+    failed: share(requests.filter(({ failure }) => failure !== undefined)),
+    'took over 1 s': share(requests.filter(({ tookMs }) => tookMs > 1_000)),
+    'slowest, ms': requests.reduce((most, { tookMs }) => Math.max(most, tookMs), 0),
+  };
 }

@@ -1,12 +1,9 @@
-import { Command } from 'commander';
-import { startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
-import { type BenchResponse, Client, type PhaseResult, measure } from './load.ts';
+import { Argument, Command } from 'commander';
+import { BenchCluster } from './runner/cluster.ts';
+import { type BenchResponse, expectStatus, measure } from './runner/load.ts';
+import { print, tablePrinter } from './runner/report.ts';
+import { runRounds } from './runner/rounds.ts';
 
-/**
- * `npm run bench:busy-key`: whether writes to a key get more expensive the more often it has been written.
- * Each workload rewrites one key, then alternates between that key and a new one, so that both are measured
- * on the same warm processes at the same time.
- */
 interface Workload {
   readonly name: string;
   readonly writers: number;
@@ -26,54 +23,76 @@ const ROUNDS = 3;
 const RATIO_MAX = 1.5;
 const VALUE = Buffer.alloc(256, 1);
 
-const command = new Command('bench:busy-key')
-  .argument('[workloads...]', `any of ${WORKLOADS.map(({ name }) => name).join(', ')}`)
+/**
+ * Whether writes to a key get more expensive the more often it has been written. Each workload rewrites one key,
+ * then alternates between that key and a new one, so that both are measured on the same warm processes at the
+ * same time.
+ */
+export const preset = new Command('bench:busy-key')
+  .addArgument(new Argument('[workloads...]', 'workloads to run').choices(WORKLOADS.map(({ name }) => name)))
   .option('--writes <n>', 'rewrites of the key before it is measured', Number, 100_000)
   .option('--window <n>', 'writes per measurement', Number, 1_000)
-  .parse();
-const { writes, window } = command.opts<{ writes: number; window: number }>();
-const unknown = command.args.find((name) => !WORKLOADS.some((workload) => workload.name === name));
-if (unknown !== undefined) command.error(`there is no workload "${unknown}"`);
+  .action(async (names: readonly string[], { writes, window }: { writes: number; window: number }) => {
+    await using cluster = await BenchCluster.start(64, { coordinators: 2 });
+    expectStatus(
+      await cluster.http.request(0, 'PUT', '/v1/buckets/lww', Buffer.from('{"reconcile": "lww"}')),
+      200,
+    );
+    print(`Server CPU per write, for a new key and for a key after ${writes} rewrites`);
+    const printRow = tablePrinter(18);
+    for (const workload of WORKLOADS.filter(({ name }) => names.length === 0 || names.includes(name))) {
+      const old = new BusyKey(cluster, workload, 'old');
+      for (let done = 0; done < writes; done += window) {
+        if (process.stderr.isTTY) process.stderr.write(`${workload.name}: ${done} of ${writes}\r`);
+        await old.rewrite(Math.min(window, writes - done));
+      }
+      const cpu = await runRounds(ROUNDS, async (samples, round) => {
+        samples.add('new', await new BusyKey(cluster, workload, `new-${round}`).rewrite(window));
+        samples.add('old', await old.rewrite(window));
+      });
+      const ratio = cpu.median('old') / cpu.median('new');
+      printRow({
+        workload: workload.name,
+        'new, µs': cpu.median('new'),
+        'old, µs': cpu.median('old'),
+        ratio: ratio.toFixed(2),
+        'head, bytes': old.headBytes,
+        refused: old.refused,
+      });
+      if (!(ratio <= RATIO_MAX) || old.refused > 0) process.exitCode = 1;
+    }
+  });
 
-const cluster = await startLocalCluster({ storage: 3, coordinators: 2 });
-const http = new Client(cluster.urls, 64);
-
-/**
- * One key and its writers. In a bucket that keeps siblings, each write reads first and replaces what it read.
- */
+/** One key and its writers. In a bucket that keeps siblings, each write reads first and replaces what it read. */
 class BusyKey {
   headBytes = 0;
   refused = 0;
+  private readonly cluster: BenchCluster;
   private readonly workload: Workload;
   private readonly path: string;
   private readonly sequences: number[] = [];
 
-  constructor(workload: Workload, name: string) {
+  constructor(cluster: BenchCluster, workload: Workload, name: string) {
+    this.cluster = cluster;
     this.workload = workload;
     this.path = `/v1/kv/${workload.bucket}/${workload.name}-${name}`;
   }
 
-  async rewrite(operations: number): Promise<PhaseResult> {
-    const { name, writers } = this.workload;
-    const run = (writer: number): Promise<void> => this.write(writer);
-    const measured = await measure({
-      name,
-      clients: writers,
-      operations,
-      run,
-      servers: { all: cluster.pids() },
-    });
-    this.refused += measured.errors;
-    return measured;
+  /** Returns the server CPU per write. */
+  async rewrite(operations: number): Promise<number> {
+    const phase = { clients: this.workload.writers, operations, run: (writer: number) => this.write(writer) };
+    const { errors, serverCpuUs } = await measure(phase, this.cluster.servers);
+    this.refused += errors.length;
+    return serverCpuUs;
   }
 
   private async write(writer: number): Promise<void> {
     const { bucket, isSequenced } = this.workload;
+    const { http } = this.cluster;
     const headers: Record<string, string> = {};
     if (bucket === 'siblings') {
-      const context = this.recordResponse(await http.request(writer, 'GET', this.path)).headers[
-        'circlet-context'
-      ];
+      const read = this.recordResponse(await http.request(writer, 'GET', this.path));
+      const context = read.headers['circlet-context'];
       if (typeof context === 'string') headers['circlet-context'] = context;
     }
     if (isSequenced) {
@@ -85,55 +104,9 @@ class BusyKey {
   }
 
   private recordResponse(response: BenchResponse): BenchResponse {
-    if (response.status > 300 && response.status !== 404)
-      throw new Error(`unexpected status ${response.status}`);
+    expectStatus(response, 200, 204, 300, 404);
     const fields = Object.entries(response.headers).map(([name, value]) => `${name}: ${String(value)}\r\n`);
     this.headBytes = Math.max(this.headBytes, fields.join('').length);
     return response;
   }
-}
-
-const median = (numbers: readonly number[]): number =>
-  numbers.toSorted((a, b) => a - b)[numbers.length >> 1] ?? Number.NaN;
-const printRow = (...cells: readonly (string | number)[]): boolean =>
-  process.stdout.write(
-    `${cells.map((cell, i) => (i === 0 ? `${cell}`.padEnd(18) : `${cell}`.padStart(12))).join('')}\n`,
-  );
-
-async function compare(workload: Workload): Promise<boolean> {
-  const old = new BusyKey(workload, 'old');
-  for (let done = 0; done < writes; done += window) {
-    if (process.stderr.isTTY) process.stderr.write(`${workload.name}: ${done} of ${writes}\r`);
-    await old.rewrite(Math.min(window, writes - done));
-  }
-  const [newUs, oldUs]: [number[], number[]] = [[], []];
-  for (let round = 0; round < ROUNDS; round++) {
-    const fresh = new BusyKey(workload, `new-${round}`);
-    newUs.push((await fresh.rewrite(window)).serverCpuUs);
-    oldUs.push((await old.rewrite(window)).serverCpuUs);
-  }
-  const ratio = median(oldUs) / median(newUs);
-  printRow(
-    workload.name,
-    median(newUs).toFixed(0),
-    median(oldUs).toFixed(0),
-    ratio.toFixed(2),
-    old.headBytes,
-    old.refused,
-  );
-  return ratio <= RATIO_MAX && old.refused === 0;
-}
-
-try {
-  const { status } = await http.request(0, 'PUT', '/v1/buckets/lww', Buffer.from('{"reconcile": "lww"}'));
-  if (status !== 200) throw new Error(`could not configure the bucket: status ${status}`);
-  process.stdout.write(`Server CPU per write, for a new key and for a key after ${writes} rewrites\n`);
-  printRow('workload', 'new, µs', 'old, µs', 'ratio', 'head, bytes', 'refused');
-  for (const workload of WORKLOADS) {
-    const isWanted = command.args.length === 0 || command.args.includes(workload.name);
-    if (isWanted && !(await compare(workload))) process.exitCode = 1;
-  }
-} finally {
-  await http.close();
-  await cluster.down();
 }

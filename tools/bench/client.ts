@@ -1,57 +1,50 @@
-import { Command } from 'commander';
 import { type Bucket, connect } from '@circlet/client/index.ts';
 import { startCluster } from '@circlet/cluster/testing.ts';
-
-/**
- * `npm run bench:client`: the client's CPU time per call, with its `node:http` transport and with Node's
- * `fetch`. The cluster runs in another process. The transports alternate, and the median round of each is
- * reported.
- */
-const { calls, rounds, concurrency } = new Command('bench:client')
-  .option('--calls <n>', 'calls in each round', Number, 2_000)
-  .option('--rounds <n>', 'measured rounds, after one to warm up', Number, 5)
-  .option('--concurrency <n>', 'calls in flight', Number, 32)
-  .parse()
-  .opts<{ calls: number; rounds: number; concurrency: number }>();
+import { Command } from 'commander';
+import { ownCpuUs } from './runner/cpu.ts';
+import { measureAll } from './runner/load.ts';
+import { tablePrinter } from './runner/report.ts';
+import { runRounds } from './runner/rounds.ts';
 
 const VALUE = { text: 'x'.repeat(245) };
-type BucketCall = (bucket: Bucket<unknown>, key: string) => Promise<unknown>;
-const CALLS: Record<string, BucketCall> = {
+const CALLS: Record<string, (bucket: Bucket<unknown>, key: string) => Promise<unknown>> = {
   set: (bucket, key) => bucket.set(key, VALUE),
   get: (bucket, key) => bucket.get(key),
 };
 
-async function cpuUsPerCall(bucket: Bucket<unknown>, call: BucketCall): Promise<number> {
-  let started = 0;
-  const before = process.cpuUsage();
-  const lanes = Array.from({ length: concurrency }, async (_, lane) => {
-    while (started++ < calls) await call(bucket, `key-${lane}`);
-  });
-  await Promise.all(lanes);
-  const { user, system } = process.cpuUsage(before);
-  return (user + system) / calls;
-}
-
-const median = (samples: readonly number[]): number =>
-  samples.toSorted((a, b) => a - b)[samples.length >> 1] ?? Number.NaN;
-
-const cluster = await startCluster();
-try {
-  const overHttp = connect({ url: cluster.url }).bucket('http');
-  const overFetch = connect({ url: cluster.url, fetch }).bucket('fetch');
-  for (const [name, call] of Object.entries(CALLS)) {
-    const httpSamples: number[] = [];
-    const fetchSamples: number[] = [];
-    for (let round = 0; round <= rounds; round++) {
-      httpSamples.push(await cpuUsPerCall(overHttp, call));
-      fetchSamples.push(await cpuUsPerCall(overFetch, call));
+/**
+ * The client's CPU time per call, with its `node:http` transport and with Node's `fetch`. The cluster runs in
+ * another process. The transports alternate, and the median round of each is reported.
+ */
+export const preset = new Command('bench:client')
+  .option('--calls <n>', 'calls in each round', Number, 2_000)
+  .option('--rounds <n>', 'measured rounds, after one to warm up', Number, 5)
+  .option('--concurrency <n>', 'calls in flight', Number, 32)
+  .action(async ({ calls, rounds, concurrency }: Record<'calls' | 'rounds' | 'concurrency', number>) => {
+    await using cluster = await startCluster();
+    const buckets = {
+      http: connect({ url: cluster.url }).bucket('http'),
+      fetch: connect({ url: cluster.url, fetch }).bucket('fetch'),
+    };
+    const printRow = tablePrinter();
+    for (const [name, call] of Object.entries(CALLS)) {
+      const cpu = await runRounds(
+        rounds,
+        async (samples) => {
+          for (const [transport, bucket] of Object.entries(buckets)) {
+            const beforeUs = ownCpuUs();
+            const run = (caller: number) => call(bucket, `key-${caller}`);
+            await measureAll({ clients: concurrency, operations: calls, run });
+            samples.add(transport, (ownCpuUs() - beforeUs) / calls);
+          }
+        },
+        1,
+      );
+      printRow({
+        call: name,
+        'node:http, µs CPU': cpu.median('http'),
+        'fetch, µs CPU': cpu.median('fetch'),
+        ratio: (cpu.median('fetch') / cpu.median('http')).toFixed(1),
+      });
     }
-    const httpUs = median(httpSamples.slice(1));
-    const fetchUs = median(fetchSamples.slice(1));
-    process.stdout.write(
-      `${name}: node:http ${httpUs.toFixed(0)} µs, fetch ${fetchUs.toFixed(0)} µs of CPU per call; fetch takes ${(fetchUs / httpUs).toFixed(1)} times as much\n`,
-    );
-  }
-} finally {
-  await cluster.stop();
-}
+  });

@@ -1,26 +1,10 @@
 import { execFileSync } from 'node:child_process';
-import { closeSync, mkdtempSync, openSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { closeSync, openSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Command } from 'commander';
-import { formatTable } from '../../cli/src/output/table.ts';
 import type { Measurement, ReaderName } from './import-reader.ts';
-
-/**
- * `npm run bench:import`: the CPU time and peak memory of reading generated files for `circlet import`,
- * without a cluster. Each measurement runs in its own process. Exits with 1 if Circlet's reader loses
- * records, or if its memory grows with the file size.
- */
-const { megabytes, large, before } = new Command('bench:import')
-  .option('--megabytes <n>', 'size of the files on which readers are compared', Number, 20)
-  .option(
-    '--large [files...]',
-    'instead, compare peak memory at 100 MB and 1 GB, for the named files or for all',
-  )
-  .option('--before <commit>', 'a commit with the earlier readers', '47e5820')
-  .parse()
-  .opts<{ megabytes: number; large?: true | string[]; before: string }>();
-if (!(megabytes > 0)) throw new Error('--megabytes must be a positive number');
+import { scratchFolder } from './runner/filled-store.ts';
+import { printTable } from './runner/report.ts';
 
 const GROWTH_MAX = 1.5;
 const ROOT = join(import.meta.dirname, '../..');
@@ -53,24 +37,27 @@ const ENDLESS: readonly FileShape[] = [
   { file: 'open-quote.json', head: '[{"id":"', row: () => 'x'.repeat(100), tail: '' },
 ];
 
-const folder = mkdtempSync(join(tmpdir(), 'circlet-bench-'));
-try {
-  if (large === undefined) compareReaders();
-  else compareSizes(large);
-} finally {
-  rmSync(folder, { recursive: true });
-}
-
-function print(rows: readonly Readonly<Record<string, string | number>>[]): void {
-  const columns = Object.keys(rows[0] ?? {}).map((title) => ({
-    title,
-    value: (row: (typeof rows)[number]) => String(row[title]),
-  }));
-  process.stdout.write(formatTable(columns, rows));
-}
+/**
+ * The CPU time and peak memory of reading generated files for `circlet import`, without a cluster. Each
+ * measurement runs in its own process. Exits with 1 if Circlet's reader loses records, or if its memory grows
+ * with the file size.
+ */
+export const preset = new Command('bench:import')
+  .option('--megabytes <n>', 'size of the files on which readers are compared', Number, 20)
+  .option(
+    '--large [files...]',
+    'instead, compare peak memory at 100 MB and 1 GB, for the named files or for all',
+  )
+  .option('--before <commit>', 'a commit with the earlier readers', '47e5820')
+  .action(({ megabytes, large, before }: { megabytes: number; large?: true | string[]; before: string }) => {
+    if (!(megabytes > 0)) throw new Error('--megabytes must be a positive number');
+    using folder = scratchFolder();
+    if (large === undefined) compareReaders(folder.path, megabytes, before);
+    else compareSizes(folder.path, large);
+  });
 
 /** Writes a file of about `size` MB, and returns its number of rows. */
-function generate({ file, head, row, tail }: FileShape, size: number): number {
+function generate(folder: string, { file, head, row, tail }: FileShape, size: number): number {
   const fd = openSync(join(folder, file), 'w');
   writeFileSync(fd, head);
   let rows = 0;
@@ -84,12 +71,12 @@ function generate({ file, head, row, tail }: FileShape, size: number): number {
   return rows;
 }
 
-function measure(reader: ReaderName, { file }: FileShape): Measurement {
+function measure(folder: string, reader: ReaderName, { file }: FileShape): Measurement {
   const args = [join(import.meta.dirname, 'import-reader.ts'), reader, join(folder, file), folder];
   return JSON.parse(execFileSync(process.execPath, args, { encoding: 'utf8' }));
 }
 
-function compareReaders(): void {
+function compareReaders(folder: string, megabytes: number, before: string): void {
   const archive = execFileSync('git', ['archive', before, 'cli/src', 'cli/package.json'], {
     cwd: ROOT,
     maxBuffer: 2 ** 26,
@@ -102,38 +89,38 @@ function compareReaders(): void {
     [ARRAY, ['current', '@streamparser/json'], ',{"id":tru}'],
   ];
   const table = cases.flatMap(([shape, readers, malformed]) => {
-    const rows = generate(shape, megabytes);
+    const rows = generate(folder, shape, megabytes);
     // Leave out all other quotes, as in most CSV files: a later quote would close the malformed one by
     // chance.
     const row = (id: number): string =>
       id === 1 ? malformed : shape.row(id).replace(/,"Zurich, Zurigo"/, ',Zurich');
     const damaged = { ...shape, file: `damaged-${shape.file}`, row };
-    const good = generate(damaged, 0.01) - 1;
+    const good = generate(folder, damaged, 0.01) - 1;
     return readers.map((reader) => {
-      const { records, cpuSeconds, peakMiB } = measure(reader, shape);
-      const kept = measure(reader, damaged).records;
+      const { records, cpuSeconds, peakMiB } = measure(folder, reader, shape);
+      const kept = measure(folder, reader, damaged).records;
       if (reader === 'current' && (records !== rows || kept !== good)) process.exitCode = 1;
       return {
         file: shape.file,
-        reader,
-        'MB/CPU-s': Math.round(megabytes / cpuSeconds),
-        'records/CPU-s': Math.round(records / cpuSeconds),
+        reader: reader.padStart(18),
+        'MB/CPU-s': megabytes / cpuSeconds,
+        'records/CPU-s': records / cpuSeconds,
         'peak MiB': peakMiB,
         'kept around a malformed record': `${kept} of ${good}`,
       };
     });
   });
-  print(table);
+  printTable(`Files of ${megabytes} MB`, table);
 }
 
-function compareSizes(files: true | readonly string[]): void {
+function compareSizes(folder: string, files: true | readonly string[]): void {
   const all = [CSV, NDJSON, ARRAY, ...ENDLESS];
   const shapes = all.filter(({ file }) => files === true || files.includes(file));
   if (shapes.length === 0) throw new Error(`--large takes ${all.map(({ file }) => file).join(', ')}`);
   const table = shapes.map((shape) => {
     const [small = 0, big = 0] = [100, 1_000].map((size) => {
-      const rows = generate(shape, size);
-      const { records, peakMiB } = measure('current', shape);
+      const rows = generate(folder, shape, size);
+      const { records, peakMiB } = measure(folder, 'current', shape);
       rmSync(join(folder, shape.file));
       if (records !== (ENDLESS.includes(shape) ? 0 : rows)) process.exitCode = 1;
       return peakMiB;
@@ -141,5 +128,5 @@ function compareSizes(files: true | readonly string[]): void {
     if (big > small * GROWTH_MAX) process.exitCode = 1;
     return { file: shape.file, 'peak MiB, 100 MB': small, 'peak MiB, 1 GB': big };
   });
-  print(table);
+  printTable('Peak memory by file size', table);
 }

@@ -6,31 +6,63 @@ import { get } from 'node:http';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { coordinatorSettings } from '@circlet/cluster/testing/coordinator-process.ts';
-import { type LocalCluster, startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
 import { Command } from 'commander';
 import { bundle, ROOT } from '../scripts/build/bundle.ts';
+import { BenchCluster, pathOf } from './runner/cluster.ts';
+import { positive } from './runner/flags.ts';
+import { expectStatus } from './runner/load.ts';
+import { tablePrinter } from './runner/report.ts';
+import { runRounds } from './runner/rounds.ts';
 
-/**
- * `npm run bench:startup`: the time from the start of a packaged coordinator's process to its first 200 for a key, against that of an
- * empty Hono server that is bundled the same way. Storage pods and NATS are running. Exits with 1 when a ratio is over the limit.
- */
 const RATIO_MAX = 3;
 const WITHIN_MS = 30_000;
-
-const { rounds } = new Command('bench:startup')
-  .option('--rounds <n>', 'starts of each server', Number, 15)
-  .parse()
-  .opts<{ rounds: number }>();
-if (!Number.isInteger(rounds) || rounds < 1) throw new Error('--rounds must be a positive integer');
-
 const TOKEN = randomUUID();
-const KEY_PATH = '/v1/kv/bench/key';
 
 interface Server {
   readonly args: readonly string[];
   readonly env: NodeJS.ProcessEnv;
   readonly path: string;
 }
+
+/**
+ * The time from the start of a packaged coordinator's process to its first 200 for a key, against that of an
+ * empty Hono server that is bundled the same way. Storage pods and NATS are running. Exits with 1 when a ratio
+ * is over the limit.
+ */
+export const preset = new Command('bench:startup')
+  .option('--rounds <n>', 'starts of each server', positive, 15)
+  .action(async ({ rounds }: { rounds: number }) => {
+    await using cluster = await BenchCluster.start(1);
+    const { dataDir } = cluster.local.layout.shape;
+    const servers = {
+      empty: await emptyServer(join(dataDir, 'null')),
+      coordinator: await coordinator(cluster, dataDir),
+    };
+    const caches = {
+      'with a compile cache': { NODE_COMPILE_CACHE: join(dataDir, 'compiled') },
+      'without one, as in an image': { NODE_DISABLE_COMPILE_CACHE: '1' },
+    };
+    const printRow = tablePrinter(28);
+    for (const [start, cache] of Object.entries(caches)) {
+      // The warm-up fills the caches.
+      const times = await runRounds(
+        rounds,
+        async (samples) => {
+          for (const [name, server] of Object.entries(servers))
+            samples.add(name, await startupMs(server, cache));
+        },
+        1,
+      );
+      const ratio = times.median('coordinator') / times.median('empty');
+      printRow({
+        start,
+        'empty Hono server, ms': times.median('empty'),
+        'coordinator, ms': times.median('coordinator'),
+        [`ratio, at most ${RATIO_MAX}`]: ratio.toFixed(2),
+      });
+      if (ratio > RATIO_MAX) process.exitCode = 1;
+    }
+  });
 
 function statusOf(port: number, path: string): Promise<number | undefined> {
   const options = {
@@ -84,14 +116,9 @@ async function emptyServer(directory: string): Promise<Server> {
  * Configures a coordinator as it is deployed: with the V8 flags of its shebang line, an access file, and a
  * bucket that has properties.
  */
-async function coordinator(cluster: LocalCluster, directory: string): Promise<Server> {
-  for (const [path, body] of [
-    ['/v1/buckets/bench', '{"reconcile": "lww"}'],
-    [`${KEY_PATH}?w=all`, 'x'.repeat(256)],
-  ] as const) {
-    const response = await fetch(`${cluster.urls[0]}${path}`, { method: 'PUT', body });
-    if (!response.ok) throw new Error(`PUT ${path}: ${await response.text()}`);
-  }
+async function coordinator({ http, local }: BenchCluster, directory: string): Promise<Server> {
+  expectStatus(await http.request(0, 'PUT', '/v1/buckets/bench', Buffer.from('{"reconcile": "lww"}')), 200);
+  expectStatus(await http.request(0, 'PUT', `${pathOf('key')}?w=all`, Buffer.alloc(256, 'x')), 204);
   const accessFile = join(directory, 'access.json');
   const grants = [{ buckets: ['bench'], may: ['read'] }];
   writeFileSync(
@@ -102,34 +129,7 @@ async function coordinator(cluster: LocalCluster, directory: string): Promise<Se
   const flags = readFileSync(entry, 'utf8').split('\n', 1).join('').match(/--\S+/g) ?? [];
   return {
     args: [...flags, '--import', join(ROOT, 'dist/otel/register.mjs'), entry],
-    env: { ...coordinatorSettings(cluster, 'starting'), CIRCLET_PORT: '0', CIRCLET_ACCESS_FILE: accessFile },
-    path: KEY_PATH,
+    env: { ...coordinatorSettings(local, 'starting'), CIRCLET_PORT: '0', CIRCLET_ACCESS_FILE: accessFile },
+    path: pathOf('key'),
   };
-}
-
-const median = (values: readonly number[]): number =>
-  values.toSorted((a, b) => a - b)[values.length >> 1] ?? NaN;
-
-const cluster = await startLocalCluster({});
-try {
-  const { dataDir } = cluster.layout.shape;
-  const servers = [await emptyServer(join(dataDir, 'null')), await coordinator(cluster, dataDir)];
-  const caches = {
-    'with a compile cache': { NODE_COMPILE_CACHE: join(dataDir, 'compiled') },
-    'without one, as in an image': { NODE_DISABLE_COMPILE_CACHE: '1' },
-  };
-  for (const [name, cache] of Object.entries(caches)) {
-    const times = servers.map((): number[] => []);
-    // The first round fills the caches and does not count.
-    for (let round = 0; round <= rounds; round++)
-      for (const [index, server] of servers.entries()) times[index]?.push(await startupMs(server, cache));
-    const [emptyMs = NaN, coordinatorMs = NaN] = times.map((all) => median(all.slice(1)));
-    const ratio = coordinatorMs / emptyMs;
-    process.stdout.write(
-      `${name}: empty Hono server ${emptyMs.toFixed(0)} ms, coordinator ${coordinatorMs.toFixed(0)} ms, ratio ${ratio.toFixed(2)} (at most ${RATIO_MAX})\n`,
-    );
-    if (ratio > RATIO_MAX) process.exitCode = 1;
-  }
-} finally {
-  await cluster.down();
 }

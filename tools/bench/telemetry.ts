@@ -1,165 +1,114 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { resolve } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { Command } from 'commander';
-import { type LocalCluster, startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
-import { cpuUs } from './cpu.ts';
-import { Client, measure } from './load.ts';
+import { BenchCluster } from './runner/cluster.ts';
+import { againstOption } from './runner/flags.ts';
+import { measureAll } from './runner/load.ts';
+import { print, printTable, type Row } from './runner/report.ts';
 
-/**
- * `npm run bench:telemetry`: the overhead of tracing, as a ratio of server CPU per operation. Two clusters
- * alternate in short rounds, so that other load on the machine affects both equally. CPU time between a
- * cluster's rounds counts too, because spans are exported then. The cluster that starts first tends to use a
- * few per cent more, so each comparison runs in both orders, with new clusters.
- */
-const { clients, rounds, against } = new Command('bench:telemetry')
-  .option('--clients <n>', 'callers in the closed loop', Number, 32)
-  .option('--rounds <n>', 'rounds of 1,000 operations per cluster, after as many warm-up rounds', Number, 150)
-  .option('--against <dir>', 'another checkout to compare with, without traces')
-  .parse()
-  .opts<{ clients: number; rounds: number; against?: string }>();
+interface Setup {
+  readonly name: string;
+  /** The share of requests that are traced. */
+  readonly ratio: number;
+  readonly root?: string | undefined;
+}
 
+const OFF: Setup = { name: 'off', ratio: 0 };
 const ROUND_OPERATIONS = 1_000;
 const KEYS = 5_000;
 const VALUE = Buffer.alloc(256, 'v');
-const print = (line: string) => process.stdout.write(`${line}\n`);
 
 /**
- * The number of request spans received, by sampling ratio. An SDK that dropped spans would otherwise look
- * cheap.
+ * The overhead of tracing, as a ratio of server CPU per operation. Two clusters alternate in short rounds, so
+ * that other load on the machine affects both equally. CPU time between a cluster's rounds counts too, because
+ * spans are exported then. The cluster that starts first tends to use a few per cent more, so each comparison
+ * runs in both orders, with new clusters.
  */
-const arrived = new Map<number, number>();
-const collector = createServer((request, response) => {
-  const ratio = Number(request.url?.slice(1));
-  buffer(request).then(
-    (protobuf) => {
-      const requests = protobuf.toString('latin1').split('http.request.method').length - 1;
-      arrived.set(ratio, (arrived.get(ratio) ?? 0) + requests);
-      return response.end();
-    },
-    () => response.destroy(),
-  );
-}).listen(0, '127.0.0.1');
-// Keep connections open, as real collectors do. Node's default of five seconds would close the connection
-// between any two exports.
-collector.keepAliveTimeout = 60_000;
-await once(collector, 'listening');
-
-interface BenchCase {
-  readonly name: string;
-  readonly ratio: number;
-  readonly cluster: LocalCluster;
-  readonly client: Client;
-  readonly contexts: Map<number, string>;
-}
-
-async function startCase(name: string, ratio: number, root?: string): Promise<BenchCase> {
-  const env = {
-    OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: `http://127.0.0.1:${(collector.address() as AddressInfo).port}/${ratio}`,
-    OTEL_TRACES_SAMPLER: 'parentbased_traceidratio',
-    OTEL_TRACES_SAMPLER_ARG: String(ratio),
-  };
-  const cluster = await startLocalCluster({
-    env: ratio === 0 ? { OTEL_SDK_DISABLED: 'true' } : env,
-    ...(root === undefined ? {} : { root }),
+export const preset = new Command('bench:telemetry')
+  .option('--clients <n>', 'callers in the closed loop', Number, 32)
+  .option('--rounds <n>', 'rounds of 1,000 operations per cluster, after as many warm-up rounds', Number, 150)
+  .addOption(againstOption)
+  .action(async ({ clients, rounds, against }: { clients: number; rounds: number; against?: string }) => {
+    const compare = async (times: number, setup: Setup): Promise<Row> => {
+      const [offFirst = 0, second = 0] = await costsUs([OFF, setup], times, clients);
+      const [first = 0, offSecond = 0] = await costsUs([setup, OFF], times, clients);
+      const [a, b] = [second / offFirst, first / offSecond];
+      const ratio = Math.sqrt(a * b).toFixed(3);
+      return { traces: setup.name, ratio, 'started second': a.toFixed(3), 'started first': b.toFixed(3) };
+    };
+    // The 1 % case needs the most rounds: its tracing code takes longer to be optimised, and its small overhead
+    // longer to measure.
+    const few = Math.ceil(rounds / 4);
+    printTable('Server CPU per operation (half puts, half gets), as a ratio to no traces', [
+      await compare(rounds, { name: '1 %', ratio: 0.01 }),
+      await compare(few, { name: '100 %', ratio: 1 }),
+      await compare(few, { name: against === undefined ? 'off again' : 'against', ratio: 0, root: against }),
+    ]);
   });
-  return { name, ratio, cluster, client: new Client(cluster.urls, clients), contexts: new Map() };
+
+/** Returns each setup's server CPU per operation, measured after the same number of warm-up rounds. */
+async function costsUs(
+  setups: readonly Setup[],
+  rounds: number,
+  clients: number,
+): Promise<readonly number[]> {
+  await using running = new AsyncDisposableStack();
+  /** An SDK that dropped spans would look cheap without this count. */
+  let tracesArrived = 0;
+  // Connections stay open, as with real collectors. Node's default of five seconds would close them between
+  // any two exports.
+  const collector = createServer({ keepAliveTimeout: 60_000 }, (request, response) => {
+    buffer(request).then(
+      (protobuf) => {
+        tracesArrived += protobuf.toString('latin1').split('http.request.method').length - 1;
+        return response.end();
+      },
+      () => response.destroy(),
+    );
+  });
+  await once(running.use(collector).listen(0, '127.0.0.1'), 'listening');
+  const clusters: BenchCluster[] = [];
+  for (const { ratio, root } of setups) {
+    const traced = {
+      OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: `http://127.0.0.1:${(collector.address() as AddressInfo).port}`,
+      OTEL_TRACES_SAMPLER: 'parentbased_traceidratio',
+      OTEL_TRACES_SAMPLER_ARG: String(ratio),
+    };
+    const env = ratio === 0 ? { OTEL_SDK_DISABLED: 'true' } : traced;
+    clusters.push(running.use(await BenchCluster.start(clients, { env, root })));
+  }
+  await alternate('warming up', clusters, rounds, clients);
+  tracesArrived = 0;
+  const [before, beganMs] = [clusters.map(({ cpuUs }) => cpuUs), performance.now()];
+  await alternate('measuring', clusters, rounds, clients);
+  const operations = rounds * ROUND_OPERATIONS;
+  const used = clusters.map(({ cpuUs }, i) => (cpuUs - (before[i] ?? 0)) / operations);
+  const costs = setups.map(({ name }, i) => `${name} ${used[i]?.toFixed(0)} µs`).join(', ');
+  const perSecond = Math.round((1000 * operations) / (performance.now() - beganMs));
+  const share = ((100 * tracesArrived) / operations).toFixed(1);
+  print(`  ${costs}; ${perSecond} operations a second each, traces of ${share} % arrived`);
+  return used;
 }
 
-/** Overwrites a key and reads it back. */
-async function putAndGet({ client, contexts }: BenchCase, caller: number, key: number): Promise<void> {
-  const path = `/v1/kv/bench/k${key}`;
-  const context = contexts.get(key);
-  const put = await client.request(
-    caller,
-    'PUT',
-    path,
-    VALUE,
-    context === undefined ? {} : { 'circlet-context': context },
-  );
-  contexts.set(key, String(put.headers['circlet-context']));
-  const get = await client.request(caller, 'GET', path);
-  if (put.status !== 204 || get.status !== 200) throw new Error(`${put.status} ${get.status}`);
-}
-
-async function runRounds(cases: readonly BenchCase[], label: string, times: number): Promise<void> {
+async function alternate(
+  label: string,
+  clusters: readonly BenchCluster[],
+  rounds: number,
+  clients: number,
+): Promise<void> {
   const pairs = ROUND_OPERATIONS / 2;
-  for (let round = 0; round < times; round++) {
-    if (round % 25 === 0) print(`${label}: round ${round + 1} of ${times}`);
-    // Keep the order fixed: a cluster that ran twice in a row would find the CPU caches warm.
-    for (const benchCase of cases) {
-      const run = (caller: number, n: number) => putAndGet(benchCase, caller, (round * pairs + n) % KEYS);
-      const { errors } = await measure({
-        name: benchCase.name,
-        clients,
-        operations: pairs,
-        run,
-        servers: {},
-      });
-      if (errors > 0)
-        throw new Error(`${errors} requests to "${benchCase.name}" failed, so its measurement is invalid`);
+  for (let round = 0; round < rounds; round++) {
+    if (round % 25 === 0) print(`${label}: round ${round + 1} of ${rounds}`);
+    // The order is fixed: a cluster that ran twice in a row would find the CPU caches warm.
+    for (const cluster of clusters) {
+      const run = async (client: number, n: number) => {
+        const key = (round * pairs + n) % KEYS;
+        await cluster.put(client, key, VALUE);
+        await cluster.get(client, key);
+      };
+      await measureAll({ clients, operations: pairs, run });
     }
   }
-}
-
-type Setup = Parameters<typeof startCase>;
-
-/**
- * Returns each setup's server CPU per operation in microseconds, measured after the same number of warm-up
- * rounds.
- */
-async function costs(times: number, setups: readonly Setup[]): Promise<readonly number[]> {
-  const cases: BenchCase[] = [];
-  try {
-    for (const setup of setups) cases.push(await startCase(...setup));
-    await runRounds(cases, 'warming up', times);
-    arrived.clear();
-    const before = cases.map(({ cluster }) => cpuUs(cluster.pids()));
-    const beganMs = performance.now();
-    await runRounds(cases, 'measuring', times);
-    const operations = times * ROUND_OPERATIONS;
-    const perSecond = Math.round((1000 * operations) / (performance.now() - beganMs));
-    const used = cases.map(({ cluster }, i) => (cpuUs(cluster.pids()) - (before[i] ?? 0)) / operations);
-    for (const [i, { name, ratio }] of cases.entries()) {
-      const share = (100 * (arrived.get(ratio) ?? 0)) / operations;
-      print(
-        `  ${name.padEnd(10)} ${used[i]?.toFixed(0)} µs, ${perSecond} operations a second, traces of ${share.toFixed(1)} % arrived`,
-      );
-    }
-    return used;
-  } finally {
-    for (const { client, cluster } of cases) {
-      await client.close();
-      await cluster.down();
-    }
-  }
-}
-
-/**
- * Returns a table row: the CPU ratio to a cluster without traces, followed by the ratio in each start order.
- */
-async function compare(times: number, setup: Setup): Promise<string> {
-  const [offFirst = 0, second = 0] = await costs(times, [['off', 0], setup]);
-  const [first = 0, offSecond = 0] = await costs(times, [setup, ['off', 0]]);
-  const [a, b] = [second / offFirst, first / offSecond];
-  return `${setup[0].padEnd(10)} ${Math.sqrt(a * b).toFixed(3)}  (${a.toFixed(3)}, ${b.toFixed(3)})`;
-}
-
-try {
-  // The 1 % case needs the most rounds: its tracing code takes longer to be optimised, and its small overhead
-  // longer to measure.
-  const few = Math.ceil(rounds / 4);
-  const table = [
-    await compare(rounds, ['1 %', 0.01]),
-    await compare(few, ['100 %', 1]),
-    await compare(few, against === undefined ? ['off again', 0] : ['against', 0, resolve(against)]),
-  ];
-  print(`\nserver CPU per operation (half puts, half gets), as a ratio to no traces\n${table.join('\n')}`);
-} catch (error) {
-  process.stderr.write(`bench:telemetry: ${error instanceof Error ? error.message : String(error)}\n`);
-  process.exitCode = 1;
-} finally {
-  collector.close();
 }

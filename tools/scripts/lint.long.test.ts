@@ -91,7 +91,7 @@ it.each([
   ['coordinator/src/service/lint-probe.ts', '../http/reply.ts'],
   ['coordinator/src/auth/lint-probe.ts', '../http/reply.ts'],
   ['storage/src/core/lint-probe.ts', './../sqlite/sqlite-store.ts'],
-  ['shared/src/lint-probe.ts', '../../tools/bench/cpu.ts'],
+  ['shared/src/lint-probe.ts', '../../tools/bench/main.ts'],
   ['shared/src/lint-probe.ts', './ring/../../../storage/src/pod.ts'],
 ])('design principle 2: %s may not import %s', (file, target) => {
   expect(lint(file, `import { x } from '${target}';\nexport const y = x;\n`)).toContain(

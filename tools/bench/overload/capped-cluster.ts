@@ -1,25 +1,10 @@
 import { readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { clientAt } from '@circlet/cluster/testing/client.ts';
-import { type LocalCluster, startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
-import { untilSucceeds } from '@circlet/cluster/testing/until.ts';
 import { parse } from 'yaml';
-import { peakMiB } from '../cpu.ts';
+import { BenchCluster } from '../runner/cluster.ts';
+import { peakMiB } from '../runner/cpu.ts';
+import { print } from '../runner/report.ts';
 import { fill } from './loads.ts';
 import { capMemory } from './memory-cap.ts';
-
-/** Three storage pods and a coordinator with default settings, each under the memory limit of its manifest, filled for the loads. */
-export interface CappedCluster {
-  readonly cluster: LocalCluster;
-  readonly port: number;
-  /** Why the pods run without a cgroup, if they do. */
-  readonly uncapped: string | undefined;
-  /** Returns the peak resident MiB since the last call. Throws if a process has been killed. */
-  peaks(): Readonly<Record<keyof typeof LIMITS_MIB, number>>;
-  /** Returns the number of lines that the coordinator has logged. */
-  logLines(): number;
-  down(): Promise<void>;
-}
 
 export const LIMITS_MIB = {
   coordinator: limitOf('coordinator/deployment.yaml'),
@@ -27,51 +12,41 @@ export const LIMITS_MIB = {
   nats: limitOf('nats/stateful-set.yaml'),
 };
 
-const STORAGE = ['storage-0', 'storage-1', 'storage-2'];
-const COORDINATOR = 'coordinator-0';
-
-export async function startCappedCluster(isCapped = true): Promise<CappedCluster> {
-  const limits = Object.fromEntries(STORAGE.map((name) => [name, LIMITS_MIB.storage]));
+/**
+ * Starts a cluster with default settings, each pod under the memory limit of its manifest, and fills it for the
+ * loads. It ends with `running`.
+ */
+export async function startCappedCluster(
+  running: AsyncDisposableStack,
+  isCapped = true,
+): Promise<BenchCluster> {
+  const limits = Object.fromEntries([0, 1, 2].map((i) => [`storage-${i}`, LIMITS_MIB.storage]));
   const cap = isCapped
-    ? capMemory({ ...limits, [COORDINATOR]: LIMITS_MIB.coordinator })
+    ? capMemory({ ...limits, 'coordinator-0': LIMITS_MIB.coordinator })
     : 'disabled by --uncapped';
-  const removeCap = () => (typeof cap === 'string' ? undefined : cap.remove());
+  if (typeof cap === 'string') print(`No memory cgroups: ${cap}`);
+  else running.defer(() => cap.remove());
   // As in a container with a read-only file system, each pod compiles its own sources.
   const env = { NODE_DISABLE_COMPILE_CACHE: '1', ...(typeof cap === 'string' ? {} : cap.env) };
-  const cluster = await startLocalCluster({ storage: STORAGE.length, env });
-  const down = async () => {
-    await cluster.down();
-    removeCap();
-  };
-  const [url = ''] = cluster.urls;
-  const port = Number(new URL(url).port);
-  try {
-    await untilSucceeds('every owner accepts writes', () => clientAt(url).put('b', 'k', 'v', { w: 'all' }));
-    await fill(port);
-  } catch (error) {
-    await down();
-    throw error;
-  }
-  const peakOf = (name: string) => {
-    const pid = cluster.pid(name);
-    const peak = peakMiB(pid);
-    // Resets the high-water mark: proc(5).
-    writeFileSync(`/proc/${pid}/clear_refs`, '5');
-    return Math.round(peak);
-  };
-  const log = join(cluster.layout.shape.dataDir, 'logs', `${COORDINATOR}.log`);
+  const cluster = running.use(await BenchCluster.start(1, { env }));
+  await fill(cluster.http);
+  return cluster;
+}
+
+/** Returns each role's peak resident MiB since the last call. Throws if a process has been killed. */
+export function peaksOf({ servers }: BenchCluster): Readonly<Record<keyof typeof LIMITS_MIB, number>> {
   return {
-    cluster,
-    port,
-    uncapped: typeof cap === 'string' ? cap : undefined,
-    peaks: () => ({
-      coordinator: peakOf(COORDINATOR),
-      storage: Math.max(...STORAGE.map(peakOf)),
-      nats: Math.max(...cluster.layout.nats.map(({ name }) => peakOf(name))),
-    }),
-    logLines: () => readFileSync(log, 'utf8').split('\n').length - 1,
-    down,
+    coordinator: takePeak(servers.coordinator),
+    storage: takePeak(servers.storage),
+    nats: takePeak(servers.nats),
   };
+}
+
+function takePeak(pids: readonly number[]): number {
+  const peak = Math.max(...pids.map(peakMiB));
+  // Resets the high-water mark: proc(5).
+  for (const pid of pids) writeFileSync(`/proc/${pid}/clear_refs`, '5');
+  return Math.round(peak);
 }
 
 function limitOf(manifest: string): number {

@@ -1,5 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { Client } from '../load.ts';
+import type { BenchCluster } from '../runner/cluster.ts';
+import { type Client, expectStatus } from '../runner/load.ts';
+import { median } from '../runner/statistics.ts';
 import { Connection, requestOf } from './connection.ts';
 import type { Load } from './loads.ts';
 
@@ -19,7 +21,6 @@ export interface FloodResult {
 }
 
 export interface FloodOptions {
-  readonly port: number;
   readonly seconds: number;
   /** Clients ignore Retry-After and retry at once. */
   readonly isImpatient?: boolean;
@@ -27,10 +28,11 @@ export interface FloodOptions {
 
 /** Runs the load as a closed loop on new connections, all opened at once. */
 export async function flood(
+  { http: watcher, local }: BenchCluster,
   load: Load,
-  { port, seconds, isImpatient = false }: FloodOptions,
+  { seconds, isImpatient = false }: FloodOptions,
 ): Promise<FloodResult> {
-  const watcher = new Client([`http://127.0.0.1:${port}`], 1);
+  const { port } = local.layout.shape;
   const nodeStatuses = new Set(await statusesOfNodes(watcher));
   const statuses: Record<number, number> = {};
   const refusals: number[] = [];
@@ -77,21 +79,19 @@ export async function flood(
     await Promise.all([...connections.map(client), watch()]);
   } finally {
     for (const connection of connections) connection.close();
-    await watcher.close();
   }
   return {
     good,
     goodput: good / Math.max(seconds, (lastMs - beganMs) / 1_000),
     statuses,
-    refusalMs: refusals.toSorted((a, b) => a - b)[refusals.length >> 1],
+    refusalMs: refusals.length === 0 ? undefined : median(refusals),
     newConnectionMs,
     nodeStatuses: [...nodeStatuses],
   };
 }
 
 async function statusesOfNodes(client: Client): Promise<readonly string[]> {
-  const { status, body } = await client.request(0, 'GET', '/v1/cluster/nodes');
-  if (status !== 200) throw new Error(`GET /v1/cluster/nodes returned ${status}`);
+  const { body } = expectStatus(await client.request(0, 'GET', '/v1/cluster/nodes'), 200);
   const { nodes } = JSON.parse(body.toString()) as { readonly nodes: readonly { readonly status: string }[] };
   return nodes.map((node) => node.status);
 }

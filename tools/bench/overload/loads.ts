@@ -1,5 +1,6 @@
 import { BATCH_BYTES_MAX, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
-import { Connection, requestOf } from './connection.ts';
+import { type Client, expectStatus } from '../runner/load.ts';
+import { requestOf } from './connection.ts';
 
 /** The requests that many clients send repeatedly. All are within the documented limits. */
 export interface Load {
@@ -24,12 +25,9 @@ const SIBLING_KEYS = 3;
 const SIBLINGS = 15;
 
 /** Stores what the loads read. */
-export async function fill(port: number): Promise<void> {
-  const connection = new Connection(port);
-  const put = async (path: string, value: Buffer) => {
-    const { status } = await connection.send(requestOf('PUT', `/v1/kv/${path}?w=all&timeout=30000`, value));
-    if (status !== 204) throw new Error(`PUT ${path} returned ${status}`);
-  };
+export async function fill(http: Client): Promise<void> {
+  const put = async (path: string, value: Buffer) =>
+    expectStatus(await http.request(0, 'PUT', `/v1/kv/${path}?w=all&timeout=30000`, value), 204);
   for (let n = 0; n < KEYS; n++) {
     await put(`largest/${n}`, LARGEST);
     await put(`medium/${n}`, MEDIUM);
@@ -37,7 +35,6 @@ export async function fill(port: number): Promise<void> {
     await put(`small/${n}`, SMALL);
   }
   for (let n = 0; n < SIBLING_KEYS * SIBLINGS; n++) await put(`siblings/${n % SIBLING_KEYS}`, LARGEST);
-  connection.close();
 }
 
 const gets = (bucket: string, keys: number) => (n: number) =>

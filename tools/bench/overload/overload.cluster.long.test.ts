@@ -1,25 +1,25 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { type CappedCluster, LIMITS_MIB, startCappedCluster } from './capped-cluster.ts';
+import type { BenchCluster } from '../runner/cluster.ts';
+import { LIMITS_MIB, peaksOf, startCappedCluster } from './capped-cluster.ts';
 import { flood } from './flood.ts';
 import { LOADS } from './loads.ts';
 
-let capped: CappedCluster;
+const running = new AsyncDisposableStack();
+let cluster: BenchCluster;
 beforeAll(async () => {
-  capped = await startCappedCluster();
-  if (capped.uncapped !== undefined)
-    process.stdout.write(`No memory cgroups (${capped.uncapped}): resident memory is compared instead\n`);
+  cluster = await startCappedCluster(running);
 });
-afterAll(() => capped.down());
+afterAll(() => running.disposeAsync());
 
 const NAMES = ['get-512k', 'put-512k', 'batch-get-512k', 'stalled', 'mixed'];
 
 it.each(LOADS.filter(({ name }) => NAMES.includes(name)))(
   '$clients clients of $name are served or refused with 429, and every pod stays within the memory limit of its manifest',
   async (load) => {
-    const linesBefore = capped.logLines();
-    const { statuses, good } = await flood(load, { port: capped.port, seconds: 3 });
+    const linesBefore = cluster.logOf('coordinator-0').length;
+    const { statuses, good } = await flood(cluster, load, { seconds: 3 });
     // Throws if the kernel has killed a pod.
-    const { coordinator, storage, nats } = capped.peaks();
+    const { coordinator, storage, nats } = peaksOf(cluster);
     process.stdout.write(`${load.name}: coordinator ${coordinator} MiB, storage ${storage}, NATS ${nats}\n`);
     expect(coordinator).toBeLessThan(LIMITS_MIB.coordinator);
     expect(storage).toBeLessThan(LIMITS_MIB.storage);
@@ -32,6 +32,6 @@ it.each(LOADS.filter(({ name }) => NAMES.includes(name)))(
     expect(unexpected).toEqual([]);
     // Batches are refused operation by operation.
     expect((statuses[429] ?? 0) > 0 || load.countsBytes).toBe(true);
-    expect(capped.logLines() - linesBefore).toBeLessThan(200);
+    expect(cluster.logOf('coordinator-0').length - linesBefore).toBeLessThan(200);
   },
 );

@@ -1,13 +1,12 @@
 import { randomBytes, randomInt } from 'node:crypto';
-import type { Phase } from '../load.ts';
 import type { Target } from './target.ts';
-import { pick, type Sizes, type Workload } from './workloads.ts';
+import { type Load, pick, type Sizes, type Workload } from './workloads.ts';
 
 /** A compare-and-set loop manages few increments, so the phase also ends by time. */
 const COUNTER_MS_MAX = 5_000;
 
 /** Returns the phase that creates every key of `atomicWorkloadsOf`, if the target has atomic keys. */
-export function atomicLoadsOf(sizes: Sizes, { atomic }: Target): readonly Omit<Phase, 'servers'>[] {
+export function atomicLoadsOf(sizes: Sizes, { atomic }: Target): readonly Load[] {
   if (atomic === undefined) return [];
   const value = randomBytes(sizes.valueBytes);
   return [

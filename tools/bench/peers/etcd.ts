@@ -1,18 +1,39 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePorts } from '@circlet/cluster/free-ports.ts';
 import { untilSucceeds } from '@circlet/cluster/testing/until.ts';
+import { must } from '@circlet/shared/assert.ts';
 import { atExit } from '@circlet/shared/testing/at-exit.ts';
 import { Client, credentials } from '@grpc/grpc-js';
-import { bytesAt, encode, integerAt } from './protobuf.ts';
-import { type AtomicTarget, keyName, type Target } from './target.ts';
+import { loadSync, type ServiceDefinition } from '@grpc/proto-loader';
+import { nameOf, scratchFolder } from '../runner/filled-store.ts';
+import type { AtomicTarget, Target } from './target.ts';
+
+const PROTO = loadSync(join(import.meta.dirname, 'etcd.proto'), { longs: Number, defaults: true });
+const KV = PROTO['etcdserverpb.KV'] as ServiceDefinition;
+const TARGET_MOD_REVISION = 2;
+
+interface Range {
+  readonly kvs: readonly { readonly modRevision: number; readonly value: Buffer }[];
+}
+
+interface Responses {
+  readonly Put: object;
+  readonly Range: Range;
+  readonly Txn: {
+    readonly header: { readonly revision: number };
+    readonly succeeded: boolean;
+    readonly responses: readonly { readonly responseRange: Range }[];
+  };
+}
+
+type Call = <M extends keyof Responses>(client: number, method: M, request: object) => Promise<Responses[M]>;
 
 /** Starts three etcd members with default settings, and connects to each over gRPC. */
-export async function startEtcd(program: string): Promise<Target> {
-  const directory = mkdtempSync(join(tmpdir(), 'circlet-etcd-'));
+export async function startEtcd(program: string): Promise<Target & AsyncDisposable> {
+  const directory = scratchFolder().path;
   const ports = await freePorts(6);
   const members = [0, 1, 2].map((i) => ({
     name: `e${i}`,
@@ -47,24 +68,25 @@ export async function startEtcd(program: string): Promise<Target> {
 
   const stubs = members.map(({ address }) => new Client(address, credentials.createInsecure()));
   const call: Call = (client, method, request) =>
-    new Promise<Buffer>((resolve, reject) => {
+    new Promise((resolve, reject) => {
       const stub = stubs[client % stubs.length] as Client;
-      stub.makeUnaryRequest(`/etcdserverpb.KV/${method}`, asIs, asIs, request, (error, response) =>
-        response === undefined ? reject(error) : resolve(response),
+      const { path, requestSerialize, responseDeserialize } = must(KV[method], `etcd.proto has ${method}`);
+      stub.makeUnaryRequest(path, requestSerialize, responseDeserialize, request, (error, response) =>
+        response === undefined ? reject(error) : resolve(response as never),
       );
     });
   for (const client of stubs.keys())
-    await untilSucceeds('etcd accepts a put', () => call(client, 'Put', encode({ 1: Buffer.from('ready') })));
+    await untilSucceeds('etcd accepts a put', () => call(client, 'Put', { key: Buffer.from('ready') }));
 
   return {
     name: 'etcd',
     servers: { etcd: children.map(({ pid }) => pid ?? 0) },
     async put(client, key, value) {
-      await call(client, 'Put', putRequest(Buffer.from(keyName(key)), value));
+      await call(client, 'Put', { key: Buffer.from(nameOf(key)), value });
     },
-    get: (client, key) => getKey(call, client, Buffer.from(keyName(key))),
+    get: (client, key) => getKey(call, client, Buffer.from(nameOf(key))),
     atomic: atomicTargetOf(call),
-    async stop() {
+    async [Symbol.asyncDispose]() {
       for (const stub of stubs) stub.close();
       kill();
       await Promise.all(exits);
@@ -74,42 +96,27 @@ export async function startEtcd(program: string): Promise<Target> {
   };
 }
 
-const asIs = (bytes: Buffer) => bytes;
+/** The read is linearizable, which is etcd's default. */
+async function getKey(call: Call, client: number, key: Buffer): Promise<void> {
+  if ((await call(client, 'Range', { key })).kvs.length === 0) throw new Error('etcd lacks the key');
+}
 
-type Call = (client: number, method: 'Put' | 'Range' | 'Txn', request: Buffer) => Promise<Buffer>;
-
-// The requests, with the field numbers of etcd's rpc.proto.
-const putRequest = (key: Buffer, value: Buffer) => encode({ 1: key, 2: value });
-/** Linearizable, which is etcd's default. */
-const rangeRequest = (key: Buffer) => encode({ 1: key });
-const TARGET_MOD_REVISION = 2;
-
-/** Puts the value if the key has this `mod_revision`, which is 0 while it is absent. Otherwise gets the key. */
-function txnRequest(key: Buffer, revision: number, value: Buffer): Buffer {
-  const compare = encode({ 2: TARGET_MOD_REVISION, 3: key, 6: revision });
-  return encode({
-    1: compare,
-    2: encode({ 2: putRequest(key, value) }),
-    3: encode({ 1: rangeRequest(key) }),
+/**
+ * Puts the value if the key has this `modRevision`, which is 0 while it is absent. Returns the key's revision
+ * afterwards, and its value if the comparison failed.
+ */
+async function putIf(call: Call, client: number, key: Buffer, modRevision: number, value: Buffer) {
+  const { succeeded, header, responses } = await call(client, 'Txn', {
+    compare: [{ target: TARGET_MOD_REVISION, key, modRevision }],
+    success: [{ requestPut: { key, value } }],
+    failure: [{ requestRange: { key } }],
   });
+  if (succeeded) return { revision: header.revision, current: undefined };
+  const found = must(responses[0]?.responseRange.kvs[0], 'a key that fails a comparison exists');
+  return { revision: found.modRevision, current: found.value };
 }
 
-/** Returns the key's `mod_revision` after a Txn, and its value if the comparison failed. */
-function txnResultOf(response: Buffer): { readonly revision: number; readonly current?: Buffer } {
-  const hasSucceeded = integerAt(response, 2) === 1;
-  // header.revision
-  if (hasSucceeded) return { revision: integerAt(response, 1, 3) };
-  // responses[0].response_range.kvs[0]
-  const keyValue = bytesAt(response, 3, 1, 2);
-  return { revision: integerAt(keyValue, 3), current: bytesAt(keyValue, 5) };
-}
-
-async function getKey(call: Call, client: number, name: Buffer): Promise<void> {
-  if (!(await call(client, 'Range', rangeRequest(name))).includes(name))
-    throw new Error('etcd lacks the key');
-}
-
-const nameOf = (key: number) => Buffer.from(`a${keyName(key)}`);
+const atomicKeyOf = (key: number) => Buffer.from(`a${nameOf(key)}`);
 
 function atomicTargetOf(call: Call): AtomicTarget {
   const counter = Buffer.from('counter');
@@ -118,17 +125,22 @@ function atomicTargetOf(call: Call): AtomicTarget {
   const seen = new Map<number, { readonly revision: number; readonly count: number }>();
   return {
     async compareAndSet(client, key, value) {
-      const request = txnRequest(nameOf(key), revisions.get(key) ?? 0, value);
-      const { revision, current } = txnResultOf(await call(client, 'Txn', request));
+      const { revision, current } = await putIf(
+        call,
+        client,
+        atomicKeyOf(key),
+        revisions.get(key) ?? 0,
+        value,
+      );
       if (current !== undefined) throw new Error('the comparison failed');
       revisions.set(key, revision);
     },
-    get: (client, key) => getKey(call, client, nameOf(key)),
+    get: (client, key) => getKey(call, client, atomicKeyOf(key)),
     async increment(client) {
       for (;;) {
         const last = seen.get(client) ?? { revision: 0, count: 0 };
-        const request = txnRequest(counter, last.revision, Buffer.from(String(last.count + 1)));
-        const { revision, current } = txnResultOf(await call(client, 'Txn', request));
+        const next = Buffer.from(String(last.count + 1));
+        const { revision, current } = await putIf(call, client, counter, last.revision, next);
         const count = current === undefined ? last.count + 1 : Number(current.toString());
         seen.set(client, { revision, count });
         if (current === undefined) return count;

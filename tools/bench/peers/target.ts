@@ -1,18 +1,18 @@
+import type { Servers } from '../runner/load.ts';
+
 /** A running key-value store under test, with its client. Keys are numbers; `client` picks a connection. */
 export interface Target {
   readonly name: string;
-  /** The server processes whose CPU counts, by role. */
-  readonly servers: Readonly<Record<string, readonly number[]>>;
+  readonly servers: Servers;
   put(client: number, key: number, value: Buffer): Promise<void>;
-  get(client: number, key: number): Promise<void>;
+  get(client: number, key: number): Promise<unknown>;
   /** Undefined if the store is measured with single operations only. */
   readonly batch?: {
     put(client: number, keys: readonly number[], value: Buffer): Promise<void>;
-    get(client: number, keys: readonly number[]): Promise<void>;
+    get(client: number, keys: readonly number[]): Promise<unknown>;
   };
   /** Undefined if the store has no linearizable operations. */
   readonly atomic?: AtomicTarget | undefined;
-  stop(): Promise<void>;
 }
 
 /** Linearizable operations, on keys that `put` and `get` do not touch. */
@@ -22,8 +22,4 @@ export interface AtomicTarget {
   get(client: number, key: number): Promise<void>;
   /** Adds 1 to the one counter, and returns its new value. */
   increment(client: number): Promise<number>;
-}
-
-export function keyName(key: number): string {
-  return `k${String(key).padStart(8, '0')}`;
 }

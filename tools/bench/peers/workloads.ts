@@ -1,5 +1,5 @@
 import { randomBytes, randomInt } from 'node:crypto';
-import type { Phase } from '../load.ts';
+import type { Phase } from '../runner/load.ts';
 import type { Target } from './target.ts';
 
 export interface Sizes {
@@ -17,8 +17,11 @@ export interface Workload {
   /** The workload of etcd to compare with, if it is another one. */
   readonly comparedWith?: string;
   /** Returns undefined if the target cannot run the workload. */
-  phaseOf(target: Target): Omit<Phase, 'name' | 'servers'> | undefined;
+  phaseOf(target: Target): Phase | undefined;
 }
+
+/** A phase that stores keys before the rounds. */
+export type Load = Phase & { readonly name: string };
 
 const BATCH_OPERATIONS = 64;
 const BATCH_CLIENTS = 8;
@@ -27,7 +30,7 @@ const LARGE_CLIENTS = 16;
 const STEADY_PER_SECOND = 500;
 
 /** Returns the phases that store every key that `workloadsOf` reads. */
-export function loadsOf(sizes: Sizes, target: Target): readonly Omit<Phase, 'servers'>[] {
+export function loadsOf(sizes: Sizes, target: Target): readonly Load[] {
   const { clients, keys, valueBytes } = sizes;
   const [small, large] = [randomBytes(valueBytes), randomBytes(LARGE_BYTES)];
   return [

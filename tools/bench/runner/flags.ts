@@ -11,3 +11,14 @@ export const againstOption = new Option(
     throw new InvalidArgumentError('expected a checkout of Circlet in which `npm ci` has run');
   return resolve(text);
 });
+
+/** This checkout, and that of `--against`. */
+export function checkoutsOf({ against }: { against?: string }): readonly { name: string; root?: string }[] {
+  return [{ name: 'circlet' }, ...(against === undefined ? [] : [{ name: 'other', root: against }])];
+}
+
+/** Parses the value of a flag. */
+export function positive(text: string): number {
+  if (!/^[1-9]\d*$/.test(text)) throw new InvalidArgumentError('expected a whole number from 1 on');
+  return Number(text);
+}

@@ -20,6 +20,12 @@ export function cpuUs(pids: readonly number[]): number {
   return ticks * TICK_US;
 }
 
+/** The same for this process, and finer than a tick. */
+export function ownCpuUs(): number {
+  const { user, system } = process.cpuUsage();
+  return user + system;
+}
+
 /** Returns the peak resident memory of the process. */
 export function peakMiB(pid: number): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');

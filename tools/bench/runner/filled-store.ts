@@ -1,6 +1,9 @@
+import { mkdtempDisposableSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { setImmediate } from 'node:timers/promises';
+import { assert } from '@circlet/shared/assert.ts';
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import type { Locator } from '@circlet/storage/core/store/store.ts';
@@ -9,23 +12,28 @@ import { SqliteStore } from '@circlet/storage/sqlite/sqlite-store.ts';
 /** Returns the name of the nth key in the bucket `bench`. */
 export const nameOf = (n: number) => `k${String(n).padStart(8, '0')}`;
 
-const bytesOf = (text: string) => new TextEncoder().encode(text);
-
-function locatorOf(name: string): Locator {
-  const key = fullKey(bytesOf('bench'), bytesOf(name));
+export function locate(n: number): Locator {
+  const key = fullKey(Buffer.from('bench'), Buffer.from(nameOf(n)));
   return { prefix: prefixOf(positionOf(key)), key };
 }
 
+export const scratchFolder = () => mkdtempDisposableSync(join(tmpdir(), 'circlet-bench-'));
+
 /**
- * Fills a stopped pod's store by copying the first key's row to `keys` keys, which is much faster than
- * writing them. Returns the row count.
+ * Fills the stores of stopped pods by copying the first pod's row of key 0 to `keys` keys, which is much faster
+ * than writing them.
  */
-export async function fillStore(dataDir: string, keys: number): Promise<number> {
+export async function fillStores([first = '', ...others]: readonly string[], keys: number): Promise<void> {
+  await fillStore(first, keys);
+  for (const dataDir of others) copyRows(first, dataDir);
+}
+
+async function fillStore(dataDir: string, keys: number): Promise<void> {
   const store = new SqliteStore({ path: join(dataDir, 'store.sqlite'), cacheKiB: 64 * 1024 });
   try {
-    const row = store.get('rows', locatorOf(nameOf(0)));
+    const row = store.get('rows', locate(0));
     if (row.kind !== 'found') throw new Error(`the row to copy is ${row.kind}`);
-    const locators = Array.from({ length: keys }, (_, n) => locatorOf(nameOf(n)));
+    const locators = Array.from({ length: keys }, (_, n) => locate(n));
     // Insert in ring order, the order of the file. In any other order each row would rewrite a different
     // page.
     locators.sort((a, b) => a.prefix - b.prefix);
@@ -41,14 +49,14 @@ export async function fillStore(dataDir: string, keys: number): Promise<number> 
     store.begin();
     store.writeMeta('trees', new Uint8Array(0));
     store.commit();
-    return store.count('rows');
+    assert(store.count('rows') >= keys, 'every key has a row');
   } finally {
     store.close();
   }
 }
 
 /** Gives a stopped pod the rows of another stopped pod, which is much faster again than `fillStore`. */
-export function copyRows(fromDataDir: string, toDataDir: string): void {
+function copyRows(fromDataDir: string, toDataDir: string): void {
   const path = join(toDataDir, 'store.sqlite');
   const database = new DatabaseSync(path);
   try {

@@ -1,0 +1,45 @@
+import { spawnSync } from 'node:child_process';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import manifest from '../../package.json' with { type: 'json' };
+
+const ROOT = join(import.meta.dirname, '../..');
+
+const TINY: Readonly<Record<string, string>> = {
+  bench: '--keys 200 --operations 600 --rounds 2 --against .',
+  'bench:anti-entropy': '--keys 1000 --differing 0,1,100 --growth 200',
+  'bench:bus': '--rate 20 --seconds 0.5',
+  'bench:busy-key': '--writes 100 --window 100 plain-64 lww-sequenced-64',
+  'bench:client': '--calls 50 --rounds 1',
+  'bench:import': '--megabytes 0.2',
+  'bench:listing': '--keys 3000 --seconds 1',
+  'bench:overload': '--seconds 1 --uncapped get-256',
+  'bench:scale': '--small 100 --large 1000 --operations 300 --new-keys 200 --rounds 1',
+  'bench:slow-disk': '--seconds 1 --rounds 1',
+  'bench:start-cluster': '',
+  'bench:startup': '--rounds 1',
+  'bench:telemetry': '--rounds 1',
+  'bench:transfer': '--keys 5000 --only crash refill busy-join',
+};
+/** These exit with 1 if a ratio is too high, which says nothing at a tiny size. */
+const JUDGED_BY_SPEED = ['bench:busy-key', 'bench:startup'];
+
+// A preset fails by itself if a request fails, a record is lost or owners do not converge.
+it.each(Object.keys(manifest.scripts).filter((script) => script.startsWith('bench')))(
+  'npm run %s runs at a tiny size without an error, and every figure is a number',
+  (script) => {
+    expect(TINY).toHaveProperty([script]);
+    const args = ['run', '--silent', script, '--', ...(TINY[script]?.match(/\S+/g) ?? [])];
+    const { status, stdout, stderr } = spawnSync('npm', args, {
+      cwd: ROOT,
+      encoding: 'utf8',
+      timeout: 280_000,
+    });
+    process.stdout.write(stdout);
+    expect(stderr).toBe('');
+    expect(status).toBeOneOf(JUDGED_BY_SPEED.includes(script) ? [0, 1] : [0]);
+    expect(stdout).toMatch(/\d/);
+    expect(stdout).not.toMatch(/NaN|Infinity|undefined/);
+  },
+  300_000,
+);

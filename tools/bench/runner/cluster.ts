@@ -1,0 +1,113 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import { type LocalCluster, startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
+import { until, untilSucceeds } from '@circlet/cluster/testing/until.ts';
+import { cpuUs } from './cpu.ts';
+import { fillStores, nameOf } from './filled-store.ts';
+import { type BenchResponse, Client, expectStatus } from './load.ts';
+
+/** A key of the bucket `bench`: a name, or the number of a filled key. */
+type Key = number | string;
+
+/** Below this CPU time per second, the three storage pods are idle. */
+const IDLE_US = 150_000;
+const TREES_WITHIN_MS = 3_600_000;
+
+export const pathOf = (key: Key) => `/v1/kv/bench/${typeof key === 'number' ? nameOf(key) : key}`;
+
+/** A local cluster, by default of three storage pods, a coordinator and NATS, with the client that loads it. */
+export class BenchCluster {
+  readonly local: LocalCluster;
+  readonly http: Client;
+  /** The context from each key's last put. Without it, every put would add a sibling. */
+  readonly contexts = new Map<Key, string | undefined>();
+
+  /** Pods run from `root`, or from this checkout. */
+  static async start(
+    connections: number,
+    {
+      root,
+      ...shape
+    }: Omit<Parameters<typeof startLocalCluster>[0], 'root'> & { root?: string | undefined } = {},
+  ): Promise<BenchCluster> {
+    return new BenchCluster(await startLocalCluster({ ...shape, ...(root && { root }) }), connections);
+  }
+
+  private constructor(local: LocalCluster, connections: number) {
+    this.local = local;
+    this.http = new Client(local.urls, connections);
+  }
+
+  get servers(): Readonly<Record<'coordinator' | 'storage' | 'nats', readonly number[]>> {
+    const { coordinators, storage, nats } = this.local.layout;
+    const pidsOf = (pods: readonly { readonly name: string }[]) =>
+      pods.map(({ name }) => this.local.pid(name));
+    return { coordinator: pidsOf(coordinators), storage: pidsOf(storage), nats: pidsOf(nats) };
+  }
+
+  /** The CPU time of all its running processes so far. */
+  get cpuUs(): number {
+    return cpuUs(this.local.pids());
+  }
+
+  async put(client: number, key: Key, value: Buffer): Promise<void> {
+    const context = this.contexts.get(key);
+    const headers = {
+      'content-type': 'application/octet-stream',
+      ...(context && { 'circlet-context': context }),
+    };
+    const response = expectStatus(await this.http.request(client, 'PUT', pathOf(key), value, headers), 204);
+    this.contexts.set(key, String(response.headers['circlet-context']));
+  }
+
+  async get(client: number, key: Key, query = ''): Promise<BenchResponse> {
+    return expectStatus(await this.http.request(client, 'GET', pathOf(key) + query), 200, 300);
+  }
+
+  /** Gives the first `pods` storage pods the keys 0 to `keys` - 1, each with this value, and restarts them. */
+  async copyToKeys(keys: number, value: Buffer, pods?: number): Promise<void> {
+    const { layout, supervisor } = this.local;
+    const filled = layout.storage.slice(0, pods);
+    expectStatus(await this.http.request(0, 'PUT', `${pathOf(0)}?w=all`, value), 204);
+    await Promise.all(filled.map(({ name }) => supervisor.stop(name)));
+    await fillStores(
+      filled.map(({ dataDir }) => dataDir),
+      keys,
+    );
+    await Promise.all(filled.map(({ name }) => supervisor.start(name)));
+    await untilSucceeds('every owner responds again', () => this.get(0, 0, '?r=all'), 60_000);
+  }
+
+  /** Fills every store, and waits until the pods have built their Merkle trees from the rows and are idle. */
+  async fill(keys: number, valueBytes: number): Promise<void> {
+    const names = this.local.layout.storage.map(({ name }) => name);
+    for (const name of names) await this.untilTreesBuilt(name, 1);
+    await this.copyToKeys(keys, Buffer.alloc(valueBytes, 7));
+    for (const name of names) await this.untilTreesBuilt(name, 2);
+    const isIdle = async () => {
+      const beforeUs = cpuUs(this.servers.storage);
+      await setTimeout(1_000);
+      return cpuUs(this.servers.storage) - beforeUs < IDLE_US;
+    };
+    await until('the pods are idle', isIdle, 300_000);
+  }
+
+  /** How often the pod has built its Merkle trees. */
+  treeBuilds(name: string): number {
+    return this.logOf(name).filter((line) => line.includes('trees_built')).length;
+  }
+
+  untilTreesBuilt(name: string, times: number): Promise<void> {
+    return until(`${name} has built its trees`, async () => this.treeBuilds(name) >= times, TREES_WITHIN_MS);
+  }
+
+  logOf(name: string): readonly string[] {
+    return readFileSync(join(this.local.layout.shape.dataDir, 'logs', `${name}.log`), 'utf8').split('\n');
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.http.close();
+    await this.local.down();
+  }
+}

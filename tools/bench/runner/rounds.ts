@@ -1,0 +1,38 @@
+import { median, medianInterval } from './statistics.ts';
+
+/** One figure per round, under each name. */
+export class Samples extends Map<string, number[]> {
+  add(name: string, figure: number): void {
+    this.set(name, [...(this.get(name) ?? []), figure]);
+  }
+
+  median(name: string): number {
+    return median(this.get(name) ?? []);
+  }
+
+  /** Formats the median of the ratios within each round, and how uncertain that median is. */
+  ratio(name: string, base: string): string {
+    const ratios = (this.get(name) ?? []).map(
+      (figure, round) => figure / (this.get(base)?.[round] ?? Number.NaN),
+    );
+    const { low, high, confidence } = medianInterval(ratios);
+    const interval = `${low.toFixed(2)} to ${high.toFixed(2)}, ${Math.floor(100 * confidence)} % confidence`;
+    return `${median(ratios).toFixed(2)} (${ratios.length === 1 ? 'one round: uncertainty unknown' : interval})`;
+  }
+}
+
+/** Plays `warmUps` rounds whose figures are dropped, and then `rounds` that count. */
+export async function runRounds(
+  rounds: number,
+  play: (samples: Samples, round: number) => Promise<void>,
+  warmUps = 0,
+): Promise<Samples> {
+  const samples = new Samples();
+  for (let round = -warmUps; round < rounds; round++) await play(round < 0 ? new Samples() : samples, round);
+  return samples;
+}
+
+/** Reverses the order in every other round, so that no contender always runs first. */
+export function inTurn<T>(round: number, contenders: readonly T[]): readonly T[] {
+  return round % 2 === 0 ? contenders : contenders.toReversed();
+}
