@@ -23,7 +23,7 @@ jobs:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: npm install --global npm@11.19.1
-      - run: apt-get update && apt-get install -y --no-install-recommends iproute2 iptables
+      - run: apt-get update && apt-get install -y --no-install-recommends iproute2 iptables python3-venv
       - run: npm ci
       - run: npx node tools/scripts/ensure-programs.ts
       - run: npm run verify

@@ -17,16 +17,19 @@ export const patchOperationSchema = z
         path,
         by: z.int().optional().describe('May be negative. Default 1.'),
         min: z.int().optional().describe('The request fails if the result would be lower.'),
-        max: z.int().optional().describe('The request fails if the result would be higher.'),
+        max: z.int().optional().describe('The request fails if the result would be higher. Not below `min`.'),
       })
       .describe('Adds to an integer. An absent one counts as 0.'),
     z
-      .strictObject({ op: z.literal('add'), path, values })
+      // The set is a level too. The coordinator checks this bound, to name the depth as the cause.
+      .strictObject({ op: z.literal('add'), path: path.meta({ maxItems: PATCH_DEPTH_MAX - 1 }), values })
       .describe('Adds strings to a set, which is a sorted array. An absent set counts as empty.'),
     z.strictObject({ op: z.literal('remove'), path, values }).describe('Removes strings from a set.'),
     z
       .strictObject({ op: z.literal('set'), path, value: z.unknown() })
-      .describe('Replaces a member, or the whole value, with any JSON.'),
+      .describe(
+        `Replaces a member, or the whole value, with any JSON. The path and the objects and arrays of the value may be at most ${PATCH_DEPTH_MAX} levels deep together.`,
+      ),
     z.strictObject({ op: z.literal('unset'), path: path.min(1) }).describe('Removes a member of an object.'),
   ])
   .meta({ id: 'PatchOperation' });

@@ -6,13 +6,16 @@ import {
 } from '@circlet/shared/protocol/limits.ts';
 import * as z from 'zod';
 
+/** A quorum as a number. A coordinator also refuses one above the N of its cluster. */
+export const replicaCountSchema = z.int().min(1).max(REPLICAS_MAX);
+
 /**
  * Bucket properties: defaults for requests to a bucket's keys, and how its concurrent values are resolved.
  * All are optional.
  */
 const count = (meaning: string) =>
   z
-    .union([z.enum(['quorum', 'all', 'one']), z.int().min(1).max(REPLICAS_MAX)])
+    .union([z.enum(['quorum', 'all', 'one']), replicaCountSchema])
     .optional()
     .describe(`${meaning} The query parameter of the same name overrides it.`);
 

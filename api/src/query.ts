@@ -1,4 +1,9 @@
-import { TIMEOUT_MS_DEFAULT, TIMEOUT_MS_MAX, TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
+import {
+  KEY_BYTES_MAX,
+  TIMEOUT_MS_DEFAULT,
+  TIMEOUT_MS_MAX,
+  TIMEOUT_MS_MIN,
+} from '@circlet/shared/protocol/limits.ts';
 import * as z from 'zod';
 
 /** The default and maximum number of keys in one page of a listing. */
@@ -42,7 +47,11 @@ export function querySchemas(replicas: number) {
     returnvalue: z.enum(['1']).optional().describe('Respond to a put as to a get, with the stored value.'),
   });
   const list = z.strictObject({
-    prefix: z.string().optional().describe('List only keys that start with this prefix.'),
+    prefix: z
+      .string()
+      .meta({ maxLength: KEY_BYTES_MAX, pattern: String.raw`^[^\x00]*$` })
+      .optional()
+      .describe('List only keys that start with this prefix.'),
     cursor: z.string().optional().describe('The `cursor` of the previous page.'),
     limit: z
       .string()

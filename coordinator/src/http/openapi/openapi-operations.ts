@@ -24,6 +24,7 @@ import {
 } from '@circlet/api/objects.ts';
 import { problemSchema } from '@circlet/api/problems.ts';
 import { trafficSchema } from '@circlet/api/traffic.ts';
+import { TTL_SECONDS_MAX } from '@circlet/shared/protocol/limits.ts';
 import * as z from 'zod';
 import type { RouteId } from '../routes.ts';
 
@@ -69,8 +70,7 @@ export const HEADERS = {
     'The number of concurrent values that did not fit. The context does not cover them, so they survive a write with that context.',
   'Circlet-Superseded':
     '`true` if the request retried a write that has since been replaced or deleted. The retry changed nothing.',
-  'Circlet-TTL':
-    'In seconds. On a put, or a patch that creates the key, the lifetime of the value, or 0 for no expiry. On a response, the remaining lifetime.',
+  'Circlet-TTL': `In seconds. On a put, or a patch that creates the key, the lifetime of the value, at most ${TTL_SECONDS_MAX}, or 0 for no expiry. On a response, the remaining lifetime.`,
   'Circlet-Sequence':
     'A whole number up to 2^48 - 1. With it, `Idempotency-Key` identifies a writer, which must have only one write of this key in flight. A higher number is a new write, the same number is a retry, and a lower number is rejected.',
   'Idempotency-Key':
@@ -78,7 +78,7 @@ export const HEADERS = {
   'If-Match':
     'Proceed only if the current ETag is one of these. On a write to an atomic key, this is a compare-and-set. Under `/v1/kv`, it only checks what the coordinator reads.',
   'If-None-Match':
-    'On a get, respond `304` if the current ETag is one of these. On a write, only `*` is allowed: write if the key has no live value.',
+    'On a get, respond `304` if the current ETag is one of these. On a write, only `*` is allowed, and not beside `If-Match`: write if the key has no live value.',
   'Content-Type': 'Stored with the value. Default `application/octet-stream`.',
   ETag: 'Identifies the set of siblings, including deletes. For an atomic key, identifies the write that last changed it.',
   'Circlet-ETag':

@@ -153,5 +153,6 @@ describe('query parameters in the OpenAPI document', () => {
   it('the documented quorum values depend on N', () => {
     expect(JSON.stringify(openApiDocument(5, ''))).toContain('"5"');
     expect(JSON.stringify(openApiDocument(3, ''))).not.toContain('"5"');
+    expect(JSON.stringify(document.components.schemas['BucketProperties'])).toContain('"maximum":3}');
   });
 });

@@ -1,3 +1,4 @@
+import { replicaCountSchema } from '@circlet/api/buckets.ts';
 import { ATOMIC_PREFIX, type ProblemCode, PROBLEMS } from '@circlet/api/codes.ts';
 import { problemSchema } from '@circlet/api/problems.ts';
 import { ATOMIC_BUCKET_BYTES_MAX } from '@circlet/shared/atomic/key.ts';
@@ -71,7 +72,7 @@ export function openApiDocument(replicas: number, version: string): Json {
     servers: [{ url: '/', description: 'The coordinator that served this document.' }],
     security: [{ bearer: [] }],
     paths,
-    components: { schemas: namedSchemas(), securitySchemes: { bearer: BEARER } },
+    components: { schemas: namedSchemas(replicas), securitySchemes: { bearer: BEARER } },
   };
 }
 
@@ -87,7 +88,7 @@ function operation(route: Route, doc: OperationDoc, replicas: number): Json {
     parameters: [
       ...keyParameters(route),
       ...queryParameters(doc, replicas),
-      ...headerParameters(doc.requestHeaders ?? []),
+      ...headerParameters(route, doc.requestHeaders ?? []),
     ],
     ...(requestBody === undefined
       ? {}
@@ -105,7 +106,7 @@ function keyParameters({ path }: Route): readonly Json[] {
     in: 'path',
     required: true,
     description: `Percent-encoded UTF-8, 1 to ${bounds[name]} bytes, byte-exact; no NUL, not "." or "..".`,
-    schema: { type: 'string', minLength: 1 },
+    schema: { type: 'string', minLength: 1, maxLength: bounds[name], pattern: String.raw`^[^\x00]+$` },
   }));
 }
 
@@ -118,7 +119,23 @@ function queryParameters({ query }: OperationDoc, replicas: number): readonly Js
   });
 }
 
-function headerParameters(names: readonly HeaderName[]): readonly Json[] {
+const TAG = String.raw`(W/)?"[!#-~\x80-\xff]*"`;
+/** `*`, or a list of entity tags, which may have empty elements. */
+const TAGS = String.raw`^(\*|[\t ,]*${TAG}([\t ]*,[\t ,]*${TAG})*[\t ,]*)$`;
+
+/** The syntax of request headers. The bounds of the numbers are in their descriptions. */
+const HEADER_SYNTAX: Partial<Record<HeaderName, Json>> = {
+  'Circlet-Retry': { pattern: '^(true|false)$' },
+  'Circlet-Sequence': { pattern: '^[0-9]{1,15}$' },
+  'Circlet-TTL': { pattern: '^[0-9]{1,10}$' },
+  'Idempotency-Key': { pattern: '^[!-~]{1,128}$' },
+  'If-Match': { pattern: TAGS },
+  'If-None-Match': { pattern: TAGS },
+};
+const WRITE_HEADER_SYNTAX = { ...HEADER_SYNTAX, 'If-None-Match': { pattern: '^[*]$' } };
+
+function headerParameters({ method }: Route, names: readonly HeaderName[]): readonly Json[] {
+  const syntax = method === 'GET' || method === 'HEAD' ? HEADER_SYNTAX : WRITE_HEADER_SYNTAX;
   return (
     names
       // OpenAPI describes these two by the content types of bodies.
@@ -128,7 +145,7 @@ function headerParameters(names: readonly HeaderName[]): readonly Json[] {
         in: 'header',
         required: false,
         description: HEADERS[name],
-        schema: { type: 'string' },
+        schema: { type: 'string', ...syntax[name] },
       }))
   );
 }
@@ -206,10 +223,16 @@ function jsonSchema(type: z.ZodType): Json {
   return schema;
 }
 
-function namedSchemas(): Json {
+function namedSchemas(replicas: number): Json {
   const registry = z.registry<{ id: string }>();
   for (const type of NAMED_SCHEMAS) registry.add(type, { id: type.meta()?.id ?? '' });
-  const { schemas } = z.toJSONSchema(registry, { uri: refOf, override: simplifySchema });
+  const { schemas } = z.toJSONSchema(registry, {
+    uri: refOf,
+    override: (context) => {
+      simplifySchema(context);
+      if (context.zodSchema === replicaCountSchema) context.jsonSchema.maximum = replicas;
+    },
+  });
   return Object.fromEntries(
     Object.entries(schemas).map(([name, schema]) => {
       const { $schema: _schema, $id: _id, ...rest } = schema as Json;

@@ -1,0 +1,73 @@
+"""Fits Schemathesis to the rules that the OpenAPI document can state only in prose, and guards against its own faults."""
+
+import os
+import threading
+from urllib.parse import unquote
+
+import schemathesis
+
+NUMBERS_MAX = {"Circlet-TTL": 316_224_000, "Circlet-Sequence": 2**48 - 1}
+PATCH_DEPTH_MAX = 8
+
+
+def end_run(crash):
+    """Schemathesis would skip the remaining operations of a crashed worker, and report their phase as passed."""
+    threading.__excepthook__(crash)
+    os._exit(2)
+
+
+threading.excepthook = end_run
+
+
+@schemathesis.hook
+def before_call(context, case, kwargs):
+    # A value is any bytes under any type, but Schemathesis crashes on a response that is not the YAML it claims.
+    if "yaml" in (case.media_type or "") or "yml" in (case.media_type or ""):
+        case.headers["Content-Type"] = "application/octet-stream"
+    if case.meta is not None and case.meta.generation.mode.is_positive:
+        make_valid(case)
+
+
+def make_valid(case):
+    """Without this, most requests that are valid by the schema would get a 400 and never reach a replica."""
+    headers = case.headers
+    # The coverage phase sends "0" for these, although their patterns forbid it.
+    for name in ("If-Match", "If-None-Match"):
+        if headers.get(name) == "0":
+            headers[name] = "*"
+    # Only the server can make these.
+    headers.pop("Circlet-Context", None)
+    case.query.pop("cursor", None)
+    # The schema limits the characters of a name, and the server its bytes.
+    for names in (case.path_parameters, case.query):
+        for name in names.keys() & {"bucket", "key", "prefix"}:
+            text = unquote(names[name])
+            if not text.isascii() and len(text.encode()) > 127:
+                names[name] = "shorter"
+    for name, most in NUMBERS_MAX.items():
+        if name in headers and int(headers[name]) > most:
+            headers[name] = str(most)
+    if "If-Match" in headers and case.method not in ("GET", "HEAD"):
+        headers.pop("If-None-Match", None)
+    # These writes of ordinary keys need a context for their Idempotency-Key.
+    if case.path.startswith("/v1/kv/") and (
+        headers.get("If-Match") == "*" or (case.method == "DELETE" and "If-Match" not in headers)
+    ):
+        headers.pop("Idempotency-Key", None)
+    if "Idempotency-Key" not in headers:
+        headers.pop("Circlet-Sequence", None)
+        headers.pop("Circlet-Retry", None)
+    # The cluster has no reconciler modules.
+    if case.path == "/v1/buckets/{bucket}" and case.method == "PUT" and "reconcile" in case.body:
+        case.body["reconcile"] = "lww"
+    for operation in case.body["operations"] if case.method == "PATCH" else []:
+        if "min" in operation and "max" in operation:
+            operation["min"], operation["max"] = sorted([operation["min"], operation["max"]])
+        if operation["op"] == "set" and len(operation["path"]) + depth_of(operation["value"]) > PATCH_DEPTH_MAX:
+            operation["value"] = None
+
+
+def depth_of(value):
+    if isinstance(value, dict):
+        value = list(value.values())
+    return 1 + max(map(depth_of, value), default=0) if isinstance(value, list) else 0
