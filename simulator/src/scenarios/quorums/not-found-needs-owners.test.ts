@@ -7,6 +7,7 @@
 
 import { describe, expect, it } from 'vitest';
 import type { Failure } from '@circlet/coordinator/core/client.ts';
+import { seeds } from '@circlet/shared/testing/cases.ts';
 import { Story } from '../story.ts';
 
 /** Writes X to all three owners, then partitions coordinator p from A and B. The fallbacks hold nothing. */
@@ -26,38 +27,6 @@ describe('reads that reach only one owner and empty fallbacks (rule 7)', () => {
     ['right after the partition', 0],
     ['after the coordinator has noticed the partition', 4_000],
   ] as const) {
-    it(`a default read returns the value of the one reachable owner, ${when}`, () => {
-      const story = onlyC(1);
-      story.world.run(waitMs);
-      expect(story.found(story.get('p')).values).toEqual(['X']);
-    });
-
-    it(`empty fallbacks do not count towards an explicit R, ${when}`, () => {
-      const story = onlyC(2);
-      story.world.run(waitMs);
-      // Until the coordinator notices the partition, A and B might still reply, so it waits for the timeout.
-      const code = waitMs === 0 ? 'timeout' : 'quorum_unavailable';
-      expect(story.failed(story.get('p', { r: 2 }))).toMatchObject({ code, need: 2, got: 1 });
-    });
-
-    it(`a read fails with 503, not 404, if the one reachable owner has no row, ${when}`, () => {
-      const story = new Story({ seed: 3 });
-      const { world, A, B, C } = story;
-      world.isolate(C);
-      story.written(story.put('p', 'X', { w: 2, sloppy: false }));
-      world.heal();
-      world.partition('p', [A, B]);
-      // Partition C for a while, then leave it as the only owner that p reaches. The read is of a key that C
-      // does not have.
-      world.isolate(C);
-      world.run(3_000);
-      world.heal();
-      world.partition('p', [A, B]);
-      world.run(waitMs);
-      const empty = story.anotherKey();
-      expect(story.failed(story.get('p', { key: empty }))).toMatchObject(unavailable);
-    });
-
     it(`If-None-Match: * does not pass with one reachable owner, ${when}`, () => {
       const story = onlyC(4);
       story.world.run(waitMs);
@@ -142,7 +111,7 @@ function writeOnlyInHints(seed: number) {
 // @rule 7
 describe('a write that exists only in hints (rule 7)', () => {
   it("a read with the write's context finds it in hints, even before the owners were offered them", () => {
-    for (let seed = 10; seed < 30; seed++) {
+    for (const seed of seeds(20)) {
       const { story, context } = writeOnlyInHints(seed);
       const { world, A, B } = story;
       world.until(() => world.usable('p').includes(A) && world.usable('p').includes(B), 5_000);

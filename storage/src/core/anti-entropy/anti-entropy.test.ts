@@ -2,6 +2,7 @@ import { Writer } from '@circlet/shared/codec/bytes.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { type Message, schemaOf } from '@circlet/shared/protocol/message.ts';
 import { prefixOf, positionOf } from '@circlet/shared/ring/position.ts';
+import { cases, runs } from '@circlet/shared/testing/cases.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { locate } from '../hints/hint-ledger.ts';
@@ -106,7 +107,7 @@ describe('owners that differ', () => {
         expect(areEqual(net)).toBe(true);
         expect(net.logs.filter(({ level }) => level === 'alarm')).toEqual([]);
       }),
-      { numRuns: 25 },
+      runs(25),
     );
   });
 
@@ -199,7 +200,7 @@ describe('an interrupted transfer', () => {
     const arrived = () => net.pod('b').store.count('rows');
     while (arrived() < 500) net.run(50);
     const { store } = net.pod(dies);
-    net.stop(dies);
+    net.crash(dies);
     net.run(2_000);
     const before = store.count('rows');
     net.start(dies, { store, repair: slow, seed: 99 });
@@ -232,7 +233,7 @@ describe('rounds in a large cluster', () => {
     const pairs = many.members.flatMap((_, i) => many.members.slice(i + 1).map((__, j) => [i, i + 1 + j]));
     const net = readyNet({ ...many, replicas: 2, owners: pairs.slice(0, 64) }, { repair: REPAIR });
     const { store } = net.pod('c');
-    net.stop('c');
+    net.crash('c');
     net.run(35_000);
     net.sent.length = 0;
     net.start('c', { store, repair: REPAIR });
@@ -311,7 +312,7 @@ describe('repair beside requests', () => {
   const rowsSentWhenLate = (lateMs: number, steps: number): number => {
     const net = pods({ a: all(), c: all() });
     const a = net.pod('a');
-    net.stop('b');
+    net.crash('b');
     net.run(20_000);
     const store = storeWith('b', ABC);
     net.start('b', { store, seed: seedOf('b') });
@@ -381,7 +382,7 @@ describe('a corrupt row', () => {
 
   it('a repaired row stays suspect while another owner is down', () => {
     const net = pods({ a: all(), b: all(), c: all() });
-    net.stop('c');
+    net.crash('c');
     damage(net.pod('b'), 'rows', at);
     net.run(3 * IN_FLIGHT_MS_MAX);
     const readDigest = () => net.fromCoordinator(net.pod('b'), read(net, { key, want: 'digest' }))[0];
@@ -476,7 +477,7 @@ describe('invalid and excessive messages', () => {
     },
   );
 
-  it('ten thousand requests for all rows are served within the budget', () => {
+  it('thousands of requests for all rows are served within the budget', () => {
     const net = pods({ a: all() });
     const a = net.pod('a');
     net.sent.length = 0;
@@ -485,7 +486,7 @@ describe('invalid and excessive messages', () => {
       id: 0,
       prefixes: KEYS.map((key) => prefixOf(positionOf(key))),
     };
-    for (let i = 0; i < 10_000; i++)
+    for (let i = 0; i < cases(10_000); i++)
       net.fromPeer(a, { name: 'b', epoch: a.epoch, topology: a.topology }, ask);
     net.run(1_000);
     const bytes = entriesSent(net, 'a') * 100;

@@ -1,6 +1,7 @@
 import { Prng } from '@circlet/shared/prng.ts';
 import { withDisk } from '@circlet/shared/placement/change.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
+import { cases, runs, seeds } from '@circlet/shared/testing/cases.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { topologyOf } from '../../../testing/ring.ts';
@@ -67,7 +68,7 @@ describe('Paxos liveness with a majority alive', () => {
         const ends = rivals.map((name) => cluster.pod(name).machine.proposal);
         expect(ends.toSorted()).toEqual([...rivals.slice(1).map(() => 'another_won'), 'won']);
       }),
-      { numRuns: 300 },
+      runs(300),
     );
   });
 
@@ -80,14 +81,14 @@ describe('Paxos liveness with a majority alive', () => {
           const { cluster, rivals, propose } = begin(competition);
           rivals.forEach((name, i) => {
             if (cluster.pod(name).epoch === 1) propose(name);
-            cluster.runUntil(() => false, pauses[i] ?? 0);
+            cluster.run(pauses[i] ?? 0);
           });
           const allAdopted = () => cluster.alive.every(({ epoch }) => epoch === 2);
           expect(cluster.runUntil(allAdopted, CHOSEN_MS)).toBeDefined();
           expect(documents(cluster)).toHaveLength(1);
         },
       ),
-      { numRuns: 300 },
+      runs(300),
     );
   });
 
@@ -106,13 +107,13 @@ describe('Paxos liveness with a majority alive', () => {
         expect(cluster.runUntil(allEnded, CHOSEN_UNDER_LOSS_MS)).toBeDefined();
         expect(documents(cluster)).toHaveLength(1);
       }),
-      { numRuns: 300 },
+      runs(300),
     );
   });
 
   // @rule 11
   it('a proposer whose disk takes two seconds per commit still has its plan chosen', () => {
-    for (let seed = 0; seed < 20; seed++) {
+    for (const seed of seeds(20)) {
       const names = namesOf(5);
       const cluster = new PaxosCluster(topologyOf(names), seed);
       const [slow = ''] = names;
@@ -131,7 +132,7 @@ describe('Paxos liveness with a majority alive', () => {
   });
 
   it('a proposer that can send but not receive does not block the others', () => {
-    for (let seed = 0; seed < 50; seed++) {
+    for (const seed of seeds(50)) {
       const names = namesOf(5);
       const cluster = new PaxosCluster(topologyOf(names), seed);
       const [deaf = '', other = ''] = names;
@@ -144,10 +145,10 @@ describe('Paxos liveness with a majority alive', () => {
 });
 
 describe('Paxos liveness after a proposer dies', () => {
-  it.each([3, 5, 16, 254])(
+  it.each([3, 5, 16, cases(254)])(
     'another member completes a dead proposer’s document that all %i members accepted and none learned',
     (members) => {
-      for (let seed = 0; seed < (members > 16 ? 1 : 30); seed++) {
+      for (const seed of seeds(members > 16 ? 1 : 30)) {
         const names = namesOf(members);
         const cluster = new PaxosCluster(topologyOf(names), seed);
         const [dying = ''] = names;
@@ -156,7 +157,7 @@ describe('Paxos liveness after a proposer dies', () => {
         const accepted = () => cluster.alive.every(({ vote }) => vote.accepted !== undefined);
         expect(cluster.runUntil(accepted, CHOSEN_MS)).toBeDefined();
         cluster.crash(dying);
-        cluster.sent = 0;
+        cluster.transmitted = 0;
         expect(
           cluster.runUntil(() => cluster.alive.every(({ epoch }) => epoch === 2), TAKEOVER_MS),
         ).toBeDefined();
@@ -164,14 +165,14 @@ describe('Paxos liveness after a proposer dies', () => {
         expect(cluster.alive[0]?.ring.topology).toEqual(planOf(names, dying));
         // Only one or two members take over. A ballot and its announcement cost about five messages per
         // member.
-        expect(cluster.sent / members).toBeLessThan(25);
+        expect(cluster.transmitted / members).toBeLessThan(25);
       }
     },
   );
 
   // @rule 11
   it('the only other acceptor of a dead proposer’s document completes it once it reaches a majority', () => {
-    for (let seed = 0; seed < 50; seed++) {
+    for (const seed of seeds(50)) {
       const names = namesOf(3);
       const cluster = new PaxosCluster(topologyOf(names), seed);
       const [dying = '', other = '', third = ''] = names;
@@ -197,13 +198,13 @@ describe('Paxos liveness after a proposer dies', () => {
     const allAdopted = () => cluster.alive.every(({ epoch }) => epoch === 2);
     expect(cluster.runUntil(allAdopted, ABANDONED_MS)).toBeDefined();
     expect(cluster.pod(other).ring.topology).toEqual({ ...topologyOf(names), epoch: 2 });
-    cluster.sent = 0;
-    cluster.runUntil(() => false, 60_000);
-    expect(cluster.sent).toBe(0);
+    cluster.transmitted = 0;
+    cluster.run(60_000);
+    expect(cluster.transmitted).toBe(0);
   });
 
   it('all members agree on one topology when a proposer restarts with a document that only it accepted', () => {
-    for (let seed = 0; seed < 50; seed++) {
+    for (const seed of seeds(50)) {
       const names = namesOf(3);
       const cluster = new PaxosCluster(topologyOf(names), seed);
       const [dying = ''] = names;
@@ -240,7 +241,7 @@ describe('Paxos with half of the members dead', () => {
     expect(cluster.runUntil(() => cluster.pod(proposer).epoch === 2, 600_000)).toBeUndefined();
     expect(cluster.pod(proposer).machine.proposal).toBe('given_up');
     // Three messages per attempt, at most twice a second: a rate that can be sustained for days.
-    expect(cluster.sent).toBeLessThan(600 * 2 * 3);
+    expect(cluster.transmitted).toBeLessThan(600 * 2 * 3);
     cluster.start(third);
     expect(cluster.runUntil(() => cluster.pod(proposer).epoch === 2, ABANDONED_MS)).toBeDefined();
     expect(cluster.pod(proposer).ring.topology).toEqual({ ...topologyOf(names), epoch: 2 });

@@ -3,9 +3,10 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { must } from '@circlet/shared/assert.ts';
 import { Prng } from '@circlet/shared/prng.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
+import { seeds } from '@circlet/shared/testing/cases.ts';
 import { describe, expect, it } from 'vitest';
 import { connectionOf } from '../../../testing/sqlite/connection.ts';
-import { scratch } from '../../../testing/sqlite/scratch.ts';
 import { at, bytes, got, inTransaction, put } from '../../../testing/store-conformance.ts';
 import { MemoryStore } from '../../core/store/memory-store.ts';
 import { type Entry, type Locator, RING_END, type Store } from '../../core/store/store.ts';
@@ -16,7 +17,7 @@ import { ARCS } from './journal-index.ts';
 import { type JournalPolicy, SizeBasedPolicy } from './journal-policy.ts';
 
 const MIB = 1024 * 1024;
-const root = scratch();
+const root = temporaryFolder();
 let directories = 0;
 const freshDirectory = () => join(root, String(directories++));
 const fileIn = (directory: string) => join(directory, 'store.sqlite');
@@ -78,7 +79,7 @@ const textOf = (entries: readonly Entry[]) =>
   );
 
 describe('a store with a journal', () => {
-  it.each([1, 2, 3])(
+  it.each(seeds(3))(
     'agrees with the memory store through rollbacks, crashes and restarts (seed %i)',
     (seed) => {
       const random = new Prng(seed).next;
