@@ -3,7 +3,7 @@ import type { HintList } from '@circlet/api/hints.ts';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { checkValues, clientAt, nodes, putValues, textAt } from '../testing/client.ts';
 import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
-import { until, untilSucceeds } from '../testing/until.ts';
+import { until } from '../testing/until.ts';
 
 /** Two NATS servers, each with a coordinator and two storage pods. The tests share them, and each leaves all running. */
 let cluster: LocalCluster;
@@ -25,6 +25,7 @@ afterAll(() => cluster.down());
 
 /** Enough keys for every pod to own some. */
 const KEYS = 32;
+const PATIENCE = { timeout: 30_000 };
 
 it('the first requests after a cluster, a storage pod or a coordinator is ready reach every owner', async () => {
   const putOnAllOwners = (url: string, bucket: string) =>
@@ -49,9 +50,9 @@ it('writes for a killed pod are kept as hints, which are delivered when it is ba
   };
   await cluster.supervisor.kill('storage-2');
   await putValues(left, KEYS);
-  await expect.poll(targets, { timeout: 30_000 }).toContain('storage-2');
+  await expect.poll(targets, PATIENCE).toContain('storage-2');
   await cluster.supervisor.start('storage-2');
-  await expect.poll(targets, { timeout: 30_000 }).toEqual([]);
+  await expect.poll(targets, PATIENCE).toEqual([]);
   await checkValues(left, KEYS);
 });
 
@@ -81,13 +82,9 @@ const CONFLICTS = [
 const put = (url: string, bucket: string, key: string, value: unknown, context?: string) =>
   clientAt(url).put(bucket, key, JSON.stringify(value), { context });
 
-/** Waits until a read of all owners returns `value` through either coordinator. */
-async function untilBothRead(bucket: string, key: string, value: unknown): Promise<void> {
-  for (const url of [left, right])
-    await untilSucceeds(`${url} reads the value in ${bucket}`, async () =>
-      expect(await textAt(url, bucket, key, { r: 'all' })).toBe(JSON.stringify(value)),
-    );
-}
+/** For `expect.poll`: a read of all owners through each coordinator. */
+const readByBoth = (bucket: string, key: string) => () =>
+  Promise.all([left, right].map(async (url) => JSON.parse(await textAt(url, bucket, key, { r: 'all' }))));
 
 async function untilEachSideSees(alive: number): Promise<void> {
   for (const url of [left, right])
@@ -106,7 +103,8 @@ it("after writes to one key on both sides of a partition, both sides read what t
     contexts.set(bucket, (await put(left, bucket, 'k', before)).context);
   }
   // A coordinator that knows the reconciler reads two siblings as one value.
-  for (const { bucket, before } of CONFLICTS) await untilBothRead(bucket, 'twice', before);
+  for (const { bucket, before } of CONFLICTS)
+    await expect.poll(readByBoth(bucket, 'twice'), PATIENCE).toEqual([before, before]);
 
   cluster.supervisor.partition();
   await untilEachSideSees(2);
@@ -118,9 +116,9 @@ it("after writes to one key on both sides of a partition, both sides read what t
   await untilEachSideSees(4);
 
   for (const { bucket, merged } of CONFLICTS) {
-    await untilBothRead(bucket, 'k', merged);
+    await expect.poll(readByBoth(bucket, 'k'), PATIENCE).toEqual([merged, merged]);
     // A write with the context of the merged read resolves the siblings permanently.
     await put(right, bucket, 'k', null, (await clientAt(right).get(bucket, 'k', { r: 'all' })).context);
-    await untilBothRead(bucket, 'k', null);
+    await expect.poll(readByBoth(bucket, 'k'), PATIENCE).toEqual([null, null]);
   }
 });
