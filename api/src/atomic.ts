@@ -8,6 +8,8 @@ const path = z
   .max(PATCH_DEPTH_MAX)
   .describe('Member names, from the outermost object inwards. `[]` is the whole value.');
 const values = z.array(z.string());
+/** The OpenAPI document leaves out the implicit bounds of `z.int()`, which a request can exceed. */
+const safeInteger = z.int().meta({ exclusiveMinimum: -(2 ** 53), exclusiveMaximum: 2 ** 53 });
 
 export const patchOperationSchema = z
   .discriminatedUnion('op', [
@@ -15,9 +17,11 @@ export const patchOperationSchema = z
       .strictObject({
         op: z.literal('increment'),
         path,
-        by: z.int().optional().describe('May be negative. Default 1.'),
-        min: z.int().optional().describe('The request fails if the result would be lower.'),
-        max: z.int().optional().describe('The request fails if the result would be higher. Not below `min`.'),
+        by: safeInteger.optional().describe('May be negative. Default 1.'),
+        min: safeInteger.optional().describe('The request fails if the result would be lower.'),
+        max: safeInteger
+          .optional()
+          .describe('The request fails if the result would be higher. Not below `min`.'),
       })
       .describe('Adds to an integer. An absent one counts as 0.'),
     z

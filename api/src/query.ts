@@ -1,3 +1,4 @@
+import { ATOMIC_BUCKET_BYTES_MAX } from '@circlet/shared/atomic/key.ts';
 import {
   KEY_BYTES_MAX,
   TIMEOUT_MS_DEFAULT,
@@ -67,7 +68,12 @@ export function querySchemas(replicas: number) {
   const atomic = object.pick({ timeout: true, explain: true });
   const atomicList = list.omit({ r: true });
   const locate = z.object({
-    atomic: z.enum(['0', '1']).optional().describe('`1` locates the atomic key of this name.'),
+    atomic: z
+      .enum(['0', '1'])
+      .optional()
+      .describe(
+        `\`1\` locates the atomic key of this name, whose bucket has at most ${ATOMIC_BUCKET_BYTES_MAX} bytes.`,
+      ),
   });
   return { batch, object, list, atomic, atomicList, locate };
 }

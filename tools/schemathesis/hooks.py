@@ -44,6 +44,8 @@ def make_valid(case):
             text = unquote(names[name])
             if not text.isascii() and len(text.encode()) > 127:
                 names[name] = "shorter"
+    if case.query.get("atomic") == "1" and len(case.path_parameters["bucket"]) > 127:
+        case.path_parameters["bucket"] = "shorter"
     for name, most in NUMBERS_MAX.items():
         if name in headers and int(headers[name]) > most:
             headers[name] = str(most)
