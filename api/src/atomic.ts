@@ -8,6 +8,8 @@ const path = z
   .max(PATCH_DEPTH_MAX)
   .describe('Member names, from the outermost object inwards. `[]` is the whole value.');
 const values = z.array(z.string());
+/** The OpenAPI document leaves out the implicit bounds of `z.int()`, which a request can exceed. */
+const safeInteger = z.int().meta({ exclusiveMinimum: -(2 ** 53), exclusiveMaximum: 2 ** 53 });
 
 export const patchOperationSchema = z
   .discriminatedUnion('op', [
@@ -15,18 +17,23 @@ export const patchOperationSchema = z
       .strictObject({
         op: z.literal('increment'),
         path,
-        by: z.int().optional().describe('May be negative. Default 1.'),
-        min: z.int().optional().describe('The request fails if the result would be lower.'),
-        max: z.int().optional().describe('The request fails if the result would be higher.'),
+        by: safeInteger.optional().describe('May be negative. Default 1.'),
+        min: safeInteger.optional().describe('The request fails if the result would be lower.'),
+        max: safeInteger
+          .optional()
+          .describe('The request fails if the result would be higher. Not below `min`.'),
       })
       .describe('Adds to an integer. An absent one counts as 0.'),
     z
-      .strictObject({ op: z.literal('add'), path, values })
+      // The set is a level too. The coordinator checks this bound, to name the depth as the cause.
+      .strictObject({ op: z.literal('add'), path: path.meta({ maxItems: PATCH_DEPTH_MAX - 1 }), values })
       .describe('Adds strings to a set, which is a sorted array. An absent set counts as empty.'),
     z.strictObject({ op: z.literal('remove'), path, values }).describe('Removes strings from a set.'),
     z
       .strictObject({ op: z.literal('set'), path, value: z.unknown() })
-      .describe('Replaces a member, or the whole value, with any JSON.'),
+      .describe(
+        `Replaces a member, or the whole value, with any JSON. The path and the objects and arrays of the value may be at most ${PATCH_DEPTH_MAX} levels deep together.`,
+      ),
     z.strictObject({ op: z.literal('unset'), path: path.min(1) }).describe('Removes a member of an object.'),
   ])
   .meta({ id: 'PatchOperation' });

@@ -1,4 +1,10 @@
-import { TIMEOUT_MS_DEFAULT, TIMEOUT_MS_MAX, TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
+import { ATOMIC_BUCKET_BYTES_MAX } from '@circlet/shared/atomic/key.ts';
+import {
+  KEY_BYTES_MAX,
+  TIMEOUT_MS_DEFAULT,
+  TIMEOUT_MS_MAX,
+  TIMEOUT_MS_MIN,
+} from '@circlet/shared/protocol/limits.ts';
 import * as z from 'zod';
 
 /** The default and maximum number of keys in one page of a listing. */
@@ -42,7 +48,11 @@ export function querySchemas(replicas: number) {
     returnvalue: z.enum(['1']).optional().describe('Respond to a put as to a get, with the stored value.'),
   });
   const list = z.strictObject({
-    prefix: z.string().optional().describe('List only keys that start with this prefix.'),
+    prefix: z
+      .string()
+      .meta({ maxLength: KEY_BYTES_MAX, pattern: String.raw`^[^\x00]*$` })
+      .optional()
+      .describe('List only keys that start with this prefix.'),
     cursor: z.string().optional().describe('The `cursor` of the previous page.'),
     limit: z
       .string()
@@ -58,7 +68,12 @@ export function querySchemas(replicas: number) {
   const atomic = object.pick({ timeout: true, explain: true });
   const atomicList = list.omit({ r: true });
   const locate = z.object({
-    atomic: z.enum(['0', '1']).optional().describe('`1` locates the atomic key of this name.'),
+    atomic: z
+      .enum(['0', '1'])
+      .optional()
+      .describe(
+        `\`1\` locates the atomic key of this name, whose bucket has at most ${ATOMIC_BUCKET_BYTES_MAX} bytes.`,
+      ),
   });
   return { batch, object, list, atomic, atomicList, locate };
 }
