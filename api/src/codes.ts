@@ -15,7 +15,7 @@ export const PROBLEMS = {
   method_not_allowed: { status: 405, title: 'The method is not allowed here' },
   request_timeout: { status: 408, title: 'The request took too long to arrive' },
   too_many_siblings: { status: 409, title: 'The key has too many concurrent values' },
-  backup_refused: { status: 409, title: 'This storage pod makes no backup now' },
+  backup_refused: { status: 409, title: 'This storage node makes no backup now' },
   change_refused: { status: 409, title: 'The cluster refuses this change' },
   history_full: { status: 409, title: 'The key has been overwritten too often under Idempotency-Keys' },
   sequence_passed: { status: 409, title: 'The writer has already sent a higher sequence number' },

@@ -123,7 +123,7 @@ it('"cluster up" prints ready, writes cluster.json, and updates it when single p
     const { pid } = read().storage.find((pod) => pod.name === name) ?? {};
     expect(pid).toBeGreaterThan(0);
   }
-  await expect(control('start', 'storage-9')).rejects.toThrow('there is no pod named storage-9');
+  await expect(control('start', 'storage-9')).rejects.toThrow('there is no process named storage-9');
   // A pod that is killed from outside is not restarted, and cluster.json shows it.
   process.kill(read().storage[0]?.pid ?? 0, 'SIGKILL');
   await until('cluster.json shows the pod as stopped', () =>
@@ -194,7 +194,7 @@ it('"cluster up" names the settings that it ignores, and warns of a cluster too 
     return up.output();
   };
   const first = await upWith();
-  expect(first).toContain('1 storage pod for 3 replicas: the default quorum of 2 cannot be met');
+  expect(first).toContain('1 storage node for 3 replicas: the default quorum of 2 cannot be met');
   expect(first).toContain('CIRCLET_REPLICA is ignored');
   expect(await upWith('--replicas', '1')).toContain(`--replicas 1 is ignored: the cluster in ${data} has 3`);
   expect(JSON.parse(readFileSync(join(data, 'cluster.json'), 'utf8'))).toMatchObject({ replicas: 3 });

@@ -5,7 +5,7 @@ import { checkValues, clientAt, nodes, putValues, textAt } from '../testing/clie
 import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 import { until } from '../testing/until.ts';
 
-/** Two NATS servers, each with a coordinator and two storage pods. The tests share them, and each leaves all running. */
+/** Two NATS servers, each with a coordinator and two storage nodes. The tests share them, and each leaves all running. */
 let cluster: LocalCluster;
 let left: string;
 let right: string;
@@ -27,7 +27,7 @@ afterAll(() => cluster.down());
 const KEYS = 32;
 const PATIENCE = { timeout: 30_000 };
 
-it('the first requests after a cluster, a storage pod or a coordinator is ready reach every owner', async () => {
+it('the first requests after a cluster, a storage node or a coordinator is ready reach every owner', async () => {
   const putOnAllOwners = (url: string, bucket: string) =>
     Promise.all(
       Array.from({ length: KEYS }, (_, i) =>

@@ -72,7 +72,7 @@ async function expectAll(count = KEYS): Promise<void> {
   }
 }
 
-it('a storage pod that lost its disk is refilled automatically, and no request fails meanwhile', async () => {
+it('a storage node that lost its disk is refilled automatically, and no request fails meanwhile', async () => {
   const before = await node('storage-1');
   const load = new Load(cluster.urls);
   await cluster.supervisor.kill('storage-1');

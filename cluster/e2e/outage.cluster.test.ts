@@ -76,7 +76,7 @@ it('pods that start while NATS is down respond to probes, report NATS as the cau
   await untilWhole();
 });
 
-it('a coordinator that starts while a storage pod is down becomes ready and takes writes', async () => {
+it('a coordinator that starts while a storage node is down becomes ready and takes writes', async () => {
   await cluster.supervisor.kill('storage-1');
   await cluster.supervisor.kill('coordinator-0');
   await cluster.supervisor.start('coordinator-0');
@@ -89,7 +89,7 @@ it('a coordinator that starts while a storage pod is down becomes ready and take
   await untilWhole();
 });
 
-it('one storage pod for three replicas is named as the cause of a failed write, and takes writes with w=1', async () => {
+it('one storage node for three replicas is named as the cause of a failed write, and takes writes with w=1', async () => {
   const small = await startLocalCluster({ storage: 1, vnodes: 16 });
   onTestFinished(() => small.down());
   const [url] = small.urls;

@@ -12,7 +12,7 @@ import { findProgram } from '../../tools/scripts/ensure-programs.ts';
 import { type CoordinatorProcess, startCoordinator } from '../testing/coordinator-process.ts';
 import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 
-/** The packaged coordinator on Deno and on Bun, each beside storage pods and a coordinator on Node. */
+/** The packaged coordinator on Deno and on Bun, each beside storage nodes and a coordinator on Node. */
 const ROOT = join(import.meta.dirname, '../..');
 const REGISTER = 'otel/register.mjs';
 const COORDINATOR = 'coordinator/bin/coordinator.mjs';

@@ -11,7 +11,7 @@ export function banner(
 ): string {
   const key = `${url}/v1/kv/demo/hello`;
   return `
-  Circlet is serving at ${url}   (${replicas.length} storage pods, 1 coordinator, data in ${dataDir ?? 'memory'})
+  Circlet is serving at ${url}   (${replicas.length} storage nodes, 1 coordinator, data in ${dataDir ?? 'memory'})
   The console is at ${url}/console
 
     curl -i -X PUT ${key} -H 'Content-Type: text/plain' -d 'hello, world'

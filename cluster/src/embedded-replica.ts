@@ -20,7 +20,7 @@ const SETTINGS = {
   },
 };
 
-/** A storage pod of an embedded cluster, which can be stopped and started again on the same data. */
+/** A storage node of an embedded cluster, which can be stopped and started again on the same data. */
 export class EmbeddedReplica {
   /** While set, frames to and from the pod are lost without a report, as in a network partition. */
   isCutOff = false;

@@ -5,7 +5,7 @@ import type { EmbeddedReplica } from './embedded-replica.ts';
 /** Creates a stopped replica, which calls `drained` when it has left the cluster. */
 export type NewReplica = (name: string, drained?: () => void) => EmbeddedReplica;
 
-/** The storage pods of an embedded cluster: those that it starts with, and an extra one that can come and go. */
+/** The storage nodes of an embedded cluster: those that it starts with, and an extra one that can come and go. */
 export class EmbeddedReplicas {
   readonly extraName: string;
   private readonly regular: readonly EmbeddedReplica[];

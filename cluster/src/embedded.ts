@@ -15,17 +15,17 @@ import { isHealthy } from '@circlet/otel/health-server.ts';
 import { EmbeddedReplica } from './embedded-replica.ts';
 import { EmbeddedReplicas, type NewReplica } from './embedded-replicas.ts';
 
-/** A whole cluster in one process: the storage pods and the coordinator that run in production, over an in-process bus instead of NATS. */
+/** A whole cluster in one process: the storage nodes and the coordinator that run in production, over an in-process bus instead of NATS. */
 export interface EmbeddedOptions {
-  /** Each storage pod has a SQLite file below it. Without it, they use the memory engine and nothing is written to disk. */
+  /** Each storage node has a SQLite file below it. Without it, they use the memory engine and nothing is written to disk. */
   readonly dataDir?: string | undefined;
   /** The port of the HTTP API. 0, the default, picks a free one. */
   readonly port?: number;
   /** The port of the admin API. 0, the default, picks a free one. */
   readonly adminPort?: number;
-  /** Storage pods that found the cluster: 3 by default. Each key is stored on three of them, or on all if there are fewer. */
+  /** Storage nodes that found the cluster: 3 by default. Each key is stored on three of them, or on all if there are fewer. */
   readonly members?: number | undefined;
-  /** Further storage pods, which wait to be joined. */
+  /** Further storage nodes, which wait to be joined. */
   readonly spares?: number;
   readonly version: string;
   /** Directory of the modules that merge concurrent values. */
@@ -44,7 +44,7 @@ export interface EmbeddedOptions {
 export interface EmbeddedCluster {
   readonly url: string;
   readonly adminUrl: string;
-  /** The names of the storage pods: the members, then the spares. */
+  /** The names of the storage nodes: the members, then the spares. */
   readonly replicas: readonly string[];
   /** Resolves when the coordinator has found the pod unreachable. The pod keeps its data. */
   stopReplica(name: string): Promise<void>;
@@ -109,7 +109,7 @@ async function start(
   const modules = await loadModules(reconcilers, log);
   onStop(() => modules.close());
   // The coordinator starts last, because it waits 200 ms before it probes a pod that was not ready again.
-  const untilUp = () => until('the storage pods to be ready', () => replicas.all.every(({ isUp }) => isUp));
+  const untilUp = () => until('the storage nodes to be ready', () => replicas.all.every(({ isUp }) => isUp));
   await untilUp();
   if (replicas.hadExtra) {
     replicas.startExtra();

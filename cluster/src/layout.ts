@@ -58,10 +58,10 @@ export interface Layout {
   readonly shape: ClusterShape;
   readonly secretsFile: string;
   readonly nats: readonly NatsPlan[];
-  /** The storage pods that found the cluster. */
+  /** The storage nodes that found the cluster. */
   readonly storage: readonly StoragePlan[];
   /**
-   * Storage pods from `add-storage`. Such a pod starts with an empty disk and serves only after an operator
+   * Storage nodes from `add-storage`. Such a pod starts with an empty disk and serves only after an operator
    * joins it.
    */
   readonly added: readonly StoragePlan[];

@@ -78,10 +78,10 @@ program
     'start a cluster and run until Ctrl-C; prints "ready" and writes DIR/cluster.json once it serves requests',
   )
   .requiredOption('--data <dir>', 'directory for data, logs and cluster.json')
-  .option('--storage <n>', 'storage pods', wholeNumber(1, 64), 3)
+  .option('--storage <n>', 'storage nodes', wholeNumber(1, 64), 3)
   .option('--coordinators <n>', 'coordinators, on consecutive ports', wholeNumber(1, 16), 1)
   .option('--nats <n>', 'NATS servers', wholeNumber(1, 5), 1)
-  .option('--zones <n>', 'zones to spread the storage pods over', wholeNumber(1, 16), 1)
+  .option('--zones <n>', 'zones to spread the storage nodes over', wholeNumber(1, 16), 1)
   .option('--port <n>', 'port of the first coordinator', wholeNumber(1, 65_000), 8080)
   .option('--replicas <n>', 'copies of every key', wholeNumber(1, 7), 3)
   .option('--vnodes <n>', 'partitions of the ring, a power of two', wholeNumber(1, 4096), 256)
@@ -90,14 +90,14 @@ program
   .action(up);
 
 const verbs: Readonly<Record<ControlCommand, string>> = {
-  start: 'start a stopped pod on its existing data; returns when it is ready',
-  stop: 'stop a pod with SIGTERM; returns when it has exited',
-  kill: 'kill a pod with SIGKILL',
+  start: 'start a stopped process on its existing data; returns when it is ready',
+  stop: 'stop a process with SIGTERM; returns when it has exited',
+  kill: 'kill a process with SIGKILL',
   drain:
-    'make a storage pod leave the cluster and exit; returns when it has, and logs/NAME.log shows what it is waiting for',
-  restore: 'restore the newest backup of a stopped pod whose directory was deleted; run "start" afterwards',
+    'make a storage node leave the cluster and exit; returns when it has, and logs/NAME.log shows what it is waiting for',
+  restore: 'restore the newest backup of a stopped node whose directory was deleted; run "start" afterwards',
   'add-storage':
-    'start another storage pod, which serves once you join it with "circlet cluster"; returns when the join can be planned',
+    'start another storage node, which serves once you join it with "circlet cluster"; returns when the join can be planned',
 };
 for (const [verb, description] of Object.entries(verbs)) {
   program

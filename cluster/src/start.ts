@@ -21,7 +21,7 @@ const STOP_WITHIN_MS = 15_000;
 const LAST_SPANS_MS = 1_000;
 
 const program = new Command('circlet dev')
-  .description('Run a Circlet cluster in this process: three storage pods and a coordinator')
+  .description('Run a Circlet cluster in this process: three storage nodes and a coordinator')
   .option('--data <dir>', 'directory for the data', '.circlet')
   .addOption(new Option('--memory', 'keep the data in memory and write nothing to disk').conflicts('data'))
   .option('--port <n>', 'port of the HTTP API on 127.0.0.1', wholeNumber(0, 65_535), 8080)

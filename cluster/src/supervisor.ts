@@ -71,7 +71,7 @@ export class Supervisor {
     for (const name of this.specs.keys()) this.launch(name);
     await Promise.all([...this.specs.keys()].map((name) => this.untilReady(name)));
     if (!(await this.untilUsable(this.storageNames, READY_WITHIN_MS)))
-      throw new Error(`the coordinators did not reach every storage pod in ${READY_WITHIN_MS / 1000} s`);
+      throw new Error(`the coordinators did not reach every storage node in ${READY_WITHIN_MS / 1000} s`);
     this.actualShape = await this.fetchShape();
     this.writeClusterFile();
   }
@@ -96,10 +96,10 @@ export class Supervisor {
     await child.exited;
   }
 
-  /** Makes a storage pod leave the cluster, and waits until it exits. */
+  /** Makes a storage node leave the cluster, and waits until it exits. */
   async drain(name: string): Promise<void> {
     if (![...this.layout.storage, ...this.added].some((pod) => pod.name === name))
-      throw new CommandRefused(`${name} is not a storage pod, so it has no data to drain`);
+      throw new CommandRefused(`${name} is not a storage node, so it has no data to drain`);
     const child = this.runningChild(name);
     child.signal('SIGUSR2');
     await child.exited;
@@ -112,7 +112,7 @@ export class Supervisor {
     const { command, args, env } = this.specOf(name);
     if (this.isRunning(name))
       throw new CommandRefused(`${name} is running: stop it before restoring a backup`);
-    if (env['CIRCLET_BACKUP_DIR'] === undefined) throw new CommandRefused(`${name} is not a storage pod`);
+    if (env['CIRCLET_BACKUP_DIR'] === undefined) throw new CommandRefused(`${name} is not a storage node`);
     const restored = promisify(execFile)(command, [...args, 'restore', env['CIRCLET_BACKUP_DIR']], {
       env: { ...process.env, ...env },
     });
@@ -222,7 +222,7 @@ export class Supervisor {
   }
 
   /**
-   * Waits until every coordinator can use these storage pods, which is a moment after they are ready. Returns
+   * Waits until every coordinator can use these storage nodes, which is a moment after they are ready. Returns
    * false on timeout.
    */
   private async untilUsable(names: readonly string[], withinMs: number): Promise<boolean> {
@@ -243,7 +243,7 @@ export class Supervisor {
   }
 
   /**
-   * Checks whether a pod is ready. A storage pod that is not a member never becomes ready, so it only has to
+   * Checks whether a pod is ready. A storage node that is not a member never becomes ready, so it only has to
    * be live.
    */
   private async isReady(name: string): Promise<boolean> {
@@ -275,7 +275,7 @@ export class Supervisor {
     const spec = this.specs.get(name);
     if (spec !== undefined) return spec;
     throw new CommandRefused(
-      `there is no pod named ${name}; the pods are ${[...this.specs.keys()].join(', ')}`,
+      `there is no process named ${name}; the processes are ${[...this.specs.keys()].join(', ')}`,
     );
   }
 

@@ -17,7 +17,7 @@ function warningsOf(flags: Readonly<Record<string, number>>) {
 it.each([
   [{ storage: 4, replicas: 3 }, []],
   [{}, [/--storage 3 does not start these members.*: storage-3\.$/]],
-  [{ storage: 5 }, [/--storage 5 starts pods that are not members.*: storage-4\.$/]],
+  [{ storage: 5 }, [/--storage 5 starts nodes that are not members.*: storage-4\.$/]],
   [
     { storage: 4, vnodes: 64, zones: 2 },
     [/--vnodes 64 is ignored.* has 256/, /--zones 2 is ignored.* has 1/],

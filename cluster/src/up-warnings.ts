@@ -30,7 +30,7 @@ const OVERRIDDEN = new Set([
 export function environmentWarnings(env: Environment): readonly string[] {
   const options = Object.keys({ ...storageOptions, ...coordinatorOptions });
   const passedOn = options.filter((name) => !OVERRIDDEN.has(name));
-  const why = '"cluster up" sets it itself, or no pod has such a setting; see "cluster up --help"';
+  const why = '"cluster up" sets it itself, or no process has such a setting; see "cluster up --help"';
   return unknownVariables(env, passedOn, why).map(({ setting }) => `${setting} is ignored: ${why}.`);
 }
 
@@ -59,7 +59,7 @@ export function shapeWarnings(
   const outside = storage.filter(({ name }) => !isIn(members, name)).map(({ name }) => name);
   if (outside.length > 0) {
     warnings.push(
-      `--storage ${shape.storage} starts pods that are not members, and serve only once you join them with "circlet cluster": ${outside.join(', ')}.`,
+      `--storage ${shape.storage} starts nodes that are not members, and serve only once you join them with "circlet cluster": ${outside.join(', ')}.`,
     );
   }
   const tooFew = tooFewMembers(members.length, replicas);

@@ -39,7 +39,7 @@ const DRAIN_MS = 5_000;
 
 async function main(): Promise<void> {
   if (process.argv.includes('--help')) {
-    process.stdout.write(`circlet coordinator pod ${VERSION}\n\n${helpText(coordinatorOptions)}\n`);
+    process.stdout.write(`circlet coordinator ${VERSION}\n\n${helpText(coordinatorOptions)}\n`);
     return;
   }
   exitOnSignal();

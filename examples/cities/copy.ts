@@ -49,7 +49,7 @@ export async function copyCities({ records, batch, say }: CopyOptions): Promise<
     ['first', ['cities.csv', '--key', 'id']],
     ['second', ['first.ndjson']],
   ] as const) {
-    const cluster = await step(`starting the ${name} cluster: 3 storage pods, 1 coordinator`, () =>
+    const cluster = await step(`starting the ${name} cluster: 3 storage nodes, 1 coordinator`, () =>
       startLocalCluster({}),
     );
     try {

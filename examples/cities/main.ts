@@ -20,7 +20,7 @@ function format(report: CitiesReport): string {
   const errors = Object.entries(done.errors).map(([code, n]) => `${code} ${n}`);
   return `# Cities
 
-${report.records} records into 5 storage pods and 2 coordinators over one nats-server; storage-1 killed with SIGKILL,
+${report.records} records into 5 storage nodes and 2 coordinators over one nats-server; storage-1 killed with SIGKILL,
 storage-3 frozen with SIGSTOP, the NATS server restarted in the middle.
 
 | | |

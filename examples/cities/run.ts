@@ -7,8 +7,8 @@ import { atExit } from '@circlet/shared/testing/at-exit.ts';
 import { type CityRecord, cities } from './dataset.ts';
 
 /**
- * Imports a real data set through the HTTP API into five storage pods and two coordinators, over a real
- * nats-server. During the import one storage pod is killed, a second is frozen for ten seconds, and the NATS
+ * Imports a real data set through the HTTP API into five storage nodes and two coordinators, over a real
+ * nats-server. During the import one storage node is killed, a second is frozen for ten seconds, and the NATS
  * server is restarted. After recovery, no hint may be left, and every record must read back byte for byte at
  * `r=all` through both coordinators.
  */
@@ -58,7 +58,7 @@ export async function runCities({
   say,
 }: CitiesOptions): Promise<CitiesReport> {
   const records = cities(count);
-  say(`${records.length} records; starting 5 storage pods, 2 coordinators, 1 nats-server`);
+  say(`${records.length} records; starting 5 storage nodes, 2 coordinators, 1 nats-server`);
   const cluster = await startLocalCluster({ storage: 5, coordinators: 2 });
   try {
     const faults = new FaultSchedule(cluster, frozenMs, say);

@@ -13,7 +13,7 @@ async function choose(flags: string, env = {}) {
 it.each([
   ['', {}, '--data-dir or CIRCLET_DATA_DIR is needed'],
   ['', { CIRCLET_ENGINE: 'rocksdb' }, 'CIRCLET_ENGINE: expected sqlite or memory, not "rocksdb"'],
-])('a storage pod started with "%s" and %j is refused: %s', async (flags, env, message) => {
+])('a storage node started with "%s" and %j is refused: %s', async (flags, env, message) => {
   await expect(choose(flags, env)).rejects.toThrow(message);
 });
 

@@ -28,7 +28,7 @@ it.each([
   ['--nats-ca-file ca', {}, ['--nats-ca-file']],
   ['--nats-ca-file ca --nats-nkey-file seed', {}, []],
   ['--nats-ca-file ca --nats-servers tls://nats', {}, []],
-])('a storage pod started with "%s" and %j warns that it ignores %j', (flags, env, settings) => {
+])('a storage node started with "%s" and %j warns that it ignores %j', (flags, env, settings) => {
   expect(ignoredAtStart(...read(flags, env), env).map(({ setting }) => setting)).toEqual(settings);
 });
 

@@ -21,7 +21,7 @@ const SHARED_WITH_COORDINATORS = ['oidcIssuer', 'oidcAudience', 'oidcRolesClaim'
 export function ignoredAtStart(options: Options, given: GivenOptions, env: Environment): readonly Ignored[] {
   const known = [...Object.keys(storageOptions), ...SHARED_WITH_COORDINATORS];
   const ignored = [
-    ...unknownVariables(env, known, 'a storage pod has no such setting: see --help'),
+    ...unknownVariables(env, known, 'a storage node has no such setting: see --help'),
     ...ignoredNatsOptions(options, given),
   ];
   if (options.engine === 'memory') {
@@ -62,9 +62,9 @@ export function topologyWarnings(
   const self = members.find(({ name }) => name === options.name);
   if (self !== undefined) {
     const change = 'change it with "circlet cluster"';
-    overruled('weight', self.weight, `this pod is a member with weight ${self.weight}: ${change}`);
+    overruled('weight', self.weight, `this node is a member with weight ${self.weight}: ${change}`);
     // With --joins-by-itself, the cluster adopts the node's zone instead.
-    if (!options.joinsByItself) overruled('zone', self.zone, `this pod is a member in zone ${self.zone}`);
+    if (!options.joinsByItself) overruled('zone', self.zone, `this node is a member in zone ${self.zone}`);
   }
   const warnings = ignored.map(ignoredLogEvent);
   const why = tooFewMembers(members.length, replicas);

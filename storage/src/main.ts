@@ -34,7 +34,7 @@ const LAST_SPANS_MS = 1_000;
 async function main(): Promise<void> {
   if (process.argv.includes('--help')) {
     process.stdout.write(
-      `circlet storage pod ${VERSION}\n\n${helpText(storageOptions)}\n\n${RESTORE_HELP}\n`,
+      `circlet storage node ${VERSION}\n\n${helpText(storageOptions)}\n\n${RESTORE_HELP}\n`,
     );
     return;
   }

@@ -142,8 +142,8 @@ class FakeCoordinator {
   }
 }
 
-describe('a storage pod', () => {
-  it('a storage pod keeps acknowledged writes across a graceful stop, which leaves no WAL', async () => {
+describe('a storage node', () => {
+  it('a storage node keeps acknowledged writes across a graceful stop, which leaves no WAL', async () => {
     const dataDir = join(directory, 'stop');
     const first = await startPod(dataDir);
     await first.coordinator.handshake();
@@ -161,7 +161,7 @@ describe('a storage pod', () => {
     expect(second.logged.filter(({ level }) => level === 'alarm')).toEqual([]);
   });
 
-  it('a stopping storage pod responds to the requests it has already received', async () => {
+  it('a stopping storage node responds to the requests it has already received', async () => {
     const node = await startPod(join(directory, 'queued'));
     await node.coordinator.handshake();
     const reply = node.coordinator.lead(1);
@@ -170,7 +170,7 @@ describe('a storage pod', () => {
     expect(await reply).toMatchObject({ kind: 'leadReply' });
   });
 
-  it('a stopping storage pod can send its last responses before it closes its store', async () => {
+  it('a stopping storage node can send its last responses before it closes its store', async () => {
     const dataDir = join(directory, 'last');
     const node = await startPod(dataDir);
     await node.coordinator.handshake();
@@ -184,7 +184,7 @@ describe('a storage pod', () => {
     expect(hasWal()).toBe(false);
   });
 
-  it('a storage pod exports metrics about itself and its cluster', async () => {
+  it('a storage node exports metrics about itself and its cluster', async () => {
     const { pod } = await startPod(join(directory, 'metrics'));
     const telemetry = new Telemetry();
     telemetry.observe(() => pod.metrics);
@@ -196,7 +196,7 @@ describe('a storage pod', () => {
     expect(text).toContain('\ncirclet_bus_connected 1\n');
   });
 
-  it('a storage pod refuses to start on the data directory of a running one', async () => {
+  it('a storage node refuses to start on the data directory of a running one', async () => {
     const dataDir = join(directory, 'twice');
     await startPod(dataDir);
     await expect(startPod(dataDir)).rejects.toThrow('another process has this store open');
@@ -210,9 +210,9 @@ afterAll(() => {
   if (canMount) spawnSync('umount', [small]);
 });
 
-describe.skipIf(!canMount)('a storage pod whose disk is full', () => {
+describe.skipIf(!canMount)('a storage node whose disk is full', () => {
   // @rule 20
-  it('a storage pod with a full disk serves reads, refuses writes, and resumes writing without a restart once there is space', async () => {
+  it('a storage node with a full disk serves reads, refuses writes, and resumes writing without a restart once there is space', async () => {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
     const node = await startPod(join(small, 'data'));
     await node.coordinator.handshake();

@@ -59,7 +59,7 @@ export interface StoredCopy {
 }
 
 /**
- * A storage pod wires together the node's state machine, its storage engine and the bus. `main.ts` runs one
+ * A storage node wires together the node's state machine, its storage engine and the bus. `main.ts` runs one
  * per process.
  */
 export class StoragePod {

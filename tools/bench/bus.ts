@@ -8,7 +8,7 @@ import { BenchCluster } from './runner/cluster.ts';
 import { type Row, tablePrinter } from './runner/report.ts';
 
 /**
- * Request failures and latency while one of three NATS servers is frozen or replaced (3 storage pods, 2
+ * Request failures and latency while one of three NATS servers is frozen or replaced (3 storage nodes, 2
  * coordinators, N=3). Pods choose their server at random, so the benchmark disrupts each server in turn.
  */
 export const preset = new Command('bench:bus')

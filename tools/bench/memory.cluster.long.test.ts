@@ -11,7 +11,7 @@ const COORDINATOR_MIB = 200e6 / 2 ** 20;
 const KEYS = 1_000_000;
 const CLIENTS = 64;
 
-it('a storage pod with 1,000,000 keys of 256 B stays under 400 MB, a coordinator with 64 clients under 200 MB', {
+it('a storage node with 1,000,000 keys of 256 B stays under 400 MB, a coordinator with 64 clients under 200 MB', {
   timeout: 480_000,
 }, async () => {
   // As on a read-only file system, each pod compiles its own sources. That costs a coordinator 26 MB.

@@ -26,7 +26,7 @@ interface Server {
 
 /**
  * The time from the start of a packaged coordinator's process to its first 200 for a key, against that of an
- * empty Hono server that is bundled the same way. Storage pods and NATS are running. Exits with 1 when a ratio
+ * empty Hono server that is bundled the same way. Storage nodes and NATS are running. Exits with 1 when a ratio
  * is over the limit.
  */
 export const preset = new Command('bench:startup')

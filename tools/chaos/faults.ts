@@ -88,7 +88,7 @@ export class Faults {
   }
 
   /**
-   * Picks a storage pod in the first rotation, because a short run has no second one. Later it picks any
+   * Picks a storage node in the first rotation, because a short run has no second one. Later it picks any
    * machine.
    */
   private victim(): string {

@@ -24,7 +24,7 @@ export const TOKEN = 'chaos';
 
 /**
  * A cluster configured as in production, including credentials. Each pod has its own machine, and each
- * storage pod its own disk.
+ * storage node its own disk.
  */
 export class Pods {
   private readonly machines: Machines;

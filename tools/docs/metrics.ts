@@ -28,11 +28,11 @@ ${tableOf('coordinators')}
 
 ## Storage nodes
 
-${tableOf('storage pods')}
+${tableOf('storage nodes')}
 
 ## All processes
 
-${tableOf('all pods')}
+${tableOf('all processes')}
 `;
 }
 

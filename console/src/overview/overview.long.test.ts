@@ -55,7 +55,7 @@ describe.skipIf(NO_CHROMIUM)('the overview', () => {
     const page = await open(`${url}/console`);
     for (const name of cluster.replicas.slice(0, 3)) await cluster.stopReplica(name);
     await expect.poll(() => verdict(page), PATIENCE).toBe('Not serving writes');
-    await page.getByText('Of 4 storage pods, 3 do not answer.').waitFor();
+    await page.getByText('Of 4 storage nodes, 3 do not answer.').waitFor();
   });
 
   it('the overview does not claim that the cluster serves while the coordinator does not answer', async () => {

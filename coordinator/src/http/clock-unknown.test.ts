@@ -4,7 +4,7 @@ import { NODES, nodeReport } from '../../testing/memory-port.ts';
 
 const PUT = { method: 'PUT', body: '{"ttlSeconds": 60}' };
 
-describe('a coordinator that has not compared its clock with the storage pods', () => {
+describe('a coordinator that has not compared its clock with the storage nodes', () => {
   it.each([
     ['GET', '/v1/atomic/b/k', undefined],
     ['PUT', '/v1/atomic/b/k', 'none'],
@@ -31,7 +31,7 @@ describe('a coordinator that has not compared its clock with the storage pods', 
     });
   });
 
-  it("the first writes of a fast coordinator have the storage pods' time and the bucket's TTL", async () => {
+  it("the first writes of a fast coordinator have the storage nodes' time and the bucket's TTL", async () => {
     const { app, port } = testApp();
     await app.request('/v1/buckets/b', PUT);
     port.cluster.isSettled = false;

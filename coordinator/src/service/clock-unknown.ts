@@ -5,13 +5,13 @@ export const CLOCK_UNKNOWN: Problem = {
   code: 'not_ready',
   reason: 'clock_unknown',
   detail:
-    "This coordinator has not yet compared its clock with enough storage pods' clocks, so nothing was sent. Retry shortly, or use another coordinator.",
+    "This coordinator has not yet compared its clock with enough storage nodes' clocks, so nothing was sent. Retry shortly, or use another coordinator.",
   retryAfterMs: 1_000,
 };
 
 /**
  * Returns the problem of a request that arrives before the coordinator knows the time. If it reaches no
- * storage pod at all, that is the cause to report.
+ * storage node at all, that is the cause to report.
  */
 export function problemWithoutClock(
   view: ClusterView,

@@ -30,7 +30,7 @@ it.each<[string, string, (cluster: MemoryCluster) => unknown]>([
       cluster.busSplit = { servers: 1, stranded: NODES };
     },
   ],
-  ['bus_down', 'storage pods is unknown', (cluster) => (cluster.busFault = 'stalled')],
+  ['bus_down', 'storage nodes is unknown', (cluster) => (cluster.busFault = 'stalled')],
   [
     'bus_refused',
     '--cluster',
@@ -38,7 +38,7 @@ it.each<[string, string, (cluster: MemoryCluster) => unknown]>([
   ],
   [
     'too_few_members',
-    '1 storage pod for 3 replicas',
+    '1 storage node for 3 replicas',
     (cluster) => (cluster.ring = new Ring(ALONE, CLUSTER_KEY)),
   ],
   ['nodes_down', '4 do not answer', ({ status }) => status.clear()],
@@ -96,7 +96,7 @@ it.each<[string, (cluster: MemoryCluster) => unknown]>([
   ['bus_down', ({ status }) => NODES.map((name) => status.set(name, STARTING))],
   ['disk_full', ({ status }) => NODES.map((name) => status.set(name, FULL))],
 ])(
-  'just after an outage of NATS, only a full disk is blamed on the storage pods (%#: %s)',
+  'just after an outage of NATS, only a full disk is blamed on the storage nodes (%#: %s)',
   async (reason, breakIt) => {
     const { put } = broken((cluster) => {
       cluster.busFault = 'recovering';

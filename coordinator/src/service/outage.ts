@@ -57,10 +57,10 @@ function outageOf(view: ClusterView, need: number, isWrite: boolean): Outage | u
   if (view.busFault === 'recovering' && commonest?.reason !== 'disk_full') return BUS_RECOVERING;
   if (commonest === undefined) return undefined;
   const parts = counted.map(({ count, one, many }) => `${count} ${count === 1 ? one : many}`);
-  return { reason: commonest.reason, detail: `Of ${members.length} storage pods, ${parts.join(' and ')}.` };
+  return { reason: commonest.reason, detail: `Of ${members.length} storage nodes, ${parts.join(' and ')}.` };
 }
 
-/** Returns the outage, if NATS keeps the coordinator from reaching any storage pod. */
+/** Returns the outage, if NATS keeps the coordinator from reaching any storage node. */
 export function busOutage({ connected, busFault }: ClusterView): Outage | undefined {
   if (!connected) return busFault === 'refused' ? BUS_REFUSED : BUS_DOWN;
   return busFault === 'stalled' ? BUS_DOWN : undefined;
@@ -81,18 +81,18 @@ function obstacleOf(view: ClusterView, name: string, isWrite: boolean): Outage['
 
 const BUS_DOWN: Outage = {
   reason: 'bus_down',
-  detail: 'The coordinator cannot reach a NATS server, so the state of the storage pods is unknown.',
+  detail: 'The coordinator cannot reach a NATS server, so the state of the storage nodes is unknown.',
 };
 
 const BUS_RECOVERING: Outage = {
   reason: 'bus_down',
-  detail: 'NATS was unreachable until a moment ago, and the storage pods may not have reconnected yet.',
+  detail: 'NATS was unreachable until a moment ago, and the storage nodes may not have reconnected yet.',
 };
 
 const BUS_SPLIT: Outage = {
   reason: 'bus_down',
   detail:
-    'The NATS servers have lost the routes between them: storage pods are running, but on a server that is cut off from this coordinator.',
+    'The NATS servers have lost the routes between them: storage nodes are running, but on a server that is cut off from this coordinator.',
 };
 
 const BUS_REFUSED: Outage = {
@@ -104,5 +104,5 @@ const BUS_REFUSED: Outage = {
 const NO_TOPOLOGY: Outage = {
   reason: 'no_topology',
   detail:
-    'No storage pod has sent the coordinator a topology. The pods are not running, are waiting for one of --initial-members, or use another --cluster or --secrets-file.',
+    'No storage node has sent the coordinator a topology. The nodes are not running, are waiting for one of --initial-members, or use another --cluster or --secrets-file.',
 };

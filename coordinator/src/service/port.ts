@@ -37,7 +37,7 @@ export interface AdminPort {
   change(change: TopologyChange, planDigest: TopologyDigest | undefined): Promise<TopologyChangeResponse>;
   /** Previews a hint discard, or discards some of the previewed hints. Always resolves. */
   discardHints(request: Omit<HintDiscardRequest, 'id'>): Promise<HintDiscardResponse>;
-  /** Asks a storage pod to start a backup. The pod reports its progress in heartbeat acks. */
+  /** Asks a storage node to start a backup. The pod reports its progress in heartbeat acks. */
   backUp(node: string): void;
   readonly cluster: ClusterView;
 }
@@ -64,7 +64,7 @@ export interface ClusterView {
   readonly busFault: BusFault | undefined;
   readonly busSplit?: BusSplit | undefined;
   /**
-   * Since it connected, the coordinator has heard from all storage pods or has stopped waiting for the rest.
+   * Since it connected, the coordinator has heard from all storage nodes or has stopped waiting for the rest.
    */
   readonly isSettled: boolean;
   node(name: string): NodeStatus;

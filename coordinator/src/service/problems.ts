@@ -46,7 +46,7 @@ export const NOTHING_STORED: Problem = {
 export const NOT_READY: Problem = {
   code: 'not_ready',
   detail:
-    'This coordinator has not heard from any storage pod yet. Retry shortly, or use another coordinator.',
+    'This coordinator has not heard from any storage node yet. Retry shortly, or use another coordinator.',
   retryAfterMs: 1_000,
 };
 

@@ -11,7 +11,7 @@ export interface Instrument {
   readonly attributes?: Readonly<Record<string, readonly string[] | 'a storage node' | 'the event name'>>;
   /** When an operator should act, in Markdown. */
   readonly worry: string;
-  readonly of: 'coordinators' | 'storage pods' | 'all pods';
+  readonly of: 'coordinators' | 'storage nodes' | 'all processes';
 }
 
 export const INSTRUMENTS = {
@@ -111,35 +111,35 @@ export const INSTRUMENTS = {
     description: 'Cluster members by state, each counted once.',
     attributes: { 'circlet.member.state': ['active', 'joining', 'leaving', 'refilling', 'suspect', 'down'] },
     worry: 'A member is `down` for minutes, or not `active` for hours. Run `circlet status`.',
-    of: 'storage pods',
+    of: 'storage nodes',
   },
   'circlet.hint.count': {
     kind: 'gauge',
     unit: '{hint}',
     description: 'Hints stored for other nodes, counted once per target.',
     worry: 'It grows although no member is down.',
-    of: 'storage pods',
+    of: 'storage nodes',
   },
   'circlet.hint.size': {
     kind: 'gauge',
     unit: 'By',
     description: 'Bytes of the stored hints.',
     worry: 'It approaches `--hint-mib-max`. Writes fail once every fallback is full or down.',
-    of: 'storage pods',
+    of: 'storage nodes',
   },
   'circlet.hint.age': {
     kind: 'gauge',
     unit: 's',
     description: 'Age of the oldest stored hint, or 0 if there is none.',
     worry: 'It reaches an hour while no member is down. Run `circlet hints`.',
-    of: 'storage pods',
+    of: 'storage nodes',
   },
   'circlet.hint.holder.count': {
     kind: 'gauge',
     unit: '{member}',
     description: 'Members with hints that this node has not fetched yet.',
     worry: 'It stays above 0 for an hour.',
-    of: 'storage pods',
+    of: 'storage nodes',
   },
   'circlet.repair.compared': {
     kind: 'counter',
@@ -147,21 +147,21 @@ export const INSTRUMENTS = {
     description:
       'Rows that anti-entropy compared individually, excluding ranges that one side lacked entirely.',
     worry: 'It grows for hours while nothing is repaired.',
-    of: 'storage pods',
+    of: 'storage nodes',
   },
   'circlet.repair.repaired': {
     kind: 'counter',
     unit: '{row}',
     description: 'Rows that were updated with data from another owner.',
     worry: 'It grows although all members are up: writes are missing this node.',
-    of: 'storage pods',
+    of: 'storage nodes',
   },
   'circlet.transfer.count': {
     kind: 'gauge',
     unit: '{transfer}',
     description: 'Vnodes that this node still has to fetch, counted once per source.',
     worry: 'It is above 0 and has not fallen for ten minutes. Run `circlet cluster watch`.',
-    of: 'storage pods',
+    of: 'storage nodes',
   },
   'circlet.majority.lost.time': {
     kind: 'gauge',
@@ -169,21 +169,21 @@ export const INSTRUMENTS = {
     description:
       'Unix time at which this node last found that a majority of a vnode’s replicas had lost data, or 0.',
     worry: 'It is within the last day: atomic keys may have gone back to earlier values.',
-    of: 'storage pods',
+    of: 'storage nodes',
   },
   'circlet.reap.row.count': {
     kind: 'gauge',
     unit: '{row}',
     description: 'Rows with data for a reap round to remove.',
     worry: 'It grows from one round to the next (`--reap-seconds`).',
-    of: 'storage pods',
+    of: 'storage nodes',
   },
   'circlet.reap.age': {
     kind: 'gauge',
     unit: 's',
     description: 'Time since the last reap round that removed data; absent before the first.',
     worry: 'It exceeds three intervals while `circlet.reap.row.count` is above 0.',
-    of: 'storage pods',
+    of: 'storage nodes',
   },
   'circlet.reap.blocked': {
     kind: 'gauge',
@@ -191,7 +191,7 @@ export const INSTRUMENTS = {
     description: '1 for each obstacle that blocks the next reap round.',
     attributes: { 'circlet.reap.obstacle': ['start', 'hints', 'space', 'clock', 'change'] },
     worry: 'It stays 1 for a day. Members that are not `active` also block rounds.',
-    of: 'storage pods',
+    of: 'storage nodes',
   },
   // ---- capacity ----
   'circlet.disk.available': {
@@ -199,21 +199,21 @@ export const INSTRUMENTS = {
     unit: 'By',
     description: 'Free space on the data volume.',
     worry: 'It is less than hints may still take (`--hint-mib-max`). A full node serves reads only.',
-    of: 'storage pods',
+    of: 'storage nodes',
   },
   'circlet.store.size': {
     kind: 'gauge',
     unit: 'By',
     description: 'Size of the file that stores the rows and hints.',
     worry: 'It will fill the disk within a week.',
-    of: 'storage pods',
+    of: 'storage nodes',
   },
   'circlet.store.keys': {
     kind: 'gauge',
     unit: '{key}',
     description: 'Keys that this node stores as an owner.',
     worry: 'Nodes of equal weight differ by more than a third.',
-    of: 'storage pods',
+    of: 'storage nodes',
   },
   // ---- latency and process ----
   'circlet.commit.duration': {
@@ -221,21 +221,21 @@ export const INSTRUMENTS = {
     unit: 's',
     description: 'Duration of commits that write to disk.',
     worry: 'The p99 exceeds 0.05 s. Every write waits for a commit.',
-    of: 'storage pods',
+    of: 'storage nodes',
   },
   'circlet.commit.events': {
     kind: 'histogram',
     unit: '{event}',
     description: 'Messages and timers per commit group.',
     worry: 'The median exceeds 100: the node is falling behind.',
-    of: 'storage pods',
+    of: 'storage nodes',
   },
   'circlet.bus.connected': {
     kind: 'gauge',
     unit: '1',
     description: '1 if this process is connected to a NATS server that responds, else 0.',
     worry: 'It is 0 on every process: NATS is down, or refuses the credentials.',
-    of: 'all pods',
+    of: 'all processes',
   },
   'circlet.traffic.messages': {
     kind: 'counter',
@@ -245,7 +245,7 @@ export const INSTRUMENTS = {
       'circlet.traffic': ['requests', 'membership', 'hints', 'anti_entropy', 'refill', 'operators'],
     },
     worry: 'Background work sends more than requests do, for hours.',
-    of: 'all pods',
+    of: 'all processes',
   },
   'circlet.traffic.size': {
     kind: 'counter',
@@ -255,7 +255,7 @@ export const INSTRUMENTS = {
       'circlet.traffic': ['requests', 'membership', 'hints', 'anti_entropy', 'refill', 'operators'],
     },
     worry: 'The network is nearly saturated.',
-    of: 'all pods',
+    of: 'all processes',
   },
   // These follow the naming of Prometheus's client libraries, so standard Node dashboards work.
   nodejs_eventloop_lag_seconds: {
@@ -264,21 +264,21 @@ export const INSTRUMENTS = {
     description: 'Event loop delay since the previous scrape.',
     attributes: { quantile: ['0.5', '0.99', '1'] },
     worry: 'The p99 exceeds 0.1 s: the process lacks CPU time, or one task runs too long.',
-    of: 'all pods',
+    of: 'all processes',
   },
   process_cpu_seconds: {
     kind: 'counter',
     unit: 's',
     description: 'CPU time of the process.',
     worry: 'The process uses a whole core, which is all that its one working thread can use.',
-    of: 'all pods',
+    of: 'all processes',
   },
   process_resident_memory_bytes: {
     kind: 'gauge',
     unit: 'By',
     description: 'Resident memory.',
     worry: 'It approaches the memory limit.',
-    of: 'all pods',
+    of: 'all processes',
   },
   nodejs_memory_bytes: {
     kind: 'gauge',
@@ -286,14 +286,14 @@ export const INSTRUMENTS = {
     description: 'Memory of the JavaScript engine, by kind.',
     attributes: { kind: ['heap_total', 'heap_used', 'external', 'array_buffers'] },
     worry: '`heap_used` grows for days.',
-    of: 'all pods',
+    of: 'all processes',
   },
   process_start_time_seconds: {
     kind: 'gauge',
     unit: 's',
     description: 'Start time of the process, as Unix time.',
     worry: 'It keeps changing: the process is restarting.',
-    of: 'all pods',
+    of: 'all processes',
   },
   'circlet.alarm.time': {
     kind: 'gauge',
@@ -301,7 +301,7 @@ export const INSTRUMENTS = {
     description: 'Unix time of the last error-level log event, or 0 if there was none.',
     worry:
       'It is within the last hour. Read the log. This is a timestamp because the rate of a new counter would miss the first event.',
-    of: 'all pods',
+    of: 'all processes',
   },
   'circlet.events': {
     kind: 'counter',
@@ -309,7 +309,7 @@ export const INSTRUMENTS = {
     description: 'Log events, by name and level.',
     attributes: { event: 'the event name', level: ['debug', 'info', 'warn', 'error'] },
     worry: 'Any event has level `error`. `gauges_unreadable` means that a scrape lacked some metrics.',
-    of: 'all pods',
+    of: 'all processes',
   },
 } as const satisfies Record<string, Instrument>;
 

@@ -134,7 +134,7 @@ export async function connectTo(
         ? 'it needs credentials, and --nats-nkey-file (CIRCLET_NATS_NKEY_FILE) is not set'
         : `--nats-nkey-file (CIRCLET_NATS_NKEY_FILE) must hold the seed of its ${role} user`;
     throw new ServerRefused(
-      `the NATS server ${nameOf(server)} refused this pod (${error.message}): ${advice}. Check --nats-servers too`,
+      `the NATS server ${nameOf(server)} refused this process (${error.message}): ${advice}. Check --nats-servers too`,
       { cause: error },
     );
   });

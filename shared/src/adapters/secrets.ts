@@ -67,7 +67,7 @@ export function parseSecrets(text: string, path: string): Secrets {
 
 /** Returns the text of a new secrets file. */
 export function newSecrets(): string {
-  return `# Circlet secrets: keep private, give the same file to every pod of the cluster\ncluster ${newKey()}\ncontext k1 ${newKey()} sign\n`;
+  return `# Circlet secrets: keep private, give the same file to every process of the cluster\ncluster ${newKey()}\ncontext k1 ${newKey()} sign\n`;
 }
 
 function newKey(): string {

@@ -223,7 +223,7 @@ describe('refused changes', () => {
   const [first = ''] = membersOf(full);
 
   it.each<[string, Topology, Change, string]>([
-    ['no node is named to join', four, join(), 'name the pods that are to join'],
+    ['no node is named to join', four, join(), 'name the nodes that are to join'],
     ['no member is named to leave', four, leave(), 'name the members that are to leave'],
     ['an existing member joins', four, join(pod('n'), pod('b')), 'b is a member already'],
     ['a node joins twice', four, join(pod('n'), pod('n', { disk: disk(9) })), 'n is named twice'],

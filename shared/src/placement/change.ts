@@ -231,7 +231,7 @@ export function transfersOf({ members, owners, move }: Topology): readonly Trans
 // ---- the kinds of change ----
 
 function beginJoin(topology: Topology, candidates: readonly Candidate[]): Topology {
-  if (candidates.length === 0) refuse('name the pods that are to join');
+  if (candidates.length === 0) refuse('name the nodes that are to join');
   checkDistinct(candidates.map(({ name }) => name));
   for (const [i, candidate] of candidates.entries()) {
     checkCandidate(topology, candidate);

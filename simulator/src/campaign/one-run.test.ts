@@ -44,7 +44,7 @@ describe('single runs', () => {
     expect(text).toBe(
       [
         'seed 7',
-        'cluster     7 storage pods in 3 zones, 3 coordinators, N=3, 16 vnodes',
+        'cluster     7 storage nodes in 3 zones, 3 coordinators, N=3, 16 vnodes',
         'limits      100 hinted keys of 10 000 bytes, 8 siblings, 64 requests',
         'repair      by reads and hints only',
         'clocks      1000 ms apart, drift 200 ppm',

@@ -5,7 +5,7 @@ const PER_SECOND = 10;
 const MINUTES = 10;
 
 /**
- * Returns the benchmark plan: five storage pods, two coordinators, ten operations a second, and one crash a
+ * Returns the benchmark plan: five storage nodes, two coordinators, ten operations a second, and one crash a
  * minute.
  */
 export function benchPlan(seed: number): Plan {

@@ -277,7 +277,7 @@ export class Finale {
     const via = lacking() ?? '';
     blame(
       'liveness',
-      `${via} can use ${world.usable(via).length} of ${expected} storage pods, long after all faults`,
+      `${via} can use ${world.usable(via).length} of ${expected} storage nodes, long after all faults`,
     );
   }
 

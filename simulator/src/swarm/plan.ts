@@ -33,7 +33,7 @@ export interface BucketWorkload {
 
 export interface Shape {
   readonly storage: number;
-  /** How many of the last storage pods run without being founding members. */
+  /** How many of the last storage nodes run without being founding members. */
   readonly spares: number;
   readonly coordinators: number;
   readonly zones: number;

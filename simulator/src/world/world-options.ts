@@ -6,9 +6,9 @@ import type { ClockSkew } from './process.ts';
 
 export interface WorldOptions {
   readonly seed: number;
-  /** The number of storage pods, named n1, n2, ... Default 5. */
+  /** The number of storage nodes, named n1, n2, ... Default 5. */
   readonly storage?: number;
-  /** How many of the last storage pods are not founding members. Default 0. */
+  /** How many of the last storage nodes are not founding members. Default 0. */
   readonly spares?: number;
   /** The number of coordinators, named p, q, ... Default 2. */
   readonly coordinators?: number;
@@ -29,7 +29,7 @@ export interface WorldOptions {
   readonly syncMs?: number;
   /** The number of zones, to which members are assigned round-robin. Default 1. */
   readonly zones?: number;
-  /** The settings with which a storage pod joins when it is not a founding member. */
+  /** The settings with which a storage node joins when it is not a founding member. */
   readonly joins?: (name: string) => {
     readonly zone: string;
     readonly weight: number;

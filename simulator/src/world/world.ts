@@ -183,7 +183,7 @@ export class World {
     if (this.until(isUp, START_MS_MAX) === undefined) throw new Error('the cluster did not come up');
   }
 
-  /** Adds a storage pod without starting it. By default its disk is empty. */
+  /** Adds a storage node without starting it. By default its disk is empty. */
   addStorage(id: string, name: string, disk = this.newDisk(this.newDiskId())): void {
     this.pods.set(id, new StoragePod(this.env, id, name, disk));
   }
@@ -498,7 +498,7 @@ export class World {
 
   private storagePod(id: string): StoragePod {
     const pod = this.pod(id);
-    if (pod.role !== 'storage') throw new Error(`${id} is not a storage pod`);
+    if (pod.role !== 'storage') throw new Error(`${id} is not a storage node`);
     return pod;
   }
 

@@ -22,7 +22,7 @@ const RETRY_MS = 5 * 60_000;
 const REASON_MAX = 200;
 
 /**
- * Runs a storage pod's backups, one at a time: on an operator's request, and when the last one is too old.
+ * Runs a storage node's backups, one at a time: on an operator's request, and when the last one is too old.
  */
 export class PodBackups implements Backups {
   private readonly options: PodBackupsOptions;

@@ -2,7 +2,7 @@ import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { Store, UnsyncedCommit } from '../core/store/store.ts';
 
 /**
- * The interface between a storage pod and its engine: the store that the core uses, plus the operations
+ * The interface between a storage node and its engine: the store that the core uses, plus the operations
  * needed to run that store.
  */
 export interface Engine {

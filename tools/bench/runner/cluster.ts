@@ -10,13 +10,13 @@ import { type BenchResponse, Client, expectStatus } from './load.ts';
 /** A key of the bucket `bench`: a name, or the number of a filled key. */
 type Key = number | string;
 
-/** Below this CPU time per second, the three storage pods are idle. */
+/** Below this CPU time per second, the three storage nodes are idle. */
 const IDLE_US = 150_000;
 const TREES_WITHIN_MS = 3_600_000;
 
 export const pathOf = (key: Key) => `/v1/kv/bench/${typeof key === 'number' ? nameOf(key) : key}`;
 
-/** A local cluster, by default of three storage pods, a coordinator and NATS, with the client that loads it. */
+/** A local cluster, by default of three storage nodes, a coordinator and NATS, with the client that loads it. */
 export class BenchCluster {
   readonly local: LocalCluster;
   readonly http: Client;
@@ -65,7 +65,7 @@ export class BenchCluster {
     return expectStatus(await this.http.request(client, 'GET', pathOf(key) + query), 200, 300);
   }
 
-  /** Gives the first `pods` storage pods the keys 0 to `keys` - 1, each with this value, and restarts them. */
+  /** Gives the first `pods` storage nodes the keys 0 to `keys` - 1, each with this value, and restarts them. */
   async copyToKeys(keys: number, value: Buffer, pods?: number): Promise<void> {
     const { layout, supervisor } = this.local;
     const filled = layout.storage.slice(0, pods);

@@ -13,7 +13,7 @@ import { uncachedReply, type Reply } from '../reply.ts';
 const PREFIX = '/v1/backups/';
 
 /**
- * Handles `/v1/backups`. Each storage pod makes its own backup; this class only triggers it and shows the
+ * Handles `/v1/backups`. Each storage node makes its own backup; this class only triggers it and shows the
  * reported status.
  */
 export class BackupRequests {
@@ -44,7 +44,7 @@ export class BackupRequests {
 
   private refusalReason(ring: Ring, name: string): string | undefined {
     const member = ring.member(name);
-    if (member === undefined) throw invalidParameter('node', 'No storage pod has this name.');
+    if (member === undefined) throw invalidParameter('node', 'No storage node has this name.');
     if (livenessOf(this.port.cluster, ring, name) !== 'alive')
       return 'is down, not ready or unreachable: retry when it is serving';
     if (member.state === 'refilling' || member.state === 'joining')

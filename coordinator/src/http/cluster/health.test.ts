@@ -33,13 +33,13 @@ describe('readiness', () => {
       'bus',
     ],
     [
-      'the coordinator still waits for some storage pods',
+      'the coordinator still waits for some storage nodes',
       ({ port }) => void (port.cluster.isSettled = false),
       'storage',
     ],
-    ['no storage pod is reachable', ({ port }) => port.cluster.status.clear(), 'storage'],
+    ['no storage node is reachable', ({ port }) => port.cluster.status.clear(), 'storage'],
     [
-      'no reachable storage pod is ready',
+      'no reachable storage node is ready',
       ({ port }) => {
         for (const name of NODES)
           port.cluster.status.set(name, { reachable: true, lastReport: nodeReport({ ready: false }) });
@@ -55,7 +55,7 @@ describe('readiness', () => {
     expect(checks[checkName]).not.toBe('ok');
   });
 
-  it('one usable storage pod is enough for readiness', async () => {
+  it('one usable storage node is enough for readiness', async () => {
     const test = testApp();
     for (const name of NODES.slice(1))
       test.port.cluster.status.set(name, { reachable: false, lastReport: undefined });
@@ -64,7 +64,7 @@ describe('readiness', () => {
 });
 
 describe('liveness', () => {
-  it('the liveness probe passes without a topology, a bus or storage pods', async () => {
+  it('the liveness probe passes without a topology, a bus or storage nodes', async () => {
     const test = testApp();
     test.port.cluster.ring = undefined;
     test.port.cluster.connected = false;

@@ -37,12 +37,12 @@ export class Health implements PodHealth {
     const isFrozen = busFault === 'stalled' && !isAnyUsable;
     const link = isFrozen ? 'NATS does not answer' : OK;
     const bus = connected ? link : 'not connected to NATS';
-    const storage = isSettled ? OK : 'waiting for the other storage pods';
+    const storage = isSettled ? OK : 'waiting for the other storage nodes';
     return {
       checks: {
         topology: ring === undefined ? NO_TOPOLOGY : OK,
         bus: isRefused ? 'refused by NATS: see the log' : bus,
-        storage: isAnyUsable ? storage : 'no storage pod can be used',
+        storage: isAnyUsable ? storage : 'no storage node can be used',
         draining: this.draining() ? 'shutting down' : OK,
       },
       ...(unusable.length > 0 && { unusable }),

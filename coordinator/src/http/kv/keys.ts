@@ -69,7 +69,7 @@ export class KeyListHandler {
     const share = new BudgetShare(this.options.admission.responses);
     const page = new Page(this.options, space, share, bucket, params);
     const count = params.values ? 1 : 0;
-    // Reject early under overload: storage pods load rows to list them, so a page rejected later has already
+    // Reject early under overload: storage nodes load rows to list them, so a page rejected later has already
     // cost megabytes.
     const isOverloaded = this.options.monotonicMs() - this.cutShortMs < OVERLOADED_MS;
     if (params.values && isOverloaded && this.valuePagesInFlight >= PAGES_UNDER_OVERLOAD)
@@ -248,7 +248,7 @@ const PAGES_UNDER_OVERLOAD = 4;
 
 const TOO_SLOW: Problem = {
   code: 'timeout',
-  detail: 'No storage pod listed its keys in time. Retry the request.',
+  detail: 'No storage node listed its keys in time. Retry the request.',
 };
 const BUSY: Problem = {
   code: 'overloaded',

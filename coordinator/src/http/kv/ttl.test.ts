@@ -110,7 +110,7 @@ describe('expiry', () => {
     expect((await put(test, 'v', { 'idempotency-key': 'k' })).status).toBe(422);
   });
 
-  it("expiry follows the storage pods' clocks when the coordinator's clock is off", async () => {
+  it("expiry follows the storage nodes' clocks when the coordinator's clock is off", async () => {
     const test = testApp();
     await put(test, 'v', { 'circlet-ttl': '60' });
     const aheadMs = 60_000 + CLOCK_OFF_MS_MAX;

@@ -5,7 +5,7 @@ import { WallClock } from './wall-clock.ts';
 
 const TRUE_MS = 1.8e12;
 
-/** Returns a coordinator whose clock is `aheadMs` ahead, with storage pods whose clocks are correct. */
+/** Returns a coordinator whose clock is `aheadMs` ahead, with storage nodes whose clocks are correct. */
 function coordinator(aheadMs: number) {
   const time = { ms: 0, aheadMs };
   const view = new MemoryCluster();
@@ -71,7 +71,7 @@ describe('the wall clock of a coordinator', () => {
     }
   });
 
-  it('the wall clock stays corrected while no storage pod is reachable', () => {
+  it('the wall clock stays corrected while no storage node is reachable', () => {
     const { time, view, heartbeat, errorMs } = coordinator(3_600_000);
     heartbeat(1, 1);
     errorMs();
@@ -80,7 +80,7 @@ describe('the wall clock of a coordinator', () => {
     expect(Math.abs(errorMs())).toBeLessThan(2);
   });
 
-  it('the time is unknown until most storage pods have answered, and is corrected from that moment', () => {
+  it('the time is unknown until most storage nodes have answered, and is corrected from that moment', () => {
     const { view, nodes, clock, heartbeat, errorMs } = coordinator(3_600_000);
     view.isSettled = false;
     expect(clock.nowMs).toBeUndefined();
@@ -90,7 +90,7 @@ describe('the wall clock of a coordinator', () => {
     expect(Math.abs(errorMs())).toBeLessThan(2);
   });
 
-  it('a fast storage pod does not set the time by answering first, or by staying reachable alone', () => {
+  it('a fast storage node does not set the time by answering first, or by staying reachable alone', () => {
     const { time, view, nodes, clock, heartbeat, errorMs } = coordinator(0);
     const wallClock = { offsetMs: TRUE_MS + 3_600_000, errorMs: 1 };
     view.isSettled = false;
@@ -104,7 +104,7 @@ describe('the wall clock of a coordinator', () => {
     expect(errorMs()).toBe(0);
   });
 
-  it('a minority of the storage pods sets the time once the coordinator stops waiting for the others', () => {
+  it('a minority of the storage nodes sets the time once the coordinator stops waiting for the others', () => {
     const { nodes, heartbeat, errorMs } = coordinator(3_600_000);
     heartbeat(1, 1, nodes.slice(0, 1));
     expect(Math.abs(errorMs())).toBeLessThan(2);
@@ -124,7 +124,7 @@ describe('the wall clock of a coordinator', () => {
     },
   );
 
-  it('a clock that differs from only one of two storage pods does not count as off', () => {
+  it('a clock that differs from only one of two storage nodes does not count as off', () => {
     const { view, clock } = coordinator(0);
     view.status.clear();
     for (const [i, offsetMs] of [TRUE_MS, TRUE_MS - 60_000].entries())

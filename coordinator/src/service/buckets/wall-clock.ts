@@ -4,7 +4,7 @@ import { type Problem, Refused } from '../problems.ts';
 
 /**
  * A coordinator whose clock is certainly skewed by more than this rejects writes to `lww` buckets, and
- * measures TTLs by the storage pods' clocks. Of two concurrent writes, the later timestamp wins, however
+ * measures TTLs by the storage nodes' clocks. Of two concurrent writes, the later timestamp wins, however
  * wrong it is.
  */
 export const CLOCK_OFF_MS_MAX = 500;
@@ -22,7 +22,7 @@ interface Comparison {
 }
 
 /**
- * This coordinator's wall clock, checked against the storage pods' clocks. A slow heartbeat only widens the
+ * This coordinator's wall clock, checked against the storage nodes' clocks. A slow heartbeat only widens the
  * error of a measurement, and the clock counts as off only beyond that error, so delay is never mistaken for
  * skew.
  */
@@ -31,7 +31,7 @@ export class WallClock {
   private comparedMs = Number.NEGATIVE_INFINITY;
   /** This wall clock minus the monotonic clock, at the last comparison. */
   private ownZeroMs = 0;
-  /** The storage pods' median wall clock minus the monotonic clock. Set only while this clock is off. */
+  /** The storage nodes' median wall clock minus the monotonic clock. Set only while this clock is off. */
   private medianZeroMs: number | undefined;
   /** The pods' clocks at the last conclusive comparison. They count from the monotonic clock, so they outlast an outage. */
   private conclusive: readonly Offset[] | undefined;
@@ -40,13 +40,13 @@ export class WallClock {
     this.options = options;
   }
 
-  /** How far this clock is ahead of the storage pods' median. Undefined while no pod is reachable. */
+  /** How far this clock is ahead of the storage nodes' median. Undefined while no pod is reachable. */
   get offsetMs(): number | undefined {
     return medianOf(this.compare(this.podClocks('reachable')));
   }
 
   /**
-   * Milliseconds since the Unix epoch: by this clock, or by the storage pods' clocks while this one is off.
+   * Milliseconds since the Unix epoch: by this clock, or by the storage nodes' clocks while this one is off.
    * Undefined until it is known which of the two holds. No request may run before that, because expiry and
    * the time of a write cannot be taken back.
    */
@@ -133,7 +133,7 @@ const JUMP_MS = 50;
 
 const CLOCK_OFF: Problem = {
   code: 'clock_off',
-  detail: `This coordinator's clock differs from the storage pods' clocks by more than ${CLOCK_OFF_MS_MAX} ms, and in this bucket the last write wins. Nothing was sent. Use another coordinator, and correct this one's clock.`,
+  detail: `This coordinator's clock differs from the storage nodes' clocks by more than ${CLOCK_OFF_MS_MAX} ms, and in this bucket the last write wins. Nothing was sent. Use another coordinator, and correct this one's clock.`,
   outcome: 'none',
   retryAfterMs: 1_000,
 };

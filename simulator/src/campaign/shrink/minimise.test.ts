@@ -168,7 +168,7 @@ describe('plan shrinking', () => {
     minimise(fakePlan(1, busy), run, { maxRuns: 500, progress: (line) => once.push(line) });
     minimise(fakePlan(1, busy), run, { maxRuns: 500, progress: (line) => again.push(line) });
     expect(again).toEqual(once);
-    expect(once.at(-1)).toMatch(/^\d+ runs, steps: 1 operations, 0 faults, 1 storage pods, /);
+    expect(once.at(-1)).toMatch(/^\d+ runs, steps: 1 operations, 0 faults, 1 storage nodes, /);
   });
 
   it('shrinking refuses a plan that passes', () => {

@@ -29,7 +29,7 @@ const PASSES: readonly (readonly [name: string, pass: (search: Search) => void])
   ['end', endEarlier],
   ['clients', fewerClients],
   ['keys', fewerKeys],
-  ['storage pods', fewerStoragePods],
+  ['storage nodes', fewerStoragePods],
   ['coordinators', fewerCoordinators],
   ['zones', oneZone],
   ['replicas', fewerReplicas],
@@ -56,7 +56,7 @@ export function minimise(plan: Plan, run: (plan: Plan) => Outcome, options: Mini
 function sizeOf({ steps, shape }: Plan): string {
   const faults = steps.filter(({ kind }) => kind === 'fault').length;
   return (
-    `${steps.length - faults} operations, ${faults} faults, ${shape.storage} storage pods, ` +
+    `${steps.length - faults} operations, ${faults} faults, ${shape.storage} storage nodes, ` +
     `${shape.coordinators} coordinators, ${shape.clients} clients, ${shape.keys} keys`
   );
 }

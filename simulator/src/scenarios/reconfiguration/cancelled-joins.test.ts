@@ -42,6 +42,6 @@ describe('a node that kept its rows after a cancelled join (rules 8 and 10)', ()
     world.run(60_000);
     const read = keys.flatMap((key) => story.found(story.get('q', { key, r: 3, sloppy: false })).values);
     expect(read).toEqual([]);
-    expect(refusal).toContain('no pod called n4 has asked to join');
+    expect(refusal).toContain('no node called n4 has asked to join');
   });
 });

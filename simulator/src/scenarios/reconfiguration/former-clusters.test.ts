@@ -89,7 +89,7 @@ describe('a cluster founded under the name of one that had reached epoch 3 (rule
       {
         pod: A,
         notice: {
-          fields: { reason: expect.stringContaining('start this pod with an empty data directory') },
+          fields: { reason: expect.stringContaining('start this node with an empty data directory') },
         },
       },
     ]);

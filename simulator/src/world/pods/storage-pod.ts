@@ -17,7 +17,7 @@ import { CLUSTER, type PodEnv } from './pod-env.ts';
 /** How often a pod with a full disk checks for free space, as the production pod does. */
 const FULL_RETRY_MS = 5_000;
 
-/** A simulated storage pod. Its disk outlives its processes and can be replaced between boots. */
+/** A simulated storage node. Its disk outlives its processes and can be replaced between boots. */
 export class StoragePod extends Pod {
   readonly role = 'storage';
   disk: Disk;

@@ -99,4 +99,4 @@ export class SplitBrainGuard {
 const RECENT_MS = 2_000;
 const FORMER_CLUSTER_ADVICE =
   'this disk belongs to an earlier cluster of the same name, which was wiped and founded again: ' +
-  'to join the new cluster, start this pod with an empty data directory';
+  'to join the new cluster, start this node with an empty data directory';

@@ -96,7 +96,7 @@ export class ChangePlanner {
     isProposing: boolean,
   ): { readonly response: Omit<ChangeResponse, 'id'>; readonly proposal: Topology | undefined } {
     const { ring } = this;
-    if (ring === undefined) return refusal('this pod has no topology yet');
+    if (ring === undefined) return refusal('this node has no topology yet');
     const { commits } = request;
     const known = this.adopted.find(({ digest }) => digest === commits);
     if (known?.isCancelled === true)
@@ -146,7 +146,7 @@ export class ChangePlanner {
 
   private replacement([name, next, ...more]: readonly string[], nowMs: number, status: StatusOf): Change {
     if (name === undefined || next === undefined || more.length > 0)
-      throw new ChangeRefused('name the member to replace and the pod that replaces it');
+      throw new ChangeRefused('name the member to replace and the node that replaces it');
     const by = this.candidate(next, nowMs);
     const liveness = status(name);
     if (liveness === 'suspect') throw mayBeDown(name);
@@ -160,7 +160,7 @@ export class ChangePlanner {
       throw new ChangeRefused(
         isMember
           ? `${name} is a member already`
-          : `no pod called ${name} has asked to join: start it with an empty disk, unless its disk or restored backup has the only copy of some data`,
+          : `no node called ${name} has asked to join: start it with an empty disk, unless its disk or restored backup has the only copy of some data`,
       );
     }
     const { disk, zone, weight } = announcement;
@@ -196,7 +196,7 @@ function checkUp(names: readonly string[], status: StatusOf): void {
   const dead = names.find((name) => status(name) === 'down');
   if (dead === undefined) return;
   throw new ChangeRefused(
-    `${dead} is down, and must hand over its data before it leaves: start it, or replace it with a pod that has an empty disk`,
+    `${dead} is down, and must hand over its data before it leaves: start it, or replace it with a node that has an empty disk`,
   );
 }
 
