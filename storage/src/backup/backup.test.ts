@@ -286,7 +286,7 @@ describe('scheduling and retention of backups', () => {
     await vi.waitUntil(() => next.state.lastCompleteMs > 0, { timeout: 5_000, interval: 5 });
     expect([first.isDue, next.isDue]).toEqual([false, false]);
     vi.setSystemTime(new Date('2026-12-17T07:01:00Z'));
-    expect([first.isDue, next.isDue]).toEqual([true, true]);
+    await expect.poll(() => [first.isDue, next.isDue]).toEqual([true, true]);
   });
 
   it('retention keeps the last backup of a limited number of earlier disks', async () => {
