@@ -4,6 +4,7 @@ import {
   type RequestResult,
 } from '@circlet/cluster/testing/bus-faults.ts';
 import { Command } from 'commander';
+import { aboveZero } from './runner/flags.ts';
 import { BenchCluster } from './runner/cluster.ts';
 import { type Row, tablePrinter } from './runner/report.ts';
 
@@ -12,8 +13,8 @@ import { type Row, tablePrinter } from './runner/report.ts';
  * coordinators, N=3). Pods choose their server at random, so the benchmark disrupts each server in turn.
  */
 export const preset = new Command('bench:bus')
-  .option('--rate <n>', 'requests per second, half of them puts', Number, 200)
-  .option('--seconds <n>', 'how long a server is frozen', Number, 10)
+  .option('--rate <n>', 'requests per second, half of them puts', aboveZero, 200)
+  .option('--seconds <n>', 'how long a server is frozen', aboveZero, 10)
   .action(async ({ rate, seconds }: { rate: number; seconds: number }) => {
     await using cluster = await BenchCluster.start(1, { coordinators: 2, nats: 3 });
     const { local } = cluster;

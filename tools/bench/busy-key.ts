@@ -1,4 +1,5 @@
 import { Argument, Command } from 'commander';
+import { aboveZero } from './runner/flags.ts';
 import { BenchCluster } from './runner/cluster.ts';
 import { type BenchResponse, expectStatus, measure } from './runner/load.ts';
 import { print, tablePrinter } from './runner/report.ts';
@@ -30,8 +31,8 @@ const VALUE = Buffer.alloc(256, 1);
  */
 export const preset = new Command('bench:busy-key')
   .addArgument(new Argument('[workloads...]', 'workloads to run').choices(WORKLOADS.map(({ name }) => name)))
-  .option('--writes <n>', 'rewrites of the key before it is measured', Number, 100_000)
-  .option('--window <n>', 'writes per measurement', Number, 1_000)
+  .option('--writes <n>', 'rewrites of the key before it is measured', aboveZero, 100_000)
+  .option('--window <n>', 'writes per measurement', aboveZero, 1_000)
   .action(async (names: readonly string[], { writes, window }: { writes: number; window: number }) => {
     await using cluster = await BenchCluster.start(64, { coordinators: 2 });
     expectStatus(

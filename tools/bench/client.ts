@@ -1,6 +1,7 @@
 import { type Bucket, connect } from '@circlet/client/index.ts';
 import { startCluster } from '@circlet/cluster/testing.ts';
 import { Command } from 'commander';
+import { aboveZero } from './runner/flags.ts';
 import { ownCpuUs } from './runner/cpu.ts';
 import { measureAll } from './runner/load.ts';
 import { tablePrinter } from './runner/report.ts';
@@ -17,9 +18,9 @@ const CALLS: Record<string, (bucket: Bucket<unknown>, key: string) => Promise<un
  * another process. The transports alternate, and the median round of each is reported.
  */
 export const preset = new Command('bench:client')
-  .option('--calls <n>', 'calls in each round', Number, 2_000)
-  .option('--rounds <n>', 'measured rounds, after one to warm up', Number, 5)
-  .option('--concurrency <n>', 'calls in flight', Number, 32)
+  .option('--calls <n>', 'calls in each round', aboveZero, 2_000)
+  .option('--rounds <n>', 'measured rounds, after one to warm up', aboveZero, 5)
+  .option('--concurrency <n>', 'calls in flight', aboveZero, 32)
   .action(async ({ calls, rounds, concurrency }: Record<'calls' | 'rounds' | 'concurrency', number>) => {
     await using cluster = await startCluster();
     const buckets = {

@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { closeSync, openSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Command } from 'commander';
+import { aboveZero } from './runner/flags.ts';
 import type { Measurement, ReaderName } from './import-reader.ts';
 import { scratchFolder } from './runner/filled-store.ts';
 import { printTable } from './runner/report.ts';
@@ -43,7 +44,7 @@ const ENDLESS: readonly FileShape[] = [
  * with the file size.
  */
 export const preset = new Command('bench:import')
-  .option('--megabytes <n>', 'size of the files on which readers are compared', Number, 20)
+  .option('--megabytes <n>', 'size of the files on which readers are compared', aboveZero, 20)
   .option(
     '--large [files...]',
     'instead, compare peak memory at 100 MB and 1 GB, for the named files or for all',

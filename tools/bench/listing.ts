@@ -1,6 +1,7 @@
 import { randomInt } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import { Command } from 'commander';
+import { aboveZero } from './runner/flags.ts';
 import { BenchCluster } from './runner/cluster.ts';
 import { type Arrival, expectStatus, measureAll, sendUntil } from './runner/load.ts';
 import { print, printTable } from './runner/report.ts';
@@ -11,9 +12,9 @@ import { median, quantile } from './runner/statistics.ts';
  * reads arrive at a fixed rate, like those of real clients.
  */
 export const preset = new Command('bench:listing')
-  .option('--keys <n>', 'keys in the bucket', Number, 1_000_000)
-  .option('--reads <n>', 'concurrent reads per second', Number, 300)
-  .option('--seconds <n>', 'how long reads alone are measured', Number, 15)
+  .option('--keys <n>', 'keys in the bucket', aboveZero, 1_000_000)
+  .option('--reads <n>', 'concurrent reads per second', aboveZero, 300)
+  .option('--seconds <n>', 'how long reads alone are measured', aboveZero, 15)
   .action(async ({ keys, reads, seconds }: Record<'keys' | 'reads' | 'seconds', number>) => {
     await using cluster = await BenchCluster.start(65);
     print(`filling three stores with ${keys} keys`);

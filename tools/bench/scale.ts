@@ -41,7 +41,7 @@ export const preset = new Command('bench:scale')
     );
     for (const { size, addKeys } of stores) {
       const kilobytes = (await addKeys()) / 1000;
-      summary.push(`new key among ${options[size]}: ${kilobytes.toFixed(1)} KB written by the three pods`);
+      summary.push(`new key among ${options[size]}: ${kilobytes.toFixed(1)} KB written by the three nodes`);
     }
     print(['', ...summary].join('\n'));
   });

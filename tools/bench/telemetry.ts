@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { Command } from 'commander';
 import { BenchCluster } from './runner/cluster.ts';
-import { againstOption } from './runner/flags.ts';
+import { aboveZero, againstOption } from './runner/flags.ts';
 import { measureAll } from './runner/load.ts';
 import { print, printTable, type Row } from './runner/report.ts';
 
@@ -27,8 +27,13 @@ const VALUE = Buffer.alloc(256, 'v');
  * runs in both orders, with new clusters.
  */
 export const preset = new Command('bench:telemetry')
-  .option('--clients <n>', 'callers in the closed loop', Number, 32)
-  .option('--rounds <n>', 'rounds of 1,000 operations per cluster, after as many warm-up rounds', Number, 150)
+  .option('--clients <n>', 'callers in the closed loop', aboveZero, 32)
+  .option(
+    '--rounds <n>',
+    'rounds of 1,000 operations per cluster, after as many warm-up rounds',
+    aboveZero,
+    150,
+  )
   .addOption(againstOption)
   .action(async ({ clients, rounds, against }: { clients: number; rounds: number; against?: string }) => {
     const compare = async (times: number, setup: Setup): Promise<Row> => {

@@ -125,7 +125,7 @@ export function ignoredNatsOptions(
 ): readonly Ignored[] {
   if (natsNkeyFile !== '' || natsServers.some(requiresTls)) return [];
   const why =
-    'without --nats-nkey-file or a tls:// address the pod connects to NATS with no credentials and no certificates';
+    'without --nats-nkey-file or a tls:// address the process connects to NATS with no credentials and no certificates';
   return ignoredOf(given, ['natsCaFile', 'natsCertFile', 'natsKeyFile'], why);
 }
 

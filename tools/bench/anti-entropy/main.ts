@@ -4,6 +4,7 @@ import { Writer } from '@circlet/shared/codec/bytes.ts';
 import { decodeFrame, FrameBuilder } from '@circlet/shared/protocol/frame.ts';
 import { type Message, schemaOf } from '@circlet/shared/protocol/message.ts';
 import { Command } from 'commander';
+import { aboveZero } from '../runner/flags.ts';
 import type { Frame } from '../../../simulator/src/world/tap.ts';
 import { ownCpuUs } from '../runner/cpu.ts';
 import { print, printTable, type Row } from '../runner/report.ts';
@@ -26,7 +27,7 @@ const sum = (figures: readonly number[]) => figures.reduce((total, figure) => to
  * Messages, bytes and virtual time are deterministic for the same options; CPU time depends on the machine.
  */
 export const preset = new Command('bench:anti-entropy')
-  .option('--keys <n>', 'keys on each owner', Number, 1_000_000)
+  .option('--keys <n>', 'keys on each owner', aboveZero, 1_000_000)
   .option(
     '--differing <list>',
     'numbers of differing keys, one measurement each',
@@ -39,8 +40,9 @@ export const preset = new Command('bench:anti-entropy')
     numbers,
     [10_000, 100_000],
   )
-  .action(async ({ keys, differing, growth }: Options) => {
-    if (differing.some((d) => d > keys)) throw new Error('--differing must not exceed --keys');
+  .action(async ({ keys, differing, growth }: Options, command: Command) => {
+    if (differing.some((d) => d > keys))
+      command.error(`error: --keys must be at least each number of --differing (${differing.join(',')})`);
     const repairs = [];
     for (const smaller of growth.filter((n) => n >= GROWTH_DIFFERING && n < keys))
       repairs.push(...(await measureStores(smaller, [GROWTH_DIFFERING])));

@@ -1,4 +1,5 @@
 import { Argument, Command } from 'commander';
+import { aboveZero } from '../runner/flags.ts';
 import { tablePrinter } from '../runner/report.ts';
 import { peaksOf, startCappedCluster } from './capped-cluster.ts';
 import { type FloodResult, flood } from './flood.ts';
@@ -9,9 +10,9 @@ type Options = { seconds: number; impatient?: true; uncapped?: true };
 /** Goodput and memory under overload. Each load runs with 64 clients and then with its full number, on one cluster. */
 export const preset = new Command('bench:overload')
   .addArgument(new Argument('[loads...]', 'loads to run').choices(LOADS.map(({ name }) => name)))
-  .option('--seconds <n>', 'length of each flood', Number, 15)
+  .option('--seconds <n>', 'length of each flood', aboveZero, 15)
   .option('--impatient', 'ignore Retry-After, and retry at once')
-  .option('--uncapped', 'run the pods without memory limits')
+  .option('--uncapped', 'run the processes without memory limits')
   .action(async (names: readonly string[], { seconds, impatient, uncapped }: Options) => {
     if (!(seconds > 0)) throw new Error('--seconds must be a positive number');
     await using running = new AsyncDisposableStack();

@@ -90,7 +90,7 @@ export class BenchCluster {
       await setTimeout(1_000);
       return cpuUs(this.servers.storage) - beforeUs < IDLE_US;
     };
-    await until('the pods are idle', isIdle, 300_000);
+    await until('the nodes are idle', isIdle, 300_000);
   }
 
   /** How often the pod has built its Merkle trees. */

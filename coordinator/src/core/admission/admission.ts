@@ -15,6 +15,9 @@ export interface AdmissionLimits {
 const BODY_BYTES_MAX = 64 * 1024 * 1024;
 /** Internal requests that bypass all limits. They are bounded because `/v1/buckets` can cause them. */
 const INTERNAL_RESERVE = 8;
+/** For this long after overload has cut a page short, only a few pages with values are filled at once. */
+const OVERLOADED_MS = 5_000;
+const PAGES_UNDER_OVERLOAD = 4;
 
 /**
  * Decides what a coordinator takes on. Whatever it refuses gets 429. The HTTP server, the handlers and the
@@ -22,6 +25,7 @@ const INTERNAL_RESERVE = 8;
  *
  *    a body arrives               admitBody
  *    a batch starts               hasRoomForBatch
+ *    a listing of values starts   admitValuePage
  *    a read or write starts       admit, hasRoomForWrite
  *    its value is large           hasRoomForTransfer
  *    a batch or listing grows     hasRoomForValues
@@ -46,6 +50,8 @@ export class Admission {
   private readonly bytesMax: number;
   private readonly admitted = new InFlight<{ readonly id: number; readonly isExempt: boolean }>();
   private exempt = 0;
+  private valuePages = 0;
+  private cutShortMs = Number.NEGATIVE_INFINITY;
 
   constructor({ requestsMax = Infinity, bytesMax = Infinity, bodyBytesMax }: AdmissionLimits = {}) {
     this.requestsMax = requestsMax;
@@ -98,6 +104,21 @@ export class Admission {
   /** A batch's own bookkeeping must fit into half of the budget. The rest is for admitted batches' values. */
   hasRoomForBatch(bytes: number): boolean {
     return bytes <= SMALL_BYTES_MAX || this.responses.hasRoom(bytes + this.bytesMax / 2);
+  }
+
+  /** Refuses early under overload: nodes load rows to list them, so a page refused later has cost megabytes. */
+  admitValuePage(nowMs: number): boolean {
+    if (nowMs - this.cutShortMs < OVERLOADED_MS && this.valuePages >= PAGES_UNDER_OVERLOAD) return false;
+    this.valuePages++;
+    return true;
+  }
+
+  releaseValuePage(): void {
+    this.valuePages--;
+  }
+
+  onPageCutShort(nowMs: number): void {
+    this.cutShortMs = nowMs;
   }
 
   hasRoomForWrite(bytes: number): boolean {

@@ -377,6 +377,21 @@ describe('writes while new members are not ready', () => {
     expect(contexts(write)).toMatchObject([{ epoch: 3 }]);
   });
 
+  it('a write that already has a dot keeps waiting for members when a fallback acknowledges its hint', () => {
+    const write = begin({ sloppy: false });
+    const { env, operation } = write;
+    env.replyToLead(operation, 'a');
+    for (const node of ['b', 'c']) env.node(node).markMissing();
+    env.awaitsMembers = true;
+    operation.restart(env);
+    env.replyToMerges(operation, 'd');
+    expect(write.results).toEqual([]);
+    for (const node of ['b', 'c']) env.bringUp(node);
+    env.advance(operation, 25);
+    for (const node of OWNERS) env.replyToMerges(operation, node);
+    expect(contexts(write)).toHaveLength(1);
+  });
+
   it('a write fails with the outcome none when the wait for new members ends', () => {
     const write = upTo(['a', 'b', 'c']);
     const { env, operation } = write;

@@ -51,7 +51,7 @@ export interface WriteOptions {
   readonly done: (env: OperationEnv, result: WriteOperationResult) => void;
 }
 
-/** In `waiting`, nothing has been sent, because the quorum needs members that are about to become usable. */
+/** In `waiting`, the quorum needs members that are about to become usable, and no owner is sent anything. */
 type Phase = 'waiting' | 'leading' | 'replicating' | 'answered' | 'over';
 
 /**
@@ -72,6 +72,9 @@ const BACKOFF_MS_MAX = 1_000;
  *
  *    waiting --> leading --leadReply--> replicating --W slots acked--> answered --all copies placed--> over
  *                   \--refused, unreachable or timed out--> leading through the next replica (same write id)
+ *
+ * A new epoch or a reconnection restarts an unanswered write. It then waits if it must, and skips `leading` if it
+ * already has a dot.
  *
  * A fallback stores a hint for each unreachable owner. The hint counts towards W in sloppy mode, but never
  * towards `pw`. While a slot moves, its transition replica is treated like its owner ({@link Copy}). Two

@@ -52,9 +52,6 @@ type KeyReadResult = PageItem | undefined | 'overloaded';
  */
 export class KeyListHandler {
   private readonly options: KeyListOptions;
-  private valuePagesInFlight = 0;
-  /** When a page was last cut short by overload. */
-  private cutShortMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: KeyListOptions) {
     this.options = options;
@@ -66,21 +63,16 @@ export class KeyListHandler {
     const bucket = space.storedBucket(Buffer.from(name));
     const params = space.params(request.query, this.options.replicas());
     if (params.values) request.principal.authorize('read', name);
-    const share = new BudgetShare(this.options.admission.responses);
+    const { admission, monotonicMs } = this.options;
+    const share = new BudgetShare(admission.responses);
     const page = new Page(this.options, space, share, bucket, params);
-    const count = params.values ? 1 : 0;
-    // Reject early under overload: storage nodes load rows to list them, so a page rejected later has already
-    // cost megabytes.
-    const isOverloaded = this.options.monotonicMs() - this.cutShortMs < OVERLOADED_MS;
-    if (params.values && isOverloaded && this.valuePagesInFlight >= PAGES_UNDER_OVERLOAD)
-      throw new Refused(NO_ROOM_FOR_VALUES);
-    this.valuePagesInFlight += count;
+    if (params.values && !admission.admitValuePage(monotonicMs())) throw new Refused(NO_ROOM_FOR_VALUES);
     try {
       await page.fill();
     } finally {
-      this.valuePagesInFlight -= count;
       share.release();
-      if (page.isCutShort) this.cutShortMs = this.options.monotonicMs();
+      if (params.values) admission.releaseValuePage();
+      if (page.isCutShort) admission.onPageCutShort(monotonicMs());
     }
     return page.reply(name, prefixWarning(request.query));
   }
@@ -238,13 +230,6 @@ class Page {
     return undefined;
   }
 }
-
-/**
- * For this long after a page was cut short, at most `PAGES_UNDER_OVERLOAD` pages with values are filled at
- * once.
- */
-const OVERLOADED_MS = 5_000;
-const PAGES_UNDER_OVERLOAD = 4;
 
 const TOO_SLOW: Problem = {
   code: 'timeout',
