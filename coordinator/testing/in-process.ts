@@ -1,6 +1,7 @@
 import { IncomingMessage, ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
 import type { App } from '../src/http/mount.ts';
+import { toResponse } from '../src/http/reply.ts';
 
 /**
  * Makes `app.request()` hand the app Node's own request and response objects, as the server does, on a socket
@@ -24,7 +25,9 @@ export function inProcess(app: App): App {
     const outgoing = new ServerResponse(incoming);
     outgoing.assignSocket(incoming.socket);
     try {
-      return await app.fetch(request, { incoming, outgoing });
+      const reply = app.replyTo(incoming, outgoing);
+      if (reply === undefined) return await app.fetch(request, { incoming, outgoing });
+      return toResponse(await reply, request.method === 'HEAD');
     } finally {
       outgoing.emit('close');
     }

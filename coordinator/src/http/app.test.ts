@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { problemOfResponse, testApp } from '../../testing/app.ts';
-import { methodsOf, ROUTES } from './routes.ts';
+import { Router, ROUTES } from './routes.ts';
 
 const TRACE = '4bf92f3577b34da6a3ce929d0e0e4736';
 
@@ -52,10 +52,11 @@ describe('unsupported methods', () => {
     expect(await response.text()).toBe('');
   });
 
-  it('methodsOf returns no methods for a path that only resembles a route', () => {
-    expect(methodsOf('/v1/kv', ROUTES)).not.toEqual([]);
-    expect(methodsOf('/v1/kvx', ROUTES)).toEqual([]);
-    expect(methodsOf('/v1/cluster/nodesx', ROUTES)).toEqual([]);
+  it('a path that only resembles a route accepts no methods', () => {
+    const router = new Router(ROUTES);
+    expect(router.methodsOf('/v1/kv')).not.toEqual([]);
+    expect(router.methodsOf('/v1/kvx')).toEqual([]);
+    expect(router.methodsOf('/v1/cluster/nodesx')).toEqual([]);
   });
 });
 

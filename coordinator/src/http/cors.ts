@@ -1,7 +1,6 @@
 import type { HttpRequest } from './request.ts';
 import type { HandlerResult } from './problem-response.ts';
 import type { HeaderFields } from './reply.ts';
-import { type AnyRoute, methodsOf } from './routes.ts';
 
 /** Lets web pages of the listed origins call the API. Credentials travel in `Authorization`, so cookies are not allowed. */
 export class Cors {
@@ -15,10 +14,9 @@ export class Cors {
    * Responds to a preflight, which carries no credentials. Returns undefined for any other request, and for
    * an unknown path.
    */
-  preflight(request: HttpRequest, routes: readonly AnyRoute[]): HandlerResult | undefined {
+  preflight(request: HttpRequest, methods: readonly string[]): HandlerResult | undefined {
     if (request.method !== 'OPTIONS' || request.header('access-control-request-method') === undefined)
       return undefined;
-    const methods = methodsOf(request.path, routes);
     if (methods.length === 0) return undefined;
     if (this.originOf(request) === undefined) return NOT_LISTED;
     // Metadata headers have no fixed names, so a listed origin may send any header that it requests.

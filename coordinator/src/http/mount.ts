@@ -2,7 +2,7 @@ import { ATOMIC_PREFIX } from '@circlet/api/codes.ts';
 import { newTraceId } from '@circlet/otel/traces/span.ts';
 import { requestSpan, type Tracer } from '@circlet/otel/traces/tracing.ts';
 import { must } from '@circlet/shared/assert.ts';
-import { type Context, Hono } from 'hono';
+import { Hono } from 'hono';
 import type { Admission } from '../core/admission/admission.ts';
 import type { IncomingMessage, ServerResponse } from '../node/builtins.ts';
 import { countBodyBytes } from '../node/heap.ts';
@@ -12,11 +12,11 @@ import type { Cors } from './cors.ts';
 import type { ProblemReporter } from './problem-reporter.ts';
 import { forMethod, NO_ROOM_FOR_RESPONSE, type Problem, problemOf, Refused } from '../service/problems.ts';
 import type { HandlerResult } from './problem-response.ts';
-import { isStream, toResponse } from './reply.ts';
+import { isStream, type Reply, toResponse } from './reply.ts';
 import { explainRewrittenTag } from './parse/preconditions.ts';
 import { BodyReader } from './parse/request-body.ts';
 import { isBucketPath } from './parse/key-path.ts';
-import { type AnyRoute, OBJECTS_PREFIX, patternOf, ROUTES } from './routes.ts';
+import { type AnyRoute, OBJECTS_PREFIX, Router, ROUTES } from './routes.ts';
 import { ServerSpans } from './server-spans.ts';
 import { TRACE_HEADER, traceIdOf } from './parse/trace-id.ts';
 import { UnsentResponses } from './unsent.ts';
@@ -27,7 +27,13 @@ interface Env {
   readonly Bindings: { readonly incoming: IncomingMessage; readonly outgoing: ServerResponse };
 }
 
-export type App = Hono<Env>;
+export type App = Hono<Env> & {
+  /**
+   * Serves a request of the route table without Hono's `Request`, `Response` and context, which add over a tenth
+   * to the CPU of a get. Returns undefined, having done nothing, if no route matches.
+   */
+  replyTo(incoming: IncomingMessage, outgoing: ServerResponse): Promise<Reply> | undefined;
+};
 export type Handler = (request: HttpRequest) => HandlerResult | Promise<HandlerResult>;
 
 export interface MountOptions<Id extends string> {
@@ -80,13 +86,18 @@ export function mount<Id extends string>({
   const spans = tracer && new ServerSpans(tracer);
   const bodyReader = new BodyReader(admission);
   const unsent = new UnsentResponses(admission);
+  const router = new Router(routes);
+  const noRoute: Handler = (request) => {
+    const methods = router.methodsOf(request.path);
+    return cors?.preflight(request, methods) ?? unrouted(request.path, methods);
+  };
 
   const serve = async (
-    { env: { incoming, outgoing } }: Context<Env>,
-    matched: AnyRoute | undefined,
-    handler: Handler,
-  ): Promise<Response> => {
-    const request = new HttpRequest(incoming, bodyReader);
+    request: HttpRequest,
+    outgoing: ServerResponse,
+    matched: AnyRoute<Id> | undefined,
+  ): Promise<Reply> => {
+    const handler = matched === undefined ? noRoute : handlers[matched.id];
     const beganMs = observer?.nowMs() ?? 0;
     const route = reportedRoute(matched, request.path);
     const traceparent = request.header('traceparent');
@@ -126,22 +137,26 @@ export function mount<Id extends string>({
     countBodyBytes(
       Number(request.header('content-length') ?? 0) + (isStream(body) ? 0 : (body?.length ?? 0)),
     );
-    return toResponse({ status: reply.status, headers, body }, request.method === 'HEAD');
+    return { status: reply.status, headers, body };
   };
 
-  // Routing by the raw path makes `/v1/kv/../admin` an invalid key, and not another route.
   const app = new Hono<Env>({ getPath: (_, options) => pathOf(must(options?.env, 'bindings').incoming) });
-  for (const route of routes)
-    if (route.method !== 'HEAD')
-      app.on(route.method, patternOf(route), (c) => serve(c, route, handlers[route.id]));
-  app.notFound((c) =>
-    serve(c, undefined, (request) => cors?.preflight(request, routes) ?? unrouted(request.path, routes)),
-  );
+  // The console adds its pages to the application. Everything else is for the route table.
+  app.notFound(async ({ env: { incoming, outgoing } }) => {
+    const request = new HttpRequest(incoming, bodyReader);
+    const reply = await serve(request, outgoing, router.find(request.method, request.path));
+    return toResponse(reply, request.method === 'HEAD');
+  });
   // The server logs it and responds with a problem. Hono would print it and respond with plain text.
   app.onError((error) => {
     throw error;
   });
-  return app;
+  const replyTo: App['replyTo'] = (incoming, outgoing) => {
+    const request = new HttpRequest(incoming, bodyReader);
+    const route = router.find(request.method, request.path);
+    return route && serve(request, outgoing, route);
+  };
+  return Object.assign(app, { replyTo });
 }
 
 function problemFrom(error: unknown, { method, traceId }: HttpRequest, reporter: ProblemReporter): Problem {

@@ -60,23 +60,33 @@ export type Route = (typeof ROUTES)[number];
 export type RouteId = Route['id'];
 
 /**
- * Returns the Hono pattern of a route. Handlers parse parameters from the raw path, so all of them form one
- * wildcard.
+ * Finds routes by the raw path, so `/v1/kv/../admin` is an invalid key and not another route. Handlers parse the
+ * parameters themselves: a route that has any covers every path below its fixed part.
  */
-export function patternOf({ path }: AnyRoute): string {
-  const brace = path.indexOf('{');
-  return brace < 0 ? path : `${path.slice(0, brace)}*`;
-}
+export class Router<R extends AnyRoute = AnyRoute> {
+  private readonly entries: readonly { readonly route: R; covers(path: string): boolean }[];
 
-/** Returns the methods that a path accepts, for a 405 or a preflight. Empty for an unknown path. */
-export function methodsOf(path: string, routes: readonly AnyRoute[]): readonly string[] {
-  const covering = routes.filter((route) => covers(patternOf(route), path));
-  const methods: string[] = [...new Set(covering.map(({ method }) => method))];
-  return methods.includes('GET') && !methods.includes('HEAD') ? [...methods, 'HEAD'] : methods;
-}
+  constructor(routes: readonly R[]) {
+    this.entries = routes.map((route) => {
+      const [fixed = '', parameters] = route.path.split('/{');
+      const below = `${fixed}/`;
+      return {
+        route,
+        covers: (path) => path === fixed || (parameters !== undefined && path.startsWith(below)),
+      };
+    });
+  }
 
-function covers(pattern: string, path: string): boolean {
-  if (!pattern.endsWith('/*')) return path === pattern;
-  const prefix = pattern.slice(0, -1);
-  return path.startsWith(prefix) || `${path}/` === prefix;
+  /** Returns the first route that matches. That of a GET also serves HEAD. */
+  find(method: string, path: string): R | undefined {
+    const wanted = method === 'HEAD' ? 'GET' : method;
+    return this.entries.find((entry) => entry.route.method === wanted && entry.covers(path))?.route;
+  }
+
+  /** Returns the methods that a path accepts, for a 405 or a preflight. Empty for an unknown path. */
+  methodsOf(path: string): readonly string[] {
+    const methods = new Set<string>();
+    for (const entry of this.entries) if (entry.covers(path)) methods.add(entry.route.method);
+    return [...(methods.has('GET') ? methods.add('HEAD') : methods)];
+  }
 }

@@ -1,12 +1,10 @@
 import type { ProblemWithHeaders } from './problem-response.ts';
-import { type AnyRoute, methodsOf, ROUTES } from './routes.ts';
 
 /**
  * Returns the problem for a request that matches no route: 405 if the path accepts another method, otherwise
  * 404.
  */
-export function unrouted(path: string, routes: readonly AnyRoute[] = ROUTES): ProblemWithHeaders {
-  const methods = methodsOf(path, routes);
+export function unrouted(path: string, methods: readonly string[]): ProblemWithHeaders {
   if (methods.length > 0) {
     const allow = methods.join(', ');
     return {

@@ -1,5 +1,6 @@
 import { METHODS } from 'node:http';
 import type { ProblemWithHeaders } from '../http/problem-response.ts';
+import { Router, ROUTES } from '../http/routes.ts';
 import { unrouted } from '../http/unrouted.ts';
 
 /** An error from Node's HTTP parser. */
@@ -51,7 +52,9 @@ const REQUEST_LINE = /^([!#$%&'*+.^_`|~0-9A-Za-z-]+) (\/[^\s?]*)\S* HTTP\/1\.[01
 /** Returns a 405 or 404 for a well-formed request whose method is not in the parser's fixed list. */
 function unknownMethod(packet: Buffer | undefined): ProblemWithHeaders | undefined {
   const [, method = '', path] = REQUEST_LINE.exec(packet?.toString('latin1') ?? '') ?? [];
-  return path === undefined || METHODS.includes(method) ? undefined : unrouted(path);
+  return path === undefined || METHODS.includes(method)
+    ? undefined
+    : unrouted(path, new Router(ROUTES).methodsOf(path));
 }
 
 /** Returns the method of a request that could not be parsed, if the failing packet begins with one. */

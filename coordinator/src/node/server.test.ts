@@ -107,37 +107,66 @@ describe('values over a socket', () => {
     });
   });
 
-  it('a streamed response arrives as it is produced, and is cancelled when the client disconnects', async () => {
-    const { options } = testApp();
-    let source: ReadableStreamDefaultController<Uint8Array> | undefined;
-    const cancel = vi.fn<() => void>();
-    const stream = () => ({
-      status: 200,
-      headers: { 'Content-Type': 'text/event-stream' },
-      body: new ReadableStream<Uint8Array>({ start: (controller) => void (source = controller), cancel }),
-    });
-    const app = mount({
-      routes: [{ id: 'stream', method: 'GET', path: '/stream' }],
-      handlers: { stream },
-      admission: new Admission(),
-      reporter: new ProblemReporter(options),
-      draining: () => false,
-      tracer: undefined,
-    });
-    const server = await serveHttp(app, { host: '127.0.0.1', port: 0, log: options.log });
-    cleanups.push(() => server.close(0));
-    const raw = await client(server);
-    raw.send(`GET /stream HTTP/1.1\r\n${HOST}\r\n`);
-    await expect.poll(() => raw.received).toMatch(/^HTTP\/1.1 200 .*Circlet-Trace-Id.*chunked/is);
-    for (const text of ['first', 'second']) {
-      source?.enqueue(Buffer.from(text));
-      await expect.poll(() => raw.received).toContain(text);
-    }
-    raw.end();
-    await expect.poll(() => cancel).toHaveBeenCalledOnce();
-    expect((await fetch(`http://127.0.0.1:${server.port}/stream`, { method: 'HEAD' })).status).toBe(200);
-    expect(cancel).toHaveBeenCalledTimes(2);
-  });
+  it.each(['/v1/kv/b/small', '/v1/kv/b/large', '/v1/kv/b/none', '/v1/kv/b', '/v1/cluster', '/v1/clusters'])(
+    "GET %s gets the same response with and without Hono's adapter",
+    async (path) => {
+      const running = await start();
+      for (const [name, length] of Object.entries({ small: 300, large: 30_000 })) {
+        const body = Uint8Array.from({ length }, (_, i) => i);
+        await running.app.request(`/v1/kv/b/${name}`, { method: 'PUT', body });
+      }
+      const traceparent = `traceparent: 00-${'1'.repeat(32)}-${'2'.repeat(16)}-00\r\n`;
+      const get = async (host: string) => {
+        const request = `GET ${path} HTTP/1.1\r\nHost: ${host}\r\n${traceparent}\r\n`;
+        const { status, headers, body } = await exchange(running, request);
+        return { status, headers: { ...headers, date: undefined }, body };
+      };
+      // A Host in upper case takes the request through the adapter.
+      expect(await get('x')).toEqual(await get('X'));
+    },
+  );
+
+  it.each([
+    ['without', 'x'],
+    ['with', 'X'],
+  ])(
+    "%s Hono's adapter, a stream arrives as it is produced, and is cancelled when the client disconnects",
+    async (_, host) => {
+      const { options, log } = testApp();
+      let source: ReadableStreamDefaultController<Uint8Array> | undefined;
+      const cancel = vi.fn<() => void>();
+      const stream = () => ({
+        status: 200,
+        headers: { 'Content-Type': 'text/event-stream' },
+        body: new ReadableStream<Uint8Array>({ start: (controller) => void (source = controller), cancel }),
+      });
+      const app = mount({
+        routes: [{ id: 'stream', method: 'GET', path: '/stream' }],
+        handlers: { stream },
+        admission: new Admission(),
+        reporter: new ProblemReporter(options),
+        draining: () => false,
+        tracer: undefined,
+      });
+      const server = await serveHttp(app, { host: '127.0.0.1', port: 0, log: options.log });
+      cleanups.push(() => server.close(0));
+      const raw = await client(server);
+      raw.send(`GET /stream HTTP/1.1\r\nHost: ${host}\r\n\r\n`);
+      await expect.poll(() => raw.received).toMatch(/^HTTP\/1.1 200 .*Circlet-Trace-Id.*chunked/is);
+      for (const text of ['first', 'second']) {
+        source?.enqueue(Buffer.from(text));
+        await expect.poll(() => raw.received).toContain(text);
+      }
+      raw.end();
+      await expect.poll(() => cancel).toHaveBeenCalledOnce();
+      const head = await client(server);
+      head.send(`HEAD /stream HTTP/1.1\r\nHost: ${host}\r\nConnection: close\r\n\r\n`);
+      await head.closed();
+      expect(head.received).toMatch(/^HTTP\/1.1 200 /);
+      expect(cancel).toHaveBeenCalledTimes(2);
+      expect(log).toEqual([]);
+    },
+  );
 
   it('a reply that Node refuses to send gets 500 and raises an alarm', async () => {
     const running = await start();

@@ -21,6 +21,7 @@ import { problemReply, type ProblemWithHeaders } from '../http/problem-response.
 import { type HeaderFields, type Reply, toResponse } from '../http/reply.ts';
 import { continueSenders } from '../http/parse/request-body.ts';
 import { Admission } from '../core/admission/admission.ts';
+import { isOrdinary, send } from './direct.ts';
 import { OpenResponses } from './open-responses.ts';
 import { enforceBounds, IS_BUN, IS_NODE, joinRepeatedHeaders } from './other-runtimes.ts';
 import { RequestPacer } from './request-pacer.ts';
@@ -184,11 +185,22 @@ function listenTo(server: Server, app: App, options: ServeOptions, bounds: Serve
   // oversized body. But a client that sends a valid body before it reads would get a reset instead of its
   // 429, so Node drains such bodies.
   const [forBounded, forUnbounded] = [listenerOf(false), listenerOf(true)];
+  const sendWhenReady = async (outgoing: ServerResponse, reply: Promise<Reply>): Promise<void> => {
+    try {
+      const streaming = send(outgoing, await reply);
+      if (streaming !== undefined) await streaming;
+    } catch (error) {
+      const failure = refuse(adapterErrorProblem(error, log), 'target', { method: outgoing.req.method });
+      if (outgoing.headersSent) outgoing.destroy();
+      else await send(outgoing, failure);
+    }
+  };
   const serve = (incoming: IncomingMessage, outgoing: ServerResponse): void => {
     const bytesMax = incoming.method === 'POST' ? BATCH_BYTES_MAX : VALUE_BYTES_MAX;
-    const { 'content-length': length = 0, 'transfer-encoding': encoding } = incoming.headers;
-    const isBounded = encoding === undefined && Number(length) <= bytesMax;
-    void (isBounded ? forBounded : forUnbounded)(incoming, outgoing);
+    const reply = IS_NODE && isOrdinary(incoming, bytesMax) ? app.replyTo(incoming, outgoing) : undefined;
+    if (reply !== undefined) void sendWhenReady(outgoing, reply);
+    else if (Number(incoming.headers['content-length']) <= bytesMax) void forBounded(incoming, outgoing);
+    else void forUnbounded(incoming, outgoing);
   };
   const open = new OpenResponses();
   const pacer = new RequestPacer(options.admission ?? new Admission());

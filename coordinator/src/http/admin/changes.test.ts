@@ -8,7 +8,7 @@ import { hintsFor } from '../../../testing/node-report.ts';
 import { AdminTest, changeResponse } from '../../../testing/admin-app.ts';
 import { problemOfResponse, testApp } from '../../../testing/app.ts';
 import { nodeReport, TOPOLOGY } from '../../../testing/memory-port.ts';
-import { ADMIN_ROUTES, patternOf } from '../routes.ts';
+import { ADMIN_ROUTES } from '../routes.ts';
 import { serveHttp } from '../../node/server.ts';
 import { transferStats } from '../cluster/transfer-stats.ts';
 
@@ -356,7 +356,7 @@ describe('transfer estimates', () => {
 describe('the admin and public listeners', () => {
   it.each(ADMIN_ROUTES)('$method $path is a 404 on the public listener', async (route) => {
     const { app } = testApp();
-    const response = await app.request(patternOf(route).replace('*', HEX), { method: route.method });
+    const response = await app.request(route.path.replace(/\{.*/, HEX), { method: route.method });
     expect(await problemOfResponse(response)).toMatchObject({ status: 404, code: 'not_found' });
   });
 

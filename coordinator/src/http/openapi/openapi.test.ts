@@ -5,7 +5,7 @@ import { testApp } from '../../../testing/app.ts';
 import { OPERATION_DOCS } from './openapi-operations.ts';
 import { openApiDocument } from './openapi.ts';
 import { objectParams, queryRulesFor } from '../parse/quorum-params.ts';
-import { patternOf, type RouteId, ROUTES } from '../routes.ts';
+import { type RouteId, ROUTES } from '../routes.ts';
 
 const parameterSchema = z.object({
   name: z.string(),
@@ -73,12 +73,6 @@ describe('the OpenAPI document', () => {
   });
 
   it('the OpenAPI document describes exactly the routes of the app', () => {
-    const { app } = testApp();
-    const served = app.routes.map(({ method, path }) => `${method} ${path}`).toSorted();
-    const described = ROUTES.filter(({ method }) => method !== 'HEAD').map(
-      (route) => `${route.method} ${patternOf(route)}`,
-    );
-    expect(served).toEqual(described.toSorted());
     expect(operations.map(({ path, method }) => `${method.toUpperCase()} ${path}`).toSorted()).toEqual(
       ROUTES.map(({ method, path }) => `${method} ${path}`).toSorted(),
     );
