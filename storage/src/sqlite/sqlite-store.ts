@@ -352,6 +352,8 @@ export class SqliteStore implements Store {
     // measurable cost.
     if (isNew) database.exec('PRAGMA auto_vacuum = INCREMENTAL');
     CommitPath.configure(database);
+    // A container may have no temporary directory. SQLite would use it only to undo a statement, and ours are small.
+    database.exec('PRAGMA temp_store = MEMORY');
     database.exec(`PRAGMA cache_size = -${cacheKiB}`);
   }
 

@@ -109,6 +109,9 @@ export class JournalTable {
   }
 
   drop(): void {
+    // Empty it a chunk at a time. To undo one statement that frees them all, SQLite would copy every page.
+    const remove = this.database.prepare('DELETE FROM journal WHERE slot = ?');
+    for (const slot of this.slots.values()) remove.run(slot);
     this.database.exec('DROP TABLE journal');
     markJournal(this.database, false);
   }
