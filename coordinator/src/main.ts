@@ -22,11 +22,10 @@ import { Authenticator } from './auth/authenticator.ts';
 import { loadModules } from './service/buckets/modules.ts';
 import { WallClock } from './service/buckets/wall-clock.ts';
 import { ignoredAtStart } from './ignored-settings.ts';
-import { readFileSync } from './node/builtins.ts';
 import { adminAddress, checkLoopback, coordinatorOptions } from './options.ts';
 import { CoordinatorPod } from './pod.ts';
 import { tuneHeap } from './node/heap.ts';
-import type { Tls } from './node/server.ts';
+import { Certificate } from './node/certificate.ts';
 import { serveAdmin, serveApi } from './serve.ts';
 import { VERSION } from './version.ts';
 
@@ -53,7 +52,6 @@ async function main(): Promise<void> {
     checkLoopback('host', options.host);
     if (adminAt !== undefined) checkLoopback('admin-listen', adminAt.host);
   }
-  const tls = tlsOf(options);
   const secrets = readSecrets(options.secretsFile);
   const logger = createLogger({ role: 'coordinator', name: options.name, level: options.logLevel });
   const telemetry = new Telemetry(options.name);
@@ -62,6 +60,7 @@ async function main(): Promise<void> {
     telemetry.count(event);
     writeLog(logger, floods.throttle(event));
   };
+  const tls = tlsOf(options, log);
   const given = givenOptions(coordinatorOptions, process.argv.slice(2), process.env);
   for (const ignored of ignoredAtStart(options, given, process.env)) log(ignoredLogEvent(ignored));
   const modules = await loadModules(options.reconcilers, log).catch((error: unknown) => {
@@ -136,15 +135,17 @@ async function main(): Promise<void> {
   );
   tuneHeap();
   logger.info({ port: api.port, adminPort: admin?.port, metricsPort: health.port }, 'started');
+  const stopDelayMs = options.stopDelaySeconds * 1_000;
   stopOnSignal(async () => {
-    await Promise.all([api.close(DRAIN_MS), admin?.close(DRAIN_MS)]);
+    await Promise.all([api.close(DRAIN_MS, stopDelayMs), admin?.close(DRAIN_MS)]);
     pod.stop();
     await Promise.all([transport.close(), modules.close()]);
     await sendLastSpans(LAST_SPANS_MS);
     health.close();
     auth?.close();
+    tls?.close();
     logger.info('stopped');
-  }, STOP_WITHIN_MS);
+  }, stopDelayMs + STOP_WITHIN_MS);
   // Also exit if a NATS server that starts later rejects this pod.
   await transport.reached;
 }
@@ -172,11 +173,19 @@ async function setUpAuth(
   return { authenticator, close: () => watch.close() };
 }
 
-function tlsOf({ tlsCertFile, tlsKeyFile }: Options): Tls | undefined {
+function tlsOf(
+  { tlsCertFile, tlsKeyFile }: Options,
+  log: (event: LogEvent) => void,
+): Certificate | undefined {
   if (tlsCertFile === '' && tlsKeyFile === '') return undefined;
   if (tlsCertFile === '' || tlsKeyFile === '')
     throw new OptionError('--tls-cert-file and --tls-key-file go together: give both, or none');
-  return { cert: readFileSync(tlsCertFile, 'utf8'), key: readFileSync(tlsKeyFile, 'utf8') };
+  try {
+    return new Certificate(tlsCertFile, tlsKeyFile, log);
+  } catch (error) {
+    const reason = error instanceof Error ? error.message : String(error);
+    throw new Error(`--tls-cert-file and --tls-key-file: ${reason}`, { cause: error });
+  }
 }
 
 main().catch((error: unknown) => {

@@ -63,7 +63,7 @@ export const coordinatorOptions = {
   jaegerUrl: { ...jaegerUrl, parse: (given: string) => jaegerUrl.parse(given).replace(/\/+$/, '') },
   tlsCertFile: text({
     fallback: '',
-    help: 'File with the certificate chain of the HTTP API and the admin listener. Without it, they are not encrypted.',
+    help: 'File with the certificate chain of the HTTP API and the admin listener. Without it, they are not encrypted. It is read again when it changes.',
   }),
   tlsKeyFile: text({ fallback: '', help: 'File with the private key for --tls-cert-file.' }),
   metricsHost,
@@ -84,6 +84,12 @@ export const coordinatorOptions = {
     max: 16_384 * MEBIBYTE,
     fallback: 64 * MEBIBYTE,
     help: 'Limit on the bytes held for large reads, writes and unsent responses; further large requests get 429.',
+  }),
+  stopDelaySeconds: integer({
+    min: 0,
+    max: 300,
+    fallback: 0,
+    help: 'How long to keep serving after SIGTERM, with "Connection: close", so that clients leave their connections before these are closed.',
   }),
   connectionsMax: integer({
     min: 1,

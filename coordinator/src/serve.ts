@@ -8,8 +8,9 @@ import { createApp } from './http/app.ts';
 import { type ConsoleOptions, mountConsole } from './http/console/console.ts';
 import type { App } from './http/mount.ts';
 import { Health } from './http/cluster/health.ts';
-import { randomBytes } from './node/builtins.ts';
-import { serveHttp, type Tls } from './node/server.ts';
+import { randomBytes, sleep } from './node/builtins.ts';
+import type { Certificate } from './node/certificate.ts';
+import { serveHttp } from './node/server.ts';
 import type { CoordinatorPod } from './pod.ts';
 
 export interface ApiOptions {
@@ -23,7 +24,7 @@ export interface ApiOptions {
   readonly log: (event: LogEvent) => void;
   /** Undefined disables authentication. */
   readonly authenticator?: Authenticator | undefined;
-  readonly tls?: Tls | undefined;
+  readonly tls?: Certificate | undefined;
   /** Origins of web pages that may call the API. None by default. */
   readonly corsOrigins?: readonly string[] | undefined;
   /** Without an authenticator: the Host names to respond to, besides localhost and IP addresses. */
@@ -37,8 +38,11 @@ export interface ApiOptions {
 export interface Api {
   readonly port: number;
   readonly health: Health;
-  /** Reports not ready at once, then stops accepting connections and gives requests `graceMs` to finish. */
-  close(graceMs: number): Promise<void>;
+  /**
+   * Reports not ready at once, and from then on closes each connection after its next response. After `delayMs` it
+   * stops accepting connections, closes the idle ones, and gives requests `graceMs` to finish.
+   */
+  close(graceMs: number, delayMs?: number): Promise<void>;
 }
 
 /**
@@ -94,9 +98,10 @@ export async function serveApi({
   return {
     port: server.port,
     health: new Health(pod.cluster, draining),
-    close: (graceMs) => {
+    close: async (graceMs, delayMs = 0) => {
       isDraining = true;
-      return server.close(graceMs);
+      if (delayMs > 0) await sleep(delayMs);
+      await server.close(graceMs);
     },
   };
 }

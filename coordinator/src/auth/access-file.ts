@@ -1,6 +1,6 @@
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import * as z from 'zod';
-import { readFileSync } from '../node/builtins.ts';
+import { watchFiles } from '../node/watch-files.ts';
 import { type Grant, RIGHTS, JWT_NAME_PREFIX } from './principal.ts';
 
 /**
@@ -90,12 +90,6 @@ export function parseAccess(text: string): Access {
 }
 
 /**
- * The file is polled, because Kubernetes updates a mounted Secret by swapping a symlink, which a file watch
- * misses.
- */
-const POLL_MS = 2_000;
-
-/**
  * Calls `adopt` with the file's content now and after each change. Throws {@link AccessError} if the first
  * read fails.
  */
@@ -104,31 +98,16 @@ export function watchAccess(
   log: (event: LogEvent) => void,
   adopt: (access: Access) => void,
 ): { close(): void } {
-  let last: string;
   try {
-    last = readFileSync(path, 'utf8');
-    adopt(parseAccess(last));
+    return watchFiles([path], {
+      adopt: ([text = '']) => adopt(parseAccess(text)),
+      adopted: () => log({ level: 'info', event: 'access_changed' }),
+      // The previous rights stay: a typing mistake must not lock out every client.
+      refused: (reason) => log({ level: 'alarm', event: 'access_file_unusable', fields: { reason } }),
+    });
   } catch (error) {
     throw new AccessError(`${path}: ${messageOf(error)}`);
   }
-  const poll = () => {
-    const before = last;
-    try {
-      last = readFileSync(path, 'utf8');
-      if (last === before) return;
-      adopt(parseAccess(last));
-      log({ level: 'info', event: 'access_changed' });
-    } catch (error) {
-      const reason = messageOf(error);
-      // Log an unreadable file only once.
-      if (last === before) last = reason;
-      if (last === before) return;
-      // Keep the previous rights: a typing mistake must not lock out every client.
-      log({ level: 'alarm', event: 'access_file_unusable', fields: { reason } });
-    }
-  };
-  const timer = setInterval(poll, POLL_MS).unref();
-  return { close: () => clearInterval(timer) };
 }
 
 function messageOf(error: unknown): string {

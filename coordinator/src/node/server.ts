@@ -21,6 +21,7 @@ import { problemReply, type ProblemWithHeaders } from '../http/problem-response.
 import { type HeaderFields, type Reply, toResponse } from '../http/reply.ts';
 import { continueSenders } from '../http/parse/request-body.ts';
 import { Admission } from '../core/admission/admission.ts';
+import type { Certificate } from './certificate.ts';
 import { OpenResponses } from './open-responses.ts';
 import { enforceBounds, IS_BUN, IS_NODE, joinRepeatedHeaders } from './other-runtimes.ts';
 import { RequestPacer } from './request-pacer.ts';
@@ -36,15 +37,9 @@ export interface ServeOptions {
   /** That of the pod behind the app, so that waiting requests count against its limit. */
   readonly admission?: Admission;
   /** If undefined, the server speaks plain HTTP. */
-  readonly tls?: Tls | undefined;
+  readonly tls?: Certificate | undefined;
   /** The Host names to respond to, besides localhost and IP addresses. If undefined, any name is served. */
   readonly allowedHosts?: readonly string[] | undefined;
-}
-
-/** A certificate and its key, in PEM. */
-export interface Tls {
-  readonly cert: string;
-  readonly key: string;
 }
 
 export interface ServerBounds {
@@ -96,15 +91,7 @@ export interface HttpServer {
 export function serveHttp(app: App, options: ServeOptions): Promise<HttpServer> {
   const bounds = { ...DEFAULT_SERVER_BOUNDS, ...options.bounds };
   const { tls } = options;
-  const server =
-    tls === undefined
-      ? createServer(nodeOptions(bounds))
-      : createSecureServer({
-          ...nodeOptions(bounds),
-          ...tls,
-          minVersion: 'TLSv1.2',
-          handshakeTimeout: bounds.headersTimeoutMs / 2,
-        });
+  const server = tls === undefined ? createServer(nodeOptions(bounds)) : secureServer(tls, bounds);
   server.timeout = bounds.silenceTimeoutMs;
   server.maxConnections = bounds.connectionsMax;
   // Counted in `refusalOf` instead: some Node versions silently drop the excess headers, which could include
@@ -128,6 +115,19 @@ export function serveHttp(app: App, options: ServeOptions): Promise<HttpServer> 
       },
     );
   });
+}
+
+function secureServer(certificate: Certificate, bounds: ServerBounds): Server {
+  const minVersion = 'TLSv1.2';
+  const server = createSecureServer({
+    ...nodeOptions(bounds),
+    ...certificate.current,
+    minVersion,
+    handshakeTimeout: bounds.headersTimeoutMs / 2,
+  });
+  // Deno and Bun cannot change the certificate of a running server.
+  if (IS_NODE) certificate.onChange((pem) => server.setSecureContext({ ...pem, minVersion }));
+  return server;
 }
 
 function portOf(server: Server): number {

@@ -1,0 +1,41 @@
+import { createSecureContext } from 'node:tls';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
+import { must } from '@circlet/shared/assert.ts';
+import { watchFiles } from './watch-files.ts';
+
+/** A certificate chain and its key, in PEM. */
+export interface Pem {
+  readonly cert: string;
+  readonly key: string;
+}
+
+/** The certificate of the HTTP listeners, which follows its files. Open connections keep the one they began with. */
+export class Certificate {
+  readonly close: () => void;
+  private pem: Pem | undefined;
+  private readonly listeners: ((pem: Pem) => void)[] = [];
+
+  /** Throws if the files cannot be read, or do not belong together. */
+  constructor(certFile: string, keyFile: string, log: (event: LogEvent) => void) {
+    const watch = watchFiles([certFile, keyFile], {
+      adopt: ([cert = '', key = '']) => {
+        // TLS takes an empty file for no certificate, and would then fail every handshake.
+        if (cert.trim() === '' || key.trim() === '') throw new Error('the certificate or its key is empty');
+        createSecureContext({ cert, key });
+        this.pem = { cert, key };
+        for (const listener of this.listeners) listener(this.pem);
+      },
+      adopted: () => log({ level: 'info', event: 'certificate_changed' }),
+      refused: (reason) => log({ level: 'alarm', event: 'certificate_unusable', fields: { reason } }),
+    });
+    this.close = () => watch.close();
+  }
+
+  get current(): Pem {
+    return must(this.pem, 'the constructor has read the files');
+  }
+
+  onChange(listener: (pem: Pem) => void): void {
+    this.listeners.push(listener);
+  }
+}
