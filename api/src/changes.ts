@@ -49,6 +49,8 @@ export const planSchema = z.object({
   givenUp: z.array(z.object({ node: z.string(), keys: z.int().nullable(), bytes: z.int().nullable() })),
   /** Members that are not alive. The change cannot finish without them. */
   waitsFor: z.array(z.string()),
+  /** What an operator may not expect of the result, in sentences. Absent if there is nothing. */
+  warnings: z.array(z.string()).optional(),
 });
 
 export const progressSchema = z.object({

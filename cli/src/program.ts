@@ -16,6 +16,7 @@ import { addPut } from './commands/put.ts';
 import { addReconcile } from './commands/reconcile.ts';
 import { addServers } from './commands/servers.ts';
 import { addStatus } from './commands/status.ts';
+import { addWait } from './commands/wait.ts';
 import { addToken } from './commands/token.ts';
 import { EXIT_CODES_HELP } from './output/exit-codes.ts';
 import { addGlobalOptions } from './support/settings.ts';
@@ -51,6 +52,7 @@ export function createProgram(): Command {
     addPatch,
     addLs,
     addStatus,
+    addWait,
     addLocate,
     addExplain,
     addBuckets,

@@ -40,7 +40,10 @@ export function secondsOfAll(transfers: readonly TransferStats[]): number | unde
 }
 
 export function planText(plan: ChangePlan): string {
-  return movesText(plan) + plan.givenUp.map(lossText).join('') + plan.waitsFor.map(waitText).join('');
+  const warnings = (plan.warnings ?? []).map((warning) => `${printable(warning)}\n`);
+  return [movesText(plan), ...plan.givenUp.map(lossText), ...plan.waitsFor.map(waitText), ...warnings].join(
+    '',
+  );
 }
 
 /** Warns that a leaving node deletes its store. The plan is the operator's last chance to learn that. */

@@ -158,7 +158,10 @@ function commitCommand(
   );
 }
 
-function documentOf({ digest, epoch, transfers, givenUp, waitsFor }: ChangePlan, commit: string): unknown {
+function documentOf(
+  { digest, epoch, transfers, givenUp, waitsFor, warnings }: ChangePlan,
+  commit: string,
+): unknown {
   return {
     digest,
     epoch,
@@ -166,6 +169,7 @@ function documentOf({ digest, epoch, transfers, givenUp, waitsFor }: ChangePlan,
     seconds: secondsOfAll(transfers) ?? null,
     givenUp,
     waitsFor,
+    warnings,
     commit,
   };
 }

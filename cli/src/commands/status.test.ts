@@ -54,7 +54,7 @@ test('status prints a header and a line for each node', async () => {
   const result = await run('status');
   expect(result).toEqual({
     code: 0,
-    stderr: '',
+    stderr: expect.stringContaining('Give each zone the same number of nodes (a: 1, b: 1, c: 2).'),
     stdout: Buffer.from(
       [
         'cluster local  epoch 1  N=3  256 partitions  5 nodes',

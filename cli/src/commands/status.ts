@@ -1,3 +1,4 @@
+import { unevenZones } from '@circlet/api/zones.ts';
 import type { ClusterInfo, NodeInfo } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
 import { statusOf } from '../support/client-results.ts';
@@ -45,6 +46,8 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
     sayWarning(line);
   if (problems.length === 0 && nodes.length < cluster.replicas)
     sayWarning(`The cluster has fewer nodes than its ${cluster.replicas} replicas: w=all fails.`);
+  const uneven = unevenZones(nodes, cluster.replicas);
+  if (uneven !== undefined) sayWarning(printable(uneven));
   return problems.length === 0 ? EXIT.ok : EXIT.degraded;
 }
 

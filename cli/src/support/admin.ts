@@ -30,6 +30,7 @@ const PLAN: Shape = {
   epoch: 'number',
   transfers: TRANSFERS,
   givenUp: [{ node: 'string' }],
+  'warnings?': ['string'],
   waitsFor: ['string'],
 };
 const PROGRESS: Shape = { status: 'string', digest: 'string', 'epoch?': 'number' };

@@ -1,4 +1,5 @@
 import type { ClusterSummary, NodeList } from '@circlet/api/cluster.ts';
+import { unevenZones } from '@circlet/api/zones.ts';
 import { formatDuration, plural } from '../ui/format.ts';
 
 export type Node = NodeList['nodes'][number];
@@ -38,7 +39,8 @@ export function verdictOf({ outage, nodes: { up, down }, replicas }: ClusterSumm
 export const isNotReady = ({ status, ready }: Node): boolean => status !== 'alive' && ready === false;
 
 /** Returns what an operator should know about the nodes, the gravest first. */
-export function warningsOf(nodes: readonly Node[]): readonly Finding[] {
+export function warningsOf(nodes: readonly Node[], replicas: number): readonly Finding[] {
+  const uneven = unevenZones(nodes, replicas);
   const about = (
     holds: (node: Node) => boolean,
     tone: Finding['tone'],
@@ -76,6 +78,9 @@ export function warningsOf(nodes: readonly Node[]): readonly Finding[] {
       ['holds old hints', 'hold old hints'],
       `Some have waited for their owner for over ${formatDuration(OLD_HINT_MS)}. The command "circlet hints" shows why.`,
     ),
+    ...(uneven === undefined
+      ? []
+      : [{ tone: 'warn' as const, title: 'The zones are uneven.', detail: uneven }]),
   ];
 }
 

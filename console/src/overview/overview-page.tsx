@@ -55,7 +55,7 @@ export function OverviewPage(): VNode {
           {data && <Figures snapshot={data} />}
         </section>
       )}
-      {warningsOf(data?.nodes ?? []).map(({ tone, title, detail }) => (
+      {(data ? warningsOf(data.nodes ?? [], data.summary.replicas) : []).map(({ tone, title, detail }) => (
         <Notice key={detail} tone={tone} title={title}>
           {detail}
         </Notice>

@@ -1,3 +1,4 @@
+import { unevenZones } from '@circlet/api/zones.ts';
 import { changeSchema, type ChangePlan, type ChangeProgress } from '@circlet/api/changes.ts';
 import { assert, unreachable } from '@circlet/shared/assert.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
@@ -93,6 +94,7 @@ export class ChangeRequests {
       case 'planned':
         assert(document !== undefined, 'a plan has a document');
         const ring = ringOf(this.port.cluster);
+        const uneven = unevenZones(document.members, document.replicas);
         return uncachedReply(200, {
           status,
           digest: hexOf(response.digest),
@@ -106,6 +108,7 @@ export class ChangeRequests {
             ring,
             document.members.filter(({ name }) => ring.member(name) !== undefined),
           ),
+          ...(uneven !== undefined && { warnings: [uneven] }),
         } satisfies ChangePlan);
       case 'proposed':
         return uncachedReply(202, {

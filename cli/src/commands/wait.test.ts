@@ -1,0 +1,55 @@
+import type { ChangeStatus } from '@circlet/api/changes.ts';
+import type { NodeList } from '@circlet/api/cluster.ts';
+import { edit, respond } from '@circlet/cluster/testing/fault-proxy.ts';
+import { expect, test } from 'vitest';
+import { jsonOf } from '../../testing/cli.ts';
+import { proxy, useCluster } from '../../testing/cluster.ts';
+import { callCli } from '../../testing/in-process.ts';
+
+await useCluster();
+
+const wait = (...args: string[]) => callCli(['wait', ...args, '--url', proxy.url]);
+const firstNode = (changes: Partial<NodeList['nodes'][number]>) =>
+  edit<NodeList>(({ nodes }) => ({
+    nodes: nodes.map((node, n) => (n === 0 ? { ...node, ...changes } : node)),
+  }));
+
+test('wait returns for a healthy cluster with the members asked for', async () => {
+  expect(jsonOf(await wait('--members', '3', '-o', 'json'))).toEqual({ epoch: 1, members: 3 });
+});
+
+test('wait outlasts a missing coordinator and a refill, and reports each once', async () => {
+  const refilling = firstNode({ state: 'refilling' });
+  const faults = [() => Promise.resolve('drop' as const), refilling, refilling];
+  proxy.fault = ({ path }) => (path === '/v1/cluster/nodes' ? faults.shift() : undefined);
+  const { code, stdout, stderr } = await wait();
+  expect([code, `${stdout}`]).toEqual([0, 'epoch 1: healthy, with 3 nodes\n']);
+  expect(stderr).toMatch(/^waiting: .*\nwaiting: storage-0 is refilling\n$/);
+});
+
+test.each([
+  ['storage-0 is down', '/v1/cluster/nodes', firstNode({ status: 'down' })],
+  ['storage-0 is not ready', '/v1/cluster/nodes', firstNode({ status: 'suspect', ready: false })],
+  ['storage-0 is out of disk space', '/v1/cluster/nodes', firstNode({ diskFull: true })],
+  ['data is moving', '/v1/cluster/change', edit<ChangeStatus>((real) => ({ ...real, phase: 'filling' }))],
+])('wait exits with 6 when the time is up and %s', async (why, at, fault) => {
+  proxy.fault = ({ path }) => (path === at ? fault : undefined);
+  expect(await wait('--for', '50ms')).toMatchObject({
+    code: 6,
+    stderr: expect.stringContaining(`not healthy after 50ms: ${why}.`),
+  });
+});
+
+test('wait does not take a cluster that has yet to grow for a healthy one', async () => {
+  expect(await wait('--members', '6', '--for', '50ms')).toMatchObject({
+    code: 6,
+    stderr: expect.stringContaining('the cluster has 3 nodes, not 6'),
+  });
+});
+
+test('wait exits with 5 if no coordinator responds in time, and at once if its token is refused', async () => {
+  proxy.fault = () => respond(503);
+  expect((await wait('--for', '50ms')).code).toBe(5);
+  proxy.fault = () => respond(401);
+  expect((await wait()).code).toBe(1);
+});

@@ -1,0 +1,97 @@
+import type { ChangeStatus } from '@circlet/api/changes.ts';
+import { CircletError, type NodeInfo, type RawClient, type RequestOptions } from '@circlet/client/index.ts';
+import { jsonOf } from '@circlet/client/responses.ts';
+import { pause } from '@circlet/client/transport/retry.ts';
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { formatDuration } from '../output/duration.ts';
+import { EXIT, type ExitCode } from '../output/exit-codes.ts';
+import { explain, Failure, reasonOf } from '../output/failure.ts';
+import { plural, printable } from '../output/human.ts';
+import { say, writeData, writeJson } from '../output/terminal.ts';
+import { statusOf } from '../support/client-results.ts';
+import { clientFrom, type GlobalOptions, parseEvery } from '../support/settings.ts';
+
+interface Options extends GlobalOptions {
+  readonly members?: number;
+  readonly for: number;
+}
+
+type State =
+  | { readonly kind: 'healthy'; readonly epoch: number; readonly members: number }
+  | { readonly kind: 'waiting'; readonly why: string; readonly exit: ExitCode };
+
+const POLL_MS = 500;
+/** A coordinator that hangs must not use up the whole wait. */
+const REQUEST_MS_MAX = 5_000;
+
+export function addWait(program: Command): void {
+  const command = program
+    .command('wait')
+    .summary('wait until the cluster is healthy')
+    .description(
+      'Wait until every node is up, has all its data and has disk space, and no data is moving. Standard error shows what is missing. ' +
+        'When the time is up, exits with 6, or with 5 if no coordinator responded.',
+    )
+    .option('--members <n>', 'also wait until the cluster has exactly this many nodes', parseMembers)
+    .addOption(
+      new Option('--for <duration>', 'give up after this long').argParser(parseEvery).default(600_000, '10m'),
+    );
+  command.action(() => wait(command.optsWithGlobals<Options>()));
+}
+
+async function wait(options: Options): Promise<void> {
+  const client = clientFrom(options);
+  const endsMs = performance.now() + options.for;
+  for (let reported = ''; ; ) {
+    const state = await stateOf(client, options.members);
+    if (state.kind === 'healthy') {
+      const { epoch, members } = state;
+      if (options.o === 'json') return await writeJson({ epoch, members });
+      return await writeData(`epoch ${epoch}: healthy, with ${plural(members, 'node')}\n`);
+    }
+    const leftMs = endsMs - performance.now();
+    if (leftMs <= 0)
+      throw new Failure(`not healthy after ${formatDuration(options.for)}: ${state.why}.`, state.exit);
+    if (state.why !== reported) say(`waiting: ${state.why}`);
+    reported = state.why;
+    await pause(Math.min(POLL_MS, leftMs));
+  }
+}
+
+/** Throws on an error that waiting cannot mend, such as a wrong token. */
+async function stateOf(client: RawClient, members: number | undefined): Promise<State> {
+  const limit: RequestOptions = { deadlineMs: REQUEST_MS_MAX };
+  try {
+    // The move is read last, so that one that begins meanwhile shows in it.
+    const [{ outage }, nodes] = await Promise.all([client.cluster(limit), client.nodes(limit)]);
+    const response = await client.request({ ...limit, path: '/v1/cluster/change' });
+    const { epoch, phase } = jsonOf(response, { epoch: 'number' }) as ChangeStatus;
+    const reasons = [
+      ...(outage === undefined ? [] : [`writes fail (${outage.reason})`]),
+      ...nodes.flatMap(shortfallOf),
+      ...(phase === null ? [] : ['data is moving']),
+      ...(members === undefined || members === nodes.length
+        ? []
+        : [`the cluster has ${plural(nodes.length, 'node')}, not ${members}`]),
+    ];
+    return reasons.length === 0
+      ? { kind: 'healthy', epoch, members: nodes.length }
+      : { kind: 'waiting', why: printable(reasons.join('; ')), exit: EXIT.degraded };
+  } catch (error) {
+    if (!(error instanceof CircletError)) throw error;
+    if (!error.retryable && error.code !== 'deadline_exceeded') throw explain('read the status', error);
+    return { kind: 'waiting', why: reasonOf(error), exit: EXIT.unavailable };
+  }
+}
+
+function shortfallOf(node: NodeInfo): string[] {
+  const status = statusOf(node);
+  if (status !== 'alive') return [`${node.name} is ${status === 'unready' ? 'not ready' : status}`];
+  if (node.state !== 'active') return [`${node.name} is ${node.state}`];
+  return node.diskFull === true ? [`${node.name} is out of disk space`] : [];
+}
+
+function parseMembers(text: string): number {
+  if (!/^[1-9]\d{0,3}$/.test(text)) throw new InvalidArgumentError('Give a number of nodes, such as 6.');
+  return Number(text);
+}
