@@ -328,12 +328,16 @@ spec:
           value: 0.0.0.0
         - name: CIRCLET_METRICS_PORT
           value: "9464"
+        - name: CIRCLET_STOP_DELAY_SECONDS
+          value: "10"
         - name: CIRCLET_SECRETS_FILE
           value: /secrets/cluster/secrets
         - name: CIRCLET_ACCESS_FILE
           value: /secrets/access/access.json
         - name: CIRCLET_NATS_NKEY_FILE
           value: /secrets/nats/seed
+        - name: CIRCLET_JAEGER_URL
+          value: http://localhost:16686
         envFrom:
         - configMapRef:
             name: circlet-8896788cb5
@@ -400,7 +404,7 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       serviceAccountName: coordinator
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 40
       topologySpreadConstraints:
       - labelSelector:
           matchLabels:

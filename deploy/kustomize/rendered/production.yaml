@@ -1713,6 +1713,8 @@ spec:
           value: 0.0.0.0
         - name: CIRCLET_METRICS_PORT
           value: "9464"
+        - name: CIRCLET_STOP_DELAY_SECONDS
+          value: "10"
         - name: CIRCLET_SECRETS_FILE
           value: /secrets/cluster/secrets
         - name: CIRCLET_ACCESS_FILE
@@ -1801,7 +1803,7 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       serviceAccountName: coordinator
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 40
       topologySpreadConstraints:
       - labelSelector:
           matchLabels:
@@ -2001,7 +2003,7 @@ spec:
     whenDeleted: Retain
     whenScaled: Retain
   podManagementPolicy: Parallel
-  replicas: 5
+  replicas: 6
   selector:
     matchLabels:
       app.kubernetes.io/component: storage

@@ -1745,12 +1745,16 @@ spec:
           value: 0.0.0.0
         - name: CIRCLET_METRICS_PORT
           value: "9464"
+        - name: CIRCLET_STOP_DELAY_SECONDS
+          value: "10"
         - name: CIRCLET_SECRETS_FILE
           value: /secrets/cluster/secrets
         - name: CIRCLET_ACCESS_FILE
           value: /secrets/access/access.json
         - name: CIRCLET_NATS_NKEY_FILE
           value: /secrets/nats/seed
+        - name: CIRCLET_JAEGER_URL
+          value: http://localhost:16686
         - name: CIRCLET_TLS_CERT_FILE
           value: /secrets/https/tls.crt
         - name: CIRCLET_TLS_KEY_FILE
@@ -1824,7 +1828,7 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       serviceAccountName: coordinator
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 40
       topologySpreadConstraints:
       - labelSelector:
           matchLabels:

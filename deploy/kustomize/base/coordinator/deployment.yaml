@@ -40,7 +40,7 @@ spec:
             matchLabels: *labels
           matchLabelKeys: [pod-template-hash]
       # Gives requests in flight time to finish.
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: 40
       containers:
         - name: coordinator
           image: circlet-coordinator
@@ -67,6 +67,9 @@ spec:
               value: 0.0.0.0
             - name: CIRCLET_METRICS_PORT
               value: "9464"
+            # Clients with an open connection still send requests after the preStop hook.
+            - name: CIRCLET_STOP_DELAY_SECONDS
+              value: "10"
             - name: CIRCLET_SECRETS_FILE
               value: /secrets/cluster/secrets
             - name: CIRCLET_ACCESS_FILE

@@ -11,3 +11,14 @@ configMapGenerator:
       - OTEL_EXPORTER_OTLP_ENDPOINT=http://jaeger:4318
       - OTEL_TRACES_SAMPLER=parentbased_traceidratio
       - OTEL_TRACES_SAMPLER_ARG=1
+patches:
+  - target:
+      kind: Deployment
+      name: coordinator
+    patch: |-
+      - op: add
+        path: /spec/template/spec/containers/0/env/-
+        value:
+          # Where the browser finds Jaeger. Change it if you expose Jaeger other than by port-forward.
+          name: CIRCLET_JAEGER_URL
+          value: http://localhost:16686

@@ -19,6 +19,8 @@ components:
   # - ../../components/restore
   # Must come after "ingress" and "backup", which it patches.
   - ../../components/https
+  # Traefik answers 500 without this, because it cannot verify the coordinators' certificate.
+  # - ../../components/https-traefik
 # Use your own registry, preferably with digests. docs/operations/kubernetes.md explains how to build the
 # images.
 images:
@@ -43,8 +45,9 @@ secretGenerator:
   - name: circlet-nats-keys
     files: [keys.conf=secrets/nats-keys.conf]
 replicas:
+  # Keep this a multiple of the number of zones, or the pods of the smaller zones hold more data.
   - name: storage
-    count: 5
+    count: 6
 patches:
   # Never put two storage pods on one machine. Zone spread is only preferred: a volume cannot change zones, so
   # a hard rule could keep a pod from restarting.
