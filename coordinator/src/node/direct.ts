@@ -1,6 +1,7 @@
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
+import type { ReadableStream as WebStream } from 'node:stream/web';
 import { isStream, type Reply } from '../http/reply.ts';
 
 /**
@@ -36,7 +37,7 @@ async function sendStream(outgoing: ServerResponse, body: ReadableStream<Uint8Ar
     return await body.cancel();
   }
   outgoing.flushHeaders();
-  await pipeline(Readable.fromWeb(body), outgoing).catch((error: NodeJS.ErrnoException) => {
+  await pipeline(Readable.fromWeb(body as WebStream), outgoing).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ERR_STREAM_PREMATURE_CLOSE') throw error;
   });
 }
