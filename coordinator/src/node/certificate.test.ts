@@ -41,5 +41,5 @@ it('a listener serves a renewed certificate once its key has arrived too, and ke
     'certificate_changed',
   ]);
   open.socket.write('GET /healthz/live HTTP/1.1\r\nHost: x\r\n\r\n');
-  expect(`${await once(open.socket, 'data')}`).toContain('200 OK');
+  expect(String(await once(open.socket, 'data'))).toContain('200 OK');
 });
