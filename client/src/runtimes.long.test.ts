@@ -87,6 +87,7 @@ const expected = (deadCode: 'unreachable' | 'no_response') => ({
   retried: 1,
   aborted: 'aborted',
   atomic: { token: 'bigint', created: [true, false], sum: 3, updated: 6 },
+  released: 'lock_released',
   lostResponses: { results: [true, true, true, true], stored: [1, 1, 'newer'] },
   dead: { code: deadCode, namesKey: false },
 });

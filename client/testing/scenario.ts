@@ -89,8 +89,9 @@ export async function run({
     expires: (siblings[0]?.ttlSeconds ?? 0) > 400,
     explained: explanation?.operations[0]?.does,
   };
+  // Without the dead URL: in a worker or a browser, an attempt there would leave the outcome unknown.
   const { code, outcome, traceId } = await failureOf(
-    raw.put(bucket, 'meta', 'v', { ifAbsent: true, traceparent }),
+    connect({ url }).raw.put(bucket, 'meta', 'v', { ifAbsent: true, traceparent }),
   );
   seen['problem'] = { code, outcome, traceId };
 
@@ -106,6 +107,12 @@ export async function run({
     sum: await counters.increment('n', 2),
     updated: await counters.update('n', (n = 0) => n * 2),
   }));
+
+  const lock = await counters.lock('lock');
+  await lock.release();
+  await other.get('k');
+  (globalThis as { Bun?: { gc(isFull: boolean): void } }).Bun?.gc(true);
+  seen['released'] = (lock.signal.reason as CircletError | undefined)?.code;
 
   // Each write follows a read, so that it goes over a reused connection, on which a runtime may repeat it.
   const relayed = connect({ url: relayUrl, retry: false });

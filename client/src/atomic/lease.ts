@@ -38,6 +38,8 @@ export class Lease implements Lock {
   readonly #request: SendOptions;
   readonly #ttlMs: number;
   readonly #ended = new AbortController();
+  /** Bun's garbage collector takes the reason of a signal that only its controller refers to. */
+  readonly #signal = this.#ended.signal;
   #etag: string;
   #ageMs: () => number;
   #expiryTimer: ReturnType<typeof setTimeout> | undefined;
@@ -69,7 +71,7 @@ export class Lease implements Lock {
   /** It checks the clock, because the timer is late after the event loop was blocked or the machine slept. */
   get signal(): AbortSignal {
     if (this.#leftMs() <= 0) this.#expire();
-    return this.#ended.signal;
+    return this.#signal;
   }
 
   readonly renew = (): Promise<void> =>
@@ -174,7 +176,7 @@ export class Lease implements Lock {
 
   #renewIn(delayMs: number): void {
     clearTimeout(this.#renewalTimer);
-    if (!this.#options.renew || this.#ended.signal.aborted) return;
+    if (!this.#options.renew || this.#signal.aborted) return;
     const onError = (error: unknown): void => {
       this.#renewalError = error;
       this.#renewIn(this.#ttlMs * RETRY_AFTER);
@@ -187,7 +189,7 @@ export class Lease implements Lock {
   }
 
   #expire(): void {
-    if (this.#ended.signal.aborted) return;
+    if (this.#signal.aborted) return;
     const silence =
       this.#renewal && new CircletError('No renewal got a response in time.', { code: 'no_response' });
     this.#end(this.#lost('its lease was not renewed in time', this.#renewalError ?? silence));
