@@ -50,9 +50,9 @@ function forbidImports(...patterns: Forbidden[]): DummyRuleMap {
 }
 
 /** Forbids the workspaces that `LADDER` does not list, and relative paths that would bypass that check. */
-function ladder(workspace: keyof typeof LADDER): readonly Forbidden[] {
+function ladder(workspace: keyof typeof LADDER, ...more: readonly string[]): readonly Forbidden[] {
   const all = Object.keys(LADDER) as (keyof typeof LADDER)[];
-  const below: readonly string[] = LADDER[workspace];
+  const below: readonly string[] = [...LADDER[workspace], ...more];
   const others = all.filter((name) => !below.includes(name)).join('|');
   return [
     {
@@ -130,6 +130,11 @@ export default defineConfig({
       files: [`${workspace}/src/**/*.{ts,tsx}`],
       rules: forbidImports(...ladder(workspace)),
     })),
+    // Reading a backup without a cluster needs the servers' formats. The commands load this folder on demand.
+    {
+      files: ['cli/src/backups/offline/*.ts'],
+      rules: forbidImports(...ladder('cli', 'shared', 'storage', 'coordinator')),
+    },
     {
       files: ['coordinator/src/**/*.ts'],
       rules: { 'unicorn/prefer-node-protocol': 'error', ...forbidImports(NO_NODE, ...ladder('coordinator')) },

@@ -21,3 +21,19 @@ export const backupsSchema = z.object({ nodes: z.array(backupSchema) });
 
 export type Backup = z.infer<typeof backupSchema>;
 export type BackupList = z.infer<typeof backupsSchema>;
+
+/** The JSON of `/v1/cluster-backups`, oldest first. */
+const clusterBackupSchema = z.object({
+  name: z.string(),
+  /** It holds every write that was acknowledged before it began. */
+  complete: z.boolean(),
+  nodes: z.int(),
+  /** The nodes whose parts are absent or unfinished. */
+  missing: z.array(z.string()),
+  bytes: z.int(),
+});
+
+export const clusterBackupsSchema = z.object({ backups: z.array(clusterBackupSchema) });
+
+export type ClusterBackup = z.infer<typeof clusterBackupSchema>;
+export type ClusterBackupList = z.infer<typeof clusterBackupsSchema>;

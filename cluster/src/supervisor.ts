@@ -367,6 +367,7 @@ function storageSpec(
     CIRCLET_ZONE: zone,
     CIRCLET_METRICS_PORT: String(metricsPort),
     CIRCLET_BACKUP_DIR: join(layout.shape.dataDir, 'backups'),
+    CIRCLET_BACKUP_URL: '',
     // Backups run only on request: a development cluster needs no scheduled ones.
     CIRCLET_BACKUP_EVERY_HOURS: '0',
     CIRCLET_INITIAL_MEMBERS: members,

@@ -21,6 +21,7 @@ const OVERRIDDEN = new Set([
   'dataDir',
   'zone',
   'backupDir',
+  'backupUrl',
   'backupEveryHours',
   'initialMembers',
   'vnodes',

@@ -16,6 +16,7 @@ import type {
   TopologyChangeResponse,
   NoResponse,
   HintDiscardResponse,
+  BackupsResponse,
   HintDiscardRequest,
 } from './core/admin/operator-requests.ts';
 import type { AtomicRequest, AtomicResponse } from './core/atomic/contract.ts';
@@ -28,6 +29,7 @@ import {
   type CoordinatorOptions,
   type ListEvent,
   type HintDiscardEvent,
+  type ListBackupsEvent,
 } from './core/coordinator.ts';
 import type { OperationReport, OperationEvent } from './core/rpc/report.ts';
 import { InFlight } from './core/rpc/in-flight.ts';
@@ -68,6 +70,7 @@ function isOtherResponse(response: Exclude<CoordinatorResponse, OperationEvent>)
     response.kind === 'listed' ||
     response.kind === 'changeStatus' ||
     response.kind === 'discard' ||
+    response.kind === 'backups' ||
     response.kind === 'noResponse'
   );
 }
@@ -210,6 +213,10 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
     this.deliver({ kind: 'backup', node });
   }
 
+  listBackups(node: string): Promise<BackupsResponse> {
+    return this.submitOther<BackupsResponse>({ kind: 'listBackups', request: { id: ++this.lastId, node } });
+  }
+
   stop(): void {
     this.host.stop();
     this.traces?.discarded();
@@ -270,7 +277,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
    * safe.
    */
   private submitOther<A extends OtherResponse>(
-    event: ListEvent | ChangeEvent | HintDiscardEvent,
+    event: ListEvent | ChangeEvent | HintDiscardEvent | ListBackupsEvent,
   ): Promise<A> {
     return new Promise((resolve) => {
       this.pendingOthers.set(event.request.id, resolve as (response: OtherResponse) => void);

@@ -4,6 +4,7 @@ import type {
   TopologyChange,
   TopologyChangeResponse,
   HintDiscardResponse,
+  BackupsResponse,
   HintDiscardRequest,
 } from '../src/core/admin/operator-requests.ts';
 import { type AdminAppOptions, createAdminApp } from '../src/http/admin-app.ts';
@@ -20,6 +21,8 @@ export class AdminTest implements AdminPort {
     readonly planDigest: TopologyDigest | undefined;
   }[] = [];
   readonly backedUp: string[] = [];
+  /** What each node responds when it is asked for cluster backups. */
+  readonly backupLists = new Map<string, BackupsResponse>();
   readonly log: LogEvent[] = [];
   readonly options: AdminAppOptions;
   readonly app: App;
@@ -57,6 +60,10 @@ export class AdminTest implements AdminPort {
 
   backUp(node: string): void {
     this.backedUp.push(node);
+  }
+
+  listBackups(node: string): Promise<BackupsResponse> {
+    return Promise.resolve(this.backupLists.get(node) ?? { kind: 'noResponse', why: 'silent' });
   }
 
   setTopology(topology: Topology): void {

@@ -347,6 +347,29 @@ export function kindsOf(any: Ingredients): Kinds {
       nodes: fc.array(any.name, { maxLength: 4 }),
     }),
     backupRequest: fc.record({ kind: fc.constant('backupRequest') }),
+    backupHold: fc.record({
+      kind: fc.constant('backupHold'),
+      serial: any.number,
+      epoch: any.number,
+      stampMs: any.number,
+      isInvitation: fc.boolean(),
+      inReplyTo: fc.option(any.number, { nil: undefined }),
+    }),
+    backupListRequest: fc.record({ kind: fc.constant('backupListRequest'), id }),
+    backupListResponse: fc.record({
+      kind: fc.constant('backupListResponse'),
+      id,
+      backups: fc.array(
+        fc.record({
+          name: fc.constant('2026-12-17T060000Z'),
+          nodes: any.number,
+          missing: fc.array(any.name, { maxLength: 2 }),
+          bytes: any.number,
+        }),
+        { maxLength: 2 },
+      ),
+      reason: fc.constantFrom('', 'access denied'),
+    }),
     changeRequest: fc.record({
       kind: fc.constant('changeRequest'),
       id,

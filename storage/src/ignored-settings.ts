@@ -25,13 +25,24 @@ export function ignoredAtStart(options: Options, given: GivenOptions, env: Envir
     ...ignoredNatsOptions(options, given),
   ];
   if (options.engine === 'memory') {
-    const unused = ['dataDir', 'cacheKib', 'backupDir', 'backupEveryHours', 'backupKeep'] as const;
+    const unused = [
+      'dataDir',
+      'cacheKib',
+      'backupDir',
+      'backupUrl',
+      'backupEveryHours',
+      'backupKeep',
+    ] as const;
     ignored.push(
       ...ignoredOf(given, unused, 'the memory engine writes nothing to disk, and makes no backups'),
     );
-  } else if (options.backupDir === '')
+  } else if (options.backupDir === '' && options.backupUrl === '')
     ignored.push(
-      ...ignoredOf(given, ['backupEveryHours', 'backupKeep'], 'without --backup-dir no backup is made'),
+      ...ignoredOf(
+        given,
+        ['backupEveryHours', 'backupKeep'],
+        'without --backup-dir or --backup-url no backup is made',
+      ),
     );
   if (options.antiEntropySeconds === 0) {
     const why = '--anti-entropy-seconds 0 turns repair, scrub and reap rounds off';

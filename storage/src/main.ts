@@ -1,4 +1,3 @@
-import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
 import { readSecrets, SecretsError } from '@circlet/shared/adapters/secrets.ts';
@@ -12,8 +11,9 @@ import { type HealthReport, OK, serveHealth } from '@circlet/otel/health-server.
 import { sendLastSpans } from '@circlet/otel/traces/tracing.ts';
 import { createLogger, writeLog } from '@circlet/otel/log.ts';
 import { Telemetry } from '@circlet/otel/metrics/telemetry.ts';
-import { BackupUnusable } from './backup/manifest.ts';
-import { leftFileOf, restore, RESTORE_HELP } from './backup/restore-command.ts';
+import { BackupUnusable, leftMarkerOf } from './backup/manifest.ts';
+import { openRepository } from './backup/repository/open.ts';
+import { restore, RESTORE_HELP } from './backup/restore-command.ts';
 import { chosenEngine } from './chosen-engine.ts';
 import { depart, DEPARTED_FILE, hasDeparted } from './departure.ts';
 import { tuneHeap } from './heap.ts';
@@ -30,6 +30,7 @@ import { VERSION } from './version.ts';
 const STOP_WITHIN_MS = 20_000;
 /** The longest that an unresponsive trace collector may delay a stop. */
 const LAST_SPANS_MS = 1_000;
+const LEFT_MARKER_MS = 5_000;
 
 async function main(): Promise<void> {
   if (process.argv.includes('--help')) {
@@ -52,6 +53,10 @@ async function main(): Promise<void> {
   const options = readOptions(storageOptions, process.argv.slice(2), process.env);
   const engine = await chosenEngine(options);
   const hasDisk = options.engine !== 'memory';
+  if (options.backupDir !== '' && options.backupUrl !== '')
+    throw new OptionError('--backup-dir and --backup-url exclude each other: give one');
+  const location = hasDisk ? options.backupDir || options.backupUrl : '';
+  const repository = location === '' ? undefined : await openRepository(location);
   const credentials = natsCredentials(options);
   const secrets = readSecrets(options.secretsFile);
   const founders = foundingConfig(options.cluster, options.initialMembers, options.vnodes, options.replicas);
@@ -99,14 +104,12 @@ async function main(): Promise<void> {
             scrubRowsPerSecond: options.scrubRowsPerSecond,
             reapEveryMs: options.reapSeconds * 1000,
           },
-    backups:
-      options.backupDir === '' || !hasDisk
-        ? undefined
-        : {
-            directory: options.backupDir,
-            keep: options.backupKeep,
-            everyMs: options.backupEveryHours * 3_600_000,
-          },
+    backups: repository && {
+      repository,
+      keep: options.backupKeep,
+      everyMs: options.backupEveryHours * 3_600_000,
+    },
+    foundEmpty: options.foundEmpty,
     version: VERSION,
     transport,
     log: (entry) => {
@@ -129,8 +132,6 @@ async function main(): Promise<void> {
   transport.followMajority(secrets.clusterKey, () =>
     (pod.topology ?? founding)?.members.map(({ name }) => name),
   );
-  const leftFile = leftFileOf(options.backupDir, options.name);
-  if (hasDisk && existsSync(leftFile)) rmSync(leftFile);
   telemetry.observe(() => pod.metrics);
   const ready = () => ({
     ...(pod.draining !== undefined && { draining: pod.draining }),
@@ -156,7 +157,12 @@ async function main(): Promise<void> {
     pod.stop();
     // The other nodes now hold its data, and it can only rejoin with an empty disk.
     if (hasLeft && hasDisk) depart(options.dataDir);
-    if (hasLeft && hasDisk && existsSync(options.backupDir)) writeFileSync(leftFile, '');
+    if (hasLeft)
+      await repository
+        ?.write(leftMarkerOf(options.name), [], AbortSignal.timeout(LEFT_MARKER_MS))
+        .catch((error: unknown) =>
+          log({ level: 'alarm', event: 'backup_failed', fields: { reason: String(error) } }),
+        );
     health.close();
     logger.info('stopped');
   }, STOP_WITHIN_MS);

@@ -81,7 +81,13 @@ export const storageOptions = {
   }),
   backupDir: text({
     fallback: '',
-    help: 'Directory for backups, on a different volume from the data; nodes may share it. Without it, the node makes no backups.',
+    help: 'Directory for backups, on a different volume from the data. Nodes that share it make cluster backups. Without it or --backup-url, the node makes no backups.',
+  }),
+  backupUrl: text({
+    pattern: /^s3:\/\/[^/]/,
+    expected: 's3://BUCKET or s3://BUCKET/PREFIX',
+    fallback: '',
+    help: 'Place for backups in an S3-compatible store, instead of --backup-dir. The variables AWS_* give the endpoint and credentials (docs/operations/backup.md).',
   }),
   backupEveryHours: integer({
     min: 0,
@@ -94,6 +100,9 @@ export const storageOptions = {
     max: 10_000,
     fallback: 7,
     help: "Number of this node's backups to keep. Older ones are deleted when a new one is complete.",
+  }),
+  foundEmpty: flag({
+    help: 'Found an empty cluster even if there are backups of an earlier one. Without it, founders that have all lost their disks wait for a restore.',
   }),
   allowedHosts,
   metricsHost,
@@ -111,4 +120,5 @@ export const restoreOptions = {
   cluster: clusterOptions.cluster,
   secretsFile: clusterOptions.secretsFile,
   dataDir: text({ help: DATA_DIR_HELP }),
+  ...foundingOptions,
 } as const;

@@ -39,7 +39,9 @@ export interface StoragePodOptions {
   readonly joins: { readonly zone: string; readonly weight: number; readonly isEager?: boolean };
   readonly repair: RepairOptions | undefined;
   /** Where backups go; undefined when none are made. */
-  readonly backups?: Pick<PodBackupsOptions, 'directory' | 'keep' | 'everyMs'> | undefined;
+  readonly backups?: Pick<PodBackupsOptions, 'repository' | 'keep' | 'everyMs'> | undefined;
+  /** Found an empty cluster even if there are backups of an earlier one. */
+  readonly foundEmpty?: boolean;
   /** How long the node waits to hear from a peer before it becomes ready anyway. The default is 2 s. */
   readonly peerWaitMs?: number;
   readonly version: string;
@@ -84,8 +86,10 @@ export class StoragePod {
     const identity = identityOf(cluster, clusterKey, 'storage', name);
     const clusterMark = clusterMarkOf(identity);
     const origin = { cluster, clusterMark, node: name };
+    const onListed: PodBackupsOptions['onListed'] = (to, response) =>
+      this.host.deliver({ kind: 'backupsListed', to, response });
     const backups =
-      options.backups && new PodBackups({ ...options.backups, store, origin, log: options.log });
+      options.backups && new PodBackups({ ...options.backups, store, origin, log: options.log, onListed });
     this.backups = backups;
     const fatal = (error: unknown) => {
       engine.onFatalError(error);
@@ -107,6 +111,7 @@ export class StoragePod {
         joins,
         repair,
         backups,
+        foundEmpty: options.foundEmpty,
         peerWaitMs,
         version,
       });

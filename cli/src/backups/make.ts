@@ -23,7 +23,9 @@ export async function makeBackups(
   onProgress: (running: readonly Backup[]) => void,
 ): Promise<readonly BackupResult[]> {
   const before = new Map((await port.backups()).map((backup) => [backup.name, backup]));
-  for (const name of names) await port.backUp(name);
+  // Nodes wait only a moment for each other, and one that is down must not keep the others from their backups.
+  const starts = await Promise.allSettled(names.map((name) => port.backUp(name)));
+  for (const start of starts) if (start.status === 'rejected') throw start.reason;
   const ended = new Map<string, BackupResult>();
   const started = new Set<string>();
   const lastReportMs = new Map(names.map((name) => [name, performance.now()]));

@@ -16,6 +16,16 @@ function node(name: string, fields: Partial<Backup> = {}): Backup {
 }
 
 const backupList = (...nodes: Backup[]): Fault => respond(200, { nodes });
+const clusterList = (...missing: string[][]): Fault =>
+  respond(200, {
+    backups: missing.map((each, i) => ({
+      name: `2026-12-1${i}T060000Z`,
+      complete: each.length === 0,
+      nodes: 2,
+      missing: each,
+      bytes: 2048,
+    })),
+  });
 const running = (name: string) => node(name, { status: 'running', begun: NOW, copied: 5, of: 1_200 });
 const done = (name: string) =>
   node(name, { status: 'done', begun: NOW, copied: 1_200, of: 1_200, whole: NOW });
@@ -25,31 +35,54 @@ async function run(...args: string[]): Promise<CliResult> {
 }
 
 describe('backup', () => {
-  test('backup without a name shows the last complete backup of each node', async () => {
-    proxy.next(backupList(node('a'), node('b', { status: 'off', whole: null })));
+  test('backup without a name shows the last complete backup of each node, and the cluster backups', async () => {
+    proxy.next(backupList(node('a'), node('b', { status: 'off', whole: null })), clusterList([], ['b']));
     const result = await run();
     expect(result).toMatchObject({ code: 0, stderr: '' });
     expect(result.stdout.toString()).toBe(
-      `NAME  STATUS  KEYS  LAST COMPLETE\na     none       -  ${EARLIER}\nb     off        -  -\n`,
+      `NAME  STATUS  KEYS  LAST COMPLETE\na     none       -  ${EARLIER}\nb     off        -  -\n\n` +
+        'CLUSTER BACKUP      NODES     SIZE  STATUS\n' +
+        '2026-12-10T060000Z      2  2.0 KiB  complete\n' +
+        '2026-12-11T060000Z      2  2.0 KiB  lacks b\n',
     );
   });
 
   test('backup --all starts a backup on every node and waits until each has finished', async () => {
     proxy.next(
       backupList(node('a'), node('b', { status: 'done', begun: EARLIER })),
+      clusterList([]),
       backupList(node('a'), node('b', { status: 'done', begun: EARLIER })),
       respond(202, node('a')),
       respond(202, node('b')),
       backupList(running('a'), node('b', { status: 'done', begun: EARLIER })),
       backupList(done('a'), running('b')),
       backupList(done('a'), done('b')),
+      clusterList([], []),
     );
     const result = await run('--all', '-o', 'json');
     expect(result).toMatchObject({ code: 0, stderr: '' });
-    expect(jsonOf(result)).toEqual({ nodes: [done('a'), done('b')] });
-    expect(proxy.seen.filter(({ method }) => method === 'POST').map(({ path }) => path)).toEqual([
-      '/v1/backups/a',
-      '/v1/backups/b',
+    expect(jsonOf(result)).toEqual({
+      nodes: [done('a'), done('b')],
+      backups: [{ name: '2026-12-11T060000Z', complete: true, nodes: 2, missing: [], bytes: 2048 }],
+    });
+    expect(
+      proxy.seen
+        .filter(({ method }) => method === 'POST')
+        .map(({ path }) => path)
+        .toSorted(),
+    ).toEqual(['/v1/backups/a', '/v1/backups/b']);
+  });
+
+  test.each([
+    [[], EXIT.ok],
+    [['--require-complete'], EXIT.failure],
+  ])('backup --all %j says so if no cluster backup results, and exits with %i', async (flags, code) => {
+    const [before, earlier] = [backupList(node('a')), clusterList([])];
+    proxy.next(before, earlier, before, respond(202, node('a')), backupList(done('a')), earlier);
+    const result = await run('--all', ...flags);
+    expect([result.code, result.stderr]).toEqual([
+      code,
+      expect.stringContaining('not a complete cluster backup'),
     ]);
   });
 
@@ -72,7 +105,7 @@ describe('backup', () => {
     const result = await run('storage-0');
     expect(result.code).toBe(EXIT.failure);
     expect(result.stderr).toMatch(
-      /^circlet: cannot back up: backup_refused \(409\): storage-0 has no backup directory: start it with --backup-dir\. \[trace \w{32}\]\n$/,
+      /^circlet: cannot back up: backup_refused \(409\): storage-0 has no backup directory: start it with --backup-dir or --backup-url\. \[trace \w{32}\]\n$/,
     );
   });
 
@@ -80,7 +113,7 @@ describe('backup', () => {
     const nodes = ['storage-0', 'storage-1', 'storage-2'].map((name) =>
       node(name, { status: 'off', whole: null }),
     );
-    expect(jsonOf(await run('-o', 'json'))).toEqual({ nodes });
+    expect(jsonOf(await run('-o', 'json'))).toEqual({ nodes, backups: [] });
   });
 
   test('backup with both names and --all is a usage error', async () => {

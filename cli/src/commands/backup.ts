@@ -1,18 +1,23 @@
-import type { Backup } from '@circlet/api/backups.ts';
+import { existsSync } from 'node:fs';
+import type { Backup, ClusterBackup } from '@circlet/api/backups.ts';
+import { CircletError } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
 import { AdminClient, type AdminOptions } from '../support/admin.ts';
 import { type BackupResult, makeBackups } from '../backups/make.ts';
+import { CLUSTER_COLUMNS, NODE_COLUMNS } from '../backups/tables.ts';
 import { explainingAdminErrors } from '../changes/explain.ts';
 import { EXIT } from '../output/exit-codes.ts';
-import { Failure, usageFailure } from '../output/failure.ts';
-import { formatCount } from '../output/human.ts';
+import { Failure, reasonOf, usageFailure } from '../output/failure.ts';
+import { formatBytes, formatCount, plural, printable } from '../output/human.ts';
 import { addAdminOption } from '../support/settings.ts';
 import { warnOnSignal } from '../support/signals.ts';
-import { type Column, formatTable } from '../output/table.ts';
-import { say, sayError, writeData, writeJson } from '../output/terminal.ts';
+import { formatTable } from '../output/table.ts';
+import { say, sayError, sayWarning, writeData, writeJson } from '../output/terminal.ts';
 
 interface Options extends AdminOptions {
   readonly all?: true;
+  readonly requireComplete?: true;
+  readonly from?: string;
 }
 
 const PROGRESS_EVERY_MS = 5_000;
@@ -20,28 +25,67 @@ const PROGRESS_EVERY_MS = 5_000;
 export function addBackup(program: Command): void {
   const command = program
     .command('backup')
-    .summary('back up storage nodes, or show their backups')
+    .summary('make, list and verify backups')
+    .usage('[options] [names...]\n       circlet backup verify BACKUP')
     .description(
-      'Back up running storage nodes, each to its --backup-dir, and wait until they finish. ' +
-        "Without names or --all, show the state of each node's backup.",
+      "Without arguments, show each node's latest backup and the cluster backups. With --all, back up the cluster under one " +
+        'name, and wait. With names, back up those nodes.\n\n' +
+        '"verify" reads a backup through, without a cluster. BACKUP is the --backup-dir or --backup-url of the nodes, followed ' +
+        'by a name, such as s3://bucket/prefix/2026-12-17T060000Z.',
     )
     .argument('[names...]', 'storage nodes')
-    .option('--all', 'every storage node');
+    .option('--all', 'every storage node')
+    .option('--require-complete', 'with --all, fail unless the result is a complete cluster backup')
+    .option(
+      '--from <location>',
+      'list the cluster backups in a directory or at an s3:// URL, without a cluster',
+    );
   addAdminOption(command);
   command.action(async (names: string[]) => {
     const options = command.optsWithGlobals<Options>();
     if (names.length > 0 && options.all === true)
       throw usageFailure('node names and --all exclude each other. Give one.');
+    if (options.requireComplete === true && options.all !== true)
+      throw usageFailure('--require-complete needs --all.');
+    if (options.from !== undefined) return await listAt(options.from, names, options);
+    const [first, second = ''] = names;
+    // A node may be named "verify", but none is named like a path.
+    if (first === 'verify' && names.length === 2 && (/[^a-z\d-]/.test(second) || existsSync(second)))
+      return await verify(second, options);
     const client = new AdminClient(options);
-    if (names.length === 0 && options.all !== true)
-      await show(options, await explainingBackup(client.backups()));
-    else await make(client, options, [...new Set(names)]);
+    if (names.length > 0 || options.all === true) return await make(client, options, [...new Set(names)]);
+    const nodes = await explainingAdminErrors('list the backups', client.backups());
+    await show(options, nodes, await clusterBackups(client, sayWarning));
   });
 }
 
+async function listAt(location: string, names: readonly string[], options: Options): Promise<void> {
+  if (names.length > 0 || options.all === true)
+    throw usageFailure('--from only lists backups. Give it alone.');
+  const backups = await (await import('../backups/offline/inspect.ts')).listAt(location);
+  if (options.o === 'json') await writeJson({ backups });
+  else if (backups.length === 0) say('There are only backups of single nodes.');
+  else await writeData(formatTable(CLUSTER_COLUMNS, backups));
+}
+
+async function verify(location: string, { o }: Options): Promise<void> {
+  const verified = await (await import('../backups/offline/inspect.ts')).verify(location);
+  const { kind, nodes, rows, bytes } = verified;
+  const what =
+    kind === 'cluster'
+      ? `a complete backup of ${plural(nodes.length, 'node')}`
+      : `a backup of ${nodes[0]} alone`;
+  if (o === 'json') await writeJson(verified);
+  else
+    await writeData(
+      `${printable(`${location} is intact: ${what}`)}, with ${plural(rows, 'row')} in ${formatBytes(bytes)}\n`,
+    );
+}
+
 async function make(client: AdminClient, options: Options, names: readonly string[]): Promise<void> {
-  const wanted =
-    options.all === true ? (await explainingBackup(client.backups())).map(({ name }) => name) : names;
+  const isAll = options.all === true;
+  const wanted = isAll ? (await explainingBackup(client.backups())).map(({ name }) => name) : names;
+  const before = isAll ? await clusterBackups(client, () => undefined) : undefined;
   warnOnSignal(() =>
     sayError('interrupted. Backups that have started continue: "circlet backup" shows them.'),
   );
@@ -54,9 +98,34 @@ async function make(client: AdminClient, options: Options, names: readonly strin
         say(`${name}: ${formatCount(copied)} of about ${formatCount(of)} keys`);
     }),
   );
-  await show(options, ended);
+  const isNew = ({ name }: ClusterBackup): boolean =>
+    before?.some((each) => each.name === name && each.complete) === false;
+  const made = isAll ? (await clusterBackups(client, sayWarning))?.slice(-1).filter(isNew) : undefined;
+  await show(options, ended, made);
   const unsuccessful = ended.filter(({ outcome }) => outcome !== 'done');
   if (unsuccessful.length > 0) throw new Failure(unsuccessful.map(failureText).join(' '), EXIT.failure);
+  if (!isAll || made?.[0]?.complete === true) return;
+  if (options.requireComplete === true) throw new Failure(NOT_COMPLETE, EXIT.failure);
+  if (made !== undefined) sayWarning(NOT_COMPLETE);
+}
+
+const NOT_COMPLETE =
+  'every node has a backup, but they are not a complete cluster backup. That needs nodes of this release that share one ' +
+  'location and start together. If they do, run it again.';
+
+/** Returns undefined if they cannot be listed. The state of the nodes' backups is of use even then. */
+async function clusterBackups(
+  client: AdminClient,
+  warn: (message: string) => void,
+): Promise<readonly ClusterBackup[] | undefined> {
+  try {
+    return await client.clusterBackups();
+  } catch (error) {
+    if (!(error instanceof CircletError)) throw error;
+    // A coordinator of an earlier release lacks the route.
+    if (error.status !== 404) warn(`cannot list the cluster backups: ${reasonOf(error)}.`);
+    return undefined;
+  }
 }
 
 async function explainingBackup<T>(work: Promise<T>): Promise<T> {
@@ -70,28 +139,18 @@ function failureText({ name, outcome, reason }: BackupResult): string {
     : `${name} did not start a backup: check "circlet status" and its log.`;
 }
 
-async function show({ o }: Options, backups: readonly Backup[]): Promise<void> {
+async function show(
+  { o }: Options,
+  states: readonly Backup[],
+  backups: readonly ClusterBackup[] | undefined,
+): Promise<void> {
   if (o === 'json') {
-    const documents = backups.map(({ name, status, begun, copied, of, reason, whole }) => ({
-      name,
-      status,
-      begun,
-      copied,
-      of,
-      reason,
-      whole,
-    }));
-    await writeJson({ nodes: documents });
-  } else await writeData(formatTable(COLUMNS, backups));
+    const nodes = states.map(({ name, status, begun, copied, of, reason, whole }) => {
+      return { name, status, begun, copied, of, reason, whole };
+    });
+    return await writeJson({ nodes, backups });
+  }
+  await writeData(formatTable(NODE_COLUMNS, states));
+  if (backups !== undefined && backups.length > 0)
+    await writeData(`\n${formatTable(CLUSTER_COLUMNS, backups)}`);
 }
-
-const COLUMNS: readonly Column<Backup>[] = [
-  { title: 'NAME', value: ({ name }) => name },
-  { title: 'STATUS', value: ({ status }) => status },
-  {
-    title: 'KEYS',
-    value: ({ begun, copied }) => (begun === null ? '-' : formatCount(copied)),
-    align: 'right',
-  },
-  { title: 'LAST COMPLETE', value: ({ whole }) => whole ?? '-' },
-];

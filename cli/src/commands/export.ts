@@ -20,10 +20,17 @@ import { checkedBucket } from '../support/name-checks.ts';
 import { withRetry } from '../support/with-retry.ts';
 import { addPagesOptions, eachPage, exitFor, type PagesOptions } from '../support/pages.ts';
 
-type KeyedObject = KeyPage['objects'][number];
+type KeyedObject = Pick<KeyPage['objects'][number], 'key' | 'siblings' | 'omitted' | 'revision'>;
+
+/** Passes all keys of one kind to `write`, and returns the number of vnodes whose keys may be missing. */
+type Source = (
+  isAtomic: boolean,
+  write: (objects: readonly KeyedObject[]) => Promise<void>,
+) => Promise<number>;
 
 interface Options extends PagesOptions {
   readonly file?: string;
+  readonly fromBackup?: string;
 }
 
 export function addExport(program: Command): void {
@@ -37,16 +44,51 @@ export function addExport(program: Command): void {
     )
     .argument('<bucket>')
     .option('--file <file>', 'write to a file instead of stdout; it appears only if the export is complete')
+    .option(
+      '--from-backup <backup>',
+      'read the keys from a backup, without a cluster (see "circlet backup --help")',
+    )
     .option('--atomic', 'export only the atomic keys')
     .option('--no-atomic', 'export only the ordinary keys');
   addPagesOptions(command, 'quorum');
   command.action(async (bucket: string) => {
-    process.exitCode = await exportAll(checkedBucket(bucket), command.optsWithGlobals<Options>());
+    const options = command.optsWithGlobals<Options>();
+    checkedBucket(bucket);
+    const source =
+      options.fromBackup === undefined
+        ? clusterSource(bucket, options)
+        : await backupSource(options.fromBackup, bucket, options);
+    process.exitCode = await exportAll(source, options);
   });
 }
 
-async function exportAll(bucket: string, options: Options): Promise<ExitCode> {
+function clusterSource(bucket: string, options: Options): Source {
   const client = clientFrom({ ...options, r: options.r ?? 'quorum' });
+  return async (isAtomic, write) => {
+    if (isAtomic) return await eachAtomicPage(client, bucket, options, ({ objects }) => write(objects));
+    return await eachPage(client, bucket, options, true, async ({ objects }) => {
+      const read = await Promise.all(
+        objects.map((object) => withAllSiblings(client, bucket, object, options)),
+      );
+      // A key may have been deleted between its page and its get.
+      await write(read.filter(({ siblings }) => siblings.length > 0));
+    });
+  };
+}
+
+async function backupSource(location: string, bucket: string, { prefix = '' }: Options): Promise<Source> {
+  const { openBucket } = await import('../backups/offline/bucket.ts');
+  const objectsOf = await openBucket(location, bucket, prefix);
+  return async (isAtomic, write) => {
+    for (const object of objectsOf(isAtomic)) {
+      if (stdoutIsClosed()) break;
+      await write([object]);
+    }
+    return 0;
+  };
+}
+
+async function exportAll(source: Source, options: Options): Promise<ExitCode> {
   await using out = options.file === undefined ? undefined : await openOutputFile(options.file);
   let settled = 0;
   let atomicKeys = 0;
@@ -62,17 +104,12 @@ async function exportAll(bucket: string, options: Options): Promise<ExitCode> {
     settled += lines.length;
     position += Buffer.byteLength(text);
   };
-  const writeOrdinary = async (page: KeyPage): Promise<void> => {
-    const read = await Promise.all(
-      page.objects.map((object) => withAllSiblings(client, bucket, object, options)),
-    );
-    // A key may have been deleted between its page and its get.
-    const objects = read.filter(({ siblings }) => siblings.length > 0);
+  const writeOrdinary = async (objects: readonly KeyedObject[]): Promise<void> => {
     await write(objects.map((object) => exportLine(object.key, object)));
     concurrent += objects.filter(({ siblings }) => siblings.length > 1).length;
     partial += objects.filter(({ omitted }) => omitted > 0).length;
   };
-  const writeAtomic = async ({ objects }: KeyPage): Promise<void> => {
+  const writeAtomic = async (objects: readonly KeyedObject[]): Promise<void> => {
     const lines = objects.flatMap(({ key, siblings, revision }) =>
       siblings.map((only) => atomicExportLine(key, only, revision)),
     );
@@ -80,10 +117,8 @@ async function exportAll(bucket: string, options: Options): Promise<ExitCode> {
     atomicKeys += lines.length;
   };
   const writeAll = async (): Promise<readonly [ordinary: number, atomic: number]> => [
-    options.atomic === true ? 0 : await eachPage(client, bucket, options, true, writeOrdinary),
-    options.atomic === false || stdoutIsClosed()
-      ? 0
-      : await eachAtomicPage(client, bucket, options, writeAtomic),
+    options.atomic === true ? 0 : await source(false, writeOrdinary),
+    options.atomic === false || stdoutIsClosed() ? 0 : await source(true, writeAtomic),
   ];
   const [missingOrdinary, missingAtomic] = await writeAll()
     .catch(async (error: unknown) => {

@@ -1,4 +1,4 @@
-import type { Backup, BackupList } from '@circlet/api/backups.ts';
+import type { Backup, BackupList, ClusterBackup, ClusterBackupList } from '@circlet/api/backups.ts';
 import type { ChangePlan, ChangeProgress, ChangeRequest, ChangeStatus } from '@circlet/api/changes.ts';
 import type { HintList, HintDiscardStatus, HintPair } from '@circlet/api/hints.ts';
 import { CircletError, connect, type RawClient, type RawRequest } from '@circlet/client/index.ts';
@@ -48,6 +48,7 @@ const HINTS: Shape = {
 };
 const DISCARD = { status: 'string', look: 'number', keys: 'number', bytes: 'number' } as const;
 const BACKUP: Shape = { name: 'string', status: 'string', copied: 'number', of: 'number' };
+const CLUSTER_BACKUP: Shape = { name: 'string', nodes: 'number', missing: ['string'], bytes: 'number' };
 
 /**
  * A typed client for one coordinator's admin listener. A commit identifies its plan by digest, so every call
@@ -108,6 +109,11 @@ export class AdminClient {
 
   async backups(): Promise<readonly Backup[]> {
     return (await this.#call<BackupList>('GET', '/v1/backups', { nodes: [BACKUP] })).nodes;
+  }
+
+  async clusterBackups(): Promise<readonly ClusterBackup[]> {
+    return (await this.#call<ClusterBackupList>('GET', '/v1/cluster-backups', { backups: [CLUSTER_BACKUP] }))
+      .backups;
   }
 
   /** Starts a backup on the node, unless one is running. {@link backups} shows the result. */

@@ -13,7 +13,7 @@ import { ConsensusRequests } from './atomic/requests.ts';
 import type { ClientRequest } from './client.ts';
 import { Listings } from './list/listing.ts';
 import type { ListRequest } from './list/page.ts';
-import { HintDiscards } from './admin/hint-discards.ts';
+import { NodeRequests } from './admin/node-requests.ts';
 import { ClusterState } from './cluster/cluster-state.ts';
 import { HEARTBEAT_RETRY_MS } from './cluster/node-view.ts';
 import { Operations } from './rpc/operations.ts';
@@ -48,13 +48,26 @@ export interface BackupEvent {
   readonly node: string;
 }
 
+/** An operator asks which cluster backups a node can see. */
+export interface ListBackupsEvent {
+  readonly kind: 'listBackups';
+  readonly request: { readonly id: number; readonly node: string };
+}
+
 /** A client lists keys. */
 export interface ListEvent {
   readonly kind: 'list';
   readonly request: ListRequest;
 }
 
-export type ApiEvent = RequestEvent | AtomicEvent | ListEvent | ChangeEvent | HintDiscardEvent | BackupEvent;
+export type ApiEvent =
+  | RequestEvent
+  | AtomicEvent
+  | ListEvent
+  | ChangeEvent
+  | HintDiscardEvent
+  | BackupEvent
+  | ListBackupsEvent;
 export type CoordinatorEvent = HostEvent<CoordinatorTimer> | ApiEvent;
 
 export interface CoordinatorOptions extends RequestLimits {
@@ -79,7 +92,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
   private readonly requests: Requests;
   private readonly consensusRequests: ConsensusRequests;
   private readonly changes: TopologyChanges;
-  private readonly hintDiscards: HintDiscards;
+  private readonly nodeRequests: NodeRequests;
   private readonly listings: Listings;
 
   constructor(options: CoordinatorOptions) {
@@ -94,7 +107,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
       this.requests,
     );
     this.changes = new TopologyChanges(this.step, this.clusterState);
-    this.hintDiscards = new HintDiscards(this.step, this.clusterState);
+    this.nodeRequests = new NodeRequests(this.step, this.clusterState);
     this.listings = new Listings(this.step, this.clusterState, this.operations);
   }
 
@@ -118,8 +131,21 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
       case 'change':
         this.changes.begin(event.request);
         break;
-      case 'discard':
-        this.hintDiscards.begin(event.request);
+      case 'discard': {
+        const { id, holder, target, previewId } = event.request;
+        this.nodeRequests.begin(id, holder, (messageId) => ({
+          kind: 'discardRequest',
+          id: messageId,
+          target,
+          previewId,
+        }));
+        break;
+      }
+      case 'listBackups':
+        this.nodeRequests.begin(event.request.id, event.request.node, (id) => ({
+          kind: 'backupListRequest',
+          id,
+        }));
         break;
       case 'backup':
         this.step.send(this.clusterState.node(event.node).address, { kind: 'backupRequest' });
@@ -170,9 +196,16 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           if (!this.changes.onResponse(from.name, from.epoch, message))
             this.step.log('warn', 'unexpected_answer', { kind: publicNameOf(message.kind), from: from.name });
           break;
-        case 'discardResponse':
-          this.hintDiscards.onResponse(from.name, message);
+        case 'discardResponse': {
+          const { id, ...fields } = message;
+          this.nodeRequests.onResponse(from.name, id, { ...fields, kind: 'discard' });
           break;
+        }
+        case 'backupListResponse': {
+          const { id, ...fields } = message;
+          this.nodeRequests.onResponse(from.name, id, { ...fields, kind: 'backups' });
+          break;
+        }
         case 'heartbeatAck':
           if (view !== undefined) clusterState.onHeartbeatAck(from, view, message);
           break;
@@ -207,8 +240,8 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
       case 'change':
         this.changes.onTimer(timer.number);
         break;
-      case 'discard':
-        this.hintDiscards.expire(timer.messageId);
+      case 'nodeRequest':
+        this.nodeRequests.expire(timer.messageId);
         break;
       case 'admission':
         this.requests.transfers.expire(timer.id);
@@ -229,6 +262,6 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     if (to.role !== 'storage' || to.name === EVERY_STORAGE.name) return;
     this.operations.onUndelivered(to.name, ids);
     this.changes.onUndelivered(to.name, ids);
-    this.hintDiscards.onUndelivered(to.name, ids);
+    this.nodeRequests.onUndelivered(to.name, ids);
   }
 }

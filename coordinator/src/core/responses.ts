@@ -1,7 +1,7 @@
 import type { Context } from '@circlet/shared/causality/context.ts';
 import type { WriteId } from '@circlet/shared/causality/key-state.ts';
 import type { OperationReport, OperationEvent } from './rpc/report.ts';
-import type { TopologyChangeResponse, HintDiscardResponse } from './admin/operator-requests.ts';
+import type { TopologyChangeResponse, NodeResponse } from './admin/operator-requests.ts';
 import type { AtomicResponse } from './atomic/contract.ts';
 import type { ListResponse } from './list/page.ts';
 import type { ReadResult, Failure } from './client.ts';
@@ -14,7 +14,7 @@ export type CoordinatorResponse =
   | OperatorResponse
   | OperationEvent;
 
-export type OperatorResponse = TopologyChangeResponse | HintDiscardResponse;
+export type OperatorResponse = TopologyChangeResponse | NodeResponse;
 
 export type ClientResponse = ClientResult & {
   /**

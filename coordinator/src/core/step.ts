@@ -7,7 +7,7 @@ export type CoordinatorTimer =
   | { readonly kind: 'heartbeat' }
   | { readonly kind: 'admission'; readonly id: number }
   | { readonly kind: 'change'; readonly number: number }
-  | { readonly kind: 'discard'; readonly messageId: number }
+  | { readonly kind: 'nodeRequest'; readonly messageId: number }
   | { readonly kind: 'operations'; readonly atMs: number };
 
 export type CoordinatorEffect = HostEffect<CoordinatorTimer, CoordinatorResponse>;

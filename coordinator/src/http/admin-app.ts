@@ -33,6 +33,7 @@ export function createAdminApp(options: AdminAppOptions): App {
       showLoss: (request) => hints.preview(request),
       lose: (request) => hints.discard(request),
       backups: () => backups.list(),
+      clusterBackups: () => backups.listOfCluster(),
       backUp: (request) => backups.begin(request),
     },
     admission: new Admission({ bodyBytesMax: BODIES_IN_FLIGHT_MAX * CHANGE_BYTES_MAX }),

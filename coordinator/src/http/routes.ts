@@ -44,6 +44,7 @@ export const ADMIN_ROUTES = [
   { id: 'lose', method: 'POST', path: '/v1/hints/losses/{look}' },
   { id: 'backups', method: 'GET', path: '/v1/backups' },
   { id: 'backUp', method: 'POST', path: '/v1/backups/{node}' },
+  { id: 'clusterBackups', method: 'GET', path: '/v1/cluster-backups' },
 ] as const;
 
 export interface AnyRoute<Id extends string = string> {

@@ -8,6 +8,7 @@ import type {
   TopologyChangeResponse,
   NoResponse,
   HintDiscardResponse,
+  BackupsResponse,
   HintDiscardRequest,
 } from '../core/admin/operator-requests.ts';
 import type { AtomicRequest, AtomicResponse } from '../core/atomic/contract.ts';
@@ -39,6 +40,8 @@ export interface AdminPort {
   discardHints(request: Omit<HintDiscardRequest, 'id'>): Promise<HintDiscardResponse>;
   /** Asks a storage node to start a backup. The pod reports its progress in heartbeat acks. */
   backUp(node: string): void;
+  /** Asks a storage node which cluster backups it can see. Always resolves. */
+  listBackups(node: string): Promise<BackupsResponse>;
   readonly cluster: ClusterView;
 }
 

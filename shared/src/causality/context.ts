@@ -40,7 +40,7 @@ export interface Context {
    * (rule 9).
    */
   readonly epoch?: number | undefined;
-  /** The cluster generation that `epoch` belongs to: a re-founded cluster counts epochs from 1 again. */
+  /** The cluster generation that `epoch` belongs to: a re-founded cluster counts its own epochs. */
   readonly generation?: string | undefined;
   /** Set when the context covers less than the client has seen: see {@link isTruncated}. */
   readonly truncated?: true | undefined;

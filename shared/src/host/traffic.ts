@@ -78,6 +78,9 @@ const NAMES: Readonly<Record<MessageKind, TrafficName>> = {
   discardRequest: 'operators',
   discardResponse: 'operators',
   backupRequest: 'operators',
+  backupHold: 'operators',
+  backupListRequest: 'operators',
+  backupListResponse: 'operators',
   walTruncated: 'membership',
   majorityLost: 'membership',
 };

@@ -1,4 +1,8 @@
-import { ascii, type Infer, struct, varint, word } from '../codec/schema.ts';
+import { nodeName } from '../causality/dot.ts';
+import { ascii, bool, type Infer, list, optional, struct, varint, word } from '../codec/schema.ts';
+import { NODES_MAX } from './limits.ts';
+
+const reason = ascii(200, /^[ -~]*$/);
 
 /**
  * Asks a storage node to start a backup, on an operator's behalf. The node reports progress in its heartbeat
@@ -19,7 +23,7 @@ export const backupState = struct({
   copied: varint,
   total: varint,
   /** Why it failed, worded for an operator. */
-  reason: ascii(200, /^[ -~]*$/),
+  reason,
   /**
    * Wall-clock start of the newest complete backup, including those of earlier boots, or 0 if there is none.
    */
@@ -36,3 +40,42 @@ export const NO_BACKUPS: BackupState = {
   reason: '',
   lastCompleteMs: 0,
 };
+
+/** Tells another member that the sender keeps all its data until it has made its next backup (rule 32). */
+export const backupHold = struct({
+  /** Counts the holds of the sender's boot. */
+  serial: varint,
+  /** The epoch in which the hold began. */
+  epoch: varint,
+  /** The earliest time that the sender accepts in the backup's name. */
+  stampMs: varint,
+  /** The sender's schedule started this backup, and the receiver should start one too. */
+  isInvitation: bool,
+  /** The serial of the receiver's hold that this message answers. A reply gets no reply. */
+  inReplyTo: optional(varint),
+});
+
+export const CLUSTER_BACKUPS_LISTED_MAX = 100;
+
+const clusterBackup = struct({
+  name: ascii(32, /^[0-9TZ-]*$/),
+  nodes: varint,
+  /** The members whose parts are absent or unfinished. The backup is complete if there are none. */
+  missing: list(nodeName, NODES_MAX),
+  bytes: varint,
+});
+
+export type ClusterBackupSummary = Infer<typeof clusterBackup>;
+
+/** Asks a storage node which cluster backups it can see, on an operator's behalf. */
+export const backupListRequest = struct({ id: varint });
+
+export const backupListResponse = struct({
+  id: varint,
+  /** The newest ones, oldest first. */
+  backups: list(clusterBackup, CLUSTER_BACKUPS_LISTED_MAX),
+  /** Why the node could not look, or empty. */
+  reason,
+});
+
+export type BackupListResponse = Infer<typeof backupListResponse>;

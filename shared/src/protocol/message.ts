@@ -11,7 +11,7 @@ import {
   epochRefused,
 } from './paxos.ts';
 import { propose, proposeReply, vote, voteReply } from './atomic.ts';
-import { backupRequest } from './backup.ts';
+import { backupHold, backupListRequest, backupListResponse, backupRequest } from './backup.ts';
 import { candidate, changeRequest, changeResponse, moved } from './change.ts';
 import { foundingRequest, foundingResponse, topologyRequest, topologyResponse } from './cluster.ts';
 import { heartbeat, heartbeatAck, rerouted } from './heartbeat.ts';
@@ -88,6 +88,9 @@ const schemas = {
   voteReply: [58, voteReply],
   walTruncated: [70, walTruncated],
   majorityLost: [71, majorityLost],
+  backupHold: [72, backupHold],
+  backupListRequest: [73, backupListRequest],
+  backupListResponse: [74, backupListResponse],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;

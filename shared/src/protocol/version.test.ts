@@ -167,7 +167,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '94e5f0fe2295dab399199cf95c7fd0e7a15f50ed6823434b1c918f03111ec0df',
+      '927072a4739b2e02f9e22b3b378d2b322412b6d0fcfcbd719aa301e6dae173d7',
     );
   });
 
@@ -273,6 +273,9 @@ describe('message tags', () => {
       '58 voteReply',
       '70 walTruncated',
       '71 majorityLost',
+      '72 backupHold',
+      '73 backupListRequest',
+      '74 backupListResponse',
     ]);
   });
 });

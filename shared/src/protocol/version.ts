@@ -12,6 +12,7 @@
  * 6  lost vnodes, TTLs in lead replies, single-attempt masks. Stores of version 5 cannot be read.
  *
  * Messages added within version 6, which a peer may not know: traced, volunteer, sequencePassed, reapBusy,
- * allowance, oversize, rerouted, propose, proposeReply, vote, voteReply, walTruncated, majorityLost.
+ * allowance, oversize, rerouted, propose, proposeReply, vote, voteReply, walTruncated, majorityLost,
+ * backupHold, backupListRequest, backupListResponse.
  */
 export const PROTOCOL_VERSION = 6;

@@ -10,11 +10,11 @@ import { clusterId, diskId, RESTORED_DISK, type Topology, zoneName } from './top
 /**
  * How a cluster is founded, without a leader (rule 12).
  *
- *     present, with a disk  --all are present-->  signed: these members on these disks  --all signed the same-->  epoch 1
+ *     present, with a disk  --all are present-->  signed: these members on these disks  --all signed the same-->  founded
  *
  * A store signs once, durably, and never after it has held a topology. The signature names every member's
  * *disk*. If it covered only the names, a member could found a cluster with a peer's disk while others, still
- * holding its signature, founded a second one with that disk's replacement. Epoch 1 is a function of the
+ * holding its signature, founded a second one with that disk's replacement. The topology is a function of the
  * signed roster, so every node that has all signatures computes the same topology.
  */
 const foundingMember = struct({ name: nodeName, zone: zoneName, weight: u8 });
@@ -74,7 +74,7 @@ export function hasValidSeal(key: SipKey, announcement: Presence): boolean {
 }
 
 /**
- * Returns epoch 1 for the members on these disks. If any disk was restored from a backup, all members start
+ * Returns the first topology for the members on these disks. If any disk was restored from a backup, all members start
  * as refilling: the backups are from different times, and an empty disk would report their keys as not found.
  */
 export function foundTopology(key: SipKey, config: FoundingConfig, roster: Roster): Topology {
@@ -85,7 +85,7 @@ export function foundTopology(key: SipKey, config: FoundingConfig, roster: Roste
   return {
     cluster,
     generation: rosterDigest(key, config, roster),
-    epoch: 1,
+    epoch: Math.max(1, ...roster.map(firstEpochOf)),
     replicas,
     members: members.map((member, i) => ({
       ...member,
@@ -98,6 +98,33 @@ export function foundTopology(key: SipKey, config: FoundingConfig, roster: Roste
     reaped: undefined,
     lost: [],
   };
+}
+
+/** Follows {@link RESTORED_DISK} in a disk id whose next six digits are an epoch. */
+const HAS_EPOCH = 'e90c00';
+/** Keeps revisions below 2^64. */
+const FIRST_EPOCH_MAX = 0xf00000;
+
+/**
+ * Returns the id of a restored disk, from 12 random hex digits. A cluster that is founded on it starts at
+ * `firstEpoch` or later, so that its revisions exceed those of the cluster that was lost (rule 30). The epoch is in
+ * the id because founders sign each other's ids, and so agree on it.
+ */
+export function restoredDiskId(firstEpoch: number, random: string): string {
+  const epoch = Math.min(firstEpoch, FIRST_EPOCH_MAX).toString(16).padStart(6, '0');
+  return RESTORED_DISK + HAS_EPOCH + epoch + random;
+}
+
+function firstEpochOf(disk: string): number {
+  return disk.startsWith(RESTORED_DISK + HAS_EPOCH) ? Number.parseInt(disk.slice(14, 20), 16) : 1;
+}
+
+/**
+ * Returns an epoch that a cluster has not reached, `ageMs` after it was at `epoch`. Nothing records how far a lost
+ * cluster came, so this allows one epoch every ten seconds. Reap rounds use two a day, and at most two a minute.
+ */
+export function epochBeyond(epoch: number, ageMs: number): number {
+  return epoch + 1_000 + Math.ceil(Math.max(0, ageMs) / 10_000);
 }
 
 function sealOf(key: SipKey, { config, name, disk, roster }: Omit<Presence, 'seal'>): string {

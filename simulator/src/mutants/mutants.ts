@@ -68,6 +68,7 @@ const RECONFIGURATION = 'storage/src/core/reconfiguration/reconfiguration.ts';
 const RANGE_CLEANUP = 'storage/src/core/refill/range-cleanup.ts';
 const REFILL_SERVER = 'storage/src/core/refill/refill-server.ts';
 const REFILL = 'storage/src/core/refill/refill.ts';
+const CLUSTER_BACKUPS = 'simulator/src/scenarios/recovery/cluster-backups.test.ts';
 const RESTORED_ROWS = 'storage/src/core/refill/restored-rows.ts';
 const SOURCES = 'storage/src/core/refill/sources.ts';
 const THROTTLED_SCAN = 'storage/src/core/refill/throttled-scan.ts';
@@ -961,6 +962,51 @@ export const MUTANTS: readonly Mutant[] = [
     killedBy: {
       file: 'simulator/src/scenarios/recovery/backups-and-reaping.long.test.ts',
       title: 'a restored node sends no old row to an owner that refills while the intact owner is down',
+    },
+  },
+  {
+    name: 'hints-escape-backups',
+    breaks: 'rule 32: a node deletes a delivered hint before its backup has copied it',
+    file: ROUTES,
+    from: '!node.backupBarrier.isHoldingHints;',
+    to: 'node.isMember;',
+    killedBy: {
+      file: CLUSTER_BACKUPS,
+      title:
+        'a cluster backup holds a hint that is delivered after its owners have copied, and before its holders have',
+    },
+  },
+  {
+    name: 'backups-without-barrier',
+    breaks: 'rule 32: a node copies its part before all members are holding',
+    file: 'storage/src/core/backup/backup-barrier.ts',
+    from: 'holds.length < members.length) return;',
+    to: 'holds.length < members.length - 2) return;',
+    killedBy: {
+      file: CLUSTER_BACKUPS,
+      title: 'no node copies its part of a cluster backup until every node keeps its hints',
+    },
+  },
+  {
+    name: 'rows-escape-backups',
+    breaks: 'rule 32: a node drops the rows of a moved vnode before its backup has copied them',
+    file: 'storage/src/core/refill/range-cleanup.ts',
+    from: 'this.store.readOnly || this.backup.isHolding;',
+    to: 'this.store.readOnly;',
+    killedBy: {
+      file: CLUSTER_BACKUPS,
+      title: 'a cluster backup holds a row that moves to a node that has already copied',
+    },
+  },
+  {
+    name: 'rounds-during-backups',
+    breaks: 'rule 32: a reap round runs while members copy their parts',
+    file: 'storage/src/core/components.ts',
+    from: 'return { isSettled, isBackingUp,',
+    to: 'return { isSettled, isBackingUp: isBackingUp && !isSettled,',
+    killedBy: {
+      file: CLUSTER_BACKUPS,
+      title: 'reap rounds wait for a cluster backup, so a replica that missed a delete cannot undo it',
     },
   },
   {

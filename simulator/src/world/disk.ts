@@ -1,6 +1,6 @@
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { RESTORED_DISK } from '@circlet/shared/ring/topology.ts';
-import { piecesOf, putPiece } from '@circlet/storage/core/backup/pieces.ts';
+import { decodePiece, piecesOf, putPiece } from '@circlet/storage/core/backup/pieces.ts';
 import { MemoryStore } from '@circlet/storage/core/store/memory-store.ts';
 import type { Store, UnsyncedCommit } from '@circlet/storage/core/store/store.ts';
 import { isCorruption } from '@circlet/storage/sqlite/errors.ts';
@@ -72,7 +72,7 @@ export function backupOf(store: Store): readonly Uint8Array[] {
 export function restoreOnto(disk: Disk, backup: readonly Uint8Array[], key: SipKey): Disk {
   const store = disk.open();
   store.begin();
-  for (const piece of backup) putPiece(store, key, piece);
+  for (const piece of backup) putPiece(store, key, decodePiece(piece));
   store.commit();
   return disk;
 }

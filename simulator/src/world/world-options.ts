@@ -1,5 +1,6 @@
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { RepairOptions } from '@circlet/storage/core/anti-entropy/anti-entropy.ts';
+import type { Backups } from '@circlet/storage/core/backup/backups.ts';
 import type { Locator, Store, Table } from '@circlet/storage/core/store/store.ts';
 import type { NewDisk } from './disk.ts';
 import type { ClockSkew } from './process.ts';
@@ -18,6 +19,8 @@ export interface WorldOptions {
   readonly hintBytesMax?: number;
   /** Anti-entropy settings. Without them, a stale replica stays stale until something else repairs it. */
   readonly repair?: RepairOptions | undefined;
+  /** Returns the backups of a storage node, for each boot. By default it makes none. */
+  readonly backups?: (name: string, store: Store) => Backups;
   readonly siblingsMax?: number;
   /** How long the receipts of atomic keys are kept. Default ten minutes. */
   readonly receiptMs?: number;

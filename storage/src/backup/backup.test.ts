@@ -22,10 +22,13 @@ import { works } from '../../testing/sqlite/programs.ts';
 import { corruptMarkerPathOf } from '../sqlite/integrity/quarantine.ts';
 import { SqliteStore } from '../sqlite/sqlite-store.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
-import { backupsIn, findLargerBackup, newestIn } from './backup-directory.ts';
+import type { BackupGroup } from '../core/backup/backups.ts';
+import { backupsOf, Catalog, worthListing } from './catalog.ts';
 import { BackupUnusable, type Manifest, MANIFEST_FILE, ROWS_FILE } from './manifest.ts';
 import { PodBackups, type PodBackupsOptions } from './pod-backups.ts';
-import { restoreBackup } from './restore-backup.ts';
+import { findBackup } from './read-backup.ts';
+import { Directory } from './repository/directory.ts';
+import { removeBlankStore, restoreBackup } from './restore-backup.ts';
 
 const root = temporaryFolder();
 const small = join(root, 'small');
@@ -65,9 +68,13 @@ function open(dataDir: string): SqliteStore {
   return new SqliteStore({ path: join(dataDir, STORE_FILE), cacheKiB: 1024 });
 }
 
-function backups(options: Partial<PodBackupsOptions> = {}): PodBackups {
+function backups({
+  directory = join(base, 'backups'),
+  ...options
+}: Partial<PodBackupsOptions> & { directory?: string } = {}): PodBackups {
   return new PodBackups({
-    directory: join(base, 'backups'),
+    repository: new Directory(directory),
+    onListed: () => undefined,
     keep: 2,
     everyMs: 0,
     store,
@@ -76,6 +83,14 @@ function backups(options: Partial<PodBackupsOptions> = {}): PodBackups {
     ...options,
   });
 }
+
+const catalog = () => new Catalog(new Directory(join(base, 'backups')));
+
+const backupsOfA = async () =>
+  backupsOf('a', await catalog().all()).map(({ folder, manifest }) => ({
+    path: join(base, 'backups', folder),
+    manifest,
+  }));
 
 const waitForEnd = async (podBackups: PodBackups) =>
   await vi.waitUntil(() => podBackups.state.status !== 'running', { timeout: 10_000, interval: 5 });
@@ -86,13 +101,16 @@ async function makeBackup(
   podBackups.begin(7);
   await waitForEnd(podBackups);
   expect(podBackups.state).toMatchObject({ status: 'done', reason: '' });
-  const found = (await backupsIn(join(base, 'backups'), 'a')).at(-1);
+  const found = (await backupsOfA()).at(-1);
   if (found === undefined) throw new Error('there is no backup');
   return found;
 }
 
-const restore = async (from: string, to = join(base, 'new'), clusterMark = 'ab') =>
-  await restoreBackup({ from, dataDir: to, clusterMark, clusterKey: DIGEST_KEY });
+async function restore(from: string, dataDir = join(base, 'new'), clusterMark = 'ab') {
+  const found = await findBackup(from);
+  if (found.kind === 'repository') throw new Error(`${from} is no backup`);
+  return await restoreBackup({ parts: found.parts, dataDir, clusterMark, clusterKey: DIGEST_KEY });
+}
 
 describe('restoring a backup', () => {
   it('a restored store has the same key states, a new disk id, and no topology', async () => {
@@ -130,7 +148,7 @@ describe('restoring a backup', () => {
       },
       { timeout: 10_000, interval: 1 },
     );
-    const [found] = await backupsIn(join(base, 'backups'), 'a');
+    const [found] = await backupsOfA();
     await restore(found?.path ?? '');
     const copy = open(join(base, 'new'));
     expect(copy.count('rows')).toBe(KEYS.length);
@@ -270,7 +288,7 @@ describe('scheduling and retention of backups', () => {
       pod.begin(epoch);
       await waitForEnd(pod);
     }
-    const found = await backupsIn(join(base, 'backups'), 'a');
+    const found = await backupsOfA();
     expect(found.map(({ manifest }) => manifest.epoch)).toEqual([1, 2, 3]);
     expect(logged.map(({ event }) => event)).toEqual(['backup_done', 'backup_done', 'backup_done']);
   });
@@ -280,13 +298,15 @@ describe('scheduling and retention of backups', () => {
     vi.setSystemTime(new Date('2026-12-17T06:00:00Z'));
     const everyMs = 3_600_000;
     const first = backups({ everyMs });
-    await vi.waitUntil(() => first.isDue, { timeout: 5_000, interval: 5 });
+    await vi.waitUntil(() => first.schedule === 'due', { timeout: 5_000, interval: 5 });
     await makeBackup(first);
     const next = backups({ everyMs });
     await vi.waitUntil(() => next.state.lastCompleteMs > 0, { timeout: 5_000, interval: 5 });
-    expect([first.isDue, next.isDue]).toEqual([false, false]);
+    expect([first.schedule, next.schedule]).toEqual(['later', 'later']);
+    vi.setSystemTime(new Date('2026-12-17T06:31:00Z'));
+    expect(first.schedule).toBe('soon');
     vi.setSystemTime(new Date('2026-12-17T07:01:00Z'));
-    await expect.poll(() => [first.isDue, next.isDue]).toEqual([true, true]);
+    await expect.poll(() => [first.schedule, next.schedule]).toEqual(['due', 'due']);
   });
 
   it('retention keeps the last backup of a limited number of earlier disks', async () => {
@@ -308,25 +328,17 @@ describe('scheduling and retention of backups', () => {
   });
 
   it('a restore picks the newest backup, and does not fall back to an older one if it is unreadable', async () => {
-    const directory = join(base, 'backups');
-    expect(await newestIn(directory, 'a')).toBeUndefined();
+    expect(await catalog().newestOf('a')).toBeUndefined();
     vi.useFakeTimers({ toFake: ['Date'] });
     await makeBackup();
     vi.setSystemTime(Date.now() + 5_000);
-    const { path } = await makeBackup();
-    expect(await newestIn(directory, 'a')).toMatchObject({ path });
+    const { path, manifest } = await makeBackup();
+    // A killed node has left a later backup unfinished.
+    mkdirSync(join(base, 'backups', 'a-2999-01-01T000000Z'));
+    writeFileSync(join(base, 'backups', '.a-2999-01-01T000000Z.part'), '');
+    expect(await catalog().newestOf('a')).toMatchObject({ manifest });
     writeFileSync(join(path, MANIFEST_FILE), JSON.stringify({ format: 1 }));
-    await expect(newestIn(directory, 'a')).rejects.toThrow('restore it with the version that made it');
-  });
-
-  it('a backup of an earlier disk is suggested if it has more keys than the newest one', async () => {
-    const full = await makeBackup();
-    const empty = open(join(base, 'empty'));
-    const { path, manifest } = await makeBackup(backups({ store: empty }));
-    empty.close();
-    expect([manifest.rows, (await newestIn(join(base, 'backups'), 'a'))?.path]).toEqual([0, path]);
-    expect(await findLargerBackup(join(base, 'backups'), manifest)).toMatchObject({ path: full.path });
-    expect(await findLargerBackup(join(base, 'backups'), full.manifest)).toBeUndefined();
+    await expect(catalog().newestOf('a')).rejects.toThrow('restore it with the version that made it');
   });
 
   it('backups continue after the clock is set back, and retention keeps the one made last', async () => {
@@ -336,14 +348,14 @@ describe('scheduling and retention of backups', () => {
     await makeBackup(backups({ everyMs, keep: 1 }));
     vi.setSystemTime(new Date('2026-12-17T06:00:00Z'));
     const next = backups({ everyMs, keep: 1 });
-    await vi.waitUntil(() => next.isDue, { timeout: 5_000, interval: 5 });
+    await vi.waitUntil(() => next.schedule === 'due', { timeout: 5_000, interval: 5 });
     const { manifest } = await makeBackup(next);
-    expect([manifest.begun.slice(0, 10), next.isDue]).toEqual(['2026-12-17', false]);
+    expect([manifest.begun.slice(0, 10), next.schedule]).toEqual(['2026-12-17', 'later']);
     await vi.waitUntil(() => readdirSync(join(base, 'backups')).length === 1, {
       timeout: 5_000,
       interval: 5,
     });
-    expect(await backupsIn(join(base, 'backups'), 'a')).toMatchObject([{ manifest }]);
+    expect(await backupsOfA()).toMatchObject([{ manifest }]);
   });
 
   it('a backup interrupted by a stop leaves nothing behind, and the next one completes', async () => {
@@ -391,5 +403,132 @@ describe('scheduling and retention of backups', () => {
     await waitForEnd(pod);
     expect(pod.state).toMatchObject({ status: 'failed' });
     expect(existsSync(directory)).toBe(false);
+  });
+});
+
+describe('cluster backups', () => {
+  const NAME = '2026-12-17T060000Z';
+  const groupAt = (day: number, fields: Partial<BackupGroup> = {}): BackupGroup => ({
+    id: `id-${day}`,
+    stampMs: Date.parse(`2026-12-${day}T06:00:00Z`),
+    nodes: ['a', 'b'],
+    generation: '01',
+    replicas: 1,
+    ...fields,
+  });
+  const podOf = (node: string, options = {}) =>
+    backups({ origin: { cluster: 'test', clusterMark: 'ab', node }, ...options });
+  async function makePart(pod: PodBackups, group: BackupGroup | undefined): Promise<void> {
+    pod.begin(7, group);
+    await waitForEnd(pod);
+  }
+  const listed = async () =>
+    worthListing(await catalog().all()).map(({ name, missing }) => [name, ...missing]);
+
+  it('a cluster backup is refused until all its parts exist, and then restores the keys of all', async () => {
+    const location = join(base, 'backups', NAME);
+    await expect(restore(location)).rejects.toThrow(
+      `has no cluster backup named ${NAME}: there is no complete one`,
+    );
+    await makePart(podOf('a'), groupAt(17));
+    expect(await listed()).toEqual([[NAME, 'b']]);
+    await expect(restore(location)).rejects.toThrow(
+      `${location} is incomplete, because it has no usable part of b`,
+    );
+    const other = open(join(base, 'other'));
+    fill(other, keysOf(2_500).slice(1_500));
+    await makePart(podOf('b', { store: other }), groupAt(17));
+    other.close();
+    expect(await listed()).toEqual([[NAME]]);
+    expect(await restore(location)).toBe(2_500);
+    rmSync(join(base, 'backups', `b-${NAME}`, ROWS_FILE));
+    await expect(restore(location, join(base, 'second'))).rejects.toThrow(`b-${NAME} is damaged`);
+    expect(readdirSync(join(base, 'second'))).toEqual([`${STORE_FILE}.lock`]);
+  });
+
+  it('parts with the same name are no cluster backup unless their nodes started together', async () => {
+    await makePart(podOf('a'), groupAt(17));
+    await makePart(podOf('b'), groupAt(17, { id: 'another' }));
+    expect(await listed()).toEqual([
+      [NAME, 'b'],
+      [NAME, 'a'],
+    ]);
+  });
+
+  it.each([
+    [1, ['a']],
+    [3, []],
+  ])('with N=%i, corrupt rows on one node leave a cluster backup lacking %j', async (replicas, missing) => {
+    for (const node of ['a', 'b']) await makePart(podOf(node), groupAt(17, { replicas }));
+    const file = join(base, 'backups', `a-${NAME}`, MANIFEST_FILE);
+    writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), damaged: 1 }));
+    expect(await listed()).toEqual([[NAME, ...missing]]);
+  });
+
+  it('a backup during which a reap round ended is no part of a cluster backup', async () => {
+    const pod = podOf('a');
+    pod.begin(7, groupAt(17, { nodes: ['a'] }));
+    const topology = { ...topologyOf(['a']), epoch: 9 };
+    const reaped = { atMs: 0, expiredMs: 0, epochs: topology.owners.map(() => 8) };
+    store.begin();
+    store.writeMeta('topology', encodeTopology({ ...topology, reaped }));
+    store.commit();
+    await waitForEnd(pod);
+    expect([pod.state.status, await listed()]).toEqual(['done', []]);
+  });
+
+  it('a backup that is stuck lets its node delete again, and is then no part of a cluster backup', async () => {
+    vi.useFakeTimers({ toFake: ['performance'] });
+    const pod = podOf('a');
+    pod.begin(7, groupAt(17, { nodes: ['a'] }));
+    expect(pod.copying).toBe('hints');
+    vi.advanceTimersByTime(301_000);
+    expect(pod.copying).toBeUndefined();
+    vi.useRealTimers();
+    await waitForEnd(pod);
+    expect([pod.state.status, await listed()]).toEqual(['done', []]);
+  });
+
+  it('retention keeps the last complete cluster backup while a node is down, and that of an earlier cluster', async () => {
+    const [a, b] = [podOf('a', { keep: 1 }), podOf('b', { keep: 1 })];
+    for (const [day, generation] of [
+      [17, '01'],
+      [18, '02'],
+      [19, '02'],
+    ] as const)
+      for (const pod of [a, b]) await makePart(pod, groupAt(day, { generation }));
+    for (const day of [20, 21]) await makePart(a, groupAt(day, { generation: '02' }));
+    await expect
+      .poll(async () => (await backupsOfA()).map(({ manifest }) => manifest.partOf?.name.slice(8, 10)))
+      .toEqual(['17', '19', '21']);
+  });
+
+  it('a node finds the data of an earlier cluster of its name, even with another secret', async () => {
+    const hasEarlierData = async (cluster: string) => {
+      const pod = backups({ origin: { cluster, clusterMark: 'cd', node: 'z' } });
+      await vi.waitUntil(() => pod.hasEarlierData !== undefined, { interval: 5 });
+      return pod.hasEarlierData;
+    };
+    expect(await hasEarlierData('test')).toBe(false);
+    await makeBackup();
+    expect([await hasEarlierData('test'), await hasEarlierData('other')]).toEqual([true, false]);
+  });
+
+  it('only a store without data that has never seen a cluster makes way for a restore', () => {
+    const isRemoved = (name: string, prepare: (each: SqliteStore) => void) => {
+      const each = open(join(base, name));
+      prepare(each);
+      each.close();
+      removeBlankStore(join(base, name));
+      return !existsSync(join(base, name, STORE_FILE));
+    };
+    const withMeta = (name: string) => (each: SqliteStore) => {
+      each.begin();
+      each.writeMeta(name, Uint8Array.of(1));
+      each.commit();
+    };
+    expect(isRemoved('blank', () => undefined)).toBe(true);
+    expect(isRemoved('rows', (each) => fill(each, keysOf(1)))).toBe(false);
+    expect(['topology', 'signature'].map((name) => isRemoved(name, withMeta(name)))).toEqual([false, false]);
   });
 });

@@ -1,8 +1,10 @@
-import { readFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { NODE_NAME } from '@circlet/shared/causality/dot.ts';
 import type { Identity } from '@circlet/shared/host/outbox.ts';
+import type { BackupGroup } from '../core/backup/backups.ts';
+import { NoSuchFile, type Repository } from './repository/repository.ts';
 
-/** The content of `backup.json`. It is written last, so a directory without it is not a backup. */
+/** The content of `backup.json`. It is written last, so a folder without it is not a backup. */
 export interface Manifest {
   readonly format: typeof FORMAT;
   readonly cluster: string;
@@ -23,6 +25,8 @@ export interface Manifest {
   readonly damaged: number;
   /** The size of the rows file. */
   readonly bytes: number;
+  /** The cluster backup that this is a valid part of. Earlier releases ignore it. */
+  readonly partOf?: (Omit<BackupGroup, 'stampMs'> & { readonly name: string }) | undefined;
 }
 
 /**
@@ -30,8 +34,19 @@ export interface Manifest {
  * checksum. Format 1 was never released.
  */
 export const FORMAT = 2;
+export const HEADER_BYTES = 8;
 export const MANIFEST_FILE = 'backup.json';
 export const ROWS_FILE = 'rows';
+
+/** The time in the name of a backup. It is the whole name of a cluster backup. */
+export const STAMP = String.raw`\d{4}-\d\d-\d\dT\d{6}Z`;
+export const CLUSTER_BACKUP_NAME = new RegExp(`^${STAMP}$`);
+
+/**
+ * The marker, next to its backups, of a node that has left the cluster. It stops `restore --if-any`, because the node
+ * can only rejoin with an empty store. The node removes it when it runs again.
+ */
+export const leftMarkerOf = (node: string): string => `${node}.has-left`;
 
 /** Returns the cluster mark as the manifest stores it. */
 export function clusterMarkOf({ clusterMark }: Identity): string {
@@ -47,14 +62,16 @@ const STRING_FIELDS = ['cluster', 'clusterMark', 'node', 'disk', 'begun', 'done'
 const COUNT_FIELDS = ['epoch', 'rows', 'hints', 'damaged', 'bytes'];
 
 /** Reads and validates a manifest. Throws {@link BackupUnusable}. */
-export async function readManifest(directory: string): Promise<Manifest> {
-  const path = join(directory, MANIFEST_FILE);
+export async function readManifest(repository: Repository, folder: string): Promise<Manifest> {
+  const file = folder === '' ? MANIFEST_FILE : `${folder}/${MANIFEST_FILE}`;
+  const path = repository.locationOf(file);
   let parsed: Record<string, unknown>;
   try {
-    parsed = { ...(JSON.parse(await readFile(path, 'utf8')) as object) };
+    parsed = { ...(JSON.parse(await text(repository.read(file))) as object) };
   } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
-    throw new BackupUnusable(`${directory} is not a complete backup (${why}): use another one`);
+    if (!(error instanceof NoSuchFile || error instanceof SyntaxError)) throw error;
+    const location = repository.locationOf(folder);
+    throw new BackupUnusable(`${location} is not a complete backup (${error.message}): use another one`);
   }
   if (typeof parsed['format'] === 'number' && parsed['format'] !== FORMAT)
     throw new BackupUnusable(
@@ -63,7 +80,22 @@ export async function readManifest(directory: string): Promise<Manifest> {
   const isValid =
     parsed['format'] === FORMAT &&
     STRING_FIELDS.every((name) => typeof parsed[name] === 'string') &&
-    COUNT_FIELDS.every((name) => Number.isSafeInteger(parsed[name]) && (parsed[name] as number) >= 0);
+    COUNT_FIELDS.every((name) => Number.isSafeInteger(parsed[name]) && (parsed[name] as number) >= 0) &&
+    !Number.isNaN(Date.parse(parsed['begun'] as string)) &&
+    (parsed['partOf'] === undefined || isGroup({ ...parsed['partOf'] }));
   if (!isValid) throw new BackupUnusable(`${path} is damaged: use another backup`);
   return parsed as unknown as Manifest;
+}
+
+function isGroup({ id, name, generation, nodes, replicas }: Record<string, unknown>): boolean {
+  return (
+    typeof id === 'string' &&
+    typeof generation === 'string' &&
+    typeof name === 'string' &&
+    CLUSTER_BACKUP_NAME.test(name) &&
+    Number.isSafeInteger(replicas) &&
+    Array.isArray(nodes) &&
+    nodes.length > 0 &&
+    nodes.every((node) => typeof node === 'string' && NODE_NAME.test(node))
+  );
 }

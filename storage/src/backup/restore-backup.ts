@@ -1,45 +1,51 @@
 import { randomBytes } from 'node:crypto';
-import { closeSync, existsSync, fstatSync, mkdirSync, openSync, readSync, renameSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { crc32 } from 'node:zlib';
-import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
-import { RESTORED_DISK } from '@circlet/shared/ring/topology.ts';
-import { putPiece } from '../core/backup/pieces.ts';
+import { epochBeyond, restoredDiskId } from '@circlet/shared/ring/founding.ts';
+import { BEFORE_ALL_ROUNDS, putPiece, setOrigin } from '../core/backup/pieces.ts';
+import { isEmpty } from '../core/reconfiguration/join-announcer.ts';
+import type { Locator } from '../core/store/store.ts';
 import { asStoreError, isDiskFull } from '../sqlite/errors.ts';
-import { mirrorPathOf } from '../sqlite/integrity/meta-mirror.ts';
+import { MetaMirror, mirrorPathOf } from '../sqlite/integrity/meta-mirror.ts';
 import { watermarkPathOf } from '../sqlite/integrity/wal-watermark.ts';
 import { corruptMarkerPathOf } from '../sqlite/integrity/quarantine.ts';
 import { SqliteStore } from '../sqlite/sqlite-store.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
 import { lockPathOf, StoreLock } from '../sqlite/store-lock.ts';
 import { syncDirectory } from '../sync-directory.ts';
-import { BackupUnusable, type Manifest, readManifest, ROWS_FILE } from './manifest.ts';
-import { HEADER_BYTES } from './write-backup.ts';
+import type { NodeBackup } from './catalog.ts';
+import { BackupUnusable } from './manifest.ts';
+import { bytesIn, locationOf, readBackups } from './read-backup.ts';
+
+export interface FillOptions {
+  readonly parts: readonly NodeBackup[];
+  readonly clusterKey: SipKey;
+  /** The keys to take. By default, all. */
+  readonly includes?: ((at: Locator) => boolean) | undefined;
+  readonly progress?: (bytesRead: number) => void;
+}
 
 /**
- * Restoring creates a new store with the key states of a backup. The store has a new disk id, no topology, no
- * vote and no founding signature. The cluster takes the node back as one that lost its disk
- * (`core/refill/restored-rows.ts`).
+ * Restoring creates a new store with the key states of backups. The store has a new disk id, no topology, no
+ * vote and no founding signature. It founds a new cluster, or a running one takes the node back as one that lost its
+ * disk (`core/refill/restored-rows.ts`).
  *
- *     backup  --every byte verified-->  store.sqlite.restoring  --renamed-->  store.sqlite
+ *     backups  --every byte verified-->  store.sqlite.restoring  --renamed-->  store.sqlite
  */
-export interface RestoreOptions {
-  /** The directory of the backup. */
-  readonly from: string;
+export interface RestoreOptions extends FillOptions {
   readonly dataDir: string;
   readonly clusterMark: string;
-  readonly clusterKey: SipKey;
 }
 
 const CACHE_KIB = 64 * 1024;
 const PIECES_PER_COMMIT = 32;
 
 /**
- * Restores a backup, holding the store lock against nodes and other restores. On {@link BackupUnusable}, the
- * data directory is unchanged.
+ * Restores backups, holding the store lock against nodes and other restores, and returns the number of keys. On
+ * {@link BackupUnusable}, the data directory is unchanged.
  */
-export async function restoreBackup(options: RestoreOptions): Promise<Manifest> {
+export async function restoreBackup(options: RestoreOptions): Promise<number> {
   mkdirSync(options.dataDir, { recursive: true });
   const lock = new StoreLock(join(options.dataDir, STORE_FILE));
   try {
@@ -49,106 +55,89 @@ export async function restoreBackup(options: RestoreOptions): Promise<Manifest> 
   }
 }
 
-async function restoreLocked({ from, dataDir, clusterMark, clusterKey }: RestoreOptions): Promise<Manifest> {
+async function restoreLocked(options: RestoreOptions): Promise<number> {
+  const { parts, dataDir, clusterMark } = options;
   const path = join(dataDir, STORE_FILE);
   const found = [path, `${path}-wal`].find((each) => existsSync(each));
   if (found !== undefined)
     throw new BackupUnusable(`a store already exists (${found}): restore to an empty data directory`);
-  const manifest = await readManifest(from);
-  if (manifest.clusterMark !== clusterMark)
+  const foreign = parts.find(({ manifest }) => manifest.clusterMark !== clusterMark);
+  if (foreign !== undefined)
     throw new BackupUnusable(
-      `${from} is a backup of another cluster ("${manifest.cluster}"), or of one with another cluster key: use its name and secrets file`,
+      `${locationOf(foreign)} is a backup of another cluster ("${foreign.manifest.cluster}"), or of one with another cluster key: use its name and secrets file`,
     );
   const unfinished = `${path}.restoring`;
   const remove = () => {
-    for (const file of [
-      unfinished,
-      `${unfinished}-wal`,
-      `${unfinished}-shm`,
-      watermarkPathOf(unfinished),
-      mirrorPathOf(unfinished),
-      lockPathOf(unfinished),
-    ])
-      rmSync(file, { force: true });
+    removeStore(unfinished);
+    rmSync(lockPathOf(unfinished), { force: true });
   };
   // Clean up after a restore that was killed.
   remove();
+  let keys: number;
   try {
-    fill(unfinished, from, manifest, clusterKey);
+    const store = await filledStore(unfinished, options);
+    keys = store.count('rows');
+    store.close();
     // If the WAL remains after closing, there was no space to checkpoint it.
-    if (existsSync(`${unfinished}-wal`)) throw noSpaceError(dataDir, from, manifest);
+    if (existsSync(`${unfinished}-wal`)) throw noSpaceError(options);
   } catch (error) {
     remove();
-    throw isDiskFull(asStoreError(error, unfinished)) ? noSpaceError(dataDir, from, manifest) : error;
+    throw isDiskFull(asStoreError(error, unfinished)) ? noSpaceError(options) : error;
   }
   // Side files of an earlier store do not apply to this one.
-  for (const file of [watermarkPathOf(path), mirrorPathOf(path), corruptMarkerPathOf(path)])
-    rmSync(file, { force: true });
+  removeStore(path);
   renameSync(unfinished, path);
   remove();
   syncDirectory(dataDir);
-  return manifest;
+  return keys;
 }
 
-const newDisk = () => Buffer.concat([Buffer.from(RESTORED_DISK, 'hex'), randomBytes(12)]);
-
-function fill(path: string, from: string, manifest: Manifest, clusterKey: SipKey): void {
+/** Creates a store at `path` with the merged rows of the backups. The caller closes it. */
+export async function filledStore(path: string, options: FillOptions): Promise<SqliteStore> {
+  const { parts, clusterKey, includes, progress } = options;
+  const firstEpoch = Math.max(
+    ...parts.map(({ manifest }) => epochBeyond(manifest.epoch, Date.now() - Date.parse(manifest.begun))),
+  );
+  const newDisk = () => Buffer.from(restoredDiskId(firstEpoch, randomBytes(6).toString('hex')), 'hex');
   const store = new SqliteStore({ path, cacheKiB: CACHE_KIB, newDisk });
   try {
-    let entries = 0;
     let pieces = 0;
     store.begin();
-    for (const piece of piecesIn(join(from, ROWS_FILE), manifest.bytes)) {
-      entries += putPiece(store, clusterKey, piece);
-      if (++pieces % PIECES_PER_COMMIT > 0) continue;
+    await readBackups(parts, (piece, bytesRead) => {
+      putPiece(store, clusterKey, piece, includes);
+      progress?.(bytesRead);
+      if (++pieces % PIECES_PER_COMMIT > 0) return;
       store.commit();
       store.begin();
-    }
+    });
+    if (includes !== undefined) setOrigin(store, BEFORE_ALL_ROUNDS);
     store.commit();
-    if (entries !== manifest.rows + manifest.hints)
-      throw corruptBackupError(from, 'its row count differs from the manifest');
+    return store;
   } catch (error) {
-    throw error instanceof DecodeError ? corruptBackupError(from, error.message) : error;
-  } finally {
     store.close();
+    throw error;
   }
 }
 
-function* piecesIn(path: string, bytes: number): Generator<Uint8Array, void> {
-  const file = openSync(path, 'r');
-  try {
-    if (fstatSync(file).size !== bytes)
-      throw corruptBackupError(path, 'its length differs from the manifest');
-    for (let at = 0; at < bytes; ) {
-      const header = readAt(file, at, HEADER_BYTES);
-      const length = header.readUInt32LE(0);
-      at += HEADER_BYTES;
-      if (at + length > bytes) throw corruptBackupError(path, `at byte ${at}`);
-      const piece = readAt(file, at, length);
-      if (crc32(piece) !== header.readUInt32LE(4)) throw corruptBackupError(path, `at byte ${at}`);
-      yield piece;
-      at += length;
-    }
-  } finally {
-    closeSync(file);
-  }
+/** Deletes a store that has no data and has never seen a cluster, as a node leaves it that waited for one. */
+export function removeBlankStore(dataDir: string): void {
+  const path = join(dataDir, STORE_FILE);
+  // The mirror saves opening the store of a member, which is its node's business.
+  if (!existsSync(path) || 'topology' in new MetaMirror(mirrorPathOf(path)).all) return;
+  const store = new SqliteStore({ path, cacheKiB: 1024 });
+  const isBlank =
+    isEmpty(store) && ['topology', 'signature', 'origin'].every((name) => !store.readMeta(name));
+  store.close();
+  if (isBlank) removeStore(path);
 }
 
-function readAt(file: number, at: number, length: number): Buffer {
-  const bytes = Buffer.alloc(length);
-  if (readSync(file, bytes, 0, length, at) !== length)
-    throw corruptBackupError('the rows file', `at byte ${at}`);
-  return bytes;
+function removeStore(path: string): void {
+  const sideFiles = [watermarkPathOf(path), mirrorPathOf(path), corruptMarkerPathOf(path)];
+  for (const file of [`${path}-wal`, `${path}-shm`, ...sideFiles, path]) rmSync(file, { force: true });
 }
 
-function noSpaceError(dataDir: string, from: string, { bytes }: Manifest): BackupUnusable {
+function noSpaceError({ dataDir, parts }: RestoreOptions): BackupUnusable {
   return new BackupUnusable(
-    `not enough space in ${dataDir} to restore ${from}: the backup has ${bytes} bytes, and restoring needs two to three times that`,
-  );
-}
-
-function corruptBackupError(subject: string, detail: string): BackupUnusable {
-  return new BackupUnusable(
-    `${subject} is damaged (${detail}): use another backup, or start the node with an empty directory if other replicas have its keys`,
+    `not enough space in ${dataDir} to restore ${parts.map(locationOf).join(', ')}: the backup has ${bytesIn(parts)} bytes, and restoring needs two to three times this node's share of that`,
   );
 }

@@ -2,58 +2,126 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { identityOf } from '@circlet/shared/adapters/identity.ts';
 import { readSecrets } from '@circlet/shared/adapters/secrets.ts';
-import { OptionError, readOptions } from '@circlet/shared/config/options.ts';
+import { foundingConfig } from '@circlet/shared/config/cluster-options.ts';
+import { OptionError, type OptionValues, readOptions } from '@circlet/shared/config/options.ts';
+import { rangeOf } from '@circlet/shared/merkle/range.ts';
+import { planPlacement } from '@circlet/shared/placement/planner.ts';
+import type { Locator } from '../core/store/store.ts';
+import { hasDeparted } from '../departure.ts';
 import { restoreOptions } from '../options.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
-import { findLargerBackup, newestIn } from './backup-directory.ts';
-import { BackupUnusable, MANIFEST_FILE, clusterMarkOf } from './manifest.ts';
+import { backupsOf, type Catalog, type NodeBackup } from './catalog.ts';
+import { BackupUnusable, CLUSTER_BACKUP_NAME, clusterMarkOf, leftMarkerOf } from './manifest.ts';
+import { bytesIn, findBackup, locationOf } from './read-backup.ts';
 
-/** Help for `storage.mjs restore DIR`, which runs before the node starts, in the node's own environment. */
-export const RESTORE_HELP = `restore DIR [--if-any] [options]
-      Fill an empty data directory from a backup before the node starts. DIR is one backup, or a directory of backups, from which
-      this node's newest is used. With --if-any, do nothing if there is no backup, a store exists, or the node has left the cluster.
-      Takes --name, --cluster, --secrets-file and --data-dir, or their environment variables.`;
+/** Help for `storage.mjs restore`, which runs before the node starts, in the node's own environment. */
+export const RESTORE_HELP = `restore BACKUP... [--if-any] [options]
+      Fill an empty data directory before the node starts. BACKUP is a path or an s3:// URL:
+        LOCATION              this node's newest backup there
+        LOCATION/NODE-TIME    one node's backup
+        LOCATION/TIME         a cluster backup. Each of the --initial-members takes the keys that it will own in a new cluster.
+      Several backups of nodes are restored like a cluster backup. With --if-any, do nothing if a store exists, the node has left
+      the cluster, or it has nothing to restore. Takes --name, --cluster, --secrets-file, --data-dir, --initial-members, --vnodes
+      and --replicas, or their environment variables.`;
 
-/**
- * The marker, next to its backups, of a node that has left the cluster. It stops `--if-any` from restoring,
- * because the node can only rejoin with an empty store. The node removes it when it runs again.
- */
-export const leftFileOf = (backups: string, name: string) => join(backups, `${name}.has-left`);
+type Options = OptionValues<typeof restoreOptions>;
+
+const IF_ANY = '--if-any';
+const PROGRESS_EVERY_MS = 5_000;
+
+const say = (line: string): void => void process.stdout.write(`${line}\n`);
+const skip = (why: string): void => say(`${why}: the data directory stays as it is`);
 
 export async function restore(args: readonly string[]): Promise<void> {
-  const [given, ...rest] = args.filter((arg) => arg !== IF_ANY);
-  if (given === undefined || given.startsWith('--'))
-    throw new OptionError('"restore" needs a directory: one backup, or a directory of backups');
-  const { name, cluster, secretsFile, dataDir } = readOptions(restoreOptions, rest, process.env);
-  const found = [join(dataDir, STORE_FILE), leftFileOf(given, name)].find((file) => existsSync(file));
-  if (args.includes(IF_ANY) && found !== undefined) {
-    process.stdout.write(`${found} exists: the data directory stays as it is\n`);
-    return;
-  }
-  const { clusterKey } = readSecrets(secretsFile);
-  const isSingleBackup = existsSync(join(given, MANIFEST_FILE));
-  const from = isSingleBackup ? given : (await newestIn(given, name))?.path;
-  if (from === undefined) {
-    const noBackup = `${given} has no complete backup of ${name}`;
-    if (!args.includes(IF_ANY))
-      throw new BackupUnusable(`${noBackup}: to restore another node's backup, give its full path`);
-    process.stdout.write(`${noBackup}: the data directory stays as it is\n`);
-    return;
-  }
-  const clusterMark = clusterMarkOf(identityOf(cluster, clusterKey, 'storage', name));
+  const words = args.filter((arg) => arg !== IF_ANY);
+  const flagsAt = words.findIndex((word) => word.startsWith('--'));
+  const given = flagsAt < 0 ? words : words.slice(0, flagsAt);
+  const [first] = given;
+  if (first === undefined)
+    throw new OptionError('"restore" needs a path or URL: one backup, or a directory of backups');
+  const options = readOptions(restoreOptions, words.slice(given.length), process.env);
+  const ifAny = args.includes(IF_ANY);
+  const isOfCluster = given.length > 1 || CLUSTER_BACKUP_NAME.test(first.split('/').findLast(Boolean) ?? '');
   // Imported lazily because it loads node:sqlite, which the memory engine does not need.
-  const { restoreBackup } = await import('./restore-backup.ts');
-  const manifest = await restoreBackup({ from, dataDir, clusterMark, clusterKey });
-  const { rows, hints, begun, node } = manifest;
-  const origin = node === name ? '' : ` on ${node}`;
-  process.stdout.write(
-    `restored ${rows + hints} keys from ${from} (begun ${begun}${origin}) to ${dataDir}: start the node, and the other replicas will send it newer data\n`,
-  );
-  const larger = isSingleBackup ? undefined : await findLargerBackup(given, manifest);
+  if (isOfCluster) (await import('./restore-backup.ts')).removeBlankStore(options.dataDir);
+  // A node that has its store must start even while the backups cannot be reached.
+  const store = join(options.dataDir, STORE_FILE);
+  if (ifAny && existsSync(store)) return skip(`${store} exists`);
+  if (ifAny && hasDeparted(options.dataDir)) return skip(`${options.name} has left the cluster`);
+  const found = await Promise.all(given.map(findBackup));
+  const [only] = found;
+  if (found.length === 1 && only?.kind === 'repository')
+    return await restoreNewest(only.catalog, options, ifAny);
+  const parts = found.flatMap((each, i) => {
+    if (each.kind === 'repository') throw new BackupUnusable(`${given[i]} is not a backup`);
+    return each.parts;
+  });
+  if (found.length === 1 && only?.kind === 'node') return await restoreNode(only.parts[0], options);
+  await restoreShare(parts, options, ifAny);
+}
+
+async function restoreNewest(catalog: Catalog, options: Options, ifAny: boolean): Promise<void> {
+  const { name } = options;
+  const { repository } = catalog;
+  if (ifAny && (await repository.list('')).includes(leftMarkerOf(name)))
+    return skip(`${repository.locationOf(leftMarkerOf(name))} exists`);
+  const newest = await catalog.newestOf(name);
+  if (newest === undefined) {
+    const noBackup = `${repository.locationOf('')} has no complete backup of ${name}`;
+    if (ifAny) return skip(noBackup);
+    throw new BackupUnusable(`${noBackup}: to restore another node's backup, give its full path`);
+  }
+  await restoreNode(newest, options);
+  // A node that restarted empty backs up its empty store too.
+  const { disk, rows } = newest.manifest;
+  const all = backupsOf(name, await catalog.all());
+  const larger = all.findLast(({ manifest }) => manifest.disk !== disk && manifest.rows > rows);
   if (larger !== undefined)
-    process.stdout.write(
-      `${larger.path} is from an earlier disk and has ${larger.manifest.rows} keys: if all replicas were lost with that disk, empty the data directory and restore that backup instead\n`,
+    say(
+      `${locationOf(larger)} is from an earlier disk and has ${larger.manifest.rows} keys: if all replicas were lost with that disk, empty the data directory and restore that backup instead`,
     );
 }
 
-const IF_ANY = '--if-any';
+async function restoreNode(backup: NodeBackup, options: Options): Promise<void> {
+  const keys = await fill([backup], options, undefined);
+  const { begun, node } = backup.manifest;
+  const origin = node === options.name ? '' : ` on ${node}`;
+  say(
+    `restored ${keys} keys from ${locationOf(backup)} (begun ${begun}${origin}) to ${options.dataDir}: start the node, and the other replicas will send it newer data`,
+  );
+}
+
+/** Every founder reads all parts, so each has its keys before the cluster serves, and all refuse a damaged part alike. */
+async function restoreShare(parts: readonly NodeBackup[], options: Options, ifAny: boolean): Promise<void> {
+  const { name, cluster, initialMembers, vnodes, replicas, dataDir } = options;
+  const config = foundingConfig(cluster, initialMembers, vnodes, replicas);
+  if (config?.members.some((member) => member.name === name) !== true) {
+    const why = `${name} is not among the --initial-members, which restore a cluster. Other nodes join it afterwards`;
+    if (ifAny && config !== undefined) return skip(why);
+    throw new OptionError(why);
+  }
+  const isOwned = planPlacement(undefined, config.members, config).map((owners) => owners.includes(name));
+  const keys = await fill(parts, options, ({ prefix }) => isOwned[rangeOf(prefix, 0, vnodes).vnode] === true);
+  say(
+    `restored ${keys} keys from the backups of ${parts.length} nodes to ${dataDir}: restore the other initial members, and start all with the same --initial-members, --vnodes and --replicas`,
+  );
+}
+
+async function fill(
+  parts: readonly NodeBackup[],
+  { name, cluster, secretsFile, dataDir }: Options,
+  includes: ((at: Locator) => boolean) | undefined,
+): Promise<number> {
+  const { clusterKey } = readSecrets(secretsFile);
+  const clusterMark = clusterMarkOf(identityOf(cluster, clusterKey, 'storage', name));
+  const { restoreBackup } = await import('./restore-backup.ts');
+  const total = bytesIn(parts);
+  let shownMs = performance.now();
+  const progress = (bytes: number): void => {
+    if (performance.now() - shownMs < PROGRESS_EVERY_MS) return;
+    shownMs = performance.now();
+    const mib = (count: number): number => Math.round(count / 2 ** 20);
+    process.stderr.write(`read ${mib(bytes)} of ${mib(total)} MiB (${Math.floor((100 * bytes) / total)}%)\n`);
+  };
+  return await restoreBackup({ parts, dataDir, clusterMark, clusterKey, includes, progress });
+}

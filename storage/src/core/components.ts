@@ -4,7 +4,7 @@ import { NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { AntiEntropy, type AntiEntropyOptions, type RepairOptions } from './anti-entropy/anti-entropy.ts';
-import type { Backups } from './backup/backups.ts';
+import { BackupBarrier } from './backup/backup-barrier.ts';
 import { Bootstrap, type BootstrapOptions } from './cluster/bootstrap.ts';
 import { Coordinators } from './cluster/coordinators.ts';
 import { Gossip } from './cluster/gossip.ts';
@@ -37,8 +37,6 @@ export interface NodeOptions extends ReplicasOptions, AntiEntropyOptions, Bootst
   /** Seeds all random choices of the node. */
   readonly seed: number;
   readonly version: string;
-  /** Undefined if no backup directory is configured. */
-  readonly backups?: Backups | undefined;
   /** How long the node waits to hear from a peer before it becomes ready anyway; see {@link Readiness}. */
   readonly peerWaitMs?: number | undefined;
 }
@@ -58,6 +56,7 @@ export class Components {
   readonly store: Store;
   readonly coordinators = new Coordinators();
   readonly clients = new ClientActivity();
+  readonly backupBarrier: BackupBarrier = new BackupBarrier(this);
   readonly gossip: Gossip;
   readonly bootstrap: Bootstrap;
   readonly splitBrain: SplitBrainGuard;
@@ -212,15 +211,10 @@ export class Components {
     this.drain.begin();
   }
 
-  /** Starts a backup, unless the disk is still being filled: an incomplete backup would displace a complete one. */
-  startBackup(): void {
-    if (this.ring === undefined || !this.readiness.ready || this.reconfiguration?.hasAllData !== true) return;
-    this.options.backups?.begin(this.ring.topology.epoch);
-  }
-
   get reapCondition(): ReapCondition {
     const isSettled = this.readiness.ready && this.antiEntropy.areTreesBuilt && this.pruner.isDone;
-    return { isSettled, hints: this.hints?.held ?? 0, dead: this.antiEntropy.reapableRows };
+    const { isHolding: isBackingUp } = this.backupBarrier;
+    return { isSettled, isBackingUp, hints: this.hints?.held ?? 0, dead: this.antiEntropy.reapableRows };
   }
 
   get report(): NodeReport {

@@ -10,6 +10,7 @@ import { Components, type NodeOptions, type NodeReport } from './components.ts';
 import {
   after,
   log,
+  send,
   type Step,
   type StorageEffect,
   type StorageEvent,
@@ -79,6 +80,9 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
         break;
       case 'drain':
         this.components.startDrain();
+        break;
+      case 'backupsListed':
+        this.effects.push(send(event.to, { kind: 'backupListResponse', ...event.response }));
         break;
       case 'stop':
         antiEntropy.save();
@@ -195,14 +199,14 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
 
   /** Runs the periodic work of all components, once a second. */
   private tick(): void {
-    const { readiness, gossip, handoff, antiEntropy, splitBrain, options } = this.components;
+    const { readiness, gossip, handoff, antiEntropy, splitBrain, backupBarrier } = this.components;
     if (readiness.ready) {
       handoff.offerAll(this, gossip.isAlive);
       antiEntropy.tick(this, gossip.isAlive);
     }
     this.components.majorityLoss.tick(this);
     if (!splitBrain.isConflicted) this.tickTopology();
-    if (options.backups?.isDue === true) this.components.startBackup();
+    backupBarrier.tick(this);
   }
 
   /** Each stage can adopt a topology, so the next must read `ring` and `reconfiguration` again. */

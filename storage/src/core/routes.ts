@@ -36,6 +36,8 @@ const ready: Precondition = (node) => node.readiness.ready;
 const member: Precondition = (node) => node.isMember;
 const senderIsMember: Precondition = (node, _step, from) => node.ring?.member(from.name) !== undefined;
 const rowsAreCurrent: Precondition = (node) => !node.hasOutdatedRows;
+/** A hint that a cluster backup has not copied yet stays, and is delivered again later (rule 32). */
+const mayDeleteHints: Precondition = (node) => !node.backupBarrier.isHoldingHints;
 
 /** Another storage node with the same topology. Such a message also shows that the peer is alive and agrees. */
 const peer: Precondition = (node, step, from) => {
@@ -165,7 +167,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   hintOffer: { ...hintedHandoff, requires: [...hintedHandoff.requires, senderIsMember] },
   hintPull: hintedHandoff,
   hintPage: hintedHandoff,
-  hintAck: hintedHandoff,
+  hintAck: { ...hintedHandoff, requires: [...hintedHandoff.requires, mayDeleteHints] },
   hintRefused: hintedHandoff,
   treeRoots: antiEntropy,
   treeNodes: antiEntropy,
@@ -230,7 +232,18 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     from: 'coordinator',
     requires: [],
     isUncounted: true,
-    handle: (node) => node.startBackup(),
+    handle: (node, step) => node.backupBarrier.begin(step, false),
+  },
+  backupHold: {
+    from: 'storage',
+    requires: [peer, member, senderIsMember],
+    handle: (node, step, from, message) => node.backupBarrier.onHold(step, from, message),
+  },
+  backupListRequest: {
+    from: 'coordinator',
+    requires: [],
+    isUncounted: true,
+    handle: (node, _step, from, { id }) => node.options.backups?.list(addressOf(from), id),
   },
 
   // Sent only to coordinators, or consumed by the host.
@@ -247,6 +260,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   majorityLost: undefined,
   changeResponse: undefined,
   discardResponse: undefined,
+  backupListResponse: undefined,
   traced: undefined,
 };
 

@@ -1,4 +1,4 @@
-import { backupsSchema } from '@circlet/api/backups.ts';
+import { backupsSchema, clusterBackupsSchema } from '@circlet/api/backups.ts';
 import { beginChange } from '@circlet/shared/placement/change.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
@@ -47,6 +47,27 @@ describe('GET /v1/backups', () => {
       { name: 'node-2', status: 'off', begun: null, copied: 0, of: 0, reason: null, whole: null },
       { name: 'node-3', status: 'unknown', begun: null, copied: 0, of: 0, reason: null, whole: null },
     ]);
+  });
+});
+
+describe('GET /v1/cluster-backups', () => {
+  const backup = { name: '2026-12-17T060000Z', nodes: 3, missing: ['node-3'], bytes: 7 };
+
+  it('the list of cluster backups comes from a second node if the first is silent', async () => {
+    const test = withBackups();
+    test.cluster.status.set('node-2', { reachable: true, lastReport: nodeReport({ backup: RUNNING }) });
+    test.backupLists.set('node-1', { kind: 'backups', backups: [backup], reason: '' });
+    const response = await test.send('GET', '/v1/cluster-backups');
+    expect(clusterBackupsSchema.parse(await response.json())).toEqual({
+      backups: [{ ...backup, complete: false }],
+    });
+  });
+
+  it('a node that cannot read the backups causes a 409 with its reason, and never an empty list', async () => {
+    const test = withBackups();
+    test.backupLists.set('node-1', { kind: 'backups', backups: [], reason: 'access denied' });
+    const problem = await problemOfResponse(await test.send('GET', '/v1/cluster-backups'));
+    expect(problem).toMatchObject({ status: 409, detail: 'node-1 cannot read the backups: access denied.' });
   });
 });
 

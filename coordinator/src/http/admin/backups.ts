@@ -1,4 +1,4 @@
-import type { Backup, BackupList } from '@circlet/api/backups.ts';
+import type { Backup, BackupList, ClusterBackupList } from '@circlet/api/backups.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { HttpRequest } from '../request.ts';
 import { ringOf } from '../cluster/cluster.ts';
@@ -29,6 +29,32 @@ export class BackupRequests {
     return uncachedReply(200, { nodes } satisfies BackupList);
   }
 
+  /** Only storage nodes can read the backups. One of an earlier release does not respond, so a second is asked too. */
+  async listOfCluster(): Promise<HandlerResult> {
+    const states = ringOf(this.port.cluster).topology.members.map(({ name }) => this.stateOf(name));
+    if (states.every(({ status }) => status === 'off'))
+      return uncachedReply(200, { backups: [] } satisfies ClusterBackupList);
+    const candidates = states.filter(({ status }) => status !== 'off' && status !== 'unknown');
+    let detail = 'No storage node that makes backups can be reached.';
+    // Kubernetes upgrades the last node first.
+    for (const { name } of candidates.toReversed().slice(0, 2)) {
+      const response = await this.port.listBackups(name);
+      if (response.kind === 'backups' && response.reason === '') {
+        const backups = response.backups.map((each) => ({
+          ...each,
+          missing: [...each.missing],
+          complete: each.missing.length === 0,
+        }));
+        return uncachedReply(200, { backups } satisfies ClusterBackupList);
+      }
+      detail =
+        response.kind === 'backups'
+          ? `${name} cannot read the backups: ${response.reason}.`
+          : `${name} did not list the backups in time, or runs an earlier release.`;
+    }
+    return { problem: { code: 'backup_refused', detail }, headers: {} };
+  }
+
   begin(request: HttpRequest): HandlerResult {
     checkOrigin(request);
     const name = request.path.slice(PREFIX.length);
@@ -47,9 +73,10 @@ export class BackupRequests {
     if (member === undefined) throw invalidParameter('node', 'No storage node has this name.');
     if (livenessOf(this.port.cluster, ring, name) !== 'alive')
       return 'is down, not ready or unreachable: retry when it is serving';
-    if (member.state === 'refilling' || member.state === 'joining')
-      return `is ${member.state} and does not have all its data yet: retry when it is active`;
-    if (this.stateOf(name).status === 'off') return 'has no backup directory: start it with --backup-dir';
+    if (member.state === 'refilling')
+      return 'is refilling and does not have all its data yet: retry when it is active';
+    if (this.stateOf(name).status === 'off')
+      return 'has no backup directory: start it with --backup-dir or --backup-url';
     return undefined;
   }
 

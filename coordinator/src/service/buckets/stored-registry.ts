@@ -13,7 +13,7 @@ import {
 } from './registry.ts';
 
 /** The registry's key. Clients cannot address it, because their bucket names may not contain NUL. */
-const KEY = fullKey(Buffer.from('\0circlet'), Buffer.from('buckets'));
+export const REGISTRY_KEY = fullKey(Buffer.from('\0circlet'), Buffer.from('buckets'));
 
 /** The registry that was read, and the context for the next write. */
 export interface RegistryRead {
@@ -44,7 +44,7 @@ export class StoredRegistry {
   async read(timeoutMs: number, needsMajority: boolean): Promise<RegistryRead> {
     const { requests } = this.options;
     const result = await requests.get({
-      key: KEY,
+      key: REGISTRY_KEY,
       quorum: this.quorum(timeoutMs, needsMajority),
       clientContext: undefined,
       bytesMax: SIBLINGS_RESPONSE_BYTES_MAX,
@@ -53,7 +53,7 @@ export class StoredRegistry {
     if (result.kind === 'failed') throw refusalWithoutReports(result.problem);
     if (result.kind !== 'representation') return { registry: EMPTY_REGISTRY, clientContext: undefined };
     const { parts, token, etag } = result.representation;
-    const clientContext = requests.verifyContext(KEY, token);
+    const clientContext = requests.verifyContext(REGISTRY_KEY, token);
     if (etag !== undefined && etag === this.last?.etag)
       return { registry: this.last.registry, clientContext };
     const found = parts.filter(({ deleted }) => !deleted).map(({ value }) => decodeRegistry(value));
@@ -71,7 +71,7 @@ export class StoredRegistry {
     const value = encodeRegistry(registry);
     const result = await this.options.requests.write({
       principal: 'circlet',
-      key: KEY,
+      key: REGISTRY_KEY,
       quorum: this.quorum(timeoutMs, true),
       method: 'PUT',
       ttlSeconds: undefined,

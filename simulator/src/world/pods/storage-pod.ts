@@ -96,6 +96,7 @@ export class StoragePod extends Pod {
     const { name, store, env } = this;
     const { options, founding, clusterKey, random } = env;
     const identity = identityOf('storage', name, random);
+    const backups = options.backups?.(name, store);
     const build = (boot: string) => {
       this.node = new StorageNode({
         name,
@@ -109,6 +110,7 @@ export class StoragePod extends Pod {
         hintBytesMax: options.hintBytesMax ?? 2 ** 40,
         joins: options.joins?.(name) ?? { zone: 'default', weight: 1 },
         repair: options.repair,
+        backups,
         receiptMs: options.receiptMs,
         version: '0.0.0',
       });

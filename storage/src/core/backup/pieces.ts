@@ -80,24 +80,42 @@ function currentOrigin(store: Store): BackupOrigin | undefined {
 }
 
 /**
- * Restores a piece into a new store and returns its number of entries. Hints become rows too, because
+ * Returns whether a reap round that began after `epoch` has ended. The store may then lack the history by which its
+ * rows supersede those that another node copied earlier (rule 32).
+ */
+export function hasReapedSince(store: Store, epoch: number): boolean {
+  const document = store.readMeta('topology');
+  return document !== undefined && decodeTopology(document).reaped?.epochs.some((at) => at > epoch) === true;
+}
+
+export type DecodedPiece = Infer<typeof piece>;
+
+/** Throws {@link DecodeError} on data that neither this version nor an earlier one writes. */
+export function decodePiece(encoded: Uint8Array): DecodedPiece {
+  const reader = new Reader(encoded);
+  const decoded = piece.read(reader);
+  if (reader.left > 0) throw new DecodeError('unexpected bytes after a backup piece');
+  return decoded;
+}
+
+/**
+ * Restores a piece into a new store. Hints become rows too, because
  * ownership is only known once there is a topology. Only key states are kept; the old node's local
  * bookkeeping is dropped. That includes the suspect mark: a restored disk is not authoritative until it has
  * been refilled from all other owners, which is also what a suspect row waits for.
  *
- * Throws {@link DecodeError} on data that neither this version nor an earlier one writes.
+ * Throws {@link DecodeError} on a row that it cannot read.
  */
-export function putPiece(store: Store, digestKey: SipKey, encoded: Uint8Array): number {
-  const reader = new Reader(encoded);
-  const { origin: from, entries } = piece.read(reader);
-  if (reader.left > 0) throw new DecodeError('unexpected bytes after a backup piece');
-  if (from !== undefined) {
-    const writer = new Writer();
-    origin.write(writer, from);
-    store.writeMeta(ORIGIN, writer.finish());
-  }
+export function putPiece(
+  store: Store,
+  digestKey: SipKey,
+  { origin: from, entries }: DecodedPiece,
+  includes: (at: Locator) => boolean = () => true,
+): void {
+  if (from !== undefined) setOrigin(store, from);
   for (const { prefix, key, value } of entries) {
     const at = { prefix, key };
+    if (!includes(at)) continue;
     const row = decodeRow(value);
     const before = store.get('rows', at);
     const next = mergeRestored(before.kind === 'found' ? decodeRow(before.value) : undefined, row, digestKey);
@@ -105,8 +123,19 @@ export function putPiece(store: Store, digestKey: SipKey, encoded: Uint8Array): 
     const isVacant = next.suspectSince !== undefined && isEmptyState(stateOf(next));
     if (!isVacant) store.put('rows', at, encodeRow({ ...next, ...NO_LOCAL_STATE }));
   }
-  return entries.length;
 }
+
+export function setOrigin(store: Store, from: BackupOrigin): void {
+  const writer = new Writer();
+  origin.write(writer, from);
+  store.writeMeta(ORIGIN, writer.finish());
+}
+
+/**
+ * The origin of a store that was filled from several backups in order to found a cluster. If it replaces a disk of a
+ * running cluster instead, its rows count as older than every reap round.
+ */
+export const BEFORE_ALL_ROUNDS: BackupOrigin = { incarnation: '\0'.repeat(16), epoch: 0 };
 
 /** Returns the origin of the backup from which this store was restored, if any. */
 export function originOf(store: Store): BackupOrigin | undefined {
@@ -117,9 +146,9 @@ export function originOf(store: Store): BackupOrigin | undefined {
 const ORIGIN = 'origin';
 
 /**
- * Merges a restored entry into the row that is already there, if the key was backed up both as a hint and as
- * a row. The reap mark is dropped because it is only valid in the original cluster: a newly founded cluster
- * restarts its epochs, so no context would ever be newer than the mark.
+ * Merges a restored entry into the row that is already there, if the key is in several backups, or in one
+ * as a hint and a row. The reap mark is dropped because it is only valid in the original cluster: a newly founded cluster
+ * counts its own epochs.
  */
 function mergeRestored(before: Row | undefined, row: Row, digestKey: SipKey): Row {
   const state = { ...stateOf(row), pruned: undefined };

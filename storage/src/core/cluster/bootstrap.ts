@@ -4,6 +4,7 @@ import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { FoundingConfig } from '@circlet/shared/ring/founding.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
+import type { Backups } from '../backup/backups.ts';
 import { log, send, toPeer, type Step } from '../effects.ts';
 import { Founding, FoundingRefused } from './founding.ts';
 import type { Store } from '../store/store.ts';
@@ -14,6 +15,10 @@ export interface BootstrapOptions {
   readonly store: Store;
   /** The configured initial members; undefined for a node that can only join. */
   readonly founding: FoundingConfig | undefined;
+  /** Undefined if the node makes no backups. */
+  readonly backups?: Backups | undefined;
+  /** Found an empty cluster even if there are backups of an earlier one. */
+  readonly foundEmpty?: boolean | undefined;
 }
 
 /**
@@ -24,6 +29,8 @@ export class Bootstrap {
   private readonly options: BootstrapOptions;
   private founding: Founding | undefined;
   private polls = 0;
+  /** How often the node has refused to found an empty cluster beside backups. */
+  private refusals = 0;
 
   constructor(options: BootstrapOptions) {
     this.options = options;
@@ -33,7 +40,7 @@ export class Bootstrap {
     const { founding, store, clusterKey, name } = this.options;
     if (founding === undefined) return;
     try {
-      this.founding = new Founding(store, clusterKey, founding, name);
+      this.founding = new Founding(store, clusterKey, founding, name, () => this.mayFoundEmpty(step));
     } catch (error) {
       if (!(error instanceof FoundingRefused)) throw error;
       step.effects.push(log('alarm', 'founding_refused', { reason: error.message }));
@@ -49,6 +56,7 @@ export class Bootstrap {
     step.effects.push(send(EVERY_STORAGE, { kind: 'topologyRequest' }));
     this.polls++;
     if (founding === undefined) return undefined;
+    founding.signIfAllPresent();
     for (const other of founding.others) {
       step.effects.push(toPeer(other, { kind: 'foundingRequest', presence: founding.presence }));
     }
@@ -71,6 +79,16 @@ export class Bootstrap {
     return this.foundedTopology(founding);
   }
 
+  /** Nodes that have all lost their disks must not hide that by serving an empty cluster (rule 12). */
+  private mayFoundEmpty(step: Step): boolean {
+    const { backups, foundEmpty } = this.options;
+    if (backups === undefined || foundEmpty === true || backups.hasEarlierData === false) return true;
+    // Members of a running cluster get a moment to respond.
+    if (backups.hasEarlierData === true && this.polls > LONE_FOUNDER_POLLS && this.refusals++ === 0)
+      step.effects.push(log('alarm', 'founding_refused', { reason: BACKUPS_EXIST }));
+    return false;
+  }
+
   /**
    * A lone founder needs no other signature, so it waits first: the members of an existing cluster must have
    * time to respond.
@@ -79,6 +97,10 @@ export class Bootstrap {
     return founding.others.length === 0 && this.polls <= LONE_FOUNDER_POLLS ? undefined : founding.topology();
   }
 }
+
+const BACKUPS_EXIST =
+  'every founder has an empty disk, but there are backups of this cluster: restore one ' +
+  '(docs/operations/backup.md), or start all founders with --found-empty';
 
 /** About a second of polling. */
 const LONE_FOUNDER_POLLS = 5;

@@ -14,7 +14,7 @@ import {
   withSeal,
   UNSIGNED,
 } from '@circlet/shared/ring/founding.ts';
-import type { Topology } from '@circlet/shared/ring/topology.ts';
+import { RESTORED_DISK, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { Store } from '../store/store.ts';
 
 /**
@@ -30,10 +30,11 @@ export class Founding {
   private readonly configDigest: string;
   private readonly disks = new Map<string, string>();
   private readonly signers = new Set<string>();
+  private readonly mayFoundEmpty: () => boolean;
   private signed: { readonly roster: Roster; readonly digest: string } | undefined;
 
   /** Throws {@link FoundingRefused} when this store signed for another configuration, or this node is not in it. */
-  constructor(store: Store, key: SipKey, config: FoundingConfig, self: string) {
+  constructor(store: Store, key: SipKey, config: FoundingConfig, self: string, mayFoundEmpty = () => true) {
     if (!config.members.some((member) => member.name === self)) {
       throw new FoundingRefused(
         `${self} is not among the initial members: it can only join an existing cluster`,
@@ -43,6 +44,7 @@ export class Founding {
     this.key = key;
     this.config = config;
     this.self = self;
+    this.mayFoundEmpty = mayFoundEmpty;
     this.configDigest = configDigest(key, config);
     this.disks.set(self, store.disk);
     this.restore();
@@ -88,12 +90,14 @@ export class Founding {
     return foundTopology(this.key, this.config, signed.roster);
   }
 
-  private signIfAllPresent(): void {
+  /** Signs once every founder has announced its disk. If none was restored, `mayFoundEmpty` must agree. */
+  signIfAllPresent(): void {
     const { members } = this.config;
     if (this.signed !== undefined || members.some(({ name }) => !this.disks.has(name))) return;
     const roster = members.map(({ name }) =>
       must(this.disks.get(name), 'every initial member has announced its disk'),
     );
+    if (!roster.some((disk) => disk.startsWith(RESTORED_DISK)) && !this.mayFoundEmpty()) return;
     const writer = new Writer();
     signature.write(writer, { config: this.configDigest, roster });
     this.store.writeMeta('signature', writer.finish());

@@ -35,6 +35,8 @@ export interface ReaperOptions {
 export interface ReapCondition {
   /** The node is ready, its Merkle trees are built, and it has finished pruning for the last round. */
   readonly isSettled: boolean;
+  /** The node is making its part of a cluster backup, which a round would spoil (rule 32). */
+  readonly isBackingUp: boolean;
   readonly hints: number;
   /** The number of rows from which a round would remove something. */
   readonly dead: number;
@@ -174,6 +176,7 @@ export class Reaper {
   receive(step: Step, from: FrameHeader, message: ReapMessage, condition: ReapCondition): void {
     switch (message.kind) {
       case 'reapRequest': {
+        if (condition.isBackingUp) return;
         this.compareClocks(step, message.atMs);
         const response = this.readiness(condition);
         if (response.waitsFor === 'nothing') {
@@ -274,7 +277,7 @@ export class Reaper {
     // The initiator's own clock is the reference, so this clears any offset seen against an earlier
     // initiator.
     this.compareClocks(step, atMs);
-    if (this.obstacle(condition) !== 'nothing') return undefined;
+    if (condition.isBackingUp || this.obstacle(condition) !== 'nothing') return undefined;
     this.probeDiskSpace(step);
     this.readyCheck = { sinceMs: monoMs, ready: new Map([[name, condition.dead]]) };
     for (const other of names)

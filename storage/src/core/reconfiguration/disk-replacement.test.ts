@@ -1,4 +1,3 @@
-import { NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { decodeTopology, RESTORED_DISK, type Topology } from '@circlet/shared/ring/topology.ts';
 import { Prng } from '@circlet/shared/prng.ts';
@@ -11,6 +10,7 @@ import { type Net, type Pod, readyNet, storeWith } from '../../../testing/pods.t
 import { lead, read } from '../../../testing/requests.ts';
 import { topologyOf } from '../../../testing/ring.ts';
 import type { Store } from '../store/store.ts';
+import { SteppedBackups } from '../../../testing/stepped-backups.ts';
 import { RestoredRows } from '../refill/restored-rows.ts';
 
 const ABC = topologyOf(['a', 'b', 'c']);
@@ -85,14 +85,15 @@ describe('replacing a lost disk (rule 13)', () => {
   it('a refilling member is not backed up, because that would displace a complete backup', () => {
     const net = withoutA();
     net.loses = (_, to, message) => to === 'a' && carriesRows(message);
-    const begun: number[] = [];
-    const backups = { state: NO_BACKUPS, isDue: true, begin: (epoch: number) => void begun.push(epoch) };
-    const a = net.start('a', { store: new MemoryStore(NEW_DISK), seed: 77, backups });
+    const store = new MemoryStore(NEW_DISK);
+    const backups = Object.assign(new SteppedBackups(store), { schedule: 'due' as const });
+    const a = net.start('a', { store, seed: 77, backups });
     net.run(20_000);
-    expect([stateOfA(a)?.state, begun]).toEqual(['refilling', []]);
+    expect([stateOfA(a)?.state, backups.state.status]).toEqual(['refilling', 'none']);
     net.loses = () => false;
     net.run(60_000);
-    expect(begun[0]).toBe(3);
+    backups.finish();
+    expect(backups.made).toMatchObject([{ epoch: 3 }]);
   });
 
   it('a restored member is not backed up while it may hold outdated rows', () => {
@@ -102,7 +103,8 @@ describe('replacing a lost disk (rule 13)', () => {
     const store = new MemoryStore(RESTORED_DISK.padEnd(32, 'f'));
     fill(store, KEYS);
     const begin = () => void begun.push(RestoredRows.areIn(store, true) ? 'unsorted' : 'sorted');
-    net.start('a', { store, seed: 77, backups: { state: NO_BACKUPS, isDue: true, begin } });
+    const backups = Object.assign(new SteppedBackups(store), { schedule: 'due' as const, begin });
+    net.start('a', { store, seed: 77, backups });
     net.run(20_000);
     net.loses = () => false;
     net.run(60_000);

@@ -28,6 +28,7 @@ export interface ReconfigurationParts {
   readonly proposer: TopologyProposer;
   readonly announcer: JoinAnnouncer;
   readonly refillClient: RefillClient;
+  readonly backupBarrier: { readonly isHolding: boolean };
 }
 
 /**
@@ -54,17 +55,9 @@ export class Reconfiguration {
     this.hints = hints;
     this.ownHints = new OwnHints(name, store, replicas, hints, ring);
     this.move = new MoveProgress(name, ring);
-    this.cleanup = new (RestoredRows.areIn(store, true) ? RestoredRows : RangeCleanup)(
-      name,
-      store,
-      replicas,
-      ring,
-    );
-  }
-
-  /** Whether this member has all the data that it is responsible for. */
-  get hasAllData(): boolean {
-    return this.self.state === 'active' || this.self.state === 'leaving';
+    this.cleanup = RestoredRows.areIn(store, true)
+      ? new RestoredRows(name, store, replicas, ring)
+      : new RangeCleanup(name, store, replicas, ring, node.backupBarrier);
   }
 
   /** Whether the store may hold outdated rows from a backup. No row may be sent or written until they are gone. */

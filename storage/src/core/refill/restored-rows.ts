@@ -1,6 +1,6 @@
 import { RESTORED_DISK, type Ring } from '@circlet/shared/ring/topology.ts';
 import { prefixesOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
-import { originOf } from '../backup/pieces.ts';
+import { BEFORE_ALL_ROUNDS, originOf } from '../backup/pieces.ts';
 import type { Step } from '../effects.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { justBefore, type Store } from '../store/store.ts';
@@ -100,7 +100,8 @@ export class RestoredRows {
   private outdatedVnodes(): readonly number[] {
     const { ring, store } = this;
     const origin = originOf(store);
-    if (origin?.incarnation !== ring.topology.generation) return [];
+    const comparable = [ring.topology.generation, BEFORE_ALL_ROUNDS.incarnation];
+    if (origin === undefined || !comparable.includes(origin.incarnation)) return [];
     return Array.from({ length: ring.vnodes }, (_, vnode) => vnode).filter(
       (vnode) =>
         origin.epoch < ring.reapEpochOf(vnode) && ring.lostIn(vnode) <= origin.epoch && this.hasRowsOf(vnode),

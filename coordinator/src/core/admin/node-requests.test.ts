@@ -1,14 +1,13 @@
 import type { Address } from '@circlet/shared/host/machine.ts';
-import type { DiscardResponse } from '@circlet/shared/protocol/hint-discard.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { Ring } from '@circlet/shared/ring/topology.ts';
 import { beforeEach, expect, it } from 'vitest';
 import type { CoordinatorResponse } from '../responses.ts';
-import { HintDiscards } from './hint-discards.ts';
+import { NodeRequests } from './node-requests.ts';
 import { DIGEST_KEY, TOPOLOGY } from '../../../testing/scripted-env.ts';
 import { type CoordinatorTimer, Step } from '../step.ts';
 
-/** A step in which the test plays the hint holders, the clock and the operators. */
+/** A step in which the test plays the storage nodes, the clock and the operators. */
 class FakeStep extends Step {
   ring: Ring | undefined = new Ring(TOPOLOGY, DIGEST_KEY);
   readonly gone = new Set<string>();
@@ -25,7 +24,7 @@ class FakeStep extends Step {
   }
 
   override wake(_: number, timer: CoordinatorTimer): void {
-    if (timer.kind === 'discard') this.woken.push(timer.messageId);
+    if (timer.kind === 'nodeRequest') this.woken.push(timer.messageId);
   }
 
   override respond(id: number, response: CoordinatorResponse): void {
@@ -34,38 +33,38 @@ class FakeStep extends Step {
 }
 
 let step: FakeStep;
-let discards: HintDiscards;
+let requests: NodeRequests;
 beforeEach(() => {
   step = new FakeStep();
-  discards = new HintDiscards(step, step);
+  requests = new NodeRequests(step, step);
 });
 
-const RESPONSE: DiscardResponse = {
-  id: 1,
+const RESPONSE = {
+  kind: 'discard',
   status: 'shown',
   previewId: 5,
   keys: 3,
   bytes: 30,
   oldestAgeMs: 300,
-};
-const discard = (id = 1, previewId?: number) => discards.begin({ id, holder: 'd', target: 'a', previewId });
+} as const;
+const discard = (id = 1, previewId?: number) =>
+  requests.begin(id, 'd', (messageId) => ({ kind: 'discardRequest', id: messageId, target: 'a', previewId }));
 
-it('a hint discard request goes only to the holder, whose response is returned once', () => {
+it('an operator request goes only to its node, whose response is returned once', () => {
   discard(1, 5);
   expect(step.sent).toEqual([
     { to: 'd', request: { kind: 'discardRequest', id: 1, target: 'a', previewId: 5 } },
   ]);
-  discards.onResponse('e', RESPONSE);
-  discards.onResponse('d', { ...RESPONSE, id: 0 });
+  requests.onResponse('e', 1, RESPONSE);
+  requests.onResponse('d', 0, RESPONSE);
   expect(step.responses).toEqual([]);
-  discards.onResponse('d', RESPONSE);
-  discards.onResponse('d', RESPONSE);
-  discards.expire(1);
-  const { id: _, ...fields } = RESPONSE;
-  expect(step.responses).toEqual([[1, { kind: 'discard', ...fields }]]);
+  requests.onResponse('d', 1, RESPONSE);
+  requests.onResponse('d', 1, RESPONSE);
+  requests.expire(1);
+  expect(step.responses).toEqual([[1, RESPONSE]]);
 });
 
-it('a hint discard request that gets no response reports why', () => {
+it('an operator request to a node that gets no response reports why', () => {
   const { ring } = step;
   step.ring = undefined;
   discard(1);
@@ -75,11 +74,11 @@ it('a hint discard request that gets no response reports why', () => {
   step.gone.clear();
   expect(step.sent).toEqual([]);
   discard(3);
-  discards.onUndelivered('e', [1]);
-  discards.onUndelivered('d', [0, 1]);
+  requests.onUndelivered('e', [1]);
+  requests.onUndelivered('d', [0, 1]);
   discard(4);
   expect(step.woken).toEqual([1, 2]);
-  discards.expire(2);
+  requests.expire(2);
   expect(step.responses).toEqual(
     ['not_ready', 'unreachable', 'unreachable', 'silent'].map((why, i) => [
       i + 1,
@@ -88,10 +87,10 @@ it('a hint discard request that gets no response reports why', () => {
   );
 });
 
-it('a coordinator has at most 16 hint discard requests in flight', () => {
+it('a coordinator has at most 16 operator requests to nodes in flight', () => {
   for (let id = 0; id < 17; id++) discard(id);
   expect(step.responses).toEqual([[16, { kind: 'noResponse', why: 'overloaded' }]]);
-  discards.onResponse('d', RESPONSE);
+  requests.onResponse('d', 1, RESPONSE);
   discard(17);
   expect(step.sent).toHaveLength(17);
 });

@@ -1,0 +1,325 @@
+// Nodes copy their stores at different times, while hints, moves and reap rounds change what each store holds. The
+// parts of a cluster backup must still hold every acknowledged write between them.
+
+import { must } from '@circlet/shared/assert.ts';
+import type { Context } from '@circlet/shared/causality/context.ts';
+import { liveSiblings } from '@circlet/shared/causality/key-state.ts';
+import { epochBeyond, restoredDiskId } from '@circlet/shared/ring/founding.ts';
+import { seeds } from '@circlet/shared/testing/cases.ts';
+import { BEFORE_ALL_ROUNDS, setOrigin } from '@circlet/storage/core/backup/pieces.ts';
+import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
+import { decodeRow, stateOf } from '@circlet/storage/core/store/row.ts';
+import { type MadeBackup, SteppedBackups } from '@circlet/storage/testing/stepped-backups.ts';
+import { describe, expect, it } from 'vitest';
+import { memoryDisk, restoredId, restoreOnto } from '../../world/disk.ts';
+import type { WorldOptions } from '../../world/world-options.ts';
+import { keyNamed, Story, valueOf } from '../story.ts';
+
+const REPAIR = { everyMs: 1_000, bytesPerSecond: 2 ** 23, scrubRowsPerSecond: 500, reapEveryMs: 70_000 };
+
+class BackupStory extends Story {
+  readonly backups: Map<string, SteppedBackups>;
+
+  constructor(options: WorldOptions, configure: (backups: SteppedBackups) => void = () => undefined) {
+    const all = new Map<string, SteppedBackups>();
+    super({
+      ...options,
+      backups: (name, store) => {
+        const backups = new SteppedBackups(store);
+        configure(backups);
+        all.set(name, backups);
+        return backups;
+      },
+    });
+    this.backups = all;
+  }
+
+  of(node: string): SteppedBackups {
+    return must(this.backups.get(node), node);
+  }
+
+  request(nodes = this.world.storage, runMs = 200): void {
+    for (const node of nodes) this.world.sendAsCoordinator(node, { kind: 'backupRequest' });
+    this.world.run(runMs);
+  }
+
+  finish(nodes = this.world.storage): void {
+    for (const node of nodes) this.of(node).finish();
+  }
+
+  /** The parts of the newest cluster backup, if it is complete. */
+  get parts(): readonly MadeBackup[] | undefined {
+    const group = this.world.storage.map((node) => this.of(node).made.at(-1)?.group).find(Boolean);
+    const parts = group?.nodes.flatMap((node) =>
+      this.of(node).made.filter((each) => each.group?.id === group.id),
+    );
+    return parts?.length === group?.nodes.length ? parts : undefined;
+  }
+
+  /** Returns a function that gives the values of a key in the newest cluster backup. */
+  restored(): (key?: Uint8Array) => readonly string[] {
+    const pieces = must(this.parts, 'a complete cluster backup').flatMap((part) => part.pieces);
+    const store = restoreOnto(memoryDisk('0'.repeat(32)), pieces, this.world.clusterKey).open();
+    return (key = this.key) => {
+      const found = store.get('rows', locate(key));
+      return found.kind === 'found'
+        ? liveSiblings(stateOf(decodeRow(found.value))).map((each) => valueOf(each))
+        : [];
+    };
+  }
+
+  /** Leaves a write in hints alone, and returns the function that lets them be delivered. */
+  writeToFallbacks(value: string): () => void {
+    const { world } = this;
+    const offers = world.tap({ kind: 'hintOffer' }, 'drop');
+    for (const node of this.owners) world.crash(node);
+    world.run(10_000);
+    this.written(this.put('p', value));
+    for (const node of this.owners) world.start(node);
+    world.run(10_000);
+    expect(this.owners.flatMap((node) => this.holds(node))).toEqual([]);
+    return () => offers.stop();
+  }
+}
+
+const areActive = ({ world }: Story) => world.storage.every((id) => world.memberState(id) === 'active');
+
+// @rule 32
+describe('a cluster backup', () => {
+  it('a cluster backup holds a hint that is delivered after its owners have copied, and before its holders have', () => {
+    const story = new BackupStory({ seed: 1 });
+    const deliver = story.writeToFallbacks('X');
+    story.request();
+    story.finish(story.owners);
+    deliver();
+    story.world.run(5_000);
+    expect(story.holds(story.A)).toEqual(['X']);
+    story.finish();
+    expect(story.restored()()).toEqual(['X']);
+    story.untilDrained();
+  });
+
+  it('no node copies its part of a cluster backup until every node keeps its hints', () => {
+    const story = new BackupStory({ seed: 2 });
+    const deliver = story.writeToFallbacks('X');
+    story.request(story.owners);
+    story.finish(story.owners);
+    deliver();
+    expect(story.untilDrained()).toBeLessThan(2_000);
+    story.request(story.fallbacks);
+    story.finish();
+    expect(story.restored()()).toEqual(['X']);
+  });
+
+  it('a cluster backup holds a row that moves to a node that has already copied', () => {
+    const story = new BackupStory({ seed: 3, storage: 2, spares: 1, replicas: 1 });
+    const { world } = story;
+    const keys = Array.from({ length: 20 }, (_, i) => keyNamed(`k${i}`));
+    for (const key of keys) story.written(story.put('p', 'X', { key }));
+    const refill = world.tap({ kind: 'refillResponse' }, 'drop');
+    world.run(3_000);
+    expect(world.operator.change('n1', { verb: 'join', names: ['n2'] })).toBeUndefined();
+    world.run(5_000);
+    story.request();
+    story.finish(['n2']);
+    refill.stop();
+    expect(world.until(() => areActive(story) && world.newest?.move === undefined, 90_000)).toBeDefined();
+    world.run(5_000);
+    story.finish();
+    expect(keys.map(story.restored())).toEqual(keys.map(() => ['X']));
+    world.run(5_000);
+    expect(world.store('n1').count('rows')).toBeLessThan(keys.length);
+  });
+
+  it('reap rounds wait for a cluster backup, so a replica that missed a delete cannot undo it', () => {
+    const story = new BackupStory({ seed: 4, storage: 3, repair: REPAIR });
+    const { world, A, B, C } = story;
+    const context = story.written(story.put('p', 'X', { w: 3 }));
+    const missed = world.tap({ to: C, kind: ['lead', 'merge', 'rowsResponse', 'treeRoots'] }, 'drop');
+    story.written(story.remove('p', { context }));
+    story.request();
+    expect(story.holds(C)).toEqual(['X']);
+    story.finish([C]);
+    missed.stop();
+    world.run(3 * REPAIR.reapEveryMs);
+    story.finish([A, B]);
+    expect(story.restored()()).toEqual([]);
+    expect(world.until(() => world.newest?.reaped !== undefined, REPAIR.reapEveryMs)).toBeDefined();
+  });
+
+  it('while a member is down, the others make backups that are no cluster backup, and hold nothing for them', () => {
+    const story = new BackupStory({ seed: 5, storage: 3 });
+    const { world, A, B, C } = story;
+    world.crash(C);
+    story.request([A, B], 4_000);
+    expect([story.of(A).state.status, story.of(A).copying]).toEqual(['running', undefined]);
+    story.finish([A, B]);
+    expect([A, B].flatMap((node) => story.of(node).made.map(({ group }) => group))).toEqual([
+      undefined,
+      undefined,
+    ]);
+  });
+
+  it('two cluster backups in quick succession are both complete, and take the latest time that a node asks for', () => {
+    const story = new BackupStory({ seed: 6, storage: 3 });
+    const stamps = [7_000, 9_000].map((stampMs) => {
+      story.of(story.B).nextStampMs = stampMs;
+      story.request(story.world.storage, 20);
+      story.finish();
+      return story.parts?.map(({ group }) => group?.stampMs);
+    });
+    expect(stamps).toEqual([Array(3).fill(7_000), Array(3).fill(9_000)]);
+  });
+
+  it.each([
+    ['due', 'soon', true],
+    ['due', 'later', false],
+    ['retry', 'soon', false],
+  ] as const)(
+    'a node whose backup is %s and peers whose backups come %s make a cluster backup: %s',
+    (own, others, is) => {
+      const story = new BackupStory({ seed: 7, storage: 3 });
+      for (const node of story.owners) story.of(node).schedule = node === story.A ? own : others;
+      story.world.run(6_000);
+      story.finish();
+      expect(story.owners.map((node) => story.of(node).made.length)).toEqual(is ? [1, 1, 1] : [1, 0, 0]);
+      expect(story.parts !== undefined).toBe(is);
+    },
+  );
+
+  it('a complete cluster backup has the last acknowledged write of every key, beside moves, crashes and lost frames', () => {
+    const outcomes = seeds(40).map(backUpUnderFaults);
+    expect(outcomes.filter((isComplete) => isComplete).length).toBeGreaterThan(outcomes.length / 2);
+  });
+});
+
+/** Returns whether the backup became complete. */
+function backUpUnderFaults(seed: number): boolean {
+  const story = new BackupStory({ seed, storage: 5, spares: 1, replicas: 1 + (seed % 3), repair: REPAIR });
+  const { world } = story;
+  const below = (bound: number) => world.random.u32() % bound;
+  const written = new Map<number, { context: Context; value: string }>();
+  world.run(3_000);
+  const offers = world.tap({ kind: ['hintOffer', 'treeRoots', 'refillResponse'] }, 'drop');
+  for (let round = 0; round < 2; round++) {
+    const down = world.storage
+      .slice(0, 4)
+      .filter(() => below(3) === 0)
+      .slice(0, 1 + (seed % 2));
+    for (const node of down) world.crash(node);
+    world.run(2_000);
+    for (let i = 0; i < 12; i++) {
+      const options = {
+        key: keyNamed(`k${i}`),
+        w: 1,
+        ...(written.has(i) && { context: written.get(i)?.context }),
+      };
+      const response = story.response(story.put('p', `${round}`, options));
+      if (response.kind === 'written') written.set(i, { context: response.context, value: `${round}` });
+      else written.delete(i);
+    }
+    for (const node of down) world.start(node);
+    world.run(10_000);
+  }
+  expect(world.operator.change('n1', { verb: 'join', names: ['n5'] })).toBeUndefined();
+  world.run(3_000);
+  world.bus.weather = { loss: 0.05, duplicate: 0.1, delay: 0.1, delayMs: 300 };
+  world.time.after(below(3_000), () => offers.stop());
+  for (const node of world.storage.toSorted(() => below(3) - 1)) story.request([node], below(400));
+  for (let i = 0; i < 30; i++) {
+    story.of(must(world.storage[below(5)], 'a node')).step();
+    world.run(below(1_500));
+  }
+  story.finish();
+  if (story.parts === undefined) return false;
+  const valuesOf = story.restored();
+  for (const [i, { value }] of written) expect(valuesOf(keyNamed(`k${i}`)), `seed ${seed}`).toContain(value);
+  return true;
+}
+
+// @rule 12
+describe('founding a cluster beside backups', () => {
+  function afterTotalLoss(storage: number, options: Partial<WorldOptions> = {}) {
+    let hasEarlierData: boolean | undefined = false;
+    const story = new BackupStory({ seed: 8, storage, replicas: storage, ...options }, (backups) => {
+      backups.hasEarlierData = hasEarlierData;
+    });
+    const { world } = story;
+    story.written(story.put('p', 'X', { w: storage }));
+    const pieces = world.takeBackup('n1');
+    for (const id of [...world.coordinators, ...world.storage]) world.crash(id);
+    for (const id of world.storage) world.wipe(id);
+    hasEarlierData = true;
+    const start = () => {
+      for (const id of [...world.storage, ...world.coordinators]) world.start(id);
+      world.run(20_000);
+    };
+    return { story, world, pieces, start };
+  }
+
+  it.each([1, 3])(
+    '%i founders that have all lost their disks raise an alarm, and found no empty cluster',
+    (nodes) => {
+      const { world, start } = afterTotalLoss(nodes);
+      start();
+      expect([world.newest, world.logCount('founding_refused')]).toEqual([undefined, nodes]);
+    },
+  );
+
+  it('founders wait until they know whether there are backups', () => {
+    const { story, world } = afterTotalLoss(3);
+    for (const id of world.storage) world.start(id);
+    for (const id of world.storage) story.of(id).hasEarlierData = undefined;
+    world.run(20_000);
+    expect([world.newest, world.logCount('founding_refused')]).toEqual([undefined, 0]);
+    for (const id of world.storage) story.of(id).hasEarlierData = false;
+    expect(world.until(() => areActive(story), 5_000)).toBeDefined();
+  });
+
+  it('one restored founder lets the empty ones found a cluster, which starts at the epoch in its disk id', () => {
+    const { story, world, pieces, start } = afterTotalLoss(3);
+    const epoch = epochBeyond(1, 0);
+    world.replaceDisk(
+      'n2',
+      restoreOnto(memoryDisk(restoredDiskId(epoch, 'a'.repeat(12))), pieces, world.clusterKey),
+    );
+    start();
+    expect(world.newest?.epoch).toBeGreaterThanOrEqual(epoch);
+    expect([story.found(story.get('p', { r: 3 })).values, world.logCount('founding_refused')]).toEqual([
+      ['X'],
+      0,
+    ]);
+  });
+
+  it('one lost disk is refilled beside backups, without an alarm', () => {
+    let hasEarlierData = false;
+    const story = new BackupStory(
+      { seed: 9, storage: 3 },
+      (backups) => (backups.hasEarlierData = hasEarlierData),
+    );
+    hasEarlierData = true;
+    story.world.crash(story.A);
+    story.world.wipe(story.A);
+    story.world.start(story.A);
+    expect(story.world.until(() => areActive(story), 60_000)).toBeDefined();
+    expect(story.world.logCount('founding_refused')).toBe(0);
+  });
+
+  it('a disk that was filled for founding, but replaces one of a running cluster, brings back no reaped key', () => {
+    const story = new BackupStory({ seed: 10, storage: 3, repair: REPAIR });
+    const { world, A } = story;
+    const context = story.written(story.put('p', 'X', { w: 3 }));
+    const disk = restoreOnto(memoryDisk(restoredId('b'.repeat(32))), world.takeBackup(A), world.clusterKey);
+    const store = disk.open();
+    store.begin();
+    setOrigin(store, BEFORE_ALL_ROUNDS);
+    store.commit();
+    story.written(story.remove('p', { context, w: 3 }));
+    expect(world.until(() => story.owners.every((node) => !story.row(node)), 400_000)).toBeDefined();
+    world.crash(A);
+    world.replaceDisk(A, disk);
+    world.start(A);
+    expect(world.until(() => areActive(story), 60_000)).toBeDefined();
+    expect(story.found(story.get('p', { r: 3 })).values).toEqual([]);
+  });
+});

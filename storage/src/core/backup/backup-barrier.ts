@@ -1,0 +1,146 @@
+import { toHex, Writer } from '@circlet/shared/codec/bytes.ts';
+import { type SipKey, siphash } from '@circlet/shared/hash/siphash.ts';
+import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
+import type { MessageOf } from '@circlet/shared/protocol/message.ts';
+import type { Ring, Topology } from '@circlet/shared/ring/topology.ts';
+import { type Step, toPeer } from '../effects.ts';
+import type { BackupGroup, Backups } from './backups.ts';
+
+/** What the barrier needs to know of its node. */
+export interface BarrierNode {
+  readonly name: string;
+  readonly options: {
+    readonly boot: string;
+    readonly clusterKey: SipKey;
+    readonly backups?: Backups | undefined;
+  };
+  readonly ring: Ring | undefined;
+  readonly isMember: boolean;
+  readonly readiness: { readonly ready: boolean };
+  readonly replicas: { readonly mayHaveLostCommits: boolean };
+}
+
+/** One member's hold. A boot numbers its holds. */
+interface Hold {
+  readonly boot: string;
+  readonly serial: number;
+  readonly stampMs: number;
+}
+
+interface Attempt {
+  readonly own: Hold;
+  readonly topology: Topology;
+  readonly isInvitation: boolean;
+  /** The holds of all members that have begun one in this topology, including this node's. */
+  readonly holds: Map<string, Hold>;
+  lastHeardMs: number;
+  isWaiting: boolean;
+}
+
+/** How long a node waits for one more member, before it makes a backup alone. */
+const WAIT_MS = 2_500;
+
+/**
+ * Makes backups that all members start at about the same time into a cluster backup (rule 32).
+ *
+ *     idle --requested, due or invited--> holding --every member is holding--> copying its part, and holding
+ *                                                 --a member stays silent----> copying alone
+ *
+ * A node that is holding deletes no hint and no row that it has not copied, and starts no reap round. No node
+ * copies until all are holding, so data cannot escape by moving to a node that has already copied its key.
+ */
+export class BackupBarrier {
+  private readonly node: BarrierNode;
+  private attempt: Attempt | undefined;
+
+  constructor(node: BarrierNode) {
+    this.node = node;
+  }
+
+  get isHolding(): boolean {
+    return this.attempt?.isWaiting === true || this.node.options.backups?.copying !== undefined;
+  }
+
+  /** Hints are copied first, so they are held only briefly. */
+  get isHoldingHints(): boolean {
+    return this.attempt?.isWaiting === true || this.node.options.backups?.copying === 'hints';
+  }
+
+  /** Runs once a second. */
+  tick(step: Step): void {
+    const { attempt } = this;
+    if (attempt?.isWaiting !== true) {
+      const schedule = this.node.options.backups?.schedule;
+      const isJoining = this.node.ring?.member(this.node.name)?.state === 'joining';
+      // A node whose backups keep failing must not make the others back up again and again.
+      if ((schedule === 'due' || schedule === 'retry') && !isJoining) this.begin(step, schedule === 'due');
+    } else if (step.now.monoMs - attempt.lastHeardMs < WAIT_MS) this.announce(step, attempt);
+    else this.copy(attempt, undefined);
+  }
+
+  /** Starts a backup, unless the disk is being refilled: a backup of it would displace a complete one. */
+  begin(step: Step, isInvitation: boolean): void {
+    const { name, ring, isMember, readiness, replicas, options } = this.node;
+    const { backups, boot } = options;
+    if (backups === undefined || backups.state.status === 'running' || this.attempt?.isWaiting) return;
+    if (ring === undefined || !isMember || !readiness.ready || ring.member(name)?.state === 'refilling')
+      return;
+    const { topology } = ring;
+    if (replicas.mayHaveLostCommits) return backups.begin(topology.epoch);
+    const own = { boot, serial: (this.attempt?.own.serial ?? 0) + 1, stampMs: backups.nextStampMs };
+    const holds = new Map([[name, own]]);
+    this.attempt = { own, topology, isInvitation, holds, lastHeardMs: step.now.monoMs, isWaiting: true };
+    this.announce(step, this.attempt);
+    this.copyIfAllHold(this.attempt);
+  }
+
+  onHold(step: Step, { name, boot }: FrameHeader, message: MessageOf<'backupHold'>): void {
+    const { serial, stampMs, epoch, isInvitation, inReplyTo } = message;
+    const isKnown = (hold: Hold | undefined): boolean => hold?.boot === boot && hold.serial === serial;
+    const isWilling = (this.node.options.backups?.schedule ?? 'later') !== 'later';
+    if (isInvitation && isWilling && !isKnown(this.attempt?.holds.get(name))) this.begin(step, false);
+    const { attempt } = this;
+    if (attempt === undefined || epoch !== attempt.topology.epoch) return;
+    if (inReplyTo !== undefined && inReplyTo !== attempt.own.serial) return;
+    if (attempt.isWaiting && !isKnown(attempt.holds.get(name))) {
+      attempt.holds.set(name, { boot, serial, stampMs });
+      attempt.lastHeardMs = step.now.monoMs;
+    }
+    // A node that is already copying replies too, because the sender may have missed its announcement.
+    if (inReplyTo === undefined && isKnown(attempt.holds.get(name)))
+      step.effects.push(toPeer(name, { ...holdMessage(attempt), isInvitation: false, inReplyTo: serial }));
+    this.copyIfAllHold(attempt);
+  }
+
+  private announce(step: Step, attempt: Attempt): void {
+    for (const { name } of attempt.topology.members)
+      if (!attempt.holds.has(name)) step.effects.push(toPeer(name, holdMessage(attempt)));
+  }
+
+  private copyIfAllHold(attempt: Attempt): void {
+    const { members, replicas, generation } = attempt.topology;
+    const holds = members.flatMap(({ name }) => attempt.holds.get(name) ?? []);
+    if (!attempt.isWaiting || holds.length < members.length) return;
+    const writer = new Writer();
+    for (const { boot, serial } of holds) writer.latin1(`${boot}/${serial}/`);
+    this.copy(attempt, {
+      id: toHex(siphash(this.node.options.clusterKey, writer.finish())),
+      stampMs: Math.max(...holds.map(({ stampMs }) => stampMs)),
+      nodes: members.map(({ name }) => name),
+      generation: toHex(Uint8Array.from(generation, (char) => char.charCodeAt(0))),
+      replicas,
+    });
+  }
+
+  private copy(attempt: Attempt, group: BackupGroup | undefined): void {
+    attempt.isWaiting = false;
+    // A node that has given up holds nothing, and must not tell a late peer otherwise.
+    if (group === undefined) attempt.holds.clear();
+    this.node.options.backups?.begin(attempt.topology.epoch, group);
+  }
+}
+
+function holdMessage({ own, topology, isInvitation }: Attempt): MessageOf<'backupHold'> {
+  const { serial, stampMs } = own;
+  return { kind: 'backupHold', serial, stampMs, epoch: topology.epoch, isInvitation, inReplyTo: undefined };
+}

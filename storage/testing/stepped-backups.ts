@@ -1,0 +1,50 @@
+import { type BackupState, NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
+import type { BackupGroup, Backups } from '../src/core/backup/backups.ts';
+import { hasReapedSince, piecesOf } from '../src/core/backup/pieces.ts';
+import type { Store, Table } from '../src/core/store/store.ts';
+
+export interface MadeBackup {
+  readonly epoch: number;
+  readonly group: BackupGroup | undefined;
+  readonly pieces: readonly Uint8Array[];
+}
+
+/** A node's backups, which advance only when the test says so. */
+export class SteppedBackups implements Backups {
+  state: BackupState = { ...NO_BACKUPS, status: 'none' };
+  schedule: Backups['schedule'] = 'later';
+  nextStampMs = 0;
+  copying: Table | undefined;
+  hasEarlierData: boolean | undefined = false;
+  readonly made: MadeBackup[] = [];
+  /** Copies the next piece of the running backup, if there is one. */
+  step: () => void = () => undefined;
+  private readonly store: Store;
+
+  constructor(store: Store) {
+    this.store = store;
+  }
+
+  begin(epoch: number, group?: BackupGroup): void {
+    const [reader, pieces] = [piecesOf(this.store), [] as Uint8Array[]];
+    this.state = { ...this.state, status: 'running' };
+    this.schedule = 'later';
+    this.copying = group && 'hints';
+    this.step = () => {
+      const { value: piece } = reader.next();
+      this.copying = group && piece?.table;
+      if (piece !== undefined) return void pieces.push(piece.encoded);
+      this.made.push({ epoch, pieces, group: hasReapedSince(this.store, epoch) ? undefined : group });
+      this.state = { ...this.state, status: 'done' };
+      this.step = () => undefined;
+    };
+  }
+
+  finish(): void {
+    while (this.state.status === 'running') this.step();
+  }
+
+  list(): void {
+    throw new Error('only the host lists backups');
+  }
+}
