@@ -25,5 +25,5 @@ jobs:
       - run: npm install --global npm@11.19.1
       - run: apt-get update && apt-get install -y --no-install-recommends iproute2 iptables python3-venv
       - run: npm ci
-      - run: npx node tools/scripts/ensure-programs.ts
+      - run: npx node tools/scripts/ensure-programs.ts --all
       - run: npm run verify

@@ -14,10 +14,12 @@ const DEBIAN = {
 } as const;
 /** Debian has no Deno or Bun, and only an old Caddy. */
 const CONDA = ['deno', 'bun', 'caddy'] as const;
+/** Large programs, with their conda-forge packages. Only `npm run verify` needs them, so they are installed with `--all`. */
+const LARGE = { weed: 'seaweedfs' } as const;
 const CONDA_PREFIX = join(import.meta.dirname, '../../.tools');
 
 /** Optional: Python and Go run two examples of the docs, and the benchmark compares Circlet with etcd. */
-type Program = keyof typeof DEBIAN | (typeof CONDA)[number] | 'python3' | 'go' | 'etcd';
+type Program = keyof typeof DEBIAN | (typeof CONDA)[number] | keyof typeof LARGE | 'python3' | 'go' | 'etcd';
 
 /**
  * Looks for a program on the PATH, then in /usr/sbin (where Debian puts servers), then among those that this
@@ -29,15 +31,27 @@ export function findProgram(name: Program): string | undefined {
 }
 
 /** For CI: installs what is missing, with apt-get (as root) and with micromamba, where the machine has them. */
-function ensurePrograms(): void {
+function ensurePrograms(large: Readonly<Record<string, string>>): void {
   const packages = Object.entries(DEBIAN).flatMap(([name, from]) => (isMissing(name) ? [from] : []));
   if (packages.length > 0 && process.getuid?.() === 0 && has('apt-get')) {
     install('apt-get', 'update', '-qq');
     install('apt-get', 'install', '-y', '-qq', '--no-install-recommends', ...packages);
   }
-  if (CONDA.some(isMissing) && has('micromamba'))
-    install('micromamba', 'create', '-y', '-q', '-p', CONDA_PREFIX, '-c', 'conda-forge', ...CONDA);
-  const missing = [...Object.keys(DEBIAN), ...CONDA].filter(isMissing);
+  const fromConda = [...CONDA, ...Object.keys(large)];
+  if (fromConda.some(isMissing) && has('micromamba'))
+    install(
+      'micromamba',
+      'create',
+      '-y',
+      '-q',
+      '-p',
+      CONDA_PREFIX,
+      '-c',
+      'conda-forge',
+      ...CONDA,
+      ...Object.values(large),
+    );
+  const missing = [...Object.keys(DEBIAN), ...fromConda].filter(isMissing);
   if (missing.length > 0)
     process.stdout.write(`Not installed, so their tests are skipped: ${missing.join(', ')}\n`);
   if (missing.includes('nats-server')) throw new Error('nats-server could not be installed');
@@ -67,4 +81,4 @@ function isExecutable(path: string): boolean {
   }
 }
 
-if (import.meta.main) ensurePrograms();
+if (import.meta.main) ensurePrograms(process.argv.includes('--all') ? LARGE : {});

@@ -13,7 +13,11 @@ export interface Repository {
    * Creates or replaces a file, with bounded memory. Readers see all of it or none, and it is durable when this
    * returns. If the chunks throw or the signal fires, nothing is stored.
    */
-  write(path: string, chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>, signal?: AbortSignal): Promise<void>;
+  write(
+    path: string,
+    chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+    signal?: AbortSignal,
+  ): Promise<void>;
   /** Deletes a file, or a folder with everything in it, including what interrupted writes left there. A missing one is no error. */
   remove(path: string): Promise<void>;
 }
