@@ -107,13 +107,13 @@ export class Supervisor {
       throw new CommandRefused(`${name} exited before it had left the cluster: start it again`);
   }
 
-  /** Restores the newest backup into the empty data directory of a stopped pod. It does not start the pod. */
-  async restore(name: string): Promise<void> {
+  /** Restores a backup, by default the newest, into the empty data directory of a stopped pod. It does not start the pod. */
+  async restore(name: string, backup = backupsOf(this.layout)): Promise<void> {
     const { command, args, env } = this.specOf(name);
     if (this.isRunning(name))
       throw new CommandRefused(`${name} is running: stop it before restoring a backup`);
     if (env['CIRCLET_BACKUP_DIR'] === undefined) throw new CommandRefused(`${name} is not a storage node`);
-    const restored = promisify(execFile)(command, [...args, 'restore', env['CIRCLET_BACKUP_DIR']], {
+    const restored = promisify(execFile)(command, [...args, 'restore', backup], {
       env: { ...process.env, ...env },
     });
     await restored.catch((error: unknown) => {
@@ -366,14 +366,21 @@ function storageSpec(
     CIRCLET_DATA_DIR: dataDir,
     CIRCLET_ZONE: zone,
     CIRCLET_METRICS_PORT: String(metricsPort),
-    CIRCLET_BACKUP_DIR: join(layout.shape.dataDir, 'backups'),
-    CIRCLET_BACKUP_URL: '',
+    CIRCLET_BACKUP_DIR: backupUrlOf(layout) ? '' : backupsOf(layout),
     // Backups run only on request: a development cluster needs no scheduled ones.
     CIRCLET_BACKUP_EVERY_HOURS: '0',
     CIRCLET_INITIAL_MEMBERS: members,
     CIRCLET_VNODES: String(layout.shape.vnodes),
     CIRCLET_REPLICAS: String(layout.shape.replicas),
   });
+}
+
+function backupUrlOf({ shape }: Layout): string | undefined {
+  return { ...process.env, ...shape.env, ...shape.envOfRole?.storage }['CIRCLET_BACKUP_URL'];
+}
+
+function backupsOf(layout: Layout): string {
+  return backupUrlOf(layout) || join(layout.shape.dataDir, 'backups');
 }
 
 function podSpec(layout: Layout, role: Role, name: string, env: Readonly<Record<string, string>>): ChildSpec {

@@ -21,7 +21,6 @@ const OVERRIDDEN = new Set([
   'dataDir',
   'zone',
   'backupDir',
-  'backupUrl',
   'backupEveryHours',
   'initialMembers',
   'vnodes',

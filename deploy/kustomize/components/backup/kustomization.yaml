@@ -1,11 +1,10 @@
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
-# A daily job makes every storage pod back itself up to a shared volume (docs/operations/backup.md), and fails
-# if any backup fails. The Secret "circlet-operator" must hold a token with "admin" on all buckets.
+# Daily backups to a ReadWriteMany volume (docs/operations/backup.md).
 resources:
   - volume.yaml
-  - job.yaml
-  - network-policy.yaml
+components:
+  - ../backup-job
 patches:
   - target:
       kind: StatefulSet
@@ -30,6 +29,6 @@ patches:
       - op: add
         path: /spec/template/spec/containers/0/env/-
         value:
-          # The CronJob sets the schedule.
-          name: CIRCLET_BACKUP_EVERY_HOURS
-          value: "0"
+          # For the component "restore".
+          name: BACKUPS
+          value: $(CIRCLET_BACKUP_DIR)

@@ -1,7 +1,12 @@
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
-# Restores a storage pod's newest backup if its volume is empty (docs/operations/backup.md). List this
-# component after "backup".
+# Fills a storage pod's empty volume from its newest backup, or from the cluster backup that RESTORE_BACKUP names
+# (docs/operations/backup.md). List this component after "backup" or "backup-s3".
+configMapGenerator:
+  - name: circlet
+    behavior: merge
+    literals:
+      - RESTORE_BACKUP=
 patches:
   - patch: |-
       apiVersion: apps/v1
@@ -14,19 +19,7 @@ patches:
             initContainers:
               - name: restore
                 image: circlet-storage
-                args: [restore, /backups, --if-any]
-                envFrom:
-                  - configMapRef:
-                      name: circlet
-                env:
-                  - name: CIRCLET_NAME
-                    valueFrom:
-                      fieldRef:
-                        fieldPath: metadata.name
-                  - name: CIRCLET_DATA_DIR
-                    value: /data/store
-                  - name: CIRCLET_SECRETS_FILE
-                    value: /secrets/cluster/secrets
+                args: [restore, $(BACKUPS)/$(RESTORE_BACKUP), --if-any]
                 resources:
                   requests:
                     # Kept low, because the scheduler reserves the largest request of any of the pod's
@@ -35,17 +28,25 @@ patches:
                     memory: 512Mi
                   limits:
                     memory: 512Mi
-                securityContext:
-                  allowPrivilegeEscalation: false
-                  readOnlyRootFilesystem: true
-                  capabilities:
-                    drop: [ALL]
-                volumeMounts:
-                  - name: data
-                    mountPath: /data
-                  - name: cluster
-                    mountPath: /secrets/cluster
-                    readOnly: true
-                  - name: backups
-                    mountPath: /backups
-                    readOnly: true
+# The restore runs in the node's own environment.
+replacements:
+  - source: { kind: StatefulSet, name: storage, fieldPath: "spec.template.spec.containers.[name=storage].env" }
+    targets:
+      - select: { kind: StatefulSet, name: storage }
+        fieldPaths: ["spec.template.spec.initContainers.[name=restore].env"]
+        options: { create: true }
+  - source: { kind: StatefulSet, name: storage, fieldPath: "spec.template.spec.containers.[name=storage].envFrom" }
+    targets:
+      - select: { kind: StatefulSet, name: storage }
+        fieldPaths: ["spec.template.spec.initContainers.[name=restore].envFrom"]
+        options: { create: true }
+  - source: { kind: StatefulSet, name: storage, fieldPath: "spec.template.spec.containers.[name=storage].volumeMounts" }
+    targets:
+      - select: { kind: StatefulSet, name: storage }
+        fieldPaths: ["spec.template.spec.initContainers.[name=restore].volumeMounts"]
+        options: { create: true }
+  - source: { kind: StatefulSet, name: storage, fieldPath: "spec.template.spec.containers.[name=storage].securityContext" }
+    targets:
+      - select: { kind: StatefulSet, name: storage }
+        fieldPaths: ["spec.template.spec.initContainers.[name=restore].securityContext"]
+        options: { create: true }

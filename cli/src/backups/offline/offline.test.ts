@@ -1,0 +1,53 @@
+import { cpSync, truncateSync } from 'node:fs';
+import { join } from 'node:path';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
+import { expect, test } from 'vitest';
+import { callCli } from '../../../testing/in-process.ts';
+import { EXIT } from '../../output/exit-codes.ts';
+
+/** Each was written by the release of that commit. */
+const released = (commit: string) => join(import.meta.dirname, '../../../../storage/testing/backups', commit);
+const folder = temporaryFolder();
+
+test.each(['47e5820', '3fdbc69'])(
+  'export reads the siblings of a key from a backup of release %s',
+  async (commit) => {
+    const { code, stdout, stderr } = await callCli(['export', 'carts', '--from-backup', released(commit)]);
+    expect([code, stderr]).toEqual([0, expect.stringContaining('a backup of storage-0 alone')]);
+    const siblings = ['one', 'three', 'two'].map((value) => ({ value }));
+    expect(JSON.parse(stdout.toString())).toMatchObject({ key: 'siblings', siblings });
+  },
+);
+
+test('export reads the atomic keys with a prefix from a backup', async () => {
+  const { stdout } = await callCli([
+    'export',
+    'shop',
+    '--prefix',
+    'co',
+    '--from-backup',
+    released('3fdbc69'),
+  ]);
+  expect(stdout.toString()).toBe(
+    '{"atomicKey":"counter","revision":"1099511627782","contentType":"application/json","value":7}\n',
+  );
+});
+
+test('verify and export refuse a truncated backup by its name, and export writes none of its keys', async () => {
+  const copy = join(folder, 'storage-0-2026-12-17T060000Z');
+  cpSync(released('3fdbc69'), copy, { recursive: true });
+  expect((await callCli(['backup', 'verify', copy])).stdout.toString()).toBe(
+    `${copy} is intact: a backup of storage-0 alone, with 5 rows in 1.2 KiB\n`,
+  );
+  const { stderr } = await callCli(['backup', 'verify', folder]);
+  expect(stderr).toBe(`circlet: ${folder} is not a backup. Name one in it, such as ${copy}.\n`);
+  truncateSync(join(copy, 'rows'), 1_221);
+  for (const args of [
+    ['backup', 'verify'],
+    ['export', 'carts', '--from-backup'],
+  ]) {
+    const result = await callCli([...args, copy]);
+    expect([result.code, result.stdout.toString()]).toEqual([EXIT.failure, '']);
+    expect(result.stderr).toContain(`${copy} is damaged (its length differs from the manifest)`);
+  }
+});
