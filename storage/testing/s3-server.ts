@@ -21,7 +21,7 @@ export interface S3Server {
   readonly env: Readonly<Record<string, string>> & { readonly AWS_ENDPOINT_URL: string };
   /** Returns the keys of the unfinished multipart uploads under a prefix, sorted. */
   uploads(prefix: string): Promise<readonly string[]>;
-  stop(): Promise<void>;
+  readonly stop: () => Promise<void>;
 }
 
 const Bucket = 'backups';

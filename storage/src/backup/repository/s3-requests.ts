@@ -62,9 +62,12 @@ export class Requests {
     const pauseMs = this.#pausesMs[earlierFailures];
     if (pauseMs === undefined || !isTransient(error)) throw error;
     // Nodes back up at the same time, and should not come back to a busy store together.
-    await pause(pauseMs * (0.75 + Math.random() / 2), undefined, { signal }).catch(() =>
-      signal?.throwIfAborted(),
-    );
+    const jittered = pauseMs * (0.75 + Math.random() / 2);
+    try {
+      await pause(jittered, undefined, { signal });
+    } finally {
+      signal?.throwIfAborted();
+    }
   }
 }
 

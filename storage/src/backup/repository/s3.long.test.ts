@@ -50,7 +50,7 @@ describe.skipIf(WEED === undefined)('with SeaweedFS', () => {
       proxy,
       direct,
       repository: openS3(url, env, { partBytes, idleMs, pausesMs: [1, 1] }),
-      failOnce(matches: (request: SeenRequest) => boolean, fault: Fault) {
+      failOnce: (matches: (request: SeenRequest) => boolean, fault: Fault) => {
         const faults = [fault];
         proxy.fault = (request) => (matches(request) ? faults.shift() : undefined);
       },

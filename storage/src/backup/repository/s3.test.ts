@@ -81,6 +81,34 @@ test('a listing fails if the S3 store stalls in the middle of its response', asy
   await expect(repository.list('')).rejects.toThrow('the store did not answer in time');
 });
 
+test('a write to S3 counts the parts on every page of their listing', async () => {
+  const store = await answering(EMPTY);
+  const page = (part: number, rest = '') =>
+    `<Part><PartNumber>${part}</PartNumber><Size>1</Size></Part>${rest}`;
+  const more = '<IsTruncated>true</IsTruncated><NextPartNumberMarker>1</NextPartNumberMarker>';
+  store.fault = ({ method, query }) => {
+    const parts = query.get('part-number-marker') === '1' ? page(2) : page(1, more);
+    const body = method === 'GET' ? parts : '<UploadId>id</UploadId><ETag>tag</ETag>';
+    return respond(200, `<Result>${body}</Result>`, { etag: 'tag' });
+  };
+  const repository = openS3('s3://bucket', { ...KEYS, AWS_ENDPOINT_URL: store.url }, { partBytes: 1 });
+  await repository.write('a', [Buffer.from('ab')]);
+  expect(store.seen.map(({ method }) => method)).toEqual(['POST', 'PUT', 'PUT', 'GET', 'GET', 'POST']);
+});
+
+test('a removal from S3 aborts the uploads on every page of their listing', async () => {
+  const store = await answering(EMPTY);
+  const page = (id: number, rest = '') =>
+    respond(200, `<Result><Upload><Key>a/b</Key><UploadId>${id}</UploadId></Upload>${rest}</Result>`);
+  const more = '<IsTruncated>true</IsTruncated><NextUploadIdMarker>1</NextUploadIdMarker>';
+  store.fault = ({ query }) => {
+    if (!query.has('uploads')) return EMPTY;
+    return query.get('upload-id-marker') === '1' ? page(2) : page(1, more);
+  };
+  await openS3('s3://bucket', { ...KEYS, AWS_ENDPOINT_URL: store.url }).remove('a');
+  expect(store.sent('DELETE').flatMap(({ query }) => query.getAll('uploadId'))).toEqual(['1', '2']);
+});
+
 test('the error for an unreachable S3 store is short and ASCII, whatever the path', async () => {
   const repository = openS3('s3://bucket', { ...KEYS, AWS_ENDPOINT_URL: await deadUrl() }, QUICK);
   await expect(repository.list('é'.repeat(300))).rejects.toThrow(
