@@ -103,6 +103,7 @@ describe.skipIf(WEED === undefined)('with SeaweedFS', () => {
         : undefined;
     await expect(repository.write('file', [CONTENT])).rejects.toThrow('the store lost a part of the upload');
     expect([await direct.list(''), await uploads()]).toEqual([[], []]);
+    expect(proxy.seen.filter(isCompletion)).toEqual([]);
   });
 
   test('a part that is denied is not repeated, and the upload is aborted', async () => {
@@ -171,7 +172,7 @@ describe.skipIf(WEED === undefined)('with SeaweedFS', () => {
     await direct.write('file', [Buffer.from('older')]);
     proxy.next(async (forward) => {
       const reply = await cutResponse(forward);
-      await (change === 'deleted' ? direct.remove('file') : direct.write('file', [Buffer.from('newest')]));
+      await (change === 'deleted' ? direct.remove('file') : direct.write('file', [Buffer.from('newer')]));
       return reply;
     });
     await expect(buffer(repository.read('file'))).rejects.toThrow('replaced or deleted during the download');
