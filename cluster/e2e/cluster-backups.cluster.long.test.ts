@@ -68,7 +68,7 @@ it.for(['a directory', 'S3'])(
     expect(await cli(['export', 'b'])).toBe('');
     const saved = await cli(['export', 'b', '--from-backup', backup]);
     expect(saved).toBe(live);
-    await cli(['import', 'b', '-'], saved);
+    await cli(['import', 'b', '-', '--replace'], saved);
     expect(await cli(['export', 'b', '--no-atomic'])).toBe(live.replace(/.*atomicKey.*\n/, ''));
 
     // The last token is from after the backup, and from a later epoch.

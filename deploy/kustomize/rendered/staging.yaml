@@ -73,22 +73,6 @@ subjects:
 ---
 apiVersion: v1
 data:
-  CIRCLET_CLUSTER: circlet
-  CIRCLET_INITIAL_MEMBERS: storage-0,storage-1,storage-2
-  CIRCLET_NATS_SERVERS: nats://nats-0.nats:4222,nats://nats-1.nats:4222,nats://nats-2.nats:4222
-  CIRCLET_OIDC_ISSUER: https://login.example.org
-  CIRCLET_REPLICAS: "3"
-  CIRCLET_VNODES: "256"
-  OTEL_EXPORTER_OTLP_ENDPOINT: http://jaeger:4318
-  OTEL_TRACES_SAMPLER: parentbased_traceidratio
-  OTEL_TRACES_SAMPLER_ARG: "1"
-kind: ConfigMap
-metadata:
-  name: circlet-8hkbfc9thb
-  namespace: circlet-staging
----
-apiVersion: v1
-data:
   alerts.yaml: |
     # Generated from panels.ts by "npm run observability".
     groups:
@@ -1483,6 +1467,23 @@ metadata:
 ---
 apiVersion: v1
 data:
+  CIRCLET_CLUSTER: circlet
+  CIRCLET_INITIAL_MEMBERS: storage-0,storage-1,storage-2
+  CIRCLET_NATS_SERVERS: nats://nats-0.nats:4222,nats://nats-1.nats:4222,nats://nats-2.nats:4222
+  CIRCLET_OIDC_ISSUER: https://login.example.org
+  CIRCLET_REPLICAS: "3"
+  CIRCLET_VNODES: "256"
+  OTEL_EXPORTER_OTLP_ENDPOINT: http://jaeger:4318
+  OTEL_TRACES_SAMPLER: parentbased_traceidratio
+  OTEL_TRACES_SAMPLER_ARG: "1"
+  RESTORE_BACKUP: ""
+kind: ConfigMap
+metadata:
+  name: circlet-f66245dg28
+  namespace: circlet-staging
+---
+apiVersion: v1
+data:
   nats.conf: |
     # Core NATS only, without persistence. The syntax is valid from nats-server 2.9 on, but run 2.14 or later.
     # The Secret "circlet-nats-keys" defines STORAGE_NKEY, COORDINATOR_NKEY, ROUTE_PASSWORD and ROUTES.
@@ -1761,7 +1762,7 @@ spec:
           value: /secrets/https/tls.key
         envFrom:
         - configMapRef:
-            name: circlet-8hkbfc9thb
+            name: circlet-f66245dg28
         image: registry.example.org/circlet-coordinator:0.1.0
         lifecycle:
           preStop:
@@ -2113,13 +2114,15 @@ spec:
           value: /secrets/cluster/secrets
         - name: CIRCLET_NATS_NKEY_FILE
           value: /secrets/nats/seed
-        - name: CIRCLET_BACKUP_DIR
-          value: /backups
         - name: CIRCLET_BACKUP_EVERY_HOURS
           value: "0"
+        - name: CIRCLET_BACKUP_DIR
+          value: /backups
+        - name: BACKUPS
+          value: $(CIRCLET_BACKUP_DIR)
         envFrom:
         - configMapRef:
-            name: circlet-8hkbfc9thb
+            name: circlet-f66245dg28
         image: registry.example.org/circlet-storage:0.1.0
         lifecycle:
           preStop:
@@ -2180,20 +2183,38 @@ spec:
       initContainers:
       - args:
         - restore
-        - /backups
+        - $(BACKUPS)/$(RESTORE_BACKUP)
         - --if-any
         env:
         - name: CIRCLET_NAME
           valueFrom:
             fieldRef:
               fieldPath: metadata.name
+        - name: CIRCLET_ZONE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
         - name: CIRCLET_DATA_DIR
           value: /data/store
+        - name: CIRCLET_JOINS_BY_ITSELF
+          value: "true"
+        - name: CIRCLET_METRICS_HOST
+          value: 0.0.0.0
+        - name: CIRCLET_METRICS_PORT
+          value: "9464"
         - name: CIRCLET_SECRETS_FILE
           value: /secrets/cluster/secrets
+        - name: CIRCLET_NATS_NKEY_FILE
+          value: /secrets/nats/seed
+        - name: CIRCLET_BACKUP_EVERY_HOURS
+          value: "0"
+        - name: CIRCLET_BACKUP_DIR
+          value: /backups
+        - name: BACKUPS
+          value: $(CIRCLET_BACKUP_DIR)
         envFrom:
         - configMapRef:
-            name: circlet-8hkbfc9thb
+            name: circlet-f66245dg28
         image: registry.example.org/circlet-storage:0.1.0
         name: restore
         resources:
@@ -2214,9 +2235,13 @@ spec:
         - mountPath: /secrets/cluster
           name: cluster
           readOnly: true
+        - mountPath: /secrets/nats
+          name: nats
+          readOnly: true
+        - mountPath: /tmp
+          name: tmp
         - mountPath: /backups
           name: backups
-          readOnly: true
       securityContext:
         fsGroup: 10001
         fsGroupChangePolicy: OnRootMismatch
@@ -2293,6 +2318,7 @@ spec:
             - /app/cli/bin/circlet.mjs
             - backup
             - --all
+            - --require-complete
             env:
             - name: CIRCLET_ADMIN
               value: https://circlet-admin:8180

@@ -334,7 +334,8 @@ describe('scheduling and retention of backups', () => {
     vi.setSystemTime(Date.now() + 5_000);
     const { path, manifest } = await makeBackup();
     // A killed node has left a later backup unfinished.
-    mkdirSync(join(base, 'backups', 'a-2999-01-01T000000Z'));
+    for (const day of [1, 2]) mkdirSync(join(base, 'backups', `a-2999-01-0${day}T000000Z`));
+    writeFileSync(join(base, 'backups', 'a-2999-01-01T000000Z', ROWS_FILE), '');
     writeFileSync(join(base, 'backups', '.a-2999-01-01T000000Z.part'), '');
     expect(await catalog().newestOf('a')).toMatchObject({ manifest });
     writeFileSync(join(path, MANIFEST_FILE), JSON.stringify({ format: 1 }));

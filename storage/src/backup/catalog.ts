@@ -59,12 +59,13 @@ export class Catalog {
   async newestOf(node: string): Promise<NodeBackup | undefined> {
     const { repository } = this;
     const names = await repository.list('');
-    const folder = names.findLast(
-      (name) => nodeOf(name) === node && !names.includes(unfinishedMarkerOf(name)),
-    );
-    return folder === undefined
-      ? undefined
-      : { repository, folder, manifest: await readManifest(repository, folder) };
+    for (const folder of names.toReversed()) {
+      if (nodeOf(folder) !== node || names.includes(unfinishedMarkerOf(folder))) continue;
+      // Some S3 stores go on listing a folder whose files have been deleted.
+      if ((await repository.list(folder)).length === 0) continue;
+      return { repository, folder, manifest: await readManifest(repository, folder) };
+    }
+    return undefined;
   }
 
   /**

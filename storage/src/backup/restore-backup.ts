@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { epochBeyond, restoredDiskId } from '@circlet/shared/ring/founding.ts';
-import { BEFORE_ALL_ROUNDS, putPiece, setOrigin } from '../core/backup/pieces.ts';
+import { BEFORE_ALL_ROUNDS, ONLY_TO_REJOIN, putPiece, setOrigin } from '../core/backup/pieces.ts';
 import { isEmpty } from '../core/reconfiguration/join-announcer.ts';
 import type { Locator } from '../core/store/store.ts';
 import { asStoreError, isDiskFull } from '../sqlite/errors.ts';
@@ -23,6 +23,8 @@ export interface FillOptions {
   readonly clusterKey: SipKey;
   /** The keys to take. By default, all. */
   readonly includes?: ((at: Locator) => boolean) | undefined;
+  /** See {@link ONLY_TO_REJOIN}. */
+  readonly isOnlyToRejoin?: boolean;
   readonly progress?: (bytesRead: number) => void;
 }
 
@@ -111,6 +113,7 @@ export async function filledStore(path: string, options: FillOptions): Promise<S
       store.begin();
     });
     if (includes !== undefined) setOrigin(store, BEFORE_ALL_ROUNDS);
+    if (options.isOnlyToRejoin === true) store.writeMeta(ONLY_TO_REJOIN, Uint8Array.of(1));
     store.commit();
     return store;
   } catch (error) {

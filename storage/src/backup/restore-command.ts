@@ -13,6 +13,7 @@ import { STORE_FILE } from '../sqlite/store-file.ts';
 import { backupsOf, type Catalog, type NodeBackup } from './catalog.ts';
 import { BackupUnusable, CLUSTER_BACKUP_NAME, clusterMarkOf, leftMarkerOf } from './manifest.ts';
 import { bytesIn, findBackup, locationOf } from './read-backup.ts';
+import type { FillOptions } from './restore-backup.ts';
 
 /** Help for `storage.mjs restore`, which runs before the node starts, in the node's own environment. */
 export const RESTORE_HELP = `restore BACKUP... [--if-any] [options]
@@ -71,7 +72,10 @@ async function restoreNewest(catalog: Catalog, options: Options, ifAny: boolean)
     if (ifAny) return skip(noBackup);
     throw new BackupUnusable(`${noBackup}: to restore another node's backup, give its full path`);
   }
-  await restoreNode(newest, options);
+  // If all nodes come here with nobody watching, the founders must not start a cluster on their share of the keys.
+  const founders = options.initialMembers.map((member) => member.split('=')[0]);
+  const hadOthers = newest.manifest.partOf?.nodes.some((node) => !founders.includes(node)) === true;
+  await restoreNode(newest, options, ifAny && hadOthers);
   // A node that restarted empty backs up its empty store too.
   const { disk, rows } = newest.manifest;
   const all = backupsOf(name, await catalog.all());
@@ -82,8 +86,8 @@ async function restoreNewest(catalog: Catalog, options: Options, ifAny: boolean)
     );
 }
 
-async function restoreNode(backup: NodeBackup, options: Options): Promise<void> {
-  const keys = await fill([backup], options, undefined);
+async function restoreNode(backup: NodeBackup, options: Options, isOnlyToRejoin = false): Promise<void> {
+  const keys = await fill([backup], options, { isOnlyToRejoin });
   const { begun, node } = backup.manifest;
   const origin = node === options.name ? '' : ` on ${node}`;
   say(
@@ -101,7 +105,8 @@ async function restoreShare(parts: readonly NodeBackup[], options: Options, ifAn
     throw new OptionError(why);
   }
   const isOwned = planPlacement(undefined, config.members, config).map((owners) => owners.includes(name));
-  const keys = await fill(parts, options, ({ prefix }) => isOwned[rangeOf(prefix, 0, vnodes).vnode] === true);
+  const includes = ({ prefix }: Locator): boolean => isOwned[rangeOf(prefix, 0, vnodes).vnode] === true;
+  const keys = await fill(parts, options, { includes });
   say(
     `restored ${keys} keys from the backups of ${parts.length} nodes to ${dataDir}: restore the other initial members, and start all with the same --initial-members, --vnodes and --replicas`,
   );
@@ -110,7 +115,7 @@ async function restoreShare(parts: readonly NodeBackup[], options: Options, ifAn
 async function fill(
   parts: readonly NodeBackup[],
   { name, cluster, secretsFile, dataDir }: Options,
-  includes: ((at: Locator) => boolean) | undefined,
+  how: Pick<FillOptions, 'includes' | 'isOnlyToRejoin'>,
 ): Promise<number> {
   const { clusterKey } = readSecrets(secretsFile);
   const clusterMark = clusterMarkOf(identityOf(cluster, clusterKey, 'storage', name));
@@ -123,5 +128,5 @@ async function fill(
     const mib = (count: number): number => Math.round(count / 2 ** 20);
     process.stderr.write(`read ${mib(bytes)} of ${mib(total)} MiB (${Math.floor((100 * bytes) / total)}%)\n`);
   };
-  return await restoreBackup({ parts, dataDir, clusterMark, clusterKey, includes, progress });
+  return await restoreBackup({ parts, dataDir, clusterMark, clusterKey, progress, ...how });
 }

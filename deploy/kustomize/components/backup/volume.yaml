@@ -4,7 +4,7 @@ metadata:
   name: circlet-backups
   labels:
     app.kubernetes.io/name: circlet
-    app.kubernetes.io/component: storage
+    app.kubernetes.io/component: backup
 spec:
   # User 10001 must be able to write to the volume's root. Many ReadWriteMany drivers ignore fsGroup.
   accessModes: [ReadWriteMany]

@@ -30,22 +30,34 @@ patches:
                     memory: 512Mi
 # The restore runs in the node's own environment.
 replacements:
-  - source: { kind: StatefulSet, name: storage, fieldPath: "spec.template.spec.containers.[name=storage].env" }
+  - source:
+      { kind: StatefulSet, name: storage, fieldPath: "spec.template.spec.containers.[name=storage].env" }
     targets:
       - select: { kind: StatefulSet, name: storage }
         fieldPaths: ["spec.template.spec.initContainers.[name=restore].env"]
         options: { create: true }
-  - source: { kind: StatefulSet, name: storage, fieldPath: "spec.template.spec.containers.[name=storage].envFrom" }
+  - source:
+      { kind: StatefulSet, name: storage, fieldPath: "spec.template.spec.containers.[name=storage].envFrom" }
     targets:
       - select: { kind: StatefulSet, name: storage }
         fieldPaths: ["spec.template.spec.initContainers.[name=restore].envFrom"]
         options: { create: true }
-  - source: { kind: StatefulSet, name: storage, fieldPath: "spec.template.spec.containers.[name=storage].volumeMounts" }
+  - source:
+      {
+        kind: StatefulSet,
+        name: storage,
+        fieldPath: "spec.template.spec.containers.[name=storage].volumeMounts",
+      }
     targets:
       - select: { kind: StatefulSet, name: storage }
         fieldPaths: ["spec.template.spec.initContainers.[name=restore].volumeMounts"]
         options: { create: true }
-  - source: { kind: StatefulSet, name: storage, fieldPath: "spec.template.spec.containers.[name=storage].securityContext" }
+  - source:
+      {
+        kind: StatefulSet,
+        name: storage,
+        fieldPath: "spec.template.spec.containers.[name=storage].securityContext",
+      }
     targets:
       - select: { kind: StatefulSet, name: storage }
         fieldPaths: ["spec.template.spec.initContainers.[name=restore].securityContext"]

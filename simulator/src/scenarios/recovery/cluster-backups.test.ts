@@ -6,7 +6,7 @@ import type { Context } from '@circlet/shared/causality/context.ts';
 import { liveSiblings } from '@circlet/shared/causality/key-state.ts';
 import { epochBeyond, restoredDiskId } from '@circlet/shared/ring/founding.ts';
 import { seeds } from '@circlet/shared/testing/cases.ts';
-import { BEFORE_ALL_ROUNDS, setOrigin } from '@circlet/storage/core/backup/pieces.ts';
+import { BEFORE_ALL_ROUNDS, ONLY_TO_REJOIN, setOrigin } from '@circlet/storage/core/backup/pieces.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import { decodeRow, stateOf } from '@circlet/storage/core/store/row.ts';
 import { type MadeBackup, SteppedBackups } from '@circlet/storage/testing/stepped-backups.ts';
@@ -289,6 +289,18 @@ describe('founding a cluster beside backups', () => {
       ['X'],
       0,
     ]);
+  });
+
+  it('a founder that was restored only to rejoin keeps the others from founding a cluster', () => {
+    const { world, pieces, start } = afterTotalLoss(3);
+    const disk = restoreOnto(memoryDisk(restoredId('c'.repeat(32))), pieces, world.clusterKey);
+    const store = disk.open();
+    store.begin();
+    store.writeMeta(ONLY_TO_REJOIN, Uint8Array.of(1));
+    store.commit();
+    world.replaceDisk('n2', disk);
+    start();
+    expect([world.newest, world.logCount('founding_refused')]).toEqual([undefined, 1]);
   });
 
   it('one lost disk is refilled beside backups, without an alarm', () => {

@@ -145,6 +145,9 @@ export function originOf(store: Store): BackupOrigin | undefined {
 
 const ORIGIN = 'origin';
 
+/** The meta record of a restored store that may replace a member's disk, but not found a cluster. */
+export const ONLY_TO_REJOIN = 'only_to_rejoin';
+
 /**
  * Merges a restored entry into the row that is already there, if the key is in several backups, or in one
  * as a hint and a row. The reap mark is dropped because it is only valid in the original cluster: a newly founded cluster

@@ -5,6 +5,7 @@ import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { FoundingConfig } from '@circlet/shared/ring/founding.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
 import type { Backups } from '../backup/backups.ts';
+import { ONLY_TO_REJOIN } from '../backup/pieces.ts';
 import { log, send, toPeer, type Step } from '../effects.ts';
 import { Founding, FoundingRefused } from './founding.ts';
 import type { Store } from '../store/store.ts';
@@ -29,7 +30,7 @@ export class Bootstrap {
   private readonly options: BootstrapOptions;
   private founding: Founding | undefined;
   private polls = 0;
-  /** How often the node has refused to found an empty cluster beside backups. */
+  /** How often the node has refused to found a cluster without the data of its backups. */
   private refusals = 0;
 
   constructor(options: BootstrapOptions) {
@@ -40,7 +41,9 @@ export class Bootstrap {
     const { founding, store, clusterKey, name } = this.options;
     if (founding === undefined) return;
     try {
-      this.founding = new Founding(store, clusterKey, founding, name, () => this.mayFoundEmpty(step));
+      this.founding = new Founding(store, clusterKey, founding, name, (isAnyRestored) =>
+        this.maySign(step, isAnyRestored),
+      );
     } catch (error) {
       if (!(error instanceof FoundingRefused)) throw error;
       step.effects.push(log('alarm', 'founding_refused', { reason: error.message }));
@@ -79,13 +82,19 @@ export class Bootstrap {
     return this.foundedTopology(founding);
   }
 
-  /** Nodes that have all lost their disks must not hide that by serving an empty cluster (rule 12). */
-  private mayFoundEmpty(step: Step): boolean {
-    const { backups, foundEmpty } = this.options;
-    if (backups === undefined || foundEmpty === true || backups.hasEarlierData === false) return true;
+  /** Nodes that have all lost their disks must not hide that by serving none or some of the keys (rule 12). */
+  private maySign(step: Step, isAnyRestored: boolean): boolean {
+    const { backups, foundEmpty, store } = this.options;
+    const isPartial = store.readMeta(ONLY_TO_REJOIN) !== undefined;
+    if (!isPartial) {
+      if (isAnyRestored || backups === undefined || foundEmpty === true) return true;
+      if (backups.hasEarlierData !== true) return backups.hasEarlierData === false;
+    }
     // Members of a running cluster get a moment to respond.
-    if (backups.hasEarlierData === true && this.polls > LONE_FOUNDER_POLLS && this.refusals++ === 0)
-      step.effects.push(log('alarm', 'founding_refused', { reason: BACKUPS_EXIST }));
+    if (this.polls > LONE_FOUNDER_POLLS && this.refusals++ === 0)
+      step.effects.push(
+        log('alarm', 'founding_refused', { reason: isPartial ? KEYS_MISSING : BACKUPS_EXIST }),
+      );
     return false;
   }
 
@@ -101,6 +110,10 @@ export class Bootstrap {
 const BACKUPS_EXIST =
   'every founder has an empty disk, but there are backups of this cluster: restore one ' +
   '(docs/operations/backup.md), or start all founders with --found-empty';
+
+const KEYS_MISSING =
+  'this node was restored from its own backup, but the founders alone lack the keys of other nodes: restore a ' +
+  'cluster backup onto empty disks (docs/operations/backup.md)';
 
 /** About a second of polling. */
 const LONE_FOUNDER_POLLS = 5;

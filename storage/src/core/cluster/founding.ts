@@ -30,11 +30,17 @@ export class Founding {
   private readonly configDigest: string;
   private readonly disks = new Map<string, string>();
   private readonly signers = new Set<string>();
-  private readonly mayFoundEmpty: () => boolean;
+  private readonly maySign: (isAnyRestored: boolean) => boolean;
   private signed: { readonly roster: Roster; readonly digest: string } | undefined;
 
   /** Throws {@link FoundingRefused} when this store signed for another configuration, or this node is not in it. */
-  constructor(store: Store, key: SipKey, config: FoundingConfig, self: string, mayFoundEmpty = () => true) {
+  constructor(
+    store: Store,
+    key: SipKey,
+    config: FoundingConfig,
+    self: string,
+    maySign: Founding['maySign'] = () => true,
+  ) {
     if (!config.members.some((member) => member.name === self)) {
       throw new FoundingRefused(
         `${self} is not among the initial members: it can only join an existing cluster`,
@@ -44,7 +50,7 @@ export class Founding {
     this.key = key;
     this.config = config;
     this.self = self;
-    this.mayFoundEmpty = mayFoundEmpty;
+    this.maySign = maySign;
     this.configDigest = configDigest(key, config);
     this.disks.set(self, store.disk);
     this.restore();
@@ -90,14 +96,14 @@ export class Founding {
     return foundTopology(this.key, this.config, signed.roster);
   }
 
-  /** Signs once every founder has announced its disk. If none was restored, `mayFoundEmpty` must agree. */
+  /** Signs once every founder has announced its disk. `maySign` must agree. */
   signIfAllPresent(): void {
     const { members } = this.config;
     if (this.signed !== undefined || members.some(({ name }) => !this.disks.has(name))) return;
     const roster = members.map(({ name }) =>
       must(this.disks.get(name), 'every initial member has announced its disk'),
     );
-    if (!roster.some((disk) => disk.startsWith(RESTORED_DISK)) && !this.mayFoundEmpty()) return;
+    if (!this.maySign(roster.some((disk) => disk.startsWith(RESTORED_DISK)))) return;
     const writer = new Writer();
     signature.write(writer, { config: this.configDigest, roster });
     this.store.writeMeta('signature', writer.finish());

@@ -1,0 +1,99 @@
+import { cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { identityOf } from '@circlet/shared/adapters/identity.ts';
+import { newSecrets, readSecrets } from '@circlet/shared/adapters/secrets.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
+import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { ONLY_TO_REJOIN } from '../core/backup/pieces.ts';
+import { SqliteStore } from '../sqlite/sqlite-store.ts';
+import { STORE_FILE } from '../sqlite/store-file.ts';
+import { clusterMarkOf, MANIFEST_FILE } from './manifest.ts';
+import { restore } from './restore-command.ts';
+
+const root = temporaryFolder();
+const secrets = join(root, 'secrets');
+writeFileSync(secrets, newSecrets());
+const clusterMark = clusterMarkOf(identityOf('circlet', readSecrets(secrets).clusterKey, 'storage', 'a'));
+const NAME = '2026-12-17T060000Z';
+const partOf = { id: '1', name: NAME, generation: '01', nodes: ['a', 'b'], replicas: 1 };
+
+let runs = 0;
+let backups: string;
+beforeEach(() => {
+  backups = join(root, `backups-${++runs}`);
+});
+
+/** Copies the backup that a release wrote. That of 47e5820 has one key, and that of 3fdbc69 has this one and four more. */
+function place(commit: string, folder: string, fields = {}): string {
+  const path = join(backups, folder);
+  cpSync(join(import.meta.dirname, '../../testing/backups', commit), path, { recursive: true });
+  const file = join(path, MANIFEST_FILE);
+  const manifest = JSON.parse(readFileSync(file, 'utf8'));
+  writeFileSync(file, JSON.stringify({ ...manifest, clusterMark, node: folder[0], ...fields }));
+  return path;
+}
+
+async function run(name: string, ...args: string[]) {
+  const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  const dataDir = join(root, `data-${++runs}`);
+  const said = await restore([...args, '--name', name, '--secrets-file', secrets, '--data-dir', dataDir])
+    .then(() => write.mock.calls.join(''))
+    .finally(() => write.mockRestore());
+  const path = join(dataDir, STORE_FILE);
+  const store = existsSync(path) ? new SqliteStore({ path, cacheKiB: 1024 }) : undefined;
+  onTestFinished(() => store?.close());
+  return { said, store, keys: store?.count('rows') };
+}
+
+it.each([
+  ['47e5820', 1],
+  ['3fdbc69', 5],
+])('a backup of release %s restores its %i keys', async (commit, keys) => {
+  expect(await run('a', place(commit, `a-${NAME}`))).toMatchObject({ keys });
+});
+
+it('a restore of the newest backup points to one of an earlier disk that has more keys', async () => {
+  const larger = place('3fdbc69', 'a-2026-12-16T060000Z');
+  place('47e5820', `a-${NAME}`);
+  expect(await run('a', backups)).toMatchObject({
+    keys: 1,
+    said: expect.stringContaining(`${larger} is from an earlier disk and has 5 keys`),
+  });
+});
+
+it('with --if-any, a node that has no backup or has left the cluster stays empty', async () => {
+  place('3fdbc69', `a-${NAME}`);
+  writeFileSync(join(backups, 'a.has-left'), '');
+  for (const name of ['a', 'b']) expect((await run(name, `${backups}/`, '--if-any')).store).toBeUndefined();
+  await expect(run('b', backups)).rejects.toThrow('has no complete backup of b');
+});
+
+it.each([
+  ['a', true],
+  ['a=z1,b', false],
+])(
+  'with --if-any and the founders %s, the own part of a backup of a and b is only to rejoin: %s',
+  async (founders, is) => {
+    place('3fdbc69', `a-${NAME}`, { partOf });
+    const { store } = await run('a', backups, '--if-any', '--initial-members', founders);
+    expect(store?.readMeta(ONLY_TO_REJOIN) !== undefined).toBe(is);
+  },
+);
+
+it('the founders divide the keys of a cluster backup among them, and other nodes stay empty', async () => {
+  for (const node of ['a', 'b']) place('3fdbc69', `${node}-${NAME}`, { partOf });
+  const args = [join(backups, NAME), '--initial-members', 'x,y,z', '--replicas', '2'];
+  const shares = [];
+  for (const name of ['x', 'y', 'z']) shares.push((await run(name, ...args)).keys ?? 0);
+  expect(shares.reduce((sum, keys) => sum + keys)).toBe(2 * 5);
+  expect((await run('w', ...args, '--if-any')).store).toBeUndefined();
+  await expect(run('w', ...args)).rejects.toThrow('w is not among the --initial-members');
+});
+
+it('backups of single nodes restore a cluster together', async () => {
+  const paths = [place('47e5820', `a-${NAME}`), place('3fdbc69', `b-${NAME}`)];
+  expect(await run('x', ...paths, '--initial-members', 'x')).toMatchObject({ keys: 5 });
+  await expect(run('x', ...paths, backups, '--initial-members', 'x')).rejects.toThrow(
+    `${backups} is not a backup`,
+  );
+});
