@@ -9,6 +9,7 @@ import { addExport } from './commands/export.ts';
 import { addGet } from './commands/get.ts';
 import { addHints } from './commands/hints.ts';
 import { addImport } from './commands/import.ts';
+import { addKubernetes } from './commands/kubernetes.ts';
 import { addLocate } from './commands/locate.ts';
 import { addLs } from './commands/ls.ts';
 import { addIncrement, addPatch } from './commands/patch.ts';
@@ -63,6 +64,7 @@ export function createProgram(): Command {
     addBackup,
     addReconcile,
     addToken,
+    addKubernetes,
   ])
     add(program);
   return program;

@@ -1,6 +1,6 @@
-import { hash, randomBytes } from 'node:crypto';
 import { type Command, InvalidArgumentError } from 'commander';
 import { printableJson } from '../output/human.ts';
+import { newToken, RIGHTS } from '../support/new-token.ts';
 import type { GlobalOptions } from '../support/settings.ts';
 import { say, writeData, writeJson } from '../output/terminal.ts';
 
@@ -8,8 +8,6 @@ interface Options extends GlobalOptions {
   readonly bucket: readonly string[];
   readonly may: readonly string[];
 }
-
-const RIGHTS = ['read', 'write', 'list', 'admin'];
 
 /**
  * Adds `circlet token`, which works offline. The operator adds the entry to the access file; the token itself
@@ -32,9 +30,7 @@ export function addToken(program: Command): void {
     .option('--may <rights>', `any of ${RIGHTS.join(',')}`, parseRights, ['read', 'write']);
   command.action(async (name: string) => {
     const { bucket, may, o } = command.optsWithGlobals<Options>();
-    const token = `circlet_${randomBytes(32).toString('base64url')}`;
-    const buckets = bucket.length === 0 ? ['*'] : bucket;
-    const entry = { name, sha256: hash('sha256', token, 'hex'), grants: [{ buckets, may }] };
+    const { token, entry } = newToken(name, bucket.length === 0 ? ['*'] : bucket, may);
     if (o === 'json') {
       await writeJson({ token, entry });
       return;

@@ -1,5 +1,7 @@
 import { cpSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { createFiles } from '../../../cli/src/kubernetes/files.ts';
+import { shippedManifests } from '../../../cli/src/kubernetes/upstream.ts';
 import { bundle, ROOT } from './bundle.ts';
 import { embeddedConsole } from './console.ts';
 import { writeDeclarations } from './declarations.ts';
@@ -38,6 +40,7 @@ await bundle({ 'index.js': MODULES.client }, join(dist, 'client'), 'neutral');
 writeDeclarations(MODULES, dist);
 const moduleIds = [...chunks.flatMap((chunk) => chunk.moduleIds), ...webConsole.moduleIds];
 writeFileSync(join(dist, 'THIRD-PARTY-NOTICES.txt'), noticesOf(moduleIds));
+createFiles(join(dist, 'deploy'), shippedManifests(), () => false);
 // An image holds dist/ alone, without the package's manifest.
 writeFileSync(join(dist, 'package.json'), '{ "type": "module" }\n');
 writeFileSync(join(dist, 'cli', 'help.json'), savedHelp(join(dist, 'cli/bin/circlet.mjs')));

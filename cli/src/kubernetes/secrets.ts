@@ -1,0 +1,33 @@
+import { randomBytes } from 'node:crypto';
+import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
+import { nkeys } from '@nats-io/transport-node';
+
+/** The DNS names that the NATS StatefulSet and its Service give the servers. */
+export const NATS_SERVERS = ['nats-0.nats', 'nats-1.nats', 'nats-2.nats'];
+
+/** The files from which every overlay generates its Secrets. */
+export const SECRETS = [
+  'cluster',
+  'access.json',
+  'storage.seed',
+  'coordinator.seed',
+  'nats-keys.conf',
+] as const;
+
+/** Returns a new set of random secrets. The seeds match only the nats-keys.conf of the same set. */
+export function newSecretFiles(tokens: readonly object[]): Record<(typeof SECRETS)[number], string> {
+  const [storage, coordinator] = [nkeys.createUser(), nkeys.createUser()];
+  const password = randomBytes(24).toString('hex');
+  const seedOf = (user: typeof storage): string => new TextDecoder().decode(user.getSeed());
+  return {
+    cluster: newSecrets(),
+    'access.json': `${JSON.stringify({ tokens, roles: [] }, null, 2)}\n`,
+    'storage.seed': seedOf(storage),
+    'coordinator.seed': seedOf(coordinator),
+    'nats-keys.conf': `STORAGE_NKEY: "${storage.getPublicKey()}"
+COORDINATOR_NKEY: "${coordinator.getPublicKey()}"
+ROUTE_PASSWORD: "${password}"
+ROUTES: ${JSON.stringify(NATS_SERVERS.map((host) => `nats://circlet:${password}@${host}:6222`))}
+`,
+  };
+}
