@@ -24,6 +24,8 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: npm install --global npm@11.19.1
       - run: apt-get update && apt-get install -y --no-install-recommends iproute2 iptables python3-venv
+      # ensure-programs.ts takes actionlint and other programs from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
       - run: npm ci
       - run: npx node tools/scripts/ensure-programs.ts
       - run: npm run verify

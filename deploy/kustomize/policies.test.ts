@@ -9,6 +9,7 @@ import { helpText } from '@circlet/shared/config/options.ts';
 import { permissionsOf } from '@circlet/shared/protocol/permissions.ts';
 import { storageOptions } from '@circlet/storage/options.ts';
 import { afterAll, describe, expect, it } from 'vitest';
+import { renderGenerated } from '../testing/generated-overlay.ts';
 import {
   containersOf,
   isSelected,
@@ -39,15 +40,19 @@ if (!hasKubectl)
     'SKIPPED: the check that the rendered overlays are current, as kubectl is not installed\n',
   );
 
-describe.each(OVERLAYS)('the %s overlay', (overlay) => {
-  const text = readFileSync(renderedFile(overlay), 'utf8');
+/** The flags of "circlet kubernetes init" that differ most from production, which init.long.test.ts compares it with. */
+const GENERATED = '--registry none --trial --jaeger --ingress nginx --host kv.example.org';
+
+describe.each([...OVERLAYS, ...(hasKubectl ? ['generated'] : [])])('the %s overlay', (overlay) => {
+  const isGenerated = overlay === 'generated';
+  const text = isGenerated ? renderGenerated(GENERATED) : readFileSync(renderedFile(overlay), 'utf8');
   const manifests = manifestsIn(text);
   const ofKind = (...kinds: readonly string[]) => manifests.filter(({ kind }) => kinds.includes(kind));
   const workloads = workloadsOf(manifests);
   const containers = workloads.flatMap(({ pod }) => containersOf(pod));
   const selected = (selector: Selector) => workloads.filter(({ labels }) => isSelected(selector, labels));
 
-  it.runIf(hasKubectl)('matches its file in rendered/ (npm run k8s:render)', () => {
+  it.runIf(hasKubectl && !isGenerated)('matches its file in rendered/ (npm run k8s:render)', () => {
     expect(render(overlay)).toBe(text);
   });
 

@@ -12,8 +12,8 @@ const DEBIAN = {
   promtool: 'prometheus',
   chromium: 'chromium',
 } as const;
-/** Debian has no Deno or Bun, and only an old Caddy. */
-const CONDA = ['deno', 'bun', 'caddy'] as const;
+/** Debian has no Deno, Bun or actionlint, and only an old Caddy. */
+const CONDA = ['deno', 'bun', 'caddy', 'actionlint'] as const;
 const CONDA_PREFIX = join(import.meta.dirname, '../../.tools');
 
 /** Optional: Python and Go run two examples of the docs, and the benchmark compares Circlet with etcd. */

@@ -7,6 +7,7 @@ import { atExit } from '@circlet/shared/testing/at-exit.ts';
  * with 1 if one failed, and otherwise with 2 if one could not run.
  */
 const STEPS = [
+  { script: 'lint:workflows', couldNotRun: 2 },
   { script: 'audit', couldNotRun: 2 },
   // Soak runs, models, chaos, fuzzing and the benchmarks' own checks are tests.
   { script: 'test:long' },
@@ -31,7 +32,7 @@ for (const { script, couldNotRun } of STEPS) {
 
 process.stdout.write('\n');
 for (const { script, verdict, minutes } of results)
-  process.stdout.write(`${script.padEnd(12)} ${verdict.padEnd(14)} ${minutes.toFixed(0)} min\n`);
+  process.stdout.write(`${script.padEnd(16)} ${verdict.padEnd(14)} ${minutes.toFixed(0)} min\n`);
 const verdicts = new Set(results.map(({ verdict }) => verdict));
 if (verdicts.has('FAILED')) process.exitCode = 1;
 else if (verdicts.has('COULD NOT RUN')) process.exitCode = 2;

@@ -80,7 +80,7 @@ function notesOn(directory: string, { ingress, hasCertManager }: Choices): strin
   const notes = [
     `Wrote ${directory}. Git ignores its secrets/. Keep a copy of that: backups cannot be restored without it.`,
     hasCertManager
-      ? 'The cluster needs cert-manager. Restart NATS after each renewal, because it does not reload its certificate.'
+      ? 'Install cert-manager first. It issues and renews the certificates.'
       : `The certificates expire in ${CERTIFICATE_DAYS} days. Run "circlet kubernetes renew" before then.`,
   ];
   if (ingress.kind === 'gateway')

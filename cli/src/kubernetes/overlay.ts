@@ -180,7 +180,7 @@ function admission(peer: string): string {
 }
 
 function certManagerResources(choices: Choices): string {
-  const issuer = `# Signs with secrets/ca.key. For a publicly trusted certificate on the Ingress, change the issuerRef of circlet-tls.
+  const issuer = `# Signs with secrets/ca.key. For a publicly trusted certificate on an Ingress, change its issuerRef.
 apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:

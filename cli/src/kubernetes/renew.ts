@@ -38,13 +38,16 @@ export async function renewCertificates(directory: string, newHost: string | und
     throw usageFailure(`--host does not apply: ${directory} has no ${INGRESS_SECRET}.crt.`);
 
   const authority = { certificate: ca.certificate.toString(), key: ca.key };
-  // Every pair is read before one is written.
-  for (const { wanted, pair } of certificates.map((each) => ({
-    wanted: each,
-    pair: pairAt(stem(each.secret)),
-  }))) {
+  // Every pair is checked before one is written.
+  const pairs = certificates.map((wanted) => ({ wanted, pair: pairAt(stem(wanted.secret)) }));
+  const isForeign = ({ certificate }: Pair): boolean => !certificate.verify(ca.certificate.publicKey);
+  // Pods trust only ca.crt, but the Ingress may have a public certificate.
+  const stray = pairs.find(({ wanted, pair }) => wanted.secret !== INGRESS_SECRET && isForeign(pair));
+  if (stray !== undefined)
+    throw new Failure(`${stem('ca')}.crt did not issue ${stem(stray.wanted.secret)}.crt.`, EXIT.failure);
+  for (const { wanted, pair } of pairs) {
     const path = `${stem(wanted.secret)}.crt`;
-    if (!pair.certificate.verify(ca.certificate.publicKey)) {
+    if (isForeign(pair)) {
       sayWarning(`${path} is unchanged, because another CA issued it.`);
       continue;
     }
@@ -52,11 +55,8 @@ export async function renewCertificates(directory: string, newHost: string | und
     await writeOutputFile(path, renewed);
     say(`${path} is valid until ${dayOf(new X509Certificate(renewed))}.`);
   }
-  say("Circlet's pods reload their certificates, but NATS needs a restart:");
-  return [
-    `kubectl apply -k ${shellWord(directory)}`,
-    `kubectl -n ${namespace} rollout restart statefulset/nats`,
-  ];
+  say('After this command, the pods reload their certificates within two minutes:');
+  return [`kubectl apply -k ${shellWord(directory)}`];
 }
 
 function namespaceOf(file: string): string {

@@ -7,6 +7,7 @@ import { TraceStore } from '@circlet/cluster/trace-viewer/trace-store.ts';
 import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
 import { platformPackage } from '@circlet/shared/find-node';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { filesIn } from '../../../cli/testing/overlay.ts';
 import { expectConsoleAt } from '../../../console/testing/served.ts';
 import { NewUser } from '../../testing/new-user.ts';
 import { ROOT } from './bundle.ts';
@@ -97,6 +98,20 @@ describe.each([
   it("an application uses the installed client and startCluster on the project's own Node", async () => {
     writeFileSync(join(project, 'app.mjs'), APPLICATION);
     expect(await user.run('node app.mjs', project)).toEqual({ stdout: 'Zürich\n', stderr: '' });
+  });
+
+  it('the installed "circlet kubernetes" writes, renews and upgrades an overlay with all of the manifests', async () => {
+    const { stdout } = await user.run(
+      `npx circlet kubernetes init overlay --registry registry.example.org --ingress traefik --host kv.example.org
+       npx circlet kubernetes renew overlay
+       npx circlet kubernetes upgrade overlay`,
+      project,
+    );
+    expect(stdout).toMatch(/^kubectl apply -k overlay$/m);
+    for (const folder of ['kustomize/base', 'kustomize/components', 'observability/dashboards'])
+      expect(filesIn(join(project, 'overlay/upstream', folder))).toEqual(
+        filesIn(join(ROOT, 'deploy', folder)),
+      );
   });
 
   // The two installs hold the same build, so the rest is checked for one of them.

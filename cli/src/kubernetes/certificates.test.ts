@@ -1,0 +1,129 @@
+import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
+import { copyFileSync, readFileSync } from 'node:fs';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { connect, createServer } from 'node:tls';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { callCli } from '../../testing/in-process.ts';
+import { filesIn, newOverlay } from '../../testing/overlay.ts';
+
+const INGRESS = '--namespace shop --ingress traefik --host kv.example.org';
+const renew = (...args: string[]) => callCli(['kubernetes', 'renew', ...args]);
+
+/** Connects on loopback to a server with one Secret, as `host` and with another. Returns "ok" or the error's code. */
+async function handshake(directory: string, secret: string, host: string, clientSecret?: string) {
+  const read = (name: string) => readFileSync(join(directory, 'secrets', name));
+  const pair = (name: string) => ({ cert: read(`${name}.crt`), key: read(`${name}.key`) });
+  const ca = read('ca.crt');
+  const server = createServer(
+    { ...pair(secret), ca, requestCert: true, rejectUnauthorized: false },
+    (socket) =>
+      socket.end(socket.authorized || clientSecret === undefined ? 'ok' : String(socket.authorizationError)),
+  );
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const client = connect({
+    host: '127.0.0.1',
+    port: (server.address() as AddressInfo).port,
+    ca,
+    ...(host === '127.0.0.1' ? {} : { servername: host }),
+    ...(clientSecret === undefined ? {} : pair(clientSecret)),
+  });
+  try {
+    return String((await once(client, 'data'))[0]);
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code;
+  } finally {
+    client.destroy();
+    server.close();
+  }
+}
+
+function daysAgo(days: number) {
+  vi.useFakeTimers({ toFake: ['Date'], now: Date.now() - days * 86_400_000 });
+  onTestFinished(() => void vi.useRealTimers());
+}
+
+test("an overlay's certificates verify for the names and roles that the cluster uses, and for no others", async () => {
+  const directory = await newOverlay(INGRESS);
+  for (const host of [
+    'circlet',
+    'circlet-admin',
+    'circlet.shop.svc',
+    'circlet.shop',
+    'localhost',
+    '127.0.0.1',
+  ])
+    expect(await handshake(directory, 'circlet-https', host), host).toBe('ok');
+  for (const host of ['nats-0.nats', 'nats-1.nats', 'nats-2.nats'])
+    for (const client of ['circlet-nats-client-tls', 'circlet-nats-tls'])
+      expect(await handshake(directory, 'circlet-nats-tls', host, client), host).toBe('ok');
+  expect(await handshake(directory, 'circlet-tls', 'kv.example.org')).toBe('ok');
+
+  expect(await handshake(directory, 'circlet-https', 'nats-0.nats')).toBe('ERR_TLS_CERT_ALTNAME_INVALID');
+  expect(await handshake(directory, 'circlet-nats-tls', 'nats-0.nats', 'circlet-tls')).toBe(
+    'INVALID_PURPOSE',
+  );
+});
+
+test('kubernetes renew makes expired certificates verify again, and changes no other file', async () => {
+  daysAgo(731);
+  const directory = await newOverlay(INGRESS);
+  vi.useRealTimers();
+  const before = filesIn(directory);
+  const handshakes = () =>
+    Promise.all([
+      handshake(directory, 'circlet-https', 'circlet.shop.svc'),
+      handshake(directory, 'circlet-nats-tls', 'nats-0.nats', 'circlet-nats-client-tls'),
+      handshake(directory, 'circlet-tls', 'kv.example.org'),
+    ]);
+  expect(await handshakes()).toEqual(Array(3).fill('CERT_HAS_EXPIRED'));
+  expect(await renew(directory)).toMatchObject({ code: 0 });
+  expect(await handshakes()).toEqual(['ok', 'ok', 'ok']);
+  const changed = Object.entries(filesIn(directory)).filter(([path, text]) => before[path] !== text);
+  expect(changed.map(([path]) => path)).toEqual(
+    Array(4).fill(expect.stringMatching(/^secrets\/circlet.*\.crt$/)),
+  );
+});
+
+test("kubernetes renew --host moves the Ingress's certificate to another name", async () => {
+  const directory = await newOverlay(INGRESS);
+  await renew(directory, '--host', 'store.example.org');
+  expect(await handshake(directory, 'circlet-tls', 'store.example.org')).toBe('ok');
+});
+
+test('kubernetes renew keeps a certificate of another CA, and changes nothing if a key does not match', async () => {
+  const [directory, other] = [await newOverlay(INGRESS), await newOverlay(INGRESS)];
+  const copy = (name: string) => copyFileSync(join(other, 'secrets', name), join(directory, 'secrets', name));
+  copy('circlet-tls.crt');
+  const before = filesIn(directory);
+  expect(await renew(directory)).toMatchObject({ code: 1, stderr: expect.stringContaining('do not match') });
+  expect(filesIn(directory)).toEqual(before);
+  copy('circlet-tls.key');
+  expect(await renew(directory)).toMatchObject({ code: 0, stderr: expect.stringContaining('another CA') });
+  expect(filesIn(directory)['secrets/circlet-tls.crt']).toBe(before['secrets/circlet-tls.crt']);
+  copy('ca.crt');
+  copy('ca.key');
+  expect(await renew(directory)).toMatchObject({ code: 1, stderr: expect.stringContaining('did not issue') });
+});
+
+test('a renewed certificate does not outlast its CA, and an expired CA renews none', async () => {
+  daysAgo(20 * 365 - 10);
+  const directory = await newOverlay();
+  vi.useRealTimers();
+  await renew(directory);
+  const endOf = (name: string) => new X509Certificate(readFileSync(join(directory, 'secrets', name))).validTo;
+  expect(endOf('circlet-https.crt')).toBe(endOf('ca.crt'));
+  daysAgo(-11);
+  expect(await renew(directory)).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('ca.crt expired'),
+  });
+});
+
+test('kubernetes renew leaves the certificates of cert-manager to it', async () => {
+  expect(await renew(await newOverlay('--cert-manager'))).toMatchObject({
+    code: 1,
+    stderr: expect.stringContaining('cert-manager renews'),
+  });
+});

@@ -1,0 +1,102 @@
+import { execFileSync } from 'node:child_process';
+import { hash } from 'node:crypto';
+import { existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test, vi } from 'vitest';
+import { callCli } from '../../testing/in-process.ts';
+import { filesIn, newOverlay, overlayPath } from '../../testing/overlay.ts';
+import { choicesFrom } from './choices.ts';
+
+const init = (directory: string, flags: string) =>
+  callCli(['kubernetes', 'init', directory, ...flags.split(' ').filter(Boolean)]);
+
+test('kubernetes init keeps every secret private and out of git, and lets git add the rest', async () => {
+  const directory = await newOverlay('--ingress nginx --host kv.example.org');
+  const files = filesIn(directory);
+  const secrets = Object.keys(files).filter((path) => /^secrets\/[^.]/.test(path));
+  expect(secrets).toContain('secrets/ca.key');
+  for (const path of ['secrets', ...secrets]) expect(statSync(join(directory, path)).mode & 0o077).toBe(0);
+  const git = (...args: string[]) => execFileSync('git', args, { cwd: directory, encoding: 'utf8' });
+  git('init', '-q');
+  const added = git('ls-files', '--others', '--exclude-standard').trim().split('\n');
+  expect(new Set(added)).toEqual(new Set(Object.keys(files).filter((path) => !secrets.includes(path))));
+  for (const path of added)
+    expect(files[path]).not.toMatch(/PRIVATE KEY|circlet_[\w-]{43}\b|\bSU[A-Z0-9]{56}/);
+});
+
+test('kubernetes init grants its token every right, and prints commands that name its file but not the token', async () => {
+  const directory = overlayPath();
+  const { stdout, stderr } = await init(directory, '--registry none --namespace shop --zones 2 --size 4');
+  const { 'secrets/token': token = '', 'secrets/access.json': access = '' } = filesIn(directory);
+  expect(JSON.parse(access).tokens).toEqual([
+    {
+      name: 'admin',
+      sha256: hash('sha256', token, 'hex'),
+      grants: [{ buckets: ['*'], may: ['read', 'write', 'list', 'admin'] }],
+    },
+  ]);
+  expect(stdout.toString().split('\n')).toEqual(
+    expect.arrayContaining([
+      `kubectl apply -k '${directory}'`,
+      'kubectl -n shop port-forward deployment/coordinator 8080 8180 &',
+      `export NODE_EXTRA_CA_CERTS='${directory}/secrets/ca.crt' CIRCLET_TOKEN_FILE='${directory}/secrets/token'`,
+      'circlet wait --members 4',
+    ]),
+  );
+  expect(stdout.toString() + stderr).not.toContain(token);
+});
+
+test('kubernetes init changes nothing in a directory that has an overlay', async () => {
+  const directory = await newOverlay();
+  const before = filesIn(directory);
+  const { code, stderr } = await init(directory, '--registry none');
+  expect([code, stderr]).toEqual([1, expect.stringContaining('already has kustomization.yaml')]);
+  expect(filesIn(directory)).toEqual(before);
+});
+
+test('kubernetes init removes what it has written when a later file exists', async () => {
+  const directory = overlayPath();
+  mkdirSync(directory);
+  writeFileSync(join(directory, 'certificates.yaml'), 'mine');
+  const { code, stderr } = await init(directory, '--registry none --cert-manager');
+  expect([code, stderr]).toEqual([1, expect.stringMatching(/nothing was written.*certificates\.yaml/)]);
+  expect(readdirSync(directory)).toEqual(['certificates.yaml']);
+  expect(filesIn(directory)).toEqual({ 'certificates.yaml': 'mine' });
+});
+
+test.each([
+  ['', '--registry is missing'],
+  ['--registry https://registry.example.org', 'without https://'],
+  ['--registry registry.example.org/circlet:1.0', 'invalid for --registry'],
+  ['--registry none --tag 1.0+x', 'invalid for --tag'],
+  ['--registry none --size 5', 'multiple of the 3 zones (--zones), such as 6'],
+  ['--registry none --size 2 --zones 1', 'from 3 to 256'],
+  ['--registry none --zones 0', 'invalid for --zones'],
+  ['--registry none --namespace Shop', 'invalid for --namespace'],
+  ['--registry none --namespace kube-system', 'give it its own'],
+  ['--registry none --ingress haproxy', 'none, traefik, nginx or gateway'],
+  ['--registry none --ingress traefik', '--host is missing'],
+  ['--registry none --ingress traefik --host kv.example.org:443', 'without a port'],
+  ['--registry none --ingress traefik --host 127.0.0.1', 'invalid for --host'],
+  ['--registry none --host kv.example.org', '--host needs --ingress'],
+  ['--registry none --gateway a/b/c', '--gateway needs --ingress gateway'],
+  ['--registry none --ingress gateway --host kv.example.org --gateway public', 'NAMESPACE/NAME/LISTENER'],
+])('"kubernetes init DIR %s" writes nothing, and says "%s"', async (flags, message) => {
+  const directory = overlayPath();
+  const { code, stderr } = await init(directory, flags);
+  expect([code, stderr]).toEqual([2, expect.stringContaining(message)]);
+  expect(existsSync(directory)).toBe(false);
+});
+
+test('kubernetes init asks for images, size and ingress, and asks again after a bad reply', async () => {
+  using stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  const replies = ['localhost:5000/', '5', '', ' traefik ', 'kv.example.org'];
+  const ask = vi.fn<(prompt: string) => Promise<string>>(() => Promise.resolve(replies.shift()!));
+  expect(await choicesFrom({ tag: '1.0.0', zones: '4', namespace: 'circlet' }, ask)).toMatchObject({
+    imagePrefix: 'localhost:5000/',
+    size: 8,
+    ingress: { kind: 'traefik', host: 'kv.example.org' },
+  });
+  expect(ask).toHaveBeenCalledTimes(5);
+  expect(stderr.mock.calls).toEqual([[expect.stringContaining('"5" is invalid')]]);
+});
