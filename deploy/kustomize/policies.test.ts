@@ -9,7 +9,7 @@ import { helpText } from '@circlet/shared/config/options.ts';
 import { permissionsOf } from '@circlet/shared/protocol/permissions.ts';
 import { storageOptions } from '@circlet/storage/options.ts';
 import { afterAll, describe, expect, it } from 'vitest';
-import { renderGenerated } from '../testing/generated-overlay.ts';
+import { emptySecrets, renderGenerated } from '../testing/generated-overlay.ts';
 import {
   containersOf,
   isSelected,
@@ -45,7 +45,9 @@ const GENERATED = '--registry none --trial --jaeger --ingress nginx --host kv.ex
 
 describe.each([...OVERLAYS, ...(hasKubectl ? ['generated'] : [])])('the %s overlay', (overlay) => {
   const isGenerated = overlay === 'generated';
-  const text = isGenerated ? renderGenerated(GENERATED) : readFileSync(renderedFile(overlay), 'utf8');
+  const text = isGenerated
+    ? renderGenerated(GENERATED, emptySecrets)
+    : readFileSync(renderedFile(overlay), 'utf8');
   const manifests = manifestsIn(text);
   const ofKind = (...kinds: readonly string[]) => manifests.filter(({ kind }) => kinds.includes(kind));
   const workloads = workloadsOf(manifests);

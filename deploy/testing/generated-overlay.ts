@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
@@ -20,4 +20,10 @@ export function renderGenerated(flags: string, edit?: (directory: string) => voi
   } finally {
     rmSync(directory, { recursive: true });
   }
+}
+
+/** An edit that makes the output like that in rendered/. The schemas reject base64 that kustomize has wrapped. */
+export function emptySecrets(directory: string): void {
+  for (const name of readdirSync(join(directory, 'secrets')))
+    writeFileSync(join(directory, 'secrets', name), '');
 }

@@ -60,8 +60,9 @@ configMapGenerator:
   );
 }
 
+const component = (name: string): string => `  - ${UPSTREAM}/kustomize/components/${name}`;
+
 function components({ isTrial, hasJaeger, ingress: { kind } }: Choices): string {
-  const component = (name: string): string => `  - ${UPSTREAM}/kustomize/components/${name}`;
   return lines(
     'components:',
     hasJaeger && component('jaeger'),

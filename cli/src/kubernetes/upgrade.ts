@@ -35,7 +35,7 @@ export async function upgradeOverlay(directory: string, givenTag: string | undef
     say(`Both images have the tag ${tag}. Push them, read the changelog, and run:`);
   } else {
     sayWarning(
-      `the images in ${file} are unchanged, because you chose them. Set them to this release first.`,
+      `the images in ${file} are unchanged, because they have a digest or an unknown tag. Set them first, or give --tag.`,
     );
   }
   return [`kubectl diff -k ${shellWord(directory)}`, `kubectl apply -k ${shellWord(directory)}`];

@@ -9,6 +9,7 @@ import { platformPackage } from '@circlet/shared/find-node';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { filesIn } from '../../../cli/testing/overlay.ts';
 import { expectConsoleAt } from '../../../console/testing/served.ts';
+import circletPackage from '../../../package.json' with { type: 'json' };
 import { NewUser } from '../../testing/new-user.ts';
 import { ROOT } from './bundle.ts';
 
@@ -43,7 +44,7 @@ const APPLICATION = `
   await cluster.stop();`;
 
 describe.each([
-  ['a tarball', () => join(clone, 'circlet-0.1.0.tgz')],
+  ['a tarball', () => join(clone, `circlet-${circletPackage.version}.tgz`)],
   ['git', () => `git+file://${clone}`],
 ])('the package installed from %s', (source, spec) => {
   let project: string;
@@ -240,7 +241,10 @@ describe.each([
 });
 
 it('the client installs alone as @circlet/client', async () => {
-  const project = await projectWith('client-only', join(clone, 'circlet-client-0.1.0.tgz'));
+  const project = await projectWith(
+    'client-only',
+    join(clone, `circlet-client-${circletPackage.version}.tgz`),
+  );
   const manifest = JSON.parse(
     readFileSync(join(project, 'node_modules/@circlet/client/package.json'), 'utf8'),
   );
