@@ -27,5 +27,5 @@ jobs:
       # ensure-programs.ts takes actionlint and other programs from conda-forge.
       - uses: mamba-org/setup-micromamba@v2
       - run: npm ci
-      - run: npx node tools/scripts/ensure-programs.ts
+      - run: npx node tools/scripts/ensure-programs.ts --all
       - run: npm run verify
