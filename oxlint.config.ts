@@ -118,7 +118,7 @@ export default defineConfig({
     'typescript/consistent-type-imports': 'error',
     'no-console': 'error',
     'import/no-cycle': 'error',
-    'import/no-unassigned-import': ['error', { allow: ['**/*.css'] }],
+    'import/no-unassigned-import': ['error', { allow: ['**/*.css', 'reflect-metadata'] }],
     eqeqeq: 'error',
     'no-underscore-dangle': 'off',
     'typescript/no-unsafe-type-assertion': 'off',
@@ -130,6 +130,8 @@ export default defineConfig({
       files: [`${workspace}/src/**/*.{ts,tsx}`],
       rules: forbidImports(...ladder(workspace)),
     })),
+    // An overlay holds the servers' secrets file. The commands load this folder on demand.
+    { files: ['cli/src/kubernetes/*.ts'], rules: forbidImports(...ladder('cli', 'shared')) },
     // Reading a backup without a cluster needs the servers' formats. The commands load this folder on demand.
     {
       files: ['cli/src/backups/offline/*.ts'],

@@ -1693,7 +1693,7 @@ apiVersion: v1
 kind: PersistentVolumeClaim
 metadata:
   labels:
-    app.kubernetes.io/component: storage
+    app.kubernetes.io/component: backup
     app.kubernetes.io/name: circlet
   name: circlet-backups
   namespace: circlet-staging

@@ -212,7 +212,7 @@ function backUpUnderFaults(seed: number): boolean {
       const options = {
         key: keyNamed(`k${i}`),
         w: 1,
-        ...(written.has(i) && { context: written.get(i)?.context }),
+        ...(written.has(i) && { context: must(written.get(i), 'a write').context }),
       };
       const response = story.response(story.put('p', `${round}`, options));
       if (response.kind === 'written') written.set(i, { context: response.context, value: `${round}` });
