@@ -33,7 +33,10 @@ export class SteppedBackups implements Backups {
     this.step = () => {
       const { value: piece } = reader.next();
       this.copying = group && piece?.table;
-      if (piece !== undefined) return void pieces.push(piece.encoded);
+      if (piece !== undefined) {
+        pieces.push(piece.encoded);
+        return;
+      }
       this.made.push({ epoch, pieces, group: hasReapedSince(this.store, epoch) ? undefined : group });
       this.state = { ...this.state, status: 'done' };
       this.step = () => undefined;

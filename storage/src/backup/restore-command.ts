@@ -30,6 +30,7 @@ type Options = OptionValues<typeof restoreOptions>;
 const IF_ANY = '--if-any';
 const PROGRESS_EVERY_MS = 5_000;
 
+const mib = (count: number): number => Math.round(count / 2 ** 20);
 const say = (line: string): void => void process.stdout.write(`${line}\n`);
 const skip = (why: string): void => say(`${why}: the data directory stays as it is`);
 
@@ -125,7 +126,6 @@ async function fill(
   const progress = (bytes: number): void => {
     if (performance.now() - shownMs < PROGRESS_EVERY_MS) return;
     shownMs = performance.now();
-    const mib = (count: number): number => Math.round(count / 2 ** 20);
     process.stderr.write(`read ${mib(bytes)} of ${mib(total)} MiB (${Math.floor((100 * bytes) / total)}%)\n`);
   };
   return await restoreBackup({ parts, dataDir, clusterMark, clusterKey, progress, ...how });

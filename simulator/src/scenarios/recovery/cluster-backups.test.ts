@@ -1,7 +1,7 @@
 // Nodes copy their stores at different times, while hints, moves and reap rounds change what each store holds. The
 // parts of a cluster backup must still hold every acknowledged write between them.
 
-import { must } from '@circlet/shared/assert.ts';
+import { assert, must } from '@circlet/shared/assert.ts';
 import type { Context } from '@circlet/shared/causality/context.ts';
 import { liveSiblings } from '@circlet/shared/causality/key-state.ts';
 import { epochBeyond, restoredDiskId } from '@circlet/shared/ring/founding.ts';
@@ -77,7 +77,10 @@ class BackupStory extends Story {
     this.written(this.put('p', value));
     for (const node of this.owners) world.start(node);
     world.run(10_000);
-    expect(this.owners.flatMap((node) => this.holds(node))).toEqual([]);
+    assert(
+      this.owners.every((node) => this.holds(node).length === 0),
+      'no owner has the write',
+    );
     return () => offers.stop();
   }
 }
