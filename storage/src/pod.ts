@@ -209,7 +209,7 @@ export class StoragePod {
     this.traces?.stop();
   }
 
-  /** Stops serving and closes the engine, which blocks the thread while the store drains its journal. */
+  /** Stops serving and closes the engine, which blocks the thread while a small store finishes its key index. */
   stop(): void {
     this.stopServing();
     this.engine.close();

@@ -91,11 +91,11 @@ export const MUTANTS: readonly Mutant[] = [
     to: 'this.perform(effects.splice(0), now);\n      sync = transaction?.commit(',
   },
   {
-    name: 'journal-outlives-its-row',
-    breaks: 'I1: after a crash, the journal brings back a row that was since written in place',
-    file: 'storage/src/sqlite/journal/journaled-rows.ts',
-    from: 'this.append(inPlaceTag(prefix), NO_BYTES);',
-    to: 'this.index.apply(inPlaceTag(prefix), 0, 0);',
+    name: 'listings-skip-runs',
+    breaks: 'I1: a listing omits the keys that have not been applied to the table of names',
+    file: 'storage/src/sqlite/key-index.ts',
+    from: 'const runs = this.runs ?? [];',
+    to: 'const runs: number[] = [];',
   },
   {
     name: 'ack-before-sync',

@@ -32,7 +32,7 @@ export function drawPlan(seed: number): Plan {
   const backups = oldBackups(new Draw(seed ^ 0xbac4), shape, workload.busyMs);
   const disks = new Draw(seed ^ 0xf5d15c);
   const slowDisks = disks.chance(0.25) && { syncMs: disks.pick([2, 5, 10]) };
-  const journal = new Draw(seed ^ 0x10c5).chance(0.4) && { usesJournal: true };
+  const runs = new Draw(seed ^ 0x10c5).chance(0.4) && { mergesNames: true };
   const crashes = slowDisks ? crashesInSync(disks, shape, workload.busyMs) : [];
   const allFaults = [...faults, ...replays, ...stranded, ...backups, ...crashes];
   const atomic = drawAtomic(new Draw(seed ^ 0xa703c), shape, workload.busyMs, allFaults);
@@ -42,7 +42,7 @@ export function drawPlan(seed: number): Plan {
   const admission = new Draw(seed ^ 0xad317).chance(0.2) && { smallBytesMax: 150 };
   return {
     seed,
-    shape: { ...shape, ...admission, ...slowDisks, ...journal, ...atomic?.shape },
+    shape: { ...shape, ...admission, ...slowDisks, ...runs, ...atomic?.shape },
     network,
     steps,
     busyMs: workload.busyMs,

@@ -61,8 +61,8 @@ export interface Shape {
   readonly smallBytesMax?: number;
   /** How long a sync takes, if the disks are slow enough for it to run in the background. */
   readonly syncMs?: number;
-  /** Whether the stores write through their journals, as only larger ones would. */
-  readonly usesJournal?: boolean;
+  /** Whether the stores merge runs of names, as only larger ones would. */
+  readonly mergesNames?: boolean;
   /** How far a wall clock may be from the true time, in milliseconds. */
   readonly wallSkewMs: number;
   /** The largest drift of a pod's clocks: 0.0002 is 200 ppm. */

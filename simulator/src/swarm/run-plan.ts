@@ -138,7 +138,7 @@ class Run {
         ...shape,
         seed: plan.seed,
         disks: (id) => {
-          const disk = new SqliteDisk(id, { usesJournal: shape.usesJournal === true });
+          const disk = new SqliteDisk(id, { mergesNames: shape.mergesNames === true });
           disks.push(disk);
           return disk satisfies Disk;
         },

@@ -21,6 +21,8 @@ const FULL_RETRY_MS = 5_000;
  * the scrub reads.
  */
 const SHRINK_MS = 1_000;
+/** How often pending changes of the key index are applied, if there are too few to start that by themselves. */
+const TIDY_EVERY_SECONDS = 3_600;
 /** The share of time spent counting the rows of a large store after a start. */
 const COUNT_SHARE = 0.05;
 
@@ -88,8 +90,10 @@ class SqliteEngine implements Engine {
           fatal(error);
         }
       }, ms).unref();
+    let seconds = 0;
     this.intervals = [
       every(FULL_RETRY_MS, () => this.probeSpace()),
+      every(1_000, () => this.store.tidyNames(++seconds % TIDY_EVERY_SECONDS === 0)),
       every(SHRINK_MS, () => this.store.shrink()),
     ];
     const countSlice = () => {

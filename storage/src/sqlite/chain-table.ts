@@ -5,35 +5,20 @@ import { StoreDamaged } from './errors.ts';
 import { BtreeOrderCheck } from './integrity/btree-order-check.ts';
 import { RowScanner } from './row-scanner.ts';
 
-/** Maps prefixes to chains. The caller opens the transaction for a write. */
-export interface Chains {
-  read(prefix: number): Chain;
-  /** Returns the size of a row that exceeds `bytesMax`, without loading it, and otherwise its chain. */
-  readWithin(prefix: number, bytesMax: number): Chain | number;
-  /** `isNew` says that the prefix has no row yet. */
-  write(prefix: number, blob: Uint8Array, isNew: boolean): void;
-  delete(prefix: number): void;
-  /**
-   * Visits the rows from `first` up to but excluding `end`, and returns false if `visit` ended the scan.
-   * `expected` is about how many rows it will take.
-   */
-  scan(first: number, end: number, expected: number, visit: VisitRow): boolean;
-}
-
 /** Returns whether to continue. A corrupt row may hold something other than a blob. */
 export type VisitRow = (prefix: number, blob: unknown) => boolean;
 
 /**
  * A table whose rowid is the prefix and whose only other column is the chain, updated in place. It verifies
- * the B-tree's order before it trusts that a row is absent, or that a scan has skipped nothing.
+ * the B-tree's order before it trusts that a row is absent, or that a scan has skipped nothing. The caller opens
+ * the transaction for a write.
  */
-export class ChainTable implements Chains {
+export class ChainTable {
   private readonly name: Table;
   private readonly isKnownEmpty: () => boolean;
   private readonly orderCheck: BtreeOrderCheck;
   private readonly statementRead: StatementSync;
   private readonly statementReadWithin: StatementSync;
-  private readonly statementHas: StatementSync;
   private readonly scanner: RowScanner;
   private readonly statementCount: StatementSync;
   private readonly statementWrite: StatementSync;
@@ -50,7 +35,6 @@ export class ChainTable implements Chains {
       database,
       `SELECT CASE WHEN length(d) > ? THEN length(d) WHEN typeof(d) = 'blob' THEN d END FROM ${name} WHERE h = ?`,
     );
-    this.statementHas = prepareQuery(database, `SELECT 1 FROM ${name} WHERE h = ?`);
     this.scanner = new RowScanner(database, name, (prefix) => this.checkOrderAround(prefix));
     this.statementCount = database.prepare(
       `SELECT count(*) AS n, max(h) AS last FROM (SELECT h FROM ${name} WHERE h > ? AND h < ${RING_END} ORDER BY h LIMIT ?)`,
@@ -66,25 +50,16 @@ export class ChainTable implements Chains {
     return row === undefined ? this.absent(prefix) : decodeChain(prefix, row[0]);
   }
 
+  /** Returns the size of a row that exceeds `bytesMax`, without loading it, and otherwise its chain. */
   readWithin(prefix: number, bytesMax: number): Chain | number {
     const row = this.statementReadWithin.get(bytesMax, prefix) as unknown as [unknown] | undefined;
     if (row === undefined) return this.absent(prefix);
     return typeof row[0] === 'number' ? row[0] : decodeChain(prefix, row[0]);
   }
 
-  /** For counting only: a miss is not checked. */
-  has(prefix: number): boolean {
-    return this.statementHas.get(prefix) !== undefined;
-  }
-
   write(prefix: number, blob: Uint8Array): void {
-    this.onWrite(prefix);
-    this.statementWrite.run(prefix, blob);
-  }
-
-  /** Call it for a row that is written by a statement outside this class. */
-  onWrite(prefix: number): void {
     this.orderCheck.onWrite(prefix);
+    this.statementWrite.run(prefix, blob);
   }
 
   /** Call it after a rollback, which can bring deleted rows back. */
@@ -96,6 +71,10 @@ export class ChainTable implements Chains {
     this.statementDelete.run(prefix);
   }
 
+  /**
+   * Visits the rows from `first` up to but excluding `end`, and returns false if `visit` ended the scan.
+   * `expected` is about how many rows it will take.
+   */
   scan(first: number, end: number, expected: number, visit: VisitRow): boolean {
     let last = first - 1;
     let isAll = true;

@@ -14,8 +14,6 @@ export interface CommitPathOptions {
   readonly file: string | undefined;
   /** The result of {@link CommitPath.isWalTruncated}. */
   readonly isWalTruncated: boolean;
-  /** Called before every commit, to write what the transaction still buffers. */
-  readonly flush: () => void;
   /** Called as soon as SQLite has committed, even if `commit` then throws on a full disk. */
   readonly committed: () => void;
 }
@@ -30,7 +28,6 @@ export class CommitPath {
   private readonly database: DatabaseSync;
   /** Undefined for an in-memory database, as are `walSync`, `watermark` and `mirror`. */
   private readonly file: string | undefined;
-  private readonly flush: () => void;
   private readonly committed: () => void;
   private readonly meta: MetaTable;
   private readonly statementBegin: StatementSync;
@@ -67,10 +64,9 @@ export class CommitPath {
   }
 
   /** The tables must exist. Call {@link start} before the first commit group. */
-  constructor({ database, file, isWalTruncated, flush, committed }: CommitPathOptions) {
+  constructor({ database, file, isWalTruncated, committed }: CommitPathOptions) {
     this.database = database;
     this.file = file;
-    this.flush = flush;
     this.committed = committed;
     this.isTruncationUnrecorded = isWalTruncated;
     this.mirror = file === undefined ? undefined : new MetaMirror(mirrorPathOf(file));
@@ -190,7 +186,6 @@ export class CommitPath {
   /** Returns whether the commit is known to have added frames to the WAL. */
   private commitToWal(): boolean {
     try {
-      this.flush();
       this.watermark?.beforeCommit();
       this.statementCommit.run();
       this.inTransaction = false;

@@ -73,10 +73,10 @@ describe.skipIf(!works('power cuts are not simulated', 'strace', '-V'))('a power
     },
   );
 
-  it('a power cut loses no write that is in the journal, being swept, or being drained by a clean stop', () => {
-    const calls = traced(join(directory, 'journal'), WRITES, 'background', 'journal');
+  it('a power cut loses no write and no name while runs of names are merged, or applied by a clean stop', () => {
+    const calls = traced(join(directory, 'merging'), WRITES, 'background', 'merging');
     expect(calls.filter(isAck)).toHaveLength(WRITES);
-    expect(calls.some((call) => call.kind === 'write' && call.bytes.includes('TABLE journal'))).toBe(true);
+    expect(calls.some((call) => call.kind === 'write' && call.bytes.includes('TABLE name_runs'))).toBe(true);
     const images = cases(200);
     expect(simulatePowerCuts(calls, images, 3)).toEqual({ images, ...INTACT });
     const inStop = simulatePowerCuts(calls, images / 2, 4, calls.findLastIndex(isAck));

@@ -256,8 +256,8 @@ describe('unusable files and corrupt meta records', () => {
   it.each([
     [
       'a later format',
-      `${DROP_FORMAT_RECORD} PRAGMA user_version = 7`,
-      'not a Circlet store of format 5 or 6 (it says 7)',
+      `${DROP_FORMAT_RECORD} PRAGMA user_version = 9`,
+      'not a Circlet store of format 5, 6 or 8 (it says 9)',
     ],
     [
       'another application id',

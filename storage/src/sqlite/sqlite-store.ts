@@ -16,15 +16,14 @@ import {
   type Table,
 } from '../core/store/store.ts';
 import { type Chain, decodeChain, encodeChain, withEntry, withoutKey } from './chain.ts';
-import { type Chains, ChainTable } from './chain-table.ts';
+import { ChainTable } from './chain-table.ts';
 import { CommitPath } from './commit-path.ts';
-import { isDiskFull, quotaAsFull, toOpenError } from './errors.ts';
+import { isDiskFull, quotaAsFull, StoreUnusable, toOpenError } from './errors.ts';
 import { FileSize } from './file-size.ts';
 import { WalWatermark } from './integrity/wal-watermark.ts';
-import { type JournalPolicy, SizeBasedPolicy } from './journal/journal-policy.ts';
-import { JournaledRows } from './journal/journaled-rows.ts';
-import { KeyIndex } from './key-index.ts';
-import { isNewStore, markStore } from './store-format.ts';
+import { dropJournal, rowsInJournal } from './format-6.ts';
+import { KeyIndex, type RunSizes } from './key-index.ts';
+import { formatOf, FORMATS, isNewStore, markFormat, markStore } from './store-format.ts';
 import { StoreLock } from './store-lock.ts';
 
 export interface SqliteOptions {
@@ -36,14 +35,13 @@ export interface SqliteOptions {
   readonly newDisk?: () => Uint8Array;
   /** The WAL size, in pages, that triggers a checkpoint. */
   readonly checkpointFrames?: number;
-  /** Decides which writes go through the journal. By default, those for which it saves page writes. */
-  readonly journalPolicy?: JournalPolicy;
+  readonly runSizes?: RunSizes;
 }
 
 /**
  * The default store: one SQLite file in WAL mode, synced at each commit, used by one connection on one
  * thread. In the tables of rows and hints, the rowid is the key's 52-bit prefix and the only other column is
- * a packed blob (`chain.ts`). Small new rows reach their table through a journal (`journal/`). The folder
+ * a packed blob (`chain.ts`). The folder
  * `integrity/` detects the corruption that SQLite itself would miss. A transaction opens at the first write of
  * a commit group, so a group that only reads costs no commit.
  */
@@ -53,7 +51,7 @@ export class SqliteStore implements Store {
   readOnly = false;
   readonly commits: CommitPath;
   private readonly database: DatabaseSync;
-  private readonly rows: JournaledRows;
+  private readonly rows: ChainTable;
   private readonly hints: ChainTable;
   private readonly keys: KeyIndex;
   private readonly size: FileSize;
@@ -79,7 +77,7 @@ export class SqliteStore implements Store {
     cacheKiB,
     newDisk = () => randomBytes(16),
     checkpointFrames,
-    journalPolicy,
+    runSizes,
   }: SqliteOptions) {
     const isFile = path !== ':memory:';
     this.file = isFile ? path : undefined;
@@ -95,25 +93,49 @@ export class SqliteStore implements Store {
       this.configure(isNew, cacheKiB);
       if (isNew) this.createTables();
       this.size = new FileSize(this.database);
-      this.rows = new JournaledRows(this.database, journalPolicy ?? new SizeBasedPolicy(() => this.bytes()));
+      this.rows = new ChainTable(this.database, 'rows');
       this.hints = new ChainTable(this.database, 'hints', () => this.counts.hints === 0);
-      this.keys = new KeyIndex(this.database);
+      this.keys = new KeyIndex(
+        this.database,
+        () => (this.countedTo === RING_END ? this.counts.rows : Number.POSITIVE_INFINITY),
+        runSizes,
+      );
       this.commits = commits = new CommitPath({
         database: this.database,
         file: this.file,
         isWalTruncated,
-        flush: () => this.rows.flush(),
         committed: () => this.committed(),
       });
       this.disk = this.loadOrCreateDiskId(newDisk);
       this.counts.hints = this.countHints();
-      this.countMoreRows(COUNTED_ON_OPEN);
       commits.start(isNew, checkpointFrames);
+      if (formatOf(this.database) === FORMATS.withJournal) this.emptyJournal(path);
+      this.countMoreRows(COUNTED_ON_OPEN);
     } catch (error) {
       this.database.close();
       if (isFile && !(commits?.isWatermarkEvidence ?? isWalTruncated)) WalWatermark.afterClose(path);
       this.lock?.release();
       throw toOpenError(path, quotaAsFull(error, this.file));
+    }
+  }
+
+  /** Migrates a store of format 6. After a crash, it copies the same rows again. */
+  private emptyJournal(path: string): void {
+    try {
+      for (const [i, [prefix, chain]] of rowsInJournal(this.database).entries()) {
+        this.commits.ensureTransaction();
+        this.rows.write(prefix, chain);
+        if (i % ROWS_PER_COMMIT === 0) this.commit();
+      }
+      this.commits.ensureTransaction();
+      dropJournal(this.database);
+      markFormat(this.database, FORMATS.plain);
+      this.commit();
+    } catch (error) {
+      if (!isDiskFull(quotaAsFull(error, this.file))) throw error;
+      throw new StoreUnusable(
+        `${path} has a journal of an earlier release, and emptying it needs up to 200 MiB of free space`,
+      );
     }
   }
 
@@ -150,10 +172,10 @@ export class SqliteStore implements Store {
     // A corrupt chain is overwritten. The caller has seen the corruption through `get`, and marks the new row
     // suspect.
     const next = chain === 'corrupt' || chain.length === 0 ? [entry] : withEntry(chain, entry);
-    this.chains(table).write(at.prefix, encodeChain(at.prefix, next), chain.length === 0);
+    this.chains(table).write(at.prefix, encodeChain(at.prefix, next));
     if (chain !== 'corrupt') this.adjustCount(table, at, next.length - chain.length);
     const isNew = chain === 'corrupt' || next.length > chain.length;
-    if (isNew && table === 'rows') this.keys.add(at);
+    if (isNew && table === 'rows') this.keys.change(at, 1);
   }
 
   delete(table: Table, at: Locator): void {
@@ -163,9 +185,10 @@ export class SqliteStore implements Store {
     this.lastRead = undefined;
     const rest = chain === 'corrupt' ? [] : withoutKey(chain, at.key);
     if (rest.length === 0) this.chains(table).delete(at.prefix);
-    else this.chains(table).write(at.prefix, encodeChain(at.prefix, rest), false);
+    else this.chains(table).write(at.prefix, encodeChain(at.prefix, rest));
     this.adjustCount(table, at, chain === 'corrupt' ? -1 : rest.length - chain.length);
-    if (table === 'rows') this.keys.delete(at.key);
+    // The keys of a corrupt chain are unknown. A name without a row is harmless, unlike a removal without a name.
+    if (table === 'rows' && chain !== 'corrupt' && rest.length < chain.length) this.keys.change(at, -1);
   }
 
   scan(table: Table, after: Locator | undefined, limit: number, end = RING_END): readonly Entry[] {
@@ -209,7 +232,7 @@ export class SqliteStore implements Store {
 
   reindex(at: Locator): void {
     this.commits.ensureTransaction();
-    this.keys.add(at);
+    this.keys.change(at, 1);
   }
 
   count(table: Table): number {
@@ -248,7 +271,6 @@ export class SqliteStore implements Store {
   }
 
   private committed(): void {
-    this.rows.committed();
     this.size.invalidate();
     this.begin();
   }
@@ -256,7 +278,9 @@ export class SqliteStore implements Store {
   rollback(): void {
     this.lastRead = undefined;
     this.size.invalidate();
+    const wasWriting = this.isWriting;
     this.commits.rollback();
+    if (wasWriting) this.keys.load();
     this.rows.rolledBack();
     this.hints.rolledBack();
     Object.assign(this.counts, this.countsAtBegin);
@@ -265,22 +289,41 @@ export class SqliteStore implements Store {
   close(): void {
     if (this.isWriting) this.rollback();
     try {
-      if (this.rows.hasJournal) this.dropJournal();
+      if (this.bytes() <= BYTES_FINISHED_ON_CLOSE) this.unlessFull(() => this.finishNames());
     } finally {
       this.commits.close();
       this.lock?.release();
     }
   }
 
-  /** Leaves a file that a release without the journal can open. On a full disk the journal stays. */
-  private dropJournal(): void {
-    try {
+  /** Applies all pending changes to `names`, which leaves a file of format 5. Calls `progress` with their number. */
+  finishNames(progress: (changes: number) => void = () => undefined): void {
+    for (let changes = 0; this.keys.hasRuns; progress(changes)) {
       this.commits.ensureTransaction();
-      this.rows.dropJournal(() => {
-        this.commit();
-        this.commits.ensureTransaction();
-      });
+      this.keys.beginApplying();
+      changes += this.keys.step(NAMES_PER_COMMIT);
+      this.keys.dropRunsIfEmpty();
       this.commit();
+    }
+  }
+
+  /**
+   * Applies a few pending changes to `names`. With `begins`, it does so however few there are, so that listings of a
+   * quiet store stop passing over removed keys. Must not be called inside a commit group.
+   */
+  tidyNames(begins: boolean): void {
+    if (begins) this.keys.beginApplying();
+    if (!this.keys.isApplying || this.readOnly) return;
+    this.unlessFull(() => {
+      this.commits.ensureTransaction();
+      this.keys.step(NAMES_PER_TIDY);
+      this.commit();
+    });
+  }
+
+  private unlessFull(work: () => void): void {
+    try {
+      work();
     } catch (error) {
       this.rollback();
       if (!isDiskFull(quotaAsFull(error, this.file))) throw error;
@@ -339,7 +382,7 @@ export class SqliteStore implements Store {
     return chain;
   }
 
-  private chains(table: Table): Chains {
+  private chains(table: Table): ChainTable {
     return table === 'rows' ? this.rows : this.hints;
   }
 
@@ -396,5 +439,13 @@ const ROOM_BYTES = 1024 * 1024;
  */
 const COUNTED_ON_OPEN = 2_000;
 const COUNTED_PER_SLICE = 250;
+
+/** Such a store has about a million keys at most, and finishes its names within two seconds. */
+const BYTES_FINISHED_ON_CLOSE = 512 * 1024 * 1024;
+/** These keep the WAL near its usual size. */
+const ROWS_PER_COMMIT = 2_000;
+const NAMES_PER_COMMIT = 4_096;
+/** Each of them can be on a page of its own. */
+const NAMES_PER_TIDY = 256;
 
 const NO_KEY = new Uint8Array(0);

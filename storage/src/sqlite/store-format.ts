@@ -7,12 +7,13 @@ import { withChecksum, verifyChecksum } from './integrity/checksum.ts';
  * Comparing them distinguishes a file of a later version, which must be left alone, from a file with a
  * corrupt header.
  */
-const FORMAT = 5;
-/**
- * Format 5 plus the `journal` table. A store has it only from its first journaled write until it is closed. A
- * release that would overlook the journal's rows refuses this number.
- */
-const FORMAT_WITH_JOURNAL = 6;
+export const FORMATS = {
+  plain: 5,
+  /** With the table `journal`, which is emptied when the store is opened (`format-6.ts`). */
+  withJournal: 6,
+  /** With the table `name_runs` (`key-index.ts`). A release that would overlook its keys refuses this number. There is no format 7, which one flipped bit would turn into 5. */
+  withNameRuns: 8,
+} as const;
 const FORMATS_MAX = 1_000;
 /** "CRCL": identifies the database as a Circlet store. */
 const APPLICATION_ID = 0x4352434c;
@@ -27,40 +28,36 @@ export function isNewStore(path: string, database: DatabaseSync): boolean {
   if (format === 0 && tables === 0) return true;
   const application = pragma(database, 'application_id') as number;
   if (isReadable(format) && application === APPLICATION_ID) return false;
-  // No other application id is one bit away from ours, and format numbers grow by one, so a wild value means
+  // No other application id is one bit away from ours, and format numbers are small, so a wild value means
   // corruption.
   const isOurs = application === APPLICATION_ID || isBitFlip(application);
   const isFormat = typeof format === 'number' && format > 0 && format < FORMATS_MAX;
   if ((isOurs && (isReadable(format) || !isFormat)) || hasFormatRecord(database))
     throw new StoreDamaged(`${path}: its header is damaged`);
   throw new StoreUnusable(
-    `${path} is not a Circlet store of format ${FORMAT} or ${FORMAT_WITH_JOURNAL} (it says ${String(format)})`,
+    `${path} is not a Circlet store of format 5, 6 or 8 (it says ${String(format)})`,
   );
 }
 
 /** Writes the format marks. Call it in the transaction that creates the tables. */
 export function markStore(database: DatabaseSync): void {
-  markFormat(database, FORMAT);
+  markFormat(database, FORMATS.plain);
   database.exec(`PRAGMA application_id = ${APPLICATION_ID}`);
 }
 
-export function hasJournal(database: DatabaseSync): boolean {
-  return pragma(database, 'user_version') === FORMAT_WITH_JOURNAL;
+export function formatOf(database: DatabaseSync): unknown {
+  return pragma(database, 'user_version');
 }
 
-/** Call it in the transaction that creates or drops the journal. */
-export function markJournal(database: DatabaseSync, exists: boolean): void {
-  markFormat(database, exists ? FORMAT_WITH_JOURNAL : FORMAT);
-}
-
-function markFormat(database: DatabaseSync, format: number): void {
+/** Call it in the transaction that creates or drops the table that makes the difference. */
+export function markFormat(database: DatabaseSync, format: number): void {
   const record = withChecksum(Uint8Array.of(format));
   database.prepare("INSERT OR REPLACE INTO meta (name, value) VALUES ('format', ?)").run(record);
   database.exec(`PRAGMA user_version = ${format}`);
 }
 
 function isReadable(format: unknown): boolean {
-  return format === FORMAT || format === FORMAT_WITH_JOURNAL;
+  return Object.values<unknown>(FORMATS).includes(format);
 }
 
 export function pragma(database: DatabaseSync, name: string): unknown {

@@ -2,8 +2,6 @@ import { writeSync } from 'node:fs';
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import { type Locator, RING_END } from '../../src/core/store/store.ts';
 import { isDiskFull, isFatalStoreError } from '../../src/sqlite/errors.ts';
-import { ARCS } from '../../src/sqlite/journal/journal-index.ts';
-import type { JournalPolicy } from '../../src/sqlite/journal/journal-policy.ts';
 import { SqliteStore } from '../../src/sqlite/sqlite-store.ts';
 
 /**
@@ -13,8 +11,8 @@ import { SqliteStore } from '../../src/sqlite/sqlite-store.ts';
  *     node committer.ts FILE FIRST COUNT [CHECKPOINT-FRAMES [SYNC [LAYOUT]]]
  *
  * It prints "acked I" once write I is committed, when a node would acknowledge it. SYNC is `blocking`
- * (the default), `background`, or `never`, which simulates a store that is not durable. LAYOUT is `in-place`
- * (the default) or `journal`, which sends every write through the journal and ends with a clean stop.
+ * (the default), `background`, or `never`, which simulates a store that is not durable. LAYOUT is `usual`
+ * (the default) or `merging`, which merges runs of names all the time and ends with a clean stop.
  */
 export function locatorOf(i: number): Locator {
   const key = fullKey(Uint8Array.of(98), new TextEncoder().encode(`key ${i}`));
@@ -35,6 +33,7 @@ export function storedWrites(store: SqliteStore, count: number): ReadonlySet<num
     if (found.kind === 'absent') continue;
     if (found.kind === 'corrupt' || Buffer.compare(found.value, valueOf(i)) !== 0)
       throw new Error(`write ${i} is corrupt`);
+    if (!store.isIndexed(locatorOf(i))) throw new Error(`write ${i} has no name`);
     stored.add(i);
   }
   return stored;
@@ -56,10 +55,7 @@ async function commit(store: SqliteStore, sync: string): Promise<void> {
 }
 
 export type SyncMode = 'blocking' | 'background' | 'never';
-export type Layout = 'in-place' | 'journal';
-
-/** A sweep takes about 30 writes, so a short run drains arcs and reuses chunks. */
-const JOURNAL_ALL: JournalPolicy = { accepts: () => true, sweepBytes: 16 * ARCS };
+export type Layout = 'usual' | 'merging';
 
 if (import.meta.main) {
   const [path = '', first = '0', count = '0', checkpointFrames = '4000', sync = 'blocking', layout] =
@@ -68,7 +64,7 @@ if (import.meta.main) {
     path,
     cacheKiB: 1024,
     checkpointFrames: Number(checkpointFrames),
-    ...(layout === 'journal' && { journalPolicy: JOURNAL_ALL }),
+    ...(layout === 'merging' && { runSizes: { first: 2, fanout: 2, step: 2 } }),
   });
   try {
     for (let i = Number(first); i < Number(first) + Number(count); i++) {
@@ -77,7 +73,7 @@ if (import.meta.main) {
       await commit(store, sync);
       writeSync(1, `acked ${i}\n`);
     }
-    if (layout === 'journal') store.close();
+    if (layout === 'merging') store.close();
   } catch (error) {
     writeSync(1, `failed fatal=${isFatalStoreError(error)} full=${isDiskFull(error)} ${String(error)}\n`);
   }

@@ -29,7 +29,7 @@ export function traced(
   directory: string,
   count: number,
   sync: SyncMode,
-  layout: Layout = 'in-place',
+  layout: Layout = 'usual',
 ): readonly TracedCall[] {
   mkdirSync(directory, { recursive: true });
   const log = join(directory, 'trace');

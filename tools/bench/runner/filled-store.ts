@@ -6,8 +6,11 @@ import { setImmediate } from 'node:timers/promises';
 import { assert } from '@circlet/shared/assert.ts';
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
-import type { Locator } from '@circlet/storage/core/store/store.ts';
+import { type Locator, RING_END } from '@circlet/storage/core/store/store.ts';
 import { SqliteStore } from '@circlet/storage/sqlite/sqlite-store.ts';
+
+/** The keys are sorted an arc of the ring at a time, which bounds the memory. */
+const ARCS = 256;
 
 /** Returns the name of the nth key in the bucket `bench`. */
 export const nameOf = (n: number) => `k${String(n).padStart(8, '0')}`;
@@ -33,17 +36,20 @@ async function fillStore(dataDir: string, keys: number): Promise<void> {
   try {
     const row = store.get('rows', locate(0));
     if (row.kind !== 'found') throw new Error(`the row to copy is ${row.kind}`);
-    const locators = Array.from({ length: keys }, (_, n) => locate(n));
     // Insert in ring order, the order of the file. In any other order each row would rewrite a different
     // page.
-    locators.sort((a, b) => a.prefix - b.prefix);
-    for (let n = 0; n < keys; n += 10_000) {
+    const arcs = Array.from({ length: ARCS }, (): number[] => []);
+    for (let n = 0; n < keys; n++) arcs[Math.floor(locate(n).prefix / (RING_END / ARCS))]?.push(n);
+    for (const arc of arcs) {
       store.begin();
-      for (const locator of locators.slice(n, n + 10_000)) store.put('rows', locator, row.value);
+      for (const at of arc.map(locate).toSorted((a, b) => a.prefix - b.prefix))
+        store.put('rows', at, row.value);
       store.commit();
       // Ctrl-C is handled only between turns of the event loop.
       await setImmediate();
     }
+    // Earlier releases can then open the store too.
+    store.finishNames();
     // Discard the Merkle trees that the pod saved on shutdown. They lack these rows, and correcting them leaf
     // by leaf would take hours.
     store.begin();

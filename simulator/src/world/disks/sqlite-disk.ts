@@ -15,8 +15,6 @@ import { decodeChain } from '@circlet/storage/sqlite/chain.ts';
 import { type CommittedWal, FRAME_HEADER, WAL_HEADER } from '@circlet/storage/sqlite/integrity/wal.ts';
 import { committedWal } from './committed-wal.ts';
 import { openOrQuarantine, markIfCorrupt } from '@circlet/storage/sqlite/integrity/quarantine.ts';
-import { ARCS } from '@circlet/storage/sqlite/journal/journal-index.ts';
-import type { JournalPolicy } from '@circlet/storage/sqlite/journal/journal-policy.ts';
 import { SqliteStore } from '@circlet/storage/sqlite/sqlite-store.ts';
 import type { Disk } from '../disk.ts';
 import { rowRanges } from './row-ranges.ts';
@@ -34,11 +32,8 @@ const SECTOR = 512;
 /** A commit of one write appends 2 or 3 WAL frames, so a flip in the last 8 loses the last few commits. */
 const FLIPPED_FRAMES_MAX = 8;
 
-/**
- * The default policy never journals in a store as small as a simulated one. This one journals three writes in
- * four, and sweeps the ring in about 80.
- */
-const EAGER_JOURNAL: JournalPolicy = { accepts: (_, bytes) => bytes % 4 !== 0, sweepBytes: 32 * ARCS };
+/** With the usual sizes, a store as small as a simulated one would never merge its runs of names. */
+const TINY_RUNS = { first: 1, fanout: 2, step: 1 };
 
 let disks = 0;
 
@@ -53,7 +48,7 @@ let disks = 0;
  */
 export class SqliteDisk implements Disk {
   private readonly diskId: string;
-  private readonly usesJournal: boolean;
+  private readonly mergesNames: boolean;
   private readonly directory = join(scratch(), String(++disks));
   private generation = 0;
   private store: OpenStore | undefined;
@@ -65,10 +60,10 @@ export class SqliteDisk implements Disk {
   private quarantined = 0;
 
   /** Creates an empty disk. `diskId` has 32 hexadecimal digits. */
-  constructor(diskId: string, { usesJournal = false } = {}) {
+  constructor(diskId: string, { mergesNames = false } = {}) {
     assert(/^[0-9a-f]{32}$/.test(diskId), 'a disk id has 32 hexadecimal digits');
     this.diskId = diskId;
-    this.usesJournal = usesJournal;
+    this.mergesNames = mergesNames;
   }
 
   /**
@@ -109,7 +104,7 @@ export class SqliteDisk implements Disk {
 
   /** Returns a copy of the committed data with the same disk id, like a cloned volume. */
   snapshot(): SqliteDisk {
-    const copy = new SqliteDisk(this.diskId, { usesJournal: this.usesJournal });
+    const copy = new SqliteDisk(this.diskId, { mergesNames: this.mergesNames });
     this.copyFiles(copy.path(''));
     return copy;
   }
@@ -224,7 +219,7 @@ export class SqliteDisk implements Disk {
       path: this.path(FILE),
       cacheKiB: CACHE_KIB,
       newDisk: () => this.diskIdAfter(this.quarantined),
-      ...(this.usesJournal && { journalPolicy: EAGER_JOURNAL }),
+      ...(this.mergesNames && { runSizes: TINY_RUNS }),
     });
   }
 

@@ -26,7 +26,7 @@ export interface Store {
   scanWithin(table: Table, after: Locator | undefined, limits: ScanLimits): ScanResult;
   /**
    * Returns at most `limit` keys of the key index in byte order, from `from` up to but excluding `end`. The
-   * index covers the `rows` table, and may still list a key whose row was lost to corruption.
+   * index covers the `rows` table, and may still list a key whose row is gone.
    */
   scanKeys(from: Uint8Array, end: Uint8Array, limit: number): readonly Locator[];
   /**

@@ -111,18 +111,16 @@ describe.each([
 });
 
 describe('rows that fill a gap in which a miss was confirmed', () => {
-  const [first, last] = [must(ROWS[0], 'a row'), must(ROWS.at(-1), 'a row')];
+  const first = must(ROWS[0], 'a row');
   const beforeAll = { ...first, prefix: first.prefix - 1 };
   let stores = 0;
 
-  /** Returns a store with all rows committed, either to its journal or in place. */
-  function filled(isJournaled: boolean) {
+  function filled() {
     const file = `${path}-${++stores}`;
-    const journalPolicy = { accepts: () => isJournaled, sweepBytes: Number.POSITIVE_INFINITY };
-    const store = new SqliteStore({ path: file, cacheKiB: 1024, journalPolicy });
+    const store = new SqliteStore({ path: file, cacheKiB: 1024 });
     for (const at of ROWS) store.put('rows', at, new Uint8Array(200));
     store.commit();
-    return { file, store, journalPolicy };
+    return { file, store };
   }
 
   /** Corrupts the first divider under the open store, so that searches pass by the first leaf. */
@@ -135,17 +133,8 @@ describe('rows that fill a gap in which a miss was confirmed', () => {
     store.close();
   }
 
-  it('a row that the journal drains into a checked gap does not appear absent behind a corrupt key', () => {
-    const { file, store, journalPolicy } = filled(true);
-    store.get('rows', beforeAll);
-    journalPolicy.sweepBytes = 256;
-    store.put('rows', last, new Uint8Array(200));
-    store.commit();
-    expectCorruptionFound(file, store);
-  });
-
   it('a row that a rollback restores to a checked gap does not appear absent behind a corrupt key', () => {
-    const { file, store } = filled(false);
+    const { file, store } = filled();
     for (const at of ROWS) store.delete('rows', at);
     store.get('rows', beforeAll);
     store.rollback();

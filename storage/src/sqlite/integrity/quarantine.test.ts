@@ -114,9 +114,9 @@ it('a file that is in use, of a later version, or of another application is not 
   const later = fresh();
   filled(later);
   const next = new DatabaseSync(later);
-  next.exec("DELETE FROM meta WHERE name = 'format'; PRAGMA user_version = 7");
+  next.exec("DELETE FROM meta WHERE name = 'format'; PRAGMA user_version = 9");
   next.close();
-  expect(() => openWithQuarantine(later)).toThrow(/not a Circlet store of format 5 or 6 \(it says 7\)/);
+  expect(() => openWithQuarantine(later)).toThrow(/not a Circlet store of format 5, 6 or 8 \(it says 9\)/);
   const foreign = fresh();
   const database = new DatabaseSync(foreign);
   database.exec('CREATE TABLE theirs (x)');

@@ -1,0 +1,31 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { OptionError, readOptions } from '@circlet/shared/config/options.ts';
+import { restoreOptions } from './options.ts';
+import { STORE_FILE } from './sqlite/store-file.ts';
+
+export const DOWNGRADE_HELP = `downgrade [--data-dir DIR]
+      Convert the store of a stopped node to format 5, which earlier releases can open (docs/operations/upgrading.md).`;
+
+const PROGRESS_EVERY_MS = 5_000;
+
+/** It can be interrupted at any point, and goes on from there the next time. */
+export async function downgrade(args: readonly string[]): Promise<void> {
+  const { dataDir } = readOptions({ dataDir: restoreOptions.dataDir }, args, process.env);
+  const path = join(dataDir, STORE_FILE);
+  if (!existsSync(path)) throw new OptionError(`${dataDir} has no store`);
+  // Imported lazily because it loads node:sqlite, which the memory engine does not need.
+  const { SqliteStore } = await import('./sqlite/sqlite-store.ts');
+  const store = new SqliteStore({ path, cacheKiB: 64 * 1024 });
+  try {
+    let shownMs = performance.now();
+    store.finishNames((changes) => {
+      if (performance.now() - shownMs < PROGRESS_EVERY_MS) return;
+      shownMs = performance.now();
+      process.stderr.write(`applied ${changes} changes to the key index\n`);
+    });
+  } finally {
+    store.close();
+  }
+  process.stdout.write(`${path} has format 5\n`);
+}
