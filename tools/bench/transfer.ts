@@ -6,73 +6,206 @@ import { changeStatus, clientAt } from '@circlet/cluster/testing/client.ts';
 import { until, untilSucceeds } from '@circlet/cluster/testing/until.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { Command, Option } from 'commander';
+import { LIMITS_MIB } from './overload/capped-cluster.ts';
+import { capMemory } from './overload/memory-cap.ts';
 import { BenchCluster } from './runner/cluster.ts';
-import { cpuUs } from './runner/cpu.ts';
+import { childrenCpuUs, cpuUs, ownCpuUs, writtenBytes } from './runner/cpu.ts';
+import { nameOf } from './runner/filled-store.ts';
 import { againstOption, checkoutsOf, positive } from './runner/flags.ts';
 import { measureAll, poissonGapMs, sendUntil } from './runner/load.ts';
 import { print } from './runner/report.ts';
 import { quantile } from './runner/statistics.ts';
+import { loadSorted } from './sorted-load.ts';
 
 type Options = Record<'keys' | 'valueBytes' | 'reads', number> & { only?: string[]; against?: string };
 
-const PHASES = ['crash', 'refill', 'busy-refill', 'busy-join', 'join'];
 /** The node that crashes or loses its disk. */
 const VICTIM = 'storage-1';
 const WARM_UP_READS = 3_000;
 const QUIET_MS = 6_000;
-/** Longer than a node takes to consider itself idle. */
+/** Lets the work of the last phase end. */
 const PAUSE_MS = 1_500;
 const SAMPLE_MS = 200;
+const PHASE_MS_MAX = 3_600_000;
+const SCRUB_ROWS_PER_SECOND = 500;
+
+/** What some processes did between two moments. */
+interface Work {
+  readonly rows: number;
+  readonly ms: number;
+  readonly cpuUs: number;
+  readonly writtenBytes: number;
+}
+
+/** A filled cluster, and how to put work on it into words. */
+interface Run extends Options {
+  readonly cluster: BenchCluster;
+  describe(work: Work): string;
+}
+
+/** In the order in which they run. A join adds a node, whose share the others then drop. */
+const PHASES: Readonly<Record<string, (run: Run) => Promise<string>>> = {
+  scrub,
+  crash,
+  refill: (run) => transfer(run, VICTIM),
+  stop,
+  'busy-refill': (run) => besideReads(run, VICTIM),
+  backup,
+  join: joinAndDrain,
+  'busy-join': (run) => besideReads(run, 'busy-join'),
+  reap,
+};
 
 /**
- * How fast a node rebuilds its Merkle trees after a crash, is refilled and joins, on an idle cluster and beside
- * reads, and how much that delays the reads.
+ * The work of a node that grows with its data: refills, moves, restores and the passes over all rows. Rates are in
+ * megabytes of the store's file, beside those of SQLite alone. Nodes run within the memory limit of their manifest.
  */
 export const preset = new Command('bench:transfer')
   .option('--keys <n>', 'keys in the cluster', positive, 100_000)
   .option('--value-bytes <n>', 'size of a value', positive, 256)
   .option('--reads <n>', 'reads per second in the busy phases', positive, 200)
-  .addOption(new Option('--only <phases...>', 'phases to run').choices(PHASES))
+  .addOption(new Option('--only <phases...>', 'phases to run').choices(Object.keys(PHASES)))
   .addOption(againstOption)
   .action(async (options: Options) => {
-    const { keys, valueBytes, only = PHASES } = options;
+    const { keys, valueBytes, only = Object.keys(PHASES) } = options;
+    const floor = measureFloor(keys, valueBytes);
     for (const { name, root } of checkoutsOf(options)) {
-      await using cluster = await BenchCluster.start(64, { root });
+      await using running = new AsyncDisposableStack();
+      const names = ['storage-0', VICTIM, 'storage-2', 'join', 'busy-join'];
+      const cap = capMemory(Object.fromEntries(names.map((node) => [node, LIMITS_MIB.storage])));
+      if (typeof cap === 'string') print(`No memory cgroups: ${cap}`);
+      else running.defer(() => cap.remove());
+      const storage = { ...(typeof cap === 'string' ? {} : cap.env), CIRCLET_REAP_SECONDS: '60' };
+      const cluster = running.use(
+        await BenchCluster.start(64, { root, envOfRole: { storage, coordinator: {} } }),
+      );
       await cluster.fill(keys, valueBytes);
       const bytesPerKey = (await gauge(cluster, 'storage-0', 'circlet_store_size')) / keys;
       print(`${name}: ${keys} keys, which take ${bytesPerKey.toFixed(0)} B each on disk`);
-      for (const phase of PHASES.filter((each) => only.includes(each))) {
-        const result =
-          phase === 'crash' ? crash(cluster, keys) : transfer(cluster, phase, bytesPerKey, options);
-        print(`  ${phase.padEnd(12)} ${await result}`);
-      }
+      const run = { ...options, cluster, describe: (work: Work) => describe(work, bytesPerKey, floor) };
+      for (const [phase, measure] of Object.entries(PHASES))
+        if (only.includes(phase)) print(`  ${phase.padEnd(12)} ${await measure(run)}`);
     }
   });
 
-/** Kills a node and restarts it. Measures from when it is ready until all its trees are. */
-async function crash(cluster: BenchCluster, keys: number): Promise<string> {
-  const builds = cluster.treeBuilds(VICTIM);
-  await cluster.local.supervisor.kill(VICTIM);
-  await cluster.local.supervisor.start(VICTIM);
-  const pids = [cluster.local.pid(VICTIM)];
-  const [readyMs, readyUs] = [performance.now(), cpuUs(pids)];
-  await cluster.untilTreesBuilt(VICTIM, builds + 1);
-  const seconds = (performance.now() - readyMs) / 1000;
-  return `trees ready after ${seconds.toFixed(1)} s, ${((cpuUs(pids) - readyUs) / keys).toFixed(1)} µs CPU per row`;
+/** Prints the work of SQLite alone, and returns its rows per millisecond. */
+function measureFloor(rows: number, valueBytes: number): number {
+  const [beganMs, beganUs, written] = [performance.now(), ownCpuUs(), writtenBytes([process.pid])];
+  // A row holds about 150 bytes besides its value.
+  const bytes = loadSorted(rows, valueBytes + 150);
+  const ms = performance.now() - beganMs;
+  const work = { rows, ms, cpuUs: ownCpuUs() - beganUs, writtenBytes: writtenBytes([process.pid]) - written };
+  print(`SQLite alone:  ${describe(work, bytes / rows, rows / ms)}`);
+  return rows / ms;
 }
 
-async function transfer(
-  cluster: BenchCluster,
-  phase: string,
-  bytesPerKey: number,
-  { keys, reads }: Options,
-): Promise<string> {
-  const node = phase.endsWith('join') ? phase : VICTIM;
-  if (!phase.startsWith('busy')) {
-    await setTimeout(PAUSE_MS);
-    await begin(cluster, node);
-    return await watch(cluster, node, bytesPerKey);
-  }
+function describe({ rows, ms, ...used }: Work, bytesPerRow: number, floorRowsPerMs: number): string {
+  if (rows === 0) return 'too short to measure';
+  return [
+    `${((rows * bytesPerRow) / ms / 1000).toFixed(1)} MB/s`,
+    `${(rows / ms / floorRowsPerMs).toFixed(2)} of the rows a second of SQLite alone`,
+    `${(used.cpuUs / rows).toFixed(1)} µs CPU per row`,
+    `writes ${(used.writtenBytes / rows / bytesPerRow).toFixed(1)} times the data`,
+  ].join(', ');
+}
+
+/** An idle node does little else than scrub, so this is an upper bound. */
+async function scrub({ cluster }: Run): Promise<string> {
+  const pids = [cluster.local.pid(VICTIM)];
+  const beganUs = cpuUs(pids);
+  await setTimeout(QUIET_MS);
+  return `at most ${((cpuUs(pids) - beganUs) / ((QUIET_MS / 1000) * SCRUB_ROWS_PER_SECOND)).toFixed(0)} µs CPU per row`;
+}
+
+/** Kills a node and restarts it. Measures until it is ready, and from then until all its trees are. */
+async function crash({ cluster, keys }: Run): Promise<string> {
+  const builds = cluster.treeBuilds(VICTIM);
+  await cluster.local.supervisor.kill(VICTIM);
+  const ready = await seconds(cluster.local.supervisor.start(VICTIM));
+  const pids = [cluster.local.pid(VICTIM)];
+  const readyUs = cpuUs(pids);
+  const built = await seconds(cluster.untilTreesBuilt(VICTIM, builds + 1));
+  return `ready after ${ready}, trees ${built} later, ${((cpuUs(pids) - readyUs) / keys).toFixed(1)} µs CPU per row`;
+}
+
+async function stop({ cluster: { local } }: Run): Promise<string> {
+  return `stopped in ${await seconds(local.supervisor.stop(VICTIM))}, ready again in ${await seconds(local.supervisor.start(VICTIM))}`;
+}
+
+/** Backs up a node, and restores that backup in its place. */
+async function backup(run: Run): Promise<string> {
+  const { cluster, keys: rows } = run;
+  const { supervisor, layout } = cluster.local;
+  const admin = clientAt(adminOf(cluster));
+  const before = usageOf(cluster, [VICTIM]);
+  await untilSucceeds('the backup is accepted', () =>
+    admin.request({ method: 'POST', path: `/v1/backups/${VICTIM}` }),
+  );
+  const isDone = async () => cluster.logOf(VICTIM).some((line) => line.includes('backup_done'));
+  await until('the backup is done', isDone, PHASE_MS_MAX);
+  const made = run.describe({ ...difference(before, usageOf(cluster, [VICTIM])), rows });
+  await supervisor.kill(VICTIM);
+  rmSync(join(layout.shape.dataDir, VICTIM), { recursive: true });
+  const ofChildren = () => ({
+    rows: 0,
+    ms: performance.now(),
+    cpuUs: childrenCpuUs(),
+    writtenBytes: writtenBytes([process.pid]),
+  });
+  const began = ofChildren();
+  await supervisor.restore(VICTIM);
+  const restored = run.describe({ ...difference(began, ofChildren()), rows });
+  rmSync(join(layout.shape.dataDir, 'backups'), { recursive: true });
+  await supervisor.start(VICTIM);
+  await until('the node compares its rows', () => isTransferring(cluster), 60_000);
+  const compared = await seconds(
+    until('it is done', async () => !(await isTransferring(cluster)), PHASE_MS_MAX),
+  );
+  return `${made}\n  restore      ${restored}; then compares its rows with its peers' for ${compared}`;
+}
+
+/** Deletes a thousandth of the keys, and measures the pass over all rows that follows the next round. */
+async function reap({ cluster, keys }: Run): Promise<string> {
+  const client = clientAt(cluster.local.urls[0]);
+  const remove = (_: number, n: number) => client.delete('bench', nameOf(n), { w: 'all' });
+  await measureAll({ clients: 16, operations: Math.ceil(keys / 1000), run: remove });
+  const read = async <T>(path: string) =>
+    JSON.parse(Buffer.from((await client.request({ method: 'GET', path })).body).toString()) as T;
+  const hasEnded = async () =>
+    (await read<{ reaping: { lastAt: unknown } }>('/v1/cluster')).reaping.lastAt !== null;
+  await until('a round has ended', hasEnded, PHASE_MS_MAX);
+  const before = usageOf(cluster, [VICTIM]);
+  await setTimeout(PAUSE_MS);
+  const isPruned = async () =>
+    (await read<{ nodes: { reaping: { waitsFor: string } }[] }>('/v1/nodes')).nodes.every(
+      ({ reaping }) => reaping.waitsFor !== 'start',
+    );
+  await until('all nodes have pruned', isPruned, PHASE_MS_MAX);
+  const { ms, cpuUs: us } = difference(before, usageOf(cluster, [VICTIM]));
+  return `pruned in ${(ms / 1000).toFixed(1)} s, ${(us / keys).toFixed(1)} µs CPU per row`;
+}
+
+async function transfer(run: Run, node: string): Promise<string> {
+  await setTimeout(PAUSE_MS);
+  await begin(run.cluster, node);
+  return await untilMoved(run, [node]);
+}
+
+async function joinAndDrain(run: Run): Promise<string> {
+  const { cluster, keys } = run;
+  const joined = await transfer(run, 'join');
+  const others = cluster.local.layout.storage.map(({ name }) => name);
+  const hasDropped = async () => (await keysOn(cluster, [...others, 'join'])) <= 3 * (keys + 1);
+  const dropped = run.describe(await watch(cluster, others, hasDropped));
+  const draining = cluster.local.supervisor.drain('join');
+  await until('the drain begins', () => isTransferring(cluster), 60_000);
+  const drained = await untilMoved(run, others);
+  await draining;
+  return `${joined}\n  drop         ${dropped}\n  drain        ${drained}`;
+}
+
+async function besideReads(run: Run, node: string): Promise<string> {
+  const { cluster, keys, reads } = run;
   const get = () => cluster.get(0, randomInt(keys));
   const readUntil = async (end: Promise<unknown>) => {
     const latencies = (await sendUntil(end, () => poissonGapMs(reads), get)).map(
@@ -83,7 +216,7 @@ async function transfer(
   await measureAll({ clients: 1, operations: WARM_UP_READS, run: get });
   const quiet = await readUntil(setTimeout(QUIET_MS));
   await readUntil(begin(cluster, node));
-  const speed = watch(cluster, node, bytesPerKey);
+  const speed = untilMoved(run, [node]);
   const { p50, p99 } = await readUntil(speed);
   return [
     await speed,
@@ -115,25 +248,59 @@ async function begin(cluster: BenchCluster, node: string): Promise<void> {
   await until('the transfer begins', () => isTransferring(cluster), 60_000);
 }
 
-/**
- * Samples a node until the refill or move is over. Gives the rate and the node's CPU from the first row to the
- * last, and the whole duration, which includes the epoch changes.
- */
-async function watch(cluster: BenchCluster, node: string, bytesPerKey: number): Promise<string> {
-  const samples: { readonly atMs: number; readonly keys: number; readonly cpuUs: number }[] = [];
-  for (let isOver = false; !isOver; await setTimeout(SAMPLE_MS)) {
-    isOver = !(await isTransferring(cluster));
-    const keys = await gauge(cluster, node, 'circlet_store_keys');
-    samples.push({ keys, atMs: performance.now(), cpuUs: cpuUs([cluster.local.pid(node)]) });
+/** Describes the work of the nodes that receive rows, and adds the whole duration, which includes the epoch changes. */
+async function untilMoved(run: Run, receivers: readonly string[]): Promise<string> {
+  const work = watch(run.cluster, receivers, async () => !(await isTransferring(run.cluster)));
+  const overall = await seconds(work);
+  return `${run.describe(await work)}, ${overall} overall`;
+}
+
+/** Samples some nodes until `isOver`, and returns their work from the first row that came or went to the last. */
+async function watch(
+  cluster: BenchCluster,
+  names: readonly string[],
+  isOver: () => Promise<boolean>,
+): Promise<Work> {
+  const samples: Work[] = [];
+  for (let isLast = false; !isLast; await setTimeout(SAMPLE_MS)) {
+    isLast = await isOver();
+    const rows = await keysOn(cluster, names);
+    samples.push({ ...usageOf(cluster, names), rows });
   }
-  const keys = samples.at(-1)?.keys ?? 0;
-  const first = samples.findLast((sample) => sample.keys === 0) ?? samples[0];
-  const last = samples.find((sample) => sample.keys === keys);
-  if (first === undefined || last === undefined || first === last) return 'too short to measure';
-  const rate = ((keys - first.keys) * bytesPerKey) / (last.atMs - first.atMs) / 1000;
-  const rowUs = (last.cpuUs - first.cpuUs) / (keys - first.keys);
-  const seconds = ((samples.at(-1)?.atMs ?? 0) - (samples[0]?.atMs ?? 0)) / 1000;
-  return `${rate.toFixed(1)} MB/s, ${((keys * bytesPerKey) / 1e6).toFixed(0)} MB in ${seconds.toFixed(1)} s overall, ${rowUs.toFixed(0)} µs CPU per row`;
+  const first = must(
+    samples.findLast(({ rows }) => rows === samples[0]?.rows),
+    'a sample',
+  );
+  const last = must(
+    samples.find(({ rows }) => rows === samples.at(-1)?.rows),
+    'a sample',
+  );
+  return difference(first, last);
+}
+
+function usageOf({ local }: BenchCluster, names: readonly string[]): Work {
+  const pids = names.map((name) => local.pid(name));
+  return { rows: 0, ms: performance.now(), cpuUs: cpuUs(pids), writtenBytes: writtenBytes(pids) };
+}
+
+function difference(first: Work, last: Work): Work {
+  return {
+    rows: Math.abs(last.rows - first.rows),
+    ms: last.ms - first.ms,
+    cpuUs: last.cpuUs - first.cpuUs,
+    writtenBytes: last.writtenBytes - first.writtenBytes,
+  };
+}
+
+async function seconds(work: Promise<unknown>): Promise<string> {
+  const beganMs = performance.now();
+  await work;
+  return `${((performance.now() - beganMs) / 1000).toFixed(1)} s`;
+}
+
+async function keysOn(cluster: BenchCluster, names: readonly string[]): Promise<number> {
+  const counts = await Promise.all(names.map((name) => gauge(cluster, name, 'circlet_store_keys')));
+  return counts.reduce((sum, count) => sum + count, 0);
 }
 
 function adminOf({ local }: BenchCluster): string {

@@ -26,6 +26,13 @@ export function ownCpuUs(): number {
   return user + system;
 }
 
+/** The same for the children of this process that have ended. */
+export function childrenCpuUs(): number {
+  const stat = readFileSync('/proc/self/stat', 'utf8');
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  return (Number(fields[13]) + Number(fields[14])) * TICK_US;
+}
+
 /** Returns the peak resident memory of the process. */
 export function peakMiB(pid: number): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');
