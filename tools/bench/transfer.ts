@@ -177,7 +177,7 @@ async function reap({ cluster, keys }: Run): Promise<string> {
   const before = usageOf(cluster, [VICTIM]);
   await setTimeout(PAUSE_MS);
   const isPruned = async () =>
-    (await read<{ nodes: { reaping: { waitsFor: string } }[] }>('/v1/nodes')).nodes.every(
+    (await read<{ nodes: { reaping: { waitsFor: string } }[] }>('/v1/cluster/nodes')).nodes.every(
       ({ reaping }) => reaping.waitsFor !== 'start',
     );
   await until('all nodes have pruned', isPruned, PHASE_MS_MAX);
