@@ -515,6 +515,19 @@ describe('cluster backups', () => {
     expect([await hasEarlierData('test'), await hasEarlierData('other')]).toEqual([true, false]);
   });
 
+  it('a node that cannot read its backups does not take that for none, and looks again', async () => {
+    await makeBackup();
+    const repository = new Directory(join(base, 'backups'));
+    vi.spyOn(repository, 'list').mockRejectedValueOnce(new Error('the store is down'));
+    vi.useFakeTimers({ toFake: ['setTimeout'] });
+    const pod = backups({ repository });
+    await vi.advanceTimersByTimeAsync(0);
+    expect([pod.hasEarlierData, pod.state.reason]).toEqual([undefined, 'the store is down']);
+    await vi.advanceTimersByTimeAsync(5_000);
+    vi.useRealTimers();
+    await expect.poll(() => [pod.hasEarlierData, pod.state.status]).toEqual([true, 'none']);
+  });
+
   it('only a store without data that has never seen a cluster makes way for a restore', () => {
     const isRemoved = (name: string, prepare: (each: SqliteStore) => void) => {
       const each = open(join(base, name));

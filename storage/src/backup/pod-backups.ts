@@ -29,8 +29,8 @@ export interface PodBackupsOptions {
 const RETRY_MS = 5 * 60_000;
 /** A backup that is stuck for this long stops being part of a cluster backup, so that the node can delete again. */
 const STUCK_MS = 5 * 60_000;
-/** How long a repository that hangs can delay the founding of a cluster. */
-const INSPECTION_MS = 60_000;
+/** The delay before looking again at a repository that could not be read. Founders wait for it. */
+const INSPECT_AGAIN_MS = 5_000;
 const REASON_MAX = 200;
 
 /**
@@ -107,7 +107,6 @@ export class PodBackups implements Backups {
   private async inspect(): Promise<void> {
     const { repository, origin } = this.options;
     const { node, cluster } = origin;
-    const timer = setTimeout(() => (this.hasEarlierData ??= false), INSPECTION_MS).unref();
     try {
       const all = await this.catalog.all();
       this.hasEarlierData = all.some(({ manifest }) => manifest.cluster === cluster && manifest.rows > 0);
@@ -118,12 +117,16 @@ export class PodBackups implements Backups {
       // Only an attempt shows whether writing works: permission bits do not decide on NFS or a read-only mount.
       await repository.write(`.${node}.probe`, []);
       for (const path of [`.${node}.probe`, leftMarkerOf(node)]) await repository.remove(path);
+      if (this.current.startedMs === 0) this.update({ status: 'none', reason: '' });
     } catch (error) {
+      if (this.closing.signal.aborted) return;
       // A backup that was requested meanwhile reports its own result.
-      if (this.current.status === 'none' && !this.closing.signal.aborted) this.onFailure(error);
+      if (this.current.status === 'none') this.onFailure(error);
+      // A directory that this user cannot enter holds none of its backups.
+      if (error instanceof Error && 'code' in error && ['EACCES', 'ENOTDIR'].includes(String(error.code)))
+        this.hasEarlierData ??= false;
+      if (this.hasEarlierData === undefined) setTimeout(() => void this.inspect(), INSPECT_AGAIN_MS).unref();
     }
-    clearTimeout(timer);
-    this.hasEarlierData ??= false;
     this.isLastBackupKnown = true;
   }
 

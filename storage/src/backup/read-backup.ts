@@ -21,6 +21,9 @@ export type Found =
   /** The location is no backup, but may hold some. */
   | { readonly kind: 'repository'; readonly catalog: Catalog };
 
+/** A cluster backup lacks parts and there are newer ones, as after retention has deleted it. */
+export class BackupOutlived extends BackupUnusable {}
+
 /**
  * Resolves `LOCATION`, `LOCATION/NODE-TIME` or `LOCATION/TIME`, the last of which is a cluster backup. Throws
  * {@link BackupUnusable} if it names a backup that is absent or incomplete.
@@ -48,7 +51,9 @@ export async function findBackup(given: string): Promise<Found> {
     backup === undefined
       ? `${parent} has no cluster backup named ${name}`
       : `the cluster backup ${location} is incomplete, because it has no usable part of ${backup.missing.join(', ')}`;
-  throw new BackupUnusable(
+  const isOutlived =
+    (backup?.parts.length ?? 0) < (backup?.nodes ?? 1) && complete.some((each) => each > name);
+  throw new (isOutlived ? BackupOutlived : BackupUnusable)(
     `${fault}: ${complete.length === 0 ? 'there is no complete one' : `the complete ones are ${complete.slice(-7).join(', ')}`}`,
   );
 }

@@ -97,3 +97,25 @@ it('backups of single nodes restore a cluster together', async () => {
     `${backups} is not a backup`,
   );
 });
+
+it('with --if-any, a backup that a node made alone is only to rejoin if a node beyond the founders has backups', async () => {
+  for (const node of ['a', 'b']) place('3fdbc69', `${node}-${NAME}`);
+  const isOnlyToRejoin = async () =>
+    (await run('a', backups, '--if-any', '--initial-members', 'a')).store?.readMeta(ONLY_TO_REJOIN) !==
+    undefined;
+  expect(await isOnlyToRejoin()).toBe(true);
+  writeFileSync(join(backups, 'b.has-left'), '');
+  expect(await isOnlyToRejoin()).toBe(false);
+});
+
+it('with --if-any, backups and settings from before a cluster was restored leave a new disk empty', async () => {
+  const later = '2026-12-25T060000Z';
+  place('3fdbc69', `b-${NAME}`, { partOf });
+  place('3fdbc69', `a-${later}`, { partOf: { ...partOf, id: '2', name: later, nodes: ['a'] } });
+  const args = ['--if-any', '--initial-members', 'a'];
+  expect((await run('b', backups, ...args)).said).toContain(`${later} is newer than every backup of b`);
+  expect((await run('a', join(backups, NAME), ...args)).said).toMatch(/is incomplete.*stays as it is/);
+  await expect(run('a', join(backups, '2026-12-26T060000Z'), ...args)).rejects.toThrow(
+    'has no cluster backup named',
+  );
+});

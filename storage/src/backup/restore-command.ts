@@ -10,9 +10,9 @@ import type { Locator } from '../core/store/store.ts';
 import { hasDeparted } from '../departure.ts';
 import { restoreOptions } from '../options.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
-import { backupsOf, type Catalog, type NodeBackup } from './catalog.ts';
+import { backupsOf, type Catalog, clusterBackupsIn, type NodeBackup } from './catalog.ts';
 import { BackupUnusable, CLUSTER_BACKUP_NAME, clusterMarkOf, leftMarkerOf } from './manifest.ts';
-import { bytesIn, findBackup, locationOf } from './read-backup.ts';
+import { BackupOutlived, bytesIn, findBackup, type Found, locationOf } from './read-backup.ts';
 import type { FillOptions } from './restore-backup.ts';
 
 /** Help for `storage.mjs restore`, which runs before the node starts, in the node's own environment. */
@@ -31,6 +31,7 @@ const IF_ANY = '--if-any';
 const PROGRESS_EVERY_MS = 5_000;
 
 const mib = (count: number): number => Math.round(count / 2 ** 20);
+const foundersOf = ({ initialMembers }: Options) => initialMembers.map((member) => member.split('=')[0]);
 const say = (line: string): void => void process.stdout.write(`${line}\n`);
 const skip = (why: string): void => say(`${why}: the data directory stays as it is`);
 
@@ -50,7 +51,21 @@ export async function restore(args: readonly string[]): Promise<void> {
   const store = join(options.dataDir, STORE_FILE);
   if (ifAny && existsSync(store)) return skip(`${store} exists`);
   if (ifAny && hasDeparted(options.dataDir)) return skip(`${options.name} has left the cluster`);
-  const found = await Promise.all(given.map(findBackup));
+  if (
+    ifAny &&
+    isOfCluster &&
+    options.initialMembers.length > 0 &&
+    !foundersOf(options).includes(options.name)
+  )
+    return skip(`${options.name} is not among the --initial-members, and joins the cluster instead`);
+  let found: readonly Found[];
+  try {
+    found = await Promise.all(given.map(findBackup));
+  } catch (error) {
+    // A setting that was left behind after a restore must not keep a node with a lost disk from its refill.
+    if (ifAny && error instanceof BackupOutlived) return skip(error.message);
+    throw error;
+  }
   const [only] = found;
   if (found.length === 1 && only?.kind === 'repository')
     return await restoreNewest(only.catalog, options, ifAny);
@@ -59,13 +74,14 @@ export async function restore(args: readonly string[]): Promise<void> {
     return each.parts;
   });
   if (found.length === 1 && only?.kind === 'node') return await restoreNode(only.parts[0], options);
-  await restoreShare(parts, options, ifAny);
+  await restoreShare(parts, options);
 }
 
 async function restoreNewest(catalog: Catalog, options: Options, ifAny: boolean): Promise<void> {
   const { name } = options;
   const { repository } = catalog;
-  if (ifAny && (await repository.list('')).includes(leftMarkerOf(name)))
+  const names = await repository.list('');
+  if (ifAny && names.includes(leftMarkerOf(name)))
     return skip(`${repository.locationOf(leftMarkerOf(name))} exists`);
   const newest = await catalog.newestOf(name);
   if (newest === undefined) {
@@ -73,14 +89,21 @@ async function restoreNewest(catalog: Catalog, options: Options, ifAny: boolean)
     if (ifAny) return skip(noBackup);
     throw new BackupUnusable(`${noBackup}: to restore another node's backup, give its full path`);
   }
+  const all = await catalog.all();
+  const last = clusterBackupsIn(all).findLast(({ missing }) => missing.length === 0);
+  // The node was no member then, and could not join with rows in its store.
+  if (ifAny && last !== undefined && newest.folder < `${name}-${last.name}`)
+    return skip(`the cluster backup ${last.name} is newer than every backup of ${name}`);
   // If all nodes come here with nobody watching, the founders must not start a cluster on their share of the keys.
-  const founders = options.initialMembers.map((member) => member.split('=')[0]);
-  const hadOthers = newest.manifest.partOf?.nodes.some((node) => !founders.includes(node)) === true;
-  await restoreNode(newest, options, ifAny && hadOthers);
+  const members =
+    newest.manifest.partOf?.nodes ??
+    all.map(({ manifest }) => manifest.node).filter((node) => !names.includes(leftMarkerOf(node)));
+  await restoreNode(newest, options, ifAny && members.some((node) => !foundersOf(options).includes(node)));
   // A node that restarted empty backs up its empty store too.
   const { disk, rows } = newest.manifest;
-  const all = backupsOf(name, await catalog.all());
-  const larger = all.findLast(({ manifest }) => manifest.disk !== disk && manifest.rows > rows);
+  const larger = backupsOf(name, all).findLast(
+    ({ manifest }) => manifest.disk !== disk && manifest.rows > rows,
+  );
   if (larger !== undefined)
     say(
       `${locationOf(larger)} is from an earlier disk and has ${larger.manifest.rows} keys: if all replicas were lost with that disk, empty the data directory and restore that backup instead`,
@@ -97,14 +120,13 @@ async function restoreNode(backup: NodeBackup, options: Options, isOnlyToRejoin 
 }
 
 /** Every founder reads all parts, so each has its keys before the cluster serves, and all refuse a damaged part alike. */
-async function restoreShare(parts: readonly NodeBackup[], options: Options, ifAny: boolean): Promise<void> {
+async function restoreShare(parts: readonly NodeBackup[], options: Options): Promise<void> {
   const { name, cluster, initialMembers, vnodes, replicas, dataDir } = options;
   const config = foundingConfig(cluster, initialMembers, vnodes, replicas);
-  if (config?.members.some((member) => member.name === name) !== true) {
-    const why = `${name} is not among the --initial-members, which restore a cluster. Other nodes join it afterwards`;
-    if (ifAny && config !== undefined) return skip(why);
-    throw new OptionError(why);
-  }
+  if (config === undefined || !foundersOf(options).includes(name))
+    throw new OptionError(
+      `${name} is not among the --initial-members, which restore a cluster. Other nodes join it afterwards`,
+    );
   const isOwned = planPlacement(undefined, config.members, config).map((owners) => owners.includes(name));
   const includes = ({ prefix }: Locator): boolean => isOwned[rangeOf(prefix, 0, vnodes).vnode] === true;
   const keys = await fill(parts, options, { includes });

@@ -9,6 +9,7 @@ import { seeds } from '@circlet/shared/testing/cases.ts';
 import { BEFORE_ALL_ROUNDS, ONLY_TO_REJOIN, setOrigin } from '@circlet/storage/core/backup/pieces.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import { decodeRow, stateOf } from '@circlet/storage/core/store/row.ts';
+import type { Store } from '@circlet/storage/core/store/store.ts';
 import { type MadeBackup, SteppedBackups } from '@circlet/storage/testing/stepped-backups.ts';
 import { describe, expect, it } from 'vitest';
 import { memoryDisk, restoredId, restoreOnto } from '../../world/disk.ts';
@@ -269,12 +270,12 @@ describe('founding a cluster beside backups', () => {
     },
   );
 
-  it('founders wait until they know whether there are backups', () => {
+  it('founders raise an alarm, and wait, until they know whether there are backups', () => {
     const { story, world } = afterTotalLoss(3);
     for (const id of world.storage) world.start(id);
     for (const id of world.storage) story.of(id).hasEarlierData = undefined;
     world.run(20_000);
-    expect([world.newest, world.logCount('founding_refused')]).toEqual([undefined, 0]);
+    expect([world.newest, world.logCount('founding_refused')]).toEqual([undefined, 3]);
     for (const id of world.storage) story.of(id).hasEarlierData = false;
     expect(world.until(() => areActive(story), 5_000)).toBeDefined();
   });
@@ -294,12 +295,15 @@ describe('founding a cluster beside backups', () => {
     ]);
   });
 
-  it('a founder that was restored only to rejoin keeps the others from founding a cluster', () => {
+  it.each([
+    ['only to rejoin', (store: Store) => store.writeMeta(ONLY_TO_REJOIN, Uint8Array.of(1))],
+    ['with its share of a cluster backup', (store: Store) => setOrigin(store, BEFORE_ALL_ROUNDS)],
+  ])('a founder that was restored %s founds no cluster with empty ones', (_, mark) => {
     const { world, pieces, start } = afterTotalLoss(3);
     const disk = restoreOnto(memoryDisk(restoredId('c'.repeat(32))), pieces, world.clusterKey);
     const store = disk.open();
     store.begin();
-    store.writeMeta(ONLY_TO_REJOIN, Uint8Array.of(1));
+    mark(store);
     store.commit();
     world.replaceDisk('n2', disk);
     start();

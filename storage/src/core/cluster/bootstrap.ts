@@ -2,24 +2,17 @@ import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { EVERY_STORAGE } from '@circlet/shared/host/machine.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
-import type { FoundingConfig } from '@circlet/shared/ring/founding.ts';
+import type { FoundingConfig, Roster } from '@circlet/shared/ring/founding.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
-import type { Backups } from '../backup/backups.ts';
-import { ONLY_TO_REJOIN } from '../backup/pieces.ts';
+import { type FoundingGuard, obstacleToFounding } from '../backup/founding-guard.ts';
 import { log, send, toPeer, type Step } from '../effects.ts';
 import { Founding, FoundingRefused } from './founding.ts';
-import type { Store } from '../store/store.ts';
 
-export interface BootstrapOptions {
+export interface BootstrapOptions extends FoundingGuard {
   readonly name: string;
   readonly clusterKey: SipKey;
-  readonly store: Store;
   /** The configured initial members; undefined for a node that can only join. */
   readonly founding: FoundingConfig | undefined;
-  /** Undefined if the node makes no backups. */
-  readonly backups?: Backups | undefined;
-  /** Found an empty cluster even if there are backups of an earlier one. */
-  readonly foundEmpty?: boolean | undefined;
 }
 
 /**
@@ -30,8 +23,8 @@ export class Bootstrap {
   private readonly options: BootstrapOptions;
   private founding: Founding | undefined;
   private polls = 0;
-  /** How often the node has refused to found a cluster without the data of its backups. */
-  private refusals = 0;
+  /** The reason that the node last gave for not signing. */
+  private refusal: string | undefined;
 
   constructor(options: BootstrapOptions) {
     this.options = options;
@@ -41,9 +34,7 @@ export class Bootstrap {
     const { founding, store, clusterKey, name } = this.options;
     if (founding === undefined) return;
     try {
-      this.founding = new Founding(store, clusterKey, founding, name, (isAnyRestored) =>
-        this.maySign(step, isAnyRestored),
-      );
+      this.founding = new Founding(store, clusterKey, founding, name, (roster) => this.maySign(step, roster));
     } catch (error) {
       if (!(error instanceof FoundingRefused)) throw error;
       step.effects.push(log('alarm', 'founding_refused', { reason: error.message }));
@@ -82,20 +73,14 @@ export class Bootstrap {
     return this.foundedTopology(founding);
   }
 
-  /** Nodes that have all lost their disks must not hide that by serving none or some of the keys (rule 12). */
-  private maySign(step: Step, isAnyRestored: boolean): boolean {
-    const { backups, foundEmpty, store } = this.options;
-    const isPartial = store.readMeta(ONLY_TO_REJOIN) !== undefined;
-    if (!isPartial) {
-      if (isAnyRestored || backups === undefined || foundEmpty === true) return true;
-      if (backups.hasEarlierData !== true) return backups.hasEarlierData === false;
+  private maySign(step: Step, roster: Roster): boolean {
+    const reason = obstacleToFounding(this.options, roster);
+    // Members of a running cluster get a moment to respond, and the host gets one to look for backups.
+    if (reason !== undefined && reason !== this.refusal && this.polls > POLLS_BEFORE_ALARM) {
+      this.refusal = reason;
+      step.effects.push(log('alarm', 'founding_refused', { reason }));
     }
-    // Members of a running cluster get a moment to respond.
-    if (this.polls > LONE_FOUNDER_POLLS && this.refusals++ === 0)
-      step.effects.push(
-        log('alarm', 'founding_refused', { reason: isPartial ? KEYS_MISSING : BACKUPS_EXIST }),
-      );
-    return false;
+    return reason === undefined;
   }
 
   /**
@@ -107,13 +92,7 @@ export class Bootstrap {
   }
 }
 
-const BACKUPS_EXIST =
-  'every founder has an empty disk, but there are backups of this cluster: restore one ' +
-  '(docs/operations/backup.md), or start all founders with --found-empty';
-
-const KEYS_MISSING =
-  'this node was restored from its own backup, but the founders alone lack the keys of other nodes: restore a ' +
-  'cluster backup onto empty disks (docs/operations/backup.md)';
-
+/** About five seconds of polling. */
+const POLLS_BEFORE_ALARM = 25;
 /** About a second of polling. */
 const LONE_FOUNDER_POLLS = 5;

@@ -14,7 +14,7 @@ import {
   withSeal,
   UNSIGNED,
 } from '@circlet/shared/ring/founding.ts';
-import { RESTORED_DISK, type Topology } from '@circlet/shared/ring/topology.ts';
+import type { Topology } from '@circlet/shared/ring/topology.ts';
 import type { Store } from '../store/store.ts';
 
 /**
@@ -30,7 +30,7 @@ export class Founding {
   private readonly configDigest: string;
   private readonly disks = new Map<string, string>();
   private readonly signers = new Set<string>();
-  private readonly maySign: (isAnyRestored: boolean) => boolean;
+  private readonly maySign: (roster: Roster) => boolean;
   private signed: { readonly roster: Roster; readonly digest: string } | undefined;
 
   /** Throws {@link FoundingRefused} when this store signed for another configuration, or this node is not in it. */
@@ -103,7 +103,7 @@ export class Founding {
     const roster = members.map(({ name }) =>
       must(this.disks.get(name), 'every initial member has announced its disk'),
     );
-    if (!this.maySign(roster.some((disk) => disk.startsWith(RESTORED_DISK)))) return;
+    if (!this.maySign(roster)) return;
     const writer = new Writer();
     signature.write(writer, { config: this.configDigest, roster });
     this.store.writeMeta('signature', writer.finish());

@@ -1,0 +1,36 @@
+import type { Roster } from '@circlet/shared/ring/founding.ts';
+import { RESTORED_DISK } from '@circlet/shared/ring/topology.ts';
+import type { Store } from '../store/store.ts';
+import type { Backups } from './backups.ts';
+import { BEFORE_ALL_ROUNDS, ONLY_TO_REJOIN, originOf } from './pieces.ts';
+
+export interface FoundingGuard {
+  readonly store: Store;
+  /** Undefined if the node makes no backups. */
+  readonly backups?: Backups | undefined;
+  /** Found an empty cluster even if there are backups of an earlier one. */
+  readonly foundEmpty?: boolean | undefined;
+}
+
+/**
+ * Returns why these disks must not found a cluster, in words for an operator. Nodes that have all lost their disks
+ * must not hide that by serving none or only some of the keys (rule 12).
+ */
+export function obstacleToFounding(
+  { store, backups, foundEmpty }: FoundingGuard,
+  roster: Roster,
+): string | undefined {
+  const restored = roster.filter((disk) => disk.startsWith(RESTORED_DISK)).length;
+  if (store.readMeta(ONLY_TO_REJOIN) !== undefined)
+    return `this node was restored from its own backup, but the founders alone lack the keys of other nodes: empty all disks, and ${RESTORE}`;
+  if (restored < roster.length && originOf(store)?.incarnation === BEFORE_ALL_ROUNDS.incarnation)
+    return 'this node has its share of a cluster backup, but another founder has not: empty its disk, and restore it too';
+  if (restored > 0 || backups === undefined || foundEmpty === true || backups.hasEarlierData === false)
+    return undefined;
+  return backups.hasEarlierData === true
+    ? `every founder has an empty disk, but there are backups of this cluster: ${RESTORE}, or ${OVERRIDE}`
+    : `every founder has an empty disk, and this node cannot read its backup location yet (see backup_failed): mend that, or ${OVERRIDE}`;
+}
+
+const RESTORE = 'restore a cluster backup (docs/operations/backup.md)';
+const OVERRIDE = 'start all founders with --found-empty';
