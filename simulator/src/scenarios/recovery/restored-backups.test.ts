@@ -18,6 +18,21 @@ function crashAll({ world }: Story): void {
 const areActive = ({ world }: Story) => world.storage.every((id) => world.memberState(id) === 'active');
 
 describe('restoring one node from a backup', () => {
+  it('a backup from just after a reap round lacks the tombstone that the round drops, although its node has not pruned yet', () => {
+    const story = new Story({ seed: 9, storage: 3, repair: { ...REPAIR, reapEveryMs: 70_000 } });
+    const { world, A } = story;
+    const context = story.written(story.put('p', 'old', { w: 3 }));
+    story.written(story.remove('p', { context, w: 3 }));
+    world.run(2_000);
+    story.written(story.put('p', 'beside', { w: 3 }));
+    expect(world.until(() => world.node(A).topology?.reaped !== undefined, 200_000)).toBeDefined();
+    expect(story.stateAt(A)?.siblings).toHaveLength(2);
+    const backup = world.takeBackup(A);
+    world.crash(A);
+    world.restore(A, backup);
+    expect(story.stateAt(A)?.siblings.map(({ deleted }) => deleted)).toEqual([false]);
+  });
+
   it('a restored backup undoes no later write or delete, and its node is authoritative only after the refill', () => {
     const story = new Story({ seed: 1, storage: 3 });
     const { world, A, B, C } = story;

@@ -1,9 +1,10 @@
 import { emptyState, idsOf, isEmptyState, merge } from '@circlet/shared/causality/key-state.ts';
 import { DecodeError, Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import { bytes, id, type Infer, list, optional, struct, varint, word } from '@circlet/shared/codec/schema.ts';
-import type { SipKey } from '@circlet/shared/hash/siphash.ts';
+import { type SipKey, sipKey } from '@circlet/shared/hash/siphash.ts';
 import { FULL_KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
-import { decodeTopology } from '@circlet/shared/ring/topology.ts';
+import { decodeTopology, Ring } from '@circlet/shared/ring/topology.ts';
+import { Pruner } from '../reaping/pruner.ts';
 import { lastRound } from '../reaping/round-record.ts';
 import { NO_HINT_FIELDS } from '../replica/replica.ts';
 import { decodeRow, encodeRow, type Row, stateFields, stateOf } from '../store/row.ts';
@@ -48,23 +49,50 @@ export type BackupOrigin = Infer<typeof origin>;
 
 export function* piecesOf(store: Store): Generator<Piece, void> {
   let from = currentOrigin(store);
+  const prunedRow = pruningOf(store);
   for (const table of TABLES) {
     let isAll = false;
     for (let after: Locator | undefined; !isAll; ) {
       const part = store.scanWithin(table, after, PIECE);
-      const entries = part.entries.flatMap((entry) =>
-        entry.kind === 'found' ? { ...entry.at, value: entry.value } : [],
-      );
+      const found = part.entries.filter((entry) => entry.kind === 'found');
+      const entries = found.flatMap(({ at, value: stored }) => {
+        const value = table === 'rows' ? prunedRow(at, stored) : stored;
+        return value === undefined ? [] : { ...at, value };
+      });
       const writer = new Writer(PIECE.bytes);
       piece.write(writer, { origin: from, table, entries });
       from = undefined;
-      const damaged = part.entries.length - entries.length;
+      const damaged = part.entries.length - found.length;
       yield { table, entries: entries.length, damaged, encoded: writer.finish() };
       after = part.entries.at(-1)?.at;
       isAll = part.isAll;
     }
   }
 }
+
+/**
+ * Returns a function that applies the last reap round to a row that the node's own pass has not reached yet. A restore
+ * takes the backup to reflect that round, and would bring back the tombstones that the other owners have dropped.
+ */
+function pruningOf(store: Store): (at: Locator, value: Uint8Array) => Uint8Array | undefined {
+  const document = store.readMeta('topology');
+  const pruner = new Pruner(store);
+  if (document !== undefined) pruner.adopt(new Ring(decodeTopology(document), NO_SECRET), true);
+  return (at, value) => {
+    if (pruner.isDone) return value;
+    const row = decodeRow(value);
+    const state = stateOf(row);
+    const pruned = (pruner.pruningFor(at, row) ?? (() => state))(state);
+    if (pruned === state) return value;
+    return (
+      pruned &&
+      encodeRow({ ...row, ...stateFields(NO_SECRET, pruned, idsOf(idsInMask(state, row.singleAttempt))) })
+    );
+  };
+}
+
+/** A restore computes all digests again. */
+const NO_SECRET = sipKey(new Uint8Array(16));
 
 /**
  * Returns the origin for a backup that starts now. During a reap round, it names the previous epoch unless
