@@ -1,6 +1,7 @@
 import { randomBytes, randomInt } from 'node:crypto';
 import { must } from '@circlet/shared/assert.ts';
 import { Command } from 'commander';
+import { cappedNodes } from './overload/capped-cluster.ts';
 import { BenchCluster } from './runner/cluster.ts';
 import { writtenBytes } from './runner/cpu.ts';
 import { positive } from './runner/flags.ts';
@@ -12,45 +13,58 @@ type Options = Record<'small' | 'large' | 'operations' | 'newKeys' | 'rounds', n
   randomNames?: true;
 };
 
+const KINDS = ['get', 'put', 'new key'] as const;
 const CLIENTS = 64;
 const VALUE_BYTES = 256;
 
 /**
- * Server CPU per put and get in a large store, as a ratio to a small one, and the bytes that the three storage
- * pods write for the put of a new key. The two clusters take turns in each round.
+ * Server CPU for a get, an update and a new key in a large store, as a ratio to a small one, and the bytes that the
+ * three storage nodes write for each. The two clusters take turns in each round.
  */
 export const preset = new Command('bench:scale')
   .option('--small <n>', 'keys of the small store', positive, 20_000)
   .option('--large <n>', 'keys of the large store', positive, 1_000_000)
   .option('--operations <n>', 'operations per phase', positive, 20_000)
-  .option('--new-keys <n>', 'keys that are added to each store at the end', positive, 50_000)
+  .option('--new-keys <n>', 'keys that are added to each store, over all rounds', positive, 50_000)
   .option('--rounds <n>', 'repetitions of the phases', positive, 3)
   .option('--random-names', 'give the new keys random names instead of ascending ones')
   .action(async (options: Options) => {
-    await using small = await BenchCluster.start(CLIENTS);
-    await using large = await BenchCluster.start(CLIENTS);
+    await using running = new AsyncDisposableStack();
+    const start = async () =>
+      running.use(
+        await BenchCluster.start(CLIENTS, { envOfRole: { storage: cappedNodes(running), coordinator: {} } }),
+      );
+    const [small, large] = [await start(), await start()];
     const stores = [await fill(small, 'small', options), await fill(large, 'large', options)];
-    const cpu = await runRounds(options.rounds, async (samples, round) => {
-      for (const kind of ['get', 'put'] as const)
-        for (const store of inTurn(round, stores))
-          samples.add(`${store.size} ${kind}`, (await store[kind]()).serverCpuUs);
+    const results = await runRounds(options.rounds, async (samples, round) => {
+      for (const kind of KINDS) {
+        for (const store of inTurn(round, stores)) {
+          const { cpuUs, bytes } = await store[kind]();
+          samples.add(`${store.size} ${kind} CPU`, cpuUs);
+          samples.add(`${store.size} ${kind} bytes`, bytes);
+        }
+      }
     });
-    const summary = ['put', 'get'].map(
-      (kind) =>
-        `${kind} among ${options.large} keys, to one among ${options.small}: ${cpu.ratio(`large ${kind}`, `small ${kind}`)}`,
+    const summary = KINDS.flatMap((kind) =>
+      ['CPU', 'bytes'].map((what) => {
+        const [ofLarge, ofSmall] = [`large ${kind} ${what}`, `small ${kind} ${what}`];
+        const medians = [ofLarge, ofSmall].map((name) => Math.round(results.median(name)));
+        return `${kind}, ${what}, among ${options.large} keys to ${options.small}: ${results.ratio(ofLarge, ofSmall)}; ${medians.join(' to ')}`;
+      }),
     );
-    for (const { size, addKeys } of stores) {
-      const kilobytes = (await addKeys()) / 1000;
-      summary.push(`new key among ${options[size]}: ${kilobytes.toFixed(1)} KB written by the three nodes`);
-    }
     print(['', ...summary].join('\n'));
   });
 
 /** Fills the cluster's stores, and returns the phases on them. */
 async function fill(cluster: BenchCluster, size: 'small' | 'large', options: Options) {
   const { operations, rounds, newKeys, randomNames, [size]: keys } = options;
-  const phase = (name: string, count: number, run: Phase['run']) =>
-    measureAndPrint(`${keys} keys, ${name}`, cluster.servers, { clients: CLIENTS, operations: count, run });
+  const phase = async (name: string, count: number, run: Phase['run']) => {
+    const before = writtenBytes(cluster.servers.storage);
+    const load = { clients: CLIENTS, operations: count, run };
+    const { serverCpuUs } = await measureAndPrint(`${keys} keys, ${name}`, cluster.servers, load);
+    return { cpuUs: serverCpuUs, bytes: (writtenBytes(cluster.servers.storage) - before) / count };
+  };
+  let added = 0;
   const put = (client: number, key: number | string) => cluster.put(client, key, randomBytes(VALUE_BYTES));
   print(`filling three stores with ${keys} keys of ${VALUE_BYTES} bytes`);
   await cluster.fill(keys, VALUE_BYTES);
@@ -67,16 +81,9 @@ async function fill(cluster: BenchCluster, size: 'small' | 'large', options: Opt
     get: () => phase('get', operations, (client) => cluster.get(client, randomInt(keys))),
     put: () =>
       phase('put', operations, (client) => put(client, must(keysToPut.pop(), 'every put was prepared'))),
-    /** Returns the bytes written per new key. It stops the pods, so that the writes they defer count too. */
-    addKeys: async () => {
-      const { layout, supervisor } = cluster.local;
-      const before = writtenBytes(cluster.servers.storage);
-      await phase('new key', newKeys, (client, n) =>
-        put(client, randomNames ? randomBytes(8).toString('hex') : keys + n),
-      );
-      const ownBefore = writtenBytes([process.pid]);
-      await Promise.all(layout.storage.map(({ name }) => supervisor.stop(name)));
-      return (writtenBytes([process.pid]) - ownBefore - before) / newKeys;
-    },
+    'new key': () =>
+      phase('new key', Math.ceil(newKeys / rounds), (client) =>
+        put(client, randomNames ? randomBytes(8).toString('hex') : keys + added++),
+      ),
   };
 }

@@ -6,8 +6,7 @@ import { changeStatus, clientAt } from '@circlet/cluster/testing/client.ts';
 import { until, untilSucceeds } from '@circlet/cluster/testing/until.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { Command, Option } from 'commander';
-import { LIMITS_MIB } from './overload/capped-cluster.ts';
-import { capMemory } from './overload/memory-cap.ts';
+import { cappedNodes } from './overload/capped-cluster.ts';
 import { BenchCluster } from './runner/cluster.ts';
 import { childrenCpuUs, cpuUs, ownCpuUs, writtenBytes } from './runner/cpu.ts';
 import { nameOf } from './runner/filled-store.ts';
@@ -72,10 +71,7 @@ export const preset = new Command('bench:transfer')
     for (const { name, root } of checkoutsOf(options)) {
       await using running = new AsyncDisposableStack();
       const names = ['storage-0', VICTIM, 'storage-2', 'join', 'busy-join'];
-      const cap = capMemory(Object.fromEntries(names.map((node) => [node, LIMITS_MIB.storage])));
-      if (typeof cap === 'string') print(`No memory cgroups: ${cap}`);
-      else running.defer(() => cap.remove());
-      const storage = { ...(typeof cap === 'string' ? {} : cap.env), CIRCLET_REAP_SECONDS: '60' };
+      const storage = { ...cappedNodes(running, names), CIRCLET_REAP_SECONDS: '60' };
       const cluster = running.use(
         await BenchCluster.start(64, { root, envOfRole: { storage, coordinator: {} } }),
       );

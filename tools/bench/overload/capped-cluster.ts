@@ -33,6 +33,17 @@ export async function startCappedCluster(
   return cluster;
 }
 
+/** Returns the environment in which the named storage nodes have the memory limit of their manifest, page cache included. */
+export function cappedNodes(
+  running: AsyncDisposableStack,
+  names = ['storage-0', 'storage-1', 'storage-2'],
+): Readonly<Record<string, string>> {
+  const cap = capMemory(Object.fromEntries(names.map((name) => [name, LIMITS_MIB.storage])));
+  if (typeof cap === 'string') print(`No memory cgroups: ${cap}`);
+  else running.defer(() => cap.remove());
+  return typeof cap === 'string' ? {} : cap.env;
+}
+
 /** Returns each role's peak resident MiB since the last call. Throws if a process has been killed. */
 export function peaksOf({ servers }: BenchCluster): Readonly<Record<keyof typeof LIMITS_MIB, number>> {
   return {

@@ -10,6 +10,8 @@ export interface MemoryCap {
   remove(): void;
 }
 
+let caps = 0;
+
 /**
  * Creates the cgroups, or returns the reason why it cannot. It needs root, or a delegated cgroup with the
  * memory controller.
@@ -27,7 +29,7 @@ export function capMemory(limitsMiB: Readonly<Record<string, number>>): MemoryCa
   const cancel = atExit(remove);
   try {
     const { own, isV2 } = ownCgroup();
-    const parent = join(own, `circlet-${process.pid}`);
+    const parent = join(own, `circlet-${process.pid}-${caps++}`);
     make(parent);
     if (isV2) writeFileSync(join(parent, 'cgroup.subtree_control'), '+memory');
     for (const [name, mebibytes] of Object.entries(limitsMiB)) {
