@@ -103,7 +103,7 @@ export function foundTopology(key: SipKey, config: FoundingConfig, roster: Roste
 /** Follows {@link RESTORED_DISK} in a disk id whose next six digits are an epoch. */
 const HAS_EPOCH = 'e90c00';
 /** Keeps revisions below 2^64. */
-const FIRST_EPOCH_MAX = 0xf00000;
+export const FIRST_EPOCH_MAX = 0xf00000;
 
 /**
  * Returns the id of a restored disk, from 12 random hex digits. A cluster that is founded on it starts at
@@ -111,7 +111,7 @@ const FIRST_EPOCH_MAX = 0xf00000;
  * the id because founders sign each other's ids, and so agree on it.
  */
 export function restoredDiskId(firstEpoch: number, random: string): string {
-  const epoch = Math.min(firstEpoch, FIRST_EPOCH_MAX).toString(16).padStart(6, '0');
+  const epoch = firstEpoch.toString(16).padStart(6, '0');
   return RESTORED_DISK + HAS_EPOCH + epoch + random;
 }
 
@@ -120,12 +120,15 @@ function firstEpochOf(disk: string): number {
 }
 
 /**
- * Returns an epoch that a cluster has not reached, `ageMs` after it was at `epoch`. Nothing records how far a lost
- * cluster came, so this allows one epoch every ten seconds. Reap rounds use two a day, and at most two a minute.
+ * Returns an epoch that no cluster has reached whose backup has `epoch`. Nothing records how far a lost cluster came,
+ * or whether it was restored from another backup before, so this counts minutes: reap rounds use two epochs a day.
  */
-export function epochBeyond(epoch: number, ageMs: number): number {
-  return epoch + 1_000 + Math.ceil(Math.max(0, ageMs) / 10_000);
+export function epochBeyond(epoch: number, nowMs: number): number {
+  return Math.max(epoch + 100, Math.floor((nowMs - FIRST_MINUTE_MS) / 60_000));
 }
+
+/** 2026-12-01. Revisions stay below 2^63 until 2042, and below 2^64 until 2056. */
+const FIRST_MINUTE_MS = 1_796_083_200_000;
 
 function sealOf(key: SipKey, { config, name, disk, roster }: Omit<Presence, 'seal'>): string {
   const writer = new Writer();

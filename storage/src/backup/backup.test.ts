@@ -10,6 +10,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
+import { restoredDiskId } from '@circlet/shared/ring/founding.ts';
 import { encodeTopology, RESTORED_DISK } from '@circlet/shared/ring/topology.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { afterAll, afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
@@ -134,6 +135,22 @@ describe('restoring a backup', () => {
     const second = open(join(base, 'twin'));
     expect(second.disk).not.toBe(copy.disk);
     second.close();
+  });
+
+  it('a later restore starts at a later epoch, whichever backup it takes, and a wrong clock is refused', async () => {
+    const { path } = await makeBackup();
+    vi.useFakeTimers({ toFake: ['Date'] });
+    const diskAt = async (time: string) => {
+      vi.setSystemTime(new Date(time));
+      await restore(path, join(base, time));
+      const copy = open(join(base, time));
+      copy.close();
+      return copy.disk.slice(0, 20);
+    };
+    expect([await diskAt('2020-01-01'), await diskAt('2026-12-02'), await diskAt('2026-12-03')]).toEqual(
+      [107, 1_440, 2_880].map((epoch) => restoredDiskId(epoch, '')),
+    );
+    await expect(diskAt('2099-01-01')).rejects.toThrow('check the clock');
   });
 
   it('a backup taken during writes holds every row that existed when it began', async () => {
@@ -470,7 +487,7 @@ describe('cluster backups', () => {
     const pod = podOf('a');
     pod.begin(7, groupAt(17, { nodes: ['a'] }));
     const topology = { ...topologyOf(['a']), epoch: 9 };
-    const reaped = { atMs: 0, expiredMs: 0, epochs: topology.owners.map(() => 8) };
+    const reaped = { atMs: 0, expiredMs: 0, epochs: topology.owners.map(() => 7) };
     store.begin();
     store.writeMeta('topology', encodeTopology({ ...topology, reaped }));
     store.commit();

@@ -130,7 +130,9 @@ export function clusterBackupsIn(all: readonly NodeBackup[]): readonly ClusterBa
     if (group === undefined) return [];
     // Corrupt rows are left out. On a majority of a key's owners, that could lose a write.
     const corrupt = parts.filter(({ manifest }) => manifest.damaged > 0);
-    const usable = parts.filter((part) => corrupt.length <= group.replicas / 2 || !corrupt.includes(part));
+    const usable = parts.filter(
+      (part) => corrupt.length <= Math.min(group.replicas, group.nodes.length) / 2 || !corrupt.includes(part),
+    );
     const missing = group.nodes.filter((node) => !usable.some(({ manifest }) => manifest.node === node));
     const bytes = parts.reduce((sum, { manifest }) => sum + manifest.bytes, 0);
     return {

@@ -81,7 +81,6 @@ export async function readManifest(repository: Repository, folder: string): Prom
     parsed['format'] === FORMAT &&
     STRING_FIELDS.every((name) => typeof parsed[name] === 'string') &&
     COUNT_FIELDS.every((name) => Number.isSafeInteger(parsed[name]) && (parsed[name] as number) >= 0) &&
-    !Number.isNaN(Date.parse(parsed['begun'] as string)) &&
     (parsed['partOf'] === undefined || isGroup({ ...parsed['partOf'] }));
   if (!isValid) throw new BackupUnusable(`${path} is damaged: use another backup`);
   return parsed as unknown as Manifest;

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
-import { epochBeyond, restoredDiskId } from '@circlet/shared/ring/founding.ts';
+import { epochBeyond, FIRST_EPOCH_MAX, restoredDiskId } from '@circlet/shared/ring/founding.ts';
 import { BEFORE_ALL_ROUNDS, ONLY_TO_REJOIN, putPiece, setOrigin } from '../core/backup/pieces.ts';
 import { isEmpty } from '../core/reconfiguration/join-announcer.ts';
 import type { Locator } from '../core/store/store.ts';
@@ -97,9 +97,11 @@ async function restoreLocked(options: RestoreOptions): Promise<number> {
 /** Creates a store at `path` with the merged rows of the backups. The caller closes it. */
 export async function filledStore(path: string, options: FillOptions): Promise<SqliteStore> {
   const { parts, clusterKey, includes, progress } = options;
-  const firstEpoch = Math.max(
-    ...parts.map(({ manifest }) => epochBeyond(manifest.epoch, Date.now() - Date.parse(manifest.begun))),
-  );
+  const firstEpoch = epochBeyond(Math.max(...parts.map(({ manifest }) => manifest.epoch)), Date.now());
+  if (firstEpoch > FIRST_EPOCH_MAX)
+    throw new BackupUnusable(
+      `a restore at ${new Date().toISOString()} would start at epoch ${firstEpoch}, which is too high: check the clock`,
+    );
   const newDisk = () => Buffer.from(restoredDiskId(firstEpoch, randomBytes(6).toString('hex')), 'hex');
   const store = new SqliteStore({ path, cacheKiB: CACHE_KIB, newDisk });
   try {

@@ -222,7 +222,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   },
   discardRequest: {
     from: 'coordinator',
-    requires: [sameTopology, member, noSplitBrain],
+    requires: [sameTopology, member, noSplitBrain, mayDeleteHints],
     handle: (node, step, from, message) => {
       const response = node.hintDiscard.onRequest(step, message);
       step.effects.push(send(addressOf(from), { kind: 'discardResponse', ...response }));

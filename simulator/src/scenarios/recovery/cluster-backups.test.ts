@@ -4,7 +4,7 @@
 import { assert, must } from '@circlet/shared/assert.ts';
 import type { Context } from '@circlet/shared/causality/context.ts';
 import { liveSiblings } from '@circlet/shared/causality/key-state.ts';
-import { epochBeyond, restoredDiskId } from '@circlet/shared/ring/founding.ts';
+import { epochBeyond, FIRST_EPOCH_MAX, restoredDiskId } from '@circlet/shared/ring/founding.ts';
 import { seeds } from '@circlet/shared/testing/cases.ts';
 import { BEFORE_ALL_ROUNDS, ONLY_TO_REJOIN, setOrigin } from '@circlet/storage/core/backup/pieces.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
@@ -14,6 +14,8 @@ import { type MadeBackup, SteppedBackups } from '@circlet/storage/testing/steppe
 import { describe, expect, it } from 'vitest';
 import { memoryDisk, restoredId, restoreOnto } from '../../world/disk.ts';
 import type { WorldOptions } from '../../world/world-options.ts';
+import type { MessageOf } from '@circlet/shared/protocol/message.ts';
+import { AtomicStory, put } from '../atomic/atomic-story.ts';
 import { keyNamed, Story, valueOf } from '../story.ts';
 
 const REPAIR = { everyMs: 1_000, bytesPerSecond: 2 ** 23, scrubRowsPerSecond: 500, reapEveryMs: 70_000 };
@@ -151,6 +153,102 @@ describe('a cluster backup', () => {
     expect(world.until(() => world.newest?.reaped !== undefined, REPAIR.reapEveryMs)).toBeDefined();
   });
 
+  it('no reap round begins while its initiator holds for a backup, although the ready check has passed', () => {
+    const story = new BackupStory({ seed: 1, storage: 3, repair: REPAIR });
+    const { world } = story;
+    story.written(story.remove('p', { context: story.written(story.put('p', 'X', { w: 3 })), w: 3 }));
+    let isChecked = false;
+    world.tap({ kind: 'reapReady', where: () => (isChecked = true) }, 'watch');
+    expect(world.until(() => isChecked, 200_000)).toBeDefined();
+    world.run(100);
+    story.request();
+    expect(world.storage.map((node) => story.of(node).copying)).toEqual(['hints', 'hints', 'hints']);
+    expect(world.newest?.reaping).toBeUndefined();
+    world.run(10_000);
+    story.finish();
+    expect(story.parts, 'the parts of a complete backup').toBeDefined();
+  });
+
+  it('an old copy of a disk that is reattached during a reap round brings no deleted key into a cluster backup', () => {
+    const story = new BackupStory({ seed: 2, storage: 3, repair: REPAIR });
+    const { world } = story;
+    const context = story.written(story.put('p', 'X', { w: 3 }));
+    const old = world.cloneDisk('n3');
+    story.written(story.remove('p', { context, w: 3 }));
+    const slow = world.tap({ from: 'n2', kind: 'reapReport' }, 'drop');
+    expect(world.until(() => world.newest?.reaping !== undefined, 200_000)).toBeDefined();
+    world.run(2_000);
+    world.tap({ kind: ['treeRoots', 'rowsResponse'] }, 'drop');
+    world.crash('n3');
+    world.replaceDisk('n3', old);
+    world.start('n3');
+    world.run(4_000);
+    story.request();
+    expect(story.holds('n3')).toEqual(['X']);
+    story.finish(['n3']);
+    slow.stop();
+    expect(world.until(() => world.newest?.reaped !== undefined, 10_000)).toBeDefined();
+    world.run(5_000);
+    story.finish(['n1', 'n2']);
+    expect(story.parts === undefined ? [] : story.restored()()).toEqual([]);
+  });
+
+  it('a hint discard during a cluster backup does not remove from it a write that the owners have received', () => {
+    const story = new BackupStory({ seed: 1 });
+    const { world } = story;
+    const deliver = story.writeToFallbacks('X');
+    story.request();
+    story.finish(story.owners);
+    deliver();
+    world.run(5_000);
+    let last: MessageOf<'discardResponse'> | undefined;
+    world.tap(
+      { kind: 'discardResponse', where: (each) => each.kind === 'discardResponse' && !!(last = each) },
+      'watch',
+    );
+    for (const holder of story.fallbacks) {
+      for (const target of story.owners) {
+        world.sendAsCoordinator(holder, { kind: 'discardRequest', id: 1, target, previewId: undefined });
+        world.run(100);
+        world.sendAsCoordinator(holder, {
+          kind: 'discardRequest',
+          id: 2,
+          target,
+          previewId: last?.previewId,
+        });
+        world.run(100);
+      }
+    }
+    story.finish();
+    expect(story.found(story.get('p', { r: 3 })).values).toEqual(['X']);
+    expect(story.parts === undefined ? ['X'] : story.restored()()).toEqual(['X']);
+  });
+
+  it('rows that a cluster backup keeps on a former owner bring nothing back when their vnodes return', () => {
+    const story = new BackupStory({ seed: 3, storage: 5, spares: 1, repair: REPAIR });
+    const { world } = story;
+    const keys = Array.from({ length: 20 }, (_, i) => keyNamed(`k${i}`));
+    const contexts = keys.map((key) => story.written(story.put('p', 'X', { key, w: 3 })));
+    const isSettled = () => areActive(story) && world.newest?.move === undefined;
+    world.run(3_000);
+    const refill = world.tap({ kind: 'refillResponse' }, 'drop');
+    expect(world.operator.change('n2', { verb: 'join', names: ['n5'] })).toBeUndefined();
+    world.run(3_000);
+    story.request();
+    story.finish(['n1', 'n5']);
+    refill.stop();
+    expect(world.until(isSettled, 90_000)).toBeDefined();
+    for (const [i, key] of keys.entries())
+      story.written(story.remove('p', { key, context: must(contexts[i], 'a context'), w: 3 }));
+    expect(keys.flatMap((key) => world.storage.flatMap((node) => story.holds(node, key)))).toContain('X');
+    world.run(80_000);
+    expect(world.operator.change('n2', { verb: 'leave', names: ['n5'] })).toBeUndefined();
+    expect(world.until(() => world.newest?.members.length === 4, 90_000)).toBeDefined();
+    story.finish();
+    world.run(10_000);
+    expect(keys.flatMap((key) => story.found(story.get('p', { key, r: 3 })).values)).toEqual([]);
+  });
+
   it('while a member is down, the others make backups that are no cluster backup, and hold nothing for them', () => {
     const story = new BackupStory({ seed: 5, storage: 3 });
     const { world, A, B, C } = story;
@@ -282,7 +380,7 @@ describe('founding a cluster beside backups', () => {
 
   it('one restored founder lets the empty ones found a cluster, which starts at the epoch in its disk id', () => {
     const { story, world, pieces, start } = afterTotalLoss(3);
-    const epoch = epochBeyond(1, 0);
+    const epoch = epochBeyond(1, story.wallMs);
     world.replaceDisk(
       'n2',
       restoreOnto(memoryDisk(restoredDiskId(epoch, 'a'.repeat(12))), pieces, world.clusterKey),
@@ -341,4 +439,28 @@ describe('founding a cluster beside backups', () => {
     expect(world.until(() => areActive(story), 60_000)).toBeDefined();
     expect(story.found(story.get('p', { r: 3 })).values).toEqual([]);
   });
+});
+
+it('a cluster that is founded at the highest epoch reaps, moves and serves the coordinators of the lost one', () => {
+  const atomic = new AtomicStory({ storage: 4, spares: 1, repair: REPAIR });
+  const { story, world } = atomic;
+  const founders = ['n1', 'n2', 'n3'];
+  const stale = story.written(story.put('p', 'X', { w: 3 }));
+  atomic.written('p', put(1));
+  const pieces = founders.flatMap((id) => world.takeBackup(id));
+  const lost = atomic.written('p', put(2)).revision;
+  for (const id of world.storage) world.crash(id);
+  for (const [i, id] of founders.entries()) {
+    const disk = memoryDisk(restoredDiskId(FIRST_EPOCH_MAX, `${i}`.repeat(12)));
+    world.replaceDisk(id, restoreOnto(disk, pieces, world.clusterKey));
+  }
+  world.wipe('n4');
+  for (const id of world.storage) world.start(id);
+  world.run(30_000);
+  expect(atomic.read('p')).toBe(1);
+  expect(atomic.written('p', put(3)).revision).toBeGreaterThan(lost);
+  story.written(story.remove('p', { context: stale, w: 3 }));
+  expect(world.operator.change('n2', { verb: 'join', names: ['n4'] })).toBeUndefined();
+  expect(world.until(() => world.storage.every((id) => !story.row(id)), 400_000)).toBeDefined();
+  expect(story.found(story.get('p', { r: 3 })).values).toEqual([]);
 });

@@ -108,12 +108,12 @@ function currentOrigin(store: Store): BackupOrigin | undefined {
 }
 
 /**
- * Returns whether a reap round that began after `epoch` has ended. The store may then lack the history by which its
+ * Returns whether a reap round that began with `epoch` or later has ended. The store may then lack the history by which its
  * rows supersede those that another node copied earlier (rule 32).
  */
 export function hasReapedSince(store: Store, epoch: number): boolean {
   const document = store.readMeta('topology');
-  return document !== undefined && decodeTopology(document).reaped?.epochs.some((at) => at > epoch) === true;
+  return document !== undefined && decodeTopology(document).reaped?.epochs.some((at) => at >= epoch) === true;
 }
 
 export type DecodedPiece = Infer<typeof piece>;

@@ -254,7 +254,7 @@ export class Reaper {
       if (names.every((other) => readyCheck.ready.has(other))) {
         this.readyCheck = undefined;
         const dead = [...readyCheck.ready.values()].reduce((sum, rows) => sum + rows, 0);
-        if (dead === 0) return undefined;
+        if (dead === 0 || condition.isBackingUp) return undefined;
         this.readyFor = { by: name, boot };
         return { ...successorOf(topology), reaping: { by: name, boot } };
       }
