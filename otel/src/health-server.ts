@@ -10,7 +10,22 @@ export interface HealthReport {
   readonly draining?: string;
   /** On a coordinator: the members to which it cannot send requests. It serves without them. */
   readonly unusable?: readonly string[];
+  /** For a strict probe of a storage node: every member, as this node sees it. */
+  readonly members?: readonly MemberHealth[];
 }
+
+export interface MemberHealth {
+  readonly name: string;
+  /** Its state in the topology, such as `refilling`. */
+  readonly state: string;
+  readonly status: 'alive' | 'suspect' | 'down';
+}
+
+/**
+ * Asks `/healthz/ready` for stricter checks. It is a header because earlier releases ignore one, whereas an
+ * unknown path would keep their pods unready after a rollback.
+ */
+export const STRICT_PROBE = { 'circlet-probe': 'strict' } as const;
 
 export interface Health {
   /** Reports whether the process has opened what it needs to start. */
@@ -18,7 +33,7 @@ export interface Health {
   /** Reports whether the process responds at all. Never depends on the bus or on other pods. */
   live(): HealthReport;
   /** Reports whether the pod should receive work now. */
-  ready(): HealthReport;
+  ready(isStrict: boolean): HealthReport;
 }
 
 export const OK = 'ok';
@@ -43,13 +58,13 @@ export async function serveHealth(
   port: number,
   refusalOf: (hostHeader: string | undefined) => string | undefined = () => undefined,
 ): Promise<HealthServer> {
-  const reports: Readonly<Record<string, () => HealthReport>> = {
+  const reports: Readonly<Record<string, (isStrict: boolean) => HealthReport>> = {
     '/healthz/startup': () => health.startup(),
     '/healthz/live': () => health.live(),
-    '/healthz/ready': () => health.ready(),
+    '/healthz/ready': (isStrict) => health.ready(isStrict),
   };
   const server = createServer((request, response) => {
-    const report = reports[request.url ?? '']?.();
+    const report = reports[request.url ?? '']?.(request.headers['circlet-probe'] === 'strict');
     const refusal = refusalOf(request.headers.host);
     if (report !== undefined) {
       const healthy = isHealthy(report);

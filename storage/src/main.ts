@@ -89,6 +89,7 @@ async function main(): Promise<void> {
     cluster: options.cluster,
     secrets,
     founding,
+    founders: founders?.members.map(({ name }) => name),
     engine,
     hintKeysMax: options.hintKeysMax,
     hintBytesMax: options.hintMibMax * 1024 * 1024,
@@ -133,14 +134,8 @@ async function main(): Promise<void> {
     (pod.topology ?? founding)?.members.map(({ name }) => name),
   );
   telemetry.observe(() => pod.metrics);
-  const ready = () => ({
-    ...(pod.draining !== undefined && { draining: pod.draining }),
-    checks: Object.fromEntries(
-      Object.entries(pod.readiness.checks).map(([check, holds]) => [check, holds ? OK : failureOf(check)]),
-    ),
-  });
   const health = await serveHealth(
-    { startup: isRunning, live: isRunning, ready },
+    { startup: isRunning, live: isRunning, ready: (isStrict) => pod.health(isStrict) },
     telemetry,
     options.metricsHost,
     options.metricsPort,
@@ -170,10 +165,6 @@ async function main(): Promise<void> {
   if (isDrainRequested) drain();
   // Exit if a NATS server that comes up later rejects this pod's credentials.
   await transport.reached;
-}
-
-function failureOf(check: string): string {
-  return check === 'bus' ? 'not connected to NATS' : 'not yet';
 }
 
 /** Responding at all is the check. */

@@ -1,4 +1,5 @@
 import { randomInt } from 'node:crypto';
+import type { HealthReport } from '@circlet/otel/health-server.ts';
 import type { MetricSample } from '@circlet/otel/metrics/instruments.ts';
 import { processTracer } from '@circlet/otel/traces/tracing.ts';
 import { busMetric } from '@circlet/otel/metrics/bus-metric.ts';
@@ -22,6 +23,7 @@ import { StorageNode } from './core/node.ts';
 import { Overtaking } from './core/replica/overtaking.ts';
 import { decodeRow, stateOf } from './core/store/row.ts';
 import type { Engine, OpenEngine } from './engines/engine.ts';
+import { readinessReport } from './health.ts';
 import { nodeMetrics } from './telemetry/metrics.ts';
 import { ReplicaTraces } from './telemetry/replica-traces.ts';
 
@@ -30,6 +32,8 @@ export interface StoragePodOptions {
   readonly cluster: string;
   readonly secrets: Secrets;
   readonly founding: FoundingConfig | undefined;
+  /** The names of the initial members, also for a node that is not one of them. */
+  readonly founders?: readonly string[] | undefined;
   readonly engine: OpenEngine;
   readonly hintKeysMax: number;
   readonly hintBytesMax: number;
@@ -106,6 +110,7 @@ export class StoragePod {
         store,
         seed,
         founding,
+        founders: options.founders,
         hintKeysMax,
         hintBytesMax,
         joins,
@@ -158,6 +163,11 @@ export class StoragePod {
 
   get readiness(): StorageNode['readiness'] {
     return this.node.readiness;
+  }
+
+  /** The body of `/healthz/ready`. */
+  health(isStrict: boolean): HealthReport {
+    return readinessReport(this.node, isStrict);
   }
 
   get topology(): StorageNode['topology'] {

@@ -25,6 +25,7 @@ const MARK = 'cluster!';
 export interface PodOptions {
   readonly store?: Store;
   readonly founding?: FoundingConfig;
+  readonly founders?: readonly string[];
   readonly hintKeysMax?: number;
   readonly hintBytesMax?: number;
   readonly repair?: RepairOptions;
@@ -52,6 +53,7 @@ export class Pod {
       store: this.store,
       seed: options.seed ?? 7,
       founding: options.founding,
+      founders: options.founders,
       hintKeysMax: options.hintKeysMax ?? 1000,
       hintBytesMax: options.hintBytesMax ?? 1024 ** 3,
       joins: { zone: 'default', weight: 1 },

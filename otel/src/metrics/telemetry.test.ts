@@ -68,3 +68,11 @@ it('a refused Host gets the reason instead of the metrics, and still passes the 
   expect(await scrape()).toEqual({ status: 403, text: `not 127.0.0.1:${server.port}\n` });
   expect((await fetch(`http://127.0.0.1:${server.port}/healthz/live`)).status).toBe(200);
 });
+
+it('a readiness probe is strict only with its header', async () => {
+  const ready = (isStrict: boolean) => ({ checks: { refilled: isStrict ? 'not yet' : 'ok' } });
+  server = await serveHealth({ ...HEALTH, ready }, new Telemetry(), '127.0.0.1', 0);
+  const url = `http://127.0.0.1:${server.port}/healthz/ready`;
+  expect((await fetch(url)).status).toBe(200);
+  expect((await fetch(url, { headers: { 'Circlet-Probe': 'strict' } })).status).toBe(503);
+});

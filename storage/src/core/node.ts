@@ -100,6 +100,11 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
     return this.components.readiness;
   }
 
+  /** Whether the node is fetching data that it has lost, and so counts towards no read quorum. */
+  get isRefilling(): boolean {
+    return this.components.replicas.isRefilling;
+  }
+
   /** What the drain is doing or waiting for, or undefined if the node is not draining. */
   get draining(): string | undefined {
     return this.components.drain.status;

@@ -153,7 +153,10 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     from: 'any',
     requires: [],
     isUncounted: true,
-    handle: (node, step, from) => node.topologies.sendTopology(step, from),
+    handle: (node, step, from) => {
+      node.bootstrap.absentFounders.onTopologyRequest(step, from.name);
+      node.topologies.sendTopology(step, from);
+    },
   },
   topologyResponse: {
     from: 'any',

@@ -1,49 +1,98 @@
+import { appendFileSync } from 'node:fs';
+import { get } from 'node:http';
+import { json } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { isScaledAway } from './scale.ts';
+import { type HealthReport, STRICT_PROBE } from '@circlet/otel/health-server.ts';
+import { createLogger } from '@circlet/otel/log.ts';
+import { KubernetesApi, type KubernetesView, type PodView } from './api.ts';
+import { Turn } from './turn.ts';
 
 /**
- * The `preStop` hook of a storage container. For a restart, it returns at once. If the pod is being scaled
- * away, it signals the node to drain and keeps running, which holds off SIGTERM. The container, and this hook
- * with it, ends when the node has left the cluster.
+ * The `preStop` hook of a storage container. While it runs, the kubelet holds back SIGTERM and the node keeps
+ * serving. It returns when it is the pod's {@link Turn} to stop. If the pod is being scaled away, it signals the node
+ * to drain instead, and ends with the container when the node has left the cluster.
  */
 const { env } = process;
 /** The process id of the storage node in its container. */
 const NODE_PID = 1;
-const TRIES = 12;
-const RETRY_MS = 5_000;
+const POLL_MS = 2_000;
+const NODE_TIMEOUT_MS = 5_000;
+/** How long to try an API that has never responded. A pod that stops without draining takes one replica with it. */
+const API_WITHIN_MS = 60_000;
+/** Deletions are stamped in whole seconds. After this long, every pod that could share our stamp has it. */
+const STAMP_MS = 1_000;
 
-function drain(): void {
-  process.kill(NODE_PID, 'SIGUSR2');
+const name = env['CIRCLET_NAME'] ?? '';
+const logger = createLogger({ role: 'storage', name, level: 'info', destination: { write: writeToPodLog } });
+const api = new KubernetesApi({
+  host: env['KUBERNETES_SERVICE_HOST'] ?? 'kubernetes.default.svc',
+  port: env['KUBERNETES_SERVICE_PORT'] ?? '443',
+  account: '/var/run/secrets/kubernetes.io/serviceaccount',
+});
+let hasApiResponded = false;
+let lastReason = '';
+
+const turn = new Turn(name);
+for (await sleep(STAMP_MS); ; await sleep(POLL_MS)) {
+  const kubernetes = await kubernetesView();
+  if (kubernetes === undefined) continue;
+  const verdict = turn.decide(kubernetes, await nodeReport(), performance.now());
+  if (verdict.kind === 'stop') {
+    logger.info({ reason: verdict.why }, 'stop_allowed');
+    break;
+  }
+  // The signal is repeated, because a node that is still starting may miss it.
+  if (verdict.kind === 'drain') process.kill(NODE_PID, 'SIGUSR2');
+  else logWaiting([verdict.why, ...(await Promise.all(verdict.evict.map(evict))).flat()].join('; '));
 }
 
-async function main(): Promise<void> {
-  if (!(await isLeaving())) return;
-  drain();
-  // Repeat the signal, because a node that is still starting may miss it.
-  setInterval(drain, 60_000);
-}
-
-/**
- * Returns whether the pod is being scaled away. Retries, because a pod that stops without draining takes one
- * replica of its keys with it.
- */
-async function isLeaving(): Promise<boolean> {
-  for (let left = TRIES; ; left--) {
-    try {
-      return await isScaledAway(env['CIRCLET_NAME'] ?? '', {
-        host: env['KUBERNETES_SERVICE_HOST'] ?? 'kubernetes.default.svc',
-        port: env['KUBERNETES_SERVICE_PORT'] ?? '443',
-        account: '/var/run/secrets/kubernetes.io/serviceaccount',
-      });
-    } catch (error) {
-      if (left === 1) throw error;
-      await sleep(RETRY_MS);
-    }
+/** Returns undefined if it is worth asking again. */
+async function kubernetesView(): Promise<KubernetesView | undefined> {
+  try {
+    const view = await api.view(name);
+    hasApiResponded = true;
+    return view;
+  } catch (error) {
+    // While the API is down, Kubernetes could not start this pod's successor either.
+    if (!hasApiResponded && performance.now() > API_WITHIN_MS) return 'unknown';
+    logWaiting(`cannot read the StatefulSet: ${String(error)}`);
+    return undefined;
   }
 }
 
-main().catch((error: unknown) => {
-  // Stop as for a restart. No data is lost, and an operator can still remove the member.
-  process.stderr.write(`before-stop: ${error instanceof Error ? error.message : String(error)}\n`);
-  process.exitCode = 1;
-});
+/** Returns undefined if the node is starting or hangs. */
+function nodeReport(): Promise<HealthReport | undefined> {
+  const url = `http://127.0.0.1:${env['CIRCLET_METRICS_PORT'] ?? ''}/healthz/ready`;
+  const options = { headers: STRICT_PROBE, signal: AbortSignal.timeout(NODE_TIMEOUT_MS), agent: false };
+  return new Promise((resolve) => {
+    const giveUp = () => resolve(undefined);
+    get(url, options, (response) => {
+      (json(response) as Promise<HealthReport>).then(resolve, giveUp);
+    }).on('error', giveUp);
+  });
+}
+
+/** Returns the reason if it failed. */
+async function evict(pod: PodView): Promise<readonly string[]> {
+  try {
+    await api.evict(pod);
+    logger.info({ pod: pod.name }, 'outdated_pod_evicted');
+    return [];
+  } catch (error) {
+    return [`cannot evict ${pod.name}: ${String(error)}`];
+  }
+}
+
+function logWaiting(reason: string): void {
+  if (reason !== lastReason) logger.info({ reason }, 'waiting_to_stop');
+  lastReason = reason;
+}
+
+/** Kubernetes keeps a hook's own output only if the hook fails, so the lines go to the node's. */
+function writeToPodLog(line: string): void {
+  try {
+    appendFileSync(`/proc/${NODE_PID}/fd/1`, line);
+  } catch {
+    process.stderr.write(line);
+  }
+}

@@ -1,5 +1,4 @@
-# A terminating pod reads the StatefulSet's replica count to tell a restart from a scale-down, which needs a
-# drain.
+# What the preStop hook of a storage pod needs.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -8,10 +7,24 @@ metadata:
     app.kubernetes.io/name: circlet
     app.kubernetes.io/component: storage
 rules:
+  # The replica count tells a restart from a scale-down, which needs a drain.
   - apiGroups: [apps]
     resources: [statefulsets]
     resourceNames: [storage]
     verbs: [get]
+  # Terminating pods take turns.
+  - apiGroups: [""]
+    resources: [pods]
+    verbs: [list]
+  # No pod waits when its namespace is deleted. A Role reaches only its own namespace.
+  - apiGroups: [""]
+    resources: [namespaces]
+    verbs: [get]
+  # A pod that waits for one that is down and outdated has that one replaced first. An eviction cannot exceed a
+  # disruption budget.
+  - apiGroups: [""]
+    resources: [pods/eviction]
+    verbs: [create]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -43,8 +43,8 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: *labels
-      # A pod removed by a scale-down hands over all its data first. A pod that only restarts stops within
-      # seconds.
+      # A pod waits until the others are up and have their data, and one that is scaled away hands over its own
+      # first. Otherwise it stops within seconds.
       # Keep this well below a node autoscaler's grace period: docs/operations/kubernetes.md, "Node
       # autoscalers".
       terminationGracePeriodSeconds: 21600
@@ -92,6 +92,10 @@ spec:
             httpGet:
               path: /healthz/ready
               port: metrics
+              # Keeps the pod unready while it refills, which holds back rollouts and evictions.
+              httpHeaders:
+                - name: Circlet-Probe
+                  value: strict
             periodSeconds: 2
             failureThreshold: 2
           livenessProbe:

@@ -92,7 +92,7 @@ spec:
         - port: 4222
     - ports:
         - port: 4318
-    # The Kubernetes API, from which a terminating pod reads the StatefulSet's replica count.
+    # The Kubernetes API, from which a terminating pod learns whether to stop, wait or drain.
     - ports:
         - port: 443
         - port: 6443

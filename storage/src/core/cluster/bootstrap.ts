@@ -7,6 +7,7 @@ import type { Topology } from '@circlet/shared/ring/topology.ts';
 import type { Backups } from '../backup/backups.ts';
 import { ONLY_TO_REJOIN } from '../backup/pieces.ts';
 import { log, send, toPeer, type Step } from '../effects.ts';
+import { AbsentFounders } from './absent-founders.ts';
 import { Founding, FoundingRefused } from './founding.ts';
 import type { Store } from '../store/store.ts';
 
@@ -16,6 +17,8 @@ export interface BootstrapOptions {
   readonly store: Store;
   /** The configured initial members; undefined for a node that can only join. */
   readonly founding: FoundingConfig | undefined;
+  /** The names of the initial members, also for a node that is not one of them. */
+  readonly founders?: readonly string[] | undefined;
   /** Undefined if the node makes no backups. */
   readonly backups?: Backups | undefined;
   /** Found an empty cluster even if there are backups of an earlier one. */
@@ -27,6 +30,7 @@ export interface BootstrapOptions {
  * and meanwhile tries to found a new one, which needs the signatures of all initial members.
  */
 export class Bootstrap {
+  readonly absentFounders: AbsentFounders;
   private readonly options: BootstrapOptions;
   private founding: Founding | undefined;
   private polls = 0;
@@ -35,6 +39,7 @@ export class Bootstrap {
 
   constructor(options: BootstrapOptions) {
     this.options = options;
+    this.absentFounders = new AbsentFounders(options.name, options.founders ?? []);
   }
 
   begin(step: Step): void {
@@ -58,6 +63,7 @@ export class Bootstrap {
     const { founding } = this;
     step.effects.push(send(EVERY_STORAGE, { kind: 'topologyRequest' }));
     this.polls++;
+    this.absentFounders.check(step);
     if (founding === undefined) return undefined;
     founding.signIfAllPresent();
     for (const other of founding.others) {

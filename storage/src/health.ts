@@ -1,0 +1,34 @@
+import { type HealthReport, OK } from '@circlet/otel/health-server.ts';
+import type { StorageNode } from './core/node.ts';
+
+type Node = Pick<StorageNode, 'readiness' | 'draining' | 'topology' | 'report' | 'isRefilling'>;
+
+/**
+ * The body of `/healthz/ready`. A strict probe passes only while the node also counts towards every quorum, so that
+ * an orchestrator stops no other node before then.
+ */
+export function readinessReport(node: Node, isStrict: boolean): HealthReport {
+  const checks = Object.fromEntries(
+    Object.entries(node.readiness.checks).map(([check, holds]) => [check, holds ? OK : failureOf(check)]),
+  );
+  const report = { ...(node.draining !== undefined && { draining: node.draining }), checks };
+  if (!isStrict) return report;
+  const { writable, members: gossiped } = node.report;
+  return {
+    ...report,
+    checks: {
+      ...checks,
+      refilled: node.isRefilling ? 'not yet' : OK,
+      writable: writable ? OK : 'the disk is full',
+    },
+    members: (node.topology?.members ?? []).map(({ name, state }) => ({
+      name,
+      state,
+      status: gossiped.find((each) => each.name === name)?.status ?? 'down',
+    })),
+  };
+}
+
+function failureOf(check: string): string {
+  return check === 'bus' ? 'not connected to NATS' : 'not yet';
+}

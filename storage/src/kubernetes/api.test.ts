@@ -1,0 +1,103 @@
+import { writeFileSync } from 'node:fs';
+import { createServer, type Server } from 'node:https';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { selfSigned } from '@circlet/shared/testing/certificate.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { KubernetesApi } from './api.ts';
+
+const SET = '/apis/apps/v1/namespaces/shop/statefulsets/storage';
+const NAMESPACE = '/api/v1/namespaces/shop';
+const PODS = '/api/v1/namespaces/shop/pods?labelSelector=app%3Dcirclet';
+const DELETED = { deletionTimestamp: '2026-12-23T06:00:00Z', deletionGracePeriodSeconds: 21_600 };
+
+/** The service account for a mock API server, whose certificate only this account's `ca.crt` trusts. */
+const account = temporaryFolder();
+let server: Server;
+/** For each path, a body or the status of a failure. */
+let responses: Record<string, object | number>;
+
+beforeAll(async () => {
+  writeFileSync(join(account, 'token'), 'the-token\n');
+  writeFileSync(join(account, 'namespace'), 'shop');
+  server = createServer(selfSigned(account), ({ url = '', headers }, response) => {
+    const found = headers.authorization === 'Bearer the-token' ? (responses[url] ?? 500) : 401;
+    response.writeHead(typeof found === 'number' ? found : 200).end(JSON.stringify(found));
+  });
+  await new Promise<void>((resolve) => {
+    server.listen(0, '127.0.0.1', resolve);
+  });
+});
+
+afterAll(() => {
+  server.close();
+});
+
+const setWith = (spec: object, rest: object = {}) => ({
+  metadata: { generation: 2 },
+  spec: {
+    replicas: 3,
+    selector: { matchLabels: { app: 'circlet' } },
+    updateStrategy: { type: 'RollingUpdate' },
+    ...spec,
+  },
+  status: { observedGeneration: 2, updateRevision: 'new' },
+  ...rest,
+});
+
+function view(changes: typeof responses, pod = 'storage-1') {
+  responses = { [SET]: setWith({}), [NAMESPACE]: { metadata: {} }, [PODS]: { items: [] }, ...changes };
+  const port = `${(server.address() as AddressInfo).port}`;
+  return new KubernetesApi({ host: '127.0.0.1', port, account }).view(pod);
+}
+
+it('the ordinals of a StatefulSet end after its replicas, wherever they start', async () => {
+  expect(await view({})).toEqual({ name: 'storage', ordinalsEnd: 3, pods: [] });
+  expect(await view({ [SET]: setWith({ ordinals: { start: 2 } }) })).toMatchObject({ ordinalsEnd: 5 });
+});
+
+it.each([
+  ['is scaled to 0', { [SET]: setWith({ replicas: 0 }) }],
+  ['is being deleted', { [SET]: setWith({}, { metadata: DELETED }) }],
+  ['is gone', { [SET]: 404 }],
+  ['has lost its account', { [SET]: 401 }],
+  ['is in a namespace that is being deleted', { [NAMESPACE]: { metadata: DELETED } }],
+])('a StatefulSet that %s is ending', async (_, changes) => {
+  expect(await view(changes)).toBe('ending');
+});
+
+it('what the account may not read is unknown, and the rest is still read', async () => {
+  expect(await view({ [NAMESPACE]: 403, [PODS]: 403 })).toEqual({ name: 'storage', ordinalsEnd: 3 });
+  expect(await view({ [SET]: 403 })).toBe('unknown');
+});
+
+it("a pod's deletion counts from its request, not from the end of its grace period", async () => {
+  const metadata = { name: 'storage-0', uid: 'u', annotations: { 'circlet/stop-now': 'true' }, ...DELETED };
+  const status = { conditions: [{ type: 'Ready', status: 'True' }] };
+  expect(await view({ [PODS]: { items: [{ metadata, status }] } })).toMatchObject({
+    pods: [{ isReady: true, mustStopNow: true, deletedAtMs: Date.parse('2026-12-23T00:00:00Z') }],
+  });
+});
+
+it.each([
+  ['an earlier revision', 'old', setWith({}), true],
+  ['the newest revision', 'new', setWith({}), false],
+  ['a StatefulSet without rollouts', 'old', setWith({ updateStrategy: { type: 'OnDelete' } }), false],
+  ['a StatefulSet whose status lags', 'old', setWith({}, { metadata: { generation: 3 } }), false],
+  [
+    'an ordinal below the partition',
+    'old',
+    setWith({ updateStrategy: { type: 'RollingUpdate', rollingUpdate: { partition: 1 } } }),
+    false,
+  ],
+])('whether a pod is outdated follows the rollout, for a pod of %s', async (_, revision, set, isOutdated) => {
+  const items = [{ metadata: { name: 'storage-0', labels: { 'controller-revision-hash': revision } } }];
+  expect(await view({ [SET]: set, [PODS]: { items } })).toMatchObject({ pods: [{ isOutdated }] });
+});
+
+it('the view throws rather than guessing when the API gives no result', async () => {
+  await expect(view({ [PODS]: 503 })).rejects.toThrow('answered 503');
+  await expect(view({ [SET]: {} })).rejects.toThrow('no replica count');
+  await expect(view({}, 'lonely')).rejects.toThrow('not the name of a StatefulSet pod');
+});

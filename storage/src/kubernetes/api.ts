@@ -1,0 +1,174 @@
+import { readFileSync } from 'node:fs';
+import { request } from 'node:https';
+import { text } from 'node:stream/consumers';
+
+/** The address of the Kubernetes API, and the pod's credentials for it. */
+export interface ApiAccess {
+  readonly host: string;
+  readonly port: string;
+  /** The service account directory, with `token`, `ca.crt` and `namespace`. */
+  readonly account: string;
+}
+
+export interface PodView {
+  readonly name: string;
+  readonly uid: string;
+  readonly isReady: boolean;
+  /** When the pod's deletion was requested, rounded to a second. Undefined unless it is terminating. */
+  readonly deletedAtMs: number | undefined;
+  /** A rollout is going to replace the pod. */
+  readonly isOutdated: boolean;
+  /** The pod has the annotation {@link STOP_NOW}. */
+  readonly mustStopNow: boolean;
+}
+
+export interface SetView {
+  readonly name: string;
+  /** Pods with this ordinal or a higher one will not come back. */
+  readonly ordinalsEnd: number;
+  /** Undefined if the account may not list pods, as under the manifests of earlier releases. */
+  readonly pods: readonly PodView[] | undefined;
+}
+
+/** What Kubernetes says of a StatefulSet. It is `ending` if all of its pods stop, and `unknown` if we may not ask. */
+export type KubernetesView = SetView | 'ending' | 'unknown';
+
+export const STOP_NOW = 'circlet/stop-now';
+const TIMEOUT_MS = 5_000;
+
+interface Metadata {
+  readonly name: string;
+  readonly uid: string;
+  readonly generation?: number;
+  readonly labels?: Readonly<Record<string, string>>;
+  readonly annotations?: Readonly<Record<string, string>>;
+  readonly deletionTimestamp?: string;
+  readonly deletionGracePeriodSeconds?: number;
+}
+
+interface StatefulSet {
+  readonly metadata?: Metadata;
+  readonly spec?: {
+    readonly replicas?: number;
+    readonly ordinals?: { readonly start?: number };
+    readonly selector?: { readonly matchLabels?: Readonly<Record<string, string>> };
+    readonly updateStrategy?: {
+      readonly type: string;
+      readonly rollingUpdate?: { readonly partition?: number };
+    };
+  };
+  readonly status?: { readonly observedGeneration?: number; readonly updateRevision?: string };
+}
+
+interface Pod {
+  readonly metadata: Metadata;
+  readonly status?: { readonly conditions?: readonly { readonly type: string; readonly status: string }[] };
+}
+
+/** Returns the ordinal of a pod of the StatefulSet `set`, or undefined for any other name. */
+export function ordinalIn(set: string, pod: string): number | undefined {
+  const [, prefix, ordinal] = /^(.+)-(\d+)$/.exec(pod) ?? [];
+  return prefix === set ? Number(ordinal) : undefined;
+}
+
+/** The calls that the `preStop` hook makes. Each throws if the API gives no result. */
+export class KubernetesApi {
+  private readonly access: ApiAccess;
+
+  constructor(access: ApiAccess) {
+    this.access = access;
+  }
+
+  /** Reads the StatefulSet to which the pod belongs. */
+  async view(pod: string): Promise<KubernetesView> {
+    const name = /^(.+)-\d+$/.exec(pod)?.[1];
+    if (name === undefined) throw new Error(`"${pod}" is not the name of a StatefulSet pod`);
+    const namespace = `namespaces/${this.read('namespace')}`;
+    const set = await this.call<StatefulSet>(
+      `/apis/apps/v1/${namespace}/statefulsets/${name}`,
+      [401, 403, 404],
+    );
+    if (set === 403) return 'unknown';
+    // A token becomes invalid when its pod or its account is deleted.
+    if (typeof set === 'number') return 'ending';
+    const { replicas, ordinals, selector } = set.spec ?? {};
+    if (set.metadata?.deletionTimestamp !== undefined || replicas === 0) return 'ending';
+    if (replicas === undefined) throw new Error('the StatefulSet has no replica count');
+    const labels = Object.entries(selector?.matchLabels ?? {}).map((pair) => pair.join('='));
+    const query = `labelSelector=${encodeURIComponent(labels.join(','))}`;
+    const [space, pods] = await Promise.all([
+      this.call<{ readonly metadata: Metadata }>(`/api/v1/${namespace}`, [403]),
+      this.call<{ readonly items: readonly Pod[] }>(`/api/v1/${namespace}/pods?${query}`, [403]),
+    ]);
+    // Kubernetes deletes a namespace's pods before its StatefulSets.
+    if (typeof space !== 'number' && space.metadata.deletionTimestamp !== undefined) return 'ending';
+    return {
+      name,
+      ordinalsEnd: (ordinals?.start ?? 0) + replicas,
+      pods: typeof pods === 'number' ? undefined : pods.items.map((each) => podView(each, name, set)),
+    };
+  }
+
+  /** Unlike a deletion, an eviction respects the disruption budget. A pod that is already gone counts as evicted. */
+  async evict({ name, uid }: PodView): Promise<void> {
+    await this.call(`/api/v1/namespaces/${this.read('namespace')}/pods/${name}/eviction`, [404, 409], {
+      apiVersion: 'policy/v1',
+      kind: 'Eviction',
+      metadata: { name },
+      deleteOptions: { preconditions: { uid } },
+    });
+  }
+
+  /** The kubelet renews the token, so the files are read for every call. */
+  private read(name: string): string {
+    return readFileSync(`${this.access.account}/${name}`, 'utf8').trim();
+  }
+
+  /** Returns the response's body, or its status if that is one of `expected`. */
+  private call<T extends object>(
+    path: string,
+    expected: readonly number[],
+    body?: object,
+  ): Promise<T | number> {
+    const { host, port } = this.access;
+    const method = body === undefined ? 'GET' : 'POST';
+    const headers = { authorization: `Bearer ${this.read('token')}`, 'content-type': 'application/json' };
+    const signal = AbortSignal.timeout(TIMEOUT_MS);
+    return new Promise((resolve, reject) => {
+      request({ host, port, path, method, headers, signal, ca: this.read('ca.crt') }, (response) => {
+        const status = response.statusCode ?? 0;
+        text(response)
+          .then((content) => {
+            if (expected.includes(status)) return status;
+            if (status >= 300) throw new Error(`the Kubernetes API answered ${status} to ${method} ${path}`);
+            return JSON.parse(content) as T;
+          })
+          .then(resolve, reject);
+      })
+        .on('error', reject)
+        .end(body && JSON.stringify(body));
+    });
+  }
+}
+
+function podView({ metadata, status }: Pod, setName: string, set: StatefulSet): PodView {
+  const { name, uid, labels, annotations, deletionTimestamp, deletionGracePeriodSeconds = 0 } = metadata;
+  const strategy = set.spec?.updateStrategy;
+  const firstUpdated = (set.spec?.ordinals?.start ?? 0) + (strategy?.rollingUpdate?.partition ?? 0);
+  const isInRollout =
+    strategy?.type === 'RollingUpdate' &&
+    set.status?.observedGeneration === set.metadata?.generation &&
+    (ordinalIn(setName, name) ?? -1) >= firstUpdated;
+  return {
+    name,
+    uid,
+    isReady: status?.conditions?.some((each) => each.type === 'Ready' && each.status === 'True') === true,
+    // The timestamp is the end of the grace period.
+    deletedAtMs:
+      deletionTimestamp === undefined
+        ? undefined
+        : Date.parse(deletionTimestamp) - deletionGracePeriodSeconds * 1000,
+    isOutdated: isInRollout && labels?.['controller-revision-hash'] !== set.status?.updateRevision,
+    mustStopNow: annotations?.[STOP_NOW] === 'true',
+  };
+}

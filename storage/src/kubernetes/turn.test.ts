@@ -1,0 +1,154 @@
+import type { HealthReport, MemberHealth } from '@circlet/otel/health-server.ts';
+import { describe, expect, it } from 'vitest';
+import type { PodView } from './api.ts';
+import { Turn, UNUSED_MS } from './turn.ts';
+
+const NAMES = ['s-0', 's-1', 's-2', 's-3'];
+const CHECKS = { topology: 'ok', member: 'ok', bus: 'ok', refilled: 'ok', writable: 'ok' };
+
+/** How the cluster differs from a healthy one in which s-2 was deleted at 5000 ms. `null` removes an entry. */
+interface Situation {
+  readonly pods?: Record<string, Partial<PodView> | null>;
+  readonly members?: Record<string, Partial<MemberHealth> | null>;
+  readonly checks?: Record<string, string>;
+  readonly draining?: string;
+  readonly replicas?: number;
+}
+
+function viewsOf({ pods = {}, members = {}, checks, draining, replicas = 4 }: Situation) {
+  const healthy = { uid: 'u', isReady: true, isOutdated: false, mustStopNow: false };
+  const set = {
+    name: 's',
+    ordinalsEnd: replicas,
+    pods: NAMES.filter((name) => pods[name] !== null).map((name) => ({
+      name,
+      deletedAtMs: name === 's-2' ? 5000 : undefined,
+      ...healthy,
+      ...pods[name],
+    })),
+  };
+  const node: HealthReport = {
+    checks: { ...CHECKS, ...checks },
+    ...(draining !== undefined && { draining }),
+    members: [...new Set([...NAMES, ...Object.keys(members)])]
+      .filter((name) => members[name] !== null)
+      .map((name) => ({ name, state: 'active', status: 'alive', ...members[name] })),
+  };
+  return [set, node] as const;
+}
+
+const decide = (situation: Situation, name = 's-2') => new Turn(name).decide(...viewsOf(situation), 0);
+const DOWN = { members: { 's-0': { status: 'down' } } } as const;
+
+it.each<[string, Situation]>([
+  ['s-0 is down', DOWN],
+  ['s-0 is suspect', { members: { 's-0': { status: 'suspect' } } }],
+  ['s-3 is refilling', { members: { 's-3': { state: 'refilling' } } }],
+  ['s-1 is not ready', { pods: { 's-1': { isReady: false } } }],
+  ['s-1 has no pod', { pods: { 's-1': null } }],
+  ['s-1 stops first', { pods: { 's-1': { deletedAtMs: 4000 } } }],
+  ['s-0 stops first', { pods: { 's-0': { deletedAtMs: 6000, mustStopNow: true } } }],
+  ['elsewhere is down', { members: { elsewhere: { status: 'down' } } }],
+])('a terminating pod waits while %s', (why, situation) => {
+  expect(decide(situation)).toEqual({ kind: 'wait', why, evict: [] });
+});
+
+it.each<[string, Situation]>([
+  ['all others are up', {}],
+  ['a pod that is no member is unready', { pods: { 's-3': { isReady: false } }, members: { 's-3': null } }],
+  ['a member outside the StatefulSet is up', { members: { elsewhere: {} } }],
+  ['another pod drains', { replicas: 3, pods: { 's-3': { deletedAtMs: 0 } } }],
+  ['it has the override', { ...DOWN, pods: { 's-2': { mustStopNow: true } } }],
+  ['it has the override and drains', { replicas: 2, pods: { 's-2': { mustStopNow: true } } }],
+  ['it refills', { ...DOWN, checks: { refilled: 'not yet' } }],
+  ['it is no member', { ...DOWN, checks: { member: 'not yet' } }],
+  ['it is scaled away before the founding', { replicas: 2, checks: { topology: 'not yet' } }],
+  ['the kubelet restarts its container', { ...DOWN, pods: { 's-2': { deletedAtMs: undefined } } }],
+  ['it was scaled back before it could leave', { draining: 'cannot leave yet' }],
+])('a pod stops at once if %s', (_, situation) => {
+  expect(decide(situation).kind).toBe('stop');
+});
+
+it('a pod stops at once if the whole cluster stops', () => {
+  expect(new Turn('s-2').decide('ending', viewsOf(DOWN)[1], 0).kind).toBe('stop');
+});
+
+it.each<[string, Situation]>([
+  ['is scaled away', { ...DOWN, replicas: 2 }],
+  ['has begun to leave', { draining: 'x', members: { 's-2': { state: 'leaving' } } }],
+  [
+    'has left, but not yet exited',
+    { draining: 'x', members: { 's-2': null }, checks: { member: 'not yet' } },
+  ],
+])('a pod drains if it %s', (_, situation) => {
+  expect(decide(situation)).toEqual({ kind: 'drain' });
+});
+
+it('exactly one of several terminating pods may stop, whenever each was deleted', () => {
+  for (let bits = 0; bits < 3 ** NAMES.length; bits++) {
+    const stamps = NAMES.map((_, i) => (Math.floor(bits / 3 ** i) % 3) * 1000);
+    // Kubernetes may report a terminating pod as unready.
+    const pods = Object.fromEntries(
+      NAMES.map((name, i) => [name, { deletedAtMs: stamps[i], isReady: false }]),
+    );
+    expect(NAMES.filter((name) => decide({ pods }, name).kind === 'stop')).toHaveLength(1);
+  }
+});
+
+it('a pod that may not read Kubernetes still waits for members that are down', () => {
+  const kinds = [{}, DOWN].flatMap((situation) => {
+    const [set, node] = viewsOf(situation);
+    return ['unknown' as const, { ...set, pods: undefined }].map(
+      (view) => new Turn('s-2').decide(view, node, 0).kind,
+    );
+  });
+  expect(kinds).toEqual(['stop', 'stop', 'wait', 'wait']);
+});
+
+it('a waiting pod evicts only pods that are down, unready and outdated', () => {
+  const evicted = (member: Partial<MemberHealth>, pod: Partial<PodView>) => {
+    const pods = { 's-0': { isReady: false, isOutdated: true, ...pod } };
+    const verdict = decide({ members: { 's-0': { status: 'down', ...member } }, pods });
+    return verdict.kind === 'wait' && verdict.evict.map(({ name }) => name);
+  };
+  expect(evicted({}, {})).toEqual(['s-0']);
+  expect(evicted({ status: 'alive', state: 'refilling' }, {})).toEqual([]);
+  for (const pod of [{ isOutdated: false }, { isReady: true }, { deletedAtMs: 0 }])
+    expect(evicted({}, pod)).toEqual([]);
+});
+
+describe('a pod that is not serving', () => {
+  const [set, serving] = viewsOf(DOWN);
+  const [, offBus] = viewsOf({ ...DOWN, checks: { bus: 'not connected to NATS' } });
+  const down = { status: 'down' } as const;
+  const alone = { 's-0': down, 's-1': down, 's-3': down };
+
+  it.each([
+    ['has lost NATS', offBus],
+    ['hangs', undefined],
+    ['reaches none of the pods that are Ready', viewsOf({ members: alone })[1]],
+  ])('stops after a while if it %s', (_, node) => {
+    const turn = new Turn('s-2');
+    expect([0, UNUSED_MS - 1, UNUSED_MS].map((ms) => turn.decide(set, node, ms).kind)).toEqual([
+      'wait',
+      'wait',
+      'stop',
+    ]);
+  });
+
+  it('waits anew each time that it recovers', () => {
+    const turn = new Turn('s-2');
+    const kinds = [offBus, serving, offBus].map((node, i) => turn.decide(set, node, i * UNUSED_MS).kind);
+    expect(kinds).toEqual(['wait', 'wait', 'wait']);
+  });
+});
+
+it('the only pod that is up keeps waiting', () => {
+  const others = NAMES.filter((name) => name !== 's-2');
+  const views = viewsOf({
+    members: Object.fromEntries(others.map((name) => [name, { status: 'down' }])),
+    pods: Object.fromEntries(others.map((name) => [name, { isReady: false }])),
+  });
+  const turn = new Turn('s-2');
+  expect([0, 2 * UNUSED_MS].map((ms) => turn.decide(...views, ms).kind)).toEqual(['wait', 'wait']);
+});
