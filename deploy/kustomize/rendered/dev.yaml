@@ -53,6 +53,24 @@ rules:
   - statefulsets
   verbs:
   - get
+- apiGroups:
+  - ""
+  resources:
+  - pods
+  verbs:
+  - list
+- apiGroups:
+  - ""
+  resources:
+  - namespaces
+  verbs:
+  - get
+- apiGroups:
+  - ""
+  resources:
+  - pods/eviction
+  verbs:
+  - create
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -706,6 +724,9 @@ spec:
         readinessProbe:
           failureThreshold: 2
           httpGet:
+            httpHeaders:
+            - name: Circlet-Probe
+              value: strict
             path: /healthz/ready
             port: metrics
           periodSeconds: 2

@@ -53,6 +53,24 @@ rules:
   - statefulsets
   verbs:
   - get
+- apiGroups:
+  - ""
+  resources:
+  - pods
+  verbs:
+  - list
+- apiGroups:
+  - ""
+  resources:
+  - namespaces
+  verbs:
+  - get
+- apiGroups:
+  - ""
+  resources:
+  - pods/eviction
+  verbs:
+  - create
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -1950,6 +1968,36 @@ spec:
         - mountPath: /secrets/tls
           name: tls
           readOnly: true
+      - command:
+        - sh
+        - -c
+        - |
+          while sleep 5; do
+            files=$(cat /secrets/tls/* | sha256sum)
+            [ "$files" = "$loaded" ] && continue
+            kill -HUP "$(cat /run/nats/nats.pid)" && loaded=$files && echo "told NATS to reload its certificate"
+          done
+        image: nats:2.14.5-alpine
+        name: reloader
+        resources:
+          limits:
+            memory: 32Mi
+          requests:
+            cpu: 1m
+            memory: 16Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        volumeMounts:
+        - mountPath: /secrets/tls
+          name: tls
+          readOnly: true
+        - mountPath: /run/nats
+          name: run
+          readOnly: true
       enableServiceLinks: false
       securityContext:
         runAsGroup: 10002
@@ -1958,6 +2006,7 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       serviceAccountName: nats
+      shareProcessNamespace: true
       terminationGracePeriodSeconds: 60
       topologySpreadConstraints:
       - labelSelector:
@@ -2081,6 +2130,9 @@ spec:
         readinessProbe:
           failureThreshold: 2
           httpGet:
+            httpHeaders:
+            - name: Circlet-Probe
+              value: strict
             path: /healthz/ready
             port: metrics
           periodSeconds: 2

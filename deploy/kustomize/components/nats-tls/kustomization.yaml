@@ -26,6 +26,42 @@ patches:
           name: tls
           mountPath: /secrets/tls
           readOnly: true
+      # The server reads a renewed certificate only on SIGHUP, which this container sends. Connections stay open.
+      - op: add
+        path: /spec/template/spec/shareProcessNamespace
+        value: true
+      - op: add
+        path: /spec/template/spec/containers/-
+        value:
+          name: reloader
+          image: nats:2.14.5-alpine
+          command:
+            - sh
+            - -c
+            - |
+              while sleep 5; do
+                files=$(cat /secrets/tls/* | sha256sum)
+                [ "$files" = "$loaded" ] && continue
+                kill -HUP "$(cat /run/nats/nats.pid)" && loaded=$files && echo "told NATS to reload its certificate"
+              done
+          resources:
+            requests:
+              cpu: 1m
+              memory: 16Mi
+            limits:
+              memory: 32Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          volumeMounts:
+            - name: tls
+              mountPath: /secrets/tls
+              readOnly: true
+            - name: run
+              mountPath: /run/nats
+              readOnly: true
   - target:
       kind: (Deployment|StatefulSet)
       name: (coordinator|storage)
