@@ -27,11 +27,10 @@ import { manifestsIn, workloadsOf } from '../testing/manifests.ts';
 import { expectConsoleAt } from '../../console/testing/served.ts';
 import { writeSecrets } from '../kustomize/new-secrets.ts';
 import { renderedFile } from '../kustomize/render.ts';
-import { baseOfThisMachine } from '../testing/base-image.ts';
+import { baseOfThisMachine, buildImage, ROLES } from '../testing/images.ts';
 
 /** The most that an image may add to its base, in MB. */
 const OWN_MB_MAX = 70;
-const ROLES = ['storage', 'coordinator'] as const;
 const MEMBERS = ['storage-0', 'storage-1', 'storage-2'];
 
 const TOOLS = ['buildah', 'podman', 'runc'];
@@ -63,31 +62,10 @@ describe.skipIf(why !== '')('the images', () => {
   const others: ChildProcess[] = [];
 
   beforeAll(() => {
-    const base = baseOfThisMachine(join(scratch, 'base'), (...args) => run('buildah', ...args));
-    for (const role of ROLES) {
-      const options = [
-        '--layers',
-        '--isolation',
-        'chroot',
-        '--network',
-        'host',
-        '--build-arg',
-        `BASE=${base}`,
-      ];
-      const file = join(import.meta.dirname, 'Containerfile');
-      run(
-        'buildah',
-        'build',
-        ...options,
-        '--target',
-        role,
-        '--tag',
-        role,
-        '--file',
-        file,
-        join(import.meta.dirname, '../..'),
-      );
-    }
+    const buildah = (...args: readonly string[]) => run('buildah', ...args);
+    const base = baseOfThisMachine(join(scratch, 'base'), buildah);
+    const checkout = join(import.meta.dirname, '../..');
+    for (const role of ROLES) buildImage(buildah, { checkout, base, role, name: role });
     for (const image of [base, ...ROLES])
       sizes.set(image, Number(run('podman', 'image', 'inspect', '--format', '{{.Size}}', image)) / 1e6);
     process.stdout.write(
@@ -155,12 +133,12 @@ describe.skipIf(why !== '')('the images', () => {
       }),
     );
 
-    // A mock of the one Kubernetes API call that the preStop hook makes.
+    // A mock of the Kubernetes API, which lets the preStop hook read only its StatefulSet.
     const account = join(scratch, 'account');
     mkdirSync(account);
     for (const name of ['token', 'namespace']) writeFileSync(join(account, name), name);
-    const kubernetes = createServer(selfSigned(account), (_, response) =>
-      response.end('{"spec": {"replicas": 3}}'),
+    const kubernetes = createServer(selfSigned(account), ({ url }, response) =>
+      response.writeHead(url?.includes('/statefulsets/') ? 200 : 403).end('{"spec": {"replicas": 3}}'),
     );
     kubernetes.listen(api, '127.0.0.1');
     onTestFinished(() => void kubernetes.close());

@@ -11,6 +11,7 @@ const STEPS = [
   { script: 'audit', couldNotRun: 2 },
   // Soak runs, models, chaos, fuzzing and the benchmarks' own checks are tests.
   { script: 'test:long' },
+  { script: 'test:kubernetes', couldNotRun: 2 },
   { script: 'schemathesis', couldNotRun: 2 },
   { script: 'sim' },
   { script: 'sim:mutants' },

@@ -1,0 +1,112 @@
+import { execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { findNatsServer } from '@circlet/cluster/nats-server.ts';
+import { must } from '@circlet/shared/assert.ts';
+import { baseOfThisMachine, buildImage, copyInto, imageOf, librariesOf, ROLES } from '../images.ts';
+import { HOME, PREVIOUS_RELEASE, REGISTRY, ROOT } from './settings.ts';
+
+/** An image in a file, which later runs reuse. */
+export interface Archive {
+  readonly name: string;
+  readonly file: string;
+}
+
+const IMAGES = join(HOME, 'images');
+const SCRATCH = join(IMAGES, 'scratch');
+const DEBIAN = join(HOME, 'tools/debian');
+const NOT_IN_IMAGES = /^(docs|deploy\/kustomize)\/|\.md$|\.test\.ts$|^\w+\/(testing|e2e)\//;
+
+/** In a mount namespace of its own, so that no overlay mount stays behind. */
+export function buildah(...args: readonly string[]): string {
+  const store = [`--root=${IMAGES}/store`, `--runroot=${IMAGES}/run`, '--storage-driver=overlay'];
+  const command = ['--mount', 'buildah', ...store, ...args];
+  return execFileSync('unshare', command, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] }).trim();
+}
+
+/** Returns a tag that changes with the sources, so that unchanged ones are not built again. */
+export function tagOfCheckout(): string {
+  const listed = execFileSync('git', ['ls-files', '-zco', '--exclude-standard'], {
+    cwd: ROOT,
+    encoding: 'utf8',
+  });
+  const digest = createHash('sha256');
+  for (const path of listed.split('\0').toSorted())
+    if (path !== '' && !NOT_IN_IMAGES.test(path) && existsSync(join(ROOT, path)))
+      digest.update(path).update(readFileSync(join(ROOT, path)));
+  return `test-${digest.digest('hex').slice(0, 12)}`;
+}
+
+/** Writes the previous release, or one of its folders, into a directory. */
+export function unpackPrevious(directory: string, path = ''): void {
+  mkdirSync(directory, { recursive: true });
+  const script = 'set -o pipefail; git archive "$0" | tar -x -C "$1"';
+  execFileSync('bash', ['-c', script, `${PREVIOUS_RELEASE}:${path}`, directory], { cwd: ROOT });
+}
+
+/** Returns Circlet's images, of the checkout and of the previous release. */
+export function circletArchives(tag: string): readonly Archive[] {
+  for (const file of globSync(join(IMAGES, '*-test-*.tar'))) if (!file.includes(tag)) rmSync(file);
+  const base = 'localhost/base';
+  let hasBuilt = false;
+  const archives = [PREVIOUS_RELEASE, tag].flatMap((version) =>
+    ROLES.map((role) =>
+      archive(`${REGISTRY}/circlet-${role}:${version}`, (name) => {
+        if (!buildah('images', '--format={{.Name}}').split('\n').includes(base))
+          baseOfThisMachine(join(SCRATCH, 'base'), buildah);
+        const checkout = version === tag ? ROOT : join(SCRATCH, version);
+        if (checkout !== ROOT) unpackPrevious(checkout);
+        buildImage(buildah, { checkout, base, role, name });
+        hasBuilt = true;
+      }),
+    ),
+  );
+  // Only the base stays in the store: the build stage holds all of node_modules.
+  if (hasBuilt) {
+    const names = buildah('images', '--format={{.Name}}:{{.Tag}}').split('\n');
+    buildah('rmi', ...names.filter((name) => name.includes('/circlet-')));
+    buildah('rmi', '--prune');
+  }
+  return archives;
+}
+
+/** cluster.sh gives this image to every node. */
+export function pauseArchive(): Archive {
+  const make = (name: string) => {
+    copyInto(SCRATCH, join(DEBIAN, 'usr/bin/catatonit'), '/pause');
+    imageOf(SCRATCH, name, ['--entrypoint=["/pause","-P"]'], buildah);
+  };
+  return archive('localhost/pause:1', make, 'pause');
+}
+
+/** Like the image that the manifests name, this one has nats-server and BusyBox. Its server is this machine's. */
+export function natsArchive(): Archive {
+  const manifest = readFileSync(join(ROOT, 'deploy/kustomize/base/nats/stateful-set.yaml'), 'utf8');
+  const image = must(/image: (\S+)/.exec(manifest)?.[1], 'the image of NATS');
+  return archive(`docker.io/library/${image}`, (name) => {
+    const server = must(findNatsServer(), 'nats-server is installed');
+    copyInto(SCRATCH, server, '/usr/bin/nats-server');
+    // The shell is there for its loader, which ldd omits for some Go programs that need it.
+    for (const library of [server, '/bin/sh'].flatMap(librariesOf)) copyInto(SCRATCH, library);
+    const busybox = join(DEBIAN, 'bin/busybox');
+    copyInto(SCRATCH, busybox, '/bin/busybox');
+    for (const applet of execFileSync(busybox, ['--list'], { encoding: 'utf8' }).trim().split('\n'))
+      if (applet !== 'busybox') symlinkSync('busybox', join(SCRATCH, 'bin', applet));
+    imageOf(SCRATCH, name, ['--entrypoint=["nats-server"]'], buildah);
+  });
+}
+
+function archive(name: string, make: (name: string) => void, stem = name.replaceAll(/[/:]/g, '-')): Archive {
+  const file = join(IMAGES, `${stem}.tar`);
+  if (existsSync(file)) return { name, file };
+  process.stdout.write(`building ${name}\n`);
+  rmSync(SCRATCH, { recursive: true, force: true });
+  mkdirSync(SCRATCH, { recursive: true });
+  make(name);
+  const partial = join(SCRATCH, 'image.tar');
+  buildah('push', name, `docker-archive:${partial}:${name}`);
+  renameSync(partial, file);
+  rmSync(SCRATCH, { recursive: true });
+  return { name, file };
+}

@@ -1,0 +1,99 @@
+import { copyFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, onTestFailed } from 'vitest';
+import { type Document, parseDocument, type YAMLSeq } from 'yaml';
+import { unpackPrevious } from './archives.ts';
+import { pods } from './pods.ts';
+import { CLIENT_NAMESPACE, INIT_OPTIONS, NAMESPACE, OVERLAY, REGISTRY, TAG, WORK } from './settings.ts';
+import { commands, kubectl, manual, sh } from './shell.ts';
+
+/** How an overlay differs from what `circlet kubernetes init` wrote. */
+export interface Changes {
+  readonly size?: number;
+  readonly tag?: string;
+  /** Variables of the storage container. */
+  readonly env?: Readonly<Record<string, string>>;
+  readonly components?: readonly string[];
+  readonly patches?: readonly { readonly kind: string; readonly name: string; readonly patch: object }[];
+}
+
+/** With three pods, every key is on all of them, so that requests fail whenever two are down. */
+const SIZE = 3;
+const KUSTOMIZATION = join(OVERLAY, 'kustomization.yaml');
+const ORIGINAL = join(WORK, 'original.yaml');
+const INIT = 'circlet kubernetes init my-cluster';
+
+/** Deletes the cluster, and returns the manual's two commands that start a new one. */
+export async function startOver(): Promise<{ readonly init: string; readonly apply: string }> {
+  describeOnFailure();
+  await sh(`kubectl delete namespace --ignore-not-found --timeout=3m ${NAMESPACE} ${CLIENT_NAMESPACE}`);
+  for (const path of [OVERLAY, ORIGINAL]) rmSync(path, { recursive: true, force: true });
+  const options = `--registry ${REGISTRY} --tag ${TAG} --namespace ${NAMESPACE} ${INIT_OPTIONS}`;
+  const [init = '', ...rest] = commands(INIT, { [INIT]: `${INIT} ${options}` }).split('\n');
+  return { init, apply: rest.join('\n') };
+}
+
+/** Brings the cluster, if there is one, into a known and healthy state. Most scenarios begin with this. */
+export async function deploy(changes: Changes = {}): Promise<void> {
+  if (existsSync(OVERLAY)) {
+    describeOnFailure();
+    rmSync(join(OVERLAY, 'upstream'), { recursive: true, force: true });
+    await sh(`circlet kubernetes upgrade my-cluster --tag ${TAG}`);
+  } else await sh((await startOver()).init);
+  await apply(changes);
+  await expectHealthy(changes.size);
+}
+
+/** Undoes earlier changes, makes these, and applies the overlay. */
+export async function apply(changes: Changes = {}): Promise<void> {
+  edit(changes);
+  await sh('kubectl apply -k my-cluster');
+}
+
+export function edit({ size = SIZE, tag = TAG, env = {}, components = [], patches = [] }: Changes): void {
+  if (!existsSync(ORIGINAL)) copyFileSync(KUSTOMIZATION, ORIGINAL);
+  const overlay: Document = parseDocument(readFileSync(ORIGINAL, 'utf8'));
+  overlay.setIn(['replicas', 0, 'count'], size);
+  for (const image of [0, 1]) overlay.setIn(['images', image, 'newTag'], tag);
+  // The last component, "https", patches the others.
+  const listed = overlay.get('components') as YAMLSeq;
+  listed.items.splice(-1, 0, ...components.map((name) => `upstream/kustomize/components/${name}`));
+  const variables = Object.entries(env).map(([name, value]) => ({
+    kind: 'StatefulSet',
+    name: 'storage',
+    patch: { op: 'add', path: '/spec/template/spec/containers/0/env/-', value: { name, value } },
+  }));
+  for (const { patch, ...target } of [...variables, ...patches])
+    overlay.addIn(['patches'], { target, patch: JSON.stringify([patch]) });
+  writeFileSync(KUSTOMIZATION, String(overlay));
+}
+
+/** Puts the previous release's manifests under the overlay. */
+export function usePreviousManifests(): void {
+  rmSync(join(OVERLAY, 'upstream'), { recursive: true });
+  unpackPrevious(join(OVERLAY, 'upstream'), 'deploy');
+}
+
+/** Waits for the rollouts of storage and coordinators, and then for `circlet wait`. */
+export async function expectHealthy(size = SIZE): Promise<void> {
+  await manual('rollout status', { 'rollout status': 'rollout status --timeout=6m' });
+  // A port-forward ends with its pod.
+  await expect.poll(async () => (await pods('coordinator')).some((each) => each.isTerminating)).toBe(false);
+  expect(await circlet(`wait --members ${size} --for 5m`)).toContain(`healthy, with ${size} nodes`);
+  await expect
+    .poll(async () => (await pods('storage')).map((each) => each.isReady && !each.isTerminating))
+    .toEqual(Array.from({ length: size }, () => true));
+}
+
+/** Connects as the manual says, and runs a command. */
+export function circlet(args: string): Promise<string> {
+  return manual('port-forward', { 'circlet wait --members 6': `circlet ${args}` });
+}
+
+function describeOnFailure(): void {
+  onTestFailed(async () => {
+    const logs = 'logs -l app.kubernetes.io/component=storage --prefix --tail=15 --ignore-errors';
+    for (const args of ['get pods -o wide', logs])
+      process.stdout.write(`${await kubectl(args).catch(String)}\n`);
+  });
+}

@@ -1,0 +1,60 @@
+import { X509Certificate } from 'node:crypto';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { spawn } from 'node:child_process';
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import { connect as connectTls } from 'node:tls';
+import { expect, it } from 'vitest';
+import { expectNoFailureDuring } from '../load.ts';
+import { deploy } from '../overlay.ts';
+import { pods } from '../pods.ts';
+import { NAMESPACE, OVERLAY } from '../settings.ts';
+import { kubectl, manual } from '../shell.ts';
+
+const secret = (name: string) => readFileSync(join(OVERLAY, 'secrets', name));
+
+/** Returns the serial number of the certificate that a NATS server or a coordinator presents. */
+async function servedBy(pod: string): Promise<string> {
+  const isNats = pod.startsWith('nats');
+  const forward = spawn('kubectl', ['-n', NAMESPACE, 'port-forward', pod, isNats ? ':4222' : ':8080']);
+  const signal = AbortSignal.timeout(10_000);
+  try {
+    const [line] = await once(forward.stdout, 'data', { signal });
+    const socket = connect({ port: Number(/:(\d+) ->/.exec(String(line))?.[1]), host: '127.0.0.1', signal });
+    socket.on('error', () => socket.destroy());
+    // NATS greets before the handshake.
+    await once(socket, isNats ? 'data' : 'connect', { signal });
+    const secured = connectTls({
+      socket,
+      servername: isNats ? `${pod}.nats` : 'circlet',
+      ca: secret('ca.crt'),
+      cert: secret('circlet-nats-client-tls.crt'),
+      key: secret('circlet-nats-client-tls.key'),
+    });
+    await once(secured, 'secureConnect', { signal });
+    const { serialNumber } = secured.getPeerCertificate();
+    secured.destroy();
+    return serialNumber;
+  } finally {
+    forward.kill();
+  }
+}
+
+it('coordinators and NATS serve renewed certificates without a restart', async () => {
+  await deploy();
+  await kubectl('rollout status statefulset/nats');
+  const before = await pods();
+  const fileOf = (pod: string) => (pod.startsWith('nats') ? 'circlet-nats-tls.crt' : 'circlet-https.crt');
+  const serialFor = (pod: string) => new X509Certificate(secret(fileOf(pod))).serialNumber;
+  const servers = before.map(({ name }) => name).filter((name) => /^(nats|coordinator)-/.test(name));
+  const earlier = servers.map(serialFor);
+  await expectNoFailureDuring(async () => {
+    await manual('kubernetes renew');
+    for (const name of servers) {
+      expect(earlier).not.toContain(serialFor(name));
+      await expect.poll(() => servedBy(name), { interval: 3000 }).toBe(serialFor(name));
+    }
+  });
+  expect(await pods()).toEqual(before);
+});
