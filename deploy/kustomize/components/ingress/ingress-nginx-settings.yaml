@@ -1,5 +1,5 @@
 # A patch for the controller's own ConfigMap, not a resource of this component. ingress-nginx has no
-# annotations for these settings, so they apply to all of its hosts. See docs/operations/kubernetes.md,
+# annotations for these settings, so they apply to all of its hosts. See docs/operations/proxies.md,
 # "Ingress controllers".
 data:
   # A request can carry a context of up to 12 KiB.
