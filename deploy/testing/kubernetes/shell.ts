@@ -26,7 +26,7 @@ export async function sh(script: string, input = ''): Promise<string> {
 export const kubectl = (args: string, input?: string) => sh(`kubectl -n ${NAMESPACE} ${args}`, input);
 
 /**
- * Returns the one block of commands in docs/operations/PAGE.md that contains `part`, for the tests' namespace.
+ * Returns the one block of commands on a page of the manual that contains `part`, for the tests' namespace.
  * `changes` replace what a reader would replace, such as `NODE`.
  */
 export function commands(

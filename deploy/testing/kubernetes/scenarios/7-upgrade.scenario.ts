@@ -1,7 +1,7 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { failuresDuring } from '../load.ts';
+import { expectNoFailureDuring, failuresDuring } from '../load.ts';
 import { apply, expectHealthy, startOver, usePreviousManifests } from '../overlay.ts';
 import { pods } from '../pods.ts';
 import { OVERLAY, PREVIOUS_RELEASE, TAG } from '../settings.ts';
@@ -13,33 +13,38 @@ async function expectRunning(tag: string): Promise<void> {
   expect(new Set(own.map(({ image }) => image.split(':').at(-1)))).toEqual(new Set([tag]));
 }
 
-async function upgrade(): Promise<void> {
+async function expectUpgrade(): Promise<void> {
   // The command refuses a copy of the manifests that it did not write.
   rmSync(join(OVERLAY, 'upstream'), { recursive: true });
-  await manual(
-    'kubernetes upgrade',
-    { 'upgrade my-cluster': `upgrade my-cluster --tag ${TAG}` },
-    'upgrading',
-  );
-  await expectRunning(TAG);
+  const failures = await failuresDuring(async () => {
+    await manual(
+      'kubernetes upgrade',
+      { 'upgrade my-cluster': `upgrade my-cluster --tag ${TAG}` },
+      'upgrading',
+    );
+    await expectRunning(TAG);
+  });
+  // A coordinator of the previous release closes idle connections at once when it stops.
+  expect(failures.filter((failure) => !failure.includes('ECONNRESET'))).toEqual([]);
+}
+
+async function applyPrevious(): Promise<void> {
+  await apply({ tag: PREVIOUS_RELEASE });
+  await expectRunning(PREVIOUS_RELEASE);
 }
 
 it(`a cluster upgrades from ${PREVIOUS_RELEASE}, and rolls back with the new manifests or the old`, async () => {
   await sh((await startOver()).init);
   usePreviousManifests();
-  await apply({ tag: PREVIOUS_RELEASE });
-  await expectRunning(PREVIOUS_RELEASE);
-  const failures = await failuresDuring(async () => {
-    await upgrade();
-    await apply({ tag: PREVIOUS_RELEASE });
-    await expectRunning(PREVIOUS_RELEASE);
+  await applyPrevious();
 
-    await upgrade();
+  await expectUpgrade();
+  await expectNoFailureDuring(applyPrevious);
+
+  await expectUpgrade();
+  await expectNoFailureDuring(async () => {
     await kubectl('rollout status statefulset/nats');
     usePreviousManifests();
-    await apply({ tag: PREVIOUS_RELEASE });
-    await expectRunning(PREVIOUS_RELEASE);
+    await applyPrevious();
   });
-  // A coordinator of the previous release closes idle connections at once when it stops.
-  expect(failures.filter((failure) => !failure.includes('ECONNRESET'))).toEqual([]);
 });
