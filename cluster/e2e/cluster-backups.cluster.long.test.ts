@@ -24,7 +24,7 @@ it.for(['a directory', 'S3'])(
     onTestFinished(() => s3?.stop());
     const cluster = await startLocalCluster({
       storage: 4,
-      envOfRole: { storage: s3 ? { ...s3.env, CIRCLET_BACKUP_URL: `${s3.url}/shop` } : {} },
+      envOfRole: { storage: s3 ? { ...s3.env, CIRCLET_BACKUP_URL: `${s3.url}/shop` } : {}, coordinator: {} },
     });
     onTestFinished(() => cluster.down());
     const { shape } = cluster.layout;

@@ -6,6 +6,7 @@ import type { FoundingConfig, Roster } from '@circlet/shared/ring/founding.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
 import { type FoundingGuard, obstacleToFounding } from '../backup/founding-guard.ts';
 import { log, send, toPeer, type Step } from '../effects.ts';
+import { AbsentFounders } from './absent-founders.ts';
 import { Founding, FoundingRefused } from './founding.ts';
 
 export interface BootstrapOptions extends FoundingGuard {
@@ -13,6 +14,8 @@ export interface BootstrapOptions extends FoundingGuard {
   readonly clusterKey: SipKey;
   /** The configured initial members; undefined for a node that can only join. */
   readonly founding: FoundingConfig | undefined;
+  /** The names of the initial members, also for a node that is not one of them. */
+  readonly founders?: readonly string[] | undefined;
 }
 
 /**
@@ -20,6 +23,7 @@ export interface BootstrapOptions extends FoundingGuard {
  * and meanwhile tries to found a new one, which needs the signatures of all initial members.
  */
 export class Bootstrap {
+  readonly absentFounders: AbsentFounders;
   private readonly options: BootstrapOptions;
   private founding: Founding | undefined;
   private polls = 0;
@@ -28,6 +32,7 @@ export class Bootstrap {
 
   constructor(options: BootstrapOptions) {
     this.options = options;
+    this.absentFounders = new AbsentFounders(options.name, options.founders ?? []);
   }
 
   begin(step: Step): void {
@@ -49,6 +54,7 @@ export class Bootstrap {
     const { founding } = this;
     step.effects.push(send(EVERY_STORAGE, { kind: 'topologyRequest' }));
     this.polls++;
+    this.absentFounders.check(step);
     if (founding === undefined) return undefined;
     founding.signIfAllPresent();
     for (const other of founding.others) {
