@@ -13,6 +13,8 @@ export interface Changes {
   readonly tag?: string;
   /** Variables of the storage container. */
   readonly env?: Readonly<Record<string, string>>;
+  /** Settings in the ConfigMap `circlet`. */
+  readonly literals?: readonly string[];
   readonly components?: readonly string[];
   readonly patches?: readonly { readonly kind: string; readonly name: string; readonly patch: object }[];
 }
@@ -50,11 +52,13 @@ export async function apply(changes: Changes = {}): Promise<void> {
   await sh('kubectl apply -k my-cluster');
 }
 
-export function edit({ size = SIZE, tag = TAG, env = {}, components = [], patches = [] }: Changes): void {
+export function edit(changes: Changes): void {
+  const { size = SIZE, tag = TAG, env = {}, literals = [], components = [], patches = [] } = changes;
   if (!existsSync(ORIGINAL)) copyFileSync(KUSTOMIZATION, ORIGINAL);
   const overlay: Document = parseDocument(readFileSync(ORIGINAL, 'utf8'));
   overlay.setIn(['replicas', 0, 'count'], size);
   for (const image of [0, 1]) overlay.setIn(['images', image, 'newTag'], tag);
+  for (const literal of literals) overlay.addIn(['configMapGenerator', 0, 'literals'], literal);
   // The last component, "https", patches the others.
   const listed = overlay.get('components') as YAMLSeq;
   listed.items.splice(-1, 0, ...components.map((name) => `upstream/kustomize/components/${name}`));
@@ -79,16 +83,19 @@ export async function expectHealthy(size = SIZE): Promise<void> {
   await manual('rollout status', { 'rollout status': 'rollout status --timeout=6m' });
   // A port-forward ends with its pod.
   await expect.poll(async () => (await pods('coordinator')).some((each) => each.isTerminating)).toBe(false);
-  expect(await circlet(`wait --members ${size} --for 5m`)).toContain(`healthy, with ${size} nodes`);
+  const report = await manual('port-forward', { '--members 6': `--members ${size} --for 5m` });
+  expect(report).toContain(`healthy, with ${size} nodes`);
   await expect
     .poll(async () => (await pods('storage')).map((each) => each.isReady && !each.isTerminating))
     .toEqual(Array.from({ length: size }, () => true));
 }
 
-/** Connects as the manual says, and runs a command. */
-export function circlet(args: string): Promise<string> {
-  return manual('port-forward', { 'circlet wait --members 6': `circlet ${args}` });
+/** Connects as the manual says, and runs a script once the cluster is healthy. */
+export function connected(script: string): Promise<string> {
+  return manual('port-forward', { ' --members 6': ` >&2\n${script}` });
 }
+
+export const circlet = (args: string) => connected(`circlet ${args}`);
 
 function describeOnFailure(): void {
   onTestFailed(async () => {

@@ -16,6 +16,9 @@ export const PREVIOUS_RELEASE = '3fdbc69';
 export const TAG = env['KUBE_TAG'] ?? '';
 export const IS_OWN_CLUSTER = env['KUBE_IS_OWN'] === 'true';
 
+/** Where the pods of the harness's own cluster reach a server that a scenario starts. */
+export const CONTROL_PLANE = '10.240.0.1';
+
 /** Not the manual's `circlet`, which may hold someone's data. */
 export const NAMESPACE = 'circlet-test';
 export const CLIENT_NAMESPACE = 'circlet-test-client';

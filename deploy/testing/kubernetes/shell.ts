@@ -26,7 +26,7 @@ export async function sh(script: string, input = ''): Promise<string> {
 export const kubectl = (args: string, input?: string) => sh(`kubectl -n ${NAMESPACE} ${args}`, input);
 
 /**
- * Returns the one block of commands on a page of the manual that contains `part`, for the tests' namespace.
+ * Returns the one block of commands or YAML on a page of the manual that contains `part`, for the tests' namespace.
  * `changes` replace what a reader would replace, such as `NODE`.
  */
 export function commands(
@@ -35,7 +35,7 @@ export function commands(
   page = 'kubernetes',
 ): string {
   const markdown = readFileSync(join(ROOT, `docs/operations/${page}.md`), 'utf8');
-  const blocks = Array.from(markdown.matchAll(/```sh\n(.*?)```/gs), ([, block = '']) => block);
+  const blocks = Array.from(markdown.matchAll(/```(?:sh|yaml)\n(.*?)```/gs), ([, block = '']) => block);
   const [found, ...others] = blocks.filter((block) => block.includes(part));
   if (found === undefined || others.length > 0)
     throw new Error(`${page}.md must have exactly one block with "${part}"`);

@@ -14,6 +14,7 @@ export default defineConfig({
     dir: import.meta.dirname,
     include: ['scenarios/*.scenario.ts'],
     fileParallelism: false,
+    unstubEnvs: true,
     sequence: { sequencer: ByName },
     reporters: ['verbose'],
     testTimeout: 900_000,

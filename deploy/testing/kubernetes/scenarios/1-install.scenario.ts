@@ -28,7 +28,7 @@ it('the first start takes two commands, and spreads the replicas evenly over the
   await sh(`${commands.init}\n${commands.apply}`);
   await expectHealthy(6);
   await expectNoFailureDuring(async () => {
-    const status = await circlet('wait; circlet status 2>&1');
+    const status = await circlet('status 2>&1');
     expect(status.match(/^UN /gm)).toHaveLength(6);
     expect(status).not.toMatch(/uneven|\bdefault\b/);
   });
