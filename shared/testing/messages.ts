@@ -315,6 +315,13 @@ export function kindsOf(any: Ingredients): Kinds {
     }),
     epochChosen: fc.record({ kind: fc.constant('epochChosen'), instance, document: any.document }),
     replace: fc.record({ kind: fc.constant('replace'), disk: fc.stringMatching(/^[0-9a-f]{32}$/) }),
+    pushRequest: fc.record({ kind: fc.constant('pushRequest'), pushed: any.number }),
+    pushGrant: fc.record({ kind: fc.constant('pushGrant'), limit: any.number }),
+    refillLeaves: fc.record({
+      kind: fc.constant('refillLeaves'),
+      id,
+      leaves: fc.array(bytesOf(8), { maxLength: 16 }),
+    }),
     refillRequest: fc.record({
       kind: fc.constant('refillRequest'),
       id,

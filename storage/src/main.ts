@@ -99,7 +99,7 @@ async function main(): Promise<void> {
         : {
             everyMs: options.antiEntropySeconds * 1000,
             bytesPerSecond: options.repairKibPerSecond * 1024,
-            idleRefillBytesPerSecond:
+            refillBytesPerSecond:
               given.get('repairKibPerSecond') === undefined ? Number.POSITIVE_INFINITY : undefined,
             scrubRowsPerSecond: options.scrubRowsPerSecond,
             reapEveryMs: options.reapSeconds * 1000,

@@ -65,7 +65,7 @@ export const storageOptions = {
     min: 1,
     max: 1024 * 1024,
     fallback: 8 * 1024,
-    help: 'Rate limit for anti-entropy, in KiB per second. Moves and refills have a separate budget of the same size. Unless you set this option, they exceed it while the node serves no clients.',
+    help: 'Rate limit for anti-entropy, in KiB per second. If you set this option, moves and refills get a separate limit of the same size. Otherwise they use the time that requests leave.',
   }),
   scrubRowsPerSecond: integer({
     min: 1,

@@ -7,13 +7,17 @@ export const systemClock: Clock = {
 /** `setImmediate` runs after pending I/O, so a commit group contains everything that arrived together. */
 export function systemScheduler(): Scheduler {
   let timeout: NodeJS.Timeout | undefined;
+  let immediate: NodeJS.Immediate | undefined;
   return {
     defer: (run) => {
       setImmediate(run);
     },
     alarm: (ms, run) => {
       clearTimeout(timeout);
-      timeout = setTimeout(run, Math.ceil(ms));
+      clearImmediate(immediate);
+      // A timeout takes at least a millisecond, which would be lost between any two steps of bulk work.
+      if (ms > 0) timeout = setTimeout(run, Math.ceil(ms));
+      else immediate = setImmediate(run);
     },
   };
 }

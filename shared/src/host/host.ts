@@ -81,8 +81,8 @@ const GROUP_EVENTS_MAX = 512;
  */
 const GROUP_MS_MAX = 25;
 /**
- * Anti-entropy pushes rows without flow control, and one push can fill a commit group. A host that is behind
- * queues only this many.
+ * A node of an earlier release pushes rows without asking for credit, and one push can fill a commit group. A host
+ * that is behind queues only this many from such nodes.
  */
 const PUSHES_QUEUED_MAX = 2;
 /**
@@ -108,6 +108,8 @@ export class Host<Event, Timer, Answer> {
   private inboxBytes = 0;
   /** Whether the last commit group ran out of time before it ran out of events. */
   private isBehind = false;
+  /** The boot of each node that asks for credit before it pushes rows. */
+  private readonly creditedBoots = new Map<string, string>();
   private held: HeldGroup | undefined;
   private readonly replayWindow = new ReplayWindow();
   private readonly timers = new TimerQueue<Timer>();
@@ -186,12 +188,15 @@ export class Host<Event, Timer, Answer> {
     const full = this.inbox.length >= INBOX_EVENTS_MAX || this.inboxBytes >= INBOX_BYTES_MAX;
     for (const [i, message] of messages.entries()) {
       if (message.kind === 'traced') continue;
+      if (message.kind === 'pushRequest') this.creditedBoots.set(header.name, header.boot);
+      // The machine's grants bound these rows, so there is always room for them.
+      const isGranted = isPush(message) && this.creditedBoots.get(header.name) === header.boot;
       if (full && isReplicaRequest(message)) {
         this.shed(header, message);
-      } else if (this.isBehind && isPush(message) && this.pushesQueued() >= PUSHES_QUEUED_MAX) {
+      } else if (this.isBehind && isPush(message) && !isGranted && this.pushesQueued() >= PUSHES_QUEUED_MAX) {
         // Safe, like any lost frame: the trees still differ, so a later round sends the rows again.
         this.options.log({ level: 'debug', event: 'repair_shed' });
-      } else if (this.inbox.length < 2 * INBOX_EVENTS_MAX) {
+      } else if (isGranted || this.inbox.length < 2 * INBOX_EVENTS_MAX) {
         this.inbox.push({ kind: 'message', from: header, message });
         const trace = messages[i - 1];
         if (trace?.kind === 'traced') this.options.observer?.onTraced(message, trace);

@@ -14,6 +14,8 @@ import { statePart } from './state-part.ts';
  *     treeRows       the hashes of a range's rows, when they are few
  *     rowsResponse   states that the peer lacks or has in another version
  *     rowsRequest    a request for the peer's states at these positions
+ *     pushRequest    a request for credit, before the first pushed rows and after each batch
+ *     pushGrant      how far the sender may push
  *
  * A node whose disk is full starts no round. When a peer starts one, the node lists its rows and the peer
  * requests those that may have something new, since they may be the only copy of a write.
@@ -70,6 +72,11 @@ export const rowsResponse = struct({
   more: bool,
   entries: list(statePart, FRAME_MESSAGES_MAX),
 });
+
+/** `pushed` counts the bytes of all states that the sender's boot has pushed to the receiver. */
+export const pushRequest = struct({ pushed: varint });
+/** The count at which the sender must stop. The row that reaches it is sent whole. */
+export const pushGrant = struct({ limit: varint });
 
 export type TreeNodes = Infer<typeof treeNodes>;
 export type RowsResponse = Infer<typeof rowsResponse>;

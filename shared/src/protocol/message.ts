@@ -1,7 +1,15 @@
 import { must } from '../assert.ts';
 import type { Infer, Schema } from '../codec/schema.ts';
 import { allowance, oversize } from './allowance.ts';
-import { rowsRequest, rowsResponse, treeNodes, treeRoots, treeRows } from './anti-entropy.ts';
+import {
+  pushGrant,
+  pushRequest,
+  rowsRequest,
+  rowsResponse,
+  treeNodes,
+  treeRoots,
+  treeRows,
+} from './anti-entropy.ts';
 import {
   epochAccept,
   epochAccepted,
@@ -21,7 +29,7 @@ import { discardRequest, discardResponse } from './hint-discard.ts';
 import { majorityLost, walTruncated } from './majority-loss.ts';
 import { swim } from './swim.ts';
 import { reapBusy, reapRequest, reapReady, reapReport } from './reaping.ts';
-import { refillRequest, refillResponse, replace } from './refill.ts';
+import { refillLeaves, refillRequest, refillResponse, replace } from './refill.ts';
 import { readReply, lead, leadReply, merge, mergeReply, read, refused, sequencePassed } from './replica.ts';
 import { traced } from './traced.ts';
 
@@ -91,6 +99,9 @@ const schemas = {
   backupHold: [72, backupHold],
   backupListRequest: [73, backupListRequest],
   backupListResponse: [74, backupListResponse],
+  pushRequest: [80, pushRequest],
+  pushGrant: [81, pushGrant],
+  refillLeaves: [82, refillLeaves],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;

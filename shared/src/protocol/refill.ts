@@ -36,6 +36,12 @@ export const refillRequest = struct({
   parts: list(id(8), FANOUT),
 });
 
+/**
+ * Precedes the request with this id: the requester's hashes of the leaves of the subrange that holds `first`. Equal
+ * ones are skipped too. A source that does not get this reads the whole subrange.
+ */
+export const refillLeaves = struct({ id: varint, leaves: list(id(8), FANOUT) });
+
 export const refillResponse = struct({
   id: varint,
   page: varint,

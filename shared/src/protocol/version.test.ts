@@ -276,6 +276,9 @@ describe('message tags', () => {
       '72 backupHold',
       '73 backupListRequest',
       '74 backupListResponse',
+      '80 pushRequest',
+      '81 pushGrant',
+      '82 refillLeaves',
     ]);
   });
 });

@@ -3,7 +3,7 @@ import { Prng } from '@circlet/shared/prng.ts';
 import { NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
-import { AntiEntropy, type AntiEntropyOptions, type RepairOptions } from './anti-entropy/anti-entropy.ts';
+import { AntiEntropy, type AntiEntropyOptions } from './anti-entropy/anti-entropy.ts';
 import { BackupBarrier } from './backup/backup-barrier.ts';
 import { Bootstrap, type BootstrapOptions } from './cluster/bootstrap.ts';
 import { Coordinators } from './cluster/coordinators.ts';
@@ -24,13 +24,12 @@ import { isEmpty, JoinAnnouncer, type JoinOptions } from './reconfiguration/join
 import { Reconfiguration } from './reconfiguration/reconfiguration.ts';
 import { TopologyProposer } from './reconfiguration/topology-proposer.ts';
 import { RefillClient } from './refill/refill-client.ts';
-import { type RefillRates, RefillScheduler } from './refill/refill-scheduler.ts';
 import { RefillServer } from './refill/refill-server.ts';
 import { RestoredRows } from './refill/restored-rows.ts';
 import { ReplicaRequests } from './replica/replica-requests.ts';
 import { Replicas, type ReplicasOptions } from './replica/replicas.ts';
 import type { Store } from './store/store.ts';
-import { ClientActivity } from './transfer/client-activity.ts';
+import { Pacer } from './transfer/pacer.ts';
 
 export interface NodeOptions extends ReplicasOptions, AntiEntropyOptions, BootstrapOptions, JoinOptions {
   readonly cluster: string;
@@ -44,18 +43,12 @@ export interface NodeOptions extends ReplicasOptions, AntiEntropyOptions, Bootst
 /** The status that a node reports in every heartbeat. */
 export type NodeReport = Omit<HeartbeatAck, 'id' | 'sentMs'>;
 
-function refillRatesOf(repair: RepairOptions | undefined): RefillRates {
-  if (repair === undefined) return { busy: 8 * 1024 * 1024, idle: Number.POSITIVE_INFINITY };
-  return { busy: repair.bytesPerSecond, idle: repair.idleRefillBytesPerSecond ?? repair.bytesPerSecond };
-}
-
 /** The parts of a storage node: wires them together, and switches them all to a new topology. */
 export class Components {
   readonly options: NodeOptions;
   readonly name: string;
   readonly store: Store;
   readonly coordinators = new Coordinators();
-  readonly clients = new ClientActivity();
   readonly backupBarrier: BackupBarrier = new BackupBarrier(this);
   readonly gossip: Gossip;
   readonly bootstrap: Bootstrap;
@@ -74,7 +67,7 @@ export class Components {
   readonly proposer: TopologyProposer;
   readonly announcer: JoinAnnouncer;
   readonly drain: Drain;
-  readonly refillScheduler: RefillScheduler;
+  readonly pacer: Pacer;
   readonly refillClient: RefillClient;
   readonly refillServer: RefillServer;
   ring: Ring | undefined;
@@ -111,19 +104,18 @@ export class Components {
     this.handoff = new HintExchange(store, replicas, Math.floor(random() * 2 ** 40));
     this.hintDiscard = new HintDiscard(store, Math.floor(discardRandom() * 2 ** 40));
     this.requests = new ReplicaRequests(options, replicas, this.handoff, this.topologies, this.readiness);
-    this.antiEntropy = new AntiEntropy(options, replicas, pruner, this.clients, random);
-    this.reaper = new Reaper({ ...options, pruner, everyMs: options.repair?.reapEveryMs });
+    const { repair } = options;
+    const refillRate = repair?.refillBytesPerSecond ?? repair?.bytesPerSecond ?? Number.POSITIVE_INFINITY;
+    const pacer = (this.pacer = new Pacer(refillRate));
+    this.antiEntropy = new AntiEntropy(options, replicas, pruner, pacer, random);
+    this.reaper = new Reaper({ ...options, pruner, everyMs: repair?.reapEveryMs });
 
     this.planner = new ChangePlanner(options.clusterKey);
     this.proposer = new TopologyProposer(name, store, changeRandom);
     this.announcer = new JoinAnnouncer(options);
     this.drain = new Drain(name);
-    const scheduler = (this.refillScheduler = new RefillScheduler(
-      refillRatesOf(options.repair),
-      this.clients,
-    ));
-    this.refillClient = new RefillClient({ name, store, replicas, scheduler, random: changeRandom });
-    this.refillServer = new RefillServer({ name, store, pruner, scheduler });
+    this.refillClient = new RefillClient({ name, store, replicas, pacer, random: changeRandom });
+    this.refillServer = new RefillServer({ name, store, pruner, pacer });
   }
 
   get isMember(): boolean {
@@ -181,7 +173,7 @@ export class Components {
     this.hintDiscard.adopt(this.hints);
     this.proposer.adopt(step, ring);
     this.planner.adopt(ring);
-    this.refillScheduler.clear();
+    this.pacer.clear();
     this.refillClient.adopt(ring, trees, isMember);
     this.refillServer.adopt(ring, trees);
     // A non-member has no reconfiguration and so keeps its rows: nothing proves that they exist elsewhere.

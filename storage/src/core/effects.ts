@@ -8,12 +8,10 @@ export type StorageTimer =
   | { readonly kind: 'swim'; readonly timer: SwimTimer }
   | { readonly kind: 'founding' }
   | { readonly kind: 'tick' }
-  /** A slice of background work, with the monotonic time at which it was due. */
-  | { readonly kind: 'repair' | 'refill'; readonly dueMs: number }
-  /** The next rows of a tree build that runs at full speed. */
-  | { readonly kind: 'build' }
-  /** The next deletions of rows that have moved away. */
-  | { readonly kind: 'cleanup' }
+  /** A slice of anti-entropy, with the monotonic time at which it was due. */
+  | { readonly kind: 'repair'; readonly dueMs: number }
+  /** The next step of bulk work; see `transfer/pacer.ts`. */
+  | { readonly kind: 'pace'; readonly id: number }
   | { readonly kind: 'readiness' };
 
 export type StorageEvent =

@@ -146,7 +146,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
       return;
     }
     if (!route.isUncounted) this.countedEvents++;
-    else if (isReplicaRequest(message)) components.clients.onRequest(this.now.monoMs);
+    else if (isReplicaRequest(message)) components.pacer.onRequest(this.now.monoMs);
     try {
       for (const holds of route.requires) if (!holds(components, this, from)) return;
       const chosen = route.handle(components, this, from, message);
@@ -160,7 +160,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
   }
 
   private onTimer(timer: StorageTimer): void {
-    const { gossip, readiness, refillScheduler, antiEntropy, ring } = this.components;
+    const { gossip, readiness, pacer, antiEntropy, ring } = this.components;
     switch (timer.kind) {
       case 'swim':
         gossip.timer(this, timer.timer);
@@ -177,17 +177,11 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
         this.tick();
         this.effects.push(after(TICK_MS, { kind: 'tick' }));
         break;
-      case 'refill':
-        refillScheduler.runSlice(this, timer.dueMs);
+      case 'pace':
+        pacer.onTimer(this, timer.id);
         break;
       case 'repair':
         antiEntropy.runSlice(this, timer.dueMs);
-        break;
-      case 'cleanup':
-        if (!this.components.splitBrain.isConflicted) this.components.reconfiguration?.continueCleanup();
-        break;
-      case 'build':
-        antiEntropy.buildWhileIdle(this);
         break;
     }
   }

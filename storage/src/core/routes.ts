@@ -36,6 +36,8 @@ const ready: Precondition = (node) => node.readiness.ready;
 const member: Precondition = (node) => node.isMember;
 const senderIsMember: Precondition = (node, _step, from) => node.ring?.member(from.name) !== undefined;
 const rowsAreCurrent: Precondition = (node) => !node.hasOutdatedRows;
+/** A grant counts the bytes that one boot has pushed, and means nothing to the next. */
+const forThisBoot: Precondition = (node, _step, from) => from.toBoot === node.options.boot;
 /** A hint that a cluster backup has not copied yet stays, and is delivered again later (rule 32). */
 const mayDeleteHints: Precondition = (node) => !node.backupBarrier.isHoldingHints;
 
@@ -66,7 +68,7 @@ const hintedHandoff: Route<HintMessage> = {
 const antiEntropy: Route<AntiEntropyMessage> = {
   from: 'storage',
   requires: [peer, member, senderIsMember, rowsAreCurrent],
-  handle: (node, step, from, message) => node.antiEntropy.receive(step, from.name, message),
+  handle: (node, step, from, message) => node.antiEntropy.receive(step, from, message),
 };
 
 const reaping: Route<ReapMessage> = {
@@ -174,6 +176,13 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   treeRows: antiEntropy,
   rowsRequest: antiEntropy,
   rowsResponse: antiEntropy,
+  pushRequest: antiEntropy,
+  pushGrant: { ...antiEntropy, requires: [...antiEntropy.requires, forThisBoot] },
+  refillLeaves: {
+    from: 'storage',
+    requires: [peer, member, senderIsMember],
+    handle: (node, _step, from, message) => node.refillServer.onLeaves(from.name, message),
+  },
   refillRequest: {
     from: 'storage',
     requires: [peer, member, noSplitBrain, rowsAreCurrent],

@@ -5,7 +5,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import { ThrottledScan } from '@circlet/storage/core/refill/throttled-scan.ts';
+import { StepCost } from '@circlet/storage/core/transfer/step-cost.ts';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { SqliteDisk } from '../../world/disks/sqlite-disk.ts';
 import { keyNamed, Story } from '../story.ts';
@@ -135,8 +135,6 @@ describe('backups from before a reap round', () => {
   });
 
   it('a restored node stops dropping old rows when the only intact owner dies', () => {
-    type RunSlice = (this: ThrottledScan, ...args: Parameters<ThrottledScan['runSlice']>) => void;
-    const { runSlice } = ThrottledScan.prototype as { readonly runSlice: RunSlice };
     const story = new Story({ seed: 7, ...options });
     const { world, A, B, C } = story;
     const vnodeOfKey = (key: FullKey) => vnodeOf(positionOf(key), world.newest?.owners.length ?? 0);
@@ -149,14 +147,13 @@ describe('backups from before a reap round', () => {
     story.written(story.remove('p', { key: deleted, context, w: 3 }));
     untilReaped(story);
     // Slow the scan down, as if there were a thousand times as many rows.
-    vi.spyOn(ThrottledScan.prototype, 'runSlice').mockImplementation(function (this: ThrottledScan, take) {
-      runSlice.call(this, take, 1 / 1_000);
-    });
+    vi.spyOn(StepCost.prototype, 'nextRows').mockReturnValue(1);
     const held = () => keys.filter((key) => story.holds(A, key).length > 0).length;
     world.crash(A);
     world.crash(B);
     world.restore(A, backup);
     world.start(A);
+    world.slow(A, 200);
     expect(world.until(() => world.isRunning(A) && held() < keys.length, 120_000)).toBeDefined();
     world.crash(C);
     world.run(15_000);

@@ -12,7 +12,7 @@ const ROWS = 6_000;
 const DEFAULTS: RepairOptions = {
   everyMs: 5_000,
   bytesPerSecond: 8 * 1024 * 1024,
-  idleRefillBytesPerSecond: Number.POSITIVE_INFINITY,
+  refillBytesPerSecond: Number.POSITIVE_INFINITY,
   scrubRowsPerSecond: 1,
 };
 
@@ -85,7 +85,7 @@ describe('the pace of a refill', () => {
   });
 
   it('a refill of an idle cluster keeps to a rate that the operator has set', () => {
-    const story = filled(ROWS, { ...DEFAULTS, bytesPerSecond: 500_000, idleRefillBytesPerSecond: undefined });
+    const story = filled(ROWS, { ...DEFAULTS, bytesPerSecond: 500_000, refillBytesPerSecond: undefined });
     const refill = beginRefill(story, 'idle');
     const seconds = runUntil(story, 'idle', refill.isDone) / 1000;
     const rate = story.world.node(story.A).report.filling.bytes / seconds;

@@ -1,30 +1,37 @@
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import { FANOUT, isRange, LEVEL_MAX, prefixesOf, rangeOf } from '@circlet/shared/merkle/range.ts';
+import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { isPage } from '@circlet/shared/protocol/state-part.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import { after, log, toPeer, type Step } from '../effects.ts';
+import { after, log, send, toPeer, type Step } from '../effects.ts';
 import type { Pruner } from '../reaping/pruner.ts';
 import type { Replicas } from '../replica/replicas.ts';
-import { type Entry, RING_END, type Store, valueBytes } from '../store/store.ts';
+import { RING_END, type Store, valueBytes } from '../store/store.ts';
 import { Budget, SLICE_MS } from '../transfer/budget.ts';
-import type { ClientActivity } from '../transfer/client-activity.ts';
+import type { Pacer, StepSize, Work } from '../transfer/pacer.ts';
 import { rowsAt } from '../transfer/positions.ts';
 import { type RepairRequest, Repairs } from '../scrub/repairs.ts';
 import { isSuspect, Scrub } from '../scrub/scrub.ts';
+import { PushCredits, windowAmong } from './push-credits.ts';
 import { Trees } from './trees.ts';
 import { type TreeMessage, MerkleExchange } from './merkle-exchange.ts';
 
-export type AntiEntropyMessage = TreeMessage | MessageOf<'rowsRequest'> | MessageOf<'rowsResponse'>;
+export type AntiEntropyMessage =
+  | TreeMessage
+  | MessageOf<'rowsRequest'>
+  | MessageOf<'rowsResponse'>
+  | MessageOf<'pushRequest'>
+  | MessageOf<'pushGrant'>;
 
 /** Limits on background repair. */
 export interface RepairOptions {
   /** Interval between rounds. Each round sends Merkle roots to one other owner. */
   readonly everyMs: number;
-  /** Bandwidth for repairing other owners. Refills have as much again. */
+  /** Bandwidth for repairing other owners. */
   readonly bytesPerSecond: number;
-  /** Bandwidth for refills while the node serves no clients, if that differs. May be infinite. */
-  readonly idleRefillBytesPerSecond?: number | undefined;
+  /** Bandwidth for refills and moves, which may be infinite. By default they have as much again. */
+  readonly refillBytesPerSecond?: number | undefined;
   /** Rate at which the scrub verifies stored rows. */
   readonly scrubRowsPerSecond: number;
   /** Minimum interval between reap rounds. If undefined, this node starts none. */
@@ -51,8 +58,9 @@ interface TopologyState {
  *
  * Every few seconds this node sends the Merkle roots of the shared vnodes to one peer, and a
  * {@link MerkleExchange} descends the trees to the rows that differ. Those rows are sent as states and
- * merged. This class also drives the scrub, the repair of corrupt rows, and pruning after a reap round. All
- * of it runs in small slices within a {@link Budget}, except that an idle node builds its trees at full speed.
+ * merged, as far as the receiver has granted ({@link PushCredits}). This class also drives the scrub, the repair
+ * of corrupt rows, and pruning after a reap round. All of it runs in small slices within a {@link Budget}. The
+ * {@link Pacer} builds the trees.
  */
 export class AntiEntropy {
   /** Rows compared individually since boot, and rows that gained something from a peer. */
@@ -60,14 +68,12 @@ export class AntiEntropy {
   private readonly options: AntiEntropyOptions;
   private readonly replicas: Replicas;
   private readonly pruner: Pruner;
-  private readonly clients: ClientActivity;
+  private readonly pacer: Pacer;
+  private readonly credits = new PushCredits();
   private readonly budget: Budget;
   private readonly repairs: Repairs;
   private state: TopologyState | undefined;
   private isSliceScheduled = false;
-  private isBuildScheduled = false;
-  /** Whether the last unit of work was an exchange task rather than building the trees. */
-  private didExchangeLast = false;
   /** A random fraction of the round interval, so that nodes that start together do not stay in step. */
   private readonly firstRoundFraction: number;
   private nextRoundMs: number | undefined;
@@ -79,13 +85,13 @@ export class AntiEntropy {
     options: AntiEntropyOptions,
     replicas: Replicas,
     pruner: Pruner,
-    clients: ClientActivity,
+    pacer: Pacer,
     random: () => number,
   ) {
     this.options = options;
     this.replicas = replicas;
     this.pruner = pruner;
-    this.clients = clients;
+    this.pacer = pacer;
     this.budget = new Budget(options.repair?.bytesPerSecond ?? RESPONSE_BYTES_PER_SECOND);
     this.repairs = new Repairs(Math.floor(random() * 2 ** 40));
     this.firstRoundFraction = random();
@@ -101,8 +107,14 @@ export class AntiEntropy {
       before?.scrub ??
       new Scrub(store, trees, ring.vnodes, (at, state, nowMs) => this.pruner.isPrunable(at, state, nowMs));
     this.repairs.restartRequests();
-    const exchange = new MerkleExchange(name, store, this.budget, ring, trees, (prefix, nowMs) =>
-      this.onCorruptRow(prefix, nowMs),
+    const exchange = new MerkleExchange(
+      name,
+      store,
+      this.budget,
+      this.credits,
+      ring,
+      trees,
+      (prefix, nowMs) => this.onCorruptRow(prefix, nowMs),
     );
     this.state = { ring, trees, scrub, exchange };
     return trees;
@@ -157,6 +169,9 @@ export class AntiEntropy {
     const { state } = this;
     const { repair } = this.options;
     if (state === undefined) return;
+    if (!state.trees.isComplete)
+      this.pacer.repeat(step, 'build', 'build', (later, size) => this.build(later, state, size));
+    state.exchange.tick(step);
     if (repair === undefined) {
       // This node still takes part in reap rounds, and sends peers no rows until it has pruned after one.
       this.scheduleSlice(step, state);
@@ -181,45 +196,34 @@ export class AntiEntropy {
     if (state === undefined) return;
     budget.begin(step.now.monoMs, dueMs);
     while (!budget.isSpent && this.isBusy(state)) {
-      // Alternate, so that vnodes whose trees are built can be repaired while the others are being built.
-      const builds = !state.trees.isComplete && (this.didExchangeLast || !state.exchange.isBusy);
-      if (builds) budget.read(this.build(step, state));
-      else if (this.pruner.isRunning)
-        budget.read(this.pruner.runSlice(BUILD_ROWS, (at) => this.replicas.pruneIfDue(at)));
+      if (this.pruner.isRunning)
+        budget.read(this.pruner.runSlice(PRUNE_ROWS, (at) => this.replicas.pruneIfDue(at)));
       else state.exchange.runTask(step);
-      this.didExchangeLast = !builds;
     }
+    state.exchange.requestCredit(step);
     this.scheduleSlice(step, state);
-    this.scheduleBuild(step, state);
-  }
-
-  /** Builds the trees outside the budget, in steps that follow each other until a client request arrives. */
-  buildWhileIdle(step: Step): void {
-    this.isBuildScheduled = false;
-    const { state } = this;
-    if (state === undefined || !this.clients.isIdle(step.now.monoMs)) return;
-    for (
-      let rows = 0, bytes = 0;
-      !state.trees.isComplete && rows < IDLE_BUILD_ROWS && bytes < IDLE_BUILD_BYTES;
-    ) {
-      const entries = this.build(step, state);
-      rows += entries.length;
-      bytes += valueBytes(entries);
-    }
-    this.scheduleBuild(step, state);
   }
 
   /** Handles a message from a member. Throws {@link DecodeError} before changing anything. */
-  receive(step: Step, peer: string, message: AntiEntropyMessage): void {
+  receive(step: Step, from: FrameHeader, message: AntiEntropyMessage): void {
     const { state } = this;
     if (state === undefined) return;
+    const peer = from.name;
     validate(message, state.ring.vnodes);
+    this.credits.onMessage(peer, from.boot);
     // Until pruning is done, our trees include what peers have already pruned. Comparing would bring it back.
     if (!this.pruner.isDone && isTreeMessage(message)) return;
     // Sending rows would bring it back too. The requester retries.
     if (this.pruner.isRunning && message.kind === 'rowsRequest') return;
     if (message.kind === 'rowsResponse') {
       this.mergeRows(step, peer, state, message);
+    } else if (message.kind === 'pushRequest') {
+      // The rows that were pushed before this request are committed by the time that the grant is sent.
+      const room = this.options.store.readOnly ? 0 : windowAmong(state.ring.topology.members.length);
+      step.effects.push(send(addressOf(from), { kind: 'pushGrant', limit: message.pushed + room }));
+    } else if (message.kind === 'pushGrant') {
+      this.credits.onGrant(peer, message.limit);
+      state.exchange.resume(peer);
     } else {
       const { exchange } = state;
       if (message.kind === 'treeRows') this.stats.compared += message.rows.length;
@@ -265,22 +269,17 @@ export class AntiEntropy {
     step.effects.push(after(SLICE_MS, { kind: 'repair', dueMs: step.now.monoMs + SLICE_MS }));
   }
 
-  private scheduleBuild(step: Step, { trees }: TopologyState): void {
-    if (this.isBuildScheduled || trees.isComplete || !this.clients.isIdle(step.now.monoMs)) return;
-    this.isBuildScheduled = true;
-    step.effects.push(after(0, { kind: 'build' }));
+  private isBusy({ exchange }: TopologyState): boolean {
+    return exchange.isBusy || this.pruner.isRunning;
   }
 
-  private isBusy({ trees, exchange }: TopologyState): boolean {
-    return exchange.isBusy || !trees.isComplete || this.pruner.isRunning;
-  }
-
-  private build(step: Step, { trees }: TopologyState): readonly Entry[] {
-    const entries = trees.build(BUILD_ROWS);
+  private build(step: Step, { trees }: TopologyState, size: StepSize): Work | undefined {
+    if (trees.isComplete) return undefined;
+    const entries = trees.build(size.rows, size.bytes);
     for (const entry of entries) if (isSuspect(entry)) this.onCorruptRow(entry.at.prefix, step.now.monoMs);
-    if (trees.isComplete)
+    if (this.areTreesBuilt)
       step.effects.push(log('info', 'trees_built', { rows: this.options.store.count('rows') }));
-    return entries;
+    return { rows: entries.length, bytes: valueBytes(entries) };
   }
 
   /** Merges rows from another owner, and sends back those of which this node has more. */
@@ -354,12 +353,15 @@ export class AntiEntropy {
 }
 
 function isTreeMessage(message: AntiEntropyMessage): message is TreeMessage {
-  return message.kind !== 'rowsRequest' && message.kind !== 'rowsResponse';
+  return message.kind === 'treeRoots' || message.kind === 'treeNodes' || message.kind === 'treeRows';
 }
 
 /** Checks the constraints that the wire schema cannot express. */
 function validate(message: AntiEntropyMessage, vnodes: number): void {
-  if (message.kind === 'rowsResponse') {
+  if (message.kind === 'pushGrant') return;
+  if (message.kind === 'pushRequest') {
+    if (message.pushed > PUSHED_MAX) throw new DecodeError('too many bytes pushed');
+  } else if (message.kind === 'rowsResponse') {
     if (!isPage(message)) throw new DecodeError('invalid page number');
   } else if (message.kind === 'rowsRequest') {
     if (message.prefixes.some((prefix) => prefix >= RING_END))
@@ -385,7 +387,6 @@ function validate(message: AntiEntropyMessage, vnodes: number): void {
 }
 
 const RESPONSE_BYTES_PER_SECOND = 1024 * 1024;
-const BUILD_ROWS = 128;
-/** One step of a build at full speed takes about 10 ms. */
-const IDLE_BUILD_ROWS = 4_096;
-const IDLE_BUILD_BYTES = 2 * 1024 * 1024;
+const PRUNE_ROWS = 128;
+/** Leaves room to add a window without losing precision. */
+const PUSHED_MAX = 2 ** 52;

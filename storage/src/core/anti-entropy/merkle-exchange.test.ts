@@ -7,6 +7,7 @@ import { MemoryStore } from '../store/memory-store.ts';
 import { ringOf } from '../../../testing/ring.ts';
 import { Budget } from '../transfer/budget.ts';
 import { fill, keysOf, stateOfBytes } from '../../../testing/rows.ts';
+import { PushCredits } from './push-credits.ts';
 import { Trees } from './trees.ts';
 import { MerkleExchange } from './merkle-exchange.ts';
 
@@ -26,7 +27,9 @@ describe('Merkle exchange tasks', () => {
     trees = new Trees(store, RING.vnodes);
     trees.build(1_000);
     budget = new Budget(1024 * 1024);
-    exchange = new MerkleExchange('a', store, budget, RING, trees, () => undefined);
+    const credits = new PushCredits();
+    credits.onGrant('b', Number.MAX_SAFE_INTEGER);
+    exchange = new MerkleExchange('a', store, budget, credits, RING, trees, () => undefined);
     step = { now: { monoMs: 1_000, wallMs: 1_000 }, effects: [] };
   });
 

@@ -38,8 +38,10 @@ import {
   type KeyRange,
   scanRange,
 } from '../transfer/positions.ts';
+import type { PushCredits } from './push-credits.ts';
 import {
   type CompareTask,
+  isPush,
   type SendTask,
   type ReconcileTask,
   type RoundTask,
@@ -53,12 +55,15 @@ import { hashOf, type Trees } from './trees.ts';
  *
  * Each message from a peer becomes a task. A task compares the message with the local data and responds one
  * level closer to the rows. The newest task runs first, so the descent is depth-first and few tasks are
- * queued however much differs.
+ * queued however much differs. A task that would push rows waits until the peer has granted credit.
  */
 export class MerkleExchange {
   private readonly name: string;
   private readonly store: Store;
   private readonly budget: Budget;
+  private readonly credits: PushCredits;
+  /** The peers that the tasks of this slice have pushed to, or would have. */
+  private readonly receivers = new Set<string>();
   private readonly ring: Ring;
   private readonly trees: Trees;
   private readonly onCorrupt: CorruptRowHandler;
@@ -80,6 +85,7 @@ export class MerkleExchange {
     name: string,
     store: Store,
     budget: Budget,
+    credits: PushCredits,
     ring: Ring,
     trees: Trees,
     onCorrupt: CorruptRowHandler,
@@ -87,6 +93,7 @@ export class MerkleExchange {
     this.name = name;
     this.store = store;
     this.budget = budget;
+    this.credits = credits;
     this.ring = ring;
     this.trees = trees;
     this.onCorrupt = onCorrupt;
@@ -127,10 +134,36 @@ export class MerkleExchange {
     this.tasks.drop(peer);
   }
 
+  /** Lets the pushes to a peer continue, if it has granted credit. */
+  resume(peer: string): void {
+    if (this.credits.of(peer) > 0) this.tasks.resume(peer);
+  }
+
+  /** Ends a slice. The request follows the pushed rows, so the peer answers it when it has stored them. */
+  requestCredit(step: Step): void {
+    for (const peer of this.receivers) this.credits.request(step, peer);
+    this.receivers.clear();
+  }
+
+  /** Runs once a second, because a request for credit or its grant may have been lost. */
+  tick(step: Step): void {
+    for (const peer of this.tasks.parkedPeers) {
+      if (this.credits.keepWaiting(step, peer)) this.resume(peer);
+      else this.drop(peer);
+    }
+  }
+
   /** Runs the newest task, or its next part. */
   runTask(step: Step): void {
     const task = this.tasks.next();
     if (task === undefined) return;
+    if (isPush(task)) {
+      this.receivers.add(task.peer);
+      if (this.credits.of(task.peer) <= 0) {
+        this.tasks.park(task);
+        return;
+      }
+    }
     this.budget.rows--;
     switch (task.kind) {
       case 'round':
@@ -352,7 +385,7 @@ export class MerkleExchange {
       return;
     }
     const entries = Math.max(1, Math.min(Math.floor(this.budget.rows), ROWS_PER_TASK));
-    const span = scanRange(this.store, task.from, end, { entries, bytes: STATE_PART_BYTES_MAX });
+    const span = scanRange(this.store, task.from, end, { entries, bytes: this.bytesFor(task) });
     for (const position of span.positions) this.charge(step, position.entries);
     const from = this.sendDiffering(step, task, span);
     if (from < end) {
@@ -363,15 +396,22 @@ export class MerkleExchange {
     }
   }
 
+  /** Returns how much a task may send: one frame, or less if that is all the credit. It may add one row. */
+  private bytesFor(task: Task): number {
+    return isPush(task) ? Math.min(STATE_PART_BYTES_MAX, this.credits.of(task.peer)) : STATE_PART_BYTES_MAX;
+  }
+
   /** Sends about one frame of differing rows. Returns the next position to examine. */
-  private sendDiffering(step: Step, { peer, range, theirs, full }: ReconcileTask, span: KeyRange): number {
+  private sendDiffering(step: Step, task: ReconcileTask, span: KeyRange): number {
+    const { peer, range, theirs, full } = task;
+    const bytesMax = this.bytesFor(task);
     const first = this.firstOf(range);
     const missing: WireStatePart[] = [];
     const other: WireStatePart[] = [];
     let bytes = 0;
     let { reached } = span;
     for (const { prefix, hash, entries } of span.positions) {
-      if (bytes > STATE_PART_BYTES_MAX) {
+      if (bytes > bytesMax) {
         reached = prefix;
         break;
       }
@@ -406,6 +446,7 @@ export class MerkleExchange {
     // The peer does not reassemble pushed rows, so each page stands alone.
     const header = { requestId: 0, page: 0, pages: 1, more: more && !this.store.readOnly };
     for (const page of paginate(entries)) this.send(step, peer, { kind: 'rowsResponse', ...page, ...header });
+    for (const entry of entries) this.credits.spend(peer, partBytes(entry));
   }
 
   private sendRequested(step: Step, task: SendTask): void {
@@ -414,7 +455,7 @@ export class MerkleExchange {
     let bytes = 0;
     let done = 0;
     for (const prefix of task.prefixes.slice(0, POSITIONS_PER_TASK)) {
-      if (bytes > STATE_PART_BYTES_MAX) break;
+      if (bytes > this.bytesFor(task)) break;
       const rows = rowsAt(this.store, prefix);
       this.budget.rows--;
       this.charge(step, rows);

@@ -9,11 +9,14 @@ import type { Range } from '@circlet/shared/merkle/range.ts';
  */
 export class Tasks {
   private stack: Task[] = [];
+  /** Tasks that wait for their peer to grant credit, in the order in which they would have run. */
+  private readonly parked = new Map<string, Task[]>();
   /** The total size of the queued tasks of each peer. */
   private readonly waiting = new Map<string, number>();
   /** The number of queued tasks for each vnode. */
   private readonly countByVnode = new Map<number, number>();
 
+  /** Whether no task can run now. */
   get isEmpty(): boolean {
     return this.stack.length === 0;
   }
@@ -30,6 +33,23 @@ export class Tasks {
     const task = this.stack.pop();
     if (task !== undefined) this.tally(task, -1);
     return task;
+  }
+
+  get parkedPeers(): readonly string[] {
+    return [...this.parked.keys()];
+  }
+
+  /** Sets aside a task that `next` returned, until `resume`. It still counts as queued. */
+  park(task: Task): void {
+    const parked = this.parked.get(task.peer) ?? [];
+    parked.push(task);
+    this.parked.set(task.peer, parked);
+    this.tally(task, 1);
+  }
+
+  resume(peer: string): void {
+    this.stack.push(...(this.parked.get(peer) ?? []).toReversed());
+    this.parked.delete(peer);
   }
 
   /** Queues a task, or drops it if the peer's queue is full. A later round finds the difference again. */
@@ -57,8 +77,9 @@ export class Tasks {
     if (vnode !== undefined) this.countByVnode.set(vnode, (this.countByVnode.get(vnode) ?? 0) + by);
   }
 
-  /** Discards the tasks of an unreachable peer. Rounds after its restart recreate them. */
+  /** Discards the tasks of a peer. Later rounds recreate them. */
   drop(peer: string): void {
+    this.resume(peer);
     const dropped = this.stack.filter((task) => task.peer === peer);
     for (const task of dropped) this.tally(task, -1);
     if (dropped.length > 0) this.stack = this.stack.filter((task) => task.peer !== peer);
@@ -103,6 +124,11 @@ export interface SendTask {
 }
 
 export type Task = RoundTask | CompareTask | ReconcileTask | SendTask;
+
+/** Returns whether a task may send rows that the peer has not asked for by id. */
+export function isPush(task: Task): boolean {
+  return task.kind === 'reconcile' ? !task.full : task.kind === 'send' && task.id === 0;
+}
 
 function vnodeOf(task: Task): number | undefined {
   if (task.kind === 'reconcile') return task.range.vnode;

@@ -83,11 +83,11 @@ export class Trees {
   }
 
   /** Adds the next rows to the trees, and returns them. */
-  build(limit: number): readonly Entry[] {
+  build(limit: number, bytes = BUILD_BYTES): readonly Entry[] {
     if (this.isComplete) return [];
     const { entries, isAll } = this.store.scanWithin('rows', this.built, {
       entries: limit,
-      bytes: BUILD_BYTES,
+      bytes,
     });
     for (const entry of entries) this.toggle(entry.at.prefix, hashOf(entry));
     const last = entries.at(-1)?.at;

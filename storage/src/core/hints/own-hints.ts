@@ -3,6 +3,7 @@ import type { Step } from '../effects.ts';
 import type { HintLedger } from './hint-ledger.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { decodeRow } from '../store/row.ts';
+import type { StepSize, Work } from '../transfer/pacer.ts';
 import { partsOfRow } from '../transfer/state-parts.ts';
 import type { Entry, Store } from '../store/store.ts';
 import { ThrottledScan } from '../refill/throttled-scan.ts';
@@ -27,16 +28,20 @@ export class OwnHints {
     this.scan = new ThrottledScan(store, ring, (vnode) => ring.slotOf(vnode, name) >= 0, 'hints');
   }
 
+  /** Whether the scan has passed all vnodes. */
+  get isScanned(): boolean {
+    return this.scan.isDone;
+  }
+
   get isDone(): boolean {
     return this.scan.isDone || this.hints.held === 0;
   }
 
-  /** Merges one slice. Called once a second. */
-  tick(step: Step): void {
-    if (this.store.readOnly) return;
-    this.scan.runSlice((entries) => {
+  runSlice(step: Step, size: StepSize): Work | undefined {
+    if (this.store.readOnly) return undefined;
+    return this.scan.runSlice(size, (entries) => {
       for (const entry of entries) this.mergeHint(step, entry);
-    }, MERGING_SHARE);
+    });
   }
 
   /** Merges one hint. The hint stays for its other targets. */
@@ -49,6 +54,3 @@ export class OwnHints {
     if (merged?.length === parts.length) this.hints.markDelivered(this.name, key, row.digest);
   }
 }
-
-/** Merging a state takes about four times as long as dropping one: 190 ms for 2,000 states of 1 KB. */
-const MERGING_SHARE = 1 / 4;

@@ -13,6 +13,7 @@ import type { RefillClient } from '../refill/refill-client.ts';
 import { RestoredRows } from '../refill/restored-rows.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import type { Store } from '../store/store.ts';
+import type { Job, Pacer, WorkKind } from '../transfer/pacer.ts';
 import type { ChangePlanner } from './change-planner.ts';
 import type { JoinAnnouncer } from './join-announcer.ts';
 import { MoveProgress } from './move-progress.ts';
@@ -28,6 +29,8 @@ export interface ReconfigurationParts {
   readonly proposer: TopologyProposer;
   readonly announcer: JoinAnnouncer;
   readonly refillClient: RefillClient;
+  readonly pacer: Pacer;
+  readonly splitBrain: { readonly isConflicted: boolean };
   readonly backupBarrier: { readonly isHolding: boolean };
 }
 
@@ -71,9 +74,10 @@ export class Reconfiguration {
     const { ring, self } = this;
     // Sample these first, so that work in this tick is reported in the next.
     const isBlocked = this.isMoveBlocked;
-    this.cleanup.tick(step, gossip.isConfirmedAlive);
+    this.runCleanup(step);
     if (this.hasOutdatedRows) return proposer.tick(step);
-    this.ownHints.tick(step);
+    if (!this.ownHints.isScanned)
+      this.repeat(step, 'own hints', 'hint', (later, size) => this.ownHints.runSlice(later, size));
     refillClient.tick(step, ring, this.trees, (name) => gossip.status(name) === 'alive');
 
     const isFilled = refillClient.isDone && this.cleanup.allowsRefillToEnd;
@@ -90,8 +94,19 @@ export class Reconfiguration {
     return automatic === undefined ? proposer.tick(step) : proposer.propose(step, automatic);
   }
 
-  continueCleanup(): void {
-    if (this.cleanup instanceof RangeCleanup) this.cleanup.runSlice();
+  private runCleanup(step: Step): void {
+    const { cleanup } = this;
+    const kind = cleanup.pending;
+    if (kind === undefined) return;
+    this.repeat(step, 'cleanup', kind, (later, size) =>
+      cleanup.pending === kind ? cleanup.runSlice(later, size, this.node.gossip.isConfirmedAlive) : undefined,
+    );
+  }
+
+  /** Runs a scan until it ends or pauses. The next tick resumes it. */
+  private repeat(step: Step, key: string, kind: WorkKind, job: Job): void {
+    const { pacer, splitBrain } = this.node;
+    pacer.repeat(step, key, kind, (later, size) => (splitBrain.isConflicted ? undefined : job(later, size)));
   }
 
   onMoveReport(step: Step, from: string, isReady: boolean): void {

@@ -1,7 +1,8 @@
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import { after, type Step } from '../effects.ts';
+import type { Step } from '../effects.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import type { Store } from '../store/store.ts';
+import type { StepSize, Work } from '../transfer/pacer.ts';
 import { ThrottledScan } from './throttled-scan.ts';
 
 /**
@@ -24,21 +25,16 @@ export class RangeCleanup {
     this.scan = new ThrottledScan(store, ring, (vnode) => ring.slotOf(vnode, name) < 0);
   }
 
-  /** Runs once a second, and spreads that second's deletions over it so that requests wait little. */
-  tick(step: Step): void {
-    this.runSlice();
-    if (this.scan.isDone || this.isPaused) return;
-    for (let slice = 1; slice < SLICES_PER_SECOND; slice++)
-      step.effects.push(after((slice * 1000) / SLICES_PER_SECOND, { kind: 'cleanup' }));
+  /** The kind of work that is left, if any. */
+  get pending(): 'drop' | undefined {
+    return this.scan.isDone ? undefined : 'drop';
   }
 
-  runSlice(): void {
-    if (!this.isPaused) this.scan.runSlice((entries) => this.replicas.drop(entries), 1 / SLICES_PER_SECOND);
+  runSlice(_step: Step, size: StepSize): Work | undefined {
+    return this.isPaused ? undefined : this.scan.runSlice(size, (entries) => this.replicas.drop(entries));
   }
 
   private get isPaused(): boolean {
     return this.store.readOnly || this.backup.isHolding;
   }
 }
-
-const SLICES_PER_SECOND = 20;

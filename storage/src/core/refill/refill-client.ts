@@ -7,14 +7,14 @@ import { log, type Step } from '../effects.ts';
 import { IN_FLIGHT_MS_MAX } from '../replica/replica.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import type { Store } from '../store/store.ts';
+import type { Pacer } from '../transfer/pacer.ts';
 import { Refill } from './refill.ts';
-import type { RefillScheduler } from './refill-scheduler.ts';
 
 export interface RefillClientOptions {
   readonly name: string;
   readonly store: Store;
   readonly replicas: Replicas;
-  readonly scheduler: RefillScheduler;
+  readonly pacer: Pacer;
   readonly random: () => number;
 }
 
@@ -77,12 +77,7 @@ export class RefillClient {
   }
 
   private start(ring: Ring, trees: Trees, fromAll: boolean): Refill {
-    const { name, store, scheduler, replicas, random } = this.options;
-    return new Refill(
-      { name, store, trees, scheduler, fromAll },
-      replicas,
-      ring,
-      Math.floor(random() * 2 ** 40),
-    );
+    const { name, store, pacer, replicas, random } = this.options;
+    return new Refill({ name, store, trees, pacer, fromAll }, replicas, ring, Math.floor(random() * 2 ** 40));
   }
 }

@@ -1,18 +1,16 @@
-import { prefixesOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
+import { prefixesOf, rangeOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
 import { shortHash } from '@circlet/shared/merkle/hash.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { Budget } from '../transfer/budget.ts';
 import { groupByPosition } from '../transfer/positions.ts';
 import { keysOf, putRow, readsOf, stateOfBytes } from '../../../testing/rows.ts';
 import { Trees } from '../anti-entropy/trees.ts';
 import { MemoryStore } from '../store/memory-store.ts';
-import { partHashes, refillPages } from './refill-server.ts';
+import { childHashes, refillPages } from './refill-server.ts';
 
 const VNODES = 1;
 const [FIRST, END] = prefixesOf(wholeVnode(0), VNODES);
 const KEYS = keysOf(40);
-const BYTES_PER_SECOND = 8 * 1024 * 1024;
 
 interface Owned {
   /** Several rows can share a position. */
@@ -31,23 +29,30 @@ function refillFrom(rows: readonly Owned[]): {
   for (const each of [store, requester]) each.begin();
   rows.forEach(({ position, bytes, has }, i) => {
     const key = KEYS[i] as Uint8Array;
-    const at = { prefix: position * 2 ** 40, key };
+    const at = { prefix: position * 2 ** 43, key };
     const state = stateOfBytes(bytes, i);
     putRow(store, key, state, at);
     if (has) putRow(requester, key, state, at);
   });
   const [trees, requesterTrees] = [new Trees(store, VNODES), new Trees(requester, VNODES)];
   for (const each of [trees, requesterTrees]) each.build(1_000);
-  const budget = new Budget(BYTES_PER_SECOND);
-  const source = { store, trees, vnodes: VNODES, budget };
+  const source = { store, trees, vnodes: VNODES };
   const reads = readsOf(store);
   const sent: string[] = [];
   const have = groupByPosition(requester.scan('rows', undefined, 1_000));
   for (let first = FIRST; first < END; ) {
     const positions = have.filter(({ prefix }) => prefix >= first);
     const listed = positions.map(({ prefix, hash }) => ({ offset: prefix - first, hash: shortHash(hash) }));
-    const request = { id: 1, vnode: 0, first, end: END, rows: listed, parts: partHashes(requesterTrees, 0) };
-    const pages = refillPages(source, request, { rows: 512, bytes: 128 * 1024 });
+    const request = {
+      id: 1,
+      vnode: 0,
+      first,
+      end: END,
+      rows: listed,
+      parts: childHashes(requesterTrees, wholeVnode(0)),
+    };
+    const leaves = childHashes(requesterTrees, rangeOf(first, 1, VNODES));
+    const { pages } = refillPages(source, request, leaves, { rows: 512, bytes: 128 * 1024 });
     sent.push(...pages.flatMap(({ entries }) => entries.map(({ key }) => Buffer.from(key).toString('hex'))));
     const [{ reached }] = pages as readonly [(typeof pages)[number]];
     expect(reached).toBeGreaterThan(first);
@@ -57,7 +62,7 @@ function refillFrom(rows: readonly Owned[]): {
 }
 
 const row = fc.record({
-  position: fc.nat({ max: 20 }),
+  position: fc.nat({ max: 40 }),
   bytes: fc.constantFrom(10, 1_000, 60_000, 400_000),
   has: fc.boolean(),
 });

@@ -1,32 +1,40 @@
 import { must } from '@circlet/shared/assert.ts';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import { shortHash } from '@circlet/shared/merkle/hash.ts';
-import { childOf, FANOUT, prefixesOf, rangeOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
+import {
+  childOf,
+  FANOUT,
+  prefixesOf,
+  type Range,
+  rangeOf,
+  wholeVnode,
+} from '@circlet/shared/merkle/range.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { RefillRequest } from '@circlet/shared/protocol/refill.ts';
 import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { AnsweredRequests } from '@circlet/shared/protocol/pages.ts';
-import type { Budget } from '../transfer/budget.ts';
+import type { Pacer, StepSize, Work } from '../transfer/pacer.ts';
 import { partsOfEntries, scanRange } from '../transfer/positions.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
 import { paginate, partBytes } from '../transfer/state-parts.ts';
-import type { Store } from '../store/store.ts';
+import { type Store, valueBytes } from '../store/store.ts';
 import { type Step, toPeer } from '../effects.ts';
 import type { Pruner } from '../reaping/pruner.ts';
-import type { JobSize, RefillScheduler } from './refill-scheduler.ts';
 
 export interface RefillServerOptions {
   readonly name: string;
   readonly store: Store;
   readonly pruner: Pruner;
-  readonly scheduler: RefillScheduler;
+  readonly pacer: Pacer;
 }
 
-/** Responds to the refill requests of other replicas, once each and within the scheduler's budget. */
+/** Responds to the refill requests of other replicas, once each and in steps that the pacer allows. */
 export class RefillServer {
   private readonly options: RefillServerOptions;
   private readonly answered = new AnsweredRequests();
+  /** What each peer sent ahead of its latest request. */
+  private readonly leaves = new Map<string, MessageOf<'refillLeaves'>>();
   private current: { readonly ring: Ring; readonly trees: Trees } | undefined;
 
   constructor(options: RefillServerOptions) {
@@ -37,18 +45,29 @@ export class RefillServer {
     this.current = { ring, trees };
   }
 
+  onLeaves(from: string, message: MessageOf<'refillLeaves'>): void {
+    this.leaves.set(from, message);
+  }
+
   /** Throws {@link DecodeError} before changing anything. */
   onRequest(step: Step, from: string, request: RefillRequest): void {
-    const { name, store, pruner, scheduler } = this.options;
+    const { name, store, pruner, pacer } = this.options;
     const { ring, trees } = must(this.current, 'only a member serves refills');
     validate(ring, name, from, request);
     // Unpruned rows would bring back what the other owners have reaped. The requester retries.
     if (pruner.isRunning) return;
-    const source = { store, trees, vnodes: ring.vnodes, budget: scheduler.budget };
-    scheduler.submit(step, `to ${from}`, (later) => {
-      if (!this.answered.add(from, request.id)) return;
-      const size = scheduler.jobSize(later.now.monoMs);
-      for (const page of refillPages(source, request, size)) later.effects.push(toPeer(from, page));
+    const source = { store, trees, vnodes: ring.vnodes };
+    pacer.submit(step, `to ${from}`, 'serve', (later, size) => {
+      if (!this.answered.add(from, request.id)) return undefined;
+      const ahead = this.leaves.get(from);
+      const { pages, work } = refillPages(
+        source,
+        request,
+        ahead?.id === request.id ? ahead.leaves : [],
+        size,
+      );
+      for (const page of pages) later.effects.push(toPeer(from, page));
+      return work;
     });
   }
 }
@@ -66,25 +85,31 @@ interface RefillSource {
   readonly store: Store;
   readonly trees: Trees;
   readonly vnodes: number;
-  readonly budget: Budget;
 }
 
 /** Returns the rows that the requester lacks, from the start of the key range up to about `size`. */
 export function refillPages(
-  { store, trees, vnodes, budget }: RefillSource,
+  { store, trees, vnodes }: RefillSource,
   { id, vnode, first, end, rows, parts }: RefillRequest,
-  size: JobSize,
-): readonly MessageOf<'refillResponse'>[] {
+  leaves: readonly string[],
+  size: StepSize,
+): { readonly pages: readonly MessageOf<'refillResponse'>[]; readonly work: Work } {
   const have = new Map(rows.map(({ offset, hash }) => [first + offset, hash]));
   const entries: WireStatePart[] = [];
   let bytes = 0;
-  let reached = skipEqual(trees, vnodes, vnode, parts, first);
+  const read = { rows: 0, bytes: 0 };
+  const skip = (from: number) => {
+    const afterLeaves = skipEqual(trees, vnodes, rangeOf(first, 1, vnodes), leaves, from);
+    return skipEqual(trees, vnodes, wholeVnode(vnode), parts, afterLeaves);
+  };
+  let reached = skip(first);
   if (reached < end) {
     const bytesRead = have.size === 0 ? size.bytes : BYTES_COMPARED_MAX;
     const range = scanRange(store, reached, end, { entries: size.rows, bytes: bytesRead });
     ({ reached } = range);
     for (const { prefix, hash, entries: stored } of range.positions) {
-      budget.read(stored);
+      read.rows += stored.length;
+      read.bytes += valueBytes(stored);
       if (bytes > size.bytes) {
         reached = prefix;
         break;
@@ -95,34 +120,36 @@ export function refillPages(
         bytes += partBytes(part);
       }
     }
-    reached = skipEqual(trees, vnodes, vnode, parts, reached);
+    reached = skip(reached);
   }
-  budget.transferred(entries.length, bytes);
-  return paginate(entries).map((page) => ({ kind: 'refillResponse', id, reached, ...page }));
+  const pages = paginate(entries).map((page) => ({ kind: 'refillResponse' as const, id, reached, ...page }));
+  return { pages, work: { ...read, transferred: bytes } };
 }
 
-/** Returns the hashes of a vnode's children, or none while its tree is being built. */
-export function partHashes(trees: Trees, vnode: number): readonly string[] {
-  if (!trees.isBuilt(vnode)) return [];
-  return Array.from({ length: FANOUT }, (_, i) => shortHash(trees.hash(childOf(wholeVnode(vnode), i))));
+/** Returns the hashes of the children of a vnode or of one of its parts, or none while the tree is being built. */
+export function childHashes(trees: Trees, range: Range): readonly string[] {
+  if (!trees.isBuilt(range.vnode)) return [];
+  return Array.from({ length: FANOUT }, (_, i) => shortHash(trees.hash(childOf(range, i))));
 }
 
-/** Returns the first position at or after `from` in a child of the vnode whose hashes differ. */
+/** Returns the first position at or after `from` that is not in a child of `range` with equal hashes. */
 function skipEqual(
   trees: Trees,
   vnodes: number,
-  vnode: number,
+  range: Range,
   theirs: readonly string[],
   from: number,
 ): number {
-  const ours = partHashes(trees, vnode);
+  const ours = childHashes(trees, range);
+  const [, end] = prefixesOf(range, vnodes);
   let at = from;
-  for (;;) {
-    const part = rangeOf(at, 1, vnodes);
-    const hash = part.vnode === vnode ? ours[part.index] : undefined;
-    if (hash === undefined || hash !== theirs[part.index]) return at;
-    [, at] = prefixesOf(part, vnodes);
+  while (at < end) {
+    const child = rangeOf(at, range.level + 1, vnodes);
+    const hash = ours[child.index % FANOUT];
+    if (hash === undefined || hash !== theirs[child.index % FANOUT]) break;
+    [, at] = prefixesOf(child, vnodes);
   }
+  return at;
 }
 
 /** Rows that the requester already has are read but not sent, so the size of a response does not limit them. */

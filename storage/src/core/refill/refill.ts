@@ -1,8 +1,9 @@
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import { EMPTY_SHORT_HASH, shortHash } from '@circlet/shared/merkle/hash.ts';
-import { prefixesOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
+import { prefixesOf, rangeOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
 import type { Filling } from '@circlet/shared/protocol/change.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
+import { ROWS_LISTED_MAX } from '@circlet/shared/protocol/anti-entropy.ts';
 import { ROWS_COMPARED_MAX } from '@circlet/shared/protocol/refill.ts';
 import { isPage } from '@circlet/shared/protocol/state-part.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
@@ -12,11 +13,11 @@ import type { Trees } from '../anti-entropy/trees.ts';
 import { toPeer, type Step } from '../effects.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { AdaptiveTimeout } from '../transfer/adaptive-timeout.ts';
+import type { Pacer, StepSize, Work } from '../transfer/pacer.ts';
 import { partBytes } from '../transfer/state-parts.ts';
-import type { Store } from '../store/store.ts';
-import { BYTES_COMPARED_MAX, partHashes } from './refill-server.ts';
+import { type Store, valueBytes } from '../store/store.ts';
+import { BYTES_COMPARED_MAX, childHashes } from './refill-server.ts';
 import { sourcesOf } from './sources.ts';
-import type { RefillScheduler } from './refill-scheduler.ts';
 
 /**
  * Fetches every row that this node must have from the replicas that have it ({@link sourcesOf}), one key
@@ -29,14 +30,20 @@ import type { RefillScheduler } from './refill-scheduler.ts';
  * and no two work on the same vnode, or both would send its rows. A vnode that already has local rows is first
  * compared by the hashes of its children, because the second source usually has only what the first one sent.
  * Progress is therefore not stored: after a restart, the comparison skips what has arrived.
+ *
+ * A response waits in memory and is merged in steps of the size that the {@link Pacer} allows. The owner is asked
+ * for more only after that, so it can never send faster than this node stores.
  */
 export class Refill {
   private readonly store: Store;
   private readonly replicas: Replicas;
   private readonly trees: Trees;
-  private readonly scheduler: RefillScheduler;
+  private readonly pacer: Pacer;
+  /** The pages that wait to be merged, oldest first. */
+  private readonly arrived: ArrivedPage[] = [];
   /** The owners that still have something to send, in the order in which they get a turn. */
   private readonly streams = new Map<string, Stream>();
+  private readonly vnodes: number;
   private readonly total: number;
   private left: number;
   private bytes = 0;
@@ -47,7 +54,7 @@ export class Refill {
       readonly name: string;
       readonly store: Store;
       readonly trees: Trees;
-      readonly scheduler: RefillScheduler;
+      readonly pacer: Pacer;
       /** Fetch from every other replica, whatever the topology says. */
       readonly fromAll: boolean;
     },
@@ -57,13 +64,14 @@ export class Refill {
   ) {
     this.store = options.store;
     this.trees = options.trees;
-    this.scheduler = options.scheduler;
+    this.pacer = options.pacer;
     this.replicas = replicas;
+    this.vnodes = ring.vnodes;
     const sources = sourcesOf(ring, options.name, options.fromAll);
     for (const { owner, vnode } of sources) {
       const [first, end] = prefixesOf(wholeVnode(vnode), ring.vnodes);
       const stream = this.streams.get(owner) ?? newStream(owner);
-      stream.remaining.push({ vnode, first, end, isCompared: false });
+      stream.remaining.push({ vnode, first, end, isCompared: false, listed: ROWS_COMPARED_MAX });
       this.streams.set(owner, stream);
     }
     this.total = this.left = sources.length;
@@ -86,6 +94,7 @@ export class Refill {
       const { owner, open, timeout } = stream;
       stream.isAlive = isAlive(owner);
       if (open === undefined || step.now.monoMs - open.lastActiveMs < timeout.ms) continue;
+      if (this.arrived.some((page) => page.open === open)) continue;
       timeout.onTimeout(open.id);
       stream.open = stream.current = undefined;
       // Move an unresponsive owner to the back, so that the others can take its turn and its vnode.
@@ -111,10 +120,12 @@ export class Refill {
   }
 
   private requestNext(step: Step, stream: Stream, source: PendingSource): void {
-    this.scheduler.submit(step, `from ${stream.owner}`, (later) => this.request(later, stream, source));
+    this.pacer.submit(step, `from ${stream.owner}`, 'list', (later, size) =>
+      this.request(later, stream, source, size),
+    );
   }
 
-  /** Merges one page of a response. Throws {@link DecodeError} before changing anything. */
+  /** Accepts one page of a response. Throws {@link DecodeError} before changing anything. */
   onResponse(step: Step, from: string, boot: string, message: MessageOf<'refillResponse'>): void {
     const { id, page, pages, reached, entries } = message;
     const stream = this.streams.get(from);
@@ -129,21 +140,56 @@ export class Refill {
     if (!hasAdvanced || reached < open.first || reached > source.end)
       throw new DecodeError('the response is for another key range');
     if (!isPage({ page, pages })) throw new DecodeError('invalid page number');
-    const merged = this.replicas.mergeFromPeer(step, from, entries);
-    // A state could not be merged. `tick` requests the range again after the timeout.
-    if (merged === undefined || merged.length !== entries.length) return;
-    // Each boot of the source can answer a duplicate of the request, and their pages must not be combined.
-    const isComplete = open.pages.add(boot, page, pages);
+    const arrived = { stream, source, open, boot, message, merged: 0 };
+    if (entries.length === 0) {
+      this.onPageMerged(step, arrived);
+      return;
+    }
+    this.arrived.push(arrived);
+    this.pacer.repeat(step, 'merge', 'merge', (later, size) => this.merge(later, size));
+  }
+
+  private merge(step: Step, size: StepSize): Work | undefined {
+    let [rows, bytes] = [0, 0];
+    while (rows < size.rows && bytes < size.bytes) {
+      const [page] = this.arrived;
+      if (page === undefined) break;
+      const { stream, open, message } = page;
+      const entries = [];
+      for (const entry of message.entries.slice(page.merged, page.merged + size.rows - rows)) {
+        entries.push(entry);
+        bytes += partBytes(entry);
+        if (bytes >= size.bytes) break;
+      }
+      rows += entries.length;
+      const isWanted = stream.open === open && !this.store.readOnly;
+      const merged = isWanted ? this.replicas.mergeFromPeer(step, stream.owner, entries) : undefined;
+      if (merged?.length !== entries.length) {
+        // If the request is still open, `tick` repeats it after the timeout.
+        this.arrived.shift();
+        continue;
+      }
+      page.merged += entries.length;
+      if (page.merged < message.entries.length) continue;
+      this.arrived.shift();
+      this.onPageMerged(step, page);
+    }
+    this.bytes += bytes;
+    return rows === 0 ? undefined : { rows, bytes, transferred: bytes };
+  }
+
+  private onPageMerged(step: Step, { stream, source, open, boot, message }: ArrivedPage): void {
+    const { page, pages, reached } = message;
     // Restart the timeout on every page, because a large row can take longer than one timeout.
     open.lastActiveMs = step.now.monoMs;
-    const bytes = entries.reduce((sum, entry) => sum + partBytes(entry), 0);
-    this.scheduler.budget.transferred(entries.length, bytes);
-    this.bytes += bytes;
-    if (!isComplete) return;
+    // Each boot of the source can answer a duplicate of the request, and their pages must not be combined.
+    if (!open.pages.add(boot, page, pages)) return;
     stream.open = undefined;
     stream.timeout.onResponse();
     source.first = reached;
     source.isCompared = true;
+    // Where the source skips equal ranges, differences are rare, and a long list would mostly be read in vain.
+    source.listed = reached > open.end ? ROWS_LISTED_MAX : Math.min(2 * source.listed, ROWS_COMPARED_MAX);
     if (reached >= source.end) this.finish(step, stream, source);
     else this.requestNext(step, stream, source);
   }
@@ -156,20 +202,23 @@ export class Refill {
     this.startStreams(step);
   }
 
-  private request(step: Step, stream: Stream, source: PendingSource): void {
+  private request(step: Step, stream: Stream, source: PendingSource, size: StepSize): Work {
     const { vnode, first } = source;
-    const parts = partHashes(this.trees, vnode);
+    const parts = childHashes(this.trees, wholeVnode(vnode));
     const isListed = source.isCompared || parts.every((hash) => hash === EMPTY_SHORT_HASH);
-    const entries = Math.min(ROWS_COMPARED_MAX, this.scheduler.jobSize(step.now.monoMs).rows);
+    const entries = Math.min(source.listed, size.rows);
     const limits = { entries, bytes: BYTES_COMPARED_MAX };
     const { positions, reached: end } = isListed
       ? scanRange(this.store, first, source.end, limits)
       : { positions: [], reached: first };
-    for (const position of positions) this.scheduler.budget.read(position.entries);
     const id = ++this.lastId;
     stream.open = { id, first, end, lastActiveMs: step.now.monoMs, pages: new PageAssembler() };
     const rows = positions.map(({ prefix, hash }) => ({ offset: prefix - first, hash: shortHash(hash) }));
+    const leaves = childHashes(this.trees, rangeOf(first, 1, this.vnodes));
+    if (leaves.some((hash) => hash !== EMPTY_SHORT_HASH))
+      step.effects.push(toPeer(stream.owner, { kind: 'refillLeaves', id, leaves }));
     step.effects.push(toPeer(stream.owner, { kind: 'refillRequest', id, vnode, first, end, rows, parts }));
+    return { rows: rows.length, bytes: valueBytes(positions.flatMap((position) => position.entries)) };
   }
 }
 
@@ -180,7 +229,7 @@ interface Stream {
   readonly timeout: AdaptiveTimeout;
   /** As of the last tick. */
   isAlive: boolean;
-  /** The remaining source that is being fetched. Its next request is either open or waiting for budget. */
+  /** The remaining source that is being fetched. Its next request is either open or waiting for its step. */
   current: PendingSource | undefined;
   open: OpenRequest | undefined;
 }
@@ -197,6 +246,18 @@ interface PendingSource {
   readonly end: number;
   /** The child hashes have been compared, so the rest is compared row by row. */
   isCompared: boolean;
+  /** The most local rows that the next request lists. */
+  listed: number;
+}
+
+interface ArrivedPage {
+  readonly stream: Stream;
+  readonly source: PendingSource;
+  readonly open: OpenRequest;
+  readonly boot: string;
+  readonly message: MessageOf<'refillResponse'>;
+  /** How many of its entries are merged. */
+  merged: number;
 }
 
 interface OpenRequest {

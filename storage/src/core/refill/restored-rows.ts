@@ -4,6 +4,7 @@ import { BEFORE_ALL_ROUNDS, originOf } from '../backup/pieces.ts';
 import type { Step } from '../effects.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { justBefore, type Store } from '../store/store.ts';
+import type { StepSize, Work } from '../transfer/pacer.ts';
 import { ThrottledScan } from './throttled-scan.ts';
 
 /**
@@ -61,35 +62,39 @@ export class RestoredRows {
     return this.store.readMeta(SORTED)?.[0] === ALL;
   }
 
-  /**
-   * Runs once a second on a member. `isThere` is true for a peer that is alive and was heard in this
-   * topology.
-   */
-  tick(step: Step, isThere: (name: string) => boolean): void {
-    if (this.store.readOnly || this.allowsRefillToEnd) return;
-    if (this.areCurrent) this.convertToHints(step);
-    else this.drop(isThere);
+  /** The kind of work that is left, if any. */
+  get pending(): 'drop' | 'hint' | undefined {
+    if (this.allowsRefillToEnd) return undefined;
+    return this.areCurrent ? 'hint' : 'drop';
   }
 
-  private drop(isThere: (name: string) => boolean): void {
+  /** `isThere` is true for a peer that is alive and was heard in this topology. */
+  runSlice(step: Step, size: StepSize, isThere: (name: string) => boolean): Work | undefined {
+    if (this.store.readOnly) return undefined;
+    return this.areCurrent ? this.convertToHints(step, size) : this.drop(size, isThere);
+  }
+
+  private drop(size: StepSize, isThere: (name: string) => boolean): Work | undefined {
     this.outdated ??= this.outdatedVnodes();
     const { outdated, ring } = this;
-    // Check on every tick, because an owner that was alive may since have died with its disk.
-    if (!outdated.every((vnode) => this.intactOwners(vnode).some(isThere))) return;
+    // Check in every step, because an owner that was alive may since have died with its disk.
+    if (!outdated.every((vnode) => this.intactOwners(vnode).some(isThere))) return undefined;
     this.dropping ??= new ThrottledScan(this.store, ring, (vnode) => outdated.includes(vnode));
-    this.dropping.runSlice((entries) => this.replicas.drop(entries));
+    const work = this.dropping.runSlice(size, (entries) => this.replicas.drop(entries));
     // Persist this, so that a later topology does not drop rows that were written since.
     if (this.dropping.isDone) this.store.writeMeta(SORTED, Uint8Array.of(CURRENT));
+    return work;
   }
 
-  private convertToHints(step: Step): void {
+  private convertToHints(step: Step, size: StepSize): Work | undefined {
     this.hinting ??= new ThrottledScan(
       this.store,
       this.ring,
       (vnode) => this.ring.slotOf(vnode, this.name) < 0,
     );
-    this.hinting.runSlice((entries) => this.replicas.convertToHints(step, entries));
+    const work = this.hinting.runSlice(size, (entries) => this.replicas.convertToHints(step, entries));
     if (this.hinting.isDone) this.store.writeMeta(SORTED, Uint8Array.of(ALL));
+    return work;
   }
 
   /**

@@ -1,10 +1,11 @@
 import { prefixesOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { type Entry, justBefore, type Locator, type Store, type Table, valueBytes } from '../store/store.ts';
+import type { StepSize, Work } from '../transfer/pacer.ts';
 
 /**
- * Scans some vnodes of a table once, a little each second, because requests wait while a slice runs. The
- * limit applies to all vnodes of a slice together, since each may hold little.
+ * Scans some vnodes of a table once, in steps of the size that the pacer allows. The limit applies to all vnodes
+ * of a step together, since each may hold little.
  */
 export class ThrottledScan {
   private readonly store: Store;
@@ -26,27 +27,23 @@ export class ThrottledScan {
     return this.remaining.length === 0;
   }
 
-  /**
-   * Scans the next slice, which is `share` of one second's work. Let the shares of a second add up to less than
-   * 1 if `visit` costs more than a deletion.
-   */
-  runSlice(visit: (entries: readonly Entry[], vnode: number) => void, share = 1): void {
-    const [rowsMax, bytesMax] = [ROWS_PER_SLICE * share, BYTES_PER_SLICE * share];
-    for (let rows = 0, bytes = 0; rows < rowsMax && bytes < bytesMax; ) {
+  /** Scans the next slice. Returns undefined if nothing was left. */
+  runSlice(size: StepSize, visit: (entries: readonly Entry[]) => void): Work | undefined {
+    if (this.isDone) return undefined;
+    let [rows, bytes] = [0, 0];
+    // An empty scan has a cost too.
+    for (let scans = 0; rows + scans < size.rows && bytes < size.bytes; scans++) {
       const vnode = this.remaining[0];
-      if (vnode === undefined) return;
+      if (vnode === undefined) break;
       const [first, end] = prefixesOf(wholeVnode(vnode), this.ring.vnodes);
-      const limits = { entries: rowsMax - rows, bytes: bytesMax - bytes, end };
+      const limits = { entries: size.rows - rows, bytes: size.bytes - bytes, end };
       const { entries, isAll } = this.store.scanWithin(this.table, this.after ?? justBefore(first), limits);
-      visit(entries, vnode);
-      // An empty scan has a cost too.
-      rows += entries.length + 1;
+      visit(entries);
+      rows += entries.length;
       bytes += valueBytes(entries);
       this.after = isAll ? undefined : entries.at(-1)?.at;
       if (isAll) this.remaining.shift();
     }
+    return { rows, bytes };
   }
 }
-
-const ROWS_PER_SLICE = 2_000;
-const BYTES_PER_SLICE = 4 * 1024 * 1024;

@@ -1,7 +1,7 @@
 import { type Entry, valueBytes } from '../store/store.ts';
 
 /**
- * Limits background work to a number of bytes a second and of rows a slice, and pauses it when a slice starts
+ * Limits anti-entropy to a number of bytes a second and of rows a slice, and pauses it when a slice starts
  * late. A request that arrived at the slice's due time waited just as long, so lateness measures foreground
  * latency without a threshold for each machine.
  */
@@ -32,23 +32,7 @@ export class Budget {
       this.lateSinceMs = undefined;
     }
     this.rows += slices * ROWS_PER_SLICE;
-    this.grantBytes(slices * SLICE_MS, this.bytesPerSecond);
-  }
-
-  /** Starts a slice on a node that serves no clients. Only its own work can have made the slice late. */
-  beginIdle(nowMs: number, dueMs: number, bytesPerSecond: number): void {
-    this.lateSinceMs = undefined;
-    this.rows = Number.POSITIVE_INFINITY;
-    this.grantBytes(SLICE_MS + Math.min(nowMs - dueMs, SLICE_MS), bytesPerSecond);
-  }
-
-  /** Takes back the rest of the slice. */
-  revoke(): void {
-    this.rows = 0;
-  }
-
-  private grantBytes(forMs: number, bytesPerSecond: number): void {
-    const bytes = (forMs * bytesPerSecond) / 1000;
+    const bytes = (slices * SLICE_MS * this.bytesPerSecond) / 1000;
     // Carry over any overdraft from a large state.
     this.bytes = Math.min(bytes, this.bytes + bytes);
   }
@@ -56,12 +40,6 @@ export class Budget {
   /** Charges rows that were read. */
   read(entries: readonly Entry[]): void {
     this.rows -= entries.length + valueBytes(entries) / BYTES_PER_ROW;
-  }
-
-  /** Charges rows that were sent or received, and their bytes. */
-  transferred(rows: number, bytes: number): void {
-    this.rows -= rows * TRANSFER_COST;
-    this.bytes -= bytes;
   }
 
   get isSpent(): boolean {
@@ -73,8 +51,6 @@ export const SLICE_MS = 25;
 /** At 5 µs a row, a tenth of a slice. Reading and verifying `BYTES_PER_ROW` costs as much as one row. */
 const ROWS_PER_SLICE = 512;
 const BYTES_PER_ROW = 8 * 1024;
-/** Encoding or storing a row costs as much as reading this many. */
-const TRANSFER_COST = 3;
 const OVERDRAFT_ROWS_MAX = 4 * ROWS_PER_SLICE;
 const LATE_MS = 20;
 const STARVED_MS = 1_000;

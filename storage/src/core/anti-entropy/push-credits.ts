@@ -1,0 +1,92 @@
+import { type Step, toPeer } from '../effects.ts';
+
+/**
+ * The sender's side of flow control for pushed rows (`pushRequest` and `pushGrant` in
+ * `protocol/anti-entropy.ts` of shared). It counts the bytes pushed to each peer since this node started, and each
+ * grant names the count up to which it may push. A lost push therefore uses up no credit for good, and a repeated
+ * or late grant adds none.
+ */
+export class PushCredits {
+  private readonly links = new Map<string, Link>();
+
+  /** Returns the bytes that the peer will still take. */
+  of(peer: string): number {
+    const { limit, pushed } = this.link(peer);
+    return limit - pushed;
+  }
+
+  spend(peer: string, bytes: number): void {
+    this.link(peer).pushed += bytes;
+  }
+
+  /** Records the boot of a peer that sent a message. A new process has granted nothing, and may be older. */
+  onMessage(peer: string, boot: string): void {
+    const link = this.link(peer);
+    if (link.boot !== boot) this.links.set(peer, newLink(boot, link.pushed));
+  }
+
+  onGrant(peer: string, limit: number): void {
+    const link = this.link(peer);
+    link.hasGranted = true;
+    link.limit = Math.max(link.limit, limit);
+    if (link.limit > link.pushed) link.waitedSeconds = 0;
+  }
+
+  /** Requests credit, unless nothing was pushed since the last request. */
+  request(step: Step, peer: string): void {
+    const link = this.link(peer);
+    if (link.requestedAt !== link.pushed) this.repeatRequest(step, peer);
+  }
+
+  /**
+   * Runs once a second for a peer whose pushes wait for credit. Returns false when they should be given up, as for
+   * a full disk: waiting pushes keep other peers from comparing the same vnodes.
+   */
+  keepWaiting(step: Step, peer: string): boolean {
+    const link = this.link(peer);
+    this.repeatRequest(step, peer);
+    link.waitedSeconds++;
+    if (link.hasGranted) return link.waitedSeconds % WAIT_SECONDS_MAX !== 0;
+    // An earlier release skips the request. It drops what it cannot take, and a later round sends that again.
+    if (link.waitedSeconds > 1) link.limit = link.pushed + UNGRANTED_BYTES_PER_SECOND;
+    return true;
+  }
+
+  private repeatRequest(step: Step, peer: string): void {
+    const link = this.link(peer);
+    link.requestedAt = link.pushed;
+    step.effects.push(toPeer(peer, { kind: 'pushRequest', pushed: link.pushed }));
+  }
+
+  private link(peer: string): Link {
+    const link = this.links.get(peer) ?? newLink(undefined, 0);
+    this.links.set(peer, link);
+    return link;
+  }
+}
+
+/** Returns the bytes that a node lets each peer have in flight to it. */
+export function windowAmong(members: number): number {
+  return Math.min(WINDOW_BYTES, Math.floor(ALL_WINDOWS_BYTES / members));
+}
+
+interface Link {
+  readonly boot: string | undefined;
+  pushed: number;
+  limit: number;
+  /** The value of `pushed` in the last request. */
+  requestedAt: number | undefined;
+  hasGranted: boolean;
+  waitedSeconds: number;
+}
+
+function newLink(boot: string | undefined, pushed: number): Link {
+  return { boot, pushed, limit: pushed, requestedAt: undefined, hasGranted: false, waitedSeconds: 0 };
+}
+
+/** A little more than one slice sends at the default rate. */
+const WINDOW_BYTES = 256 * 1024;
+/** Far below the 64 MiB at which the host refuses requests and NATS disconnects a slow consumer. */
+const ALL_WINDOWS_BYTES = 8 * 1024 * 1024;
+const UNGRANTED_BYTES_PER_SECOND = 1024 * 1024;
+const WAIT_SECONDS_MAX = 5;

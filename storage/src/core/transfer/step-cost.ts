@@ -1,0 +1,46 @@
+/**
+ * Estimates what a step of one kind of work takes: a fixed time, which is mostly the commit's fsync, and a time
+ * for each row. A step that writes is now and then given a single row, to tell the two apart. Otherwise a slow
+ * disk would make the steps ever smaller without making them shorter.
+ */
+export class StepCost {
+  private readonly isWriting: boolean;
+  private rowMs = FIRST_ROW_MS;
+  private fixedMs = 0;
+  private lastProbeMs = 0;
+  private steps = 0;
+
+  constructor(isWriting: boolean) {
+    this.isWriting = isWriting;
+  }
+
+  /** Returns the rows of the next step, which take `workMs`, or more if the fixed time would outweigh that. */
+  nextRows(workMs: number): number {
+    if (this.isWriting && this.steps++ % PROBE_EVERY === 0) return PROBE_ROWS;
+    const rows = Math.max(workMs, WORK_PER_FIXED * this.fixedMs) / this.rowMs;
+    return Math.round(Math.min(ROWS_MAX, Math.max(ROWS_MIN, rows)));
+  }
+
+  /** Records a step that was allowed `allowed` rows and handled `rows`. */
+  record(allowed: number, rows: number, tookMs: number): void {
+    if (allowed === PROBE_ROWS) {
+      // One probe can coincide with a checkpoint or a garbage collection.
+      this.fixedMs = Math.min(tookMs, this.lastProbeMs);
+      this.lastProbeMs = tookMs;
+    } else if (rows >= ROWS_MIN) {
+      // So can any other step, which must not move the estimate far.
+      const sample = Math.min(4 * this.rowMs, Math.max(ROW_MS_MIN, (tookMs - this.fixedMs) / rows));
+      this.rowMs += (sample - this.rowMs) / 4;
+    }
+  }
+}
+
+/** Slower than most machines, so that the first steps are short. */
+const FIRST_ROW_MS = 0.05;
+const ROW_MS_MIN = 0.0005;
+const PROBE_EVERY = 32;
+const PROBE_ROWS = 1;
+/** Steps then spend at least 60% of their time on rows. */
+const WORK_PER_FIXED = 1.5;
+const ROWS_MIN = 8;
+const ROWS_MAX = 2_048;
