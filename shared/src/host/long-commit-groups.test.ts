@@ -17,7 +17,7 @@ it('a commit group of slow events ends after 25 ms, and a queued heartbeat goes 
   ]);
 });
 
-it('a host that is behind queues at most two pushed repairs, but never drops requested rows', () => {
+it('a host that is behind queues at most two pushed repairs, but never drops requested or granted rows', () => {
   const rows = (requestId: number) => ({
     kind: 'rowsResponse' as const,
     requestId,
@@ -42,4 +42,11 @@ it('a host that is behind queues at most two pushed repairs, but never drops req
   rig.arrive(rows(0), rows(0), rows(0));
   rig.settle();
   expect([handled(), rig.events()]).toEqual([3, []]);
+
+  rig.forget();
+  rig.arrive({ kind: 'pushRequest', pushed: 0 }, rows(0), rows(0));
+  rig.defer();
+  rig.arrive(rows(0), rows(0), rows(0));
+  rig.settle();
+  expect([handled(), rig.events()]).toEqual([5, []]);
 });

@@ -82,6 +82,33 @@ const REPAIRS = 'storage/src/core/scrub/repairs.ts';
 const POSITIONS = 'storage/src/core/transfer/positions.ts';
 
 export const MUTANTS: readonly Mutant[] = [
+  // ---- flow control ----
+  {
+    name: 'grants-give-no-credit',
+    breaks: 'convergence: a node keeps its rows although the receiver has granted room',
+    file: 'storage/src/core/anti-entropy/push-credits.ts',
+    from: 'link.limit = Math.max(link.limit, limit);',
+    to: '',
+  },
+  {
+    name: 'pushes-without-credit',
+    breaks: 'flow control: a node pushes rows that the receiver has not granted',
+    file: MERKLE_EXCHANGE,
+    from: 'this.credits.spend(peer, partBytes(entry));',
+    to: 'void entry;',
+    killedBy: {
+      file: 'storage/src/core/anti-entropy/push-credits.test.ts',
+      title: 'a node pushes one window while grants are lost, and the rest when they arrive again',
+    },
+  },
+  {
+    name: 'refill-merges-part-of-a-page',
+    breaks: 'rule 13: a page counts as merged after the first of its steps',
+    file: REFILL,
+    from: 'if (page.merged < message.entries.length) continue;',
+    to: '',
+  },
+
   // ---- the host ----
   {
     name: 'ack-before-commit',

@@ -1,5 +1,4 @@
-// Refills and tree builds run at full speed on a node that serves no clients, and in small steps on one that
-// does. Work takes no virtual time, so these scenarios show the pace that a node allows itself.
+// Work takes no virtual time, so these scenarios show the pace that a node allows itself.
 
 import { must } from '@circlet/shared/assert.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
@@ -74,14 +73,10 @@ describe('the pace of a refill', () => {
     expect(refill.rows()).toBe(ROWS);
   });
 
-  it('beside clients, a refill has small responses and a bounded rate, and speeds up when they leave', () => {
-    // Enough rows that some are left when the node notices that its clients have gone.
-    const story = filled(2 * ROWS);
+  it('a refill does not pause for clients that leave the nodes time', () => {
+    const story = filled();
     const refill = beginRefill(story, 'busy');
-    expect(runUntil(story, 'busy', () => refill.rows() >= 2_000)).toBeGreaterThan(250);
-    expect(Math.max(...refill.pages())).toBeLessThanOrEqual(100);
-    runUntil(story, 'idle', refill.isDone);
-    expect(Math.max(...refill.pages())).toBeGreaterThan(500);
+    expect(runUntil(story, 'busy', refill.isDone)).toBeLessThan(200);
   });
 
   it('a refill of an idle cluster keeps to a rate that the operator has set', () => {
@@ -119,7 +114,7 @@ describe('the pace of a refill', () => {
 });
 
 describe('the pace of a tree build', () => {
-  it('after a crash, an idle node builds its trees without pauses, and a busy one in slices', () => {
+  it('after a crash, a node builds its trees without pauses, also beside clients', () => {
     const story = filled();
     const { world, A } = story;
     const buildMs = (clients: 'busy' | 'idle') => {
@@ -129,6 +124,6 @@ describe('the pace of a tree build', () => {
       return runUntil(story, clients, () => world.logCount('trees_built') > builds);
     };
     const idleMs = buildMs('idle');
-    expect(buildMs('busy') - idleMs).toBeGreaterThan(200);
+    expect(buildMs('busy') - idleMs).toBeLessThan(100);
   });
 });
