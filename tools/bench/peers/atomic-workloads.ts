@@ -48,10 +48,11 @@ export function atomicWorkloadsOf(sizes: Sizes): readonly Workload[] {
       title: `one counter, ${clients} clients`,
       metric: 'perSecond',
       phaseOf: ({ atomic }) => {
-        if (atomic === undefined) return undefined;
+        const increment = atomic?.increment;
+        if (increment === undefined) return undefined;
         const counts = new Set<number>();
         const run = async (client: number) => {
-          const count = await atomic.increment(client);
+          const count = await increment(client);
           if (counts.has(count)) throw new Error(`two increments returned ${count}`);
           counts.add(count);
         };

@@ -1,3 +1,8 @@
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { connect } from '@circlet/client/index.ts';
+import { changeStatus } from '@circlet/cluster/testing/client.ts';
+import { until, untilSucceeds } from '@circlet/cluster/testing/until.ts';
 import type { BenchCluster } from '../runner/cluster.ts';
 import { nameOf } from '../runner/filled-store.ts';
 import { type Client, expectStatus } from '../runner/load.ts';
@@ -8,10 +13,17 @@ interface BatchResult {
   readonly context?: string;
 }
 
+const WIPED = 'storage-2';
+const REFILL_WITHIN_MS = 3_600_000;
+
 const atomicPathOf = (key: number) => `/v1/atomic/bench/${nameOf(key)}`;
 
-export async function circletTarget(name: string, cluster: BenchCluster): Promise<Target> {
-  const { http, contexts } = cluster;
+export async function circletTarget(name: string, cluster: BenchCluster): Promise<Target & AsyncDisposable> {
+  const { http, contexts, local } = cluster;
+  const { layout, supervisor } = local;
+  const isMoving = async () =>
+    (await changeStatus(`http://127.0.0.1:${layout.coordinators[0]?.adminPort}`)).phase !== null;
+  const kinds = { node: layout.storage, 'NATS server': layout.nats, coordinator: layout.coordinators };
 
   async function batch(client: number, operations: readonly object[]): Promise<readonly BatchResult[]> {
     const body = Buffer.from(JSON.stringify({ operations }));
@@ -28,7 +40,9 @@ export async function circletTarget(name: string, cluster: BenchCluster): Promis
 
   return {
     name,
-    servers: cluster.servers,
+    get servers() {
+      return cluster.servers;
+    },
     put: (client, key, value) => cluster.put(client, key, value),
     get: (client, key) => cluster.get(client, key),
     batch: {
@@ -45,6 +59,38 @@ export async function circletTarget(name: string, cluster: BenchCluster): Promis
         ),
     },
     atomic: (await hasAtomicKeys(http)) ? atomicTargetOf(http) : undefined,
+    async wipeNode() {
+      await supervisor.kill(WIPED);
+      rmSync(join(layout.shape.dataDir, WIPED), { recursive: true });
+      return async (onTransfer) => {
+        await Promise.all([
+          supervisor.start(WIPED),
+          until('the refill begins', isMoving, 60_000).then(onTransfer),
+        ]);
+        await until('the refill ends', async () => !(await isMoving()), REFILL_WITHIN_MS);
+      };
+    },
+    writers() {
+      const bucket = connect({ url: local.urls }).bucket('bench', { format: 'bytes' });
+      return { default: (key, value) => bucket.set(nameOf(key), value) };
+    },
+    victims: Object.entries(kinds).flatMap(([kind, plans]) =>
+      plans.map((plan) => ({
+        kind,
+        choose: async () => ({
+          pid: local.pid(plan.name),
+          kill: () => supervisor.kill(plan.name),
+          restart: () => supervisor.start(plan.name),
+        }),
+      })),
+    ),
+    async untilHealthy() {
+      for (const client of local.urls.keys())
+        await untilSucceeds('every node responds to every coordinator', async () =>
+          expectStatus(await http.request(client, 'GET', '/v1/kv/bench/absent?r=all&pr=all'), 404),
+        );
+    },
+    [Symbol.asyncDispose]: () => cluster[Symbol.asyncDispose](),
   };
 }
 

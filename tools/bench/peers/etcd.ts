@@ -1,19 +1,19 @@
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePorts } from '@circlet/cluster/free-ports.ts';
 import { untilSucceeds } from '@circlet/cluster/testing/until.ts';
 import { must } from '@circlet/shared/assert.ts';
-import { atExit } from '@circlet/shared/testing/at-exit.ts';
 import { Client, credentials } from '@grpc/grpc-js';
 import { loadSync, type ServiceDefinition } from '@grpc/proto-loader';
-import { nameOf, scratchFolder } from '../runner/filled-store.ts';
-import type { AtomicTarget, Target } from './target.ts';
+import { nameOf } from '../runner/filled-store.ts';
+import { Processes } from './processes.ts';
+import { type AtomicTarget, IMPATIENT_MS, type Target, type Writer } from './target.ts';
 
 const PROTO = loadSync(join(import.meta.dirname, 'etcd.proto'), { longs: Number, defaults: true });
 const KV = PROTO['etcdserverpb.KV'] as ServiceDefinition;
 const TARGET_MOD_REVISION = 2;
+/** The default deadline of etcdctl. etcd's client libraries have none. */
+const DEADLINE_MS = 5_000;
+const REBUILD_WITHIN_MS = 3_600_000;
 
 interface Range {
   readonly kvs: readonly { readonly modRevision: number; readonly value: Buffer }[];
@@ -29,71 +29,154 @@ interface Responses {
   };
 }
 
+interface Member {
+  readonly name: string;
+  readonly address: string;
+  readonly peerUrl: string;
+}
+
+interface Status {
+  readonly header: { readonly member_id: string };
+  readonly leader: string;
+}
+
 type Call = <M extends keyof Responses>(client: number, method: M, request: object) => Promise<Responses[M]>;
 
 /** Starts three etcd members with default settings, and connects to each over gRPC. */
 export async function startEtcd(program: string): Promise<Target & AsyncDisposable> {
-  const directory = scratchFolder().path;
+  await using stack = new AsyncDisposableStack();
+  const processes = stack.use(new Processes());
   const ports = await freePorts(6);
   const members = [0, 1, 2].map((i) => ({
     name: `e${i}`,
     address: `127.0.0.1:${ports[i]}`,
     peerUrl: `http://127.0.0.1:${ports[3 + i]}`,
   }));
-  const children = members.map(({ name, address, peerUrl }) => {
+  const start = ({ name, address, peerUrl }: Member, state: 'new' | 'existing') => {
     const flags = {
       name,
-      'data-dir': join(directory, name),
+      'data-dir': join(processes.directory, name),
       'listen-client-urls': `http://${address}`,
       'advertise-client-urls': `http://${address}`,
       'listen-peer-urls': peerUrl,
       'initial-advertise-peer-urls': peerUrl,
       'initial-cluster': members.map((member) => `${member.name}=${member.peerUrl}`).join(','),
+      'initial-cluster-state': state,
       logger: 'zap',
       'log-level': 'error',
     };
-    return spawn(
+    processes.start(
+      name,
       program,
       Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`),
-      { stdio: 'ignore' },
     );
-  });
-  const exits = children.map((child) => once(child, 'exit'));
-  const kill = () => children.forEach((child) => child.kill('SIGKILL'));
-  const remove = () => rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
-  const cancelCleanUp = atExit(() => {
-    kill();
-    remove();
-  });
+  };
+  for (const member of members) start(member, 'new');
 
-  const stubs = members.map(({ address }) => new Client(address, credentials.createInsecure()));
+  const connect = (target: string, options = {}) =>
+    stack.adopt(new Client(target, credentials.createInsecure(), options), (stub) => stub.close());
+  const stubs = members.map(({ address }) => connect(address));
   const call: Call = (client, method, request) =>
-    new Promise((resolve, reject) => {
-      const stub = stubs[client % stubs.length] as Client;
-      const { path, requestSerialize, responseDeserialize } = must(KV[method], `etcd.proto has ${method}`);
-      stub.makeUnaryRequest(path, requestSerialize, responseDeserialize, request, (error, response) =>
-        response === undefined ? reject(error) : resolve(response as never),
-      );
-    });
-  for (const client of stubs.keys())
-    await untilSucceeds('etcd accepts a put', () => call(client, 'Put', { key: Buffer.from('ready') }));
+    send(stubs[client % stubs.length] as Client, method, request);
+  // etcd's own client, which is written in Go, balances in the same way.
+  const balanced = connect(`ipv4:${members.map(({ address }) => address).join()}`, {
+    'grpc.service_config': JSON.stringify({ loadBalancingConfig: [{ round_robin: {} }] }),
+    // A restarted member must be in use again before the next fault.
+    'grpc.max_reconnect_backoff_ms': 1_000,
+  });
+  const writerOf =
+    (deadlineMs: number): Writer =>
+    async (key, value) => {
+      await send(balanced, 'Put', { key: Buffer.from(nameOf(key)), value }, Date.now() + deadlineMs);
+    };
+  const untilHealthy = async () => {
+    for (const client of stubs.keys())
+      await untilSucceeds('etcd accepts a put', () => call(client, 'Put', { key: Buffer.from('ready') }));
+  };
+  const memberIn = async (role: 'leader' | 'follower') => {
+    for (const member of members) {
+      const { header, leader } = (await post(member, 'maintenance/status', {})) as Status;
+      if ((header.member_id === leader) === (role === 'leader')) return { ...member, id: header.member_id };
+    }
+    throw new Error(`etcd has no ${role}`);
+  };
+  await untilHealthy();
 
+  const running = stack.move();
   return {
     name: 'etcd',
-    servers: { etcd: children.map(({ pid }) => pid ?? 0) },
+    get servers() {
+      return { etcd: processes.pids };
+    },
     async put(client, key, value) {
       await call(client, 'Put', { key: Buffer.from(nameOf(key)), value });
     },
     get: (client, key) => getKey(call, client, Buffer.from(nameOf(key))),
     atomic: atomicTargetOf(call),
-    async [Symbol.asyncDispose]() {
-      for (const stub of stubs) stub.close();
-      kill();
-      await Promise.all(exits);
-      remove();
-      cancelCleanUp();
+    async wipeNode() {
+      const [leader, member] = [await memberIn('leader'), await memberIn('follower')];
+      await processes.kill(member.name);
+      processes.remove(member.name);
+      // etcd refuses these until its members have been connected for five seconds.
+      await untilSucceeds('etcd removes the member', () =>
+        post(leader, 'cluster/member/remove', { ID: member.id }),
+      );
+      await untilSucceeds('etcd adds the member', () =>
+        post(leader, 'cluster/member/add', { peerURLs: [member.peerUrl] }),
+      );
+      return async (onTransfer) => {
+        start(member, 'existing');
+        onTransfer();
+        // A member serves a linearizable read only when it has caught up.
+        const read = () => post(member, 'kv/range', { key: btoa('ready') });
+        await untilSucceeds('the new member serves a read', read, REBUILD_WITHIN_MS);
+      };
     },
+    writers: () => ({ default: writerOf(DEADLINE_MS), impatient: writerOf(IMPATIENT_MS) }),
+    // An election starts after a random time, so the leader takes three turns.
+    victims: (['leader', 'leader', 'leader', 'follower'] as const).map((kind) => ({
+      kind,
+      async choose() {
+        const member = await memberIn(kind);
+        return {
+          pid: processes.pid(member.name),
+          kill: () => processes.kill(member.name),
+          restart: async () => start(member, 'existing'),
+        };
+      },
+    })),
+    untilHealthy,
+    [Symbol.asyncDispose]: () => running.disposeAsync(),
   };
+}
+
+function send<M extends keyof Responses>(
+  stub: Client,
+  method: M,
+  request: object,
+  deadline = Infinity,
+): Promise<Responses[M]> {
+  const { path, requestSerialize, responseDeserialize } = must(KV[method], `etcd.proto has ${method}`);
+  return new Promise((resolve, reject) => {
+    stub.makeUnaryRequest(
+      path,
+      requestSerialize,
+      responseDeserialize,
+      request,
+      { deadline },
+      (error, response) => (response === undefined ? reject(error) : resolve(response as never)),
+    );
+  });
+}
+
+/** Calls etcd's JSON gateway. */
+async function post({ address }: Member, path: string, request: object): Promise<unknown> {
+  const response = await fetch(`http://${address}/v3/${path}`, {
+    method: 'POST',
+    body: JSON.stringify(request),
+  });
+  if (!response.ok) throw new Error(`etcd ${path}: ${await response.text()}`);
+  return await response.json();
 }
 
 /** The read is linearizable, which is etcd's default. */

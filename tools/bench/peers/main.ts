@@ -1,18 +1,17 @@
 import { Command, Option } from 'commander';
-import { findProgram } from '../../scripts/ensure-programs.ts';
-import { BenchCluster } from '../runner/cluster.ts';
-import { peakMiB } from '../runner/cpu.ts';
-import { againstOption, checkoutsOf, positive } from '../runner/flags.ts';
+import { cpuUs, peakMiB } from '../runner/cpu.ts';
+import { positive } from '../runner/flags.ts';
 import { measureAndPrint } from '../runner/load.ts';
 import { print, printTable, type Row } from '../runner/report.ts';
 import { inTurn, runRounds, type Samples } from '../runner/rounds.ts';
 import { atomicLoadsOf, atomicWorkloadsOf } from './atomic-workloads.ts';
-import { circletTarget } from './circlet.ts';
-import { startEtcd } from './etcd.ts';
+import { REBUILD_ROWS, rebuild } from './rebuild.ts';
+import { type StoreOptions, storesOf, withStoreOptions } from './stores.ts';
 import type { Target } from './target.ts';
-import { loadsOf, type Sizes, type Workload, workloadsOf } from './workloads.ts';
+import { loadsOf, type Sizes, smallLoadOf, type Workload, workloadsOf } from './workloads.ts';
 
-type Options = Sizes & { rounds: number; only?: string[]; against?: string; etcd: boolean };
+type Options = Sizes & StoreOptions & { rounds: number; only?: string[] };
+type Stores = ReturnType<typeof storesOf>;
 
 /** Atomic keys are loaded only after the rounds on plain keys, which thus compare stores of equal size. */
 const STAGES = [
@@ -21,50 +20,93 @@ const STAGES = [
 ];
 const ANY_SIZES: Sizes = { clients: 1, keys: 1, operations: 1, valueBytes: 1 };
 const NAMES = STAGES.flatMap((stage) => stage.workloadsOf(ANY_SIZES).map(({ name }) => name));
+/** A JVM is warm once its compilers take less than this share of its CPU. */
+const WARM_COMPILER_SHARE = 0.05;
+const WARM_UPS_MAX = 10;
 
 /**
- * Server CPU per operation of Circlet, beside etcd and beside another checkout. The stores take turns in each
+ * Server CPU per operation of Circlet, beside etcd, Cassandra and another checkout. The stores take turns in each
  * round. Compare only ratios within one run: absolute figures vary threefold between machines.
  */
-export const preset = new Command('bench')
+export const preset = withStoreOptions(new Command('bench'))
   .option('--clients <n>', 'callers in the closed loop', positive, 64)
   .option('--keys <n>', 'keys that are loaded first', positive, 100_000)
   .option('--operations <n>', 'operations per phase; slower workloads run a share', positive, 30_000)
   .option('--value-bytes <n>', 'size of a value', positive, 256)
   .option('--rounds <n>', 'repetitions of the phases', positive, 3)
-  .addOption(new Option('--only <names...>', 'workloads to run').choices(NAMES))
-  .addOption(againstOption)
-  .option('--no-etcd', 'leave out etcd')
+  .addOption(new Option('--only <names...>', 'workloads to run').choices([...NAMES, 'rebuild']))
   .action(async (options: Options) => {
-    await using running = new AsyncDisposableStack();
-    const targets: Target[] = [];
-    for (const { name, root } of checkoutsOf(options))
-      targets.push(
-        await circletTarget(name, running.use(await BenchCluster.start(options.clients, { root }))),
-      );
-    const etcd = options.etcd ? findProgram('etcd') : undefined;
-    if (etcd !== undefined) targets.push(running.use(await startEtcd(etcd)));
-    else if (options.etcd) print('etcd is not installed (Debian: etcd-server), so it is left out.');
-
-    const summary: Row[] = [];
-    for (const stage of STAGES) {
-      const workloads = stage.workloadsOf(options).filter(({ name }) => options.only?.includes(name) ?? true);
-      if (workloads.length === 0) continue;
-      print(`loading ${options.keys} ${stage.keys} of ${options.valueBytes} bytes`);
-      for (const target of targets)
-        for (const load of stage.loadsOf(options, target))
-          await measureAndPrint(`${target.name} ${load.name}`, target.servers, load);
-      const samples = await compete(targets, workloads, options.rounds);
-      summary.push(...workloads.map((workload) => summaryOf(workload, targets, samples)));
-    }
+    const stores = storesOf(options, options.clients, 'load');
+    const isChosen = (name: string) => options.only?.includes(name) ?? true;
     printTable(
       'Server CPU per operation, latency or rate: the median of the rounds, and the median ratio within a round.\n' +
         'Trust a difference only if its interval excludes 1.00 with at least 90 % confidence, which takes five rounds.',
-      summary,
+      [
+        ...(NAMES.some(isChosen) ? await measureRequests(stores, isChosen, options) : []),
+        ...(isChosen('rebuild') ? await measureRebuilds(stores, options) : []),
+      ],
     );
-    for (const [role, pids] of Object.entries(targets[0]?.servers ?? {}))
-      print(`${role}: peak ${Math.max(...pids.map(peakMiB)).toFixed(0)} MiB`);
   });
+
+async function startAll(stores: Stores, running: AsyncDisposableStack): Promise<readonly Target[]> {
+  const targets: Target[] = [];
+  for (const start of stores) targets.push(running.use(await start()));
+  return targets;
+}
+
+async function measureRequests(
+  stores: Stores,
+  isChosen: (name: string) => boolean,
+  options: Options,
+): Promise<readonly Row[]> {
+  await using running = new AsyncDisposableStack();
+  const targets = await startAll(stores, running);
+  const summary: Row[] = [];
+  for (const stage of STAGES) {
+    const workloads = stage.workloadsOf(options).filter(({ name }) => isChosen(name));
+    if (workloads.length === 0) continue;
+    print(`loading ${options.keys} ${stage.keys} of ${options.valueBytes} bytes`);
+    for (const target of targets)
+      for (const load of stage.loadsOf(options, target))
+        await measureAndPrint(`${target.name} ${load.name}`, target.servers, load);
+    if (options.cassandra !== undefined) for (const target of targets) await warmUp(target, workloads);
+    const samples = await compete(targets, workloads, options.rounds);
+    summary.push(...workloads.map((workload) => summaryOf(workload, targets, samples)));
+  }
+  for (const [role, pids] of targets.flatMap(({ servers }) => Object.entries(servers)))
+    print(`${role}: peak ${Math.max(...pids.map(peakMiB)).toFixed(0)} MiB`);
+  return summary;
+}
+
+/** Uses new stores, so that each holds the same keys and nothing else. */
+async function measureRebuilds(stores: Stores, options: Options): Promise<readonly Row[]> {
+  await using running = new AsyncDisposableStack();
+  const targets = await startAll(stores, running);
+  print(`loading ${options.keys} keys of ${options.valueBytes} bytes into new stores`);
+  for (const target of targets)
+    await measureAndPrint(`${target.name} load`, target.servers, smallLoadOf(options, target));
+  const samples = await runRounds(options.rounds, async (figures, round) => {
+    for (const target of inTurn(round, targets)) await rebuild(target, options.keys, figures);
+  });
+  return REBUILD_ROWS.map((row) => summaryOf(row, targets, samples));
+}
+
+/** Runs each workload once, and on a JVM until it is compiled. */
+async function warmUp(target: Target, workloads: readonly Workload[]): Promise<void> {
+  const { servers, compilerCpuUs = () => 0 } = target;
+  const pids = Object.values(servers).flat();
+  for (let pass = 1; pass <= WARM_UPS_MAX; pass++) {
+    const [compilerUs, allUs] = [compilerCpuUs(), cpuUs(pids)];
+    for (const workload of workloads) {
+      const phase = workload.phaseOf(target);
+      if (phase !== undefined) await measureAndPrint(`${target.name} warm-up`, servers, phase);
+    }
+    const share = (compilerCpuUs() - compilerUs) / (cpuUs(pids) - allUs);
+    if (share > 0) print(`${target.name} spent ${(100 * share).toFixed(0)} % of that CPU on compiling`);
+    if (!(share >= WARM_COMPILER_SHARE)) return;
+  }
+  print(`${target.name} is not warm yet, so its figures are too high: raise --operations.`);
+}
 
 function compete(
   targets: readonly Target[],
@@ -84,7 +126,7 @@ function compete(
 }
 
 function summaryOf(
-  { name, title, metric, comparedWith }: Workload,
+  { name, title, metric, comparedWith }: Omit<Workload, 'phaseOf'>,
   targets: readonly Target[],
   samples: Samples,
 ): Row {

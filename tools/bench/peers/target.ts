@@ -13,6 +13,31 @@ export interface Target {
   };
   /** Undefined if the store has no linearizable operations. */
   readonly atomic?: AtomicTarget | undefined;
+  /** The CPU time of its just-in-time compilers so far, if they take long to finish. */
+  readonly compilerCpuUs?: () => number;
+  /**
+   * Kills a node and deletes its data. Returns a function that starts the replacement, calls `onTransfer` when
+   * that begins to receive data, and resolves when the store reports it complete.
+   */
+  wipeNode(): Promise<(onTransfer: () => void) => Promise<void>>;
+  /** Clients that know all servers and fail over, by a name for their settings. */
+  writers(): Readonly<Record<string, Writer>>;
+  /** The processes to disrupt in turn. Each is chosen just before its fault, because roles move. */
+  readonly victims: readonly { readonly kind: string; readonly choose: () => Promise<Victim> }[];
+  /** Waits until every server is in use again after a fault. */
+  untilHealthy(): Promise<void>;
+}
+
+export type Writer = (key: number, value: Buffer) => Promise<void>;
+
+/** When the `impatient` client of a peer tries another server: as soon as Circlet's client does by default. */
+export const IMPATIENT_MS = 500;
+
+export interface Victim {
+  readonly pid: number;
+  kill(): Promise<void>;
+  /** Starts the killed process on its data. */
+  restart(): Promise<void>;
 }
 
 /** Linearizable operations, on keys that `put` and `get` do not touch. */
@@ -21,5 +46,5 @@ export interface AtomicTarget {
   compareAndSet(client: number, key: number, value: Buffer): Promise<void>;
   get(client: number, key: number): Promise<void>;
   /** Adds 1 to the one counter, and returns its new value. */
-  increment(client: number): Promise<number>;
+  readonly increment?: (client: number) => Promise<number>;
 }

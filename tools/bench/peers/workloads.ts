@@ -14,7 +14,7 @@ export interface Workload {
   readonly name: string;
   readonly title: string;
   readonly metric: 'serverCpuUs' | 'p50Ms' | 'perSecond';
-  /** The workload of etcd to compare with, if it is another one. */
+  /** The workload of a peer to compare with, if it is another one. */
   readonly comparedWith?: string;
   /** Returns undefined if the target cannot run the workload. */
   phaseOf(target: Target): Phase | undefined;
@@ -31,10 +31,10 @@ const STEADY_PER_SECOND = 500;
 
 /** Returns the phases that store every key that `workloadsOf` reads. */
 export function loadsOf(sizes: Sizes, target: Target): readonly Load[] {
-  const { clients, keys, valueBytes } = sizes;
-  const [small, large] = [randomBytes(valueBytes), randomBytes(LARGE_BYTES)];
+  const { keys } = sizes;
+  const large = randomBytes(LARGE_BYTES);
   return [
-    { name: 'load', clients, operations: keys, run: (client, n) => target.put(client, n, small) },
+    smallLoadOf(sizes, target),
     {
       name: 'load-large',
       clients: LARGE_CLIENTS,
@@ -42,6 +42,12 @@ export function loadsOf(sizes: Sizes, target: Target): readonly Load[] {
       run: (client, n) => target.put(client, keys + n, large),
     },
   ];
+}
+
+/** Every key gets another value, or a store that compresses would hold next to nothing. */
+export function smallLoadOf({ clients, keys, valueBytes }: Sizes, target: Target): Load {
+  const run = (client: number, n: number) => target.put(client, n, randomBytes(valueBytes));
+  return { name: 'load', clients, operations: keys, run };
 }
 
 export function workloadsOf(sizes: Sizes): readonly Workload[] {

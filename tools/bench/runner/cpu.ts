@@ -9,15 +9,16 @@ const TICK_US = 1e6 / Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'u
 
 /** Returns the user plus system CPU time of the processes so far, over all threads, in microseconds. */
 export function cpuUs(pids: readonly number[]): number {
-  let ticks = 0;
-  for (const pid of pids) {
-    const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    // The process name may contain any character, so count from its end: state is the first field, utime the
-    // 12th, stime the 13th.
-    const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-    ticks += Number(fields[11]) + Number(fields[12]);
-  }
-  return ticks * TICK_US;
+  return pids.reduce((sum, pid) => sum + threadCpuUs(`/proc/${pid}`), 0);
+}
+
+/** The same for one folder of /proc: that of a thread, or of a whole process. */
+export function threadCpuUs(folder: string): number {
+  const stat = readFileSync(`${folder}/stat`, 'utf8');
+  // The process name may contain any character, so count from its end: state is the first field, utime the
+  // 12th, stime the 13th.
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  return (Number(fields[11]) + Number(fields[12])) * TICK_US;
 }
 
 /** The same for this process, and finer than a tick. */

@@ -1,0 +1,112 @@
+import { randomBytes } from 'node:crypto';
+import { setTimeout } from 'node:timers/promises';
+import { Command } from 'commander';
+import { aboveZero, positive } from '../runner/flags.ts';
+import { measureAll, sendUntil } from '../runner/load.ts';
+import { printTable, tablePrinter } from '../runner/report.ts';
+import { Samples } from '../runner/rounds.ts';
+import { outageOf } from './outage.ts';
+import { type StoreOptions, storesOf, withStoreOptions } from './stores.ts';
+import type { Victim, Writer } from './target.ts';
+
+type Options = StoreOptions & Record<'rate' | 'seconds' | 'warmUp', number>;
+type Fault = (typeof FAULTS)[number];
+
+const FAULTS = ['frozen', 'killed'] as const;
+const VALUE = randomBytes(256);
+const LEAD_IN_MS = 2_000;
+const RETRY_MS = 50;
+/** A fault ends after this long even if writes still wait. */
+const FAULT_MS_MAX = 60_000;
+
+let lastKey = 0;
+
+/**
+ * How long writes stop when one process is frozen or killed. The stores run one after the other, and Circlet has
+ * two coordinators and three NATS servers. Clients choose their servers, so every process takes its turn.
+ */
+export const preset = withStoreOptions(new Command('bench:gap'))
+  .option('--rate <n>', 'writes per second of each client', aboveZero, 100)
+  .option('--seconds <n>', 'a fault lasts until the writes of this long are acknowledged', aboveZero, 5)
+  .option('--warm-up <n>', 'writes of each client before the first fault', positive, 5_000)
+  .action(async (options: Options) => {
+    const printRow = tablePrinter(48);
+    const [gaps, slowest] = [new Samples(), new Samples()];
+    for (const start of storesOf(options, 1, 'faults')) {
+      await using target = await start();
+      const writers = Object.entries(target.writers());
+      for (const [, write] of writers)
+        await measureAll({ clients: 16, operations: options.warmUp, run: () => untilAcknowledged(write) });
+      for (const fault of FAULTS)
+        for (const { kind, choose } of target.victims) {
+          await target.untilHealthy();
+          for (const { client, gapMs, slowestMs, errors } of await disrupt(
+            await choose(),
+            fault,
+            writers,
+            options,
+          )) {
+            const name = `${target.name} ${kind} ${fault}, ${client} client`;
+            gaps.add(name, gapMs);
+            slowest.add(name, slowestMs);
+            printRow({ fault: name, 'gap, ms': gapMs, 'slowest write, ms': slowestMs, errors });
+          }
+        }
+    }
+    printTable(
+      'The longest time without an acknowledged write, and the slowest write, over all processes of a kind.',
+      [...gaps].map(([name, each]) => ({
+        fault: name,
+        'gap, ms': Math.max(...each),
+        'slowest write, ms': Math.max(...(slowest.get(name) ?? [])),
+      })),
+    );
+  });
+
+/** Writes new keys at a fixed rate through each client during one fault, and then repairs the fault. */
+async function disrupt(
+  victim: Victim,
+  fault: Fault,
+  writers: readonly (readonly [string, Writer])[],
+  { rate, seconds }: Options,
+) {
+  const sent: Promise<unknown>[] = [];
+  const beganMs = performance.now();
+  const lasted = (async () => {
+    await setTimeout(LEAD_IN_MS);
+    const faultMs = performance.now() - beganMs;
+    if (fault === 'killed') await victim.kill();
+    else process.kill(victim.pid, 'SIGSTOP');
+    await setTimeout(seconds * 1000);
+    await Promise.race([Promise.allSettled(sent), setTimeout(FAULT_MS_MAX, undefined, { ref: false })]);
+    return [faultMs, performance.now() - beganMs] as const;
+  })();
+  const repaired = lasted.then(async () => {
+    if (fault === 'killed') await victim.restart();
+    else process.kill(victim.pid, 'SIGCONT');
+  });
+  const outages = writers.map(async ([client, write]) => {
+    let errors = 0;
+    const send = () => {
+      const acknowledged = untilAcknowledged(write, () => errors++);
+      sent.push(acknowledged);
+      return acknowledged;
+    };
+    const writes = await sendUntil(lasted, () => 1000 / rate, send);
+    return { client, errors, ...outageOf(writes, ...(await lasted)) };
+  });
+  return (await Promise.all([Promise.all(outages), repaired]))[0];
+}
+
+/** Repeats a write that the client gives up on, as an application would. */
+async function untilAcknowledged(write: Writer, onError?: () => void): Promise<void> {
+  const key = ++lastKey;
+  for (const endMs = performance.now() + 2 * FAULT_MS_MAX; ; await setTimeout(RETRY_MS)) {
+    try {
+      return await write(key, VALUE);
+    } catch (error) {
+      if (performance.now() > endMs) throw error;
+      onError?.();
+    }
+  }
+}

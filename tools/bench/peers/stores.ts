@@ -1,0 +1,58 @@
+import { type Command, Option } from 'commander';
+import { findProgram } from '../../scripts/ensure-programs.ts';
+import { BenchCluster } from '../runner/cluster.ts';
+import { againstOption, checkoutsOf } from '../runner/flags.ts';
+import { print } from '../runner/report.ts';
+import { COMMIT_LOGS, type CommitLog, LONG_TIMEOUTS } from './cassandra-nodes.ts';
+import { circletTarget } from './circlet.ts';
+import { startEtcd } from './etcd.ts';
+import type { Target } from './target.ts';
+
+export interface StoreOptions {
+  readonly against?: string;
+  readonly etcd: boolean;
+  readonly cassandra?: CommitLog;
+}
+
+/** Adds the flags that choose the stores. */
+export function withStoreOptions(command: Command): Command {
+  return command
+    .addOption(againstOption)
+    .option('--no-etcd', 'leave out etcd')
+    .addOption(
+      new Option('--cassandra [commit-log]', 'add Cassandra, which needs Java 17, and Maven to fetch it once')
+        .choices(Object.keys(COMMIT_LOGS))
+        .preset('group'),
+    );
+}
+
+/**
+ * Returns a function for each chosen store that starts it. Circlet comes first. For faults, Circlet has no single
+ * coordinator or NATS server, and Cassandra keeps its default timeouts.
+ */
+export function storesOf(
+  options: StoreOptions,
+  connections: number,
+  purpose: 'load' | 'faults',
+): readonly (() => Promise<Target & AsyncDisposable>)[] {
+  const { cassandra } = options;
+  const shape = purpose === 'faults' ? { coordinators: 2, nats: 3 } : {};
+  const timeouts = purpose === 'faults' ? {} : LONG_TIMEOUTS;
+  const etcd = options.etcd ? findProgram('etcd') : undefined;
+  if (options.etcd && etcd === undefined)
+    print('etcd is not installed (Debian: etcd-server), so it is left out.');
+  return [
+    ...checkoutsOf(options).map(
+      ({ name, root }) =>
+        async () =>
+          circletTarget(name, await BenchCluster.start(connections, { ...shape, root })),
+    ),
+    ...(etcd === undefined ? [] : [() => startEtcd(etcd)]),
+    ...(cassandra === undefined
+      ? []
+      : [
+          async () =>
+            (await import('./cassandra.ts')).startCassandra({ ...COMMIT_LOGS[cassandra], ...timeouts }),
+        ]),
+  ];
+}
