@@ -4,6 +4,7 @@ import { Command } from 'commander';
 import { cappedNodes } from './overload/capped-cluster.ts';
 import { BenchCluster } from './runner/cluster.ts';
 import { writtenBytes } from './runner/cpu.ts';
+import { nameOf } from './runner/filled-store.ts';
 import { positive } from './runner/flags.ts';
 import { measureAndPrint, type Phase } from './runner/load.ts';
 import { print } from './runner/report.ts';
@@ -65,6 +66,8 @@ async function fill(cluster: BenchCluster, size: 'small' | 'large', options: Opt
     return { cpuUs: serverCpuUs, bytes: (writtenBytes(cluster.servers.storage) - before) / count };
   };
   let added = 0;
+  // It falls anywhere among the existing names.
+  const randomName = () => nameOf(randomInt(keys)) + randomBytes(4).toString('hex');
   const put = (client: number, key: number | string) => cluster.put(client, key, randomBytes(VALUE_BYTES));
   print(`filling three stores with ${keys} keys of ${VALUE_BYTES} bytes`);
   await cluster.fill(keys, VALUE_BYTES);
@@ -83,7 +86,7 @@ async function fill(cluster: BenchCluster, size: 'small' | 'large', options: Opt
       phase('put', operations, (client) => put(client, must(keysToPut.pop(), 'every put was prepared'))),
     'new key': () =>
       phase('new key', Math.ceil(newKeys / rounds), (client) =>
-        put(client, randomNames ? randomBytes(8).toString('hex') : keys + added++),
+        put(client, randomNames ? randomName() : keys + added++),
       ),
   };
 }

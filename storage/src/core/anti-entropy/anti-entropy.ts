@@ -58,9 +58,9 @@ interface TopologyState {
  *
  * Every few seconds this node sends the Merkle roots of the shared vnodes to one peer, and a
  * {@link MerkleExchange} descends the trees to the rows that differ. Those rows are sent as states and
- * merged, as far as the receiver has granted ({@link PushCredits}). This class also drives the scrub, the repair
- * of corrupt rows, and pruning after a reap round. All of it runs in small slices within a {@link Budget}. The
- * {@link Pacer} builds the trees.
+ * merged, as far as the receiver has granted ({@link PushCredits}). This class also drives the scrub and the
+ * repair of corrupt rows. All of it runs in small slices within a {@link Budget}. The {@link Pacer} builds the
+ * trees, and prunes after a reap round.
  */
 export class AntiEntropy {
   /** Rows compared individually since boot, and rows that gained something from a peer. */
@@ -171,9 +171,13 @@ export class AntiEntropy {
     if (state === undefined) return;
     if (!state.trees.isComplete)
       this.pacer.repeat(step, 'build', 'build', (later, size) => this.build(later, state, size));
+    if (this.pruner.isRunning)
+      this.pacer.repeat(step, 'prune', 'prune', (_, size) =>
+        this.pruner.runSlice(size, (at, value) => this.replicas.pruneIfDue(at, value)),
+      );
     state.exchange.tick(step);
     if (repair === undefined) {
-      // This node still takes part in reap rounds, and sends peers no rows until it has pruned after one.
+      // This node still responds to its peers.
       this.scheduleSlice(step, state);
       return;
     }
@@ -195,11 +199,7 @@ export class AntiEntropy {
     const { budget, state } = this;
     if (state === undefined) return;
     budget.begin(step.now.monoMs, dueMs);
-    while (!budget.isSpent && this.isBusy(state)) {
-      if (this.pruner.isRunning)
-        budget.read(this.pruner.runSlice(PRUNE_ROWS, (at) => this.replicas.pruneIfDue(at)));
-      else state.exchange.runTask(step);
-    }
+    while (!budget.isSpent && this.isBusy(state)) state.exchange.runTask(step);
     state.exchange.requestCredit(step);
     this.scheduleSlice(step, state);
   }
@@ -269,8 +269,9 @@ export class AntiEntropy {
     step.effects.push(after(SLICE_MS, { kind: 'repair', dueMs: step.now.monoMs + SLICE_MS }));
   }
 
+  /** A node sends no rows until it has pruned them. */
   private isBusy({ exchange }: TopologyState): boolean {
-    return exchange.isBusy || this.pruner.isRunning;
+    return exchange.isBusy && !this.pruner.isRunning;
   }
 
   private build(step: Step, { trees }: TopologyState, size: StepSize): Work | undefined {
@@ -387,6 +388,5 @@ function validate(message: AntiEntropyMessage, vnodes: number): void {
 }
 
 const RESPONSE_BYTES_PER_SECOND = 1024 * 1024;
-const PRUNE_ROWS = 128;
 /** Leaves room to add a window without losing precision. */
 const PUSHED_MAX = 2 ** 52;

@@ -7,7 +7,8 @@ import { Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { Row } from '../store/row.ts';
-import type { Entry, Locator, Store } from '../store/store.ts';
+import { type Locator, type Store, valueBytes } from '../store/store.ts';
+import type { StepSize, Work } from '../transfer/pacer.ts';
 import { BusyRows } from './busy-rows.ts';
 
 /**
@@ -91,24 +92,19 @@ export class Pruner {
     return !this.isDone && !this.store.readOnly;
   }
 
-  /**
-   * Runs one slice of the background pass and returns the entries it read. `settle` prunes the row at a
-   * position if necessary.
-   */
-  runSlice(limit: number, settle: (at: Locator) => void): readonly Entry[] {
-    const { entries, isAll } = this.store.scanWithin('rows', this.cursor, {
-      entries: limit,
-      bytes: SLICE_BYTES,
-    });
+  /** Runs one step of the background pass. `settle` prunes a stored row if necessary. */
+  runSlice({ rows, bytes }: StepSize, settle: (at: Locator, value: Uint8Array) => void): Work | undefined {
+    if (!this.isRunning) return undefined;
+    const { entries, isAll } = this.store.scanWithin('rows', this.cursor, { entries: rows, bytes });
     const last = entries.at(-1)?.at;
     // Copy the key: it is a view into the scan's buffer, which the cursor outlives.
     if (last !== undefined) this.cursor = { prefix: last.prefix, key: last.key.slice() };
-    for (const entry of entries) if (entry.kind === 'found') settle(entry.at);
+    for (const entry of entries) if (entry.kind === 'found') settle(entry.at, entry.value);
     if (isAll) {
       this.isDone = true;
       markPassComplete(this.store, this.ring?.lastReapEpoch ?? 0);
     }
-    return entries;
+    return { rows: entries.length, bytes: valueBytes(entries) };
   }
 }
 
@@ -134,4 +130,3 @@ function lastCompletePass(store: Store): number {
 }
 
 const META_KEY = 'folded';
-const SLICE_BYTES = 512 * 1024;

@@ -19,7 +19,7 @@ import {
   type Minter,
   NOT_A_HINT,
 } from './replica.ts';
-import type { PruneState, Pruner } from '../reaping/pruner.ts';
+import type { Pruner } from '../reaping/pruner.ts';
 import { decodeRow, encodeRow, encodeRowBriefly, type Row, stateFields, stateOf } from '../store/row.ts';
 import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 import type { Entry, Locator, Lookup, Store, Table } from '../store/store.ts';
@@ -268,8 +268,7 @@ export class Replicas {
   /** Loads what is stored for a key, first pruning the row if the last reap round requires it. */
   find(table: Table, at: Locator): StoredRow {
     const row = this.toStoredRow(this.store.get(table, at));
-    const prune = table === 'hints' || !isRow(row) ? undefined : this.pruner.pruningFor(at, row);
-    return prune === undefined || !isRow(row) ? row : this.pruneRow(at, row, prune);
+    return table === 'rows' && isRow(row) ? this.pruned(at, row) : row;
   }
 
   private toStoredRow(lookup: Lookup): StoredRow {
@@ -277,7 +276,9 @@ export class Replicas {
     return lookup.kind === 'corrupt' ? 'corrupt' : decodeRow(lookup.value);
   }
 
-  private pruneRow(at: Locator, row: Row, prune: PruneState): Row | undefined {
+  private pruned(at: Locator, row: Row): Row | undefined {
+    const prune = this.pruner.pruningFor(at, row);
+    if (prune === undefined) return row;
     const state = stateOf(row);
     const prunedState = prune(state);
     if (prunedState === state) return row;
@@ -296,9 +297,9 @@ export class Replicas {
     return prunedRow;
   }
 
-  /** Prunes the row at `at` if the last reap round requires it. */
-  pruneIfDue(at: Locator): void {
-    this.find('rows', at);
+  /** Prunes a row that was just read, if the last reap round requires it. */
+  pruneIfDue(at: Locator, value: Uint8Array): void {
+    this.pruned(at, decodeRow(value));
   }
 
   /**

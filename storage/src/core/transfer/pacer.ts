@@ -23,12 +23,13 @@ const KINDS = {
   serve: { isWriting: false, isTransfer: true },
   merge: { isWriting: true, isTransfer: true },
   drop: { isWriting: true, isTransfer: false },
+  prune: { isWriting: true, isTransfer: false },
   hint: { isWriting: true, isTransfer: false },
 } as const;
 export type WorkKind = keyof typeof KINDS;
 
 /**
- * Runs bulk work in the time that requests leave: refills, moves, tree builds and the cleanup after a move.
+ * Runs bulk work in the time that requests leave: refills, moves, tree builds, and the cleanup after a move or a reap round.
  *
  * Each job runs in a commit group of its own, on a timer without delay. The host handles timers after the
  * messages that have arrived, so a request waits for at most the one step that is running. If requests have
