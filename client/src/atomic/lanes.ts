@@ -6,6 +6,7 @@ const LANES = 8;
 /** Orders a client's writes of each atomic key, and limits how many of them are in flight. */
 export class Lanes {
   readonly #queue = new KeyQueue();
+  #waiters = 0;
 
   /** Runs the task after all earlier tasks of the key, and before all later ones. */
   exclusive<T>(path: string, signal: AbortSignal | undefined, task: () => Promise<T>): Promise<T> {
@@ -16,7 +17,7 @@ export class Lanes {
   shared<T>(path: string, signal: AbortSignal | undefined, task: () => Promise<T>): Promise<T> {
     const lanes = lanesOf(path);
     const idle = lanes.findIndex((each) => this.#queue.isIdle(each));
-    const at = idle === -1 ? Math.floor(Math.random() * LANES) : idle;
+    const at = idle === -1 ? this.#waiters++ % LANES : idle;
     return this.#queue.run(lanes.slice(at, at + 1), signal, task);
   }
 }

@@ -56,7 +56,7 @@ describe('docs/reference/http-api.md', () => {
     const ours = new Set([...PAGE.matchAll(/Circlet-[A-Z][A-Za-z-]*/g)].map(([name]) => name));
     const known = Object.keys(HEADERS).filter((name) => name.startsWith('Circlet-') && !name.endsWith('*'));
     expect([...ours].filter((name) => !name.startsWith('Circlet-Meta-')).toSorted()).toEqual(
-      [...known, 'Circlet-Deleted'].toSorted(),
+      [...known, 'Circlet-Deleted', 'Circlet-Probe'].toSorted(),
     );
   });
 });

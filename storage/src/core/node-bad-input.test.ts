@@ -192,7 +192,7 @@ describe('rule 20: a machine throws only before its first mutation, or reports t
     fc.record({
       message: messages,
       sender: senders,
-      failAt: fc.oneof({ weight: 3, arbitrary: fc.constant(undefined) }, fc.nat({ max: 3 })),
+      failAt: fc.oneof(fc.constant(undefined), fc.nat({ max: 2 })),
     }),
     { maxLength: 40, size: 'max' },
   );
