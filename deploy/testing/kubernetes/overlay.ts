@@ -92,7 +92,7 @@ export async function expectHealthy(size = SIZE): Promise<void> {
 
 /** Connects as the manual says, and runs a script once the cluster is healthy. */
 export function connected(script: string): Promise<string> {
-  return manual('port-forward', { ' --members 6': ` >&2\n${script}` });
+  return manual('port-forward', { '8180 &': '8180 >&2 &', ' --members 6': ` >&2\n${script}` });
 }
 
 export const circlet = (args: string) => connected(`circlet ${args}`);
