@@ -28,8 +28,8 @@ const SOURCES: readonly (readonly [RegExp, string])[] = [
  * share a message. The counts do not depend on the machine.
  */
 export const preset = new Command('bench:messages')
-  .option('--nodes <n...>', 'cluster sizes (default: 3 30 100)', (text, sizes: readonly number[] = []) => [
-    ...sizes,
+  .option('--nodes <n...>', 'cluster sizes (default: 3 30 100)', (text, sizes?: readonly number[]) => [
+    ...(sizes ?? []),
     positive(text),
   ])
   .option('--keys <n>', 'keys that are put, and then read', positive, 3_000)

@@ -142,15 +142,9 @@ async function backup(run: Run): Promise<string> {
   const made = run.describe({ ...difference(before, usageOf(cluster, [VICTIM])), rows });
   await supervisor.kill(VICTIM);
   rmSync(join(layout.shape.dataDir, VICTIM), { recursive: true });
-  const ofChildren = () => ({
-    rows: 0,
-    ms: performance.now(),
-    cpuUs: childrenCpuUs(),
-    writtenBytes: writtenBytes([process.pid]),
-  });
-  const began = ofChildren();
+  const began = usageOfChildren();
   await supervisor.restore(VICTIM);
-  const restored = run.describe({ ...difference(began, ofChildren()), rows });
+  const restored = run.describe({ ...difference(began, usageOfChildren()), rows });
   rmSync(join(layout.shape.dataDir, 'backups'), { recursive: true });
   await supervisor.start(VICTIM);
   await until('the node compares its rows', () => isTransferring(cluster), 60_000);
@@ -277,6 +271,15 @@ async function watch(
 function usageOf({ local }: BenchCluster, names: readonly string[]): Work {
   const pids = names.map((name) => local.pid(name));
   return { rows: 0, ms: performance.now(), cpuUs: cpuUs(pids), writtenBytes: writtenBytes(pids) };
+}
+
+function usageOfChildren(): Work {
+  return {
+    rows: 0,
+    ms: performance.now(),
+    cpuUs: childrenCpuUs(),
+    writtenBytes: writtenBytes([process.pid]),
+  };
 }
 
 function difference(first: Work, last: Work): Work {

@@ -189,8 +189,11 @@ export class Host<Event, Timer, Answer> {
     for (const [i, message] of messages.entries()) {
       if (message.kind === 'traced') continue;
       if (message.kind === 'pushRequest') this.creditedBoots.set(header.name, header.boot);
-      // The machine's grants bound these rows, so there is always room for them.
-      const isGranted = isPush(message) && this.creditedBoots.get(header.name) === header.boot;
+      // The machine's grants bound these rows, unless it has been silent for so long that the sender gave up on them.
+      const isGranted =
+        isPush(message) &&
+        this.inboxBytes < INBOX_BYTES_MAX &&
+        this.creditedBoots.get(header.name) === header.boot;
       if (full && isReplicaRequest(message)) {
         this.shed(header, message);
       } else if (this.isBehind && isPush(message) && !isGranted && this.pushesQueued() >= PUSHES_QUEUED_MAX) {

@@ -1,4 +1,4 @@
-import { cpSync } from 'node:fs';
+import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
 import { join } from 'node:path';
 import { prefixEnd } from '@circlet/shared/protocol/listing.ts';
@@ -11,6 +11,7 @@ import { at, bytes, inTransaction } from '../../testing/store-conformance.ts';
 import { MemoryStore } from '../core/store/memory-store.ts';
 import type { Store } from '../core/store/store.ts';
 import { downgrade } from '../downgrade-command.ts';
+import { StoreDamaged } from './errors.ts';
 import { formatOf } from './store-format.ts';
 import { fill, keysOf } from '../../testing/rows.ts';
 import { Scrub } from '../core/scrub/scrub.ts';
@@ -126,6 +127,30 @@ it('the number of runs of names grows with the logarithm of the keys', () => {
   expect(node.query('SELECT count(DISTINCT run) FROM name_runs')).toBeLessThan(20);
   expect(node.query('SELECT count(*) FROM names')).toBeGreaterThan(1_000);
   node.store.close();
+});
+
+it('runs that rollbacks cut short are merged too', () => {
+  const store = new SqliteStore({ path: ':memory:', cacheKiB: 1024 });
+  for (let n = 0; n < 600; n++) {
+    inTransaction(store, () => store.put('rows', nth(n), bytes('v')));
+    store.put('rows', nth(1_000), bytes('v'));
+    store.rollback();
+  }
+  expect(namesIn(store)).toHaveLength(600);
+  store.close();
+});
+
+it('a merge that meets a corrupt name reports the store as damaged, instead of dropping the rest of the run', () => {
+  const [path, copy] = [join(root, 'flip', 'store.sqlite'), join(root, 'flipped.sqlite')];
+  const store = new SqliteStore({ path, cacheKiB: 1024 });
+  const named = (n: number) => at(n, `name ${String(n).padStart(4, '0')}`);
+  inTransaction(store, () => Array.from({ length: 900 }, (_, n) => store.put('rows', named(n), bytes('v'))));
+  connectionOf(store).exec('PRAGMA wal_checkpoint(TRUNCATE)');
+  const file = readFileSync(path, 'latin1');
+  store.close();
+  writeFileSync(copy, file.replaceAll('name 0100', 'name p100'), 'latin1');
+  const flipped = new SqliteStore({ path: copy, cacheKiB: 1024 });
+  expect(() => Array.from({ length: 9 }, () => flipped.tidyNames(true))).toThrow(StoreDamaged);
 });
 
 it('tidying removes the names of deleted keys from a store that gets no more writes', () => {

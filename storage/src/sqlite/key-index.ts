@@ -2,6 +2,7 @@ import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import type { Locator } from '../core/store/store.ts';
 import { prepareQuery } from './chain-table.ts';
+import { StoreDamaged } from './errors.ts';
 import { formatOf, FORMATS, markFormat } from './store-format.ts';
 
 /** Only tests change these. None of them affects what is read. */
@@ -80,8 +81,9 @@ export class KeyIndex {
   scan(from: Uint8Array, end: Uint8Array, limit: number): readonly Locator[] {
     const runs = this.runs ?? [];
     const range = 'key >= ?1 AND key < ?2';
+    // A removal repeats a name that is found anyway. To leave it out, SQLite would read a run of them to its end.
     const ofRuns = runs.map(
-      (_, i) => `SELECT key, h FROM name_runs WHERE run = ?${i + 3} AND ${range} AND sign > 0`,
+      (_, i) => `SELECT key, h FROM name_runs WHERE run = ?${i + 3} AND ${range} AND sign != 0`,
     );
     // SQLite merges the parts as it goes, and so reads little more than it returns.
     const query = `${[`SELECT key, h FROM names WHERE ${range}`, ...ofRuns].join(' UNION ALL ')} ORDER BY key`;
@@ -107,12 +109,11 @@ export class KeyIndex {
 
   /** Records that a key was created (+1) or removed (-1). */
   change({ key, prefix }: Locator, sign: 1 | -1): void {
+    // Rollbacks and restarts also end a run, so merges are planned whenever one begins.
+    if (this.newest === undefined) this.planMerges();
     const newest = (this.newest ??= { run: this.addRun(0), changes: 0 });
     this.prepared(INSERT).run(newest.run, key, prefix, sign);
-    if (++newest.changes === this.sizes.first) {
-      this.newest = undefined;
-      this.planMerges();
-    }
+    if (++newest.changes === this.sizes.first) this.newest = undefined;
     if (this.merges.length > 0) this.paidMoves += MOVES_PER_CHANGE;
     while (this.paidMoves > 0 && this.merges.length > 0) this.paidMoves -= this.step();
   }
@@ -158,8 +159,10 @@ export class KeyIndex {
     const moved = Number(
       this.prepared(`DELETE FROM name_runs WHERE ${IN_RUNS} AND key <= ?2`).run(runs, last).changes,
     );
-    // Only corrupt keys can keep a step from moving anything before the end.
     if (last === AFTER_ALL_KEYS || moved === 0) {
+      // A corrupt key hides the rest of its run, which listings would miss for as long as the scrub takes.
+      if (this.prepared(`SELECT 1 FROM name_runs WHERE ${IN_RUNS}`).get(runs) !== undefined)
+        throw new StoreDamaged('name_runs out of order');
       this.merges.shift();
       this.runs = this.runs?.filter((run) => !sources.includes(run));
     }

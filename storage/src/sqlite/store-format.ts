@@ -34,9 +34,7 @@ export function isNewStore(path: string, database: DatabaseSync): boolean {
   const isFormat = typeof format === 'number' && format > 0 && format < FORMATS_MAX;
   if ((isOurs && (isReadable(format) || !isFormat)) || hasFormatRecord(database))
     throw new StoreDamaged(`${path}: its header is damaged`);
-  throw new StoreUnusable(
-    `${path} is not a Circlet store of format 5, 6 or 8 (it says ${String(format)})`,
-  );
+  throw new StoreUnusable(`${path} is not a Circlet store of format 5, 6 or 8 (it says ${String(format)})`);
 }
 
 /** Writes the format marks. Call it in the transaction that creates the tables. */

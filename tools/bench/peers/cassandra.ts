@@ -49,9 +49,6 @@ export async function startCassandra(settings: object): Promise<Target & AsyncDi
   await untilAllUp();
   for (const statement of SCHEMA) await driver.execute(statement, [], { readTimeout: READY_WITHIN_MS });
 
-  const putWith = (through: Client) => async (key: number, value: Buffer) => {
-    await through.execute('INSERT INTO bench.plain (key, value) VALUES (?, ?)', [nameOf(key), value], PLAIN);
-  };
   const put = putWith(driver);
   const running = stack.move();
   return {
@@ -129,5 +126,11 @@ function atomicTargetOf(driver: Client): AtomicTarget {
       versions.set(key, version + 1);
     },
     get: (_client, key) => getKey(driver, 'atomic', key, { prepare: true, consistency: serial }),
+  };
+}
+
+function putWith(through: Client) {
+  return async (key: number, value: Buffer) => {
+    await through.execute('INSERT INTO bench.plain (key, value) VALUES (?, ?)', [nameOf(key), value], PLAIN);
   };
 }

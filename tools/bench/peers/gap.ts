@@ -81,10 +81,11 @@ async function disrupt(
     await Promise.race([Promise.allSettled(sent), setTimeout(FAULT_MS_MAX, undefined, { ref: false })]);
     return [faultMs, performance.now() - beganMs] as const;
   })();
-  const repaired = lasted.then(async () => {
+  const repair = async () => {
+    await lasted;
     if (fault === 'killed') await victim.restart();
     else process.kill(victim.pid, 'SIGCONT');
-  });
+  };
   const outages = writers.map(async ([client, write]) => {
     let errors = 0;
     const send = () => {
@@ -95,7 +96,7 @@ async function disrupt(
     const writes = await sendUntil(lasted, () => 1000 / rate, send);
     return { client, errors, ...outageOf(writes, ...(await lasted)) };
   });
-  return (await Promise.all([Promise.all(outages), repaired]))[0];
+  return (await Promise.all([Promise.all(outages), repair()]))[0];
 }
 
 /** Repeats a write that the client gives up on, as an application would. */
