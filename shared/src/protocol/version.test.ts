@@ -167,7 +167,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '927072a4739b2e02f9e22b3b378d2b322412b6d0fcfcbd719aa301e6dae173d7',
+      '9f5275ecf1d9ecce92be3b606d6982207a4809dda56ec539f1c85f43557ce433',
     );
   });
 

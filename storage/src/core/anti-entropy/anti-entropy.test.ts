@@ -320,6 +320,7 @@ describe('repair beside requests', () => {
     net.loses = (from) => from === 'c';
     net.sent.length = 0;
     const prefixes = KEYS.slice(0, 50).map((key) => locate(key).prefix);
+    net.fromPeer(a, { name: 'b', toBoot: a.boot }, { kind: 'pushGrant', limit: 2 ** 30 });
     net.fromPeer(a, { name: 'b' }, { kind: 'rowsRequest', id: 0, prefixes });
     for (let i = 0; i < steps; i++)
       net.handle(a, { kind: 'timer', timer: { kind: 'repair', dueMs: net.nowMs - lateMs } });

@@ -237,7 +237,7 @@ export class AntiEntropy {
         });
       else if (message.kind === 'treeRoots')
         exchange.add({ kind: 'round', peer, roots: message.roots, sinceMs: step.now.monoMs });
-      else exchange.add({ kind: 'compare', peer, message });
+      else exchange.add({ kind: 'compare', peer, message, sinceMs: step.now.monoMs });
     }
     this.scheduleSlice(step, state);
   }

@@ -236,7 +236,7 @@ export class MerkleExchange {
 
   // ---- descending the trees ----
 
-  private compare(step: Step, { peer, message }: CompareTask): void {
+  private compare(step: Step, { peer, message, sinceMs }: CompareTask): void {
     const { vnode, level, index } = message;
     if (!this.canCompare(vnode, peer)) return;
     this.lastActiveMs.set(vnode, step.now.monoMs);
@@ -252,7 +252,7 @@ export class MerkleExchange {
         theirs,
         full: message.full,
         from: this.firstOf(range),
-        sinceMs: step.now.monoMs,
+        sinceMs,
       });
     }
   }

@@ -98,6 +98,8 @@ export interface CompareTask {
   readonly kind: 'compare';
   readonly peer: string;
   readonly message: MessageOf<'treeNodes'> | MessageOf<'treeRows'>;
+  /** When the message arrived. */
+  readonly sinceMs: number;
 }
 
 export interface ReconcileTask {

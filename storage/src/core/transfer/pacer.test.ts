@@ -4,7 +4,8 @@ import { Pacer } from './pacer.ts';
 
 /**
  * Runs an endless job for ten seconds on one thread, as the host would. A request arrives every `everyMs` and
- * takes 0.2 ms. Returns the rows done, and the longest wait of a request in the second half.
+ * takes 0.2 ms, and a commit group has at most 25. Returns the rows done, and the longest wait of a request in the
+ * second half.
  */
 function run(rowMs: number, syncMs: number, everyMs: number) {
   const pacer = new Pacer(Number.POSITIVE_INFINITY);
@@ -20,7 +21,7 @@ function run(rowMs: number, syncMs: number, everyMs: number) {
     if (effect?.kind !== 'schedule' || effect.timer.kind !== 'pace') throw new Error('the pacer stopped');
     step = { now: { monoMs: nowMs, wallMs: 0 }, effects: [] };
     const oldestMs = requestMs;
-    for (; requestMs <= step.now.monoMs; requestMs += everyMs) {
+    for (let batch = 0; batch < 25 && requestMs <= step.now.monoMs; batch++, requestMs += everyMs) {
       pacer.onRequest(step.now.monoMs);
       nowMs += 0.2;
     }
