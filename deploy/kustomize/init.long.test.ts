@@ -5,7 +5,7 @@ import { must } from '@circlet/shared/assert.ts';
 import { HTTPRoute } from '@kubernetes-models/gateway-api/gateway.networking.k8s.io/v1';
 import { describe, expect, it } from 'vitest';
 import { renderGenerated } from '../testing/generated-overlay.ts';
-import { type Manifest, manifestsIn, workloadsOf } from '../testing/manifests.ts';
+import { containersOf, type Manifest, manifestsIn, workloadsOf } from '../testing/manifests.ts';
 import { render } from './render.ts';
 
 const hasKubectl = spawnSync('kubectl', ['version', '--client']).status === 0;
@@ -48,6 +48,30 @@ describe.runIf(hasKubectl)('an overlay of "circlet kubernetes init"', () => {
     expect(comparable(renderGenerated(flags, adding('otel-collector')))).toEqual(
       comparable(render('production')),
     );
+  });
+
+  it.each([
+    ['oidc', 'CIRCLET_OIDC_ISSUER'],
+    ['otel-collector', 'OTEL_EXPORTER_OTLP_ENDPOINT'],
+    ['backup restore', 'RESTORE_BACKUP'],
+  ])('gives the pods its own value of a setting of "%s"', (components, name) => {
+    const manifests = manifestsIn(
+      renderGenerated('--registry none', (directory) => {
+        for (const component of components.split(' ')) adding(component)(directory);
+        const file = join(directory, 'kustomization.yaml');
+        writeFileSync(
+          file,
+          readFileSync(file, 'utf8').replace('    literals:\n', `$&      - ${name}=mine\n`),
+        );
+      }),
+    );
+    const values = workloadsOf(manifests)
+      .flatMap(({ pod }) => containersOf(pod))
+      .flatMap(({ envFrom = [] }) => {
+        const maps = envFrom.map(({ configMapRef }) => named(manifests, 'ConfigMap', configMapRef?.name));
+        return maps.findLast(({ data }) => data?.[name] !== undefined)?.data?.[name] ?? [];
+      });
+    expect(new Set(values)).toEqual(new Set(['mine']));
   });
 
   it('has every Secret that the backup job needs, and keeps the names of those that pods reload', () => {

@@ -148,6 +148,8 @@ async function exportAll(source: Source, options: Options): Promise<ExitCode> {
   await out?.commit();
   if (out !== undefined && !stdoutIsClosed())
     say(`exported ${plural(settled, 'key')}${atomicKeys > 0 ? ` (${formatCount(atomicKeys)} atomic)` : ''}`);
+  if (settled === 0 && options.fromBackup !== undefined)
+    sayWarning('the backup has no such keys: check the name of the bucket, and the prefix.');
   if (concurrent > 0)
     sayWarning(`${plural(concurrent, 'key')} had several concurrent values: they are under "siblings"`);
   return code;

@@ -46,8 +46,10 @@ resources:
 configMapGenerator:
   - name: circlet
     behavior: merge
-    # These cannot change after the first apply. Allow ten vnodes for each storage pod that you may ever have.
-    literals: [CIRCLET_VNODES=256, CIRCLET_REPLICAS=3]`,
+    literals:
+      # These two cannot change after the first apply. Allow ten vnodes for each storage pod that you may ever have.
+      - CIRCLET_VNODES=256
+      - CIRCLET_REPLICAS=3`,
     ingress.kind === 'gateway' && `  - name: circlet-ca\n    files: [secrets/ca.crt]\n${KEEPS_NAME}`,
     secretGenerator(choices),
     `patches:

@@ -25,6 +25,11 @@ configMapGenerator:
       - CIRCLET_REPLICAS=3
       - CIRCLET_INITIAL_MEMBERS=storage-0,storage-1,storage-2
       - CIRCLET_NATS_SERVERS=nats://nats-0.nats:4222,nats://nats-1.nats:4222,nats://nats-2.nats:4222
+  # Components put their settings here, and those in "circlet" take precedence. Kustomize applies components after an
+  # overlay's generators, so in one ConfigMap a component would overwrite the overlay.
+  - name: circlet-defaults
+    literals:
+      - RESTORE_BACKUP=
   - name: nats
     files:
       - nats/nats.conf

@@ -91,17 +91,25 @@ subjects:
 ---
 apiVersion: v1
 data:
+  OTEL_EXPORTER_OTLP_ENDPOINT: http://jaeger:4318
+  OTEL_TRACES_SAMPLER: parentbased_traceidratio
+  OTEL_TRACES_SAMPLER_ARG: "1"
+  RESTORE_BACKUP: ""
+kind: ConfigMap
+metadata:
+  name: circlet-defaults-t2bt2chdkh
+  namespace: circlet-dev
+---
+apiVersion: v1
+data:
   CIRCLET_CLUSTER: circlet
   CIRCLET_INITIAL_MEMBERS: storage-0,storage-1,storage-2
   CIRCLET_NATS_SERVERS: nats://nats-0.nats:4222,nats://nats-1.nats:4222,nats://nats-2.nats:4222
   CIRCLET_REPLICAS: "3"
   CIRCLET_VNODES: "256"
-  OTEL_EXPORTER_OTLP_ENDPOINT: http://jaeger:4318
-  OTEL_TRACES_SAMPLER: parentbased_traceidratio
-  OTEL_TRACES_SAMPLER_ARG: "1"
 kind: ConfigMap
 metadata:
-  name: circlet-8896788cb5
+  name: circlet-t4989khh9g
   namespace: circlet-dev
 ---
 apiVersion: v1
@@ -358,7 +366,9 @@ spec:
           value: http://localhost:16686
         envFrom:
         - configMapRef:
-            name: circlet-8896788cb5
+            name: circlet-defaults-t2bt2chdkh
+        - configMapRef:
+            name: circlet-t4989khh9g
         image: circlet-coordinator:0.1.0
         lifecycle:
           preStop:
@@ -702,7 +712,9 @@ spec:
           value: /secrets/nats/seed
         envFrom:
         - configMapRef:
-            name: circlet-8896788cb5
+            name: circlet-defaults-t2bt2chdkh
+        - configMapRef:
+            name: circlet-t4989khh9g
         image: circlet-storage:0.1.0
         lifecycle:
           preStop:

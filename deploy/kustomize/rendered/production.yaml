@@ -91,21 +91,6 @@ subjects:
 ---
 apiVersion: v1
 data:
-  CIRCLET_CLUSTER: circlet
-  CIRCLET_INITIAL_MEMBERS: storage-0,storage-1,storage-2
-  CIRCLET_NATS_SERVERS: nats://nats-0.nats:4222,nats://nats-1.nats:4222,nats://nats-2.nats:4222
-  CIRCLET_REPLICAS: "3"
-  CIRCLET_VNODES: "256"
-  OTEL_EXPORTER_OTLP_ENDPOINT: http://otel-collector.observability:4318
-  OTEL_TRACES_SAMPLER: parentbased_traceidratio
-  OTEL_TRACES_SAMPLER_ARG: "0.01"
-kind: ConfigMap
-metadata:
-  name: circlet-8bd56b2862
-  namespace: circlet-production
----
-apiVersion: v1
-data:
   alerts.yaml: |
     # Generated from panels.ts by "npm run observability".
     groups:
@@ -1500,6 +1485,29 @@ metadata:
 ---
 apiVersion: v1
 data:
+  OTEL_EXPORTER_OTLP_ENDPOINT: http://otel-collector.observability:4318
+  OTEL_TRACES_SAMPLER: parentbased_traceidratio
+  OTEL_TRACES_SAMPLER_ARG: "0.01"
+  RESTORE_BACKUP: ""
+kind: ConfigMap
+metadata:
+  name: circlet-defaults-4gdb42bm82
+  namespace: circlet-production
+---
+apiVersion: v1
+data:
+  CIRCLET_CLUSTER: circlet
+  CIRCLET_INITIAL_MEMBERS: storage-0,storage-1,storage-2
+  CIRCLET_NATS_SERVERS: nats://nats-0.nats:4222,nats://nats-1.nats:4222,nats://nats-2.nats:4222
+  CIRCLET_REPLICAS: "3"
+  CIRCLET_VNODES: "256"
+kind: ConfigMap
+metadata:
+  name: circlet-t4989khh9g
+  namespace: circlet-production
+---
+apiVersion: v1
+data:
   nats.conf: |
     # Core NATS only, without persistence. The syntax is valid from nats-server 2.9 on, but run 2.14 or later.
     # The Secret "circlet-nats-keys" defines STORAGE_NKEY, COORDINATOR_NKEY, ROUTE_PASSWORD and ROUTES.
@@ -1751,7 +1759,9 @@ spec:
           value: /secrets/https/tls.key
         envFrom:
         - configMapRef:
-            name: circlet-8bd56b2862
+            name: circlet-defaults-4gdb42bm82
+        - configMapRef:
+            name: circlet-t4989khh9g
         image: registry.example.org/circlet-coordinator:0.1.0
         lifecycle:
           preStop:
@@ -2108,7 +2118,9 @@ spec:
           value: "2097152"
         envFrom:
         - configMapRef:
-            name: circlet-8bd56b2862
+            name: circlet-defaults-4gdb42bm82
+        - configMapRef:
+            name: circlet-t4989khh9g
         image: registry.example.org/circlet-storage:0.1.0
         lifecycle:
           preStop:

@@ -1485,19 +1485,26 @@ metadata:
 ---
 apiVersion: v1
 data:
-  CIRCLET_CLUSTER: circlet
-  CIRCLET_INITIAL_MEMBERS: storage-0,storage-1,storage-2
-  CIRCLET_NATS_SERVERS: nats://nats-0.nats:4222,nats://nats-1.nats:4222,nats://nats-2.nats:4222
   CIRCLET_OIDC_ISSUER: https://login.example.org
-  CIRCLET_REPLICAS: "3"
-  CIRCLET_VNODES: "256"
   OTEL_EXPORTER_OTLP_ENDPOINT: http://jaeger:4318
   OTEL_TRACES_SAMPLER: parentbased_traceidratio
   OTEL_TRACES_SAMPLER_ARG: "1"
   RESTORE_BACKUP: ""
 kind: ConfigMap
 metadata:
-  name: circlet-f66245dg28
+  name: circlet-defaults-7ht56f7h46
+  namespace: circlet-staging
+---
+apiVersion: v1
+data:
+  CIRCLET_CLUSTER: circlet
+  CIRCLET_INITIAL_MEMBERS: storage-0,storage-1,storage-2
+  CIRCLET_NATS_SERVERS: nats://nats-0.nats:4222,nats://nats-1.nats:4222,nats://nats-2.nats:4222
+  CIRCLET_REPLICAS: "3"
+  CIRCLET_VNODES: "256"
+kind: ConfigMap
+metadata:
+  name: circlet-t4989khh9g
   namespace: circlet-staging
 ---
 apiVersion: v1
@@ -1780,7 +1787,9 @@ spec:
           value: /secrets/https/tls.key
         envFrom:
         - configMapRef:
-            name: circlet-f66245dg28
+            name: circlet-defaults-7ht56f7h46
+        - configMapRef:
+            name: circlet-t4989khh9g
         image: registry.example.org/circlet-coordinator:0.1.0
         lifecycle:
           preStop:
@@ -2140,7 +2149,9 @@ spec:
           value: $(CIRCLET_BACKUP_DIR)
         envFrom:
         - configMapRef:
-            name: circlet-f66245dg28
+            name: circlet-defaults-7ht56f7h46
+        - configMapRef:
+            name: circlet-t4989khh9g
         image: registry.example.org/circlet-storage:0.1.0
         lifecycle:
           preStop:
@@ -2235,7 +2246,9 @@ spec:
           value: $(CIRCLET_BACKUP_DIR)
         envFrom:
         - configMapRef:
-            name: circlet-f66245dg28
+            name: circlet-defaults-7ht56f7h46
+        - configMapRef:
+            name: circlet-t4989khh9g
         image: registry.example.org/circlet-storage:0.1.0
         name: restore
         resources:

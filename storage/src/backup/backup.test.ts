@@ -446,7 +446,7 @@ describe('cluster backups', () => {
   it('a cluster backup is refused until all its parts exist, and then restores the keys of all', async () => {
     const location = join(base, 'backups', NAME);
     await expect(restore(location)).rejects.toThrow(
-      `has no cluster backup named ${NAME}: there is no complete one`,
+      `has no cluster backup named ${NAME}; this machine sees no complete backup there`,
     );
     await makePart(podOf('a'), groupAt(17));
     expect(await listed()).toEqual([[NAME, 'b']]);

@@ -54,7 +54,7 @@ export async function findBackup(given: string): Promise<Found> {
   const isOutlived =
     (backup?.parts.length ?? 0) < (backup?.nodes ?? 1) && complete.some((each) => each > name);
   throw new (isOutlived ? BackupOutlived : BackupUnusable)(
-    `${fault}: ${complete.length === 0 ? 'there is no complete one' : `the complete ones are ${complete.slice(-7).join(', ')}`}`,
+    `${fault}; ${complete.length === 0 ? 'this machine sees no complete backup there' : `the complete ones are ${complete.slice(-7).join(', ')}`}`,
   );
 }
 

@@ -76,7 +76,7 @@ export class BackupRequests {
     if (member.state === 'refilling')
       return 'is refilling and does not have all its data yet: retry when it is active';
     if (this.stateOf(name).status === 'off')
-      return 'has no backup directory: start it with --backup-dir or --backup-url';
+      return 'has no backup directory: start it with --backup-dir or --backup-url, or on Kubernetes add a backup component';
     return undefined;
   }
 

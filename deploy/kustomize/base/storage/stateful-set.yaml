@@ -56,6 +56,8 @@ spec:
               containerPort: 9464
           envFrom:
             - configMapRef:
+                name: circlet-defaults
+            - configMapRef:
                 name: circlet
           env:
             - name: CIRCLET_NAME

@@ -5,7 +5,7 @@ kind: Component
 resources:
   - jaeger.yaml
 configMapGenerator:
-  - name: circlet
+  - name: circlet-defaults
     behavior: merge
     literals:
       - OTEL_EXPORTER_OTLP_ENDPOINT=http://jaeger:4318

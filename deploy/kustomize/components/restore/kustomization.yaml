@@ -2,11 +2,6 @@ apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 # Fills a storage pod's empty volume from its newest backup, or from the cluster backup that RESTORE_BACKUP names
 # (docs/operations/backup.md). List this component after "backup" or "backup-s3".
-configMapGenerator:
-  - name: circlet
-    behavior: merge
-    literals:
-      - RESTORE_BACKUP=
 patches:
   - patch: |-
       apiVersion: apps/v1

@@ -1,6 +1,7 @@
+import { must } from '@circlet/shared/assert.ts';
 import { expect, it } from 'vitest';
 import { expectNoFailureDuring, fill } from '../load.ts';
-import { apply, deploy, expectHealthy } from '../overlay.ts';
+import { apply, circlet, deploy, expectHealthy } from '../overlay.ts';
 import { expectReplaced, expectWaiting, logged, pod } from '../pods.ts';
 import { NAMESPACE, SHARED_CLASS } from '../settings.ts';
 import { kubectl, manual } from '../shell.ts';
@@ -49,6 +50,8 @@ it('a lost volume is restored from a backup by the component "restore"', async (
   await expectNoFailureDuring(async () => {
     const job = await kubectl(`create job backup-${Date.now()} --from=cronjob/circlet-backups -o name`);
     await kubectl(`wait --for=condition=Complete --timeout=3m ${job}`);
+    const name = must(/\d{4}-\S+T\d{6}Z/.exec(await circlet('backup'))?.[0], 'the backup is listed');
+    await manual('exec storage-0', { '2026-12-17T060000Z': name }, 'backup');
     await loseVolume('storage-2');
     await expect.poll(() => kubectl('logs storage-2 -c restore')).toMatch(/restored/i);
     await expectHealthy();

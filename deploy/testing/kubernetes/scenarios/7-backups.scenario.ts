@@ -44,13 +44,15 @@ it('a backup in S3 undoes a delete, and restores three lost pods onto six', asyn
   const job = await kubectl(`create job backup-${Date.now()} --from=cronjob/circlet-backups -o name`);
   await kubectl(`wait --for=condition=Complete --timeout=3m ${job}`);
   const time = must(/\d{4}-\S+T\d{6}Z/.exec(await circlet('backup'))?.[0], 'the backup is listed');
-  await connected(block('backup verify', { [EXAMPLE]: time }));
+  await connected(block('backup verify s3', { [EXAMPLE]: time }));
 
   await circlet('delete users --all --yes');
   expect(await circlet('ls users')).toBe('');
   await connected(block('--from-backup', { [EXAMPLE]: time }));
   expect(await circlet('get users ada')).toBe('Lovelace');
 
+  // The restore must take the named backup, not the newest.
+  await circlet('put users ada Byron --replace; circlet backup --all --require-complete');
   await sh(block('--replicas 0'));
   await expect.poll(() => logged('storage-0', 'founding_refused')).not.toEqual([]);
 
@@ -61,6 +63,7 @@ it('a backup in S3 undoes a delete, and restores three lost pods onto six', asyn
   edit({ ...restored, literals });
   await sh(block('--replicas 0'));
   await expectHealthy(6);
+  expect(await circlet('get users ada')).toBe('Lovelace');
   await expectNoFailureDuring(async () => {
     await circlet('backup --all --require-complete');
     await apply({ ...restored, literals: literals.slice(1) });
