@@ -107,6 +107,10 @@ export const MUTANTS: readonly Mutant[] = [
     file: REFILL,
     from: 'if (page.merged < message.entries.length) continue;',
     to: '',
+    killedBy: {
+      file: 'simulator/src/scenarios/recovery/pacing.test.ts',
+      title: 'an idle cluster refills a node without pauses, and sends each row once',
+    },
   },
 
   // ---- the host ----
