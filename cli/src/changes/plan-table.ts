@@ -6,11 +6,11 @@ import { type Column, formatTable } from '../output/table.ts';
 /** Formats the plan of a topology change, with an estimate of its duration. */
 
 /**
- * For a cluster with the default configuration that serves clients; an idle one is faster. A node fetches at up
- * to 8 MiB/s, then compares the data with the other owners, and compares it again after reads switch to it. Each
+ * For a cluster with the default configuration that serves clients; an idle one is faster. A node fetches its
+ * data, then compares it with the other owners', and compares it again after reads switch to it. Each
  * pass costs a request per vnode, even an empty one.
  */
-const BYTES_PER_SECOND = 5 * 1024 * 1024;
+const BYTES_PER_SECOND = 10 * 1024 * 1024;
 const SECONDS_PER_VNODE = 0.025;
 /** The fixed cost of the epoch changes: members check once a second whether all are ready for the next. */
 const SECONDS_OF_EPOCHS = 3;
