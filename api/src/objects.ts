@@ -37,6 +37,7 @@ const ttlSeconds = z
   .optional()
   .describe('The remaining lifetime in seconds. Absent if the value does not expire.');
 const dateTime = z.string().meta({ format: 'date-time' });
+const expiresAt = dateTime.optional().describe('As `Circlet-Expires`.');
 
 export const siblingSchema = z
   .object({
@@ -46,6 +47,7 @@ export const siblingSchema = z
     meta: z.record(z.string(), z.string()),
     deleted: z.boolean(),
     ttlSeconds,
+    expiresAt,
     valueBase64: z.string(),
   })
   .meta({ id: 'Sibling' });
@@ -71,6 +73,7 @@ export const resultSchema = z
     lastModified: dateTime.optional(),
     meta: z.record(z.string(), z.string()).optional(),
     ttlSeconds,
+    expiresAt,
     valueBase64: z.string().optional(),
     conflict: conflictSchema.optional(),
     siblings: z.array(siblingSchema).optional(),

@@ -1,5 +1,7 @@
 import type { Body } from '../core/request/body.ts';
 
+export type Expiry = Pick<Part, 'ttlSeconds' | 'expiresAtMs'>;
+
 /** One sibling, or the merged value, as a client sees it. */
 export interface Part extends Body {
   readonly etag: string;
@@ -7,4 +9,6 @@ export interface Part extends Body {
   readonly writtenAtMs: number;
   /** The remaining lifetime. Undefined if the value does not expire. */
   readonly ttlSeconds?: number | undefined;
+  /** When that ends, in milliseconds since 1970. */
+  readonly expiresAtMs?: number | undefined;
 }

@@ -1,5 +1,5 @@
 import { contextOfSome } from '@circlet/shared/causality/context.ts';
-import { asOf, isExpired, secondsLeft } from '@circlet/shared/causality/expiry.ts';
+import { asOf, expiryOf, isExpired, secondsLeft } from '@circlet/shared/causality/expiry.ts';
 import type { Sibling } from '@circlet/shared/causality/key-state.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
@@ -179,5 +179,7 @@ export function partOf(sibling: Sibling, etag: string, atMs: number): Part {
   if (crc32(body) !== check) throw new CorruptValueError('a body does not match its checksum');
   if (deleted) return { etag, deleted, writtenAtMs, contentType: '', meta: NO_META, value: body };
   const { contentType, meta, value } = decodeBody(body);
-  return { etag, deleted, writtenAtMs, ttlSeconds: secondsLeft(sibling, atMs), contentType, meta, value };
+  const expiresAtMs = expiryOf(sibling);
+  const ttlSeconds = secondsLeft(expiresAtMs, atMs);
+  return { etag, deleted, writtenAtMs, ttlSeconds, expiresAtMs, contentType, meta, value };
 }

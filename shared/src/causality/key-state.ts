@@ -1,5 +1,6 @@
 import { type SupersededIds, compact, isAmong, isSuperseded, unionOfSorted } from './superseded-ids.ts';
 import { type Dot, compareDots } from './dot.ts';
+import { isExact } from './expiry.ts';
 import { covers, emptyHistory, hasDot, type History, historyOf, union } from './history.ts';
 import type { WriteId } from './write-id.ts';
 
@@ -41,7 +42,7 @@ export interface PruneMark {
 }
 
 /**
- * One logical write that nothing seen so far supersedes. Its first coordinator fixes all fields but the dots.
+ * One logical write that nothing seen so far supersedes. Its first coordinator fixes all fields but the dots, and a touch changes the TTL.
  */
 export interface Sibling {
   readonly writeId: WriteId;
@@ -55,8 +56,8 @@ export interface Sibling {
    */
   readonly writtenAtMs: number;
   /**
-   * The time to live, at least 1, after which the value reads as a tombstone (`expiry.ts`). Undefined: no
-   * expiry.
+   * The time to live, at least 1, after which the value reads as a tombstone. Undefined: no expiry. A touch stores more
+   * than seconds here, so read it only through `expiry.ts`.
    */
   readonly ttlSeconds?: number | undefined;
   /** CRC-32 of the body, computed when it enters the cluster and verified when it leaves. */
@@ -200,12 +201,14 @@ function pair(
 /**
  * Joins two copies of one write, keeping the dots of both. One coordinator's attempts are otherwise equal. A
  * client's retry can differ, and every replica must keep the same copy, so the smaller (time, checksum, TTL)
- * wins.
+ * wins. Only an exact TTL is chosen by itself, because a touch may have reached either copy (rule 33).
  */
 function joinCopies(left: Sibling, right: Sibling): Sibling {
   const kept = prefersLeft(left, right) ? left : right;
   const dots = joinDots(left.dots, right.dots);
-  return dots.length === kept.dots.length ? kept : { ...kept, dots };
+  const greater = Math.max(left.ttlSeconds ?? 0, right.ttlSeconds ?? 0);
+  const ttlSeconds = isExact(greater) ? greater : kept.ttlSeconds;
+  return dots.length === kept.dots.length && ttlSeconds === kept.ttlSeconds ? kept : { ...kept, dots, ttlSeconds };
 }
 
 function prefersLeft(left: Sibling, right: Sibling): boolean {

@@ -71,7 +71,7 @@ export class AtomicHandler {
     checkBodyEncoding(request);
     const meta = metaOf(request);
     const prefix = encodeBodyHead(checkedContentType(request.header('content-type')), meta);
-    const ttlSeconds = ttlOf(request);
+    const { ttlSeconds } = ttlOf(request);
     const rules = buckets.cachedRulesFor(name) ?? (await buckets.rulesFor(name));
     const valueBytesMax = this.valueBytesMax(rules);
     const content = await request.body(valueBytesMax, { prefix });
@@ -93,7 +93,7 @@ export class AtomicHandler {
     checkBodyEncoding(request);
     if (metaOf(request).length > 0)
       throw invalidParameter('meta', 'A PATCH keeps the metadata of the value. To change it, use PUT.');
-    const ttlSeconds = ttlOf(request);
+    const { ttlSeconds } = ttlOf(request);
     const content = await patchOf(request);
     const rules = buckets.cachedRulesFor(name) ?? (await buckets.rulesFor(name));
     const result = await requests.write(head, {

@@ -96,7 +96,7 @@ export class ObjectHandler {
     checkBodyEncoding(request);
     const contentType = checkedContentType(request.header('content-type'));
     const meta = metaOf(request);
-    const ttlSeconds = ttlOf(request);
+    const { ttlSeconds } = ttlOf(request);
     const prefix = encodeBodyHead(contentType, meta);
     const body = await request.body(Math.min(limits.valueBytes, rules.valueBytesMax), { prefix });
     // Look the bucket up again: its properties may have changed while a slow body arrived.

@@ -1,6 +1,6 @@
-import type { Part } from '../../service/part.ts';
-import { httpDate } from '../parse/http-date.ts';
-import { META_HEADER, TTL_HEADER } from '../parse/object-headers.ts';
+import type { Expiry, Part } from '../../service/part.ts';
+import { httpDate, isoDate } from '../parse/http-date.ts';
+import { EXPIRES_HEADER, META_HEADER, TTL_HEADER } from '../parse/object-headers.ts';
 import type { HeaderFields } from '../reply.ts';
 
 /** Caches must revalidate, or a client would not read its own writes. `no-transform` asks proxies to keep the ETag. */
@@ -21,6 +21,17 @@ export function etagHeaders(etag: string | undefined): HeaderFields {
   return etag === undefined ? {} : { ETag: etag, 'Circlet-ETag': etag };
 }
 
+export function addExpiryHeaders(headers: HeaderFields, { ttlSeconds, expiresAtMs }: Expiry): HeaderFields {
+  if (ttlSeconds !== undefined) headers[TTL_HEADER] = `${ttlSeconds}`;
+  if (expiresAtMs !== undefined) headers[EXPIRES_HEADER] = isoDate(expiresAtMs);
+  return headers;
+}
+
+/** The JSON form of {@link addExpiryHeaders}. */
+export function expiryFields({ ttlSeconds, expiresAtMs }: Expiry): { ttlSeconds?: number; expiresAt?: string } {
+  return ttlSeconds === undefined || expiresAtMs === undefined ? {} : { ttlSeconds, expiresAt: isoDate(expiresAtMs) };
+}
+
 export function valueHeaders(part: Part): HeaderFields {
   const headers: HeaderFields = {
     'Content-Type': part.contentType,
@@ -28,7 +39,7 @@ export function valueHeaders(part: Part): HeaderFields {
     'Last-Modified': httpDate(part.writtenAtMs),
   };
   addSafetyHeaders(headers);
-  if (part.ttlSeconds !== undefined) headers[TTL_HEADER] = `${part.ttlSeconds}`;
+  addExpiryHeaders(headers, part);
   for (const [name, value] of part.meta) headers[META_HEADER + name] = value;
   return headers;
 }

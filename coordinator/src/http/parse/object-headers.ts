@@ -6,6 +6,7 @@ import { invalidParameter } from '../../service/problems.ts';
 export const META_HEADER = 'Circlet-Meta-';
 /** In seconds: the lifetime of the value on a put, and its remaining lifetime on a response. */
 export const TTL_HEADER = 'Circlet-TTL';
+export const EXPIRES_HEADER = 'Circlet-Expires';
 const DEFAULT_CONTENT_TYPE = 'application/octet-stream';
 
 /**
@@ -70,17 +71,36 @@ export function checkedContentType(contentType: string | undefined): string {
   return contentType;
 }
 
-/** Returns the TTL of a put in seconds: 0 means no expiry, undefined means that the header is absent. */
-export function ttlOf(request: HttpRequest): number | undefined {
+/** What `Circlet-TTL` asks of a write: `60`, `keep` or `keep, 60`. */
+export interface WriteTtl {
+  /** 0 means no expiry, and undefined that the client named no number. */
+  readonly ttlSeconds: number | undefined;
+  /** The key's present expiry stays. `ttlSeconds` applies only if it has none. */
+  readonly keepsTtl: boolean;
+}
+
+export function ttlOf(request: HttpRequest): WriteTtl {
   const text = request.header('circlet-ttl');
-  if (text === undefined) return undefined;
-  if (!/^\d{1,10}$/.test(text) || Number(text) > TTL_SECONDS_MAX) {
+  if (text === undefined) return NO_TTL;
+  if (text === 'keep') return { ttlSeconds: undefined, keepsTtl: true };
+  const [, keep, digits] = /^(keep, ?)?(\d{1,10})$/.exec(text) ?? [];
+  if (digits === undefined || Number(digits) > TTL_SECONDS_MAX) {
     throw invalidParameter(
       'ttl',
-      `Circlet-TTL must be a whole number of seconds up to ${TTL_SECONDS_MAX}; 0 means no expiry.`,
+      `Circlet-TTL must be a whole number of seconds up to ${TTL_SECONDS_MAX}; 0 means no expiry. A write may also send "keep" or "keep, SECONDS".`,
     );
   }
-  return Number(text);
+  return { ttlSeconds: Number(digits), keepsTtl: keep !== undefined };
+}
+
+const NO_TTL: WriteTtl = { ttlSeconds: undefined, keepsTtl: false };
+
+/** Returns the new lifetime that a touch asks for, in seconds. 0 removes the expiry. */
+export function ttlOfTouch(request: HttpRequest): number {
+  const { ttlSeconds, keepsTtl } = ttlOf(request);
+  if (ttlSeconds === undefined || keepsTtl)
+    throw invalidParameter('ttl', 'A touch needs Circlet-TTL with the new lifetime in seconds; 0 means no expiry.');
+  return ttlSeconds;
 }
 
 const HEADER_TEXT = /^[\x21-\x7e\x80-\xff](?:[\t\x20-\x7e\x80-\xff]*[\x21-\x7e\x80-\xff])?$/;

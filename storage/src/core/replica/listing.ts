@@ -1,3 +1,4 @@
+import { expiryOf } from '@circlet/shared/causality/expiry.ts';
 import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { hasPendingClaim, registerOf, valueOf } from '@circlet/shared/atomic/register.ts';
 import { type KeyState, liveSiblings } from '@circlet/shared/causality/key-state.ts';
@@ -47,8 +48,7 @@ function toListEntry(key: Uint8Array, row: Parameters<typeof stateOf>[0], genera
   const { digest } = row;
   if (first === undefined || liveSiblings(state).length === 0)
     return { key, digest, isLive: 'no', expiresAtMs: 0 };
-  const { writtenAtMs, ttlSeconds } = first;
-  const expiresAtMs = ttlSeconds === undefined ? 0 : writtenAtMs + ttlSeconds * 1000;
+  const expiresAtMs = expiryOf(first) ?? 0;
   return { key, digest, isLive: others.length === 0 ? 'yes' : 'unsure', expiresAtMs };
 }
 
