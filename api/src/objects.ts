@@ -86,11 +86,26 @@ export const resultSchema = z
 export const keysSchema = z
   .object({
     bucket: z.string(),
-    keys: z.array(z.string()).optional().describe('In byte order.'),
-    objects: z
-      .array(resultSchema.omit({ problem: true, superseded: true }).extend({ key: z.string() }))
+    keys: z.array(z.string()).optional().describe('In byte order, descending with `reverse=1`.'),
+    prefixes: z
+      .array(z.string())
       .optional()
-      .describe('With `values=1`, in place of `keys`.'),
+      .describe('With `delimiter`: the folders that have a live key, in the same order.'),
+    objects: z
+      .array(
+        resultSchema.omit({ problem: true, superseded: true }).extend({
+          key: z.string(),
+          bytes: z
+            .int()
+            .optional()
+            .describe('With `values=meta`: the size of the value, or of the siblings that a read returns.'),
+          siblingCount: z.int().optional().describe('With `values=meta`, in place of `siblings`.'),
+        }),
+      )
+      .optional()
+      .describe(
+        'With `values`, in place of `keys`. With `values=meta`, a key that cannot be read has only `key` and the status 503.',
+      ),
     cursor: z
       .string()
       .nullable()
@@ -98,8 +113,13 @@ export const keysSchema = z
     complete: z.boolean().describe('Whether enough owners of every vnode responded.'),
     missing: z
       .array(z.int())
-      .describe('The vnodes with too few responding owners. Their keys may be absent from the page.'),
-    warning: z.string().optional().describe('For people: `prefix` had a bare `+`, which was read as a plus.'),
+      .describe(
+        'The vnodes with too few responding owners. Their keys may be absent from the page, or outdated.',
+      ),
+    warning: z
+      .string()
+      .optional()
+      .describe('For people: a parameter had a bare `+`, which was read as a plus.'),
   })
   .meta({ id: 'Keys' });
 

@@ -19,7 +19,7 @@ import { beforeWrite, type RawClient } from './raw.ts';
 import { abortable } from './transport/abort.ts';
 import type { RetryPolicy } from './transport/retry.ts';
 import { type Session, type Write } from './session.ts';
-import type { CallOptions, QuorumOptions, ReadResult, Replicas, RequestOptions, Sibling } from './types.ts';
+import type { CallOptions, ListOptions, QuorumOptions, ReadResult, Replicas, Sibling } from './types.ts';
 
 /**
  * Makes one value of concurrent ones. `values` holds at least one, in no meaningful order. `deleted` says that a delete was
@@ -48,8 +48,7 @@ export interface WriteOptions extends CallOptions {
   readonly ttlSeconds?: number | undefined;
 }
 
-export interface KeysOptions extends RequestOptions {
-  readonly prefix?: string | undefined;
+export interface KeysOptions extends ListOptions {
   /** The replicas to query for each key: `quorum` by default, so that acknowledged writes are listed. */
   readonly r?: Replicas | undefined;
 }

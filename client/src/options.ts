@@ -57,9 +57,10 @@ export const ATOMIC_BUCKET: Names<AtomicBucketOptions<unknown>> = [
 ];
 
 const WRITE: Names<WriteOptions> = ['ttlSeconds', ...CALL];
-const KEYS: Names<KeysOptions> = ['prefix', 'r', ...REQUEST];
+const LIST = ['prefix', 'start', 'end', 'reverse', 'limit', ...REQUEST] as const;
+const KEYS: Names<KeysOptions> = [...LIST, 'r'];
 const RAW_PUT: Names<RawPutOptions> = ['contentType', 'meta', 'ttlSeconds', 'ifAbsent', ...RAW_DELETE];
-const KEY_PAGE: Names<KeyPageOptions> = ['prefix', 'cursor', 'limit', 'values', 'r', 'atomic', ...REQUEST];
+const KEY_PAGE: Names<KeyPageOptions> = [...KEYS, 'cursor', 'delimiter', 'values', 'atomic'];
 const ATOMIC_WRITE = ['ttlSeconds', ...IDENTITY, ...REQUEST] as const satisfies Names<AtomicWriteOptions>;
 const UPDATE: Names<UpdateOptions> = ['ttlSeconds', 'attempts', ...REQUEST];
 const INCREMENT: Names<IncrementOptions> = ['path', 'min', 'max', ...ATOMIC_WRITE];
@@ -101,7 +102,7 @@ export const ATOMIC_CALLS: Record<Exclude<keyof AtomicBucket<unknown>, 'name'>, 
   patch: [2, PATCH, 'write'],
   delete: [1, [...IDENTITY, ...REQUEST], 'write'],
   compareAndDelete: [2, [...IDENTITY, ...REQUEST], 'write'],
-  keys: [0, ['prefix', ...REQUEST], 'iterator'],
+  keys: [0, LIST, 'iterator'],
   lock: [1, LOCK, 'long write'],
   withLock: [2, LOCK, 'long write'],
 };

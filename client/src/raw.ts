@@ -200,18 +200,23 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
     batch: (operations, options = {}) => runBatch(http, operations, withDefaults(defaults, options)),
 
     async keyPage(bucket, given = {}) {
-      const { prefix, cursor, limit, values, r, timeoutMs } = optionsFor(given);
-      if (prefix !== undefined && !(typeof prefix === 'string' && prefix.isWellFormed()))
-        throw invalidParameter('The prefix must be a string without lone surrogates.');
+      const { prefix, start, end, reverse, delimiter, cursor, limit, values, r, timeoutMs } =
+        optionsFor(given);
+      const texts = { prefix: prefix || undefined, start, end, delimiter };
+      for (const [name, text] of Object.entries(texts)) {
+        if (text !== undefined && !(typeof text === 'string' && text.isWellFormed()))
+          throw invalidParameter(`The ${name} must be a string without lone surrogates.`);
+      }
       const query = queryOf({
-        prefix: prefix || undefined,
+        ...texts,
+        reverse: reverse ? 1 : undefined,
         cursor,
         limit,
-        values: values ? 1 : undefined,
+        values: values === true ? 1 : values || undefined,
         r,
         timeout: timeoutMs,
       });
-      return keyPage(await read(`${routeOf(given)}/${bucketPath(bucket)}${query}`, given));
+      return keyPage(await read(`${routeOf(given)}/${bucketPath(bucket)}${query}`, given), values === 'meta');
     },
 
     buckets: async (options) =>

@@ -33,7 +33,8 @@ const RESULT = {
 
 const PAGE: Shape = {
   'keys?': ['string'],
-  'objects?': [{ ...RESULT, key: 'string' }],
+  'prefixes?': ['string'],
+  'objects?': [{ ...RESULT, key: 'string', 'bytes?': 'number', 'siblingCount?': 'number' }],
   'cursor?': 'string',
   complete: 'boolean',
   missing: ['number'],
@@ -194,15 +195,26 @@ export function batchResults(
   }
 }
 
-export function keyPage(response: TransportResponse): KeyPage {
+export function keyPage(response: TransportResponse, hasSummaries: boolean): KeyPage {
   const page = jsonOf(response, PAGE) as wire.KeyPage;
-  const objects = (page.objects ?? []).map((json) => ({
-    key: json.key,
-    ...embeddedResult(response, json, true),
-  }));
+  const objects = page.objects ?? [];
   return {
     keys: page.keys ?? objects.map(({ key }) => key),
-    objects,
+    prefixes: page.prefixes ?? [],
+    objects: hasSummaries
+      ? []
+      : objects.map((json) => ({ key: json.key, ...embeddedResult(response, json, true) })),
+    summaries: hasSummaries
+      ? objects.map(({ key, bytes, siblingCount, contentType, lastModified, ttlSeconds, expiresAt }) => ({
+          key,
+          bytes,
+          siblingCount,
+          contentType,
+          lastModified,
+          ttlSeconds,
+          expiresAt,
+        }))
+      : [],
     cursor: page.cursor ?? undefined,
     complete: page.complete,
     missing: page.missing,

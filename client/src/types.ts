@@ -148,20 +148,56 @@ export interface BatchPut extends Omit<BatchDelete, 'op'> {
 
 export type BatchOperation = BatchGet | BatchPut | BatchDelete;
 
-export interface KeyPageOptions extends RequestOptions, KeySpaceOptions {
+/** Which keys to list, and in which direction. Keys are ordered by their UTF-8 bytes. */
+export interface KeyRange {
   readonly prefix?: string | undefined;
+  /** The lower bound, inclusive, also with `reverse`. Like `end`, it is a whole key: the prefix is not put before it. */
+  readonly start?: string | undefined;
+  /** The upper bound, exclusive, also with `reverse`. */
+  readonly end?: string | undefined;
+  /** Lists the greatest key first. */
+  readonly reverse?: boolean | undefined;
+}
+
+export interface ListOptions extends KeyRange, RequestOptions {
+  /** The most keys to list in all. */
+  readonly limit?: number | undefined;
+}
+
+export interface KeyPageOptions extends KeyRange, RequestOptions, KeySpaceOptions {
   /** From the previous page. */
   readonly cursor?: string | undefined;
+  /** The most keys and folders in this page. */
   readonly limit?: number | undefined;
-  /** Fills `objects`. */
-  readonly values?: boolean | undefined;
+  /** Keys that contain it after the prefix are left out, and their folders fill `prefixes`. */
+  readonly delimiter?: string | undefined;
+  /** `true` fills `objects`, and `meta` fills `summaries`. */
+  readonly values?: boolean | 'meta' | undefined;
   readonly r?: Replicas | undefined;
+}
+
+/** A key without its value. It has only `key` if it could not be read, and the page is then incomplete. */
+export interface KeySummary {
+  readonly key: string;
+  /** The size of the value, or of the siblings that a read returns. */
+  readonly bytes: number | undefined;
+  /** Set if the key has concurrent values. The fields below are then undefined. */
+  readonly siblingCount: number | undefined;
+  readonly contentType: string | undefined;
+  /** In ISO 8601, as is `expiresAt`. */
+  readonly lastModified: string | undefined;
+  readonly ttlSeconds: number | undefined;
+  readonly expiresAt: string | undefined;
 }
 
 export interface KeyPage {
   readonly keys: readonly string[];
-  /** Empty unless `values` was set. */
+  /** The folders, each with the prefix and the delimiter. Empty unless `delimiter` was set. */
+  readonly prefixes: readonly string[];
+  /** Empty unless `values` was true. */
   readonly objects: readonly (ReadResult & { readonly key: string })[];
+  /** Empty unless `values` was `meta`. */
+  readonly summaries: readonly KeySummary[];
   /** Undefined on the last page. A page can be empty and still have a cursor. */
   readonly cursor: string | undefined;
   /** False when keys may be missing because too few replicas of the vnodes in `missing` answered. */

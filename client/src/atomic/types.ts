@@ -1,5 +1,5 @@
 import type { StandardSchema } from '../codec.ts';
-import type { PatchOperation, RequestOptions } from '../types.ts';
+import type { ListOptions, PatchOperation, RequestOptions } from '../types.ts';
 
 export interface AtomicBucketOptions<T> {
   /** How values are stored: `json` by default. `increment` and `patch` need JSON. */
@@ -132,9 +132,7 @@ export interface AtomicBucket<T> {
     options?: AtomicDeleteOptions,
   ): Promise<boolean>;
   /** The live keys, in the order of their UTF-8 bytes. This is not a snapshot. */
-  keys(
-    options?: RequestOptions & { readonly prefix?: string | undefined },
-  ): AsyncGenerator<string, void, undefined>;
+  keys(options?: ListOptions): AsyncGenerator<string, void, undefined>;
   /** Waits until the key is free, and holds it as a lock until `release`. The lock is not reentrant. */
   lock(key: string, options?: LockOptions): Promise<Lock>;
   /** Holds the lock while `work` runs. Throws `lock_lost` if the lease may have ended before `work` did. */
