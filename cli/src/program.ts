@@ -17,6 +17,8 @@ import { addPut } from './commands/put.ts';
 import { addReconcile } from './commands/reconcile.ts';
 import { addServers } from './commands/servers.ts';
 import { addStatus } from './commands/status.ts';
+import { addTake } from './commands/take.ts';
+import { addTouch } from './commands/touch.ts';
 import { addWait } from './commands/wait.ts';
 import { addToken } from './commands/token.ts';
 import { EXIT_CODES_HELP } from './output/exit-codes.ts';
@@ -48,7 +50,9 @@ export function createProgram(): Command {
     addServers,
     addGet,
     addPut,
+    addTouch,
     addDelete,
+    addTake,
     addIncrement,
     addPatch,
     addLs,

@@ -15,6 +15,14 @@ import { identifyWrite, type WriteIdentity } from './writes/writes.ts';
 /** Room for an operation's idempotency key, its sequence number and its share of the envelope. */
 const IDENTITY_BYTES_MAX = 400;
 
+/** A touch is safe to repeat as it is. */
+const UNNUMBERED: WriteIdentity = {
+  idempotencyKey: undefined,
+  sequence: undefined,
+  idempotent: true,
+  release: () => undefined,
+};
+
 export type BatchResult = ReadResult | CircletError;
 
 interface Task {
@@ -79,7 +87,15 @@ function taskOf(given: BatchOperation, index: number): Task | CircletError {
   }
 }
 
-const FIELDS = ['context', 'idempotencyKey', 'sequence', 'contentType', 'meta', 'ttlSeconds'] as const;
+const FIELDS = [
+  'context',
+  'idempotencyKey',
+  'sequence',
+  'contentType',
+  'meta',
+  'ttlSeconds',
+  'keepTtl',
+] as const;
 
 /** Ignoring one of these would turn a guarded write into an unguarded one. */
 const SINGLE_CALLS_ONLY = ['ifMatch', 'ifAbsent', 'atomic'];
@@ -95,11 +111,15 @@ function checkedOperation(given: unknown): BatchOperation {
 }
 
 function wireOperation(operation: BatchOperation): wire.BatchOperation {
-  const { op, bucket, key, context } = operation;
-  if (op === 'get' || op === 'delete') return { op, bucket, key, context };
-  if (op !== 'put') throw invalidParameter('op must be get, put or delete.');
-  const { value, contentType, meta, ttlSeconds } = operation;
-  return { op, bucket, key, context, contentType, meta, ttlSeconds, valueBase64: toBase64(bodyBytes(value)) };
+  const { op, bucket, key } = operation;
+  if (op === 'touch') return { op, bucket, key, ttlSeconds: operation.ttlSeconds };
+  if (op === 'get' || op === 'delete') return { op, bucket, key, context: operation.context };
+  if (op !== 'put') throw invalidParameter('op must be get, put, delete or touch.');
+  const { context, contentType, meta, ttlSeconds } = operation;
+  const valueBase64 = toBase64(bodyBytes(operation.value));
+  // Earlier releases refuse the field even if it is false.
+  const keepTtl = operation.keepTtl || undefined;
+  return { op, bucket, key, context, contentType, meta, ttlSeconds, keepTtl, valueBase64 };
 }
 
 /** Gives each delete without a context that of a read, so that a repeat by the transport spares later values. */
@@ -109,7 +129,8 @@ async function runWithContexts(
   options: CallOptions,
   results: BatchResult[],
 ): Promise<void> {
-  const isBlind = ({ operation }: Task): boolean => needsContext(operation.op, operation);
+  const isBlind = ({ operation }: Task): boolean =>
+    operation.op === 'delete' && needsContext(operation.op, operation);
   const blind = tasks.filter(isBlind);
   if (blind.length === 0) return await runChunk(http, tasks, options, results);
   const reads = await runBatch(
@@ -126,7 +147,7 @@ async function runWithContexts(
       else if (read.context === undefined) results[task.index] = read;
       else
         ready.push({
-          ...(taskOf({ ...task.operation, context: read.context }, task.index) as Task),
+          ...(taskOf({ ...task.operation, op: 'delete', context: read.context }, task.index) as Task),
           mayBeApplied: task.mayBeApplied,
         });
       // The context covers only the siblings that fitted the response.
@@ -154,7 +175,9 @@ async function runChunk(
 ): Promise<void> {
   for (const task of tasks) {
     const { operation } = task;
-    if (operation.op !== 'get') task.identity = identifyWrite(operation.op, task.keyPath, operation, http);
+    if (operation.op === 'touch') task.identity = UNNUMBERED;
+    else if (operation.op !== 'get')
+      task.identity = identifyWrite(operation.op, task.keyPath, operation, http);
   }
   let pending = tasks;
   try {

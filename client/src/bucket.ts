@@ -1,3 +1,4 @@
+import { type Change, checkChange, checkChanged, UNCHANGED } from './change.ts';
 import { Codec, type StandardSchema } from './codec.ts';
 import { deleteAll, type DeleteAllOptions } from './delete-all.ts';
 import {
@@ -6,24 +7,36 @@ import {
   CircletError,
   ConflictError,
   invalidParameter,
-  ValueError,
   withOutcome,
 } from './errors.ts';
 import { contextMissing } from './writes/blind.ts';
 import type { KeyQueue } from './writes/key-queue.ts';
 import { BATCH_OPERATIONS_MAX } from './limits.ts';
-import { listKeys } from './list-keys.ts';
+import { listEntries, listKeys } from './list-keys.ts';
+import { distinct, encodedEntries } from './many.ts';
 import { checkName, keyPath } from './names.ts';
 import { withDefaults } from './query.ts';
 import { beforeWrite, type RawClient } from './raw.ts';
 import { abortable } from './transport/abort.ts';
+import { withDeadline } from './transport/deadline.ts';
 import type { RetryPolicy } from './transport/retry.ts';
 import { type Session, type Write } from './session.ts';
-import type { CallOptions, ListOptions, QuorumOptions, ReadResult, Replicas, Sibling } from './types.ts';
+import { haveEqualBytes, lastExpiryOf, liveOf } from './siblings.ts';
+import type {
+  CallOptions,
+  EntryToSet,
+  ListOptions,
+  QuorumOptions,
+  ReadResult,
+  Replicas,
+  Sibling,
+  TtlOptions,
+  ValueEntry,
+} from './types.ts';
 
 /**
- * Makes one value of concurrent ones. `values` holds at least one, in no meaningful order. `deleted` says that a delete was
- * concurrent with them; return undefined to let it win.
+ * Makes one value of concurrent ones. `values` holds at least one, oldest first by the coordinators' clocks. `deleted` says that
+ * a delete was concurrent with them; return undefined to let it win.
  */
 export type Merge<T> = (
   values: T[],
@@ -35,16 +48,18 @@ export interface BucketOptions<T> extends QuorumOptions {
   readonly format?: 'json' | 'text' | 'bytes' | undefined;
   /** Checks every value that is read or written. */
   readonly schema?: StandardSchema<T> | undefined;
-  /** Without it, reading a key with concurrent values throws a ConflictError. */
+  /** Without it, reading a key with concurrent values that differ throws a ConflictError. */
   readonly merge?: Merge<T> | undefined;
-  /** The TTL of writes that name none. */
+  /** The TTL of writes and touches that name none. */
   readonly ttlSeconds?: number | undefined;
   readonly timeoutMs?: number | undefined;
   readonly deadlineMs?: number | undefined;
 }
 
-export interface WriteOptions extends CallOptions {
-  /** The value expires this long after the write. 0 keeps it for ever, even if the bucket has a TTL. */
+export interface WriteOptions extends CallOptions, TtlOptions {}
+
+export interface TouchOptions extends CallOptions {
+  /** The new lifetime, from now. 0 removes the expiry. It is required unless the handle has one. */
   readonly ttlSeconds?: number | undefined;
 }
 
@@ -58,6 +73,10 @@ export interface Bucket<T> {
   readonly name: string;
   /** Undefined when the key is missing, deleted or expired. */
   get(key: string, options?: CallOptions): Promise<T | undefined>;
+  /** The value with its expiry. A merged value has that of the sibling that expires last. */
+  getEntry(key: string, options?: CallOptions): Promise<ValueEntry<T> | undefined>;
+  /** Whether the key has a value. It downloads none, unless `merge` has to decide between siblings. */
+  has(key: string, options?: CallOptions): Promise<boolean>;
   /** Replaces what is there, including concurrent values and values that cannot be decoded. */
   set(key: string, value: T, options?: WriteOptions): Promise<void>;
   /**
@@ -66,14 +85,24 @@ export interface Bucket<T> {
    * update a key at once, both results are kept and go to `merge`. `change` must not wait for a write of the same key.
    */
   update(key: string, change: (current: T | undefined) => T | Promise<T>, options?: WriteOptions): Promise<T>;
-  /** Succeeds also when the key is missing. */
-  delete(key: string, options?: CallOptions): Promise<void>;
+  /** If `change` returns `UNCHANGED`, this writes nothing and returns the current value. */
+  update(
+    key: string,
+    change: Change<T, T | typeof UNCHANGED>,
+    options?: WriteOptions,
+  ): Promise<T | undefined>;
+  /** Gives the value a new lifetime, and returns whether the key had one. It never undoes a concurrent write or delete. */
+  touch(key: string, options?: TouchOptions): Promise<boolean>;
+  /** Returns whether the key had a value. Two clients that delete it at once can both get true. */
+  delete(key: string, options?: CallOptions): Promise<boolean>;
   /** The live keys, in the order of their UTF-8 bytes. It throws rather than skip keys whose replicas are down. */
   keys(options?: KeysOptions): AsyncGenerator<string, void, undefined>;
+  /** Like `keys`, with the values, which come in the same responses. */
+  entries(options?: KeysOptions): AsyncGenerator<[key: string, value: T], void, undefined>;
   /** The values of the keys that exist. Throws a BatchError if any key fails. */
   getMany(keys: Iterable<string>, options?: CallOptions): Promise<Map<string, T>>;
   /** Not atomic. Throws a BatchError if any key fails. */
-  setMany(entries: Iterable<readonly [string, T]>, options?: WriteOptions): Promise<void>;
+  setMany(entries: Iterable<EntryToSet<T>>, options?: WriteOptions): Promise<void>;
   /** Not atomic. Throws a BatchError if any key fails. */
   deleteMany(keys: Iterable<string>, options?: CallOptions): Promise<void>;
   /**
@@ -91,8 +120,14 @@ export interface ClientParts {
   readonly retry: RetryPolicy;
 }
 
-/** What to store, or undefined to delete the key. The content type is that of the format by default. */
-type Content = (Pick<Sibling, 'value'> & Partial<Pick<Sibling, 'contentType' | 'meta'>>) | undefined;
+/** The content type is that of the format by default, and the TTL that of the handle. */
+type NewValue = Pick<Sibling, 'value'> & Partial<Pick<Sibling, 'contentType' | 'meta'>> & TtlOptions;
+
+/** What to store, or undefined to delete the key. */
+type Content = NewValue | undefined;
+
+/** The error of each key that failed. */
+type Errors = Map<string, CircletError>;
 
 /** A key holds at most 1,280 siblings and a response shows hundreds, so more rounds mean that writers keep adding some. */
 const ROUNDS_MAX = 16;
@@ -116,55 +151,103 @@ export class BucketHandle<T> implements Bucket<T> {
     return await this.#resolveComplete(key, read, options);
   }
 
+  async getEntry(key: string, options: CallOptions = {}): Promise<ValueEntry<T> | undefined> {
+    const read = await this.#client.session.read(this.name, key, withDefaults(this.#options, options));
+    const value = await this.#resolveComplete(key, read, options);
+    return value === undefined ? undefined : { value, ...lastExpiryOf(read.siblings) };
+  }
+
+  async has(key: string, options: CallOptions = {}): Promise<boolean> {
+    const found = await this.#client.session.probe(this.name, key, withDefaults(this.#options, options));
+    // A merge may let a delete among the siblings win.
+    if (found === 'siblings' && this.#options.merge !== undefined)
+      return (await this.get(key, options)) !== undefined;
+    return found !== 'missing';
+  }
+
   async set(key: string, value: T, given: WriteOptions = {}): Promise<void> {
+    const { session } = this.#client;
     const options = withDefaults(this.#options, given);
-    const bytes = beforeWrite(() => this.#encode(key, value));
+    const { ttlSeconds, keepTtl } = options;
+    const content = { value: beforeWrite(() => this.#encode(key, value)), ttlSeconds, keepTtl };
+    const replace = (): Promise<void> => this.#replace(key, options, () => content, 'readForSet');
     await this.#enqueueWrite([key], options, async () => {
-      await abortable(this.#codec.verify(bytes, { bucket: this.name, key }), options.signal);
-      await this.#replace(key, options, () => ({ value: bytes }), 'readForSet');
+      await abortable(this.#codec.verify(content.value, { bucket: this.name, key }), options.signal);
+      if (!session.wasLastWriteWins(this.name)) return await replace();
+      if ((await session.write(this.#put(key, undefined, content), options)).lastWriteWins) return;
+      // The bucket is no longer `lww`, so the put has only added a sibling.
+      await replace().catch((error: unknown) => {
+        throw withOutcome(error, 'unknown');
+      });
     });
   }
 
+  update(key: string, change: Change<T, T>, options?: WriteOptions): Promise<T>;
+  update(
+    key: string,
+    change: Change<T, T | typeof UNCHANGED>,
+    options?: WriteOptions,
+  ): Promise<T | undefined>;
   async update(
     key: string,
-    change: (current: T | undefined) => T | Promise<T>,
+    change: Change<T, T | typeof UNCHANGED>,
     given: WriteOptions = {},
-  ): Promise<T> {
+  ): Promise<T | undefined> {
     const options = withDefaults(this.#options, given);
-    if (typeof change !== 'function')
-      throw withOutcome(
-        invalidParameter(
-          'update() takes a function from the current value to the new one. To store a value, use set().',
-        ),
-        'none',
-      );
-    let updated: T | undefined;
-    const contentFor = async (read: ReadResult): Promise<Content> => {
+    beforeWrite(() => checkChange(change));
+    let result: T | undefined;
+    const contentFor = async (read: ReadResult): Promise<Content | typeof UNCHANGED> => {
       if (read.omitted > 0 && this.#options.merge === undefined) throw this.#incomplete(read);
-      const current = await this.#resolve(key, read);
+      result = await this.#resolve(key, read);
       // Some siblings are not shown yet: store the merge of these to make room, and call `change` in a later round.
       if (read.omitted > 0)
-        return current === undefined ? undefined : await this.#successorOf(read, key, current);
-      updated = await change(current);
-      if (updated === undefined)
-        throw new ValueError(
-          'The function given to update() returned undefined. Return the new value, or use delete() to remove the key.',
-          { bucket: this.name, key },
-        );
-      return await this.#successorOf(read, key, updated);
+        return result === undefined ? undefined : await this.#successorOf(read, key, result, options);
+      const changed = await change(result);
+      checkChanged(changed, { bucket: this.name, key });
+      if (changed === UNCHANGED) return UNCHANGED;
+      result = changed;
+      return await this.#successorOf(read, key, changed, options);
     };
     await this.#enqueueWrite([key], options, () => this.#replace(key, options, contentFor));
-    return updated as T;
+    return result;
   }
 
-  async delete(key: string, given: CallOptions = {}): Promise<void> {
+  async touch(key: string, given: TouchOptions = {}): Promise<boolean> {
+    // The raw client refuses a touch without a TTL.
+    const ttlSeconds = (given.ttlSeconds ?? this.#options.ttlSeconds) as number;
+    const options = { ...withDefaults(this.#options, given), ttlSeconds };
+    const touched = await this.#enqueueWrite([key], options, () =>
+      this.#client.raw.touch(this.name, key, options),
+    );
+    return touched !== undefined;
+  }
+
+  async delete(key: string, given: CallOptions = {}): Promise<boolean> {
     const options = withDefaults(this.#options, given);
-    await this.#enqueueWrite([key], options, () => this.#replace(key, options, () => undefined));
+    let existed = false;
+    const contentFor = ({ siblings }: ReadResult): Content => {
+      existed ||= siblings.length > 0;
+      return undefined;
+    };
+    await this.#enqueueWrite([key], options, () => this.#replace(key, options, contentFor));
+    return existed;
   }
 
-  keys(given: KeysOptions = {}): AsyncGenerator<string, void, undefined> {
-    const options = { ...withDefaults(this.#options, given), r: given.r ?? 'quorum' };
-    return listKeys(this.#client.raw, this.#client.retry, this.name, options);
+  keys(options: KeysOptions = {}): AsyncGenerator<string, void, undefined> {
+    return listKeys(this.#client.raw, this.#client.retry, this.name, this.#forListing(options));
+  }
+
+  async *entries(given: KeysOptions = {}): AsyncGenerator<[string, T], void, undefined> {
+    const { raw, retry } = this.#client;
+    const options = this.#forListing(given);
+    for await (const listed of listEntries(raw, retry, this.name, options)) {
+      const { key } = listed;
+      // A single get has room for more siblings than a page has.
+      const value = await (listed.omitted > 0
+        ? withDeadline(options, (bounded) => this.get(key, bounded))
+        : this.#resolveComplete(key, listed, options));
+      if (value !== undefined) yield [key, value];
+    }
   }
 
   async getMany(keys: Iterable<string>, options: CallOptions = {}): Promise<Map<string, T>> {
@@ -189,20 +272,15 @@ export class BucketHandle<T> implements Bucket<T> {
     return values;
   }
 
-  async setMany(entries: Iterable<readonly [string, T]>, given: WriteOptions = {}): Promise<void> {
+  async setMany(entries: Iterable<EntryToSet<T>>, given: WriteOptions = {}): Promise<void> {
     const options = withDefaults(this.#options, given);
-    const contents = beforeWrite(() => {
-      const pairs = typeof entries?.[Symbol.iterator] === 'function' ? [...entries] : undefined;
-      if (pairs?.every((pair) => Array.isArray(pair)) !== true)
-        throw invalidParameter(
-          'setMany takes a Map or [key, value] pairs. For an object, use Object.entries().',
-        );
-      return new Map(pairs.map(([key, value]) => [key, { value: this.#encode(key, value) }]));
-    });
+    const contents = beforeWrite(() =>
+      encodedEntries(entries, options, (key, value) => this.#encode(key, value)),
+    );
     await this.#enqueueWrite([...contents.keys()], options, async () => {
       for (const [key, { value }] of contents)
         await abortable(this.#codec.verify(value, { bucket: this.name, key }), options.signal);
-      await this.#replaceMany(contents, options);
+      await this.#inBatches(contents, (batch) => this.#setBatch(batch, options));
     });
   }
 
@@ -210,22 +288,29 @@ export class BucketHandle<T> implements Bucket<T> {
     const options = withDefaults(this.#options, given);
     const unique = beforeWrite(() => distinct(keys));
     const contents = new Map(unique.map((key) => [key, undefined]));
-    await this.#enqueueWrite(unique, options, () => this.#replaceMany(contents, options));
+    await this.#enqueueWrite(unique, options, () =>
+      this.#inBatches(contents, (batch) => this.#replaceBatch(batch, options)),
+    );
   }
 
-  async deleteAll(options?: DeleteAllOptions): Promise<number> {
-    return await deleteAll(this, options);
+  async deleteAll(options: DeleteAllOptions = {}): Promise<number> {
+    // A read of one replica could miss a listed key, which would then count as deleted.
+    return await deleteAll(this, { ...options, r: options.r ?? 'quorum' });
+  }
+
+  #forListing(given: KeysOptions): KeysOptions {
+    return { ...withDefaults(this.#options, given), r: given.r ?? 'quorum' };
   }
 
   /** Runs a write after the client's earlier writes of these keys. An error without an outcome came before any write. */
-  async #enqueueWrite(
+  async #enqueueWrite<R>(
     keys: readonly string[],
     { signal }: CallOptions,
-    write: () => Promise<void>,
-  ): Promise<void> {
+    write: () => Promise<R>,
+  ): Promise<R> {
     try {
       const paths = keys.map((key) => keyPath(this.name, key));
-      await this.#client.queue.run(paths, signal, write);
+      return await this.#client.queue.run(paths, signal, write);
     } catch (error) {
       throw error instanceof CircletError ? withOutcome(error, error.outcome ?? 'none') : error;
     }
@@ -234,8 +319,8 @@ export class BucketHandle<T> implements Bucket<T> {
   /** Reads the key and writes over what the read showed. It repeats this until a read has shown all siblings. */
   async #replace(
     key: string,
-    options: WriteOptions,
-    contentFor: (read: ReadResult) => Content | Promise<Content>,
+    options: CallOptions,
+    contentFor: (read: ReadResult) => Content | Promise<Content | typeof UNCHANGED>,
     readMethod: 'read' | 'readForSet' = 'read',
   ): Promise<void> {
     const { session } = this.#client;
@@ -243,12 +328,8 @@ export class BucketHandle<T> implements Bucket<T> {
       try {
         const read = await session[readMethod](this.name, key, options);
         if (round === ROUNDS_MAX && read.omitted > 0) throw this.#incomplete(read);
-        const write = this.#writeOver(
-          key,
-          read,
-          await abortable(Promise.resolve(contentFor(read)), options.signal),
-          options,
-        );
+        const content = await abortable(Promise.resolve(contentFor(read)), options.signal);
+        const write = content === UNCHANGED ? undefined : this.#writeOver(key, read, content);
         if (write !== undefined) await session.write(write, options);
         if (read.omitted === 0) return;
       } catch (error) {
@@ -257,50 +338,81 @@ export class BucketHandle<T> implements Bucket<T> {
     }
   }
 
-  async #replaceMany(contents: ReadonlyMap<string, Content>, options: WriteOptions): Promise<void> {
-    const { session } = this.#client;
-    const all = [...contents.keys()];
-    const errors = new Map<string, CircletError>();
-    // One request's worth at a time keeps each read close to its write, and few old values in memory.
+  /** One request's worth at a time keeps each read close to its write, and few old values in memory. */
+  async #inBatches<C>(
+    contents: ReadonlyMap<string, C>,
+    write: (batch: Map<string, C>) => Promise<Errors>,
+  ): Promise<void> {
+    const all = [...contents];
+    const errors: Errors = new Map();
     for (let start = 0; start < all.length; start += BATCH_OPERATIONS_MAX) {
-      const keys = all.slice(start, start + BATCH_OPERATIONS_MAX);
-      const reads = await session.readMany(this.name, keys, options);
-      const writes: Write[] = [];
-      for (const [at, key] of keys.entries()) {
-        const read = reads[at] as ReadResult | CircletError;
-        const content = contents.get(key);
-        const readMethod = content === undefined ? 'read' : 'readForSet';
-        const needsOwnRead =
-          read instanceof CircletError
-            ? readMethod === 'readForSet' && session.mayDegradeToOne(read, options)
-            : read.omitted > 0;
-        try {
-          if (needsOwnRead) {
-            await this.#replace(key, options, () => content, readMethod);
-            continue;
-          }
-          if (read instanceof CircletError) throw read;
-          const write = this.#writeOver(key, read, content, options);
-          if (write !== undefined) writes.push(write);
-        } catch (thrown) {
-          const error = asCircletError(thrown);
-          errors.set(key, withOutcome(error, error.outcome ?? 'none'));
-        }
-      }
-      for (const [key, error] of await session.writeMany(writes, options)) errors.set(key, error);
+      const batch = new Map(all.slice(start, start + BATCH_OPERATIONS_MAX));
+      for (const [key, error] of await write(batch)) errors.set(key, error);
     }
     if (errors.size > 0) throw new BatchError(this.name, all.length, errors, new Map());
   }
 
+  /** Does for each key what `set` does. */
+  async #setBatch(contents: ReadonlyMap<string, NewValue>, options: CallOptions): Promise<Errors> {
+    const { session } = this.#client;
+    if (!session.wasLastWriteWins(this.name)) return await this.#replaceBatch(contents, options);
+    const puts = [...contents].map(([key, content]) => this.#put(key, undefined, content));
+    const errors: Errors = new Map();
+    const siblings = new Map<string, Content>();
+    for (const [key, result] of await session.writeMany(puts, options)) {
+      if (result instanceof CircletError) errors.set(key, result);
+      else if (!result.lastWriteWins) siblings.set(key, contents.get(key));
+    }
+    for (const [key, error] of await this.#replaceBatch(siblings, options))
+      errors.set(key, withOutcome(error, 'unknown'));
+    return errors;
+  }
+
+  async #replaceBatch(contents: ReadonlyMap<string, Content>, options: CallOptions): Promise<Errors> {
+    const { session } = this.#client;
+    const keys = [...contents.keys()];
+    const reads = await session.readMany(this.name, keys, options);
+    const errors: Errors = new Map();
+    const writes: Write[] = [];
+    for (const [at, key] of keys.entries()) {
+      const read = reads[at] as ReadResult | CircletError;
+      const content = contents.get(key);
+      const readMethod = content === undefined ? 'read' : 'readForSet';
+      const needsOwnRead =
+        read instanceof CircletError
+          ? readMethod === 'readForSet' && session.mayDegradeToOne(read, options)
+          : read.omitted > 0;
+      try {
+        if (needsOwnRead) {
+          await this.#replace(key, options, () => content, readMethod);
+          continue;
+        }
+        if (read instanceof CircletError) throw read;
+        const write = this.#writeOver(key, read, content);
+        if (write !== undefined) writes.push(write);
+      } catch (thrown) {
+        const error = asCircletError(thrown);
+        errors.set(key, withOutcome(error, error.outcome ?? 'none'));
+      }
+    }
+    for (const [key, result] of await session.writeMany(writes, options))
+      if (result instanceof CircletError) errors.set(key, result);
+    return errors;
+  }
+
   /** The write that replaces what was read. Undefined when there is nothing to delete. */
-  #writeOver(key: string, read: ReadResult, content: Content, options: WriteOptions): Write | undefined {
+  #writeOver(key: string, read: ReadResult, content: Content): Write | undefined {
     const { context } = read;
     if (context === undefined && read.siblings.length > 0) throw contextMissing(read);
-    const target = { bucket: this.name, key, context };
+    if (content !== undefined) return this.#put(key, context, content);
     // A key that reads as missing but has a context may hide values, behind a reconciler for example.
-    if (content === undefined) return context === undefined ? undefined : { op: 'delete', ...target };
-    const ttlSeconds = options.ttlSeconds ?? this.#options.ttlSeconds;
-    return { op: 'put', ...target, contentType: this.#codec.contentType, ...content, ttlSeconds };
+    return context === undefined ? undefined : { op: 'delete', bucket: this.name, key, context };
+  }
+
+  #put(key: string, context: string | undefined, content: NewValue): Write {
+    const ttlSeconds = content.ttlSeconds ?? this.#options.ttlSeconds;
+    const { contentType } = this.#codec;
+    return { op: 'put', bucket: this.name, key, context, contentType, ...content, ttlSeconds };
   }
 
   async #resolveComplete(key: string, read: ReadResult, { signal }: CallOptions): Promise<T | undefined> {
@@ -311,11 +423,13 @@ export class BucketHandle<T> implements Bucket<T> {
   /** The one value that the siblings stand for. */
   async #resolve(key: string, { siblings, traceId, conflict }: ReadResult): Promise<T | undefined> {
     const at = { bucket: this.name, key, traceId };
-    const values: T[] = [];
-    for (const { value, deleted } of siblings) if (!deleted) values.push(await this.#codec.decode(value, at));
-    if (siblings.length === 1 || values.length === 0) return values[0];
-    const deleted = values.length < siblings.length;
     const { merge } = this.#options;
+    const live = liveOf(siblings);
+    const deleted = live.length < siblings.length;
+    const isOne = siblings.length === 1 || (merge === undefined && !deleted && haveEqualBytes(live));
+    const values: T[] = [];
+    for (const { value } of isOne ? live.slice(-1) : live) values.push(await this.#codec.decode(value, at));
+    if (isOne || values.length === 0) return values[0];
     if (merge === undefined) throw new ConflictError(at, values, deleted, conflict);
     const merged = await merge(values, { key, deleted });
     // A forgotten `return` must not make a key look missing, and then be overwritten.
@@ -339,25 +453,28 @@ export class BucketHandle<T> implements Bucket<T> {
   }
 
   /** The content for a value that was made from what was read. It keeps the type and metadata of the newest sibling. */
-  async #successorOf({ siblings }: ReadResult, key: string, value: T): Promise<Content> {
+  async #successorOf(
+    { siblings }: ReadResult,
+    key: string,
+    value: T,
+    { ttlSeconds, keepTtl }: TtlOptions,
+  ): Promise<Content> {
     const at = { bucket: this.name, key };
-    const live = siblings.filter(({ deleted }) => !deleted);
+    const live = liveOf(siblings);
     const bytes = this.#codec.encode(
       value,
       at,
       live.map((each) => each.value),
     );
     await this.#codec.verify(bytes, at);
-    const newest = live
-      .toSorted((a, b) => Date.parse(a.lastModified ?? '') - Date.parse(b.lastModified ?? ''))
-      .at(-1);
-    return { value: bytes, ...(newest && { contentType: newest.contentType, meta: newest.meta }) };
+    const newest = live.at(-1);
+    // If the value expires before the write arrives, there is no expiry to keep, and its successor must not live for ever.
+    const leftSeconds = keepTtl ? lastExpiryOf(live).ttlSeconds : undefined;
+    return {
+      value: bytes,
+      ttlSeconds: leftSeconds ?? ttlSeconds,
+      keepTtl,
+      ...(newest && { contentType: newest.contentType, meta: newest.meta }),
+    };
   }
-}
-
-function distinct(keys: Iterable<string>): string[] {
-  // A string is iterable too, and would name one key for each of its characters.
-  if (typeof keys === 'string' || typeof keys?.[Symbol.iterator] !== 'function')
-    throw invalidParameter('The keys must be an array or another iterable of strings.');
-  return [...new Set(keys)];
 }

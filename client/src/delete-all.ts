@@ -16,12 +16,10 @@ interface Keys {
   deleteMany(keys: readonly string[], options: CallOptions): Promise<void>;
 }
 
-export async function deleteAll(bucket: Keys, given: DeleteAllOptions = {}): Promise<number> {
+export async function deleteAll(bucket: Keys, options: DeleteAllOptions): Promise<number> {
   let deleted = 0;
   try {
-    check(given);
-    // A read of one replica could miss a listed key, which would then count as deleted.
-    const options = { ...given, r: given.r ?? 'quorum' };
+    check(options);
     for await (const keys of inBatches(bucket.keys(options))) {
       const error = await withDeadline(options, (bounded) => bucket.deleteMany(keys, bounded)).catch(
         asBatchError,

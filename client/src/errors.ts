@@ -43,6 +43,9 @@ export interface Problem {
   readonly etag?: string | undefined;
   /** The index of the operation for which a patch was refused. */
   readonly operation?: number | undefined;
+  /** After `out_of_range`: the time left until the counter expires, and that instant in ISO 8601. */
+  readonly ttlSeconds?: number | undefined;
+  readonly expiresAt?: string | undefined;
 }
 
 export interface ErrorDetails {

@@ -1,5 +1,6 @@
 export type * from './atomic/types.ts';
-export type { Bucket, BucketOptions, KeysOptions, Merge, WriteOptions } from './bucket.ts';
+export type { Bucket, BucketOptions, KeysOptions, Merge, TouchOptions, WriteOptions } from './bucket.ts';
+export { UNCHANGED } from './change.ts';
 export type { StandardSchema } from './codec.ts';
 export { type Circlet, connect, type ConnectOptions } from './connect.ts';
 export type { DeleteAllOptions } from './delete-all.ts';

@@ -65,6 +65,7 @@ const TYPES = {
   idempotent: BOOLEAN,
   ifAbsent: BOOLEAN,
   ifMatch: STRING,
+  keepTtl: BOOLEAN,
   limit: COUNT,
   max: NUMBER,
   maxConnections: ['a whole number, 1 or more', isPositive],

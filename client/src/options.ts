@@ -20,6 +20,7 @@ import type { KeyPageOptions, RawPatchOptions, RawPutOptions, RawRequest, Reques
 const QUORUM = ['r', 'w', 'pr', 'pw', 'sloppy'] as const;
 const REQUEST = ['timeoutMs', 'deadlineMs', 'signal', 'traceparent'] as const;
 const CALL = [...QUORUM, ...REQUEST] as const;
+export const TTL = ['ttlSeconds', 'keepTtl'] as const;
 const IDENTITY = ['idempotencyKey', 'sequence'] as const;
 const RAW_DELETE = [...CALL, 'context', ...IDENTITY, 'ifMatch', 'explain', 'atomic'] as const;
 
@@ -56,13 +57,13 @@ export const ATOMIC_BUCKET: Names<AtomicBucketOptions<unknown>> = [
   'deadlineMs',
 ];
 
-const WRITE: Names<WriteOptions> = ['ttlSeconds', ...CALL];
+const WRITE: Names<WriteOptions> = [...TTL, ...CALL];
 const LIST = ['prefix', 'start', 'end', 'reverse', 'limit', ...REQUEST] as const;
 const KEYS: Names<KeysOptions> = [...LIST, 'r'];
-const RAW_PUT: Names<RawPutOptions> = ['contentType', 'meta', 'ttlSeconds', 'ifAbsent', ...RAW_DELETE];
+const RAW_PUT: Names<RawPutOptions> = ['contentType', 'meta', ...TTL, 'ifAbsent', ...RAW_DELETE];
 const KEY_PAGE: Names<KeyPageOptions> = [...KEYS, 'cursor', 'delimiter', 'values', 'atomic'];
-const ATOMIC_WRITE = ['ttlSeconds', ...IDENTITY, ...REQUEST] as const satisfies Names<AtomicWriteOptions>;
-const UPDATE: Names<UpdateOptions> = ['ttlSeconds', 'attempts', ...REQUEST];
+const ATOMIC_WRITE = [...TTL, ...IDENTITY, ...REQUEST] as const satisfies Names<AtomicWriteOptions>;
+const UPDATE: Names<UpdateOptions> = [...TTL, 'attempts', ...REQUEST];
 const INCREMENT: Names<IncrementOptions> = ['path', 'min', 'max', ...ATOMIC_WRITE];
 const PATCH: Names<PatchOptions> = ['ifMatch', ...ATOMIC_WRITE];
 const LOCK: Names<LockOptions> = ['ttlSeconds', 'waitMs', 'renew', ...REQUEST];
@@ -81,10 +82,14 @@ type Signature = readonly [
 
 export const BUCKET_CALLS: Record<Exclude<keyof Bucket<unknown>, 'name'>, Signature> = {
   get: [1, CALL, 'read'],
+  getEntry: [1, CALL, 'read'],
+  has: [1, CALL, 'read'],
   set: [2, WRITE, 'write'],
   update: [2, WRITE, 'write'],
+  touch: [1, ['ttlSeconds', ...CALL], 'write'],
   delete: [1, CALL, 'write'],
   keys: [0, KEYS, 'iterator'],
+  entries: [0, KEYS, 'iterator'],
   getMany: [1, CALL, 'read'],
   setMany: [1, WRITE, 'write'],
   deleteMany: [1, CALL, 'write'],
@@ -94,15 +99,24 @@ export const BUCKET_CALLS: Record<Exclude<keyof Bucket<unknown>, 'name'>, Signat
 export const ATOMIC_CALLS: Record<Exclude<keyof AtomicBucket<unknown>, 'name'>, Signature> = {
   get: [1, REQUEST, 'read'],
   getEntry: [1, REQUEST, 'read'],
+  has: [1, REQUEST, 'read'],
   set: [2, ATOMIC_WRITE, 'write'],
   create: [2, ATOMIC_WRITE, 'write'],
   compareAndSet: [3, ATOMIC_WRITE, 'write'],
   update: [2, UPDATE, 'write'],
   increment: [2, INCREMENT, 'write'],
+  incrementEntry: [2, INCREMENT, 'write'],
   patch: [2, PATCH, 'write'],
+  touch: [1, ['ttlSeconds', ...REQUEST], 'write'],
+  take: [1, ['attempts', ...REQUEST], 'write'],
   delete: [1, [...IDENTITY, ...REQUEST], 'write'],
   compareAndDelete: [2, [...IDENTITY, ...REQUEST], 'write'],
   keys: [0, LIST, 'iterator'],
+  entries: [0, LIST, 'iterator'],
+  getMany: [1, REQUEST, 'read'],
+  setMany: [1, [...TTL, ...REQUEST], 'write'],
+  deleteMany: [1, REQUEST, 'write'],
+  deleteAll: [0, ['prefix', 'onProgress', ...REQUEST], 'long write'],
   lock: [1, LOCK, 'long write'],
   withLock: [2, LOCK, 'long write'],
 };
@@ -111,6 +125,7 @@ export const RAW_CALLS: Record<keyof RawClient, Signature> = {
   get: [2, ['context', 'explain', 'atomic', ...CALL], 'read'],
   put: [3, RAW_PUT, 'write'],
   delete: [2, RAW_DELETE, 'write'],
+  touch: [2, ['ttlSeconds', 'ifMatch', 'atomic', ...CALL], 'write'],
   patch: [3, RAW_PATCH, 'write'],
   batch: [1, CALL, 'write'],
   keyPage: [1, KEY_PAGE, 'read'],

@@ -51,6 +51,8 @@ export function problemError(
       from: text('from'),
       etag: text('etag'),
       operation: count('operation'),
+      ttlSeconds: count('ttlSeconds'),
+      expiresAt: text('expiresAt'),
     },
     explanation: asExplanation(parseJson(headers['circlet-explain']) ?? fields['explain']),
   });

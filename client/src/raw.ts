@@ -7,7 +7,16 @@ import type { Call, SendOptions } from './transport/call.ts';
 import type { Http } from './transport/http.ts';
 import { bucketPath, keyPath } from './names.ts';
 import { queryOf, quorumQuery, withDefaults } from './query.ts';
-import { jsonOf, keyPage, patchResult, readResult, writeResult } from './responses.ts';
+import {
+  jsonOf,
+  keyPage,
+  patchResult,
+  type Presence,
+  presenceOf,
+  readResult,
+  touchResult,
+  writeResult,
+} from './responses.ts';
 import type { Shape } from './shape.ts';
 import type { TransportResponse } from './transport/transport.ts';
 import type {
@@ -28,8 +37,11 @@ import type {
   RawGetOptions,
   RawPutOptions,
   RawRequest,
+  RawTouchOptions,
   ReadResult,
   RequestOptions,
+  TouchResult,
+  TtlOptions,
   WriteResult,
 } from './types.ts';
 import { needsContext, readOrUndefined, STRICT } from './writes/blind.ts';
@@ -42,6 +54,8 @@ export interface RawClient {
   put(bucket: string, key: string, value: Uint8Array | string, options?: RawPutOptions): Promise<WriteResult>;
   /** Without `context`, it deletes the current values, and is never applied to a later one. */
   delete(bucket: string, key: string, options?: RawDeleteOptions): Promise<WriteResult>;
+  /** Gives the key's value a new lifetime. Returns undefined if it has no value. */
+  touch(bucket: string, key: string, options: RawTouchOptions): Promise<TouchResult | undefined>;
   /** Changes the JSON value of an atomic key: all operations are applied, or none. */
   patch(
     bucket: string,
@@ -70,6 +84,8 @@ export interface RawClient {
 
 /** For the handles, which encode a patch at the time of the call and send it when its turn comes. */
 export interface InnerRawClient extends RawClient {
+  /** A get that downloads no value. */
+  probe(bucket: string, key: string, options: RawGetOptions): Promise<Presence>;
   patch(
     bucket: string,
     key: string,
@@ -123,7 +139,7 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
           ...meta,
           'content-type': body && (options.contentType ?? 'application/octet-stream'),
           'circlet-context': options.context,
-          'circlet-ttl': options.ttlSeconds,
+          'circlet-ttl': ttlHeader(op, options),
           'idempotency-key': identity.idempotencyKey,
           'circlet-sequence': identity.sequence,
           'if-match': options.ifMatch,
@@ -141,12 +157,19 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
     }
   };
 
-  const get: RawClient['get'] = async (bucket, key, given = {}) => {
+  const readKey = (bucket: string, key: string, given: RawGetOptions, ifNoneMatch?: '*') => {
     const options = optionsFor(given);
     const path = `${routeOf(options)}/${keyPath(bucket, key)}${quorumQuery(options, options.explain)}`;
-    const headers = { accept: 'application/json', 'circlet-context': options.context };
-    return readResult(await read(path, options, { headers, mayBeMissing: true }));
+    const headers = {
+      accept: 'application/json',
+      'circlet-context': options.context,
+      'if-none-match': ifNoneMatch,
+    };
+    return read(path, options, { headers, mayBeMissing: true });
   };
+
+  const get: RawClient['get'] = async (bucket, key, options = {}) =>
+    readResult(await readKey(bucket, key, options));
 
   /** Puts the value, or deletes the key if there is none. */
   const replace = async (
@@ -167,8 +190,9 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
     const { context, traceId, omitted, siblings } = found;
     // The coordinator words the refusal of a condition, for a tag that cannot match.
     if (options.ifMatch !== undefined && siblings.length === 0) return await send({ ifMatch: '"none"' });
-    if (context === undefined) return { context, etag: undefined, traceId };
-    const result = await send({ context });
+    const existed = op === 'delete' && { existed: siblings.length > 0 };
+    if (context === undefined) return { context, etag: undefined, traceId, ...existed };
+    const result = { ...(await send({ context })), ...existed };
     if (omitted === 0) return result;
     // The context covered only the siblings that fitted the response.
     return await replace(bucket, key, value, options).catch((error: unknown) => {
@@ -179,6 +203,9 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
   return {
     get,
 
+    // A HEAD would lose the problem in the body, which tells a missing key from a missing route.
+    probe: async (bucket, key, options) => presenceOf(await readKey(bucket, key, options, '*')),
+
     put: async (bucket, key, value, options = {}) =>
       await replace(
         bucket,
@@ -188,6 +215,25 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
       ),
 
     delete: (bucket, key, options = {}) => replace(bucket, key, undefined, options),
+
+    async touch(bucket, key, given) {
+      const options = optionsFor(given);
+      const path = beforeWrite(() => {
+        if (options.ttlSeconds === undefined)
+          throw invalidParameter('touch() needs ttlSeconds, the new lifetime. 0 removes the expiry.');
+        return keyPath(bucket, key);
+      });
+      const call: Call = {
+        method: 'POST',
+        path: `/v1/touch/${options.atomic ? 'atomic' : 'kv'}/${path}${quorumQuery(options)}`,
+        headers: { 'circlet-ttl': options.ttlSeconds, 'if-match': options.ifMatch },
+        isWrite: true,
+        idempotent: true,
+        neverHedges: true,
+        mayBeMissing: true,
+      };
+      return touchResult(await http.send(call, options));
+    },
 
     async patch(bucket, key, operations, given = {}) {
       const [path, body] = beforeWrite(
@@ -290,6 +336,16 @@ function jsonBody(name: string, value: unknown): Uint8Array {
       ? invalidParameter(`The ${name} cannot be sent: ${error.message}.`)
       : error;
   }
+}
+
+function ttlHeader(
+  op: keyof typeof METHODS,
+  { ttlSeconds, keepTtl }: TtlOptions,
+): string | number | undefined {
+  if (!keepTtl) return ttlSeconds;
+  if (ttlSeconds !== undefined) return `keep, ${ttlSeconds}`;
+  // A patch keeps the expiry anyway.
+  return op === 'put' ? 'keep' : undefined;
 }
 
 function metaHeaders(meta: RawPutOptions['meta'] = {}): Record<string, string> {

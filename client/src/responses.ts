@@ -4,7 +4,7 @@ import { CircletError, type Outcome, withOutcome } from './errors.ts';
 import { asExplanation, problemError, responseError, saysNoValue } from './problems.ts';
 import { mismatch, type Shape } from './shape.ts';
 import type { TransportResponse } from './transport/transport.ts';
-import type { KeyPage, PatchResult, ReadResult, Sibling, WriteResult } from './types.ts';
+import type { Expiry, KeyPage, PatchResult, ReadResult, Sibling, TouchResult, WriteResult } from './types.ts';
 
 /** Turns responses into results. Another program may be listening at the URL, so nothing is taken on trust. */
 
@@ -17,6 +17,7 @@ const VALUE = {
   'meta?': {},
   'deleted?': 'boolean',
   'ttlSeconds?': 'number',
+  'expiresAt?': 'string',
   'valueBase64?': 'string',
 } as const;
 
@@ -26,6 +27,7 @@ const RESULT = {
   ...VALUE,
   'conflict?': CONFLICT,
   'context?': 'string',
+  'existed?': 'boolean',
   'revision?': 'string',
   'siblings?': [VALUE],
   'siblingsOmitted?': 'number',
@@ -67,6 +69,7 @@ export function jsonOf(response: TransportResponse, shape: Shape, outcome?: Outc
 
 function headOf({ headers }: TransportResponse): WriteResult {
   const explanation = asExplanation(parseJson(headers['circlet-explain']));
+  const existed = headers['circlet-existed'];
   return {
     context: headers['circlet-context'],
     etag: etagOf(headers),
@@ -74,7 +77,14 @@ function headOf({ headers }: TransportResponse): WriteResult {
     ...(explanation && { explanation }),
     ...(headers['circlet-superseded'] === 'true' && { superseded: true }),
     ...revisionOf(headers['circlet-revision']),
+    ...(existed !== undefined && { existed: existed === 'true' }),
+    ...(headers['circlet-reconcile'] === 'lww' && { lastWriteWins: true }),
   };
+}
+
+function expiryOf(headers: TransportResponse['headers']): Expiry {
+  const ttl = headers['circlet-ttl'];
+  return { ttlSeconds: ttl === undefined ? undefined : Number(ttl), expiresAt: headers['circlet-expires'] };
 }
 
 /**
@@ -105,8 +115,26 @@ export function patchResult(response: TransportResponse): PatchResult {
   if (response.status !== 200 || !isFromCoordinator(head))
     throw unexpected(response, { advice: NOT_A_COORDINATOR }, 'unknown');
   const { counter } = jsonOf(response, { 'counter?': 'number' }, 'unknown') as { counter?: number | null };
-  return { ...head, counter: counter ?? undefined };
+  return { ...head, ...expiryOf(response.headers), counter: counter ?? undefined };
 }
+
+/** Undefined if the key has no value. */
+export function touchResult(response: TransportResponse): TouchResult | undefined {
+  if (response.status !== 404) return { ...writeResult(response), ...expiryOf(response.headers) };
+  if (saysNoValue(parseJson(fromUtf8(response.body)))) return undefined;
+  throw responseError(response, true);
+}
+
+/** Reads the response to a get with `If-None-Match: *`, which has a body only if it comes from an earlier release. */
+export function presenceOf(response: TransportResponse): Presence {
+  if (response.status === 304 && isFromCoordinator(headOf(response)))
+    return response.headers['circlet-conflict'] === undefined ? 'value' : 'siblings';
+  const { siblings, omitted } = readResult(response);
+  if (siblings.length === 0) return 'missing';
+  return siblings.length + omitted === 1 ? 'value' : 'siblings';
+}
+
+export type Presence = 'missing' | 'value' | 'siblings';
 
 export function readResult(response: TransportResponse): ReadResult {
   const head = headOf(response);
@@ -133,7 +161,6 @@ function onlySibling({ headers, body }: TransportResponse): Sibling {
     .filter(([name]) => name.startsWith(META_PREFIX))
     .map(([name, text]) => [name.slice(META_PREFIX.length), text] as const);
   const modifiedMs = Date.parse(headers['last-modified'] ?? '');
-  const ttl = headers['circlet-ttl'];
   return {
     value: body,
     deleted: false,
@@ -141,7 +168,7 @@ function onlySibling({ headers, body }: TransportResponse): Sibling {
     meta: Object.fromEntries(meta),
     etag: etagOf(headers),
     lastModified: Number.isNaN(modifiedMs) ? undefined : new Date(modifiedMs).toISOString(),
-    ttlSeconds: ttl === undefined ? undefined : Number(ttl),
+    ...expiryOf(headers),
   };
 }
 
@@ -149,12 +176,12 @@ function siblingOf(
   response: TransportResponse,
   json: Omit<wire.BatchResult, 'status'> | wire.Sibling,
 ): Sibling {
-  const { contentType = CONTENT_TYPE_DEFAULT, meta = {}, etag, lastModified, ttlSeconds } = json;
+  const { contentType = CONTENT_TYPE_DEFAULT, meta = {}, etag, lastModified, ttlSeconds, expiresAt } = json;
   const deleted = 'deleted' in json && json.deleted;
   const base64 = deleted ? '' : json.valueBase64;
   const value = typeof base64 === 'string' ? fromBase64(base64) : undefined;
   if (value === undefined) throw unexpected(response, { fault: 'valueBase64 is not base64' });
-  return { value, deleted, contentType, meta, etag, lastModified, ttlSeconds };
+  return { value, deleted, contentType, meta, etag, lastModified, ttlSeconds, expiresAt };
 }
 
 /** One result of a batch or one object of a page. */
@@ -172,6 +199,8 @@ function embeddedResult(
     ...(json.conflict && { conflict: json.conflict }),
     ...revisionOf(json.revision),
     ...(json.superseded === true && { superseded: true }),
+    ...(typeof json.existed === 'boolean' && { existed: json.existed }),
+    ...(json.reconcile === 'lww' && { lastWriteWins: true }),
   };
 }
 

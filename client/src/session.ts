@@ -2,11 +2,13 @@ import { asCircletError, CircletError } from './errors.ts';
 import type { SendOptions } from './transport/call.ts';
 import { keyPath } from './names.ts';
 import { withDefaults } from './query.ts';
-import type { RawClient } from './raw.ts';
+import type { InnerRawClient } from './raw.ts';
+import type { Presence } from './responses.ts';
 import { RecentMap } from './writes/recent.ts';
-import type { BatchDelete, BatchPut, CallOptions, ReadResult } from './types.ts';
+import type { BatchDelete, BatchPut, CallOptions, ReadResult, WriteResult } from './types.ts';
 
 const KEYS_MAX = 1_000;
+const BUCKETS_MAX = 1_000;
 
 /** Replicas converge long before this. An old context only adds ways for a read to fail. */
 const REMEMBER_MS = 5 * 60_000;
@@ -18,23 +20,27 @@ export type Write = BatchPut | BatchDelete;
  * that missed a write cannot hide it, whatever the quorums are.
  */
 export class Session {
-  readonly #raw: RawClient;
+  readonly #raw: InnerRawClient;
   readonly #defaults: CallOptions;
   readonly #written = new RecentMap<{ readonly context: string; readonly atMs: number }>(KEYS_MAX);
+  readonly #lastWriteWins = new RecentMap<true>(BUCKETS_MAX);
 
-  constructor(raw: RawClient, defaults: CallOptions) {
+  constructor(raw: InnerRawClient, defaults: CallOptions) {
     this.#raw = raw;
     this.#defaults = defaults;
   }
 
-  async read(bucket: string, key: string, options: CallOptions & SendOptions): Promise<ReadResult> {
-    const context = this.#contextOf(bucket, key);
-    try {
-      return await this.#raw.get(bucket, key, { ...options, context });
-    } catch (error) {
-      if (context === undefined || !this.#recover(bucket, key, error)) throw error;
-      return await this.#raw.get(bucket, key, options);
-    }
+  read(bucket: string, key: string, options: CallOptions & SendOptions): Promise<ReadResult> {
+    return this.#withContext(bucket, key, (context) => this.#raw.get(bucket, key, { ...options, context }));
+  }
+
+  probe(bucket: string, key: string, options: CallOptions): Promise<Presence> {
+    return this.#withContext(bucket, key, (context) => this.#raw.probe(bucket, key, { ...options, context }));
+  }
+
+  /** Whether the response to this client's latest put said that the bucket is `lww`. */
+  wasLastWriteWins(bucket: string): boolean {
+    return this.#lastWriteWins.get(bucket) === true;
   }
 
   /**
@@ -86,7 +92,7 @@ export class Session {
     return results;
   }
 
-  async write(write: Write, options: CallOptions): Promise<void> {
+  async write(write: Write, options: CallOptions): Promise<WriteResult> {
     const { bucket, key, context } = write;
     const result =
       write.op === 'put'
@@ -96,24 +102,41 @@ export class Session {
             contentType: write.contentType,
             meta: write.meta,
             ttlSeconds: write.ttlSeconds,
+            keepTtl: write.keepTtl,
           })
         : await this.#raw.delete(bucket, key, { ...options, context });
-    this.#remember(write, result.context);
+    this.#remember(write, result);
+    return result;
   }
 
-  /** Returns the error of each write that failed, by key. */
-  async writeMany(writes: readonly Write[], options: CallOptions): Promise<Map<string, CircletError>> {
-    const errors = new Map<string, CircletError>();
+  /** Returns the result or the error of each write, by key. */
+  async writeMany(
+    writes: readonly Write[],
+    options: CallOptions,
+  ): Promise<Map<string, WriteResult | CircletError>> {
+    const results = new Map<string, WriteResult | CircletError>();
     for (const [at, result] of (await this.#raw.batch(writes, options)).entries()) {
       const write = writes[at] as Write;
-      if (result instanceof CircletError) errors.set(write.key, result);
-      else this.#remember(write, result.context);
+      results.set(write.key, result);
+      if (!(result instanceof CircletError)) this.#remember(write, result);
     }
-    return errors;
+    return results;
   }
 
-  #remember({ bucket, key }: Write, context: string | undefined): void {
+  async #withContext<T>(bucket: string, key: string, read: (context?: string) => Promise<T>): Promise<T> {
+    const context = this.#contextOf(bucket, key);
+    try {
+      return await read(context);
+    } catch (error) {
+      if (context === undefined || !this.#recover(bucket, key, error)) throw error;
+      return await read();
+    }
+  }
+
+  #remember({ op, bucket, key }: Write, { context, lastWriteWins }: WriteResult): void {
     if (context !== undefined) this.#written.set(keyPath(bucket, key), { context, atMs: Date.now() });
+    if (lastWriteWins) this.#lastWriteWins.set(bucket, true);
+    else if (op === 'put') this.#lastWriteWins.delete(bucket);
   }
 
   #contextOf(bucket: string, key: string): string | undefined {

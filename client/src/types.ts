@@ -54,11 +54,38 @@ export interface RawDeleteOptions extends CallOptions, KeySpaceOptions {
   readonly explain?: boolean | undefined;
 }
 
-export interface RawPutOptions extends RawDeleteOptions {
+export interface TtlOptions {
+  /** The value expires this long after the write. 0 keeps it for ever, even if its bucket has a TTL. */
+  readonly ttlSeconds?: number | undefined;
+  /** Keeps the key's present expiry. `ttlSeconds` then applies only to a key that has none. */
+  readonly keepTtl?: boolean | undefined;
+}
+
+/** Both are undefined for a value that never expires. */
+export interface Expiry {
+  /** The time left, rounded up. */
+  readonly ttlSeconds: number | undefined;
+  /** The instant of expiry, in ISO 8601. */
+  readonly expiresAt: string | undefined;
+}
+
+export interface ValueEntry<T> extends Expiry {
+  readonly value: T;
+}
+
+/** An entry of `setMany`. Its own options win over those of the call. */
+export type EntryToSet<T> = readonly [key: string, value: T, options?: TtlOptions | undefined];
+
+export interface RawTouchOptions extends CallOptions, KeySpaceOptions {
+  /** The new lifetime, from now. 0 removes the expiry. */
+  readonly ttlSeconds: number;
+  /** For an atomic key: an ETag that the value must have. */
+  readonly ifMatch?: string | undefined;
+}
+
+export interface RawPutOptions extends RawDeleteOptions, TtlOptions {
   readonly contentType?: string | undefined;
   readonly meta?: Readonly<Record<string, string>> | undefined;
-  /** 0 keeps the value for ever, even if its bucket has a TTL. */
-  readonly ttlSeconds?: number | undefined;
   /** Writes only if the coordinator reads no live value. Unless the key is atomic, two concurrent writers can both pass. */
   readonly ifAbsent?: boolean | undefined;
 }
@@ -68,6 +95,8 @@ export interface RawPatchOptions
     Pick<RawPutOptions, 'idempotencyKey' | 'sequence' | 'ifMatch' | 'ifAbsent' | 'explain'> {
   /** Applies only if the patch creates the key. */
   readonly ttlSeconds?: number | undefined;
+  /** Makes `ttlSeconds` apply also to an existing key that has no expiry. */
+  readonly keepTtl?: boolean | undefined;
 }
 
 /** One change of an atomic key's JSON value. `path` names nested fields; without it, the change applies to the whole value. */
@@ -96,6 +125,8 @@ export interface Sibling {
   readonly lastModified: string | undefined;
   /** The time left, if the value expires. */
   readonly ttlSeconds: number | undefined;
+  /** When that ends, in ISO 8601. */
+  readonly expiresAt?: string | undefined;
 }
 
 export interface WriteResult {
@@ -108,9 +139,15 @@ export interface WriteResult {
   readonly superseded?: true;
   /** Only for an atomic key. It grows with every change of the key. */
   readonly revision?: bigint;
+  /** Whether a delete found a value. It needs the right `read`, and is not reported for a delete with a context. */
+  readonly existed?: boolean;
+  /** The bucket was `lww` for this put, so the put needed no context to replace the value. */
+  readonly lastWriteWins?: true;
 }
 
-export interface PatchResult extends WriteResult {
+export interface TouchResult extends WriteResult, Expiry {}
+
+export interface PatchResult extends WriteResult, Expiry {
   /** The result of the first increment, if there is one. */
   readonly counter: number | undefined;
 }
@@ -137,16 +174,21 @@ export interface BatchDelete extends Omit<BatchGet, 'op'> {
   readonly sequence?: number | undefined;
 }
 
-export interface BatchPut extends Omit<BatchDelete, 'op'> {
+export interface BatchPut extends Omit<BatchDelete, 'op'>, TtlOptions {
   readonly op: 'put';
   /** A string is stored as UTF-8. */
   readonly value: Uint8Array | string;
   readonly contentType?: string | undefined;
   readonly meta?: Readonly<Record<string, string>> | undefined;
-  readonly ttlSeconds?: number | undefined;
 }
 
-export type BatchOperation = BatchGet | BatchPut | BatchDelete;
+/** Its result is the error `not_found` if the key has no value. */
+export interface BatchTouch extends Omit<BatchGet, 'op' | 'context'> {
+  readonly op: 'touch';
+  readonly ttlSeconds: number;
+}
+
+export type BatchOperation = BatchGet | BatchPut | BatchDelete | BatchTouch;
 
 /** Which keys to list, and in which direction. Keys are ordered by their UTF-8 bytes. */
 export interface KeyRange {

@@ -1,3 +1,4 @@
+import type { WriteResult } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { explaining, usageFailure } from '../output/failure.ts';
@@ -12,7 +13,7 @@ import {
   parseHeaderText,
 } from '../support/settings.ts';
 import { warnOnSignal } from '../support/signals.ts';
-import { sayError } from '../output/terminal.ts';
+import { say, sayError, stderrIsTerminal } from '../output/terminal.ts';
 import { type BulkDeleteOptions, deleteInBulk } from './bulk-delete.ts';
 import { checkedBucket, checkedName } from '../support/name-checks.ts';
 import { withRetry } from '../support/with-retry.ts';
@@ -96,6 +97,18 @@ function checkScope(key: string | undefined, options: Options): void {
     );
 }
 
+async function report(
+  bucket: string,
+  key: string,
+  deleted: WriteResult,
+  idempotencyKey: string | undefined,
+  { o }: Options,
+): Promise<void> {
+  if (o === 'json') await printWriteResult(bucket, key, deleted, idempotencyKey);
+  else if (deleted.existed !== undefined && stderrIsTerminal())
+    say(deleted.existed ? `Deleted ${bucket}/${key}.` : `${bucket}/${key} had no value.`);
+}
+
 async function removeAtomic(bucket: string, key: string, options: Options): Promise<ExitCode> {
   const action = `delete ${checkedName(bucket, key)}`;
   const { ifMatch, retryFor } = options;
@@ -111,7 +124,7 @@ async function removeAtomic(bucket: string, key: string, options: Options): Prom
       retryFor,
     },
   );
-  if (options.o === 'json') await printWriteResult(bucket, key, deleted, idempotencyKey);
+  await report(bucket, key, deleted, idempotencyKey, options);
   return EXIT.ok;
 }
 
@@ -134,7 +147,7 @@ async function remove(bucket: string, key: string, options: Options): Promise<Ex
   warnOnSignal(() => sayError(`interrupted. The delete may have happened, or appear later. ${repeatHint}`));
   const attempt = async () => await client.delete(bucket, key, { context: options.context, ...idempotency });
   const deleted = await explaining(`delete ${name}`, withRetry(attempt, options.retryFor), repeatHint);
-  if (options.o === 'json') await printWriteResult(bucket, key, deleted, idempotency.idempotencyKey);
+  await report(bucket, key, deleted, idempotency.idempotencyKey, options);
   // A context comes from an ordinary key, so the user meant that one.
   if (options.context === undefined) await hintAtAtomicKey(client, bucket, key, options, 'delete');
   return EXIT.ok;

@@ -4,6 +4,7 @@ import { hintAtAtomicKey } from '../support/atomic-hints.ts';
 import { type AtomicOption, addAtomicOption } from '../support/atomic-option.ts';
 import { bufferOf, onlyValue } from '../support/client-results.ts';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
+import { noteExpiry } from '../output/expiry.ts';
 import { explaining } from '../output/failure.ts';
 import { printableValue } from '../output/human.ts';
 import { writeOutputFile } from '../output/output-file.ts';
@@ -74,8 +75,8 @@ async function printResult(
   const { siblings, omitted } = result;
   const only = onlyValue(result);
   if (only !== undefined) {
-    if (o !== 'json' && output === undefined)
-      await writeData(stdoutIsTerminal() ? printableValue(bufferOf(only.value).toString()) : only.value);
+    if (o !== 'json' && output === undefined) await printValue(only.value);
+    if (o !== 'json') noteExpiry(only);
     return EXIT.ok;
   }
   if (siblings.length === 0) {
@@ -91,6 +92,10 @@ async function printResult(
   return EXIT.siblings;
 }
 
+export async function printValue(value: Uint8Array): Promise<void> {
+  await writeData(stdoutIsTerminal() ? printableValue(bufferOf(value).toString()) : value);
+}
+
 function suggestResolutions(bucket: string, key: string, connection: readonly string[]): void {
   const replace = commandLine('put', [bucket, key, 'VALUE'], ['--replace', ...connection]);
   const merge = commandLine('put', [bucket, key, 'MERGED'], ['--context', 'TOKEN', ...connection]);
@@ -102,7 +107,7 @@ function suggestResolutions(bucket: string, key: string, connection: readonly st
 }
 
 /** Builds the JSON output. It has one shape for any number of values, so a script always reads `siblings`. */
-function documentOf(bucket: string, key: string, result: ReadResult): unknown {
+export function documentOf(bucket: string, key: string, result: ReadResult): unknown {
   const { siblings, omitted } = result;
   return {
     bucket,
@@ -117,6 +122,8 @@ function documentOf(bucket: string, key: string, result: ReadResult): unknown {
       lastModified: sibling.lastModified ?? null,
       meta: sibling.meta,
       deleted: sibling.deleted,
+      ttlSeconds: sibling.ttlSeconds,
+      expiresAt: sibling.expiresAt,
       bytes: sibling.value.length,
       valueBase64: bufferOf(sibling.value).toString('base64'),
     })),

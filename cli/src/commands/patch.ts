@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import type { PatchOperation } from '@circlet/client/index.ts';
 import { isObject } from '@circlet/client/shape.ts';
 import { type Command, InvalidArgumentError } from 'commander';
+import { noteExpiry } from '../output/expiry.ts';
 import { usageFailure } from '../output/failure.ts';
 import { printCounter, printWriteResult } from '../output/write-result.ts';
 import {
@@ -20,6 +21,7 @@ import { addRetryOption, clientFrom, type GlobalOptions, parseEtag, parseTtl } f
 interface Options extends GlobalOptions, IdempotencyOptions {
   readonly ifMatch?: string;
   readonly ttl?: number;
+  readonly keepTtl?: boolean;
   readonly retryFor: number;
 }
 
@@ -79,6 +81,7 @@ export function addPatch(program: Command): void {
 function addSharedOptions(command: Command): void {
   command
     .option('--ttl <duration>', 'if this creates the key, expire it after this time', parseTtl)
+    .option('--keep-ttl', 'keep any expiry, and give --ttl also to an existing key that has none')
     .option('--if-match <etag>', "only if the key has this ETag, or with '*' any value", parseEtag)
     .option('--atomic', 'has no effect: this command always uses the atomic key');
   addIdempotencyOptions(command);
@@ -93,16 +96,17 @@ async function patch(
   options: Options,
 ): Promise<void> {
   const action = `${verb} ${checkedName(bucket, key)}`;
-  const { ifMatch, ttl, retryFor } = options;
+  const { ifMatch, ttl, keepTtl, retryFor } = options;
   const idempotency = idempotencyOf(options);
   const { idempotencyKey } = idempotency;
   const client = clientFrom(options);
   const result = await sendWrite(
-    () => client.patch(bucket, key, operations, { ifMatch, ttlSeconds: ttl, ...idempotency }),
+    () => client.patch(bucket, key, operations, { ifMatch, ttlSeconds: ttl, keepTtl, ...idempotency }),
     { action, idempotencyKey, repeatHint: repeatHintOf(idempotency, 'write', true), retryFor },
   );
-  if (options.o === 'json') await printWriteResult(bucket, key, result, idempotencyKey);
-  else if (result.counter !== undefined) await printCounter(result.counter);
+  if (options.o === 'json') return await printWriteResult(bucket, key, result, idempotencyKey);
+  if (result.counter !== undefined) await printCounter(result.counter);
+  noteExpiry(result);
 }
 
 function parseInteger(text: string): number {

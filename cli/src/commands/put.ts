@@ -38,6 +38,7 @@ interface Options extends GlobalOptions, QuorumOptions, IdempotencyOptions, Atom
   readonly ifAbsent?: boolean;
   readonly ifMatch?: string;
   readonly ttl?: number;
+  readonly keepTtl?: boolean;
   readonly retryFor: number;
 }
 
@@ -65,6 +66,7 @@ export function addPut(program: Command): void {
       'expire the value after this time: 90s, 15m, 24h; 0s keeps it for ever',
       parseTtl,
     )
+    .option('--keep-ttl', "keep the key's present expiry; --ttl then applies only if it has none")
     .option('--replace', 'read the key first, and replace all values that the read finds')
     .option(
       '--context <token>',
@@ -176,7 +178,7 @@ async function write(client: RawClient, { bucket, key, value }: Put, options: Op
     options.replace === true
       ? 'Running it again replaces whatever the key holds at that time.'
       : repeatHintOf(idempotency, 'write', options.atomic);
-  const { atomic, contentType, meta, context, ifAbsent, ifMatch, ttl, retryFor } = options;
+  const { atomic, contentType, meta, context, ifAbsent, ifMatch, ttl, keepTtl, retryFor } = options;
   const putOptions = {
     atomic,
     contentType,
@@ -185,6 +187,7 @@ async function write(client: RawClient, { bucket, key, value }: Put, options: Op
     ifAbsent,
     ifMatch,
     ttlSeconds: ttl,
+    keepTtl,
     ...idempotency,
   };
   const send = async (): Promise<WriteResult> => await client.put(bucket, key, value, putOptions);

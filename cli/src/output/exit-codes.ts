@@ -21,7 +21,7 @@ Exit codes:
   0    done
   1    failed: the cluster refused, a file could not be read, records failed, or a reconciler was refused
   2    the command line, or a name or value in it, is wrong
-  3    get: no such key
+  3    get, touch, take: no such key
   4    get: several concurrent values (siblings)
   5    no response, no quorum or overloaded; a write's outcome may be unknown (the message says)
   6    status: writes fail, or a node is down, not ready or has a full disk; wait: the time is up

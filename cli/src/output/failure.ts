@@ -2,6 +2,7 @@ import { CircletError, type Problem } from '@circlet/client/index.ts';
 import { RETRYABLE_STATUS } from '@circlet/client/problems.ts';
 import { codeOf } from '../support/client-results.ts';
 import { EXIT, type ExitCode } from './exit-codes.ts';
+import { formatDuration } from './duration.ts';
 import { plural } from './human.ts';
 
 /** An expected error that ends a command with one line on stderr and an exit code. */
@@ -98,7 +99,8 @@ const ADVICE: Readonly<Record<string, string>> = {
 };
 
 function adviceOf(error: CircletError): string {
-  const { detail, reason } = error.problem ?? {};
+  const { detail, reason, ttlSeconds } = error.problem ?? {};
+  if (ttlSeconds !== undefined) return `The key expires in ${formatDuration(ttlSeconds * 1000)}.`;
   // A missing key is a result, so a 404 that is an error comes from a wrong path, a proxy or an earlier release.
   if (error.status === 404)
     return 'Check that the URL has no /v1 at its end, and names the right listener. An earlier release may lack the route.';

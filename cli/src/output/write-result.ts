@@ -6,7 +6,7 @@ import { writeData, writeJson } from './terminal.ts';
 export async function printWriteResult(
   bucket: string,
   key: string,
-  { context, etag, revision, counter }: WriteResult & Partial<PatchResult>,
+  { context, etag, revision, counter, existed, ttlSeconds, expiresAt }: WriteResult & Partial<PatchResult>,
   idempotencyKey: string | undefined,
 ): Promise<void> {
   await writeJson({
@@ -17,6 +17,9 @@ export async function printWriteResult(
     idempotencyKey: idempotencyKey ?? null,
     revision: revision?.toString(),
     counter,
+    existed,
+    ttlSeconds,
+    expiresAt,
   }).catch(rethrowAfterWrite);
 }
 
@@ -24,7 +27,7 @@ export async function printCounter(counter: number): Promise<void> {
   await writeData(`${counter}\n`).catch(rethrowAfterWrite);
 }
 
-function rethrowAfterWrite(error: unknown): never {
+export function rethrowAfterWrite(error: unknown): never {
   throw error instanceof Failure
     ? new Failure(`${error.message} The cluster has made the change.`, error.exit)
     : error;

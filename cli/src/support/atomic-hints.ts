@@ -15,7 +15,7 @@ export async function hintAtAtomicKey(
   bucket: string,
   key: string,
   { atomic }: AtomicOption,
-  verb: 'read' | 'delete',
+  verb: 'read' | 'touch' | 'delete',
 ): Promise<void> {
   if (atomic === true) return;
   const exists = async (): Promise<boolean> => (await client.get(bucket, key, PROBE)).siblings.length > 0;

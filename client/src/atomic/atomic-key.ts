@@ -4,7 +4,7 @@ import type { InnerRawClient } from '../raw.ts';
 import type { SendOptions } from '../transport/call.ts';
 import { withDeadline } from '../transport/deadline.ts';
 import type { RawPutOptions, Sibling, WriteResult } from '../types.ts';
-import type { AtomicDeleteOptions, Entry, PatchOptions, Version } from './types.ts';
+import type { AtomicDeleteOptions, Entry, Patched, PatchOptions, Version } from './types.ts';
 
 export interface Stored
   extends Entry<Uint8Array>,
@@ -31,8 +31,8 @@ export class AtomicKey {
     );
     const [only] = read.siblings;
     if (only === undefined) return undefined;
-    const { value, ttlSeconds, contentType, meta } = only;
-    return { ...versionOf(read), value, ttlSeconds, contentType, meta, traceId: read.traceId };
+    const { value, ttlSeconds, expiresAt, contentType, meta } = only;
+    return { ...versionOf(read), value, ttlSeconds, expiresAt, contentType, meta, traceId: read.traceId };
   }
 
   async put(value: Uint8Array, options: RawPutOptions): Promise<Version> {
@@ -52,16 +52,14 @@ export class AtomicKey {
     return await unlessRefused(put, etag);
   }
 
-  async patch(
-    body: Uint8Array,
-    options: PatchOptions,
-  ): Promise<Version & { readonly counter: number | undefined }> {
+  async patch(body: Uint8Array, options: PatchOptions): Promise<Patched> {
     const result = await this.#raw.patch(this.bucket, this.key, body, options);
-    return { ...versionOf(result, 'unknown'), counter: result.counter };
+    const { counter, ttlSeconds, expiresAt } = result;
+    return { ...versionOf(result, 'unknown'), counter, ttlSeconds, expiresAt };
   }
 
-  /** Returns false if `etag` is given and the key does not have it. */
-  async delete(etag: string | undefined, options: AtomicDeleteOptions): Promise<boolean> {
+  /** Returns false if the key does not have this ETag. */
+  async delete(etag: string, options: AtomicDeleteOptions): Promise<boolean> {
     const deleted = withDeadline({ ...options, atomic: true, ifMatch: etag }, (bounded) =>
       this.#raw.delete(this.bucket, this.key, bounded),
     );

@@ -1,13 +1,24 @@
+import { type Change, checkChange, checkChanged, UNCHANGED } from '../change.ts';
 import { Codec } from '../codec.ts';
-import { CircletError, invalidParameter, ValueError, withOutcome } from '../errors.ts';
-import { listKeys } from '../list-keys.ts';
-import { checkName } from '../names.ts';
-import { patchBody, type InnerRawClient } from '../raw.ts';
+import { deleteAll, type DeleteAllOptions } from '../delete-all.ts';
+import { CircletError, invalidParameter, withOutcome } from '../errors.ts';
+import { listEntries, listKeys } from '../list-keys.ts';
+import { distinct, encodedEntries } from '../many.ts';
+import { checkName, keyPath } from '../names.ts';
+import { beforeWrite, patchBody, type InnerRawClient } from '../raw.ts';
 import { abortable } from '../transport/abort.ts';
 import { pause, type RetryPolicy } from '../transport/retry.ts';
-import type { KeyPageOptions, PatchOperation, RawPutOptions, RequestOptions } from '../types.ts';
+import type {
+  EntryToSet,
+  ListOptions,
+  PatchOperation,
+  RawPutOptions,
+  RequestOptions,
+  TtlOptions,
+} from '../types.ts';
 import { AtomicKey, type Stored } from './atomic-key.ts';
 import { backoffMs } from './backoff.ts';
+import { forEachKey } from './each-key.ts';
 import type { Lanes } from './lanes.ts';
 import type { Lease } from './lease.ts';
 import { acquire } from './lock.ts';
@@ -15,11 +26,13 @@ import type {
   AtomicBucket,
   AtomicBucketOptions,
   AtomicDeleteOptions,
+  AtomicTouchOptions,
   AtomicWriteOptions,
   Entry,
   IncrementOptions,
   Lock,
   LockOptions,
+  Patched,
   PatchOptions,
   UpdateOptions,
   Version,
@@ -58,15 +71,20 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
   async getEntry(key: string, options: RequestOptions = {}): Promise<Entry<T> | undefined> {
     const found = await this.#key(key).read(this.#withTimeout(options));
     if (found === undefined) return undefined;
-    const { etag, revision, ttlSeconds } = found;
+    const { etag, revision, ttlSeconds, expiresAt } = found;
     const entry = {
       etag,
       revision,
       value: await abortable(this.#decode(key, found), options.signal),
       ttlSeconds,
+      expiresAt,
     };
     sources.set(entry, found);
     return entry;
+  }
+
+  async has(key: string, options: RequestOptions = {}): Promise<boolean> {
+    return (await this.#client.raw.probe(this.name, key, this.#forRaw(options))) !== 'missing';
   }
 
   set(key: string, value: T, options: AtomicWriteOptions = {}): Promise<Version> {
@@ -99,42 +117,40 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
     });
   }
 
+  update(key: string, change: Change<T, T>, options?: UpdateOptions): Promise<T>;
   update(
     key: string,
-    change: (current: T | undefined) => T | Promise<T>,
-    { attempts = UPDATE_ATTEMPTS, ...options }: UpdateOptions = {},
-  ): Promise<T> {
+    change: Change<T, T | typeof UNCHANGED>,
+    options?: UpdateOptions,
+  ): Promise<T | undefined>;
+  update(
+    key: string,
+    change: Change<T, T | typeof UNCHANGED>,
+    options: UpdateOptions = {},
+  ): Promise<T | undefined> {
     return this.#write(key, (target) => {
-      if (typeof change !== 'function')
-        throw invalidParameter(
-          'update() takes a function from the current value to the new one. To store a value, use set().',
-        );
-      if (!(attempts >= 1)) throw invalidParameter('attempts must be at least 1.');
-      return this.#client.lanes.exclusive(target.path, options.signal, async () => {
-        for (let attempt = 1; ; attempt++) {
-          const current = await target.read(this.#withTimeout(options));
-          const changed = async (): Promise<T> => await change(current && (await this.#decode(key, current)));
-          const updated = await abortable(changed(), options.signal);
-          if (updated === undefined)
-            throw new ValueError(
-              'The function given to update() returned undefined. Return the new value, or throw to leave the key as it is.',
-              target,
-            );
-          const bytes = this.#codec.encode(updated, target, current && [current.value]);
-          if (await this.#swap(target, current?.etag, bytes, { ...options, ...labelsOf(current) }))
-            return updated;
-          if (attempt >= attempts)
-            throw new CircletError(
-              `Other clients changed a key in bucket ${JSON.stringify(this.name)} during each of ${attempt} attempts to update it. increment() and patch() do not contend.`,
-              { code: 'contention', retryable: true },
-            );
-          await pause(backoffMs(attempt), options.signal);
-        }
+      checkChange(change);
+      return this.#untilFirst(target, options, async (stored, current) => {
+        const changed = await abortable(Promise.resolve(change(current)), options.signal);
+        checkChanged(changed, target);
+        if (changed === UNCHANGED) return { result: current };
+        // A value that expires in between no longer has its ETag, so `keepTtl` cannot make it permanent.
+        const bytes = this.#codec.encode(changed, target, stored && [stored.value]);
+        const version = await this.#swap(target, stored?.etag, bytes, { ...options, ...labelsOf(stored) });
+        return version && { result: changed };
       });
     });
   }
 
-  increment(key: string, by = 1, { path, min, max, ...options }: IncrementOptions = {}): Promise<number> {
+  async increment(key: string, by?: number, options?: IncrementOptions): Promise<number> {
+    return (await this.incrementEntry(key, by, options)).value;
+  }
+
+  incrementEntry(
+    key: string,
+    by = 1,
+    { path, min, max, ...options }: IncrementOptions = {},
+  ): Promise<Entry<number>> {
     return this.#write(key, async (target) => {
       if (!Number.isSafeInteger(by))
         throw invalidParameter('The amount must be a safe integer, as in increment(key, 1, options).');
@@ -143,10 +159,10 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
       ]);
       // The caller's own writer id may have only one request in flight.
       const turn = options.sequence === undefined ? 'shared' : 'exclusive';
-      const { counter } = await this.#client.lanes[turn](target.path, options.signal, () =>
+      const { counter, ...rest } = await this.#client.lanes[turn](target.path, options.signal, () =>
         target.patch(operations, this.#forWrite(options)),
       );
-      if (counter !== undefined) return counter;
+      if (counter !== undefined) return { ...rest, value: counter };
       throw new CircletError('The response to an increment has no counter.', {
         code: 'unexpected_response',
         outcome: 'unknown',
@@ -154,11 +170,7 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
     });
   }
 
-  patch(
-    key: string,
-    given: readonly PatchOperation[],
-    options: PatchOptions = {},
-  ): Promise<Version & { readonly counter: number | undefined }> {
+  patch(key: string, given: readonly PatchOperation[], options: PatchOptions = {}): Promise<Patched> {
     return this.#write(key, (target) => {
       const operations = this.#snapshot(given);
       return this.#client.lanes.exclusive(target.path, options.signal, () =>
@@ -167,8 +179,24 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
     });
   }
 
-  async delete(key: string, options: AtomicDeleteOptions = {}): Promise<void> {
-    await this.#write(key, (target) => this.#delete(target, undefined, options));
+  touch(key: string, options: AtomicTouchOptions = {}): Promise<boolean> {
+    // The raw client refuses a touch without a TTL.
+    const ttlSeconds = (options.ttlSeconds ?? this.#options.ttlSeconds) as number;
+    return this.#write(key, async (target) => {
+      const touched = await this.#client.lanes.exclusive(target.path, options.signal, () =>
+        this.#client.raw.touch(this.name, key, this.#forRaw({ ...options, ttlSeconds })),
+      );
+      return touched !== undefined;
+    });
+  }
+
+  delete(key: string, options: AtomicDeleteOptions = {}): Promise<boolean | undefined> {
+    return this.#write(key, async (target) => {
+      const { existed } = await this.#client.lanes.exclusive(target.path, options.signal, () =>
+        this.#client.raw.delete(this.name, key, this.#forRaw(options)),
+      );
+      return existed;
+    });
   }
 
   compareAndDelete(
@@ -176,12 +204,69 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
     expected: Pick<Version, 'etag'>,
     options: AtomicDeleteOptions = {},
   ): Promise<boolean> {
-    return this.#write(key, (target) => this.#delete(target, etagOf(expected), options));
+    return this.#write(key, (target) => {
+      const etag = etagOf(expected);
+      return this.#client.lanes.exclusive(target.path, options.signal, () =>
+        target.delete(etag, this.#withTimeout(options)),
+      );
+    });
   }
 
-  keys(options: KeyPageOptions = {}): AsyncGenerator<string, void, undefined> {
+  /** It reads first, so that neither a lost response nor a value that cannot be decoded loses the value. */
+  take(key: string, options: UpdateOptions = {}): Promise<T | undefined> {
+    return this.#write(key, (target) =>
+      this.#untilFirst(target, options, async (stored, result) => {
+        const isDone = stored === undefined || (await target.delete(stored.etag, this.#withTimeout(options)));
+        return isDone ? { result } : undefined;
+      }),
+    );
+  }
+
+  keys(options: ListOptions = {}): AsyncGenerator<string, void, undefined> {
+    return listKeys(this.#client.raw, this.#client.retry, this.name, this.#forRaw(options));
+  }
+
+  async *entries(options: ListOptions = {}): AsyncGenerator<[string, T], void, undefined> {
     const { raw, retry } = this.#client;
-    return listKeys(raw, retry, this.name, { ...this.#withTimeout(options), atomic: true });
+    for await (const { key, siblings, traceId } of listEntries(raw, retry, this.name, this.#forRaw(options)))
+      for (const { value } of siblings)
+        yield [
+          key,
+          await abortable(this.#codec.decode(value, { bucket: this.name, key, traceId }), options.signal),
+        ];
+  }
+
+  async getMany(keys: Iterable<string>, options?: RequestOptions): Promise<Map<string, T>> {
+    const unique = distinct(keys);
+    for (const key of unique) checkName('key', key);
+    return await forEachKey(this.name, unique, (key) => this.get(key, options));
+  }
+
+  async setMany(entries: Iterable<EntryToSet<T>>, options: RequestOptions & TtlOptions = {}): Promise<void> {
+    const bucket = this.name;
+    const contents = beforeWrite(() =>
+      encodedEntries(entries, options, (key, value) => this.#codec.encode(value, { bucket, key })),
+    );
+    const verify = async (): Promise<void> => {
+      for (const [key, { value }] of contents)
+        await abortable(this.#codec.verify(value, { bucket, key }), options.signal);
+    };
+    const put = (key: string): Promise<Version> => {
+      const { value, ...ttl } = contents.get(key) as TtlOptions & { readonly value: Uint8Array };
+      return this.#key(key).put(value, this.#forWrite({ ...options, ...ttl }));
+    };
+    await this.#writeEach([...contents.keys()], options, put, verify);
+  }
+
+  async deleteMany(keys: Iterable<string>, options: RequestOptions = {}): Promise<void> {
+    const unique = beforeWrite(() => distinct(keys));
+    await this.#writeEach(unique, options, (key) =>
+      this.#client.raw.delete(this.name, key, this.#forRaw(options)),
+    );
+  }
+
+  deleteAll(options: DeleteAllOptions = {}): Promise<number> {
+    return deleteAll(this, options);
   }
 
   lock(key: string, options: LockOptions = {}): Promise<Lease> {
@@ -209,13 +294,8 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
     return this.#codec.decode(value, { bucket: this.name, key, traceId });
   }
 
-  /** An error without an outcome came before any write. */
-  async #write<R>(key: string, write: (target: AtomicKey) => Promise<R>): Promise<R> {
-    try {
-      return await write(this.#key(key));
-    } catch (error) {
-      throw error instanceof CircletError ? withOutcome(error, error.outcome ?? 'none') : error;
-    }
+  #write<R>(key: string, write: (target: AtomicKey) => Promise<R>): Promise<R> {
+    return withKnownOutcome(() => write(this.#key(key)));
   }
 
   async #swap(
@@ -228,10 +308,51 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
     return await target.swap(etag, bytes, this.#forWrite(options));
   }
 
-  #delete(target: AtomicKey, etag: string | undefined, options: AtomicDeleteOptions): Promise<boolean> {
-    return this.#client.lanes.exclusive(target.path, options.signal, () =>
-      target.delete(etag, this.#withTimeout(options)),
-    );
+  /**
+   * Reads the key and passes it to `attempt`, again and again until that returns a result instead of undefined,
+   * which means that another client wrote first.
+   */
+  #untilFirst<R>(
+    target: AtomicKey,
+    { attempts = UPDATE_ATTEMPTS, ...options }: UpdateOptions,
+    attempt: (
+      stored: Stored | undefined,
+      value: T | undefined,
+    ) => Promise<{ readonly result: R } | undefined>,
+  ): Promise<R> {
+    if (!(attempts >= 1)) throw invalidParameter('attempts must be at least 1.');
+    return this.#client.lanes.exclusive(target.path, options.signal, async () => {
+      for (let count = 1; ; count++) {
+        const stored = await target.read(this.#withTimeout(options));
+        const done = await attempt(
+          stored,
+          stored && (await abortable(this.#decode(target.key, stored), options.signal)),
+        );
+        if (done !== undefined) return done.result;
+        if (count >= attempts)
+          throw new CircletError(
+            `Other clients changed a key in bucket ${JSON.stringify(this.name)} during each of ${count} attempts to update it. increment() and patch() do not contend.`,
+            { code: 'contention', retryable: true },
+          );
+        await pause(backoffMs(count), options.signal);
+      }
+    });
+  }
+
+  /** Runs `prepare` and the writes after the client's earlier writes of all these keys. */
+  async #writeEach(
+    keys: readonly string[],
+    { signal }: RequestOptions,
+    write: (key: string) => Promise<unknown>,
+    prepare?: () => Promise<void>,
+  ): Promise<void> {
+    await withKnownOutcome(async () => {
+      const paths = keys.map((key) => keyPath(this.name, key));
+      await this.#client.lanes.exclusiveAll(paths, signal, async () => {
+        await prepare?.();
+        await forEachKey(this.name, keys, async (key) => void (await write(key)));
+      });
+    });
   }
 
   /** Encodes the operations now, because the caller may change them while the patch waits for its turn. */
@@ -245,9 +366,22 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
     return { ...options, timeoutMs: options.timeoutMs ?? this.#options.timeoutMs };
   }
 
+  #forRaw<O extends RequestOptions>(options: O): O & { readonly atomic: true } {
+    return { ...this.#withTimeout(options), atomic: true };
+  }
+
   #forWrite(options: RawPutOptions): RawPutOptions {
     const ttlSeconds = options.ttlSeconds ?? this.#options.ttlSeconds;
     return { contentType: this.#codec.contentType, ...this.#withTimeout(options), ttlSeconds };
+  }
+}
+
+/** An error without an outcome came before any write. */
+async function withKnownOutcome<R>(write: () => Promise<R>): Promise<R> {
+  try {
+    return await write();
+  } catch (error) {
+    throw error instanceof CircletError ? withOutcome(error, error.outcome ?? 'none') : error;
   }
 }
 

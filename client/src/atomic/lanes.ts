@@ -13,7 +13,16 @@ export class Lanes {
     return this.#queue.run(lanesOf(path), signal, task);
   }
 
-  /** The same, except that the task may overlap with other shared ones. */
+  /** The same for several keys, whose turn comes together. */
+  exclusiveAll<T>(
+    paths: readonly string[],
+    signal: AbortSignal | undefined,
+    task: () => Promise<T>,
+  ): Promise<T> {
+    return this.#queue.run(paths.flatMap(lanesOf), signal, task);
+  }
+
+  /** Like `exclusive`, except that the task may overlap with other shared ones. */
   shared<T>(path: string, signal: AbortSignal | undefined, task: () => Promise<T>): Promise<T> {
     const lanes = lanesOf(path);
     const idle = lanes.findIndex((each) => this.#queue.isIdle(each));

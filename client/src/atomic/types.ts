@@ -1,12 +1,23 @@
+import type { Change, UNCHANGED } from '../change.ts';
 import type { StandardSchema } from '../codec.ts';
-import type { ListOptions, PatchOperation, RequestOptions } from '../types.ts';
+import type { DeleteAllOptions } from '../delete-all.ts';
+import type {
+  EntryToSet,
+  Expiry,
+  ListOptions,
+  PatchOperation,
+  QuorumOptions,
+  RequestOptions,
+  TtlOptions,
+  ValueEntry,
+} from '../types.ts';
 
 export interface AtomicBucketOptions<T> {
   /** How values are stored: `json` by default. `increment` and `patch` need JSON. */
   readonly format?: 'json' | 'text' | 'bytes' | undefined;
   /** Checks every value that is read or written whole. It does not see the result of `increment` or `patch`. */
   readonly schema?: StandardSchema<T> | undefined;
-  /** The TTL of writes that name none. */
+  /** The TTL of writes and touches that name none. */
   readonly ttlSeconds?: number | undefined;
   readonly timeoutMs?: number | undefined;
   readonly deadlineMs?: number | undefined;
@@ -19,10 +30,11 @@ export interface Version {
   readonly revision: bigint;
 }
 
-export interface Entry<T> extends Version {
-  readonly value: T;
-  /** The time left, if the value expires. */
-  readonly ttlSeconds: number | undefined;
+export interface Entry<T> extends Version, ValueEntry<T> {}
+
+export interface Patched extends Version, Expiry {
+  /** The result of the first increment, if there is one. */
+  readonly counter: number | undefined;
 }
 
 export interface AtomicDeleteOptions extends RequestOptions {
@@ -35,15 +47,15 @@ export interface AtomicDeleteOptions extends RequestOptions {
   readonly sequence?: number | undefined;
 }
 
-export interface AtomicWriteOptions extends AtomicDeleteOptions {
-  /**
-   * The value expires this long after the write, and 0 keeps it for ever. For `increment` and `patch` it
-   * applies only if they create the key.
-   */
+/** For `increment` and `patch`, `ttlSeconds` applies only if they create the key, or with `keepTtl` if it has no expiry. */
+export interface AtomicWriteOptions extends AtomicDeleteOptions, TtlOptions {}
+
+export interface AtomicTouchOptions extends RequestOptions {
+  /** The new lifetime, from now. 0 removes the expiry. It is required unless the handle has one. */
   readonly ttlSeconds?: number | undefined;
 }
 
-export interface UpdateOptions extends RequestOptions, Pick<AtomicWriteOptions, 'ttlSeconds'> {
+export interface UpdateOptions extends RequestOptions, TtlOptions {
   /** How often to call `change` before the update fails with `contention`: 100 by default. */
   readonly attempts?: number | undefined;
 }
@@ -91,8 +103,10 @@ export interface AtomicBucket<T> {
   readonly name: string;
   /** Undefined when the key is missing, deleted or expired. */
   get(key: string, options?: RequestOptions): Promise<T | undefined>;
-  /** The value with its version, for `compareAndSet`. */
+  /** The value with its expiry, and with its version for `compareAndSet`. */
   getEntry(key: string, options?: RequestOptions): Promise<Entry<T> | undefined>;
+  /** Whether the key has a value. It downloads none. */
+  has(key: string, options?: RequestOptions): Promise<boolean>;
   set(key: string, value: T, options?: AtomicWriteOptions): Promise<Version>;
   /** Stores the value if the key has none. Otherwise it returns undefined. */
   create(key: string, value: T, options?: AtomicWriteOptions): Promise<Version | undefined>;
@@ -115,16 +129,24 @@ export interface AtomicBucket<T> {
     change: (current: T | undefined) => T | Promise<T>,
     options?: UpdateOptions,
   ): Promise<T>;
+  /** If `change` returns `UNCHANGED`, this writes nothing and returns the current value. */
+  update(
+    key: string,
+    change: Change<T, T | typeof UNCHANGED>,
+    options?: UpdateOptions,
+  ): Promise<T | undefined>;
   /** Adds `by`, 1 by default, to an integer and returns the sum. A missing key or field counts as 0. */
   increment(key: string, by?: number, options?: IncrementOptions): Promise<number>;
-  /** Applies all operations to the JSON value, or none. `counter` is the result of the first increment. */
-  patch(
-    key: string,
-    operations: readonly PatchOperation[],
-    options?: PatchOptions,
-  ): Promise<Version & { readonly counter: number | undefined }>;
-  /** Succeeds also when the key is missing. */
-  delete(key: string, options?: AtomicDeleteOptions): Promise<void>;
+  /** Like `increment`, but returns the sum as `value`, with the key's version and expiry. */
+  incrementEntry(key: string, by?: number, options?: IncrementOptions): Promise<Entry<number>>;
+  /** Applies all operations to the JSON value, or none. */
+  patch(key: string, operations: readonly PatchOperation[], options?: PatchOptions): Promise<Patched>;
+  /** Gives the value a new lifetime, and returns whether the key had one. Its version stays the same. */
+  touch(key: string, options?: AtomicTouchOptions): Promise<boolean>;
+  /** Returns whether the key had a value, or undefined if the token lacks the right `read`. */
+  delete(key: string, options?: AtomicDeleteOptions): Promise<boolean | undefined>;
+  /** Deletes the key and returns its value, or undefined if it has none. Of several clients, one gets the value. */
+  take(key: string, options?: Omit<UpdateOptions, keyof TtlOptions>): Promise<T | undefined>;
   /** Deletes the key if it still has the expected version, and returns whether it did. */
   compareAndDelete(
     key: string,
@@ -133,6 +155,16 @@ export interface AtomicBucket<T> {
   ): Promise<boolean>;
   /** The live keys, in the order of their UTF-8 bytes. This is not a snapshot. */
   keys(options?: ListOptions): AsyncGenerator<string, void, undefined>;
+  /** Like `keys`, with the values, which come in the same responses. */
+  entries(options?: ListOptions): AsyncGenerator<[key: string, value: T], void, undefined>;
+  /** The values of the keys that exist, with a request for each. This is not a snapshot. Throws a BatchError if any key fails. */
+  getMany(keys: Iterable<string>, options?: RequestOptions): Promise<Map<string, T>>;
+  /** A request for each key, not a transaction. Throws a BatchError if any key fails. */
+  setMany(entries: Iterable<EntryToSet<T>>, options?: RequestOptions & TtlOptions): Promise<void>;
+  /** A request for each key, not a transaction. Throws a BatchError if any key fails. */
+  deleteMany(keys: Iterable<string>, options?: RequestOptions): Promise<void>;
+  /** Deletes every key, or those with the prefix, and returns their number. It throws at the first batch in which a key fails. */
+  deleteAll(options?: Omit<DeleteAllOptions, keyof QuorumOptions>): Promise<number>;
   /** Waits until the key is free, and holds it as a lock until `release`. The lock is not reentrant. */
   lock(key: string, options?: LockOptions): Promise<Lock>;
   /** Holds the lock while `work` runs. Throws `lock_lost` if the lease may have ended before `work` did. */

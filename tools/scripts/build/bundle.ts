@@ -41,6 +41,14 @@ function shebangOf(source: string): string {
   return /^#!.*/.exec(readFileSync(source, 'utf8'))?.[0] ?? '';
 }
 
+/** Leaves the imports of these packages, and of Node's modules, as they are. */
+export function external(packages: readonly string[]): Plugin {
+  return {
+    name: 'external',
+    resolveId: (id) => (packages.includes(id) || id.startsWith('node:') ? { id, external: true } : null),
+  };
+}
+
 /** Libraries import `http`. Outside `node_modules`, Deno finds it only as `node:http`. */
 const PREFIXED_BUILTINS: Plugin = {
   name: 'prefixed-builtins',

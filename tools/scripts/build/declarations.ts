@@ -7,28 +7,40 @@ import { ROOT } from './bundle.ts';
 /** An import or a re-export, outside comments. */
 const IMPORT = /(?<!^\s*\/?\*.*)(from |import\()['"]([^'"]+)['"]/gm;
 
+interface Entry {
+  readonly source: string;
+  /** Where its declarations go, within `outDir`. */
+  readonly folder: string;
+  /** The packages that its users have installed. */
+  readonly packages: readonly string[];
+}
+
 /**
- * Writes the declarations of each entry (output folder to source) with those that it imports. They may import nothing from outside
+ * Writes the declarations of each entry with those that it imports. Apart from `packages`, they may import nothing from outside
  * the entry's folder, since neither the other workspaces' types nor any library are installed with the package.
  */
-export function writeDeclarations(entries: Readonly<Record<string, string>>, outDir: string): void {
+export function writeDeclarations(entries: readonly Entry[], outDir: string): void {
   const emitted = mkdtempSync(join(tmpdir(), 'circlet-types-'));
   try {
-    emit(Object.values(entries), emitted);
-    for (const [folder, entry] of Object.entries(entries))
-      copyReachable(join(emitted, dirname(entry)), basename(entry), join(outDir, folder));
+    emit(
+      entries.map(({ source }) => source),
+      emitted,
+    );
+    for (const { source, folder, packages } of entries)
+      copyReachable(join(emitted, dirname(source)), basename(source), join(outDir, folder), packages);
   } finally {
     rmSync(emitted, { recursive: true, force: true });
   }
 }
 
-function copyReachable(from: string, entry: string, to: string): void {
+function copyReachable(from: string, entry: string, to: string, packages: readonly string[]): void {
   const sources = new Set([entry]);
   for (const source of sources) {
     const path = source.replace(/\.ts$/, '.d.ts');
     const text = readFileSync(join(from, path), 'utf8').replace(
       IMPORT,
-      (_, before: string, imported: string) => {
+      (unchanged, before: string, imported: string) => {
+        if (packages.includes(imported)) return unchanged;
         const next = join(dirname(source), imported);
         if (!imported.startsWith('.') || next.startsWith('..'))
           throw new Error(`the public types of ${source} import ${imported}`);

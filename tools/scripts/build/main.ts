@@ -2,7 +2,8 @@ import { cpSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { createFiles } from '../../../cli/src/kubernetes/files.ts';
 import { shippedManifests } from '../../../cli/src/kubernetes/upstream.ts';
-import { bundle, ROOT } from './bundle.ts';
+import manifest from '../../../package.json' with { type: 'json' };
+import { bundle, external, ROOT } from './bundle.ts';
 import { embeddedConsole } from './console.ts';
 import { writeDeclarations } from './declarations.ts';
 import { savedHelp } from './help.ts';
@@ -25,6 +26,11 @@ const MODULES = {
   testing: 'cluster/src/testing.ts',
 };
 
+/** Each has an adapter of its name. */
+const PEERS = Object.keys(manifest.peerDependencies);
+/** What the adapters import from the application's installation. */
+const INSTALLED = ['circlet/client', ...PEERS];
+
 const dist = join(ROOT, 'dist');
 const clientDist = join(ROOT, 'client/dist');
 for (const directory of [dist, clientDist]) rmSync(directory, { recursive: true, force: true });
@@ -37,7 +43,15 @@ const forNode = {
 const webConsole = await embeddedConsole();
 const chunks = await bundle(forNode, dist, 'node', [webConsole.plugin]);
 await bundle({ 'index.js': MODULES.client }, join(dist, 'client'), 'neutral');
-writeDeclarations(MODULES, dist);
+const adapters = Object.fromEntries(PEERS.map((name) => [`${name}.js`, `adapters/${name}.ts`]));
+await bundle(adapters, join(dist, 'adapters'), 'neutral', [external(INSTALLED)]);
+writeDeclarations(
+  [
+    ...Object.entries(MODULES).map(([folder, source]) => ({ folder, source, packages: [] })),
+    ...Object.values(adapters).map((source) => ({ folder: 'adapters', source, packages: INSTALLED })),
+  ],
+  dist,
+);
 const moduleIds = [...chunks.flatMap((chunk) => chunk.moduleIds), ...webConsole.moduleIds];
 writeFileSync(join(dist, 'THIRD-PARTY-NOTICES.txt'), noticesOf(moduleIds));
 createFiles(join(dist, 'deploy'), shippedManifests(), () => false);

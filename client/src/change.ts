@@ -1,0 +1,22 @@
+import { invalidParameter, type KeyRef, ValueError } from './errors.ts';
+
+/** The function given to `update` returns this to leave the key as it is. */
+export const UNCHANGED: unique symbol = Symbol.for('circlet.unchanged');
+
+export type Change<T, Result> = (current: T | undefined) => Result | Promise<Result>;
+
+export function checkChange(change: unknown): void {
+  if (typeof change !== 'function')
+    throw invalidParameter(
+      'update() takes a function from the current value to the new one. To store a value, use set().',
+    );
+}
+
+/** Undefined is refused, because it is likely a forgotten `return`. */
+export function checkChanged(result: unknown, at: KeyRef): void {
+  if (result === undefined)
+    throw new ValueError(
+      'The function given to update() returned undefined. Return the new value, or UNCHANGED to leave the key as it is. To remove the key, use delete().',
+      at,
+    );
+}

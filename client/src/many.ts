@@ -1,0 +1,34 @@
+import { invalidParameter } from './errors.ts';
+import { checkedOptions, TTL } from './options.ts';
+import type { EntryToSet, TtlOptions } from './types.ts';
+
+/** Checks the arguments of the calls for many keys. */
+
+export function distinct(keys: Iterable<string>): string[] {
+  // A string is iterable too, and would name one key for each of its characters.
+  if (typeof keys === 'string' || typeof keys?.[Symbol.iterator] !== 'function')
+    throw invalidParameter('The keys must be an array or another iterable of strings.');
+  return [...new Set(keys)];
+}
+
+/** Returns the bytes and the TTL of each key. */
+export function encodedEntries<T>(
+  entries: Iterable<EntryToSet<T>>,
+  ofCall: TtlOptions,
+  encode: (key: string, value: T) => Uint8Array,
+): Map<string, TtlOptions & { readonly value: Uint8Array }> {
+  const all = typeof entries?.[Symbol.iterator] === 'function' ? [...entries] : undefined;
+  if (all?.every((entry) => Array.isArray(entry)) !== true)
+    throw invalidParameter('setMany takes a Map or [key, value] pairs. For an object, use Object.entries().');
+  return new Map(
+    all.map(([key, value, given]) => {
+      const { ttlSeconds, keepTtl } = checkedOptions('an entry of setMany()', given, TTL);
+      // An entry that names a TTL gets it, even if the call keeps the others' expiry.
+      const keeps = keepTtl ?? (ttlSeconds === undefined ? ofCall.keepTtl : undefined);
+      return [
+        key,
+        { value: encode(key, value), ttlSeconds: ttlSeconds ?? ofCall.ttlSeconds, keepTtl: keeps },
+      ];
+    }),
+  );
+}
