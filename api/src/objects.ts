@@ -7,6 +7,7 @@ const key = { bucket: z.string(), key: z.string() };
 const context = z.string().optional().describe('As `Circlet-Context`.');
 const idempotencyKey = z.string().optional().describe('As `Idempotency-Key`.');
 const sequence = z.int().min(0).optional().describe('As `Circlet-Sequence`.');
+const newTtl = z.int().min(0).max(TTL_SECONDS_MAX).describe('As `Circlet-TTL`.');
 
 export const operationSchema = z
   .discriminatedUnion('op', [
@@ -18,11 +19,13 @@ export const operationSchema = z
       contentType: z.string().optional(),
       meta: z.record(z.string(), z.string()).optional().describe('As `Circlet-Meta-*`.'),
       valueBase64: z.string().meta({ contentEncoding: 'base64' }),
-      ttlSeconds: z.int().min(0).max(TTL_SECONDS_MAX).optional().describe('As `Circlet-TTL`.'),
+      ttlSeconds: newTtl.optional(),
+      keepTtl: z.boolean().optional().describe('As `Circlet-TTL: keep`.'),
       idempotencyKey,
       sequence,
     }),
     z.strictObject({ op: z.literal('delete'), ...key, context, idempotencyKey, sequence }),
+    z.strictObject({ op: z.literal('touch'), ...key, ttlSeconds: newTtl }),
   ])
   .meta({ id: 'Operation' });
 
@@ -79,6 +82,7 @@ export const resultSchema = z
     siblings: z.array(siblingSchema).optional(),
     siblingsOmitted: z.int().optional(),
     superseded: z.literal(true).optional().describe('As `Circlet-Superseded`.'),
+    existed: z.boolean().optional().describe('As `Circlet-Existed`.'),
     problem: problemSchema.optional(),
   })
   .meta({ id: 'Result' });
@@ -88,7 +92,9 @@ export const keysSchema = z
     bucket: z.string(),
     keys: z.array(z.string()).optional().describe('In byte order.'),
     objects: z
-      .array(resultSchema.omit({ problem: true, superseded: true }).extend({ key: z.string() }))
+      .array(
+        resultSchema.omit({ problem: true, superseded: true, existed: true }).extend({ key: z.string() }),
+      )
       .optional()
       .describe('With `values=1`, in place of `keys`.'),
     cursor: z

@@ -174,7 +174,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
     const isInternal = request.isInternal === true;
     const id = ++this.lastId;
     if (!this.admission.admit(id, isInternal))
-      return Promise.resolve(this.refuse(failed(overloaded(request.kind === 'write' ? 'none' : undefined))));
+      return Promise.resolve(this.refuse(failed(overloaded(request.kind === 'get' ? undefined : 'none'))));
     return new Promise((resolve) => {
       const { isTraced } = this.track(id, failed, resolve, request.isExplained === true, isInternal);
       this.deliver({ kind: 'request', request: clientRequestOf(request, id, isTraced) });
@@ -311,6 +311,10 @@ function clientRequestOf(request: Submission, id: number, isTraced: boolean): Cl
   if (request.kind === 'get') {
     const { kind, atMs, atLeast } = request;
     return { kind, id, key, quorum, isExplained, isTraced, isInternal, atMs, atLeast };
+  }
+  if (request.kind === 'touch') {
+    const { kind, atMs, expiresAtMs } = request;
+    return { kind, id, key, quorum, isExplained, isTraced, isInternal, atMs, expiresAtMs };
   }
   const { kind, write, context, condition, returnValue } = request;
   return { kind, id, key, quorum, isExplained, isTraced, isInternal, write, context, condition, returnValue };

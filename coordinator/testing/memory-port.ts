@@ -7,7 +7,7 @@ import {
   isAtLeast,
   singleAttemptWrites,
 } from '@circlet/shared/causality/context.ts';
-import { asOf } from '@circlet/shared/causality/expiry.ts';
+import { asOf, touched } from '@circlet/shared/causality/expiry.ts';
 import {
   emptyState,
   findWrite,
@@ -69,6 +69,7 @@ export class MemoryPort implements CoordinatorPort {
     if (isFromClient) await this.hold?.();
     const failure = (isFromClient ? this.failures.shift() : undefined) ?? this.quorumFailure(request);
     if (failure !== undefined) return { kind: 'failed', failure };
+    if (request.kind === 'touch') return this.touch(request.key, request.atMs, request.expiresAtMs);
     return request.kind === 'get'
       ? this.get(request.key, request.atLeast, request.atMs)
       : this.write(request);
@@ -128,7 +129,7 @@ export class MemoryPort implements CoordinatorPort {
       need,
       got: this.up,
       from: 'any',
-      outcome: kind === 'write' ? 'none' : undefined,
+      outcome: kind === 'get' ? undefined : 'none',
     };
   }
 
@@ -138,6 +139,13 @@ export class MemoryPort implements CoordinatorPort {
       return { kind: 'failed', failure: { code: 'stale_replicas' } };
     }
     return { kind: 'read', read: { state, context: contextOf(state, new Set()), atMs } };
+  }
+
+  private touch(key: Uint8Array, atMs: number, expiresAtMs: number): ClientResponse {
+    const state = touched(this.stateOf(key), atMs, expiresAtMs);
+    if (state === undefined) return failed({ code: 'history_full' });
+    if (state.siblings.length > 0) this.states.set(latin1(key), state);
+    return this.get(key, undefined, atMs);
   }
 
   private write({ key, write, context, condition, returnValue }: Write): ClientResponse {
@@ -180,7 +188,9 @@ export class MemoryPort implements CoordinatorPort {
     this.states.set(latin1(key), next);
     const returned = contextWith(replaced, write.writeId, dots, false);
     if (returnValue) return this.get(key, returned, write.writtenAtMs);
-    return { kind: 'written', context: returned, writeId: write.writeId };
+    const deleted =
+      write.deleted && context === undefined ? { state, context: read, atMs: write.writtenAtMs } : undefined;
+    return { kind: 'written', context: returned, writeId: write.writeId, deleted };
   }
 }
 

@@ -81,7 +81,16 @@ export interface WriteRequest extends RequestBase {
   readonly returnValue: boolean;
 }
 
-export type ClientRequest = GetRequest | WriteRequest;
+/** Gives the key's live values a new expiry (rule 33). The response is that of a get afterwards. */
+export interface TouchRequest extends RequestBase {
+  readonly kind: 'touch';
+  /** As in a get. */
+  readonly atMs: number;
+  /** Infinite for no expiry. */
+  readonly expiresAtMs: number;
+}
+
+export type ClientRequest = GetRequest | WriteRequest | TouchRequest;
 
 /** What a read found: the merged siblings, possibly none, and the context that covers exactly them. */
 export interface ReadResult {

@@ -30,7 +30,13 @@ export type ClientResponse = ClientResult & {
 
 type ClientResult =
   | { readonly kind: 'read'; readonly read: ReadResult; readonly isDegraded?: boolean }
-  | { readonly kind: 'written'; readonly context: Context; readonly writeId: WriteId }
+  | {
+      readonly kind: 'written';
+      readonly context: Context;
+      readonly writeId: WriteId;
+      /** For a delete without a context: what it read and replaced. */
+      readonly deleted?: ReadResult | undefined;
+    }
   /** A delete that found nothing to delete. */
   | { readonly kind: 'nothing'; readonly context: Context }
   | { readonly kind: 'failed'; readonly failure: Failure };

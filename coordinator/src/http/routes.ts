@@ -1,4 +1,5 @@
 export const OBJECTS_PREFIX = '/v1/kv/';
+export const TOUCH_OBJECT_PREFIX = '/v1/touch/kv/';
 
 /**
  * All public routes. The app mounts this table and `/openapi.json` describes it; the compiler rejects a route
@@ -10,6 +11,7 @@ export const ROUTES = [
   { id: 'headObject', method: 'HEAD', path: '/v1/kv/{bucket}/{key}' },
   { id: 'putObject', method: 'PUT', path: '/v1/kv/{bucket}/{key}' },
   { id: 'deleteObject', method: 'DELETE', path: '/v1/kv/{bucket}/{key}' },
+  { id: 'touchObject', method: 'POST', path: '/v1/touch/kv/{bucket}/{key}' },
   { id: 'batch', method: 'POST', path: '/v1/batch' },
   { id: 'getAtomic', method: 'GET', path: '/v1/atomic/{bucket}/{key}' },
   { id: 'listAtomicKeys', method: 'GET', path: '/v1/atomic/{bucket}' },

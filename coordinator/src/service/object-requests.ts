@@ -1,8 +1,8 @@
 import { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
 import { unreachable } from '@circlet/shared/assert.ts';
 import type { Context } from '@circlet/shared/causality/context.ts';
-import { asOf } from '@circlet/shared/causality/expiry.ts';
-import { findWrite, liveSiblings } from '@circlet/shared/causality/key-state.ts';
+import { asOf, exactTtl, expiryOf, secondsLeft, SHORTENINGS_MAX } from '@circlet/shared/causality/expiry.ts';
+import { findWrite, liveSiblings, type Sibling } from '@circlet/shared/causality/key-state.ts';
 import type { WriteId } from '@circlet/shared/causality/write-id.ts';
 import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
@@ -12,11 +12,14 @@ import type { OperationReport } from '../core/rpc/report.ts';
 import { type Condition, overloaded, type Quorum, type ReadResult } from '../core/client.ts';
 import type { ClientResponse } from '../core/responses.ts';
 import { etagOf } from '../core/request/etag.ts';
+import { asWriteFailure } from '../core/request/requests.ts';
 import type { WriteTicket, WriteNumbers } from '../core/write/write-numbers.ts';
 import { crc32 } from '../node/builtins.ts';
 import { problemWithoutClock } from './clock-unknown.ts';
+import type { Expiry } from './part.ts';
 import type { CoordinatorPort, Submission, WriteSubmission } from './port.ts';
 import { historyFullDetail } from './history-full.ts';
+import { SIBLINGS_RESPONSE_BYTES_MAX } from './limits.ts';
 import { type Problem, problemOf, invalidParameter, reportsOfFailure } from './problems.ts';
 import {
   CorruptValueError,
@@ -58,6 +61,8 @@ export interface ObjectWrite extends Explainable {
    * has changed.
    */
   readonly defaultTtlSeconds?: number | undefined;
+  /** The value takes over the key's expiry. `ttlSeconds` applies only if the key has none. */
+  readonly keepsTtl?: boolean | undefined;
   readonly clientContext: ClientContext | undefined;
   readonly idempotency: Idempotency | undefined;
   readonly condition: Condition | undefined;
@@ -69,6 +74,14 @@ export interface ObjectWrite extends Explainable {
    * values.
    */
   readonly mayOverwrite?: boolean;
+}
+
+export interface ObjectTouch extends Explainable {
+  readonly key: FullKey;
+  readonly quorum: Quorum;
+  /** 0 removes the expiry. */
+  readonly ttlSeconds: number;
+  readonly reconcile: Resolution | undefined;
 }
 
 /** The context token that the client sent, and its decoded form. */
@@ -85,6 +98,10 @@ export type ObjectResult =
       readonly etag: string | undefined;
       /** The request retried a write that a later write has replaced, so it changed nothing. */
       readonly isSuperseded?: boolean;
+      /** For a delete without a context: whether a get would have found a value. */
+      readonly existed?: boolean;
+      /** For a touch. */
+      readonly expiry?: Expiry;
     }
   | { readonly kind: 'failed'; readonly problem: Problem };
 
@@ -105,7 +122,7 @@ export interface ObjectRequestsOptions extends Presenter {
   readonly isInternal?: true;
 }
 
-/** Runs gets, puts and deletes of single keys, independently of HTTP. */
+/** Runs gets, puts, deletes and touches of single keys, independently of HTTP. */
 export class ObjectRequests {
   private readonly options: ObjectRequestsOptions;
 
@@ -130,14 +147,50 @@ export class ObjectRequests {
     const { read } = response;
     const found = this.resultOfRead(get, read, 'get');
     const result = found instanceof Promise ? await found : found;
-    const isConfirmedByOwners = quorum.rIsExplicit && quorum.pr >= quorum.r;
-    const isNotFound = result.kind === 'representation' && result.representation.status === 404;
-    if (!isNotFound || isConfirmedByOwners || liveSiblings(asOf(read.state, read.atMs)).length === 0)
-      return result;
-    // The bucket's resolution let a delete win over a live sibling. Like any 404, that needs R owners to
-    // confirm it (rule 7).
-    const ownersOnly = { ...quorum, rIsExplicit: true, pr: Math.max(quorum.pr, quorum.r) };
+    const ownersOnly = isNotFound(result) ? quorumToConfirmAbsence(quorum, read) : undefined;
+    if (ownersOnly === undefined) return result;
     return await this.get({ ...get, quorum: this.withTimeLeft(ownersOnly, beganMs) });
+  }
+
+  /** Gives a key's values a new expiry. */
+  async touch(touch: ObjectTouch): Promise<ObjectResult> {
+    const { key, quorum, ttlSeconds } = touch;
+    const beganMs = this.options.monotonicMs();
+    const atMs = this.nowMs;
+    if (atMs === undefined) return this.withoutClock('write', quorum);
+    const expiresAtMs = ttlSeconds === 0 ? Number.POSITIVE_INFINITY : atMs + ttlSeconds * 1000;
+    const response = await this.submit({ kind: 'touch', key, quorum, atMs, expiresAtMs }, touch);
+    if (response.kind === 'failed' && response.failure.code === 'history_full')
+      return { kind: 'failed', problem: SHORTENED_TOO_OFTEN };
+    if (response.kind !== 'read') return this.resultOfOutcome(key, response, 'write');
+    const values = await this.valuesShown(touch, response.read);
+    if (values.length > 0) {
+      const lastMs = lastExpiryOf(values);
+      const expiry = {
+        ttlSeconds: lastMs && Math.min(ttlSeconds, secondsLeft(lastMs, atMs) ?? 0),
+        expiresAtMs: lastMs,
+      };
+      return { kind: 'done', token: undefined, etag: undefined, expiry };
+    }
+    const ownersOnly = quorumToConfirmAbsence(quorum, response.read);
+    if (ownersOnly === undefined) return { kind: 'failed', problem: NOTHING_TO_TOUCH };
+    return await this.touch({ ...touch, quorum: this.withTimeLeft(ownersOnly, beganMs) });
+  }
+
+  /** Returns the live values from which a get would build its response. There are none if a delete wins. */
+  private async valuesShown(
+    { key, reconcile }: Pick<ObjectGet, 'key' | 'reconcile'>,
+    read: ReadResult,
+  ): Promise<readonly Sibling[]> {
+    const state = asOf(read.state, read.atMs);
+    const live = liveSiblings(state);
+    if (reconcile === undefined || state.siblings.length < 2) return live;
+    if (reconcile === LAST_WRITE_WINS) {
+      const winner = lastWritten(this.options.etagKey, state.siblings);
+      return live.filter((sibling) => sibling === winner);
+    }
+    const bytesMax = SIBLINGS_RESPONSE_BYTES_MAX;
+    return isNotFound(await this.resultOfRead({ key, bytesMax, reconcile }, read, 'write')) ? [] : live;
   }
 
   /**
@@ -217,9 +270,11 @@ export class ObjectRequests {
     const atMs = this.nowMs;
     if (atMs === undefined) return this.withoutClock('write', write.quorum);
     const { key } = write;
+    const kept = write.keepsTtl === true ? await this.keepingTtl(write, atMs) : undefined;
+    if (kept !== undefined && 'kind' in kept) return kept;
     const body = write.body ?? NO_BODY;
     const { writeId, complete } = this.ticketFor(write, body);
-    const request = this.writeRequest(write, body, writeId, atMs);
+    const request = this.writeRequest(kept ?? write, body, writeId, atMs);
     const response = needsLastWriteRead(write)
       ? await this.submitLastWriteWins(write, request)
       : await this.submit(request, write);
@@ -234,12 +289,34 @@ export class ObjectRequests {
     // A retryable `lww` put leaves the previous winner beside it, so the ETag of this write alone would match
     // nothing.
     const hasOwnEtag = write.method === 'PUT' && !(replacesUnread(write) && request.write.keyed);
-    if (response.kind !== 'read') return this.resultOfOutcome(key, response, 'write', hasOwnEtag);
+    if (response.kind !== 'read') {
+      const result = this.resultOfOutcome(key, response, 'write', hasOwnEtag);
+      if (result.kind !== 'done' || response.kind !== 'written' || response.deleted === undefined)
+        return result;
+      return { ...result, existed: (await this.valuesShown(write, response.deleted)).length > 0 };
+    }
     const result = await this.resultOfRead(write, response.read, 'write');
     if (result.kind !== 'representation' || result.representation.status !== 404) return result;
     // The value was deleted before it was read back. A 404 would wrongly suggest that the write did not
     // happen.
     return { kind: 'done', token: result.representation.token, etag: result.representation.etag };
+  }
+
+  /** Reads the key, and returns the write with the TTL that keeps its expiry, or else the read's failure. */
+  private async keepingTtl(write: ObjectWrite, atMs: number): Promise<ObjectWrite | ObjectResult> {
+    const beganMs = this.options.monotonicMs();
+    const { key, quorum } = write;
+    const found = await this.submit(
+      { kind: 'get', key, quorum, atMs, atLeast: write.clientContext?.context },
+      write,
+    );
+    if (found.kind === 'failed')
+      return this.resultOfOutcome(key, { ...found, failure: asWriteFailure(found.failure) }, 'write');
+    const values = found.kind === 'read' ? await this.valuesShown(write, found.read) : [];
+    const inTime = { ...write, quorum: this.withTimeLeft(quorum, beganMs) };
+    if (values.length === 0) return inTime;
+    const lastMs = lastExpiryOf(values);
+    return { ...inTime, ttlSeconds: lastMs === undefined ? (write.ttlSeconds ?? 0) : exactTtl(atMs, lastMs) };
   }
 
   /**
@@ -313,7 +390,7 @@ export class ObjectRequests {
 
   /** Derives the write id from the Idempotency-Key, or issues a fresh id if there is none. */
   private ticketFor(
-    { principal, key, method, ttlSeconds, clientContext, condition, idempotency }: ObjectWrite,
+    { principal, key, method, ttlSeconds, keepsTtl, clientContext, condition, idempotency }: ObjectWrite,
     body: Uint8Array,
   ): WriteTicket {
     if (idempotency === undefined) return this.options.writeNumbers.issue(key);
@@ -325,6 +402,7 @@ export class ObjectRequests {
       idempotency,
       body,
       ttlSeconds,
+      keepsTtl,
       context: clientContext?.token,
       etags,
     });
@@ -387,7 +465,7 @@ export class ObjectRequests {
       return response;
     } catch (error) {
       this.options.alarm('submit_failed', error);
-      const outcome = request.kind === 'write' ? 'unknown' : undefined;
+      const outcome = request.kind === 'get' ? undefined : 'unknown';
       return { kind: 'failed', failure: { code: 'internal', outcome } };
     }
   }
@@ -397,7 +475,7 @@ export class ObjectRequests {
    * makes this asynchronous.
    */
   private resultOfRead(
-    { key, bytesMax, reconcile }: ObjectGet | ObjectWrite,
+    { key, bytesMax, reconcile }: Pick<ObjectGet, 'key' | 'bytesMax' | 'reconcile'>,
     read: ReadResult,
     request: 'get' | 'write',
   ): ObjectResult | Promise<ObjectResult> {
@@ -441,6 +519,7 @@ export class ObjectRequests {
           kind: 'done',
           token: isEmpty ? undefined : tokens.issue(key, response.context),
           etag: undefined,
+          existed: false,
         };
       }
       case 'failed':
@@ -456,6 +535,37 @@ export class ObjectRequests {
     }
   }
 }
+
+function isNotFound(result: ObjectResult): boolean {
+  return result.kind === 'representation' && result.representation.status === 404;
+}
+
+/**
+ * If a bucket's resolution lets a delete win over a live sibling, R owners must confirm that, like any 404 (rule 7).
+ * Returns the quorum for that, or undefined if the read needs no confirmation.
+ */
+function quorumToConfirmAbsence(quorum: Quorum, { state, atMs }: ReadResult): Quorum | undefined {
+  const isConfirmedByOwners = quorum.rIsExplicit && quorum.pr >= quorum.r;
+  if (isConfirmedByOwners || liveSiblings(asOf(state, atMs)).length === 0) return undefined;
+  return { ...quorum, rIsExplicit: true, pr: Math.max(quorum.pr, quorum.r) };
+}
+
+/** Returns when the last of some values expires, or undefined if one never does. */
+function lastExpiryOf(values: readonly Sibling[]): number | undefined {
+  const lastMs = Math.max(...values.map((value) => expiryOf(value) ?? Number.POSITIVE_INFINITY));
+  return Number.isFinite(lastMs) ? lastMs : undefined;
+}
+
+const NOTHING_TO_TOUCH: Problem = {
+  code: 'not_found',
+  reason: 'no_value',
+  detail: 'No value is stored under this key, and a touch does not create one.',
+};
+
+const SHORTENED_TOO_OFTEN: Problem = {
+  code: 'history_full',
+  detail: `Touches have shortened the expiry of this value ${SHORTENINGS_MAX} times, which is the limit; nothing was written. Put the value again with the new TTL.`,
+};
 
 function resultWith(representation: Representation): ObjectResult {
   return { kind: 'representation', representation };

@@ -35,6 +35,7 @@ export interface Idempotency {
 export function keyedWriteId(write: KeyedWrite): WriteId {
   const { principal, key, method, idempotency, body, ttlSeconds, context, etags } = write;
   const texts = [context ?? '', ...(etags ?? []), ...(ttlSeconds === undefined ? [] : [`${ttlSeconds} s`])];
+  if (write.keepsTtl === true) texts.push('keep');
   if (idempotency.sequence === undefined)
     return digest8(principal, key, method, idempotency.key) + digest8(body, ...texts);
   return sequencedId(
@@ -53,6 +54,7 @@ export interface KeyedWrite {
   /** Content type, metadata and value in their stored form. */
   readonly body: Uint8Array;
   readonly ttlSeconds: number | undefined;
+  readonly keepsTtl?: boolean | undefined;
   /** The context token as the client sent it. */
   readonly context: string | undefined;
   /** The tags in `If-Match`. */

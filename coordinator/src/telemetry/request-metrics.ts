@@ -13,6 +13,7 @@ export class RequestMetrics {
     get: byOutcome(),
     put: byOutcome(),
     delete: byOutcome(),
+    touch: byOutcome(),
     list: byOutcome(),
     batch: byOutcome(),
     atomic_get: byOutcome(),
@@ -77,6 +78,7 @@ export type OperationName =
   | 'get'
   | 'put'
   | 'delete'
+  | 'touch'
   | 'list'
   | 'batch'
   | `atomic_${'get' | 'put' | 'patch' | 'delete' | 'list'}`

@@ -25,6 +25,7 @@ export const INSTRUMENTS = {
         'get',
         'put',
         'delete',
+        'touch',
         'list',
         'batch',
         'atomic_get',

@@ -4,10 +4,9 @@ import type { KeyState, Sibling } from './key-state.ts';
  * A sibling's `ttlSeconds` has one of two forms. A put's own TTL is a number of seconds. A touch, or a put that keeps
  * an expiry, needs milliseconds and an order (rule 33), and stores an **exact TTL** in the same field:
  *
- *     (1 + the times that a touch has shortened it) * 2^40  +  the lifetime in milliseconds
+ *     rank * 2^40 + the lifetime in milliseconds,   where rank = 1 + the times that a touch has shortened it
  *
- * The greater number thus belongs to the touch that wins. Earlier releases read an exact TTL as 34,000 years or more,
- * whereas a new field would make the row unreadable to them.
+ * Earlier releases read an exact TTL as 34,000 years or more, whereas a new field would make the row unreadable to them.
  */
 const EXACT = 2 ** 40;
 const FOREVER_MS = EXACT - 1;
@@ -18,8 +17,9 @@ const SHORTENING_MS_MIN = 500;
 
 type Lifetime = Pick<Sibling, 'writtenAtMs' | 'ttlSeconds'>;
 
-export const isExact = (ttlSeconds: number | undefined): ttlSeconds is number =>
-  ttlSeconds !== undefined && ttlSeconds >= EXACT;
+/** 0 for a plain TTL or none. */
+const rankOf = ({ ttlSeconds = 0 }: Lifetime): number => Math.floor(ttlSeconds / EXACT);
+const endOf = (lifetime: Lifetime): number => expiryOf(lifetime) ?? Number.POSITIVE_INFINITY;
 
 /** Returns when a value expires, in milliseconds since 1970, or undefined if it never does. */
 export function expiryOf({ writtenAtMs, ttlSeconds }: Lifetime): number | undefined {
@@ -30,23 +30,47 @@ export function expiryOf({ writtenAtMs, ttlSeconds }: Lifetime): number | undefi
 }
 
 /** Returns the exact TTL with which a value that was written at `writtenAtMs` expires at `expiresAtMs`. */
-export function exactTtl(writtenAtMs: number, expiresAtMs: number, shortenings = 0): number {
-  return (1 + shortenings) * EXACT + Math.min(FOREVER_MS, Math.max(0, expiresAtMs - writtenAtMs));
+export function exactTtl(writtenAtMs: number, expiresAtMs: number, rank = 1): number {
+  return rank * EXACT + Math.min(FOREVER_MS, Math.max(0, expiresAtMs - writtenAtMs));
+}
+
+/** Returns the TTL that gives a write another timestamp and the same expiry, but at least a second if it is plain. */
+export function ttlFrom(writtenAtMs: number, write: Lifetime): number | undefined {
+  if (rankOf(write) > 0) return exactTtl(writtenAtMs, endOf(write), rankOf(write));
+  return (
+    write.ttlSeconds && Math.max(1, write.ttlSeconds - Math.floor((writtenAtMs - write.writtenAtMs) / 1000))
+  );
 }
 
 /**
- * Returns the sibling with a new expiry, which may be infinite. It wins over the sibling in a merge. Returns undefined if
- * the expiry has been shortened too often.
+ * Returns the TTL for `kept`, the copy of a write that a merge keeps. A touch may have reached either copy, so an exact TTL
+ * wins: the one that was shortened more often, and then the later one.
  */
-export function touched(sibling: Sibling, expiresAtMs: number): Sibling | undefined {
-  const { writtenAtMs, ttlSeconds } = sibling;
-  const beforeMs = expiryOf(sibling) ?? Number.POSITIVE_INFINITY;
-  const isShortened = expiresAtMs + SHORTENING_MS_MIN < beforeMs;
-  if (!isShortened && expiresAtMs <= beforeMs && (isExact(ttlSeconds) || ttlSeconds === undefined))
-    return sibling;
-  const shortenings = (isExact(ttlSeconds) ? Math.floor(ttlSeconds / EXACT) - 1 : 0) + (isShortened ? 1 : 0);
-  if (shortenings > SHORTENINGS_MAX) return undefined;
-  return { ...sibling, ttlSeconds: exactTtl(writtenAtMs, expiresAtMs, shortenings) };
+export function mergedTtl(kept: Sibling, other: Sibling): number | undefined {
+  if (rankOf(other) === 0 || kept.deleted !== other.deleted) return kept.ttlSeconds;
+  const isOtherAhead =
+    rankOf(other) === rankOf(kept) ? endOf(other) > endOf(kept) : rankOf(other) > rankOf(kept);
+  return isOtherAhead ? ttlFrom(kept.writtenAtMs, other) : kept.ttlSeconds;
+}
+
+/**
+ * Returns the state in which the values that are live at `nowMs` expire at `expiresAtMs`, which may be infinite. All else
+ * stays, so merging it can neither add a sibling nor remove one. Returns undefined if an expiry has been shortened too often.
+ */
+export function touched(state: KeyState, nowMs: number, expiresAtMs: number): KeyState | undefined {
+  const siblings: Sibling[] = [];
+  for (const sibling of state.siblings) {
+    const isShortened = expiresAtMs + SHORTENING_MS_MIN < endOf(sibling);
+    const isLive = !sibling.deleted && !hasExpired(sibling, nowMs);
+    if (!isLive || !(isShortened || expiresAtMs > endOf(sibling))) {
+      siblings.push(sibling);
+      continue;
+    }
+    const rank = Math.max(1, rankOf(sibling)) + (isShortened ? 1 : 0);
+    if (rank > 1 + SHORTENINGS_MAX) return undefined;
+    siblings.push({ ...sibling, ttlSeconds: exactTtl(sibling.writtenAtMs, expiresAtMs, rank) });
+  }
+  return { ...state, siblings };
 }
 
 /**
@@ -55,7 +79,7 @@ export function touched(sibling: Sibling, expiresAtMs: number): Sibling | undefi
  * the next write of the key, or a reap round, removes it.
  */
 export function hasExpired(sibling: Sibling, nowMs: number): boolean {
-  return !sibling.deleted && (expiryOf(sibling) ?? Number.POSITIVE_INFINITY) <= nowMs;
+  return !sibling.deleted && endOf(sibling) <= nowMs;
 }
 
 /**

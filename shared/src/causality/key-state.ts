@@ -1,6 +1,6 @@
 import { type SupersededIds, compact, isAmong, isSuperseded, unionOfSorted } from './superseded-ids.ts';
 import { type Dot, compareDots } from './dot.ts';
-import { isExact } from './expiry.ts';
+import { mergedTtl } from './expiry.ts';
 import { covers, emptyHistory, hasDot, type History, historyOf, union } from './history.ts';
 import type { WriteId } from './write-id.ts';
 
@@ -201,14 +201,14 @@ function pair(
 /**
  * Joins two copies of one write, keeping the dots of both. One coordinator's attempts are otherwise equal. A
  * client's retry can differ, and every replica must keep the same copy, so the smaller (time, checksum, TTL)
- * wins. Only an exact TTL is chosen by itself, because a touch may have reached either copy (rule 33).
+ * wins. The TTL of a touch is merged by itself (rule 33).
  */
 function joinCopies(left: Sibling, right: Sibling): Sibling {
   const kept = prefersLeft(left, right) ? left : right;
   const dots = joinDots(left.dots, right.dots);
-  const greater = Math.max(left.ttlSeconds ?? 0, right.ttlSeconds ?? 0);
-  const ttlSeconds = isExact(greater) ? greater : kept.ttlSeconds;
-  return dots.length === kept.dots.length && ttlSeconds === kept.ttlSeconds ? kept : { ...kept, dots, ttlSeconds };
+  const ttlSeconds = mergedTtl(kept, kept === left ? right : left);
+  const isSame = dots.length === kept.dots.length && ttlSeconds === kept.ttlSeconds;
+  return isSame ? kept : { ...kept, dots, ttlSeconds };
 }
 
 function prefersLeft(left: Sibling, right: Sibling): boolean {

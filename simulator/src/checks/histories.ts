@@ -1,3 +1,4 @@
+import { expiryOf } from '@circlet/shared/causality/expiry.ts';
 import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { pruneAtomic } from '@circlet/shared/atomic/prune.ts';
 import { RECEIPT_MS } from '@circlet/shared/atomic/receipts.ts';
@@ -125,8 +126,8 @@ export class Histories {
     rest: KeyState | undefined,
     expiredMs: number,
   ): void {
-    const isLive = ({ deleted, writtenAtMs, ttlSeconds = Number.POSITIVE_INFINITY }: Sibling) =>
-      !deleted && writtenAtMs + ttlSeconds * 1000 > expiredMs;
+    const isLive = (sibling: Sibling) =>
+      !sibling.deleted && (expiryOf(sibling) ?? Number.POSITIVE_INFINITY) > expiredMs;
     const isLeft = ({ writeId }: Sibling) =>
       rest?.siblings.some((other) => other.writeId === writeId && !other.deleted) === true;
     if (siblings.some((sibling) => isLive(sibling) && !isLeft(sibling)))

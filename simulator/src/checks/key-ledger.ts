@@ -16,7 +16,7 @@ export interface WriteRecord {
   /** The name of the plan step that made the write, for messages. */
   readonly name: string;
   readonly deleted: boolean;
-  /** The expiry time as computed by the first and by the last attempt; infinite without a TTL. */
+  /** The earliest and the latest expiry time that an attempt or a touch has given it; infinite without a TTL. */
   expiresMs: { readonly first: number; readonly last: number };
   /** Whether the client added one element to a set that it had read. */
   readonly isElement: boolean;
@@ -104,6 +104,7 @@ export class KeyLedger {
   private readonly purged = new Bits();
   /** Values with a TTL that are not in `purged` yet. */
   private expiring: WriteRecord[] = [];
+  private latestTimestampMs = 0;
   /** Writes that have a dot. */
   private readonly minted = new Bits();
   /**
@@ -156,7 +157,7 @@ export class KeyLedger {
       // The outcome of the previous attempt is no longer final.
       if (known.outcome === 'none') known.outcome = 'pending';
       known.deadlineMs = Math.max(known.deadlineMs, deadlineMs);
-      known.expiresMs = { ...known.expiresMs, last: expiresMs };
+      known.expiresMs = { ...known.expiresMs, last: Math.max(known.expiresMs.last, expiresMs) };
       // A node that acknowledges this attempt has the write at that time, and no client waits for the earlier
       // attempt.
       known.lostSince = { copies: 0, owners: 0 };
@@ -188,6 +189,14 @@ export class KeyLedger {
     this.byId.set(writeId, record);
     for (const other of this.ledAgain) inherit(record, other);
     return record;
+  }
+
+  /** Records an expiry that a touch is sending to the replicas. */
+  recordTouch(record: WriteRecord, atMs: number): void {
+    const { first, last } = record.expiresMs;
+    record.expiresMs = { first: Math.min(first, atMs), last: Math.max(last, atMs) };
+    if (!this.expiring.includes(record)) this.expiring.push(record);
+    this.recordTimestamp(this.latestTimestampMs);
   }
 
   /** Records the context that a coordinator took from its own read, for a write that was sent without one. */
@@ -298,6 +307,7 @@ export class KeyLedger {
    * expired by then.
    */
   recordTimestamp(ms: number): void {
+    this.latestTimestampMs = Math.max(this.latestTimestampMs, ms);
     if (!this.expiring.some(({ expiresMs }) => expiresMs.first <= ms)) return;
     for (const { index, expiresMs } of this.expiring) if (expiresMs.first <= ms) this.purged.add(index);
     this.expiring = this.expiring.filter(({ index }) => !this.purged.has(index));

@@ -130,6 +130,18 @@ export class Story {
     );
   }
 
+  /** A `ttlSeconds` of 0 removes the expiry. */
+  touch(via: string, ttlSeconds: number, options: RequestOptions = {}): ClientCall {
+    const { key = this.key, onResponse } = options;
+    const atMs = this.wallMs;
+    const expiresAtMs = ttlSeconds === 0 ? Number.POSITIVE_INFINITY : atMs + 1000 * ttlSeconds;
+    return this.world.submit(
+      via,
+      { kind: 'touch', key, quorum: this.quorum(options), atMs, expiresAtMs },
+      onResponse,
+    );
+  }
+
   /** Lists one page of the bucket's keys, from the start or from `options.from`. */
   list(via: string, options: Partial<Omit<ListRequest, 'id'>> = {}): ListResponse {
     const from = fullKey(Buffer.from('bucket'), new Uint8Array(0));

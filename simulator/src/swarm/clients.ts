@@ -13,6 +13,7 @@ import type { Client, ClientsOptions, Operation } from './operation.ts';
 import type { ClientStep } from './plan.ts';
 import { elementsOf, withElement } from './set-value.ts';
 import { Tally } from './tally.ts';
+import { Touches } from './touches.ts';
 import { Writes } from './writes.ts';
 
 interface BusyClient extends Client {
@@ -38,6 +39,7 @@ export class Clients {
   private readonly checks: ResponseChecks;
   private readonly writes: Writes;
   private readonly listings: Listings;
+  private readonly touches: Touches;
   /** The batches that have not been sent yet. */
   private readonly batches: Map<number | undefined, readonly ClientStep[]>;
 
@@ -57,6 +59,7 @@ export class Clients {
     this.checks = new ResponseChecks(options);
     this.writes = new Writes(options, this.calls, this.checks, this.tally);
     this.listings = new Listings(options, this.calls, this.checks, this.tally);
+    this.touches = new Touches(options, this.calls, this.checks, this.tally);
   }
 
   /** Performs a step. The first step of a batch sends the whole batch. */
@@ -108,6 +111,7 @@ export class Clients {
       if (this.tokens.isRefused(operation)) this.tally.countResponse('invalid_context');
       ended();
     } else if (step.verb === 'list') this.listings.begin(operation);
+    else if (step.verb === 'touch') this.touches.begin(operation);
     else if (step.verb === 'get') this.get(operation, step.session ? held : undefined);
     else if (step.verb === 'add') this.add(operation);
     else this.writes.begin(operation, this.contextFor(operation), `v${step.id}${'.'.repeat(step.bytes)}`);
@@ -136,6 +140,7 @@ export class Clients {
           `${client.name}'s get ${step.id}`,
         );
         this.checks.checkReadQuorum(operation, call);
+        this.touches.checkRead(operation, call, call.response.read);
         client.held.set(key, held);
       } else if (call.response?.kind === 'failed' && call.response.failure.code === 'stale_replicas') {
         // The session's writes are unreachable, perhaps for good. Half of the clients start a new session.

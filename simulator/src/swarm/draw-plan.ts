@@ -25,7 +25,7 @@ export function drawPlan(seed: number): Plan {
   const withoutTtls = withListings(new Draw(seed ^ 0x1157), [...clients, ...afterFaults]);
   const operations = withSequences(
     new Draw(seed ^ 0x5e9),
-    withTtls(new Draw(seed ^ 0x771), shape, withoutTtls),
+    withTouches(new Draw(seed ^ 0x70c4), withTtls(new Draw(seed ^ 0x771), shape, withoutTtls)),
   );
   const replays = oldFrames(new Draw(seed ^ 0x01d), workload.busyMs);
   const stranded = strandedHints(new Draw(seed ^ 0x57a9d), shape, workload.busyMs);
@@ -227,6 +227,18 @@ function withTtls(draw: Draw, { repair }: Shape, steps: readonly ClientStep[]): 
   return steps.map((step) =>
     (step.verb === 'put' || step.verb === 'blindPut') && draw.chance(share)
       ? { ...step, ttlSeconds: Math.ceil(draw.scale(1, mostSeconds)) }
+      : step,
+  );
+}
+
+/** In some seeds, turns some gets into touches. Sets get none, because they must not expire. */
+function withTouches(draw: Draw, steps: readonly ClientStep[]): readonly ClientStep[] {
+  if (draw.chance(steps.some(({ ttlSeconds }) => ttlSeconds !== undefined) ? 0.5 : 0.85)) return steps;
+  const sets = new Set(steps.filter(({ verb }) => verb === 'add').map(({ key }) => key));
+  const mostSeconds = draw.scale(2, 300);
+  return steps.map((step) =>
+    step.verb === 'get' && !sets.has(step.key) && !step.tampered && draw.chance(0.4)
+      ? { ...step, verb: 'touch', ttlSeconds: draw.chance(0.1) ? 0 : Math.ceil(draw.scale(1, mostSeconds)) }
       : step,
   );
 }

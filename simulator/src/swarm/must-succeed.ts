@@ -42,9 +42,10 @@ export function mustSucceed(input: {
   // A session may have seen a write that is only on an owner that is down.
   if (request.kind === 'get')
     return canRead && (request.atLeast === undefined || (owners === key.owners && isQuiet(input)));
+  const canWrite = sloppy ? nodes >= w && owners >= pw : owners >= Math.max(w, pw);
+  if (request.kind === 'touch') return canRead && canWrite;
   const readsFirst =
     request.condition !== undefined || (request.write.deleted && request.context === undefined);
-  const canWrite = sloppy ? nodes >= w && owners >= pw : owners >= Math.max(w, pw);
   // The writes to be superseded may be on an owner that is down, or lost with a disk.
   const mayNeedRead = readsFirst || (request.context !== undefined && isTruncated(request.context));
   if (mayNeedRead && call.response?.kind === 'failed' && call.response.failure.code === 'stale_replicas')

@@ -108,6 +108,8 @@ export type Verb =
   | 'add'
   /** Lists the keys. */
   | 'list'
+  /** Gives the key's values the step's TTL, or none if that is 0. */
+  | 'touch'
   /** Sent without a context, so it becomes a sibling of the existing values. */
   | 'blindPut'
   | 'blindDelete';

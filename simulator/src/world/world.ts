@@ -1,6 +1,6 @@
 import type { NoResponse } from '@circlet/coordinator/core/admin/operator-requests.ts';
 import type { AtomicRequest, AtomicResponse } from '@circlet/coordinator/core/atomic/contract.ts';
-import type { GetRequest, WriteRequest } from '@circlet/coordinator/core/client.ts';
+import type { GetRequest, TouchRequest, WriteRequest } from '@circlet/coordinator/core/client.ts';
 import type { CoordinatorResponse } from '@circlet/coordinator/core/responses.ts';
 import type { ListResponse, ListRequest } from '@circlet/coordinator/core/list/page.ts';
 import type { ClusterState } from '@circlet/coordinator/core/cluster/cluster-state.ts';
@@ -114,11 +114,11 @@ export class World {
   /** Submits a request to a coordinator. The response appears in the returned call as the world runs. */
   submit(
     coordinator: string,
-    request: Omit<GetRequest, 'id'> | Omit<WriteRequest, 'id'>,
+    request: Omit<GetRequest, 'id'> | Omit<WriteRequest, 'id'> | Omit<TouchRequest, 'id'>,
     onResponse: (call: ClientCall) => void = () => undefined,
   ): ClientCall {
     const id = ++this.lastCall;
-    const numbered = request.kind === 'get' ? { ...request, id } : { ...request, id };
+    const numbered = { ...request, id };
     const call = new ClientCall(coordinator, numbered, this.nowMs, onResponse);
     this.calls.set(id, call);
     this.trace.add(this.nowMs, `${coordinator} ${request.kind}`, request.key);

@@ -1,4 +1,5 @@
 import { type Context, emptyContext, isTruncated, withoutPruned } from '@circlet/shared/causality/context.ts';
+import { hasExpired, touched } from '@circlet/shared/causality/expiry.ts';
 import { knowsWrite, type WriteId } from '@circlet/shared/causality/key-state.ts';
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
@@ -13,6 +14,7 @@ import {
   overloaded,
   type Quorum,
   type ReadResult,
+  type TouchRequest,
   type WriteRequest,
 } from '../client.ts';
 import type { ClientResponse } from '../responses.ts';
@@ -50,6 +52,7 @@ interface PendingRead {
  *    put, delete                                  write
  *    conditional write, delete without context    read, then write over the result
  *    write that returns the value                 ..., then read a state at least as new as the write
+ *    touch                                        read, then replicate the result with the new expiry
  */
 export class Requests {
   readonly transfers: Transfers;
@@ -76,7 +79,7 @@ export class Requests {
     const refusal = this.open(
       request,
       request.quorum,
-      request.kind === 'write' ? bytesOf(request) : undefined,
+      request.kind === 'get' ? undefined : request.kind === 'write' ? bytesOf(request) : 0,
     );
     if (refusal !== undefined) {
       this.fail(request, refusal);
@@ -85,6 +88,10 @@ export class Requests {
     const deadlineMs = this.step.nowMs + request.quorum.timeoutMs;
     if (request.kind === 'get') {
       this.get(request, deadlineMs);
+      return;
+    }
+    if (request.kind === 'touch') {
+      this.readFirst(request, request.quorum, deadlineMs, (read) => this.touch(request, read, deadlineMs));
       return;
     }
     const context = this.withoutForeignEpoch(request.context);
@@ -161,18 +168,54 @@ export class Requests {
     const readQuorum = isBlindDelete(request)
       ? { ...quorum, rIsExplicit: true, pr: Math.max(quorum.pr, quorum.r) }
       : quorum;
+    this.readFirst(request, readQuorum, deadlineMs, (read) => this.writeOver(read, request, deadlineMs));
+  }
+
+  private readFirst(
+    request: WriteRequest | TouchRequest,
+    readQuorum: Quorum,
+    deadlineMs: number,
+    write: (read: ReadResult) => void,
+  ): void {
     this.read({ ...request, quorum: readQuorum }, undefined, deadlineMs, (result) => {
       if (result.kind === 'failed') {
         this.fail(request, asWriteFailure(result.failure));
       } else if (this.step.nowMs >= deadlineMs) {
         // A write started at its deadline could be minted after it, because the lead's clock is known only to
         // a few milliseconds.
-        const need = quorum.w;
+        const need = request.quorum.w;
         this.fail(request, { code: 'quorum_unavailable', need, got: 0, from: 'any', outcome: 'none' });
       } else {
-        this.writeOver(result.read, request, deadlineMs);
+        write(result.read);
       }
     });
+  }
+
+  /**
+   * Replicates what was read, with the new expiry, as if it were a retry of one of its writes. It does so even if nothing
+   * changes, because an earlier touch may have reached fewer than W replicas.
+   */
+  private touch(request: TouchRequest, read: ReadResult, deadlineMs: number): void {
+    const { atMs, expiresAtMs } = request;
+    const live = read.state.siblings.find((sibling) => !sibling.deleted && !hasExpired(sibling, atMs));
+    const state = touched(read.state, atMs, expiresAtMs);
+    if (live === undefined) this.respond(request, { kind: 'read', read });
+    else if (state === undefined) this.fail(request, { code: 'history_full' });
+    else {
+      const found = { ...read, state };
+      const write = { ...live, ttlSeconds: undefined, keyed: true };
+      const retry = {
+        ...request,
+        kind: 'write' as const,
+        write,
+        context: undefined,
+        condition: undefined,
+        returnValue: false,
+      };
+      this.write(retry, read.context, deadlineMs, found, () =>
+        this.respond(request, { kind: 'read', read: found }),
+      );
+    }
   }
 
   private writeOver(read: ReadResult, request: WriteRequest, deadlineMs: number): void {
@@ -193,11 +236,27 @@ export class Requests {
     } else {
       // Without a context of its own, the write replaces what was read. Otherwise it would only add a sibling
       // (rule 17).
-      this.write(request, request.context ?? read.context, deadlineMs);
+      const { writeId } = request.write;
+      const respond = (context: Context) =>
+        this.respond(request, { kind: 'written', context, writeId, deleted: read });
+      this.write(
+        request,
+        request.context ?? read.context,
+        deadlineMs,
+        undefined,
+        isBlindDelete(request) ? respond : undefined,
+      );
     }
   }
 
-  private write(request: WriteRequest, context: Context, deadlineMs: number, found?: ReadResult): void {
+  /** `onWritten` replaces the usual response to a success. */
+  private write(
+    request: WriteRequest,
+    context: Context,
+    deadlineMs: number,
+    found?: ReadResult,
+    onWritten?: (context: Context) => void,
+  ): void {
     const { key, quorum, write, returnValue } = request;
     const operation = new WriteOperation({
       id: this.step.nextId(),
@@ -206,12 +265,14 @@ export class Requests {
       write,
       context,
       found,
+      foundEpoch: this.clusterState.ring?.topology.epoch,
       deadlineMs,
       tracedFor: tracedFor(request),
       done: (_, result) => {
         this.recordResult(request, operation, { does: 'write', key, quorum }, resultCodeOf(result));
         if (operation.mayHaveDuplicateAttempt && !write.keyed) this.withDuplicateAttempt.add(request.id);
         if (result.kind === 'failed') this.fail(request, result.failure);
+        else if (onWritten !== undefined) onWritten(result.context);
         else if (returnValue) this.readBack(request, result.context, deadlineMs);
         else this.respond(request, { kind: 'written', context: result.context, writeId: write.writeId });
       },
@@ -221,7 +282,7 @@ export class Requests {
     // truncated context with the whole row.
     const { largeKeys } = this.operations;
     const rowBytes = largeKeys.isHeavy(key) || isTruncated(context) ? (largeKeys.bytesOf(key) ?? 0) : 0;
-    const bytes = Math.max(bytesOf(request), rowBytes);
+    const bytes = Math.max(bytesOf(request), rowBytes, found === undefined ? 0 : bodyBytesOf(found));
     const refuse = () => this.fail(request, this.overloaded(found === undefined ? 'none' : 'unknown'));
     this.reserve({ bytes, deadlineMs, start, refuse }, this.admission.isExempt(request.id));
   }
@@ -266,7 +327,7 @@ export class Requests {
       id: this.step.nextId(),
       key,
       quorum,
-      atMs: request.kind === 'get' ? request.atMs : request.write.writtenAtMs,
+      atMs: request.kind === 'write' ? request.write.writtenAtMs : request.atMs,
       atLeast,
       deadlineMs,
       isInternal: request.isInternal,
@@ -353,6 +414,10 @@ function bytesOf({ write, key }: WriteRequest): number {
   return write.body.length + key.length;
 }
 
+function bodyBytesOf({ state }: ReadResult): number {
+  return state.siblings.reduce((sum, { body }) => sum + body.length, 0);
+}
+
 function tracedFor({ id, isTraced }: ClientRequest): number | undefined {
   return isTraced === true ? id : undefined;
 }
@@ -387,7 +452,9 @@ function contextForRetry({ state, context }: ReadResult, writeId: WriteId): Cont
  * Converts the failure of the read before a write. No write was sent, so the outcome is `none`; `timeout`
  * would imply `unknown`.
  */
-function asWriteFailure(failure: Failure): Failure {
+export function asWriteFailure(failure: Failure): Failure {
   if (failure.code === 'timeout') return { ...failure, code: 'quorum_unavailable', outcome: 'none' };
-  return 'outcome' in failure ? { ...failure, outcome: 'none' } : failure;
+  return 'outcome' in failure || failure.code === 'stale_replicas'
+    ? { ...failure, outcome: 'none' }
+    : failure;
 }

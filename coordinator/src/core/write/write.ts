@@ -46,6 +46,8 @@ export interface WriteOptions {
    * itself.
    */
   readonly found?: ReadResult | undefined;
+  /** The epoch of that read. A large write may wait for memory until a later one. */
+  readonly foundEpoch?: number | undefined;
   readonly deadlineMs: number;
   readonly tracedFor?: number | undefined;
   readonly done: (env: OperationEnv, result: WriteOperationResult) => void;
@@ -127,7 +129,8 @@ export class WriteOperation implements Operation {
   }
 
   begin(env: OperationEnv): void {
-    if (this.options.found !== undefined && this.readEpoch === 0) this.readEpoch = env.ring.topology.epoch;
+    if (this.readEpoch === 0) this.readEpoch = this.options.foundEpoch ?? env.ring.topology.epoch;
+    if (this.minted.state !== undefined && this.readEpoch < env.ring.fence) this.discardMintedState();
     const vnode = vnodeOf(positionOf(this.options.key), env.ring.vnodes);
     const preferences = env.preferences(vnode);
     this.placement.preferences = preferences;
@@ -161,7 +164,6 @@ export class WriteOperation implements Operation {
       return;
     }
     for (const attempt of this.attempts) if (attempt.status === 'open') markNoReply(attempt, 'past');
-    if (this.minted.state !== undefined && this.readEpoch < env.ring.fence) this.discardMintedState();
     this.placement.targets = [];
     this.begin(env);
   }

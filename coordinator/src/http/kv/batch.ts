@@ -8,7 +8,7 @@ import type { ProblemBody } from '@circlet/api/problems.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import type { Principal } from '../../auth/principal.ts';
+import type { Principal, Right } from '../../auth/principal.ts';
 import type { BucketRules, Buckets } from '../../service/buckets/buckets.ts';
 import type { WallClock } from '../../service/buckets/wall-clock.ts';
 import type { Quorum } from '../../core/client.ts';
@@ -45,6 +45,7 @@ import { NO_QUORUM_DEFAULTS, type QuorumDefaults } from '../../service/buckets/q
 import type { Reply } from '../reply.ts';
 import type { Representation } from '../../service/representation.ts';
 import { base64, siblingJson } from './sibling-json.ts';
+import { expiryFields } from './value-headers.ts';
 import { checkedIdempotency } from '../../service/write-id.ts';
 
 /**
@@ -155,6 +156,13 @@ const UNPARSED_BYTES = 4 * 1024;
 /** The approximate JSON length of a get with a short key. */
 const OPERATION_CHARS = 40;
 
+const RIGHTS_OF: Record<BatchOperation['op'], readonly Right[]> = {
+  get: ['read'],
+  put: ['write'],
+  delete: ['write'],
+  touch: ['write', 'read'],
+};
+
 interface Task {
   readonly index: number;
   readonly key: FullKey;
@@ -198,7 +206,8 @@ class BatchRun {
     operations.forEach((each, index) => {
       try {
         const task = parseTask(index, each);
-        this.principal.authorize(task.operation.op === 'get' ? 'read' : 'write', task.operation.bucket);
+        for (const right of RIGHTS_OF[task.operation.op])
+          this.principal.authorize(right, task.operation.bucket);
         const name = latin1(task.key);
         const queue = byKey.get(name);
         if (queue === undefined) byKey.set(name, [task]);
@@ -240,7 +249,7 @@ class BatchRun {
       const result = await this.start(task, this.quorumWithin(rules.quorumDefaults, leftMs), rules);
       return result.kind === 'failed'
         ? new Failed(this.filterReports(task, result.problem))
-        : this.resultOf(result);
+        : this.resultOf(task, result);
     } catch (error) {
       return new Failed(problemIn(error));
     }
@@ -260,8 +269,10 @@ class BatchRun {
     rules: BucketRules,
   ): ObjectResult | Promise<ObjectResult> {
     const { requests, limits, clock } = this.options;
-    const clientContext = requests.verifyContext(key, operation.context);
     const { reconcile } = rules;
+    if (operation.op === 'touch')
+      return requests.touch({ key, quorum, ttlSeconds: operation.ttlSeconds, reconcile });
+    const clientContext = requests.verifyContext(key, operation.context);
     // Resolving siblings to one value needs all of them, so use the larger limit.
     const bytesMax = reconcile === undefined ? BATCH_SIBLINGS_BYTES_MAX : SIBLINGS_RESPONSE_BYTES_MAX;
     if (operation.op === 'get') {
@@ -279,6 +290,7 @@ class BatchRun {
       method: put === undefined ? 'DELETE' : 'PUT',
       body: put && bodyOf(put, Math.min(limits.valueBytes, rules.valueBytesMax)),
       ttlSeconds: put?.ttlSeconds,
+      keepsTtl: put?.keepTtl,
       defaultTtlSeconds: put && rules.ttlSeconds,
       clientContext,
       idempotency,
@@ -311,10 +323,15 @@ class BatchRun {
     return problem;
   }
 
-  private resultOf(result: Exclude<ObjectResult, { kind: 'failed' }>): OperationResult {
+  private resultOf({ operation }: Task, result: Exclude<ObjectResult, { kind: 'failed' }>): OperationResult {
     if (result.kind === 'done') {
       const superseded = result.isSuperseded === true ? true : undefined;
-      return { status: 204, context: result.token, etag: result.etag, superseded };
+      const existed =
+        result.existed === undefined || !this.principal.may('read', operation.bucket)
+          ? undefined
+          : result.existed;
+      const done = { status: 204, context: result.token, etag: result.etag, superseded, existed };
+      return result.expiry === undefined ? done : { ...done, ...expiryFields(result.expiry) };
     }
     const { representation } = result;
     const bytes = representation.parts.reduce((sum, { value }) => sum + value.length, 0);
@@ -358,7 +375,7 @@ export function valueJson({
       siblingsOmitted: omitted > 0 ? omitted : undefined,
     };
   }
-  const { contentType, meta, value, writtenAtMs, ttlSeconds } = part;
+  const { contentType, meta, value, writtenAtMs, ttlSeconds, expiresAtMs } = part;
   return {
     status,
     context: token,
@@ -367,6 +384,7 @@ export function valueJson({
     lastModified: isoDate(writtenAtMs),
     meta: meta.length > 0 ? Object.fromEntries(meta) : undefined,
     ttlSeconds,
+    expiresAt: expiresAtMs === undefined ? undefined : isoDate(expiresAtMs),
     valueBase64: base64(value),
   };
 }
@@ -379,7 +397,7 @@ function parseTask(index: number, input: unknown): Task {
     const fieldError = typeof field === 'string' ? `"${field}" is missing or not valid. ` : '';
     throw invalidParameter(
       'operation',
-      `${fieldError}An operation is {"op": "get" | "put" | "delete", "bucket", "key", "context"?}. A put needs "valueBase64" and may have "contentType", "meta" and "ttlSeconds". A put or delete may have "idempotencyKey" and "sequence". Other fields are not allowed.`,
+      `${fieldError}An operation is {"op": "get" | "put" | "delete", "bucket", "key", "context"?}. A put needs "valueBase64" and may have "contentType", "meta", "ttlSeconds" and "keepTtl". A put or delete may have "idempotencyKey" and "sequence". A touch is {"op": "touch", "bucket", "key", "ttlSeconds"}. Other fields are not allowed.`,
     );
   }
   const operation = parsed.data;
@@ -434,4 +452,5 @@ const OUT_OF_TIME: Record<BatchOperation['op'], Problem> = {
   get: { code: 'timeout', detail: NOT_STARTED },
   put: { code: 'timeout', outcome: 'none', detail: NOT_STARTED },
   delete: { code: 'timeout', outcome: 'none', detail: NOT_STARTED },
+  touch: { code: 'timeout', outcome: 'none', detail: NOT_STARTED },
 };

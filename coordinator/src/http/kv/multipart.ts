@@ -1,6 +1,7 @@
 import { httpDate } from '../parse/http-date.ts';
-import { META_HEADER, TTL_HEADER } from '../parse/object-headers.ts';
+import { META_HEADER } from '../parse/object-headers.ts';
 import type { Part } from '../../service/part.ts';
+import { addExpiryHeaders } from './value-headers.ts';
 
 /**
  * Siblings as `multipart/mixed` (RFC 2046, section 5.1). Each part has the headers that a get of that value
@@ -33,9 +34,10 @@ export function multipart(
 
 const CRLF = Buffer.from('\r\n');
 
-function headOf({ contentType, meta, etag, writtenAtMs, ttlSeconds, deleted }: Part): string {
+function headOf(part: Part): string {
+  const { contentType, meta, etag, writtenAtMs, deleted } = part;
   let head = deleted ? 'Circlet-Deleted: true\r\n' : `Content-Type: ${contentType}\r\n`;
-  if (ttlSeconds !== undefined) head += `${TTL_HEADER}: ${ttlSeconds}\r\n`;
+  for (const [name, value] of Object.entries(addExpiryHeaders({}, part))) head += `${name}: ${value}\r\n`;
   for (const [name, value] of meta) head += `${META_HEADER}${name}: ${value}\r\n`;
   return `${head}ETag: ${etag}\r\nLast-Modified: ${httpDate(writtenAtMs)}\r\n`;
 }

@@ -11,7 +11,7 @@ import { filterReports, withExplanation } from './explained.ts';
 import { bucketOf, keyInPath } from '../parse/key-path.ts';
 import { type HttpLimits, SIBLINGS_RESPONSE_BYTES_MAX } from '../../service/limits.ts';
 import { multipart } from './multipart.ts';
-import { checkedContentType, metaOf, ttlOf } from '../parse/object-headers.ts';
+import { checkedContentType, metaOf, ttlOf, ttlOfTouch } from '../parse/object-headers.ts';
 import type { ObjectRequests, ObjectResult, ObjectWrite } from '../../service/object-requests.ts';
 import {
   checkBodyEncoding,
@@ -22,15 +22,21 @@ import {
   readConditions,
   writeCondition,
 } from '../parse/preconditions.ts';
-import { NOTHING_STORED } from '../../service/problems.ts';
+import { invalidParameter, NOTHING_STORED } from '../../service/problems.ts';
 import type { HandlerResult } from '../problem-response.ts';
 import { type ObjectParams, objectParams } from '../parse/quorum-params.ts';
 import type { QuorumDefaults } from '../../service/buckets/quorum-defaults.ts';
 import type { HeaderFields, Reply } from '../reply.ts';
 import type { Representation } from '../../service/representation.ts';
-import { OBJECTS_PREFIX } from '../routes.ts';
+import { OBJECTS_PREFIX, TOUCH_OBJECT_PREFIX } from '../routes.ts';
 import { siblingJson } from './sibling-json.ts';
-import { addSafetyHeaders, etagHeaders, VALUE_CACHING, valueHeaders } from './value-headers.ts';
+import {
+  addExpiryHeaders,
+  addSafetyHeaders,
+  etagHeaders,
+  VALUE_CACHING,
+  valueHeaders,
+} from './value-headers.ts';
 import { metaWarning, withWarning } from './warnings.ts';
 import { checkedIdempotency } from '../../service/write-id.ts';
 
@@ -96,7 +102,7 @@ export class ObjectHandler {
     checkBodyEncoding(request);
     const contentType = checkedContentType(request.header('content-type'));
     const meta = metaOf(request);
-    const { ttlSeconds } = ttlOf(request);
+    const { ttlSeconds, keepsTtl } = ttlOf(request);
     const prefix = encodeBodyHead(contentType, meta);
     const body = await request.body(Math.min(limits.valueBytes, rules.valueBytesMax), { prefix });
     // Look the bucket up again: its properties may have changed while a slow body arrived.
@@ -109,6 +115,7 @@ export class ObjectHandler {
       method: 'PUT',
       body,
       ttlSeconds,
+      keepsTtl,
       defaultTtlSeconds: rules.ttlSeconds,
       clientContext: head.clientContext,
       idempotency: head.idempotency,
@@ -143,6 +150,22 @@ export class ObjectHandler {
       reconcile: rules.reconcile,
     });
     return withExplanation(request, head.reports, this.respond(request, key, result));
+  }
+
+  async touch(request: HttpRequest): Promise<HandlerResult> {
+    const key = keyInPath(request.path, TOUCH_OBJECT_PREFIX);
+    authorize(request, 'write', key);
+    // The response reveals whether the key has a value.
+    authorize(request, 'read', key);
+    const { buckets, requests } = this.options;
+    const { quorumDefaults, reconcile } = buckets.cachedRulesFor(key) ?? (await buckets.rulesFor(key));
+    const { quorum, isExplained } = this.params(request, quorumDefaults);
+    if (isExplained) authorize(request, 'admin', key);
+    if (writeCondition(request) !== undefined)
+      throw invalidParameter('condition', 'A touch of an ordinary key takes no If-Match or If-None-Match.');
+    const reports = isExplained ? [] : undefined;
+    const result = await requests.touch({ key, quorum, ttlSeconds: ttlOfTouch(request), reconcile, reports });
+    return withExplanation(request, reports, this.respond(request, key, result));
   }
 
   /** Validates the query and headers that puts and deletes share, before any of the body is read. */
@@ -192,6 +215,9 @@ export class ObjectHandler {
     if (result.kind === 'representation') return this.respondWithValues(request, result.representation);
     const headers = withToken(etagHeaders(result.etag), result.token);
     if (result.isSuperseded === true) headers['Circlet-Superseded'] = 'true';
+    if (result.existed !== undefined && request.principal.may('read', bucketOf(key)))
+      headers['Circlet-Existed'] = `${result.existed}`;
+    if (result.expiry !== undefined) addExpiryHeaders(headers, result.expiry);
     return { status: 204, headers, body: null };
   }
 

@@ -28,8 +28,13 @@ export function addExpiryHeaders(headers: HeaderFields, { ttlSeconds, expiresAtM
 }
 
 /** The JSON form of {@link addExpiryHeaders}. */
-export function expiryFields({ ttlSeconds, expiresAtMs }: Expiry): { ttlSeconds?: number; expiresAt?: string } {
-  return ttlSeconds === undefined || expiresAtMs === undefined ? {} : { ttlSeconds, expiresAt: isoDate(expiresAtMs) };
+export function expiryFields({ ttlSeconds, expiresAtMs }: Expiry): {
+  ttlSeconds?: number;
+  expiresAt?: string;
+} {
+  return ttlSeconds === undefined || expiresAtMs === undefined
+    ? {}
+    : { ttlSeconds, expiresAt: isoDate(expiresAtMs) };
 }
 
 export function valueHeaders(part: Part): HeaderFields {

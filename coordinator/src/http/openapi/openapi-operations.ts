@@ -158,7 +158,7 @@ const getDoc: OperationDoc = {
     200: {
       description:
         'The single live value, with its stored content type. Its metadata is in `Circlet-Meta-NAME` headers.',
-      headers: ['Circlet-Context', 'Circlet-TTL', 'Circlet-ETag', 'ETag', 'Last-Modified'],
+      headers: ['Circlet-Context', 'Circlet-TTL', 'Circlet-Expires', 'Circlet-ETag', 'ETag', 'Last-Modified'],
       content: 'bytes',
     },
     300: {
@@ -302,10 +302,29 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     responses: {
       204: {
         description: 'Deleted, or the key had no value.',
-        headers: ['Circlet-Context', 'Circlet-Superseded'],
+        headers: ['Circlet-Context', 'Circlet-Superseded', 'Circlet-Existed'],
       },
     },
     problems: [...KEY_PROBLEMS, ...WRITE_PROBLEMS],
+  },
+  touchObject: {
+    tag: 'objects',
+    summary: 'Change the expiry of a value',
+    description:
+      'Gives the live values of the key the lifetime in `Circlet-TTL`. It never creates a value, adds a sibling or changes the ETag, and is safe to repeat. Needs the `read` and `write` rights.',
+    query: 'object',
+    requestHeaders: ['Circlet-TTL', 'traceparent'],
+    responses: { 204: { description: 'Touched.', headers: ['Circlet-TTL', 'Circlet-Expires'] } },
+    problems: [
+      'invalid_key',
+      'invalid_parameter',
+      'not_found',
+      'history_full',
+      'quorum_unavailable',
+      'overloaded',
+      'timeout',
+      'internal',
+    ],
   },
   listKeys: {
     tag: 'objects',

@@ -99,7 +99,10 @@ const NO_TTL: WriteTtl = { ttlSeconds: undefined, keepsTtl: false };
 export function ttlOfTouch(request: HttpRequest): number {
   const { ttlSeconds, keepsTtl } = ttlOf(request);
   if (ttlSeconds === undefined || keepsTtl)
-    throw invalidParameter('ttl', 'A touch needs Circlet-TTL with the new lifetime in seconds; 0 means no expiry.');
+    throw invalidParameter(
+      'ttl',
+      'A touch needs Circlet-TTL with the new lifetime in seconds; 0 means no expiry.',
+    );
   return ttlSeconds;
 }
 

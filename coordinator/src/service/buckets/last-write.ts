@@ -1,4 +1,5 @@
 import { type Context, contextOfSome } from '@circlet/shared/causality/context.ts';
+import { ttlFrom } from '@circlet/shared/causality/expiry.ts';
 import { hasDot } from '@circlet/shared/causality/history.ts';
 import { knowsWrite, type Sibling } from '@circlet/shared/causality/key-state.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
@@ -26,8 +27,8 @@ export function laterThan({ state }: ReadResult, write: NewWrite, context: Conte
     writeId !== write.writeId && (context === undefined || !dots.some((dot) => hasDot(context.history, dot)));
   const aheadMs = latestOf(state.siblings.filter(survives)) + 1 - write.writtenAtMs;
   if (aheadMs <= 0) return write;
-  const ttlSeconds = write.ttlSeconds && Math.max(1, write.ttlSeconds - Math.floor(aheadMs / 1000));
-  return { ...write, writtenAtMs: write.writtenAtMs + aheadMs, ttlSeconds };
+  const writtenAtMs = write.writtenAtMs + aheadMs;
+  return { ...write, writtenAtMs, ttlSeconds: ttlFrom(writtenAtMs, write) };
 }
 
 /**

@@ -86,6 +86,7 @@ export class BucketClients {
   async act(step: ClientStep): Promise<void> {
     const key = must(this.keys[step.key], 'a key of the plan');
     if (step.verb === 'get' || step.verb === 'list') await this.get(key, step);
+    else if (step.verb === 'touch') await this.touch(key, step);
     else if (key.bucket === 'last' && step.session) await this.writeBackToBack(key, step);
     else await this.write(key, step);
   }
@@ -148,6 +149,18 @@ export class BucketClients {
     return read;
   }
 
+  private async touch(key: BucketKey, step: ClientStep): Promise<void> {
+    const { world } = this.options;
+    const { ttlSeconds = 0 } = step;
+    const ttlMs = ttlSeconds === 0 ? Number.POSITIVE_INFINITY : ttlSeconds * 1000;
+    const touch = { ttlMs, beganMs: world.nowMs, endedMs: Number.POSITIVE_INFINITY };
+    key.history.touches.push(touch);
+    const init = { method: 'POST', headers: { 'circlet-ttl': `${ttlSeconds}` } };
+    const { response } = await this.send(key, step, `touch ${step.id}`, 0, init);
+    if (response !== undefined) touch.endedMs = world.nowMs;
+    await this.get(key, step);
+  }
+
   private async write(key: BucketKey, step: ClientStep): Promise<void> {
     const { world, workload, plan, blame } = this.options;
     const init = requestOf(key, step);
@@ -193,7 +206,7 @@ export class BucketClients {
     init: RequestInit,
   ): Promise<Exchange> {
     const timeoutMs = Math.min(quorum.timeoutMs, TIMEOUT_MS_MAX);
-    const path = `/v1/kv/${key.bucket}/${key.name}?sloppy=${quorum.sloppy}&timeout=${timeoutMs}`;
+    const path = `/v1/${init.method === 'POST' ? 'touch/' : ''}kv/${key.bucket}/${key.name}?sloppy=${quorum.sloppy}&timeout=${timeoutMs}`;
     const coordinator = this.via(via + attempt);
     this.options.narrate(
       `c${client + 1} ${label} ${path} through ${coordinator} ${Object.keys(init.headers ?? {}).join(' ')}`,

@@ -17,6 +17,9 @@ export interface HttpWrite {
   couldRead: boolean;
 }
 
+/** A put or a touch, which may give a value its TTL at any moment of the request. */
+type Lifetime = Pick<HttpWrite, 'ttlMs' | 'beganMs' | 'endedMs'>;
+
 /** A read with status 200, 300 or 404. */
 export interface HttpRead {
   readonly name: string;
@@ -35,6 +38,7 @@ export interface HttpRead {
  */
 export class KeyHistory {
   readonly writes: HttpWrite[] = [];
+  readonly touches: Lifetime[] = [];
   private readonly blame: Blame;
   /** The most that two clocks can differ; infinite if they are too far off to check expiry. */
   private readonly skewMs: number;
@@ -98,14 +102,25 @@ export class KeyHistory {
       this.blame('bucket', `${refused.name} got too_many_siblings with only ${live} live values`);
   }
 
-  private hasExpired({ knewBuckets, endedMs, ttlMs }: HttpWrite, atMs: number): boolean {
+  private hasExpired(write: HttpWrite, atMs: number): boolean {
     // The timestamp of an `lww` write may be advanced by the skew, and by one millisecond for each earlier
     // write.
-    return knewBuckets && endedMs + ttlMs + 2 * this.skewMs + this.writes.length < atMs;
+    const slackMs = 2 * this.skewMs + this.writes.length;
+    return (
+      write.knewBuckets &&
+      this.lifetimesOf(write).every(({ endedMs, ttlMs }) => endedMs + ttlMs + slackMs < atMs)
+    );
   }
 
-  private mayHaveExpired({ beganMs, ttlMs }: HttpWrite, { endedMs }: HttpRead): boolean {
-    return Number.isFinite(ttlMs) && beganMs + ttlMs - this.skewMs <= endedMs;
+  private mayHaveExpired(write: HttpWrite, { endedMs }: HttpRead): boolean {
+    return this.lifetimesOf(write).some(
+      ({ beganMs, ttlMs }) => Number.isFinite(ttlMs) && beganMs + ttlMs - this.skewMs <= endedMs,
+    );
+  }
+
+  /** Returns the write, and the touches that can have found it. */
+  private lifetimesOf(write: HttpWrite): readonly Lifetime[] {
+    return [write, ...this.touches.filter(({ endedMs }) => endedMs >= write.beganMs)];
   }
 }
 

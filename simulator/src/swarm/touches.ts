@@ -1,0 +1,143 @@
+import type { ReadResult } from '@circlet/coordinator/core/client.ts';
+import { asOf, expiryOf } from '@circlet/shared/causality/expiry.ts';
+import { liveSiblings, type Sibling } from '@circlet/shared/causality/key-state.ts';
+import { decodeState } from '@circlet/shared/causality/state-codec.ts';
+import { equalBytes } from '@circlet/shared/codec/bytes.ts';
+import { TTL_SECONDS_MAX } from '@circlet/shared/protocol/limits.ts';
+import type { Message } from '@circlet/shared/protocol/message.ts';
+import type { WriteRecord } from '../checks/key-ledger.ts';
+import type { ClientCall } from '../world/call.ts';
+import type { Calls } from './calls.ts';
+import { describeOptions } from './describe.ts';
+import type { ClientsOptions, Operation, PlanKey } from './operation.ts';
+import type { ResponseChecks } from './response-checks.ts';
+import type { Tally } from './tally.ts';
+
+interface Touch {
+  readonly name: string;
+  readonly key: PlanKey;
+  readonly atMs: number;
+  readonly expiresAtMs: number;
+  readonly sentMs: number;
+  /** When it was acknowledged, if majorities of the owners served it. */
+  settledMs: number;
+  /** The values that it has reached, or may have. */
+  readonly values: Set<WriteRecord>;
+}
+
+/** A touch may leave an expiry that is this much later than its own. */
+const TOLERANCE_MS = 500;
+
+/**
+ * Performs the clients' touches, and checks rule 33: a touch extends no expired value, and strict reads show the expiry of
+ * the last one. The ledger checks that it adds and removes no sibling, because to the ledger it is no write.
+ */
+export class Touches {
+  private readonly options: ClientsOptions;
+  private readonly calls: Calls;
+  private readonly checks: ResponseChecks;
+  private readonly tally: Tally;
+  private readonly touches: Touch[] = [];
+
+  constructor(options: ClientsOptions, calls: Calls, checks: ResponseChecks, tally: Tally) {
+    this.options = options;
+    this.calls = calls;
+    this.checks = checks;
+    this.tally = tally;
+    const { world } = options.story;
+    world.tap({ from: world.coordinators, kind: 'merge', where: (message) => this.onSent(message) }, 'watch');
+  }
+
+  begin(operation: Operation): void {
+    const { key, step, client } = operation;
+    const { story } = this.options;
+    const { ttlSeconds = 0 } = step;
+    const atMs = story.wallMs;
+    const touch: Touch = {
+      name: `${client.name}'s touch ${step.id}`,
+      key,
+      atMs,
+      expiresAtMs: ttlSeconds === 0 ? Number.POSITIVE_INFINITY : atMs + 1000 * ttlSeconds,
+      sentMs: story.world.nowMs,
+      settledMs: Number.POSITIVE_INFINITY,
+      values: new Set(),
+    };
+    this.touches.push(touch);
+    const via = this.calls.coordinator(step, 0);
+    const claims = this.checks.claimsFor(operation, undefined);
+    const options = this.calls.optionsFor(operation);
+    this.calls.narrate(
+      operation,
+      `touch ${key.name} for ${ttlSeconds} s through ${via}${describeOptions(options)}`,
+    );
+    const send = (onResponse: (call: ClientCall) => void) =>
+      story.touch(via, ttlSeconds, { ...options, onResponse });
+    this.calls.sendAndWait(operation, via, send, (call) => {
+      if (call.response?.kind === 'read') {
+        this.tally.countSuccess(step);
+        this.checks.checkRead(key, call.response.read, claims, touch.name);
+        this.onAcknowledged(touch, call, call.response.read);
+      }
+      operation.ended();
+    });
+  }
+
+  /** Checks a get against the touches that followed one another and were all acknowledged before it. */
+  checkRead({ key, step }: Operation, call: ClientCall, { state }: ReadResult): void {
+    if (!this.isStrict(call, key, 'r') || this.options.watch.losses.hasAny) return;
+    for (const sibling of liveSiblings(state)) {
+      const record = key.ledger.find(sibling.writeId);
+      const touches = this.touches.filter(({ values }) => record !== undefined && values.has(record));
+      const last = touches.at(-1);
+      const areInTurn = touches.every(({ settledMs }, i) => settledMs < (touches[i + 1] ?? call).sentMs);
+      // A second lead gives a retried put a later timestamp, and with it a later expiry.
+      if (last !== undefined && areInTurn && record?.dots === 1 && !hasExpiryOf(last, sibling))
+        this.options.blame(
+          'I1',
+          `${key.name}: get ${step.id} lacks the expiry that ${last.name} gave ${record.name}`,
+        );
+    }
+  }
+
+  private onAcknowledged(touch: Touch, call: ClientCall, { state, atMs }: ReadResult): void {
+    const { key, name } = touch;
+    if (this.isStrict(call, key, 'r') && this.isStrict(call, key, 'w'))
+      touch.settledMs = this.options.story.world.nowMs;
+    for (const sibling of liveSiblings(asOf(state, atMs))) {
+      const record = key.ledger.find(sibling.writeId);
+      if (record !== undefined) touch.values.add(record);
+      if (!hasExpiryOf(touch, sibling))
+        this.options.blame('I1', `${key.name}: ${name} left a value untouched`);
+    }
+  }
+
+  private isStrict({ request: { quorum } }: ClientCall, { owners }: PlanKey, size: 'r' | 'w'): boolean {
+    const { replicas } = this.options.plan.shape;
+    return !quorum.sloppy && owners === replicas && 2 * quorum[size] > replicas;
+  }
+
+  /** Learns which values a touch has found from the states that its coordinator sends. */
+  private onSent(message: Message): false {
+    if (message.kind !== 'merge' || this.touches.length === 0) return false;
+    const ofKey = this.touches.filter(({ key }) => equalBytes(key.key, message.key));
+    const ledger = ofKey[0]?.key.ledger;
+    if (ledger === undefined) return false;
+    for (const sibling of liveSiblings(decodeState(message.state))) {
+      const record = ledger.find(sibling.writeId);
+      if (record === undefined || (sibling.ttlSeconds ?? 0) <= TTL_SECONDS_MAX) continue;
+      const endMs = expiryOf(sibling) ?? Number.POSITIVE_INFINITY;
+      const senders = ofKey.filter(({ expiresAtMs }) => Math.max(expiresAtMs, sibling.writtenAtMs) === endMs);
+      const isKnown = senders.some(({ values }) => values.has(record));
+      if (!isKnown && senders.length > 0 && senders.every(({ atMs }) => atMs >= record.expiresMs.last))
+        this.options.blame('I2', `${senders[0]?.name} revived ${record.name}, which had expired`);
+      for (const { values } of senders) values.add(record);
+      ledger.recordTouch(record, endMs);
+    }
+    return false;
+  }
+}
+
+function hasExpiryOf({ expiresAtMs }: Touch, sibling: Sibling): boolean {
+  const endMs = expiryOf(sibling) ?? Number.POSITIVE_INFINITY;
+  return endMs >= expiresAtMs && endMs <= Math.max(expiresAtMs + TOLERANCE_MS, sibling.writtenAtMs);
+}
