@@ -83,6 +83,7 @@ export const resultSchema = z
     siblingsOmitted: z.int().optional(),
     superseded: z.literal(true).optional().describe('As `Circlet-Superseded`.'),
     existed: z.boolean().optional().describe('As `Circlet-Existed`.'),
+    reconcile: z.literal('lww').optional().describe('As `Circlet-Reconcile`.'),
     problem: problemSchema.optional(),
   })
   .meta({ id: 'Result' });
@@ -97,7 +98,7 @@ export const keysSchema = z
       .describe('With `delimiter`: the folders that have a live key, in the same order.'),
     objects: z
       .array(
-        resultSchema.omit({ problem: true, superseded: true, existed: true }).extend({
+        resultSchema.omit({ problem: true, superseded: true, existed: true, reconcile: true }).extend({
           key: z.string(),
           bytes: z
             .int()

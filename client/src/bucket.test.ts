@@ -115,6 +115,19 @@ describe('values that expire', () => {
     expect(await connect({ url }).bucket(sessions.name).get('k')).toBe('new');
   });
 
+  it('an update with keepTtl does not make a value permanent that expires before the write', async () => {
+    const codes = circlet.bucket<number>(newBucket());
+    await codes.set('k', 1, { ttlSeconds: 1000 });
+    const other = connect({ url }).bucket(codes.name);
+    const outlive = async (n = 0) => {
+      await other.touch('k', { ttlSeconds: 1 });
+      await expect.poll(() => other.has('k')).toBe(false);
+      return n + 1;
+    };
+    await codes.update('k', outlive, { keepTtl: true });
+    expect(await codes.getEntry('k')).toMatchObject({ value: 2, ttlSeconds: expect.closeTo(1000, -2) });
+  });
+
   it("a write takes its TTL from the call, then from the handle, then from the bucket's properties", async () => {
     const name = await bucketWith({ ttlSeconds: 1000 });
     const handle = circlet.bucket(name, { ttlSeconds: 2000 });
@@ -175,6 +188,28 @@ describe('concurrent values', () => {
       merge: ([first], { deleted }) => (deleted ? undefined : first),
     });
     expect(await deleteWins.get('k')).toBeUndefined();
+    expect([await deleteWins.has('k'), await all(deleteWins.entries())]).toEqual([false, []]);
+    expect(await circlet.bucket(name).has('k')).toBe(true);
+  });
+
+  it('siblings with equal bytes are one value without merge, which lasts until the last of them expires', async () => {
+    const name = newBucket();
+    for (const ttlSeconds of [1000, 3000, 2000]) await raw.put(name, 'k', '5', { ttlSeconds });
+    const numbers = circlet.bucket<number>(name);
+    expect(await numbers.getEntry('k')).toMatchObject({ value: 5, ttlSeconds: expect.closeTo(3000, -2) });
+    expect(await circlet.bucket<number>(name, { merge: (values) => values.length }).get('k')).toBe(3);
+    expect(await numbers.update('k', (n = 0) => n + 1)).toBe(6);
+    expect((await raw.get(name, 'k')).siblings).toHaveLength(1);
+  });
+
+  it('merge gets the values oldest first', async () => {
+    const name = newBucket();
+    for (const n of range(6)) {
+      await raw.put(name, 'k', `${n}`, { idempotencyKey: `write-${n}` });
+      const writtenMs = Date.now();
+      await expect.poll(Date.now, { interval: 1 }).toBeGreaterThan(writtenMs + 1);
+    }
+    expect(await circlet.bucket(name, { merge: (values) => values }).get('k')).toEqual(range(6));
   });
 
   it('a merge that returns nothing is an error, so that update does not start from an empty value', async () => {

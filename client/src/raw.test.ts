@@ -79,11 +79,13 @@ describe('the raw client', () => {
       { op: 'put', ...at, value: 'v' },
       { op: 'get', ...at },
       { op: 'put', ...at, key: '..', value: 'v' },
+      { op: 'touch', ...at, ttlSeconds: 500 },
       { op: 'delete', ...at },
       { op: 'get', ...at },
+      { op: 'touch', ...at, ttlSeconds: 500 },
     ]);
     const summary = results.map((each) => (each instanceof CircletError ? each.code : each.siblings.length));
-    expect(summary).toEqual([0, 1, 'invalid_key', 0, 0]);
+    expect(summary).toEqual([0, 1, 'invalid_key', 0, 0, 0, 'not_found']);
   });
 
   it('each quorum comes from the call, then from the bucket handle, then from the client', async () => {

@@ -73,6 +73,7 @@ const expected = (deadCode: 'unreachable' | 'no_response') => ({
   siblings: [20, 30],
   merged: 30,
   keys: ['%', '%2E%2E', '../x', 'a b', 'a/b', 'é'],
+  present: [true, false, true],
   dotKey: 'invalid_key',
   bytes: [true, true],
   empty: 0,

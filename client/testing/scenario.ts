@@ -63,6 +63,7 @@ export async function run({
   const keys: string[] = [];
   for await (const key of texts.keys()) keys.push(key);
   seen['keys'] = keys;
+  seen['present'] = [await texts.has('%'), await texts.has('x'), await texts.touch('%', { ttlSeconds: 500 })];
   seen['dotKey'] = (await failureOf(texts.set('..', ''))).code;
 
   const files = circlet.bucket(`${bucket}-files`, { format: 'bytes' });

@@ -343,6 +343,7 @@ test('delete succeeds for an existing key and for a missing one', async () => {
     context: expect.any(String),
     etag: null,
     idempotencyKey: null,
+    existed: true,
   });
   expect(await values('k')).toEqual([]);
   expect(await callCli(['delete', '--url', proxy.url, bucket, 'nothing'])).toEqual({

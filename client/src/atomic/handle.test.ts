@@ -3,7 +3,7 @@ import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import * as z from 'zod';
 import { all, failureOf, newBucket, QUICK_RETRY, range } from '../../testing/helpers.ts';
-import { type ConnectOptions, connect, type Version } from '../index.ts';
+import { type ConnectOptions, connect, type Entry, type IncrementOptions, type Version } from '../index.ts';
 
 const cluster = await clusterForFile();
 const newClient = () => connect({ url: cluster.url });
@@ -32,6 +32,7 @@ describe('atomic keys', () => {
       ...version,
       value: 2,
       ttlSeconds: expect.closeTo(500, -2),
+      expiresAt: expect.any(String),
     });
     await near.set('other', 3);
     expect(await all(near.keys())).toEqual(['a/b é', 'other']);
@@ -128,6 +129,59 @@ describe('atomic keys', () => {
     expect((await failureOf(near.increment('k', 2, { path: 'sold', max: 1 }))).code).toBe('out_of_range');
     expect((await failureOf(near.increment('k', 1, { path: 'name' }))).code).toBe('wrong_type');
     expect(await near.get('k')).toEqual({ stock: { tea: 0 }, name: 'shop' });
+  });
+
+  it('a rate-limit hit takes one request, and its result and its refusal give the time left', async () => {
+    const { near, far, proxy } = await setUp();
+    const hit = () => near.incrementEntry('k', 1, { max: 1, ttlSeconds: 500 });
+    const first = await hit();
+    const { expiresAt } = (await far.getEntry('k')) as Entry<number>;
+    const expiry = { ttlSeconds: expect.closeTo(500, -2), expiresAt: expect.any(String) };
+    expect(first).toMatchObject({ ...expiry, value: 1 });
+    const refusal = await failureOf(hit());
+    expect(refusal).toMatchObject({ code: 'out_of_range', problem: expiry });
+    expect([first.expiresAt, refusal.problem?.expiresAt, proxy.seen.length]).toEqual([
+      expiresAt,
+      expiresAt,
+      2,
+    ]);
+  });
+
+  it('an increment with keepTtl gives its TTL only to a counter that has none', async () => {
+    const { near } = await setUp();
+    const ttlAfter = async (options: IncrementOptions) =>
+      (await near.incrementEntry('k', 1, options)).ttlSeconds;
+    expect([await ttlAfter({ keepTtl: true }), await ttlAfter({ ttlSeconds: 500 })]).toEqual([
+      undefined,
+      undefined,
+    ]);
+    expect(await ttlAfter({ ttlSeconds: 500, keepTtl: true })).toBeCloseTo(500, -2);
+    expect(await ttlAfter({ ttlSeconds: 9000, keepTtl: true })).toBeCloseTo(500, -2);
+  });
+
+  it('of ten clients that take one key at once, exactly one gets the value', async () => {
+    const { name, far } = await setUp();
+    await far.set('k', 7);
+    const results = await Promise.all(range(10).map(() => newClient().atomic(name).take('k')));
+    expect([results.filter((value) => value !== undefined), await far.has('k')]).toEqual([[7], false]);
+  });
+
+  it('take returns the value that it deleted, after another write and a lost response', async () => {
+    const { near, far, proxy } = await setUp();
+    await far.set('k', 1);
+    proxy.fault = async ({ method }) => {
+      if (method !== 'DELETE') return undefined;
+      if (proxy.sent('DELETE').length === 1) await far.set('k', 2);
+      return proxy.sent('DELETE').length === 2 ? loseResponse : undefined;
+    };
+    expect([await near.take('k'), await far.has('k')]).toEqual([2, false]);
+  });
+
+  it('take keeps a value that it cannot decode', async () => {
+    const { client, name, near } = await setUp();
+    await client.raw.put(name, 'k', 'not JSON', { atomic: true });
+    expect(await failureOf(near.take('k'))).toMatchObject({ code: 'invalid_value', outcome: 'none' });
+    expect(await near.has('k')).toBe(true);
   });
 
   it('a patch applies its operations as they were at the call', async () => {

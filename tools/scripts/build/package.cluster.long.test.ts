@@ -219,7 +219,7 @@ describe.each([
 
   it("the package's declarations type-check an application without any other package", async () => {
     const typed = `
-      import { connect } from 'circlet/client';
+      import { connect } from 'circlet';
       import type { Merge } from 'circlet/reconcile';
       import { startCluster } from 'circlet/testing';
       export const merge: Merge = (siblings) => siblings[0].text();
@@ -238,6 +238,51 @@ describe.each([
       /'string' is not assignable/,
     );
   });
+});
+
+it('the client and the adapters load with import and with require, and their types fit their libraries', async () => {
+  const { peerDependencies, devDependencies } = circletPackage;
+  const libraries = [
+    ...Object.keys(peerDependencies),
+    'express',
+    '@types/express',
+    '@types/express-session',
+    '@types/node',
+  ];
+  const specs = libraries.map((name) => `${name}@${Reflect.get(devDependencies, name)}`);
+  const project = await projectWith(
+    'adapters',
+    `${join(clone, `circlet-${circletPackage.version}.tgz`)} ${specs.join(' ')}`,
+  );
+  const application = `
+    import { connect } from 'circlet';
+    import { CircletStore as Hits } from 'circlet/express-rate-limit';
+    import { CircletStore as Sessions } from 'circlet/express-session';
+    import { KeyvCirclet } from 'circlet/keyv';
+    import { startCluster } from 'circlet/testing';
+    import circletDriver from 'circlet/unstorage';
+    import { rateLimit } from 'express-rate-limit';
+    import session from 'express-session';
+    import { Keyv } from 'keyv';
+    import { createStorage } from 'unstorage';
+    void startCluster().then(async (cluster) => {
+      const client = connect({ url: cluster.url });
+      const [hits, sessions] = [new Hits({ client }), new Sessions({ client })];
+      rateLimit({ store: hits });
+      session({ store: sessions, secret: 's', resave: false, saveUninitialized: false });
+      await hits.decrement('ada');
+      await new Keyv({ store: new KeyvCirclet({ client }) }).set('a', 1);
+      const storage = createStorage({ driver: circletDriver({ client, bucket: 'keyv' }) });
+      console.log(...(await storage.getKeys()), await new Promise((resolve) => sessions.length((_, n) => resolve(n))));
+      await cluster.stop();
+    });`;
+  for (const extension of ['mts', 'cts']) writeFileSync(join(project, `app.${extension}`), application);
+  const tsc = `${process.execPath} ${join(ROOT, 'node_modules/typescript/bin/tsc')}`;
+  await user.run(
+    `${tsc} --strict --skipLibCheck --types node --module nodenext --target esnext app.mts app.cts`,
+    project,
+  );
+  expect((await user.run('node app.mjs && node app.cjs', project)).stdout).toBe('keyv:a 0\nkeyv:a 0\n');
 });
 
 it('the client installs alone as @circlet/client', async () => {

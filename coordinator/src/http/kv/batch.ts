@@ -1,3 +1,4 @@
+import { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
 import {
   envelopeSchema,
   type BatchOperation,
@@ -249,7 +250,7 @@ class BatchRun {
       const result = await this.start(task, this.quorumWithin(rules.quorumDefaults, leftMs), rules);
       return result.kind === 'failed'
         ? new Failed(this.filterReports(task, result.problem))
-        : this.resultOf(task, result);
+        : this.resultOf(task, result, rules);
     } catch (error) {
       return new Failed(problemIn(error));
     }
@@ -323,14 +324,26 @@ class BatchRun {
     return problem;
   }
 
-  private resultOf({ operation }: Task, result: Exclude<ObjectResult, { kind: 'failed' }>): OperationResult {
+  private resultOf(
+    { operation }: Task,
+    result: Exclude<ObjectResult, { kind: 'failed' }>,
+    rules: BucketRules,
+  ): OperationResult {
     if (result.kind === 'done') {
       const superseded = result.isSuperseded === true ? true : undefined;
       const existed =
         result.existed === undefined || !this.principal.may('read', operation.bucket)
           ? undefined
           : result.existed;
-      const done = { status: 204, context: result.token, etag: result.etag, superseded, existed };
+      const reconcile = operation.op === 'put' && rules.mayOverwrite ? LAST_WRITE_WINS : undefined;
+      const done = {
+        status: 204,
+        context: result.token,
+        etag: result.etag,
+        superseded,
+        existed,
+        reconcile,
+      } as const;
       return result.expiry === undefined ? done : { ...done, ...expiryFields(result.expiry) };
     }
     const { representation } = result;

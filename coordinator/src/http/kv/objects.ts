@@ -1,3 +1,4 @@
+import { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
 import type { Siblings } from '@circlet/api/objects.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Right } from '../../auth/principal.ts';
@@ -126,10 +127,10 @@ export class ObjectHandler {
       mayOverwrite: latest.mayOverwrite,
       reports: head.reports,
     });
-    return withWarning(
-      metaWarning(meta),
-      withExplanation(request, head.reports, this.respond(request, key, result)),
-    );
+    const response = this.respond(request, key, result);
+    if (latest.mayOverwrite && result.kind === 'done')
+      response.headers['Circlet-Reconcile'] = LAST_WRITE_WINS;
+    return withWarning(metaWarning(meta), withExplanation(request, head.reports, response));
   }
 
   async delete(request: HttpRequest): Promise<HandlerResult> {
@@ -200,13 +201,14 @@ export class ObjectHandler {
     result: ObjectResult,
   ): HandlerResult | undefined {
     if (conditions === undefined || result.kind !== 'representation') return undefined;
-    const { status, etag, token, mayDifferUnderEtag = false } = result.representation;
+    const { status, etag, token, unmerged, mayDifferUnderEtag = false } = result.representation;
     if (status === 404) return undefined;
     const headers = withToken({ ...etagHeaders(etag), 'Cache-Control': VALUE_CACHING }, token);
     if (!isMatch(conditions, etag)) return { problem: NOT_MATCHED, headers };
-    return isUnmodified(conditions, etag) && !mayDifferUnderEtag
-      ? { status: 304, headers, body: null }
-      : undefined;
+    // `*` asks only whether there is a value.
+    if (!isUnmodified(conditions, mayDifferUnderEtag ? undefined : etag)) return undefined;
+    if (status === 300) headers[CONFLICT_HEADER] = conflictHeader(unmerged);
+    return { status: 304, headers, body: null };
   }
 
   private respond(request: HttpRequest, key: FullKey, result: ObjectResult): HandlerResult {
@@ -244,14 +246,18 @@ function authorize({ principal }: HttpRequest, right: Right, key: FullKey): void
   principal.authorize(right, bucketOf(key));
 }
 
+function conflictHeader(unmerged: Representation['unmerged']): string {
+  const { reason, detail } = conflictOf(unmerged);
+  return `${reason}: ${detail}`;
+}
+
 function siblingsHeaders(
   contentType: string,
   { etag, token, omitted, unmerged }: Representation,
 ): HeaderFields {
-  const { reason, detail } = conflictOf(unmerged);
   const headers: HeaderFields = {
     'Content-Type': contentType,
-    [CONFLICT_HEADER]: `${reason}: ${detail}`,
+    [CONFLICT_HEADER]: conflictHeader(unmerged),
     ...etagHeaders(etag),
     Vary: 'Accept',
   };

@@ -58,6 +58,8 @@ export const HEADERS = {
   'Circlet-Conflict':
     'Why there are several values and what to do: the `reason` of a `Conflict`, a colon, and its `detail`.',
   'Circlet-Explain': 'With `explain=1`: the replica calls behind the response, as an `Explanation` in JSON.',
+  'Circlet-Reconcile':
+    '`lww` if the coordinator has confirmed that the bucket lets the last write win, so that a put needs no context.',
   'Circlet-Retry':
     '`true` if an earlier attempt at this write, with the same `Idempotency-Key`, has an unknown outcome. A refusal is then recorded, and marked with `Circlet-Final`.',
   'Circlet-Final':
@@ -169,7 +171,7 @@ const getDoc: OperationDoc = {
     },
     304: {
       description: 'The current ETag is listed in If-None-Match.',
-      headers: ['Circlet-Context', 'Circlet-ETag', 'ETag'],
+      headers: ['Circlet-Conflict', 'Circlet-Context', 'Circlet-ETag', 'ETag'],
     },
   },
   problems: [...KEY_PROBLEMS, 'not_found', 'precondition_failed', ...READ_PROBLEMS],
@@ -264,7 +266,14 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     responses: {
       204: {
         description: 'Written. The returned context covers this write and the context that was sent.',
-        headers: ['Circlet-Context', 'Circlet-Superseded', 'Circlet-Warning', 'Circlet-ETag', 'ETag'],
+        headers: [
+          'Circlet-Context',
+          'Circlet-Reconcile',
+          'Circlet-Superseded',
+          'Circlet-Warning',
+          'Circlet-ETag',
+          'ETag',
+        ],
       },
       200: {
         description: 'With `returnvalue=1`: the same response as a get.',

@@ -1,0 +1,58 @@
+import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
+import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite';
+import { connect } from 'circlet/client';
+import { Keyv } from 'keyv';
+import { Keyv as Keyv6 } from 'keyv6';
+import * as vitest from 'vitest';
+import { KeyvCirclet } from './keyv.ts';
+
+const { describe, expect, it } = vitest;
+const { url } = await clusterForFile();
+const client = connect({ url });
+
+describe("Keyv's own suite", () => keyvTestSuite(vitest, Keyv, () => new KeyvCirclet({ url })));
+describe("Keyv's own tests of iterators", () =>
+  keyvIteratorTests(vitest, Keyv, () => new KeyvCirclet({ url })));
+
+it.each([
+  ['5', (store: KeyvCirclet, namespace: string) => new Keyv({ store, namespace, throwOnErrors: true })],
+  ['6', (store: KeyvCirclet, namespace: string) => new Keyv6({ store, namespace })],
+])('Keyv %s keeps namespaces apart, and passes each TTL to the cluster', async (version, keyvOf) => {
+  const bucket = `keyv-${version}`;
+  const one = keyvOf(new KeyvCirclet({ client, bucket }), 'one');
+  const other = keyvOf(new KeyvCirclet({ client, bucket }), 'one-more');
+  expect(
+    await one.setMany([
+      { key: 'a', value: 1, ttl: 500_000 },
+      { key: 'b', value: 2 },
+    ]),
+  ).toEqual([true, true]);
+  await other.set('a', 3, 900_000);
+  const { objects } = await client.raw.keyPage(bucket, { values: true, r: 'quorum' });
+  expect(objects.map(({ siblings }) => siblings[0]?.ttlSeconds)).toEqual([
+    expect.closeTo(900, -2),
+    expect.closeTo(500, -2),
+    undefined,
+  ]);
+  expect([await one.getMany(['a', 'c']), await one.has('b'), await one.delete('b')]).toEqual([
+    [1, undefined],
+    true,
+    true,
+  ]);
+  await one.clear();
+  expect([await one.get('a'), await other.get('a')]).toEqual([undefined, 3]);
+});
+
+it('two servers that set a key at once leave a value that both can read', async () => {
+  const servers = [0, 1].map(
+    () => new Keyv({ store: new KeyvCirclet({ url, bucket: 'raced' }), throwOnErrors: true }),
+  );
+  for (const value of ['a', 'b']) await client.raw.put('raced', 'keyv:k', JSON.stringify({ value }));
+  const [first, second] = await Promise.all(servers.map((keyv) => keyv.get('k')));
+  expect([first, second]).toEqual([expect.stringMatching(/^[ab]$/), first]);
+});
+
+it('a store refuses an option that it would ignore', () => {
+  expect(() => new KeyvCirclet({ url, buckt: 'b' } as never)).toThrow('no option "buckt"');
+  expect(() => new KeyvCirclet({ client, token: 't' })).toThrow('"token"');
+});

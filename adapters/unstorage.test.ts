@@ -1,0 +1,53 @@
+import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
+import { createStorage, prefixStorage } from 'unstorage';
+import { expect, it } from 'vitest';
+import circletDriver from './unstorage.ts';
+
+const { url } = await clusterForFile();
+const storageOf = (bucket: string, ttl?: number) =>
+  createStorage({ driver: circletDriver({ url, bucket, ttl }) });
+
+it('values of every type come back equal, one at a time and in batches', async () => {
+  const storage = storageOf('values');
+  const items = ['Zürich', '', 0, false, { list: [1] }].map((value, i) => ({ key: `a:${i}`, value }));
+  await storage.setItems<(typeof items)[number]['value']>(items);
+  expect(await storage.getItems([...items.map(({ key }) => key), 'missing'])).toEqual([
+    ...items,
+    { key: 'missing', value: null },
+  ]);
+  await storage.setItem('a/0?query', 'replaced');
+  await storage.setItemRaw('bytes', Uint8Array.of(0, 255));
+  expect([await storage.getItem('a:0'), await storage.getItem('missing')]).toEqual(['replaced', null]);
+  expect([...(await storage.getItemRaw('bytes'))]).toEqual([0, 255]);
+});
+
+it('keys are listed, removed and cleared, also below a mount point', async () => {
+  const storage = createStorage().mount('data', circletDriver({ url, bucket: 'keys' }));
+  const data = prefixStorage(storage, 'data');
+  for (const key of ['a:1', 'a:2:deep', 'ab', 'b']) await data.setItem(key, 1);
+  expect(await data.getKeys('a')).toEqual(['a:1', 'a:2:deep']);
+  await data.removeItem('b');
+  expect([await data.hasItem('b'), await data.hasItem('ab')]).toEqual([false, true]);
+  await storage.clear();
+  expect(await storage.getKeys()).toEqual([]);
+});
+
+it("an item takes its ttl from the call or from the driver, and getMeta adds the time left to the item's metadata", async () => {
+  const storage = storageOf('ttls', 1000);
+  await storage.setItem('driver', 1);
+  await storage.setItem('never', 1, { ttl: 0 });
+  await storage.setItems(
+    [
+      { key: 'own', value: 1, options: { ttl: 3000 } },
+      { key: 'call', value: 1 },
+    ],
+    { ttl: 2000 },
+  );
+  await storage.setMeta('own', { tag: 'a' });
+  expect(await Promise.all(['driver', 'never', 'call', 'own'].map((key) => storage.getMeta(key)))).toEqual([
+    { ttl: expect.closeTo(1000, -2) },
+    {},
+    { ttl: expect.closeTo(2000, -2) },
+    { ttl: expect.closeTo(3000, -2), tag: 'a' },
+  ]);
+});

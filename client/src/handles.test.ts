@@ -1,0 +1,151 @@
+import { respond } from '@circlet/cluster/testing/fault-proxy.ts';
+import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
+import { describe, expect, expectTypeOf, it } from 'vitest';
+import { all, failureOf, newBucket, range } from '../testing/helpers.ts';
+import { type BatchError, connect, UNCHANGED } from './index.ts';
+
+/** The calls that both handles have. */
+const { url } = await clusterForFile();
+const direct = connect({ url });
+
+describe.each(['bucket', 'atomic'] as const)('a handle from %s()', (kind) => {
+  async function setUp(options?: { ttlSeconds: number }) {
+    const proxy = await proxyTo(url);
+    const client = connect({ url: proxy.url });
+    const name = newBucket();
+    const numbers =
+      kind === 'bucket' ? client.bucket<number>(name, options) : client.atomic<number>(name, options);
+    /** In thousands of seconds, so that a slow machine does not matter. */
+    const ttlOf = async (key: string) => Math.round(((await numbers.getEntry(key))?.ttlSeconds ?? 0) / 1000);
+    const requestsOf = async (call: () => Promise<unknown>) => {
+      const before = proxy.seen.length;
+      return { result: await call(), requests: proxy.seen.length - before };
+    };
+    return { proxy, name, numbers, ttlOf, requestsOf };
+  }
+
+  it('touch changes the expiry in one request, and creates no key', async () => {
+    const { numbers, ttlOf, requestsOf } = await setUp({ ttlSeconds: 1000 });
+    await numbers.set('k', 1);
+    expect(await requestsOf(() => numbers.touch('k', { ttlSeconds: 5000 }))).toEqual({
+      result: true,
+      requests: 1,
+    });
+    const entry = await numbers.getEntry('k');
+    expect([entry?.value, (Date.parse(entry?.expiresAt ?? '') - Date.now()) / 1000]).toEqual([
+      1,
+      expect.closeTo(5000, -2),
+    ]);
+    await numbers.touch('k', { ttlSeconds: 0 });
+    expect(await numbers.getEntry('k')).toMatchObject({ ttlSeconds: undefined, expiresAt: undefined });
+    await numbers.touch('k');
+    expect(await ttlOf('k')).toBe(1);
+    expect([await numbers.touch('missing'), await numbers.getEntry('missing')]).toEqual([false, undefined]);
+  });
+
+  it("touch refuses to guess a TTL, and does not take an earlier release's 404 for a missing key", async () => {
+    const { numbers, proxy } = await setUp();
+    expect(await failureOf(numbers.touch('k'))).toMatchObject({ code: 'invalid_parameter', outcome: 'none' });
+    proxy.fault = () => respond(404, { code: 'not_found', reason: 'no_route' }, { 'circlet-trace-id': 't' });
+    for (const call of [() => numbers.touch('k', { ttlSeconds: 1 }), () => numbers.has('k')])
+      expect((await failureOf(call())).message).toContain('no such route');
+  });
+
+  it('a write with keepTtl keeps the instant of expiry, and its TTL applies only to a key without one', async () => {
+    const { numbers, ttlOf } = await setUp();
+    await numbers.set('k', 1, { ttlSeconds: 1000, keepTtl: true });
+    const expiresAt = (await numbers.getEntry('k'))?.expiresAt;
+    await numbers.set('k', 2, { keepTtl: true });
+    await numbers.setMany([['k', 3]], { ttlSeconds: 5000, keepTtl: true });
+    await numbers.update('k', (n = 0) => n + 1, { keepTtl: true });
+    expect([await numbers.getEntry('k'), await ttlOf('k')]).toMatchObject([{ value: 4, expiresAt }, 1]);
+  });
+
+  it('has takes one request and downloads no value', async () => {
+    const { numbers, proxy, requestsOf } = await setUp();
+    await numbers.set('k', 1);
+    const statuses: number[] = [];
+    proxy.fault = () => (forward) => forward().then((reply) => (statuses.push(reply.status), reply));
+    expect(await requestsOf(() => numbers.has('k'))).toEqual({ result: true, requests: 1 });
+    expect([await numbers.has('missing'), statuses]).toEqual([false, [304, 404]]);
+  });
+
+  it('delete returns whether the key had a value', async () => {
+    const { numbers } = await setUp();
+    await numbers.set('k', 0);
+    expect([await numbers.delete('k'), await numbers.delete('k'), await numbers.delete('new')]).toEqual([
+      true,
+      false,
+      false,
+    ]);
+  });
+
+  it('an update that returns UNCHANGED writes nothing and returns the current value', async () => {
+    const { numbers, requestsOf } = await setUp();
+    await numbers.set('k', 1);
+    expect(await requestsOf(() => numbers.update('k', () => UNCHANGED))).toEqual({ result: 1, requests: 1 });
+    expect(await numbers.update('missing', () => UNCHANGED)).toBeUndefined();
+  });
+
+  it('entries lists a range with its values in one request', async () => {
+    const { numbers, requestsOf } = await setUp();
+    await numbers.setMany(range(5).map((i) => [`k${i}`, i]));
+    expect(await requestsOf(() => all(numbers.entries({ end: 'k4', reverse: true, limit: 2 })))).toEqual({
+      result: [
+        ['k3', 3],
+        ['k2', 2],
+      ],
+      requests: 1,
+    });
+  });
+
+  it("setMany takes a TTL for each entry, which wins over the call's", async () => {
+    const { numbers, ttlOf } = await setUp();
+    await numbers.set('own', 0, { ttlSeconds: 9000 });
+    await numbers.setMany(
+      [
+        ['own', 1, { ttlSeconds: 2000 }],
+        ['never', 1, { ttlSeconds: 0 }],
+        ['call', 1],
+      ],
+      { ttlSeconds: 1000, keepTtl: true },
+    );
+    expect(await Promise.all(['own', 'never', 'call'].map(ttlOf))).toEqual([2, 0, 1]);
+    const mistaken = numbers.setMany([
+      ['new', 1],
+      ['k', 1, { ttl: 5 } as never],
+    ]);
+    expect([(await failureOf(mistaken)).outcome, await numbers.has('new')]).toEqual(['none', false]);
+  });
+
+  it('the calls for many keys apply in call order, and deleteAll counts what it deletes', async () => {
+    const { numbers } = await setUp();
+    const keys = range(40).map((i) => `a/${i}`);
+    await Promise.all([
+      numbers.setMany([...keys, 'b'].map((key) => [key, 1])),
+      numbers.set('b', 2),
+      numbers.deleteMany(['a/0']),
+    ]);
+    expect([...(await numbers.getMany(['b', 'a/0', 'a/1']))]).toEqual([
+      ['b', 2],
+      ['a/1', 1],
+    ]);
+    expect([await numbers.deleteAll({ prefix: 'a/' }), await all(numbers.keys())]).toEqual([39, ['b']]);
+  });
+
+  it('getMany reports a key that fails, with the values of the others', async () => {
+    const { name, numbers } = await setUp();
+    await numbers.set('good', 1);
+    await direct.raw.put(name, 'bad', 'not JSON', { atomic: kind === 'atomic' });
+    const { errors, values } = (await failureOf(numbers.getMany(['bad', 'good']))) as BatchError;
+    expect([[...errors], [...values]]).toMatchObject([[['bad', { code: 'invalid_value' }]], [['good', 1]]]);
+  });
+});
+
+it("update's result can be undefined only if the function can return UNCHANGED", async () => {
+  const numbers = direct.bucket<number>(newBucket());
+  expectTypeOf(await numbers.update('k', (n = 0) => n + 1)).toEqualTypeOf<number>();
+  const doubled = await numbers.update('k', async (n) => (n === undefined ? UNCHANGED : 2 * n));
+  expectTypeOf(doubled).toEqualTypeOf<number | undefined>();
+  expect(doubled).toBe(2);
+});
