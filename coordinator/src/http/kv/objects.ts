@@ -200,13 +200,13 @@ export class ObjectHandler {
     result: ObjectResult,
   ): HandlerResult | undefined {
     if (conditions === undefined || result.kind !== 'representation') return undefined;
-    const { status, etag, token, mayDifferUnderEtag = false } = result.representation;
+    const { status, etag, token, parts, mayDifferUnderEtag = false } = result.representation;
     if (status === 404) return undefined;
     const headers = withToken({ ...etagHeaders(etag), 'Cache-Control': VALUE_CACHING }, token);
     if (!isMatch(conditions, etag)) return { problem: NOT_MATCHED, headers };
-    return isUnmodified(conditions, etag) && !mayDifferUnderEtag
-      ? { status: 304, headers, body: null }
-      : undefined;
+    if (!isUnmodified(conditions, etag) || mayDifferUnderEtag) return undefined;
+    // A touch leaves the tag alone, so a cache learns of the new expiry only from these headers.
+    return { status: 304, headers: addExpiryHeaders(headers, (status === 200 && parts[0]) || {}), body: null };
   }
 
   private respond(request: HttpRequest, key: FullKey, result: ObjectResult): HandlerResult {

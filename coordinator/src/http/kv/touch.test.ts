@@ -43,6 +43,8 @@ describe('touch', () => {
     const after = await get(test);
     expect([await after.text(), etag(after), expiresIn(test, after)]).toEqual(['v', etag(before), 1]);
     expect(after.headers.get('last-modified')).toBe(before.headers.get('last-modified'));
+    const cached = await test.app.request(PATH, { headers: { 'if-none-match': etag(before) } });
+    expect([cached.status, expiresIn(test, cached)]).toEqual([304, 1]);
     test.clock.ms += 1;
     expect((await get(test)).status).toBe(404);
   });

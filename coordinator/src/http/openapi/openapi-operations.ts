@@ -169,7 +169,7 @@ const getDoc: OperationDoc = {
     },
     304: {
       description: 'The current ETag is listed in If-None-Match.',
-      headers: ['Circlet-Context', 'Circlet-ETag', 'ETag'],
+      headers: ['Circlet-Context', 'Circlet-TTL', 'Circlet-Expires', 'Circlet-ETag', 'ETag'],
     },
   },
   problems: [...KEY_PROBLEMS, 'not_found', 'precondition_failed', ...READ_PROBLEMS],
