@@ -206,7 +206,11 @@ export class ObjectHandler {
     if (!isMatch(conditions, etag)) return { problem: NOT_MATCHED, headers };
     if (!isUnmodified(conditions, etag) || mayDifferUnderEtag) return undefined;
     // A touch leaves the tag alone, so a cache learns of the new expiry only from these headers.
-    return { status: 304, headers: addExpiryHeaders(headers, (status === 200 && parts[0]) || {}), body: null };
+    return {
+      status: 304,
+      headers: addExpiryHeaders(headers, (status === 200 && parts[0]) || {}),
+      body: null,
+    };
   }
 
   private respond(request: HttpRequest, key: FullKey, result: ObjectResult): HandlerResult {

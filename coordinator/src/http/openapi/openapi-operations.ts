@@ -70,7 +70,10 @@ export const HEADERS = {
     'The number of concurrent values that did not fit. The context does not cover them, so they survive a write with that context.',
   'Circlet-Superseded':
     '`true` if the request retried a write that has since been replaced or deleted. The retry changed nothing.',
-  'Circlet-TTL': `In seconds. On a put, or a patch that creates the key, the lifetime of the value, at most ${TTL_SECONDS_MAX}, or 0 for no expiry. On a response, the remaining lifetime.`,
+  'Circlet-TTL': `In seconds. On a put, a touch, or a patch that creates the key, the lifetime of the value, at most ${TTL_SECONDS_MAX}, or 0 for no expiry. A put or a patch may send \`keep\` to keep the present expiry, or \`keep, 60\` to give 60 seconds only to a key that has none. On a response, the remaining lifetime.`,
+  'Circlet-Expires': 'When the value expires, in ISO 8601 with milliseconds. Absent if it never does.',
+  'Circlet-Existed':
+    '`true` if the key had a value, and otherwise `false`. Sent only to callers with the `read` right, and under `/v1/kv` only after a delete without a context.',
   'Circlet-Sequence':
     'A whole number up to 2^48 - 1. With it, `Idempotency-Key` identifies a writer, which must have only one write of this key in flight. A higher number is a new write, the same number is a retry, and a lower number is rejected.',
   'Idempotency-Key':

@@ -127,15 +127,18 @@ const TAGS = String.raw`^(\*|[\t ,]*${TAG}([\t ]*,[\t ,]*${TAG})*[\t ,]*)$`;
 const HEADER_SYNTAX: Partial<Record<HeaderName, Json>> = {
   'Circlet-Retry': { pattern: '^(true|false)$' },
   'Circlet-Sequence': { pattern: '^[0-9]{1,15}$' },
-  'Circlet-TTL': { pattern: '^[0-9]{1,10}$' },
+  'Circlet-TTL': { pattern: '^(keep|(keep, ?)?[0-9]{1,10})$' },
   'Idempotency-Key': { pattern: '^[!-~]{1,128}$' },
   'If-Match': { pattern: TAGS },
   'If-None-Match': { pattern: TAGS },
 };
 const WRITE_HEADER_SYNTAX = { ...HEADER_SYNTAX, 'If-None-Match': { pattern: '^[*]$' } };
+const TOUCH_HEADER_SYNTAX = { ...WRITE_HEADER_SYNTAX, 'Circlet-TTL': { pattern: '^[0-9]{1,10}$' } };
 
-function headerParameters({ method }: Route, names: readonly HeaderName[]): readonly Json[] {
-  const syntax = method === 'GET' || method === 'HEAD' ? HEADER_SYNTAX : WRITE_HEADER_SYNTAX;
+function headerParameters({ method, path }: Route, names: readonly HeaderName[]): readonly Json[] {
+  const isTouch = path.startsWith('/v1/touch/');
+  const writeSyntax = isTouch ? TOUCH_HEADER_SYNTAX : WRITE_HEADER_SYNTAX;
+  const syntax = method === 'GET' || method === 'HEAD' ? HEADER_SYNTAX : writeSyntax;
   return (
     names
       // OpenAPI describes these two by the content types of bodies.
@@ -143,7 +146,7 @@ function headerParameters({ method }: Route, names: readonly HeaderName[]): read
       .map((name) => ({
         name,
         in: 'header',
-        required: false,
+        required: isTouch && name === 'Circlet-TTL',
         description: HEADERS[name],
         schema: { type: 'string', ...syntax[name] },
       }))
