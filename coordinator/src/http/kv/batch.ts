@@ -325,7 +325,7 @@ class BatchRun {
 
   private resultOf({ operation }: Task, result: Exclude<ObjectResult, { kind: 'failed' }>): OperationResult {
     if (result.kind === 'done') {
-      const superseded = result.isSuperseded === true ? true : undefined;
+      const superseded = result.isSuperseded === true ? (true as const) : undefined;
       const existed =
         result.existed === undefined || !this.principal.may('read', operation.bucket)
           ? undefined
