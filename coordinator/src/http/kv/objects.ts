@@ -201,13 +201,15 @@ export class ObjectHandler {
     result: ObjectResult,
   ): HandlerResult | undefined {
     if (conditions === undefined || result.kind !== 'representation') return undefined;
-    const { status, etag, token, unmerged, mayDifferUnderEtag = false } = result.representation;
+    const { status, etag, token, parts, unmerged, mayDifferUnderEtag = false } = result.representation;
     if (status === 404) return undefined;
     const headers = withToken({ ...etagHeaders(etag), 'Cache-Control': VALUE_CACHING }, token);
     if (!isMatch(conditions, etag)) return { problem: NOT_MATCHED, headers };
-    // `*` asks only whether there is a value.
+    // `*` asks only whether there is a value, so it matches without a tag.
     if (!isUnmodified(conditions, mayDifferUnderEtag ? undefined : etag)) return undefined;
     if (status === 300) headers[CONFLICT_HEADER] = conflictHeader(unmerged);
+    // A touch leaves the tag alone, so a cache learns of the new expiry only from these headers.
+    else addExpiryHeaders(headers, parts[0] ?? {});
     return { status: 304, headers, body: null };
   }
 
