@@ -42,9 +42,18 @@ export const patchSchema = z
   .strictObject({ operations: z.array(patchOperationSchema).min(1).max(PATCH_OPERATIONS_MAX) })
   .meta({ id: 'Patch', description: 'Operations that are applied in order: all of them, or none.' });
 
+const expiry = {
+  ttlSeconds: z
+    .int()
+    .optional()
+    .describe('The remaining lifetime in seconds. Absent if the value does not expire.'),
+  expiresAt: z.string().meta({ format: 'date-time' }).optional().describe('As `Circlet-Expires`.'),
+};
+
 export const patchResultSchema = z
   .object({
     counter: z.int().optional().describe('The result of the first `increment`. Absent if there was none.'),
+    ...expiry,
   })
   .meta({ id: 'PatchResult' });
 
@@ -60,10 +69,7 @@ export const atomicObjectSchema = z
     contentType: z.string(),
     lastModified: z.string().meta({ format: 'date-time' }),
     meta: z.record(z.string(), z.string()),
-    ttlSeconds: z
-      .int()
-      .optional()
-      .describe('The remaining lifetime in seconds. Absent if the value does not expire.'),
+    ...expiry,
     valueBase64: z.string(),
   })
   .meta({ id: 'AtomicObject' });

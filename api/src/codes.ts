@@ -59,6 +59,8 @@ export const LAST_WRITE_WINS = 'lww';
 
 /** The path under which atomic keys live, followed by `{bucket}/{key}`. */
 export const ATOMIC_PREFIX = '/v1/atomic/';
+/** The path that changes the expiry of an atomic key, followed by `{bucket}/{key}`. */
+export const TOUCH_ATOMIC_PREFIX = '/v1/touch/atomic/';
 /** An atomic key's revision: a decimal number below 2^64 that grows with every change. Parse it as a BigInt. */
 export const REVISION_HEADER = 'Circlet-Revision';
 /** `true` on an atomic write: an earlier attempt has an unknown outcome, so a refusal must be made final. */

@@ -25,6 +25,11 @@ export const problemSchema = z
       ),
     etag: z.string().optional().describe('The current ETag, when a precondition failed.'),
     operation: z.int().optional().describe('For a PATCH: the index of the operation that was refused.'),
+    ttlSeconds: z
+      .int()
+      .optional()
+      .describe('For `out_of_range`: the remaining lifetime of the key, if it expires.'),
+    expiresAt: z.string().meta({ format: 'date-time' }).optional().describe('As `Circlet-Expires`.'),
     explain: explanationSchema
       .optional()
       .describe(

@@ -66,6 +66,12 @@ export function querySchemas(replicas: number) {
     timeout: batch.shape.timeout,
   });
   const atomic = object.pick({ timeout: true, explain: true });
+  const atomicDelete = atomic.extend({
+    returnvalue: z
+      .enum(['1'])
+      .optional()
+      .describe('Respond with the value that was deleted. Needs the `read` right.'),
+  });
   const atomicList = list.omit({ r: true });
   const locate = z.object({
     atomic: z
@@ -75,5 +81,5 @@ export function querySchemas(replicas: number) {
         `\`1\` locates the atomic key of this name, whose bucket has at most ${ATOMIC_BUCKET_BYTES_MAX} bytes.`,
       ),
   });
-  return { batch, object, list, atomic, atomicList, locate };
+  return { batch, object, list, atomic, atomicDelete, atomicList, locate };
 }

@@ -117,6 +117,39 @@ it('a patch keeps the type, metadata and expiry, and cannot grow a value beyond 
   expect([await response.text(), response.headers.get('circlet-ttl')]).toEqual(['{}', null]);
 });
 
+it('a touch and a put that keeps the expiry are seen through the other coordinator', async () => {
+  const put = await send('PUT', 'sessions/1', { 'circlet-ttl': '60' }, 'a');
+  const url = `${cluster.urls[turn++ % 2]}/v1/touch/atomic/sessions/1`;
+  const touch = await fetch(url, { method: 'POST', headers: { 'circlet-ttl': '600' } });
+  expect([tagOf(touch), revisionOf(touch), touch.headers.get('circlet-ttl')]).toEqual([
+    tagOf(put),
+    revisionOf(put),
+    '600',
+  ]);
+  await send('PUT', 'sessions/1', { 'circlet-ttl': 'keep', 'if-match': tagOf(put) }, 'b');
+  const read = await send('GET', 'sessions/1');
+  expect([await read.text(), read.headers.get('circlet-expires')]).toEqual([
+    'b',
+    touch.headers.get('circlet-expires'),
+  ]);
+});
+
+it('of simultaneous takes through two coordinators, one gets the value', async () => {
+  await send('PUT', 'jobs/1', {}, 'job');
+  const responses = await times(12, () => send('DELETE', 'jobs/1?returnvalue=1'));
+  const results = await Promise.all(
+    responses.map(async (each) => (each.ok ? await each.text() : `${each.status}`)),
+  );
+  expect(results.toSorted()).toEqual([...Array<string>(11).fill('404'), 'job']);
+});
+
+it('the retry of a delete says that the key existed', async () => {
+  await send('PUT', 'jobs/2');
+  const existed = async (key: string) =>
+    (await send('DELETE', 'jobs/2', { 'idempotency-key': key })).headers.get('circlet-existed');
+  expect([await existed('a'), await existed('a'), await existed('b')]).toEqual(['true', 'true', 'false']);
+});
+
 it('an expired lock can be taken again, with a higher revision', async () => {
   const take = () => send('PUT', 'locks/job', { 'if-none-match': '*', 'circlet-ttl': '1' });
   const first = await take();

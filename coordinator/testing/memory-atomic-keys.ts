@@ -10,6 +10,7 @@ import type {
 import { decodeBody, encodeBody, NO_META } from '../src/core/request/body.ts';
 
 type Write = Exclude<AtomicAction, { readonly kind: 'get' }>;
+type Change = Exclude<Write, { readonly kind: 'touch' }>;
 type Content = Pick<AtomicValue, 'body' | 'expiresAtMs'> & { readonly counter?: number | undefined };
 
 /** Revisions start here, so that a detour through a JavaScript number would show. */
@@ -33,6 +34,7 @@ export class MemoryAtomicKeys {
       return before === undefined ? { kind: 'absent' } : { kind: 'found', ...before };
     if (!holds(action, before?.etag))
       return { kind: 'failed', failure: { code: 'precondition_failed', etag: before?.etag } };
+    if (action.kind === 'touch') return this.touch(name, before, endOf(action.ttlSeconds, atMs));
     const content = contentAfter(action, before, atMs);
     if (content !== undefined && 'code' in content) return { kind: 'failed', failure: content };
     const revision = this.nextRevision++;
@@ -47,7 +49,23 @@ export class MemoryAtomicKeys {
       counter: content?.counter,
       existed,
       isRepeat: false,
-      value,
+      expiresAtMs: value?.expiresAtMs,
+    };
+  }
+
+  private touch(name: string, value: AtomicValue | undefined, expiresAtMs: number | undefined): AtomicResult {
+    if (value === undefined)
+      return { kind: 'failed', failure: { code: 'precondition_failed', etag: undefined } };
+    this.values.set(name, { ...value, expiresAtMs });
+    const { etag, revision } = value;
+    return {
+      kind: 'written',
+      etag,
+      revision,
+      counter: undefined,
+      existed: true,
+      isRepeat: false,
+      expiresAtMs,
     };
   }
 
@@ -64,18 +82,25 @@ function holds({ condition }: Write, etag: string | undefined): boolean {
 }
 
 function contentAfter(
-  write: Write,
+  write: Change,
   before: AtomicValue | undefined,
   atMs: number,
 ): Content | AtomicFailure | undefined {
   if (write.kind === 'delete') return undefined;
-  const expiresAtMs = write.ttlSeconds === undefined ? undefined : atMs + write.ttlSeconds * 1000;
+  const ttlIf = write.ttlIf ?? (write.kind === 'patch' ? 'no_value' : undefined);
+  const kept = ttlIf === 'no_value' ? before : ttlIf && before?.expiresAtMs;
+  const expiresAtMs = kept === undefined ? endOf(write.ttlSeconds, atMs) : before?.expiresAtMs;
   if (write.kind === 'put') return { body: write.body, expiresAtMs };
   const old = before && decodeBody(before.body);
   const result = applyPatch(old?.value, write.patch);
-  if (result.kind === 'refused') return { code: result.reason, index: result.index };
+  if (result.kind === 'refused')
+    return { code: result.reason, index: result.index, expiresAtMs: before?.expiresAtMs };
   const { value, counter } = result;
   if (value.length > write.valueBytesMax) return { code: 'value_too_large', bytes: value.length };
   const body = encodeBody({ contentType: 'application/json', meta: NO_META, ...old, value });
-  return { body, counter, expiresAtMs: before === undefined ? expiresAtMs : before.expiresAtMs };
+  return { body, counter, expiresAtMs };
+}
+
+function endOf(ttlSeconds: number | undefined, atMs: number): number | undefined {
+  return ttlSeconds === undefined ? undefined : atMs + ttlSeconds * 1000;
 }

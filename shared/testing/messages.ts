@@ -122,6 +122,25 @@ export function kindsOf(any: Ingredients): Kinds {
   const bid = fc.option(fc.record({ round: any.number, actor: dot.map(({ actor }) => actor) }), {
     nil: undefined,
   });
+  const proposal = {
+    ...request,
+    promised: bid,
+    rival: bid,
+    unavailable: fc.array(any.name, { maxLength: 3 }),
+    atMs: any.number,
+    condition: fc.constantFrom('none', 'absent', 'exists', 'tags'),
+    tags: fc.array(bytesOf(8), { maxLength: 2 }),
+    writer: fc.option(bytesOf(8), { nil: undefined }),
+    isRetry: fc.boolean(),
+    lane: any.number,
+    sequence: any.number,
+    fingerprint: bytesOf(4),
+    ttlSeconds: any.number,
+    valueBytesMax: any.number,
+    headBytes: any.number,
+    check: u32,
+    payload: bytes,
+  };
   return {
     lead: fc.tuple(lead, any.write).map(([fields, write]) => ({ kind: 'lead', ...fields, ...write })),
     leadReply: fc.record({
@@ -146,24 +165,14 @@ export function kindsOf(any: Ingredients): Kinds {
     }),
     propose: fc.record({
       kind: fc.constant('propose'),
-      ...request,
-      promised: bid,
-      rival: bid,
-      unavailable: fc.array(any.name, { maxLength: 3 }),
+      ...proposal,
       action: fc.constantFrom('get', 'put', 'delete', 'patch'),
-      atMs: any.number,
-      condition: fc.constantFrom('none', 'absent', 'exists', 'tags'),
-      tags: fc.array(bytesOf(8), { maxLength: 2 }),
-      writer: fc.option(bytesOf(8), { nil: undefined }),
-      isRetry: fc.boolean(),
-      lane: any.number,
-      sequence: any.number,
-      fingerprint: bytesOf(4),
-      ttlSeconds: any.number,
-      valueBytesMax: any.number,
-      headBytes: any.number,
-      check: u32,
-      payload: bytes,
+    }),
+    proposeTtl: fc.record({
+      kind: fc.constant('proposeTtl'),
+      ...proposal,
+      action: fc.constantFrom('put', 'patch', 'touch'),
+      ttlIf: fc.constantFrom(undefined, 'no_value', 'no_expiry'),
     }),
     proposeReply: fc.record({
       kind: fc.constant('proposeReply'),

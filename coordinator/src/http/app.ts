@@ -140,7 +140,12 @@ function handlersOf(
   const keys = new KeyListHandler({ ...options, replicas, nowMs: () => clock.nowMs });
   const get = getOrList(keys, objectKeySpace(requests, buckets), (request) => objects.get(request));
   const atomicRequests = new AtomicRequests(requestOptions);
-  const atomic = new AtomicHandler({ requests: atomicRequests, buckets, limits });
+  const atomic = new AtomicHandler({
+    requests: atomicRequests,
+    buckets,
+    limits,
+    monotonicMs: options.monotonicMs,
+  });
   const getAtomic = getOrList(keys, atomicKeySpace(atomicRequests), (request) => atomic.get(request));
   return {
     getObject: get,
@@ -155,6 +160,7 @@ function handlersOf(
     putAtomic: (request) => atomic.put(request),
     patchAtomic: (request) => atomic.patch(request),
     deleteAtomic: (request) => atomic.delete(request),
+    touchAtomic: (request) => atomic.touch(request),
     buckets: (request) => properties.list(request),
     getBucket: (request) => properties.get(request),
     putBucket: (request) => properties.put(request),
@@ -195,6 +201,7 @@ const OPERATIONS: Partial<Record<RouteId, OperationName>> = {
   putAtomic: 'atomic_put',
   patchAtomic: 'atomic_patch',
   deleteAtomic: 'atomic_delete',
+  touchAtomic: 'atomic_touch',
   listAtomicKeys: 'atomic_list',
 };
 

@@ -17,6 +17,7 @@ export const ROUTES = [
   { id: 'putAtomic', method: 'PUT', path: '/v1/atomic/{bucket}/{key}' },
   { id: 'patchAtomic', method: 'PATCH', path: '/v1/atomic/{bucket}/{key}' },
   { id: 'deleteAtomic', method: 'DELETE', path: '/v1/atomic/{bucket}/{key}' },
+  { id: 'touchAtomic', method: 'POST', path: '/v1/touch/atomic/{bucket}/{key}' },
   { id: 'buckets', method: 'GET', path: '/v1/buckets' },
   { id: 'getBucket', method: 'GET', path: '/v1/buckets/{bucket}' },
   { id: 'putBucket', method: 'PUT', path: '/v1/buckets/{bucket}' },

@@ -1,13 +1,20 @@
 import { unreachable } from '@circlet/shared/assert.ts';
+import { secondsLeft } from '@circlet/shared/causality/expiry.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
-import type { AtomicAction, AtomicResponse, AtomicValue, RequestIdentity } from '../core/atomic/contract.ts';
+import type {
+  AtomicAction,
+  AtomicResponse,
+  AtomicValue,
+  AtomicWritten,
+  RequestIdentity,
+} from '../core/atomic/contract.ts';
 import type { Condition } from '../core/client.ts';
 import { decodeBody } from '../core/request/body.ts';
 import type { OperationReport } from '../core/rpc/report.ts';
 import { atomicProblemOf } from './atomic-problems.ts';
 import { problemWithoutClock } from './clock-unknown.ts';
-import type { Part } from './part.ts';
+import type { Expiry, Part } from './part.ts';
 import type { CoordinatorPort } from './port.ts';
 import { type Problem, reportsOfFailure } from './problems.ts';
 import { digest8, type Idempotency } from './write-id.ts';
@@ -31,15 +38,26 @@ export interface AtomicWriteHead extends AtomicTarget {
 }
 
 export interface AtomicChange {
-  readonly kind: 'put' | 'patch' | 'delete';
-  /** The value in its stored form, or the encoded patch. Empty for a delete. */
+  readonly kind: 'put' | 'patch' | 'delete' | 'touch';
+  /** The value in its stored form, or the encoded patch. Empty for a delete and a touch. */
   readonly content: Uint8Array;
   /** The TTL that the client sent: 0 means no expiry, undefined means the bucket's default. */
   readonly ttlSeconds: number | undefined;
+  /** `Circlet-TTL: keep`. `ttlSeconds` then applies only to a key without an expiry. */
+  readonly keepsTtl: boolean;
   /** The bucket's rules are not part of the fingerprint, so a retry still matches after they have changed. */
   readonly defaultTtlSeconds: number | undefined;
   readonly valueBytesMax: number;
 }
+
+export const DELETION: AtomicChange = {
+  kind: 'delete',
+  content: new Uint8Array(0),
+  ttlSeconds: undefined,
+  keepsTtl: false,
+  defaultTtlSeconds: undefined,
+  valueBytesMax: 0,
+};
 
 /** The value of an atomic key, as a client sees it. */
 export interface AtomicPart extends Part {
@@ -52,13 +70,17 @@ interface Failed {
   readonly problem: Problem;
   /** The refusal has a receipt, so every other attempt at the write gets it too. */
   readonly isFinal?: boolean;
+  /** The expiry of a counter that would leave its range. */
+  readonly expiry?: Expiry | undefined;
 }
 
 export type AtomicGetResult =
   | { readonly kind: 'found'; readonly part: AtomicPart }
   | { readonly kind: 'absent' }
   | Failed;
-export type AtomicWriteResult = Extract<AtomicResponse['result'], { readonly kind: 'written' }> | Failed;
+export type AtomicWriteResult =
+  | { readonly kind: 'written'; readonly written: AtomicWritten; readonly expiry: Expiry }
+  | Failed;
 
 export interface AtomicRequestsOptions {
   readonly port: Pick<CoordinatorPort, 'atomic' | 'cluster'>;
@@ -96,9 +118,12 @@ export class AtomicRequests {
     if (atMs === undefined) return this.withoutClock('write');
     const action = actionOf(head, change);
     const { result, reports } = await this.submit(head, action, atMs);
-    if (result.kind === 'written') return result;
-    if (result.kind === 'failed') return failed(result, reports, action);
-    throw new Error('a write of an atomic key was answered as a get');
+    if (result.kind === 'written')
+      return { kind: 'written', written: result, expiry: expiryAt(result.expiresAtMs, atMs) };
+    if (result.kind !== 'failed') throw new Error('a write of an atomic key was answered as a get');
+    const { failure } = result;
+    const expiry = failure.code === 'out_of_range' ? expiryAt(failure.expiresAtMs, atMs) : undefined;
+    return { ...failed(result, reports, action), expiry };
   }
 
   private get nowMs(): number | undefined {
@@ -137,15 +162,26 @@ const GET: AtomicAction = { kind: 'get' };
 
 function actionOf(head: AtomicWriteHead, change: AtomicChange): AtomicAction {
   const { condition } = head;
-  const { kind, content, valueBytesMax } = change;
+  const { kind, content, keepsTtl, valueBytesMax } = change;
   const identity = identityOf(head, change);
   const seconds = change.ttlSeconds ?? change.defaultTtlSeconds;
   const ttlSeconds = seconds === 0 ? undefined : seconds;
+  // Only a TTL that the client has named goes to a value without an expiry. The bucket's is for new keys.
+  const ttlIf = keepsTtl && (change.ttlSeconds ?? 0) > 0 ? 'no_expiry' : undefined;
   switch (kind) {
     case 'put':
-      return { kind, condition, identity, body: content, ttlSeconds };
+      return {
+        kind,
+        condition,
+        identity,
+        body: content,
+        ttlSeconds,
+        ttlIf: keepsTtl ? (ttlIf ?? 'no_value') : undefined,
+      };
     case 'patch':
-      return { kind, condition, identity, patch: content, ttlSeconds, valueBytesMax };
+      return { kind, condition, identity, patch: content, ttlSeconds, ttlIf, valueBytesMax };
+    case 'touch':
+      return { kind, condition, identity, ttlSeconds };
     case 'delete':
       return { kind, condition, identity };
     default:
@@ -159,25 +195,40 @@ function actionOf(head: AtomicWriteHead, change: AtomicChange): AtomicAction {
  */
 function identityOf(
   { principal, key, condition, idempotency, isRetry }: AtomicWriteHead,
-  { kind, content, ttlSeconds }: AtomicChange,
+  { kind, content, ttlSeconds, keepsTtl }: AtomicChange,
 ): RequestIdentity | undefined {
   if (idempotency === undefined) return undefined;
   const { sequence } = idempotency;
   const etags = condition?.kind === 'matches' ? condition.etags : [];
+  const ttl = `${keepsTtl ? 'keep' : ''}${ttlSeconds ?? ''}`;
   return {
     writer: digest8(principal, key, sequence === undefined ? kind : '', idempotency.key),
     sequence,
-    fingerprint: digest8(content, `${kind} ${ttlSeconds ?? ''} ${condition?.kind ?? ''} ${etags.join(',')}`),
+    fingerprint: digest8(content, `${kind} ${ttl} ${condition?.kind ?? ''} ${etags.join(',')}`),
     isRetry,
   };
 }
 
 function partOf({ body, etag, revision, writtenAtMs, expiresAtMs }: AtomicValue, atMs: number): AtomicPart {
   const { contentType, meta, value } = decodeBody(body);
+  const { ttlSeconds } = expiryAt(expiresAtMs, atMs);
+  return {
+    etag,
+    revision: `${revision}`,
+    deleted: false,
+    writtenAtMs,
+    ttlSeconds,
+    expiresAtMs,
+    contentType,
+    meta,
+    value,
+  };
+}
+
+function expiryAt(expiresAtMs: number | undefined, atMs: number): Expiry {
+  const seconds = secondsLeft(expiresAtMs, atMs);
   // A live value never reports 0, which a client would send back as "no expiry".
-  const ttlSeconds =
-    expiresAtMs === undefined ? undefined : Math.max(1, Math.ceil((expiresAtMs - atMs) / 1000));
-  return { etag, revision: `${revision}`, deleted: false, writtenAtMs, ttlSeconds, contentType, meta, value };
+  return { ttlSeconds: seconds === undefined ? undefined : Math.max(1, seconds), expiresAtMs };
 }
 
 function failed(

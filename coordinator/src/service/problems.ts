@@ -19,6 +19,9 @@ export interface Problem {
   readonly etag?: string;
   /** For a patch: the index of the operation that was refused. */
   readonly operation?: number;
+  /** For a counter that would leave its range: when it expires. */
+  readonly ttlSeconds?: number;
+  readonly expiresAt?: string;
   readonly retryAfterMs?: number;
   /** The replica calls that led to the problem, if missing replicas caused it. */
   readonly reports?: readonly OperationReport[] | undefined;

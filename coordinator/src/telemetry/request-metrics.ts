@@ -19,6 +19,7 @@ export class RequestMetrics {
     atomic_put: byOutcome(),
     atomic_patch: byOutcome(),
     atomic_delete: byOutcome(),
+    atomic_touch: byOutcome(),
     atomic_list: byOutcome(),
     other: byOutcome(),
   };
@@ -79,7 +80,7 @@ export type OperationName =
   | 'delete'
   | 'list'
   | 'batch'
-  | `atomic_${'get' | 'put' | 'patch' | 'delete' | 'list'}`
+  | `atomic_${'get' | 'put' | 'patch' | 'delete' | 'touch' | 'list'}`
   | 'other';
 
 function byOutcome() {

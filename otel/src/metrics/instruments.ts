@@ -31,6 +31,7 @@ export const INSTRUMENTS = {
         'atomic_put',
         'atomic_patch',
         'atomic_delete',
+        'atomic_touch',
         'atomic_list',
         'other',
       ],

@@ -74,6 +74,40 @@ describe('an operation on an atomic value', () => {
     expect([textOf(renewed), renewed.content?.expiresAtMs]).toEqual(['1', 11_000]);
   });
 
+  it.each([
+    ['put', 'no_value', [6_000, undefined, 2_000]],
+    ['put', 'no_expiry', [6_000, 6_000, 2_000]],
+    ['patch', 'no_expiry', [6_000, 6_000, 2_000]],
+  ] as const)(
+    'a %s with a TTL if %s makes a new, a permanent and an expiring key end at %j',
+    (action, ttlIf, expiries) => {
+      const request = { ...(action === 'patch' && increment(1)), ttlIf, ttlSeconds: 5 };
+      const values = [EMPTY_VALUE, liveValue('1'), liveValue('1', 2_000)];
+      expect(values.map((value) => run(value, request).value.content?.expiresAtMs)).toEqual(expiries);
+    },
+  );
+
+  it.each([
+    [5, 6_000],
+    [0, undefined],
+  ])('a touch with a TTL of %d changes nothing but the expiry', (ttlSeconds, expiresAtMs) => {
+    const before = liveValue('1', 2_000);
+    const { verdict, value } = run(before, { action: 'touch', ttlSeconds });
+    expect(verdict).toBe('applied');
+    expect({ ...value, receipts: before.receipts }).toEqual({
+      ...before,
+      content: { ...before.content, expiresAtMs },
+    });
+  });
+
+  it('a touch neither creates a value nor revives an expired one', () => {
+    for (const before of [EMPTY_VALUE, liveValue('1', 1_000)])
+      expect(run(before, { action: 'touch', ttlSeconds: 5 })).toMatchObject({
+        verdict: 'precondition_failed',
+        value: EMPTY_VALUE,
+      });
+  });
+
   it('a patch may not grow a value beyond the limit, but may change one that is over it', () => {
     const limited = { ...increment(1), valueBytesMax: 2 };
     expect(run(liveValue('99'), limited)).toMatchObject({ verdict: 'value_too_large', detail: 3 });

@@ -61,8 +61,9 @@ export function runOperation(stored: RegisterValue, request: Propose, occasion: 
   if (isRefused && !request.isRetry) return { ...change, value };
 
   const { clockMs, leadMs } = value;
-  const revision = isRefused ? value.revision : nextRevision(value.revision, occasion.epoch);
-  const { tag } = isRefused ? value : occasion;
+  const isSameVersion = isRefused || request.action === 'touch';
+  const revision = isSameVersion ? value.revision : nextRevision(value.revision, occasion.epoch);
+  const { tag } = isSameVersion ? value : occasion;
   const receipt: Receipt = {
     writer,
     clockMs,
@@ -101,9 +102,13 @@ type Change =
 const CONDITION_FAILED: Change = { verdict: 'precondition_failed', detail: 0 };
 
 function changeOf(current: Content | undefined, request: Propose): Change {
-  const { action, payload, headBytes, atMs, ttlSeconds } = request;
+  const { action, payload, headBytes, atMs } = request;
   if (action === 'delete') return { content: undefined, counter: undefined };
-  const expiresAtMs = ttlSeconds === 0 ? undefined : atMs + ttlSeconds * 1000;
+  const expiresAtMs = expiryAfter(current, request);
+  if (action === 'touch')
+    return current === undefined
+      ? CONDITION_FAILED
+      : { content: { ...current, expiresAtMs }, counter: expiresAtMs };
   const fresh = { body: payload, headBytes, writtenAtMs: atMs, expiresAtMs };
   if (action === 'put') return { content: fresh, counter: undefined };
 
@@ -113,14 +118,21 @@ function changeOf(current: Content | undefined, request: Propose): Change {
   const { length } = patched.value;
   if (length > Math.max(request.valueBytesMax, before?.length ?? 0))
     return { verdict: 'value_too_large', detail: length };
+  return { content: withValue(current ?? fresh, patched.value, fresh), counter: patched.counter };
+}
+
+function expiryAfter(current: Content | undefined, request: Propose): number | undefined {
   // A patch keeps the expiry. Otherwise the window of a rate limiter would never end.
-  return { content: withValue(current ?? fresh, patched.value, atMs), counter: patched.counter };
+  const { action, atMs, ttlSeconds, ttlIf = action === 'patch' ? 'no_value' : undefined } = request;
+  if (ttlIf === 'no_value' && current !== undefined) return current.expiresAtMs;
+  if (ttlIf === 'no_expiry' && current?.expiresAtMs !== undefined) return current.expiresAtMs;
+  return ttlSeconds === 0 ? undefined : atMs + ttlSeconds * 1000;
 }
 
 function withValue(
-  { body: old, headBytes, expiresAtMs }: Content,
+  { body: old, headBytes }: Content,
   value: Uint8Array,
-  writtenAtMs: number,
+  { writtenAtMs, expiresAtMs }: Content,
 ): Content {
   const body = new Uint8Array(headBytes + value.length);
   for (let i = 0; i < headBytes; i++) body[i] = old[i] as number;

@@ -21,6 +21,7 @@ export interface Receipt {
   readonly tag: string;
   /** The key had a live value before the operation. */
   readonly existed: boolean;
+  /** The result of a patch's first increment, or the time of expiry that a touch set. */
   readonly counter: number | undefined;
 }
 

@@ -34,7 +34,7 @@ export interface Entry extends Ballot {
 
 export interface RegisterValue {
   readonly revision: Revision;
-  /** 8 bytes that identify the operation that last changed the value. */
+  /** 8 bytes that identify the operation that last changed the value. A touch changes neither this nor the revision. */
   readonly tag: string;
   /**
    * The clock by which receipts age. A lead advances it by the monotonic time since its own previous write, so it

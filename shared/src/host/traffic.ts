@@ -29,6 +29,7 @@ const NAMES: Readonly<Record<MessageKind, TrafficName>> = {
   read: 'requests',
   readReply: 'requests',
   propose: 'requests',
+  proposeTtl: 'requests',
   proposeReply: 'requests',
   vote: 'requests',
   voteReply: 'requests',

@@ -7,8 +7,9 @@ import { BODY_BYTES_MAX, FRAME_BYTES_MAX, FULL_KEY_BYTES_MAX, REPLICAS_MAX } fro
 /**
  * Requests from a coordinator about one atomic key (rules 26 to 31). Ids and deadlines are as in `replica.ts`.
  *
- *     propose   run this operation, or claim the key first       -> proposeReply | oversize | refused
- *     vote      merge the lead's state; is its ballot on top?    -> voteReply    | oversize | refused
+ *     propose      run this operation, or claim the key first       -> proposeReply | oversize | refused
+ *     proposeTtl   the same, for a touch or a write with `ttlIf`    -> proposeReply | oversize | refused
+ *     vote         merge the lead's state; is its ballot on top?    -> voteReply    | oversize | refused
  */
 const key = bytes(FULL_KEY_BYTES_MAX);
 const state = bytes(FRAME_BYTES_MAX);
@@ -17,7 +18,7 @@ const bid = optional(struct({ round: varint, actor: actorId }));
 /** More tags than fit in the headers of an HTTP request. */
 export const CONDITION_TAGS_MAX = 4_096;
 
-export const propose = struct({
+const proposeFields = {
   id: varint,
   deadlineMs: varint,
   key,
@@ -49,6 +50,19 @@ export const propose = struct({
   check: u32,
   /** After its head, the value of a put or the operations of a patch. */
   payload: bytes(BODY_BYTES_MAX),
+};
+
+export const propose = struct(proposeFields);
+
+/** An earlier release ignores this message, so it is sent only for what `propose` cannot express. */
+export const proposeTtl = struct({
+  ...proposeFields,
+  action: word('get', 'put', 'delete', 'patch', 'touch'),
+  /**
+   * What the key must lack for `ttlSeconds` to apply. Otherwise it keeps its expiry. By default the TTL of a
+   * put always applies, and that of a patch if the key has no value.
+   */
+  ttlIf: optional(word('no_value', 'no_expiry')),
 });
 
 /**
@@ -101,7 +115,9 @@ export const voteReply = struct({
   state,
 });
 
-export type Propose = Infer<typeof propose>;
+export type TtlCondition = NonNullable<Infer<typeof proposeTtl>['ttlIf']>;
+/** Either message. */
+export type Propose = Omit<Infer<typeof proposeTtl>, 'ttlIf'> & { readonly ttlIf?: TtlCondition | undefined };
 export type ProposeReply = Infer<typeof proposeReply>;
 export type Verdict = ProposeReply['verdict'];
 export type Vote = Infer<typeof vote>;

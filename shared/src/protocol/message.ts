@@ -18,7 +18,7 @@ import {
   epochPromise,
   epochRefused,
 } from './paxos.ts';
-import { propose, proposeReply, vote, voteReply } from './atomic.ts';
+import { propose, proposeReply, proposeTtl, vote, voteReply } from './atomic.ts';
 import { backupHold, backupListRequest, backupListResponse, backupRequest } from './backup.ts';
 import { candidate, changeRequest, changeResponse, moved } from './change.ts';
 import { foundingRequest, foundingResponse, topologyRequest, topologyResponse } from './cluster.ts';
@@ -102,6 +102,7 @@ const schemas = {
   pushRequest: [80, pushRequest],
   pushGrant: [81, pushGrant],
   refillLeaves: [82, refillLeaves],
+  proposeTtl: [83, proposeTtl],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;
@@ -110,7 +111,7 @@ export type MessageOf<K extends MessageKind> = { readonly kind: K } & Infer<Sche
 export type Message = { [K in MessageKind]: MessageOf<K> }[MessageKind];
 
 /** The requests that a coordinator waits on. Each gets its own kind of reply, or `refused`. */
-const REPLICA_REQUESTS = ['lead', 'merge', 'read', 'list', 'propose', 'vote'] as const;
+const REPLICA_REQUESTS = ['lead', 'merge', 'read', 'list', 'propose', 'proposeTtl', 'vote'] as const;
 export type ReplicaRequest = Extract<Message, { readonly kind: (typeof REPLICA_REQUESTS)[number] }>;
 
 export function isReplicaRequest(message: Message): message is ReplicaRequest {

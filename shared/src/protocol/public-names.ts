@@ -23,6 +23,7 @@ const PUBLIC_NAMES: Partial<Record<MessageKind, string>> = {
   backupRequest: 'backupAsk',
   reapRequest: 'reapCall',
   reapReport: 'reapTold',
+  proposeTtl: 'propose',
 };
 
 /** Returns the name of a message in log events and spans. */

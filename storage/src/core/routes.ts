@@ -116,6 +116,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   read: replicaRequest,
   list: replicaRequest,
   propose: replicaRequest,
+  proposeTtl: replicaRequest,
   vote: replicaRequest,
   allowance: {
     from: 'coordinator',

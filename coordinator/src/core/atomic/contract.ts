@@ -1,3 +1,4 @@
+import type { TtlCondition } from '@circlet/shared/protocol/atomic.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Condition, Failure } from '../client.ts';
 import type { OperationReport } from '../rpc/report.ts';
@@ -18,7 +19,7 @@ export interface AtomicRequest {
   readonly isTraced?: boolean;
 }
 
-export type AtomicAction = { readonly kind: 'get' } | AtomicPut | AtomicDelete | AtomicPatch;
+export type AtomicAction = { readonly kind: 'get' } | AtomicPut | AtomicDelete | AtomicPatch | AtomicTouch;
 
 interface AtomicWrite {
   /** `etags` holds quoted tags as responses carry them, or `*`, which matches any live value. */
@@ -33,6 +34,15 @@ export interface AtomicPut extends AtomicWrite {
   readonly body: Uint8Array;
   /** Undefined for a value that never expires. */
   readonly ttlSeconds: number | undefined;
+  /** If set, the TTL applies only if the key lacks this. Otherwise the key keeps its expiry. */
+  readonly ttlIf?: TtlCondition | undefined;
+}
+
+/** Changes only the expiry. On a key without a value it fails with `precondition_failed` and no `etag`. */
+export interface AtomicTouch extends AtomicWrite {
+  readonly kind: 'touch';
+  /** Undefined removes the expiry. */
+  readonly ttlSeconds: number | undefined;
 }
 
 /** Deleting an absent key succeeds, unless a condition fails. */
@@ -45,8 +55,9 @@ export interface AtomicPatch extends AtomicWrite {
   readonly kind: 'patch';
   /** The operations in the form that `applyPatch` takes, at most `VALUE_BYTES_MAX` long. */
   readonly patch: Uint8Array;
-  /** Applies only if the patch creates the key. */
+  /** Applies only if the patch creates the key or, with `ttlIf`, if the key has no expiry. */
   readonly ttlSeconds: number | undefined;
+  readonly ttlIf?: 'no_expiry' | undefined;
   /** The largest value that the patch may produce. A patch that does not grow the value is exempt. */
   readonly valueBytesMax: number;
 }
@@ -83,7 +94,7 @@ export interface AtomicValue {
   readonly body: Uint8Array;
   /** Quoted. It identifies the operation that last changed the value. */
   readonly etag: string;
-  /** Grows with every change of the key, also across a delete. It can exceed 2^53. */
+  /** Grows with every change of the value, also across a delete. It can exceed 2^53. */
   readonly revision: bigint;
   /** The `atMs` of the request that last changed the value. */
   readonly writtenAtMs: number;
@@ -103,8 +114,11 @@ export interface AtomicWritten {
   readonly existed: boolean;
   /** An earlier attempt had already applied the request. */
   readonly isRepeat: boolean;
-  /** The value that the request wrote. Undefined for a delete, and for a repeat whose value has been replaced. */
-  readonly value: AtomicValue | undefined;
+  /**
+   * When the key expires, if it has a value that does. A repeat gets the key's present expiry, because a receipt
+   * has no room for it beside a counter. A repeated touch gets the one that it set.
+   */
+  readonly expiresAtMs: number | undefined;
 }
 
 /**
@@ -114,7 +128,11 @@ export interface AtomicWritten {
  */
 export type AtomicFailure =
   | Failure
-  /** `index` is the position of the patch operation that was refused. */
-  | { readonly code: 'wrong_type' | 'out_of_range'; readonly index: number }
+  /** `index` is the position of the patch operation that was refused, and `expiresAtMs` the key's present expiry. */
+  | {
+      readonly code: 'wrong_type' | 'out_of_range';
+      readonly index: number;
+      readonly expiresAtMs?: number | undefined;
+    }
   /** The patch would produce a value of `bytes`, which exceeds `valueBytesMax`. */
   | { readonly code: 'value_too_large'; readonly bytes: number };

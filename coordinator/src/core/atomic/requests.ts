@@ -21,8 +21,8 @@ const DEFAULT_REPLICAS = 3;
 /**
  * Runs requests for atomic keys, within the same limits as ordinary {@link Requests}:
  *
- *    get                   a strict read; if that does not settle it, consensus
- *    put, delete, patch    consensus
+ *    get                          a strict read; if that does not settle it, consensus
+ *    put, delete, patch, touch    consensus
  */
 export class ConsensusRequests {
   private readonly step: Step;

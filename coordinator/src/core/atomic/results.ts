@@ -15,28 +15,28 @@ export function resultOfVerdict(
 ): AtomicResult {
   const { verdict, detail } = reply;
   const value = valueOf(registerOf(decodeState(reply.state), generation));
+  const expiresAtMs = value.content?.expiresAtMs;
   switch (verdict) {
     case 'read':
       return resultOfRead(value);
     case 'applied':
     case 'repeated': {
       const { tag, revision, counter, existed } = decodeReceipt(reply.receipt);
-      const written = tag === value.tag ? liveValue(value) : undefined;
       return {
         kind: 'written',
-        etag: action === 'delete' ? undefined : (written?.etag ?? etagOfTag(tag)),
-        revision: written?.revision ?? revisionNumber(revision),
-        counter,
+        etag: action === 'delete' ? undefined : etagOfTag(tag),
+        revision: revisionNumber(revision),
+        counter: action === 'touch' ? undefined : counter,
         existed,
         isRepeat: verdict === 'repeated',
-        value: written,
+        expiresAtMs: action === 'touch' ? counter : expiresAtMs,
       };
     }
     case 'precondition_failed':
       return refused({ code: verdict, etag: etagAtRefusal(reply, value) }, reply);
     case 'wrong_type':
     case 'out_of_range':
-      return refused({ code: verdict, index: detail }, reply);
+      return refused({ code: verdict, index: detail, expiresAtMs }, reply);
     case 'value_too_large':
       return refused({ code: verdict, bytes: detail }, reply);
     case 'claimed':

@@ -42,15 +42,16 @@ function proposeMessage(
   deadlineMs: number,
 ): Message {
   const { command } = request;
+  const { action, ttlIf } = command;
   return {
-    kind: 'propose',
+    kind: action === 'touch' || ttlIf !== undefined ? 'proposeTtl' : 'propose',
     id,
     deadlineMs,
     key: request.key,
     promised: request.promised,
     rival: request.rival,
     unavailable: request.unavailable,
-    action: command.action,
+    action,
     atMs: request.atMs,
     condition: command.condition,
     tags: command.tags,
@@ -64,5 +65,6 @@ function proposeMessage(
     headBytes: command.headBytes,
     check: command.check,
     payload: command.payload,
-  };
+    ttlIf,
+  } as Message;
 }

@@ -3,6 +3,7 @@ import { ATOMIC_PREFIX } from '@circlet/api/codes.ts';
 import type { AtomicPart, AtomicRequests } from '../../service/atomic-requests.ts';
 import type { KeySpace } from '../kv/key-space.ts';
 import { base64 } from '../kv/sibling-json.ts';
+import { expiryFields } from '../kv/value-headers.ts';
 import { isoDate } from '../parse/http-date.ts';
 import { atomicBucketOf } from '../parse/key-path.ts';
 import { atomicListParams } from '../parse/quorum-params.ts';
@@ -21,7 +22,7 @@ export function atomicKeySpace(requests: AtomicRequests): KeySpace {
 }
 
 function objectOf(part: AtomicPart): Omit<AtomicObject, 'key'> {
-  const { etag, revision, contentType, writtenAtMs, meta, ttlSeconds, value } = part;
+  const { etag, revision, contentType, writtenAtMs, meta, value } = part;
   return {
     status: 200,
     etag,
@@ -29,7 +30,7 @@ function objectOf(part: AtomicPart): Omit<AtomicObject, 'key'> {
     contentType,
     lastModified: isoDate(writtenAtMs),
     meta: Object.fromEntries(meta),
-    ttlSeconds,
+    ...expiryFields(part),
     valueBase64: base64(value),
   };
 }

@@ -11,6 +11,8 @@ import type { AtomicFailure } from '../../core/atomic/contract.ts';
 import { RequestMetrics } from '../../telemetry/request-metrics.ts';
 
 const KEY = '/v1/atomic/b/k';
+const TOUCH = '/v1/touch/atomic/b/k';
+const TAKE = { path: `${KEY}?returnvalue=1` };
 const INCREMENT = { op: 'increment', path: [] };
 const operations = (...list: unknown[]) => JSON.stringify({ operations: list });
 const BODIES: Record<string, string> = { PUT: '1', PATCH: operations(INCREMENT) };
@@ -35,6 +37,11 @@ const statusOf = async (test: TestApp, method: string, options?: Options) =>
 const textOf = async (test: TestApp) => await (await send(test, 'GET')).text();
 const problemOf = async (response: Promise<Response>) => problemSchema.parse(await (await response).json());
 const headersOf = ({ headers }: Response) => Object.fromEntries(headers);
+const ttl = (text: string, more = {}) => ({ headers: { 'circlet-ttl': text, ...more } });
+const touch = (test: TestApp, text: string, more = {}) =>
+  send(test, 'POST', { path: TOUCH, ...ttl(text, more) });
+const expiryOf = ({ headers }: Response) => [headers.get('circlet-ttl'), headers.get('circlet-expires')];
+const after = (seconds: number) => new Date(EPOCH_MS + 1_000 * seconds).toISOString();
 const setProperties = (test: TestApp, properties: object) =>
   send(test, 'PUT', { path: '/v1/buckets/b', body: JSON.stringify(properties) });
 
@@ -48,6 +55,7 @@ describe('an atomic key', () => {
     const expected = {
       ...headers,
       'circlet-ttl': '59',
+      'circlet-expires': after(60),
       'circlet-revision': `${FIRST_REVISION}`,
       etag: etag(put),
       'last-modified': new Date(EPOCH_MS).toUTCString(),
@@ -137,6 +145,167 @@ describe('an atomic key', () => {
       413,
       '99',
     ]);
+  });
+});
+
+describe('the expiry of an atomic key', () => {
+  it.each([
+    ['PUT', 'keep', ['30', null, '5']],
+    ['PUT', 'keep, 60', ['60', '60', '5']],
+    ['PUT', 'keep, 0', [null, null, '5']],
+    ['PATCH', 'keep', ['30', null, '5']],
+    ['PATCH', 'keep, 60', ['60', '60', '5']],
+  ])(
+    'a %s with "%s" leaves a new, a permanent and an expiring key the TTLs %j',
+    async (method, text, expected) => {
+      const test = testApp();
+      await setProperties(test, { ttlSeconds: 30 });
+      const ttls = [];
+      for (const before of [undefined, '0', '5']) {
+        if (before !== undefined) await send(test, 'PUT', ttl(before));
+        await send(test, method, ttl(text));
+        ttls.push((await send(test, 'GET')).headers.get('circlet-ttl'));
+      }
+      expect(ttls).toEqual(expected);
+    },
+  );
+
+  it('an increment and its refusal report the time left, in headers and JSON', async () => {
+    const test = testApp();
+    const hit = { ...ttl('keep, 60'), body: operations({ ...INCREMENT, max: 2 }) };
+    await send(test, 'PATCH', hit);
+    test.clock.ms += 10_500;
+    for (const expected of [{ counter: 2 }, { code: 'out_of_range' }]) {
+      const response = await send(test, 'PATCH', hit);
+      expect(expiryOf(response)).toEqual(['50', after(60)]);
+      expect(await response.json()).toMatchObject({ ...expected, ttlSeconds: 50, expiresAt: after(60) });
+    }
+  });
+
+  it('a touch responds with the new expiry and the old tag and revision, and so does a 304 after it', async () => {
+    const test = testApp();
+    const tag = etag(await send(test, 'PUT', ttl('5')));
+    const version = { etag: tag, 'circlet-revision': `${FIRST_REVISION}` };
+    const responses = [
+      await touch(test, '60'),
+      await send(test, 'GET', { headers: { 'if-none-match': tag } }),
+    ];
+    expect(responses.map(({ status }) => status)).toEqual([204, 304]);
+    for (const response of responses)
+      expect(headersOf(response)).toMatchObject({
+        ...version,
+        'circlet-ttl': '60',
+        'circlet-expires': after(60),
+      });
+  });
+
+  it("a touch with 0 removes the expiry, whatever the bucket's TTL", async () => {
+    const test = testApp();
+    await setProperties(test, { ttlSeconds: 30 });
+    await send(test, 'PUT');
+    expect([...expiryOf(await touch(test, '0')), ...expiryOf(await send(test, 'GET'))]).toEqual([
+      null,
+      null,
+      null,
+      null,
+    ]);
+  });
+
+  it('a touch is a 404 without a value, even with If-Match, and a 412 for another value', async () => {
+    const test = testApp();
+    const other = { 'if-match': '"other"' };
+    for (const more of [{}, other])
+      expect(await problemOf(touch(test, '5', more))).toMatchObject({ status: 404, reason: 'no_value' });
+    const tag = etag(await send(test, 'PUT'));
+    expect(await problemOf(touch(test, '5', other))).toMatchObject({ status: 412, etag: tag });
+    expect((await touch(test, '5', { 'if-match': tag })).status).toBe(204);
+  });
+
+  it.each<[Options, string]>([
+    [{}, 'ttl'],
+    [ttl('keep, 5'), 'ttl'],
+    [ttl('5', { 'if-none-match': '*' }), 'if_none_match'],
+    [{ ...ttl('5'), path: `${TOUCH}?w=1` }, 'w'],
+  ])('a touch with %j is rejected for its %s', async (options, reason) => {
+    const test = testApp();
+    expect(await problemOf(send(test, 'POST', { path: TOUCH, ...options }))).toMatchObject({
+      status: 400,
+      reason,
+    });
+    expect(test.port.atomicSubmitted).toEqual([]);
+  });
+});
+
+describe('a take of an atomic key', () => {
+  it('of simultaneous takes one gets the value with its type and metadata, and the others a 404', async () => {
+    const test = testApp();
+    const headers = { 'content-type': 'text/x', 'circlet-meta-a': 'b' };
+    const put = await send(test, 'PUT', { ...ttl('60', headers), body: 'job' });
+    const responses = await Promise.all([1, 2, 3].map(() => send(test, 'DELETE', TAKE)));
+    const [taken = put, ...others] = responses.toSorted((a, b) => a.status - b.status);
+    expect([taken.status, await taken.text(), ...expiryOf(taken)]).toEqual([200, 'job', null, null]);
+    expect(headersOf(taken)).toMatchObject({ ...headers, etag: etag(put) });
+    for (const other of others) expect(await other.json()).toMatchObject({ status: 404, reason: 'no_value' });
+    expect(await statusOf(test, 'GET')).toBe(404);
+  });
+
+  /** Returns an app in which an increment precedes each of the first `times` deletes. */
+  async function contended(times: number, deleteMs = 0) {
+    const test = testApp();
+    await send(test, 'PUT');
+    const run = test.port.atomic.bind(test.port);
+    let left = times;
+    test.port.atomic = async (request) => {
+      if (request.action.kind === 'delete' && left-- > 0) {
+        await send(test, 'PATCH');
+        test.clock.ms += deleteMs;
+      }
+      return await run(request);
+    };
+    return test;
+  }
+
+  it('a take returns the value that it deleted, and not one that it read earlier', async () => {
+    expect(await (await send(await contended(2), 'DELETE', TAKE)).text()).toBe('3');
+  });
+
+  it.each([
+    ['ten rounds', 0, '11'],
+    ['half its timeout', 600, '2'],
+  ])(
+    'a take of a value that keeps changing gives up after %s, and deletes nothing',
+    async (_, deleteMs, value) => {
+      const test = await contended(100, deleteMs);
+      const problem = await problemOf(send(test, 'DELETE', { path: `${TAKE.path}&timeout=1000` }));
+      expect(problem).toMatchObject({ status: 429, reason: 'contended', outcome: 'none' });
+      expect(await textOf(test)).toBe(value);
+    },
+  );
+
+  it('a take checks If-Match, and refuses an Idempotency-Key', async () => {
+    const test = testApp();
+    const tag = etag(await send(test, 'PUT'));
+    const take = (headers: Record<string, string>) => send(test, 'DELETE', { ...TAKE, headers });
+    expect(await problemOf(take({ 'if-match': '"other"' }))).toMatchObject({ status: 412, etag: tag });
+    expect(await problemOf(take({ 'idempotency-key': 'w' }))).toMatchObject({
+      status: 400,
+      reason: 'idempotency_key',
+    });
+    expect(await (await take({ 'if-match': tag })).text()).toBe('1');
+  });
+
+  it('a failed take has an unknown outcome only if its delete was sent', async () => {
+    const test = testApp();
+    await send(test, 'PUT');
+    const timeout = { code: 'timeout', need: 2, got: 1, from: 'owners' } as const;
+    test.port.atomicFailures.push({ ...timeout, outcome: undefined });
+    expect(await problemOf(send(test, 'DELETE', TAKE))).toMatchObject({ status: 504, outcome: 'none' });
+    const run = test.port.atomic.bind(test.port);
+    test.port.atomic = (request) => {
+      if (request.action.kind === 'delete') test.port.atomicFailures.push({ ...timeout, outcome: 'unknown' });
+      return run(request);
+    };
+    expect(await problemOf(send(test, 'DELETE', TAKE))).toMatchObject({ status: 504, outcome: 'unknown' });
   });
 });
 
@@ -243,7 +412,7 @@ describe.each(['GET', 'PUT', 'PATCH', 'DELETE'])('a %s of an atomic key', (metho
     const test = testApp();
     const cases: [Options, string][] = [
       ...['r', 'w', 'pr', 'pw', 'sloppy', 'returnvalue', 'timeout'].map((name): [Options, string] => [
-        { path: `${KEY}?${name}=1` },
+        { path: `${KEY}?${name}=${method === 'DELETE' && name === 'returnvalue' ? 0 : 1}` },
         name,
       ]),
       [{ path: `${KEY}?other=1` }, 'unknown'],
@@ -301,6 +470,8 @@ describe('retries of an atomic write', () => {
       { body: '2' },
       { headers: { 'circlet-meta-a': 'b' } },
       { headers: { 'circlet-ttl': '0' } },
+      ttl('keep'),
+      ttl('keep, 0'),
       { headers: { 'if-none-match': '*' } },
       { headers: { 'if-match': '*' } },
       { headers: { 'if-match': '"a"' } },
@@ -344,6 +515,8 @@ it.each<[string, Options, Right[]]>([
   ['PATCH', {}, ['read', 'write']],
   ['PUT', { headers: { 'if-none-match': '*' } }, ['read', 'write']],
   ['DELETE', { headers: { 'if-match': '*' } }, ['read', 'write']],
+  ['DELETE', TAKE, ['read', 'write']],
+  ['POST', { path: TOUCH, ...ttl('5') }, ['read', 'write']],
   ['GET', { path: `${KEY}?explain=1` }, ['read', 'admin']],
   ['PUT', { path: `${KEY}?explain=1` }, ['write', 'admin']],
   ['GET', { path: '/v1/atomic/b' }, ['list']],
@@ -356,6 +529,15 @@ it.each<[string, Options, Right[]]>([
     );
     expect([await statusOf(test, method, options), test.port.atomicSubmitted]).toEqual([403, []]);
   }
+});
+
+it('a delete says whether the atomic key existed, but only to a client that may read', async () => {
+  const answers = [];
+  for (const test of [appWith('write', 'read'), appWith('write')]) {
+    await send(test, 'PUT');
+    for (let i = 0; i < 2; i++) answers.push((await send(test, 'DELETE')).headers.get('circlet-existed'));
+  }
+  expect(answers).toEqual(['true', 'false', null, null]);
 });
 
 it('the replica calls behind a failed atomic write are shown only to an admin of the bucket', async () => {
@@ -408,6 +590,7 @@ describe('a listing of atomic keys', () => {
         lastModified: new Date(EPOCH_MS).toISOString(),
         meta: { a: 'b' },
         ttlSeconds: 50,
+        expiresAt: after(60),
         valueBase64: 'MQ==',
       },
     ]);

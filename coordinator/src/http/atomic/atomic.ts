@@ -1,25 +1,33 @@
 import type { PatchResult } from '@circlet/api/atomic.ts';
-import { ATOMIC_PREFIX, FINAL_HEADER, REVISION_HEADER } from '@circlet/api/codes.ts';
+import { ATOMIC_PREFIX, FINAL_HEADER, REVISION_HEADER, TOUCH_ATOMIC_PREFIX } from '@circlet/api/codes.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { encodeBodyHead } from '../../core/request/body.ts';
 import { NO_ATOMIC_VALUE } from '../../service/atomic-problems.ts';
-import type {
-  AtomicChange,
-  AtomicPart,
-  AtomicRequests,
-  AtomicTarget,
-  AtomicWriteHead,
-  AtomicWriteResult,
+import {
+  type AtomicGetResult,
+  type AtomicPart,
+  type AtomicRequests,
+  type AtomicTarget,
+  type AtomicWriteHead,
+  type AtomicWriteResult,
+  DELETION,
 } from '../../service/atomic-requests.ts';
+import { take } from '../../service/atomic-take.ts';
 import type { BucketRules, Buckets } from '../../service/buckets/buckets.ts';
 import type { HttpLimits } from '../../service/limits.ts';
 import { invalidParameter } from '../../service/problems.ts';
 import { checkedIdempotency } from '../../service/write-id.ts';
 import { filterReports, withExplanation } from '../kv/explained.ts';
-import { etagHeaders, VALUE_CACHING, valueHeaders } from '../kv/value-headers.ts';
+import {
+  addExpiryHeaders,
+  etagHeaders,
+  expiryFields,
+  VALUE_CACHING,
+  valueHeaders,
+} from '../kv/value-headers.ts';
 import { metaWarning, withWarning } from '../kv/warnings.ts';
 import { atomicKeyOf, bucketOf, keyInPath } from '../parse/key-path.ts';
-import { checkedContentType, metaOf, ttlOf } from '../parse/object-headers.ts';
+import { checkedContentType, metaOf, ttlOf, ttlOfTouch } from '../parse/object-headers.ts';
 import {
   checkBodyEncoding,
   isMatch,
@@ -38,12 +46,13 @@ export interface AtomicHandlerOptions {
   readonly requests: AtomicRequests;
   readonly buckets: Buckets;
   readonly limits: HttpLimits;
+  readonly monotonicMs: () => number;
 }
 
 /**
- * Handles `/v1/atomic/{bucket}/{key}`. Each method validates the request, cheapest checks first, passes it to
- * `AtomicRequests`, and renders the result as HTTP. Rights and properties are those of the bucket that the
- * client names.
+ * Handles `/v1/atomic/{bucket}/{key}` and its touch. Each method validates the request, cheapest checks first,
+ * passes it to `AtomicRequests`, and renders the result as HTTP. Rights and properties are those of the bucket
+ * that the client names.
  */
 export class AtomicHandler {
   private readonly options: AtomicHandlerOptions;
@@ -57,11 +66,7 @@ export class AtomicHandler {
     request.principal.authorize('read', bucketOf(name));
     const target = parseTarget(request, name);
     const conditions = readConditions(request);
-    const result = await this.options.requests.get(target);
-    if (result.kind === 'found')
-      return withExplanation(request, target.reports, valueResponse(result.part, conditions));
-    const problem = result.kind === 'absent' ? NO_ATOMIC_VALUE : filterReports(request, name, result.problem);
-    return withExplanation(request, target.reports, { problem, headers: {} });
+    return readResponse(request, name, target, await this.options.requests.get(target), conditions);
   }
 
   async put(request: HttpRequest): Promise<HandlerResult> {
@@ -71,7 +76,7 @@ export class AtomicHandler {
     checkBodyEncoding(request);
     const meta = metaOf(request);
     const prefix = encodeBodyHead(checkedContentType(request.header('content-type')), meta);
-    const { ttlSeconds } = ttlOf(request);
+    const { ttlSeconds, keepsTtl } = ttlOf(request);
     const rules = buckets.cachedRulesFor(name) ?? (await buckets.rulesFor(name));
     const valueBytesMax = this.valueBytesMax(rules);
     const content = await request.body(valueBytesMax, { prefix });
@@ -80,6 +85,7 @@ export class AtomicHandler {
       kind: 'put',
       content,
       ttlSeconds,
+      keepsTtl,
       defaultTtlSeconds,
       valueBytesMax,
     });
@@ -93,13 +99,14 @@ export class AtomicHandler {
     checkBodyEncoding(request);
     if (metaOf(request).length > 0)
       throw invalidParameter('meta', 'A PATCH keeps the metadata of the value. To change it, use PUT.');
-    const { ttlSeconds } = ttlOf(request);
+    const { ttlSeconds, keepsTtl } = ttlOf(request);
     const content = await patchOf(request);
     const rules = buckets.cachedRulesFor(name) ?? (await buckets.rulesFor(name));
     const result = await requests.write(head, {
       kind: 'patch',
       content,
       ttlSeconds,
+      keepsTtl,
       defaultTtlSeconds: rules.ttlSeconds,
       valueBytesMax: this.valueBytesMax(rules),
     });
@@ -107,9 +114,38 @@ export class AtomicHandler {
   }
 
   async delete(request: HttpRequest): Promise<HandlerResult> {
+    const { requests, monotonicMs } = this.options;
     const name = keyInPath(request.path, ATOMIC_PREFIX);
     const head = parseWriteHead(request, name);
-    return writeResponse(request, name, head, await this.options.requests.write(head, DELETE));
+    if (!head.returnValue) return writeResponse(request, name, head, await requests.write(head, DELETION));
+    // Accepting one would promise a retry the first response, but the value is gone by then.
+    if (head.idempotency !== undefined)
+      throw invalidParameter(
+        'idempotency_key',
+        'A DELETE with returnvalue takes no Idempotency-Key, because a deleted value cannot be returned again. To retry safely, GET the value and DELETE it with If-Match.',
+      );
+    return readResponse(request, name, head, await take(requests, head, monotonicMs), undefined);
+  }
+
+  async touch(request: HttpRequest): Promise<HandlerResult> {
+    const name = keyInPath(request.path, TOUCH_ATOMIC_PREFIX);
+    const head = parseWriteHead(request, name);
+    if (head.condition?.kind === 'absent')
+      throw invalidParameter('if_none_match', 'A touch takes no If-None-Match: it never creates a key.');
+    const ttlSeconds = ttlOfTouch(request);
+    // A touch is safe to repeat, and a receipt for each Idempotency-Key would soon fill a busy key.
+    const unkeyed = { ...head, idempotency: undefined };
+    const result = await this.options.requests.write(unkeyed, { ...DELETION, kind: 'touch', ttlSeconds });
+    const isAbsent =
+      result.kind === 'failed' &&
+      result.problem.code === 'precondition_failed' &&
+      result.problem.etag === undefined;
+    return writeResponse(
+      request,
+      name,
+      head,
+      isAbsent ? { kind: 'failed', problem: NO_ATOMIC_VALUE } : result,
+    );
   }
 
   private valueBytesMax(rules: BucketRules): number {
@@ -117,18 +153,12 @@ export class AtomicHandler {
   }
 }
 
-const DELETE: AtomicChange = {
-  kind: 'delete',
-  content: new Uint8Array(0),
-  ttlSeconds: undefined,
-  defaultTtlSeconds: undefined,
-  valueBytesMax: 0,
-};
+type WithReturnValue<T> = T & { readonly returnValue: boolean };
 
 /** `name` is the key as the client names it. */
-function parseTarget(request: HttpRequest, name: FullKey): AtomicTarget {
+function parseTarget(request: HttpRequest, name: FullKey): WithReturnValue<AtomicTarget> {
   const key = atomicKeyOf(name);
-  const { timeoutMs, isExplained } = atomicParams(request.query);
+  const { timeoutMs, isExplained, returnValue } = atomicParams(request.query, request.method);
   if (isExplained) request.principal.authorize('admin', bucketOf(name));
   // Ignoring a context would let a client mistake an unguarded write for a guarded one.
   if (request.header('circlet-context') !== undefined) {
@@ -137,25 +167,26 @@ function parseTarget(request: HttpRequest, name: FullKey): AtomicTarget {
       'Atomic keys take no Circlet-Context. To replace only the value that you read, send its ETag as If-Match.',
     );
   }
-  return { key, timeoutMs, reports: isExplained ? [] : undefined };
+  return { key, timeoutMs, reports: isExplained ? [] : undefined, returnValue };
 }
 
 /** Validates the rights, query and headers that all writes share, before any of the body is read. */
-function parseWriteHead(request: HttpRequest, name: FullKey): AtomicWriteHead {
-  const { principal } = request;
+function parseWriteHead(request: HttpRequest, name: FullKey): WithReturnValue<AtomicWriteHead> {
+  const { method, principal } = request;
   const bucket = bucketOf(name);
   principal.authorize('write', bucket);
-  const { key, timeoutMs, reports } = parseTarget(request, name);
+  const { key, timeoutMs, reports, returnValue } = parseTarget(request, name);
   const condition = writeCondition(request);
   // A condition reveals what is stored. So does a patch, even one without a counter in its response: its
-  // refusals disclose the types and the size of the value.
-  if (condition !== undefined || request.method === 'PATCH') principal.authorize('read', bucket);
+  // refusals disclose the types and the size of the value. A touch discloses whether there is one.
+  if (condition !== undefined || returnValue || method === 'PATCH' || method === 'POST')
+    principal.authorize('read', bucket);
   const idempotency = checkedIdempotency(
     request.header('idempotency-key'),
     request.header('circlet-sequence'),
   );
   const isRetry = isRetryOf(request, idempotency !== undefined);
-  return { key, timeoutMs, reports, principal: principal.name, condition, idempotency, isRetry };
+  return { key, timeoutMs, reports, principal: principal.name, condition, idempotency, isRetry, returnValue };
 }
 
 function isRetryOf(request: HttpRequest, hasIdempotencyKey: boolean): boolean {
@@ -168,12 +199,27 @@ function isRetryOf(request: HttpRequest, hasIdempotencyKey: boolean): boolean {
   );
 }
 
+function readResponse(
+  request: HttpRequest,
+  name: FullKey,
+  { reports }: AtomicTarget,
+  result: AtomicGetResult,
+  conditions: ReadConditions | undefined,
+): HandlerResult {
+  if (result.kind === 'found')
+    return withExplanation(request, reports, valueResponse(result.part, conditions));
+  const problem = result.kind === 'absent' ? NO_ATOMIC_VALUE : filterReports(request, name, result.problem);
+  return withExplanation(request, reports, { problem, headers: {} });
+}
+
 function valueResponse(part: AtomicPart, conditions: ReadConditions | undefined): HandlerResult {
   const { etag, revision } = part;
   if (conditions !== undefined) {
     const headers = { ...etagHeaders(etag), [REVISION_HEADER]: revision, 'Cache-Control': VALUE_CACHING };
     if (!isMatch(conditions, etag)) return { problem: { ...NOT_MATCHED, etag }, headers };
-    if (isUnmodified(conditions, etag)) return { status: 304, headers, body: null };
+    // A touch leaves the tag alone, so a cache learns of the new expiry only from these headers.
+    if (isUnmodified(conditions, etag))
+      return { status: 304, headers: addExpiryHeaders(headers, part), body: null };
   }
   const headers = valueHeaders(part);
   headers[REVISION_HEADER] = revision;
@@ -186,16 +232,23 @@ function writeResponse(
   { reports }: AtomicWriteHead,
   result: AtomicWriteResult,
 ): HandlerResult {
-  if (result.kind === 'failed')
+  if (result.kind === 'failed') {
+    const { problem, isFinal, expiry = {} } = result;
     return withExplanation(request, reports, {
-      problem: filterReports(request, name, result.problem),
-      headers: result.isFinal === true ? { [FINAL_HEADER]: 'true' } : {},
+      problem: { ...filterReports(request, name, problem), ...expiryFields(expiry) },
+      headers: addExpiryHeaders(isFinal === true ? { [FINAL_HEADER]: 'true' } : {}, expiry),
     });
-  const headers = etagHeaders(result.etag);
-  headers[REVISION_HEADER] = `${result.revision}`;
-  if (request.method !== 'PATCH')
-    return withExplanation(request, reports, { status: 204, headers, body: null });
+  }
+  const { method, principal } = request;
+  const { written, expiry } = result;
+  const headers = etagHeaders(written.etag);
+  headers[REVISION_HEADER] = `${written.revision}`;
+  // A put or a delete may come from a client that must not learn what was stored.
+  if (method === 'PATCH' || method === 'POST') addExpiryHeaders(headers, expiry);
+  if (method === 'DELETE' && principal.may('read', bucketOf(name)))
+    headers['Circlet-Existed'] = `${written.existed}`;
+  if (method !== 'PATCH') return withExplanation(request, reports, { status: 204, headers, body: null });
   headers['Content-Type'] = 'application/json';
-  const body = JSON.stringify({ counter: result.counter } satisfies PatchResult);
+  const body = JSON.stringify({ counter: written.counter, ...expiryFields(expiry) } satisfies PatchResult);
   return withExplanation(request, reports, { status: 200, headers, body });
 }

@@ -36,7 +36,7 @@ export interface OperationDoc {
   readonly summary: string;
   readonly description?: string;
   /** The query schema that validates the request. */
-  readonly query?: 'object' | 'batch' | 'list' | 'atomic' | 'atomicList' | 'locate';
+  readonly query?: 'object' | 'batch' | 'list' | 'atomic' | 'atomicDelete' | 'atomicList' | 'locate';
   readonly requestHeaders?: readonly HeaderName[];
   readonly requestBody?: Content;
   readonly responses: Readonly<Record<number, ResponseDoc>>;
@@ -63,7 +63,7 @@ export const HEADERS = {
   'Circlet-Final':
     '`true` if this refusal is recorded, so that every other attempt at the write gets it too, even an earlier one that is still on its way.',
   'Circlet-Revision':
-    'A decimal number below 2^64 that grows with every change of an atomic key, also across a delete. Use it as a fencing token, and parse it as a 64-bit integer: it can exceed 2^53.',
+    'A decimal number below 2^64 that grows with every change of the value of an atomic key, also across a delete. Use it as a fencing token, and parse it as a 64-bit integer: it can exceed 2^53.',
   'Circlet-Trace-Id': 'Identifies the request in logs and traces. Sent with every response.',
   'Circlet-Warning': 'Explains why the metadata of this put may not pass through common proxies or clients.',
   'Circlet-Siblings-Omitted':
@@ -199,6 +199,13 @@ const ATOMIC_WRITE_HEADERS = [
   'If-None-Match',
   'traceparent',
 ] as const;
+const ATOMIC_VERSION_HEADERS = [
+  'Circlet-Revision',
+  'Circlet-TTL',
+  'Circlet-Expires',
+  'Circlet-ETag',
+  'ETag',
+] as const;
 
 const getAtomicDoc: OperationDoc = {
   tag: 'atomic',
@@ -209,12 +216,12 @@ const getAtomicDoc: OperationDoc = {
   responses: {
     200: {
       description: 'The value, with its stored content type. Its metadata is in `Circlet-Meta-NAME` headers.',
-      headers: ['Circlet-Revision', 'Circlet-TTL', 'Circlet-ETag', 'ETag', 'Last-Modified'],
+      headers: [...ATOMIC_VERSION_HEADERS, 'Last-Modified'],
       content: 'bytes',
     },
     304: {
       description: 'The current ETag is listed in If-None-Match.',
-      headers: ['Circlet-Revision', 'Circlet-ETag', 'ETag'],
+      headers: ATOMIC_VERSION_HEADERS,
     },
   },
   problems: [...ATOMIC_PROBLEMS, 'not_found'],
@@ -345,7 +352,7 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     tag: 'atomic',
     summary: 'Put the value of an atomic key',
     description:
-      'Replaces the value, its content type, its metadata (`Circlet-Meta-NAME` headers) and its lifetime. With `If-Match` or `If-None-Match: *`, it is a compare-and-set.',
+      'Replaces the value, its content type, its metadata (`Circlet-Meta-NAME` headers) and, unless `Circlet-TTL` has `keep`, its lifetime. With `If-Match` or `If-None-Match: *`, it is a compare-and-set.',
     query: 'atomic',
     requestHeaders: ['Content-Type', 'Circlet-TTL', ...ATOMIC_WRITE_HEADERS],
     requestBody: 'bytes',
@@ -368,7 +375,7 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     responses: {
       200: {
         description: 'Applied.',
-        headers: ['Circlet-Revision', 'Circlet-ETag', 'ETag'],
+        headers: ATOMIC_VERSION_HEADERS,
         content: patchResultSchema,
       },
     },
@@ -377,10 +384,33 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
   deleteAtomic: {
     tag: 'atomic',
     summary: 'Delete the value of an atomic key',
-    query: 'atomic',
+    description:
+      'With `returnvalue=1`, takes the value: of several such requests, one gets it and the others a 404. They accept no `Idempotency-Key`, and a value whose response is lost is gone.',
+    query: 'atomicDelete',
     requestHeaders: ATOMIC_WRITE_HEADERS,
-    responses: { 204: { description: 'Deleted, or the key had no value.', headers: ['Circlet-Revision'] } },
-    problems: ATOMIC_WRITE_PROBLEMS,
+    responses: {
+      204: {
+        description: 'Deleted, or the key had no value.',
+        headers: ['Circlet-Revision', 'Circlet-Existed'],
+      },
+      200: {
+        description:
+          'With `returnvalue=1`: the value that was deleted, with its content type, metadata, tag and revision.',
+        headers: ['Circlet-Revision', 'Circlet-ETag', 'ETag', 'Last-Modified'],
+        content: 'bytes',
+      },
+    },
+    problems: [...ATOMIC_WRITE_PROBLEMS, 'not_found'],
+  },
+  touchAtomic: {
+    tag: 'atomic',
+    summary: 'Change when an atomic key expires',
+    description:
+      'Sets the lifetime to `Circlet-TTL`, which is required, and leaves the value, its tag and its revision alone. Never creates a key. Needs the `read` and `write` rights.',
+    query: 'atomic',
+    requestHeaders: ['Circlet-TTL', 'If-Match', 'traceparent'],
+    responses: { 204: { description: 'The key has the new lifetime.', headers: ATOMIC_VERSION_HEADERS } },
+    problems: [...ATOMIC_PROBLEMS, 'not_found', 'history_full'],
   },
   listAtomicKeys: {
     tag: 'atomic',

@@ -1,5 +1,5 @@
 import { replicaCountSchema } from '@circlet/api/buckets.ts';
-import { ATOMIC_PREFIX, type ProblemCode, PROBLEMS } from '@circlet/api/codes.ts';
+import { type ProblemCode, PROBLEMS } from '@circlet/api/codes.ts';
 import { problemSchema } from '@circlet/api/problems.ts';
 import { ATOMIC_BUCKET_BYTES_MAX } from '@circlet/shared/atomic/key.ts';
 import { BUCKET_BYTES_MAX, KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
@@ -99,7 +99,7 @@ function operation(route: Route, doc: OperationDoc, replicas: number): Json {
 }
 
 function keyParameters({ path }: Route): readonly Json[] {
-  const bucket = path.startsWith(ATOMIC_PREFIX) ? ATOMIC_BUCKET_BYTES_MAX : BUCKET_BYTES_MAX;
+  const bucket = path.includes('/atomic/') ? ATOMIC_BUCKET_BYTES_MAX : BUCKET_BYTES_MAX;
   const bounds: Record<string, number> = { bucket, key: KEY_BYTES_MAX };
   return [...path.matchAll(/\{(\w+)\}/g)].map(([, name = '']) => ({
     name,

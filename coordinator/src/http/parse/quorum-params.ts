@@ -79,14 +79,22 @@ export function listParams(query: string, replicas: number): ListParams {
 export interface AtomicParams {
   readonly timeoutMs: number;
   readonly isExplained: boolean;
+  /** A delete responds with the value that it deleted. */
+  readonly returnValue: boolean;
 }
 
-const ATOMIC_DEFAULTS: AtomicParams = { timeoutMs: TIMEOUT_MS_DEFAULT, isExplained: false };
+const ATOMIC_DEFAULTS: AtomicParams = {
+  timeoutMs: TIMEOUT_MS_DEFAULT,
+  isExplained: false,
+  returnValue: false,
+};
 
-export function atomicParams(query: string): AtomicParams {
+export function atomicParams(query: string, method: string): AtomicParams {
   if (query === '') return ATOMIC_DEFAULTS;
-  const { timeout = TIMEOUT_MS_DEFAULT, explain } = parseAtomicQuery(query, queryRulesFor(1).atomic);
-  return { timeoutMs: timeout, isExplained: explain === '1' };
+  const { atomic, atomicDelete } = queryRulesFor(1);
+  const parsed = parseAtomicQuery(query, method === 'DELETE' ? atomicDelete : atomic);
+  const { timeout = TIMEOUT_MS_DEFAULT, explain } = parsed;
+  return { timeoutMs: timeout, isExplained: explain === '1', returnValue: 'returnvalue' in parsed };
 }
 
 /** Parses the query of an atomic listing. It contacts a majority, which has every acknowledged write. */
@@ -122,8 +130,11 @@ function parseAtomicQuery<S extends z.ZodObject>(query: string, schema: S): z.ou
       quorum,
       `Atomic keys take no ${quorum}: they always use a majority of their owners.`,
     );
-  if ('returnvalue' in parameters)
-    throw invalidParameter('returnvalue', 'Atomic keys take no returnvalue: a put stores exactly its body.');
+  if ('returnvalue' in parameters && !('returnvalue' in schema.shape))
+    throw invalidParameter(
+      'returnvalue',
+      'On atomic keys only a DELETE takes returnvalue: a put stores exactly its body.',
+    );
   throw refusalOf(parsed.error.issues[0], schema);
 }
 

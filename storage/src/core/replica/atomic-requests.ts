@@ -18,9 +18,11 @@ import { propose } from './atomic-lead.ts';
 import { mergeInto, NOT_A_HINT, type StoredRow } from './replica.ts';
 import { isRow, type KeyPlacement, type Replicas, type ReplicasOptions } from './replicas.ts';
 
+type Proposal = MessageOf<'propose'> | MessageOf<'proposeTtl'>;
+export type AtomicRequest = Proposal | MessageOf<'vote'>;
 type AtomicReply = MessageOf<'proposeReply'> | MessageOf<'voteReply'> | MessageOf<'oversize'>;
 
-/** Serves `propose` and `vote`, the two requests about atomic keys. Neither is ever stored as a hint. */
+/** Serves proposals and votes, the requests about atomic keys. None is ever stored as a hint. */
 export class AtomicReplica {
   private readonly options: ReplicasOptions;
   private readonly replicas: Replicas;
@@ -33,23 +35,19 @@ export class AtomicReplica {
   }
 
   /** Returns the reply, or the reason to refuse the request. */
-  serve(
-    step: Step,
-    from: FrameHeader,
-    message: MessageOf<'propose'> | MessageOf<'vote'>,
-  ): AtomicReply | RefusalReason {
+  serve(step: Step, from: FrameHeader, message: AtomicRequest): AtomicReply | RefusalReason {
     if (!isAtomicKey(message.key)) throw new DecodeError('not an atomic key');
     const placement = this.replicas.place(message.key);
     if (!placement.isWriteReplica) return 'not_owner';
-    return message.kind === 'propose'
-      ? this.propose(step, from, message, placement)
-      : this.vote(step, from, message, placement);
+    return message.kind === 'vote'
+      ? this.vote(step, from, message, placement)
+      : this.propose(step, from, message, placement);
   }
 
   private propose(
     step: Step,
     from: FrameHeader,
-    message: MessageOf<'propose'>,
+    message: Proposal,
     { at, isOwner }: KeyPlacement,
   ): AtomicReply | RefusalReason {
     const { replicas, generation } = this;

@@ -14,7 +14,7 @@ import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { log, send, type Step } from '../effects.ts';
 import { listKeys } from './listing.ts';
 import { Allowances } from './allowances.ts';
-import { AtomicReplica } from './atomic-requests.ts';
+import { AtomicReplica, type AtomicRequest } from './atomic-requests.ts';
 import type { HintExchange } from '../hints/hint-exchange.ts';
 import type { Readiness } from '../cluster/readiness.ts';
 import { type StoredRow, lead, mergeInto } from './replica.ts';
@@ -85,7 +85,8 @@ export class ReplicaRequests {
       }
       checkFullKey(message.key);
       if (message.kind === 'read') this.read(step, from, message);
-      else if (message.kind === 'propose' || message.kind === 'vote') this.serveAtomic(step, from, message);
+      else if (message.kind === 'propose' || message.kind === 'proposeTtl' || message.kind === 'vote')
+        this.serveAtomic(step, from, message);
       else this.write(step, from, message);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
@@ -93,11 +94,7 @@ export class ReplicaRequests {
     }
   }
 
-  private serveAtomic(
-    step: Step,
-    from: FrameHeader,
-    message: MessageOf<'propose'> | MessageOf<'vote'>,
-  ): void {
+  private serveAtomic(step: Step, from: FrameHeader, message: AtomicRequest): void {
     const reply = this.atomic.serve(step, from, message);
     if (typeof reply === 'string') refuse(step, from, message, reply);
     else step.effects.push(send(addressOf(from), reply));
