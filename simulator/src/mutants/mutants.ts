@@ -1303,6 +1303,31 @@ export const MUTANTS: readonly Mutant[] = [
     to: "request.atMs)) ? { kind: 'absent' } :",
   },
   {
+    name: 'atomic-touch-revives',
+    breaks: 'rule 30: a touch extends an atomic value that has expired',
+    file: OPERATION,
+    from: 'const value = hasExpired(stored, request.atMs) ?',
+    to: "const value = request.action !== 'touch' && hasExpired(stored, request.atMs) ?",
+  },
+  {
+    name: 'atomic-touch-repeats',
+    breaks: 'rule 29: a delayed attempt at a touch is applied again',
+    file: OPERATION,
+    from: 'if (last !== undefined && last.sequence >= sequence) {',
+    to: "if (last !== undefined && last.sequence >= sequence && request.action !== 'touch') {",
+    killedBy: {
+      file: 'simulator/src/scenarios/atomic/expiry.test.ts',
+      title: 'a delayed attempt at a touch does not undo a later touch',
+    },
+  },
+  {
+    name: 'atomic-keep-renews',
+    breaks: 'rule 30: a write that keeps the expiry of an atomic key restarts it',
+    file: OPERATION,
+    from: "if (ttlIf === 'no_expiry' && current?.expiresAtMs !== undefined) return current.expiresAtMs;",
+    to: '',
+  },
+  {
     name: 'revisions-restart',
     breaks: 'rule 30: a key that is created again after it was reaped counts its revisions from the start',
     file: 'shared/src/atomic/revision.ts',

@@ -45,17 +45,18 @@ export function actionOf(
   };
   if (command.kind === 'delete') return { kind: 'delete', ...write };
   const { ttlSeconds } = command;
+  if (command.kind === 'touch') return { kind: 'touch', ...write, ttlSeconds };
   if (command.kind === 'put') {
     const value = text.encode(JSON.stringify(command.value));
     const body = encodeBody({ contentType: 'application/json', meta: [], value });
-    return { kind: 'put', ...write, body, ttlSeconds };
+    return { kind: 'put', ...write, body, ttlSeconds, ttlIf: command.ttlIf };
   }
   const patch = encodePatch(
     command.edits.map((edit) =>
       edit.op === 'set' ? { op: edit.op, path: edit.path, json: JSON.stringify(edit.value) } : edit,
     ),
   );
-  return { kind: 'patch', ...write, patch, ttlSeconds, valueBytesMax: VALUE_BYTES_MAX };
+  return { kind: 'patch', ...write, patch, ttlSeconds, ttlIf: command.ttlIf, valueBytesMax: VALUE_BYTES_MAX };
 }
 
 export function answerOf(result: AtomicResult): Answer {

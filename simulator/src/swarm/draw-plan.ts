@@ -1,5 +1,5 @@
 import { DAY_MS } from '../world/world.ts';
-import { drawAtomic } from './atomic/draw-atomic.ts';
+import { drawAtomic, withTouchedKey } from './atomic/draw-atomic.ts';
 import { Draw } from './draw.ts';
 import { avoidSparesOnly, crashesInSync, oldBackups, strandedHints, themeAt } from './draw-faults.ts';
 import type { BucketWorkload, ClientStep, FaultStep, Network, Plan, Shape, Verb } from './plan.ts';
@@ -35,7 +35,8 @@ export function drawPlan(seed: number): Plan {
   const runs = new Draw(seed ^ 0x10c5).chance(0.4) && { mergesNames: true };
   const crashes = slowDisks ? crashesInSync(disks, shape, workload.busyMs) : [];
   const allFaults = [...faults, ...replays, ...stranded, ...backups, ...crashes];
-  const atomic = drawAtomic(new Draw(seed ^ 0xa703c), shape, workload.busyMs, allFaults);
+  const untouched = drawAtomic(new Draw(seed ^ 0xa703c), shape, workload.busyMs, allFaults);
+  const atomic = withTouchedKey(new Draw(seed ^ 0xa70c4), shape, workload.busyMs, untouched);
   const steps = [...operations, ...allFaults, ...(atomic?.steps ?? [])].toSorted((a, b) => a.atMs - b.atMs);
   const network = { ...drawNetwork(draw), ...theme.network?.(draw) };
   const buckets = drawBuckets(new Draw(seed ^ 0xb0c4e7), workload.busyMs);

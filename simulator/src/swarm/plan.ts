@@ -173,7 +173,13 @@ export type AtomicVerb =
   | 'increment'
   | 'take'
   /** A patch that changes a field, a set and a bounded counter of a document. */
-  | 'edit';
+  | 'edit'
+  /** Sets or removes the expiry. `renew` does so on condition of the last ETag that the client saw. */
+  | 'touch'
+  | 'renew'
+  /** A put and an increment that keep the expiry. Most give their TTL to a key that has none. */
+  | 'rewrite'
+  | 'hit';
 
 export interface AtomicStep {
   readonly kind: 'atomic';

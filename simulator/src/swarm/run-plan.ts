@@ -157,13 +157,13 @@ class Run {
     const observe = (match: Match, onMessage: (message: Message, frame: Frame) => void) =>
       world.tap({ ...match, where: (message, frame) => (onMessage(message, frame), false) }, 'watch');
     observe(
-      { from: world.coordinators, kind: ['lead', 'merge', 'read', 'propose', 'vote'] },
+      { from: world.coordinators, kind: ['lead', 'merge', 'read', 'propose', 'proposeTtl', 'vote'] },
       (message, frame) => bus.fromCoordinator(message, frame),
     );
     observe({ to: world.coordinators, kind: REPLIES }, (message, frame) => bus.toCoordinator(message, frame));
     if (this.atomicKeys.length > 0) {
       const voters = new Voters(watch, (invariant, what) => this.blame(invariant, what));
-      observe({ kind: ['propose', 'vote'] }, (message, frame) =>
+      observe({ kind: ['propose', 'proposeTtl', 'vote'] }, (message, frame) =>
         voters.fromCoordinator(message, frame, world.nowMs),
       );
       observe({ kind: ['proposeReply', 'voteReply'] }, (message, frame) =>

@@ -5,7 +5,7 @@ export interface History {
   readonly operations: readonly Operation[];
   /**
    * The versions that any disk has stored, including those that lost to another ballot. They only narrow the
-   * search for what the writes of unknown outcome did, and cannot make a wrong history pass.
+   * search for what the writes of unknown outcome did.
    */
   readonly versions: readonly Version[];
   /** The reap rounds, each of which may expire the values whose TTL had ended by its `wallMs`. */
@@ -64,10 +64,17 @@ export interface Written {
   readonly etag: string | undefined;
   readonly existed: boolean;
   readonly counter?: number | undefined;
+  /** The expiry that the write left is checked only if this is false, because a repeat reports the present one. */
+  readonly isRepeat?: boolean;
+  readonly expiresAtMs?: number | undefined;
 }
 
 export type Version = { readonly revision: bigint } & (
-  | { readonly etag: string | undefined; readonly content: string | undefined }
+  | {
+      readonly etag: string | undefined;
+      readonly content: string | undefined;
+      readonly expiresAtMs?: number | undefined;
+    }
   /** A version that a torn commit wrote and overwrote, so that the checks never saw it. */
   | { readonly isUnseen: true }
 );

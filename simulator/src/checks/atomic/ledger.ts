@@ -49,7 +49,7 @@ export class AtomicLedger {
 
   onStored(version: Version): void {
     this.versions.set(
-      [version.revision, 'etag' in version && [version.etag, version.content]].join(),
+      [version.revision, 'etag' in version && [version.etag, version.content, version.expiresAtMs]].join(),
       version,
     );
   }

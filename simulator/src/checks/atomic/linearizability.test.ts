@@ -21,6 +21,7 @@ const add = (by: number, bounds: { min?: number } = {}): Command => ({
   kind: 'patch',
   edits: [{ op: 'increment', path: [], by, ...bounds }],
 });
+const touch = (ttlSeconds: number): Command => ({ kind: 'touch', ttlSeconds });
 const GET = undefined;
 const DELETE: Command = { kind: 'delete' };
 
@@ -138,6 +139,22 @@ describe('linearizable histories', () => {
         op(put(10), [3, 4, created(1)]),
       ]),
     ],
+    [
+      'concurrent touches in either order',
+      history([
+        lease,
+        op(touch(5), [3, 5, written(1)]),
+        op(touch(9), [4, 6, written(1)]),
+        op(GET, [7, 8, found(1, 10, 5000)]),
+      ]),
+    ],
+    [
+      'a touch of unknown outcome that a disk has stored',
+      history(
+        [lease, op(touch(5), [3, 4, UNKNOWN]), op(GET, [5, 6, found(1, 10, 5000)])],
+        [{ ...stored(1, 10), expiresAtMs: 5000 }],
+      ),
+    ],
     ['a delete of an absent key', history([op(DELETE, [1, 2, created(0)]), op(GET, [3, 4, ABSENT])])],
   ])('the checker accepts %s', (_, each) => {
     expect(whyNotLinearizable(each)).toBeUndefined();
@@ -231,6 +248,25 @@ describe('histories that are not linearizable', () => {
     [
       'an expired value that returns for a slow clock',
       history([lease, op(GET, [3, 4, ABSENT, 1000], [5, 6, found(1, 10, 1000), 0])]),
+    ],
+    ['a touch that changes the revision', history([lease, op(touch(5), [3, 4, written(2)])])],
+    ['a touch of an expired value', history([lease, op(touch(5), [3, 4, written(1), 1000])])],
+    [
+      'a touch that undoes a later one',
+      history([
+        lease,
+        op(touch(5), [3, 4, written(1)]),
+        op(touch(9), [5, 6, written(1)]),
+        op(GET, [7, 8, found(1, 10, 5000)]),
+      ]),
+    ],
+    [
+      'a put that loses the expiry that it should keep',
+      history([
+        lease,
+        op({ kind: 'put', value: 20, ttlIf: 'no_value' }, [3, 4, written(2)]),
+        op(GET, [5, 6, found(2, 20)]),
+      ]),
     ],
     [
       'a patch that renews a TTL',

@@ -6,7 +6,7 @@ import {
   REVISIONS_PER_EPOCH,
   type Version,
 } from './history.ts';
-import { effectOf } from './model.ts';
+import { effectOf, keepsExpiry } from './model.ts';
 import { type Obligation, type Obligations, obligationsOf, type Write } from './obligations.ts';
 
 /**
@@ -15,6 +15,7 @@ import { type Obligation, type Obligations, obligationsOf, type Write } from './
  * This is the search of Wing and Gong, with Lowe's cache of visited positions. It is nearly linear here,
  * because revisions give the order of the acknowledged writes. It checks them too: a change of a live value
  * takes the next revision or the first of a later epoch, and a change of an absent key takes any higher one.
+ * A touch keeps the revision, so only the expiries that clients saw give the order of touches.
  */
 export function whyNotLinearizable(history: History): string | undefined {
   const obligations = obligationsOf(history);
@@ -48,6 +49,7 @@ const POSITIONS_MAX = 50_000;
 class Search {
   private readonly required: readonly Obligation[];
   private readonly optional: readonly Write[];
+  private readonly optionalTouches: readonly Write[];
   private readonly versions: readonly Version[];
   private readonly moments: readonly Moment[];
   /** For each index of `required`, the lowest revision that an answer from there on has. */
@@ -56,7 +58,10 @@ class Search {
   constructor({ operations, versions, rounds }: History, { required, optional }: Obligations) {
     this.required = required;
     // A conditional write fits fewer places, so it is tried first.
-    this.optional = optional.toSorted((a, b) => Number(isBlind(a)) - Number(isBlind(b)));
+    this.optional = optional
+      .filter((write) => !isTouch(write))
+      .toSorted((a, b) => Number(isBlind(a)) - Number(isBlind(b)));
+    this.optionalTouches = optional.filter(isTouch);
     this.versions = versions;
     this.moments = [...operations.flatMap(({ attempts }) => attempts), ...rounds];
     for (let i = required.length - 1; i >= 0; i--)
@@ -107,16 +112,27 @@ class Search {
       sent < deadline && refusals.every((refusal) => refusal.sent < deadline && !open.includes(refusal));
     for (const obligation of open) {
       const { write, answer } = obligation;
-      if (write === undefined || answer.kind !== 'written' || !isNext(answer.revision)) continue;
+      if (write === undefined || answer.kind !== 'written') continue;
+      const isSameVersion = answer.revision === state.revision && answer.etag === state.etag;
+      if (!(isTouch(write) ? isSameVersion : isNext(answer.revision))) continue;
       const after = isReady(write) ? apply(write, state) : undefined;
       if (after === undefined || after.counter !== answer.counter) continue;
       if (answer.existed !== (state.content !== undefined)) continue;
+      if (answer.isRepeat === false && !mayExpireAt(after, answer.expiresAtMs)) continue;
       const written = { ...after, revision: answer.revision, etag: answer.etag };
       yield { ...position, state: written, open: open.filter((other) => other !== obligation) };
     }
     const expiryMs = Math.min(...state.expiriesMs);
     if (this.moments.some(({ tick, wallMs }) => wallMs >= expiryMs && tick < deadline))
       yield { ...position, state: { ...ABSENT, revision: state.revision } };
+    // These may be used again. Any subset of them fits one revision, which would be too many positions to track.
+    for (const touch of this.optionalTouches) {
+      const after = isReady(touch) ? apply(touch, state) : undefined;
+      if (after === undefined) continue;
+      const touched = { ...state, expiriesMs: after.expiriesMs };
+      if (this.versions.some((version) => isVersionOf(touched, version)))
+        yield { ...position, state: touched };
+    }
     const versions = this.versions.filter(({ revision }) => isNext(revision));
     if (versions.length === 0) return;
     const tried = new Set<string>();
@@ -140,7 +156,7 @@ class Search {
 function apply({ command, wallsMs }: Write, state: State) {
   const effect = effectOf(command, state);
   if (typeof effect === 'string' || hasExpired(state, Math.min(...wallsMs))) return undefined;
-  if (command.kind === 'patch' && state.content !== undefined)
+  if (state.content !== undefined && keepsExpiry(command, state.expiriesMs.length > 0))
     return { ...effect, expiriesMs: state.expiriesMs };
   const ttlSeconds = command.kind === 'delete' ? undefined : command.ttlSeconds;
   return {
@@ -153,16 +169,23 @@ function observes({ command, answer, wallMs, write }: Obligation, state: State):
   if (write !== undefined || hasExpired(state, wallMs)) return false;
   if (answer.kind === 'found') {
     const { expiresAtMs } = answer;
-    const { revision, etag, content, expiriesMs } = state;
-    const isExpiry =
-      expiresAtMs === undefined
-        ? expiriesMs.length === 0
-        : expiriesMs.includes(expiresAtMs) && wallMs < expiresAtMs;
+    const { revision, etag, content } = state;
+    const isExpiry = mayExpireAt(state, expiresAtMs) && wallMs < (expiresAtMs ?? Number.POSITIVE_INFINITY);
     return isExpiry && answer.revision === revision && answer.etag === etag && answer.content === content;
   }
   const effect = command === undefined ? undefined : effectOf(command, state);
   if (answer.kind === 'refused') return effect === answer.code && (answer.etag ?? state.etag) === state.etag;
   return state.content === undefined && typeof effect !== 'string';
+}
+
+function mayExpireAt({ expiriesMs }: Pick<State, 'expiriesMs'>, expiresAtMs: number | undefined): boolean {
+  return expiresAtMs === undefined ? expiriesMs.length === 0 : expiriesMs.includes(expiresAtMs);
+}
+
+function isVersionOf(state: State, version: Version): boolean {
+  return (
+    version.revision === state.revision && ('isUnseen' in version || mayExpireAt(state, version.expiresAtMs))
+  );
 }
 
 function hasExpired({ expiriesMs }: State, wallMs: number): boolean {
@@ -187,6 +210,10 @@ function lowest(revision: bigint | undefined, obligations: readonly Obligation[]
 /** Returns when the first of these answers arrived. Nothing that was sent later can precede them all. */
 function deadlineOf(open: readonly Obligation[]): number {
   return open.reduce((first, { answered }) => Math.min(first, answered), Number.POSITIVE_INFINITY);
+}
+
+function isTouch({ command }: Write): boolean {
+  return command.kind === 'touch';
 }
 
 function isBlind({ command }: Write): boolean {

@@ -19,9 +19,21 @@ export type Edit = { readonly path: readonly string[] } & (
 export type Command = {
   /** `absent`, `*` for any live value, or the ETag that the value must have. */
   readonly condition?: string;
-} & (
-  | { readonly kind: 'put'; readonly value: Json; readonly ttlSeconds?: number }
-  | { readonly kind: 'patch'; readonly edits: readonly Edit[]; readonly ttlSeconds?: number }
+} & // `ttlIf` is what the key must lack for the TTL to apply. Otherwise it keeps its expiry.
+(
+  | {
+      readonly kind: 'put';
+      readonly value: Json;
+      readonly ttlSeconds?: number;
+      readonly ttlIf?: 'no_value' | 'no_expiry';
+    }
+  | {
+      readonly kind: 'patch';
+      readonly edits: readonly Edit[];
+      readonly ttlSeconds?: number;
+      readonly ttlIf?: 'no_expiry';
+    }
+  | { readonly kind: 'touch'; readonly ttlSeconds?: number }
   | { readonly kind: 'delete' }
 );
 
@@ -43,6 +55,8 @@ export function effectOf(
   const accepted = content === undefined ? ['absent'] : ['*', etag];
   if (condition !== undefined && !accepted.includes(condition)) return 'precondition_failed';
   if (command.kind === 'delete') return { content: undefined, counter: undefined };
+  if (command.kind === 'touch')
+    return content === undefined ? 'precondition_failed' : { content, counter: undefined };
   if (command.kind === 'put') return { content: canonical(command.value), counter: undefined };
   let value = content === undefined ? undefined : (JSON.parse(content) as Json);
   let counter: number | undefined;
@@ -53,6 +67,13 @@ export function effectOf(
     counter ??= edited.counter;
   }
   return { content: value === undefined ? undefined : canonical(value), counter };
+}
+
+/** Returns whether a command leaves the expiry of a live value, or its lack of one, as it is. */
+export function keepsExpiry(command: Command, hasExpiry: boolean): boolean {
+  if (command.kind === 'delete' || command.kind === 'touch') return false;
+  if (command.ttlIf === 'no_expiry') return hasExpiry;
+  return command.kind === 'patch' || command.ttlIf === 'no_value';
 }
 
 /** Returns the JSON text of a value, with the fields of objects in sorted order. */

@@ -76,7 +76,8 @@ export class AtomicRows {
     const seen = this.keys.get(latin1(key));
     const last = seen && topValueOf(after, this.generation)?.value?.revision;
     if (seen === undefined || last === undefined) return;
-    for (let back = 1n; back <= UNSEEN_MAX && back <= last % REVISIONS_PER_EPOCH; back++)
+    // The last revision counts too, because a touch stores it again.
+    for (let back = 0n; back <= UNSEEN_MAX && back <= last % REVISIONS_PER_EPOCH; back++)
       seen.ledger.onStored({ revision: last - back, isUnseen: true });
   }
 

@@ -31,7 +31,7 @@ export class Voters {
   }
 
   fromCoordinator(message: Message, { to, header }: Frame, nowMs: number): void {
-    if (message.kind !== 'propose' && message.kind !== 'vote') return;
+    if (message.kind !== 'propose' && message.kind !== 'proposeTtl' && message.kind !== 'vote') return;
     const { key, id } = message;
     const promised = this.topOf(this.watch.copies.rowOf(to, key)?.state);
     const proposed = message.kind === 'vote' ? this.topOf(decodeState(message.state)) : undefined;

@@ -37,6 +37,19 @@ export function commandOf(
       return patch({ op: 'increment', path: [], by: -(id + 1), min: 0 });
     case 'edit':
       return patch(...editsOf(id));
+    case 'touch':
+      return { kind: 'touch', ...ttl };
+    case 'renew':
+      return { kind: 'touch', condition: etag ?? '*', ...ttl };
+    case 'rewrite':
+      return { ...put, ttlIf: id % 2 === 0 ? 'no_value' : 'no_expiry' };
+    case 'hit':
+      return {
+        kind: 'patch',
+        edits: [{ op: 'increment', path: [], by: id + 1 }],
+        ttlIf: 'no_expiry',
+        ...ttl,
+      };
     default:
       return unreachable(verb);
   }

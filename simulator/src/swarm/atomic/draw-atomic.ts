@@ -20,6 +20,19 @@ const MIXES: readonly (readonly AtomicVerb[])[] = [
   ['get', 'get', 'edit', 'edit', 'put', 'update', 'delete', 'increment', 'take'],
 ];
 
+const TOUCHED: readonly AtomicVerb[] = [
+  'get',
+  'get',
+  'get',
+  'touch',
+  'touch',
+  'renew',
+  'rewrite',
+  'hit',
+  'put',
+  'delete',
+];
+
 /** The faults that change who may vote. Bursts gather around them. */
 const TURNING_POINTS: ReadonlySet<FaultStep['fault']> = new Set(['wipe', 'change', 'flipLog', 'drain']);
 
@@ -93,6 +106,31 @@ export function drawAtomic(
     shape: hasRounds ? { atomicKeys: keys + 1, receiptMs: SHORT_RECEIPT_MS } : { atomicKeys: keys },
     steps: steps.map((step, id) => (step.kind === 'atomic' ? { ...step, id } : step)),
   };
+}
+
+/** Adds a key whose expiry changes apart from its value. Its bursts share the scrambles of the other keys. */
+export function withTouchedKey(
+  draw: Draw,
+  shape: Shape,
+  busyMs: number,
+  part: AtomicPart | undefined,
+): AtomicPart | undefined {
+  if (part === undefined || !draw.chance(0.5)) return part;
+  const key = part.shape.atomicKeys ?? 0;
+  const workload = { shape, verbs: [], timeouts: [300, 1_000, 4_000], keyed: 0.5, sequenced: 0.5, ttls: 0.8 };
+  const scrambles = part.steps.flatMap((step) =>
+    step.kind === 'fault' && step.fault === 'scramble' ? [step] : [],
+  );
+  const times = [{ atMs: 0, forMs: busyMs }, ...scrambles].flatMap(({ atMs, forMs }) =>
+    Array.from({ length: draw.between(10, 20) }, () => atMs + draw.share() * forMs),
+  );
+  const steps = times.map((atMs, i) => {
+    const verb = draw.pick(TOUCHED);
+    const step = { ...drawStep(draw, workload, key, atMs), id: part.steps.length + i, verb };
+    // The HTTP API gives a touch no identity, so a client's retry of one is another operation.
+    return verb === 'touch' || verb === 'renew' ? { ...step, retries: 0 } : step;
+  });
+  return { shape: { ...part.shape, atomicKeys: key + 1 }, steps: [...part.steps, ...steps] };
 }
 
 /** Draws a key that is deleted early and created again late, so that it can be reaped in between. */
