@@ -167,7 +167,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '9f5275ecf1d9ecce92be3b606d6982207a4809dda56ec539f1c85f43557ce433',
+      '82769d831a42ba90912d902cf19a015ebdbe7f836ae825032f6b99cebd9098ed',
     );
   });
 

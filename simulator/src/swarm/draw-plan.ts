@@ -36,7 +36,7 @@ export function drawPlan(seed: number): Plan {
   const crashes = slowDisks ? crashesInSync(disks, shape, workload.busyMs) : [];
   const allFaults = [...faults, ...replays, ...stranded, ...backups, ...crashes];
   const untouched = drawAtomic(new Draw(seed ^ 0xa703c), shape, workload.busyMs, allFaults);
-  const atomic = withTouchedKey(new Draw(seed ^ 0xa70c4), shape, workload.busyMs, untouched);
+  const atomic = withTouchedKey(new Draw(seed ^ 0xa70e1), shape, workload.busyMs, untouched);
   const steps = [...operations, ...allFaults, ...(atomic?.steps ?? [])].toSorted((a, b) => a.atMs - b.atMs);
   const network = { ...drawNetwork(draw), ...theme.network?.(draw) };
   const buckets = drawBuckets(new Draw(seed ^ 0xb0c4e7), workload.busyMs);
