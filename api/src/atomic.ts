@@ -68,10 +68,22 @@ export const atomicObjectSchema = z
   })
   .meta({ id: 'AtomicObject' });
 
+const atomicSummarySchema = atomicObjectSchema
+  .omit({ valueBase64: true })
+  .partial()
+  .extend({ key: z.string(), status: z.int(), bytes: z.int().optional() })
+  .meta({
+    id: 'AtomicSummary',
+    description: 'With `values=meta`. A key that cannot be read has only `key` and the status 503.',
+  });
+
 export const atomicKeysSchema = z
   .object({
     ...keysSchema.shape,
-    objects: z.array(atomicObjectSchema).optional().describe('With `values=1`, in place of `keys`.'),
+    objects: z
+      .array(z.union([atomicObjectSchema, atomicSummarySchema]))
+      .optional()
+      .describe('With `values`, in place of `keys`.'),
   })
   .meta({ id: 'AtomicKeys' });
 

@@ -47,21 +47,37 @@ export function querySchemas(replicas: number) {
       ),
     returnvalue: z.enum(['1']).optional().describe('Respond to a put as to a get, with the stored value.'),
   });
-  const list = z.strictObject({
-    prefix: z
+  const keyText = (meaning: string) =>
+    z
       .string()
       .meta({ maxLength: KEY_BYTES_MAX, pattern: String.raw`^[^\x00]*$` })
       .optional()
-      .describe('List only keys that start with this prefix.'),
-    cursor: z.string().optional().describe('The `cursor` of the previous page.'),
+      .describe(meaning);
+  const list = z.strictObject({
+    prefix: keyText('List only keys that start with this prefix.'),
+    start: keyText(
+      'The lower bound of the keys, inclusive, in both directions. It must not come after `end`.',
+    ),
+    end: keyText('The upper bound of the keys, exclusive, in both directions.'),
+    reverse: z.enum(['0', '1']).optional().describe('Whether to list the greatest key first.'),
+    delimiter: keyText(
+      'Keys that contain it after the prefix are left out, and `prefixes` has their folders.',
+    ),
+    cursor: z
+      .string()
+      .optional()
+      .describe('The `cursor` of the previous page, which had the same direction.'),
     limit: z
       .string()
       .regex(/^[1-9][0-9]{0,5}$/)
       .transform(Number)
       .pipe(z.int().min(1).max(KEYS_MAX))
       .optional()
-      .describe(`Keys in a page. Default ${KEYS_DEFAULT}, at most ${KEYS_MAX}.`),
-    values: z.enum(['0', '1']).optional().describe('Whether to include the values.'),
+      .describe(`Keys and folders in a page. Default ${KEYS_DEFAULT}, at most ${KEYS_MAX}.`),
+    values: z
+      .enum(['0', '1', 'meta'])
+      .optional()
+      .describe('`1` includes the values, and `meta` their sizes and metadata.'),
     r: count('Owners of each key to contact. Default `one`.'),
     timeout: batch.shape.timeout,
   });

@@ -121,6 +121,23 @@ test('ls says how many keys with a line break it left out, and names the option 
   expect((await circlet(['ls', bucket, '-0', '-o', 'json'])).code).toBe(2);
 });
 
+test('ls lists a range, in reverse, up to a limit, and with folders among the keys', async () => {
+  for (const key of ['a', 'b/1', 'b/2', 'c', 'd']) await put(key, '');
+  const ls = async (...args: string[]) => await circlet(['ls', bucket, ...args]);
+  expect(split(await ls('--start', 'b/2', '--end', 'd'), '\n')).toEqual(['b/2', 'c']);
+  expect(split(await ls('--reverse', '--delimiter', '/', '--end', 'd'), '\n')).toEqual(['c', 'b/', 'a']);
+  expect(jsonOf(await ls('--delimiter', '/', '--limit', '2', '-o', 'json'))).toEqual({
+    bucket,
+    keys: ['a'],
+    prefixes: ['b/'],
+    complete: true,
+  });
+  expect(await ls('--reverse', '--start', 'd', '--end', 'a')).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining('start must not come after end'),
+  });
+});
+
 test('ls, get and tables escape text if stdout is a terminal, whatever stderr is', async () => {
   const text = 'a\u001b\u009b\u202e';
   const escaped = String.raw`a\u{1b}\u{9b}\u{202e}`;

@@ -21,7 +21,7 @@ import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import type { BusFault, BusSplit } from '@circlet/shared/host/ports.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
-import { keyAfter } from '@circlet/shared/protocol/listing.ts';
+import { ListOrder } from '@circlet/shared/protocol/list-order.ts';
 import { PreferenceLists } from '@circlet/shared/ring/preference-list.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { AtomicFailure, AtomicRequest, AtomicResponse } from '../src/core/atomic/contract.ts';
@@ -89,19 +89,21 @@ export class MemoryPort implements CoordinatorPort {
   async list(request: Omit<ListRequest, 'id'>): Promise<ListResponse> {
     this.listed.push(request);
     const { from, end, limit, atMs } = request;
+    const order = new ListOrder(request);
     const names = [...this.states]
       .map(([name, state]) => ({ key: Buffer.from(name, 'latin1') as Buffer, state: asOf(state, atMs) }))
       .filter(({ state }) => liveSiblings(state).length > 0)
       .map(({ key, state }) => ({ key, isUnsure: state.siblings.length > 1 }))
       .concat(this.atomicKeys.liveKeys(atMs).map((key) => ({ key, isUnsure: false })))
       .filter(({ key }) => Buffer.compare(key, from) >= 0 && Buffer.compare(key, end) < 0)
-      .toSorted((a, b) => Buffer.compare(a.key, b.key));
+      .toSorted((a, b) => order.compare(a.key, b.key))
+      .filter(({ key }, i, all) => i === 0 || order.isAhead(key, order.afterLive(all[i - 1]?.key ?? key)));
     const page = names.slice(0, limit);
     const last = page.at(-1);
     return {
       kind: 'listed',
       names: page,
-      next: last === undefined || page.length === names.length ? undefined : keyAfter(last.key),
+      next: last === undefined || page.length === names.length ? undefined : order.afterLive(last.key),
       missing: this.missing,
     };
   }

@@ -310,6 +310,28 @@ export function conforms(engine: Engine): void {
     expect([store.count('rows'), store.count('hints')]).toEqual([0, 1]);
   });
 
+  it('a scan of keys has the same bounds in both directions, and its limit cuts the far end', () => {
+    const store = create();
+    const keys = (from: string, end: string, limit: number, reverse: boolean) =>
+      store.scanKeys(bytes(from), bytes(end), limit, reverse).map(({ key }) => text(key));
+    expect(keys('a', 'z', 9, true)).toEqual([]);
+    ['c', 'a', 'd', 'bb', 'b'].forEach((key, i) => put(store, 'rows', at(i, key), 'v'));
+    put(store, 'hints', at(9, 'ba'), 'v');
+    expect([keys('b', 'd', 9, false), keys('b', 'd', 2, false)]).toEqual([
+      ['b', 'bb', 'c'],
+      ['b', 'bb'],
+    ]);
+    expect([keys('b', 'd', 9, true), keys('b', 'd', 2, true)]).toEqual([
+      ['c', 'bb', 'b'],
+      ['c', 'bb'],
+    ]);
+    expect([keys('0', 'z', 1, true), keys('0', 'a', 9, true), keys('c', 'c', 9, true)]).toEqual([
+      ['d'],
+      [],
+      [],
+    ]);
+  });
+
   it('metadata is empty at first, and keeps the last bytes written under each name', () => {
     const store = create();
     expect(store.readMeta('topology')).toBeUndefined();

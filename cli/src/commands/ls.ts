@@ -1,15 +1,22 @@
+import type { KeyPage } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { Failure, usageFailure } from '../output/failure.ts';
 import { plural, printable } from '../output/human.ts';
 import { hintAtAtomicKeys } from '../support/atomic-hints.ts';
 import { addAtomicOption } from '../support/atomic-option.ts';
-import { clientFrom } from '../support/settings.ts';
+import { clientFrom, wholeNumber } from '../support/settings.ts';
 import { sayError, stdoutIsTerminal, writeData, writeJson } from '../output/terminal.ts';
 import { checkedBucket } from '../support/name-checks.ts';
-import { addPagesOptions, eachPage, exitFor, type PagesOptions } from '../support/pages.ts';
+import {
+  addPagesOptions,
+  eachPage,
+  exitFor,
+  type PagesOptions,
+  type RangeOptions,
+} from '../support/pages.ts';
 
-interface Options extends PagesOptions {
+interface Options extends PagesOptions, RangeOptions {
   readonly null?: true;
 }
 
@@ -22,6 +29,11 @@ export function addLs(program: Command): void {
         'A pipe or a file gets the exact keys, and needs --null for those that contain a line break.',
     )
     .argument('<bucket>')
+    .option('--start <key>', 'only this key and greater ones, also with --reverse')
+    .option('--end <key>', 'only keys below this one, also with --reverse')
+    .option('--reverse', 'list the greatest key first')
+    .option('--limit <n>', 'stop after this many keys and folders', wholeNumber(1, Number.MAX_SAFE_INTEGER))
+    .option('--delimiter <text>', 'list folders that end with this text in place of their keys, such as "/"')
     .option('-0, --null', 'end each key with a NUL instead of a line break, for xargs -0');
   addAtomicOption(command, 'list the atomic keys instead of the ordinary ones');
   addPagesOptions(command);
@@ -34,11 +46,24 @@ export function addLs(program: Command): void {
 async function listAsJson(bucket: string, options: Options): Promise<ExitCode> {
   if (options.null) throw usageFailure('--null and -o json exclude each other. Give one.');
   const keys: string[] = [];
+  const prefixes: string[] = [];
   const missing = await eachPage(clientFrom(options), bucket, options, false, async (page) => {
     keys.push(...page.keys);
+    prefixes.push(...page.prefixes);
   });
-  await writeJson({ bucket, keys, complete: missing === 0 });
+  await writeJson({
+    bucket,
+    keys,
+    ...(options.delimiter !== undefined && { prefixes }),
+    complete: missing === 0,
+  });
   return exitFor(missing);
+}
+
+function keysAndFolders({ keys, prefixes }: KeyPage, { reverse }: Options): readonly string[] {
+  if (prefixes.length === 0) return keys;
+  const ascending = [...keys, ...prefixes].toSorted((a, b) => Buffer.compare(Buffer.from(a), Buffer.from(b)));
+  return reverse ? ascending.toReversed() : ascending;
 }
 
 /** Many programs also treat a carriage return as the end of a line. */
@@ -49,7 +74,8 @@ async function list(bucket: string, options: Options): Promise<ExitCode> {
   let printed = 0;
   let leftOut = 0;
   const client = clientFrom(options);
-  const missing = await eachPage(client, bucket, options, false, async ({ keys }) => {
+  const missing = await eachPage(client, bucket, options, false, async (page) => {
+    const keys = keysAndFolders(page, options);
     const texts = stdoutIsTerminal() ? keys.map(printable) : keys;
     const fitting = options.null ? texts : texts.filter((text) => !LINE_BREAK.test(text));
     if (fitting.length > 0) await writeData(fitting.join(end) + end);

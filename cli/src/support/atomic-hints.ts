@@ -1,4 +1,4 @@
-import { CircletError } from '@circlet/client/index.ts';
+import { CircletError, type KeyRange } from '@circlet/client/index.ts';
 import { say } from '../output/terminal.ts';
 import { type AtomicOption, mayHaveAtomicKeys } from './atomic-option.ts';
 import type { clientFrom } from './settings.ts';
@@ -26,11 +26,11 @@ export async function hintAtAtomicKey(
 export async function hintAtAtomicKeys(
   client: Client,
   bucket: string,
-  { atomic, prefix }: AtomicOption & { readonly prefix?: string | undefined },
+  { atomic, prefix, start, end }: AtomicOption & KeyRange,
 ): Promise<void> {
   if (atomic === true) return;
   const exist = async (): Promise<boolean> =>
-    (await client.keyPage(bucket, { ...PROBE, prefix, limit: 1 })).keys.length > 0;
+    (await client.keyPage(bucket, { ...PROBE, prefix, start, end, limit: 1 })).keys.length > 0;
   if (await isConfirmed(bucket, exist)) say('There are only atomic keys. To list them, add --atomic.');
 }
 

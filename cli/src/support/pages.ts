@@ -1,4 +1,4 @@
-import type { KeyPage, RawClient } from '@circlet/client/index.ts';
+import type { KeyPage, KeyPageOptions, RawClient } from '@circlet/client/index.ts';
 import { pagesOf } from '@circlet/client/list-keys.ts';
 import { type Command, Option } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
@@ -14,6 +14,9 @@ export interface PagesOptions extends GlobalOptions, Pick<QuorumOptions, 'r'>, A
   readonly prefix?: string;
   readonly retryFor: number;
 }
+
+/** What only `ls` can ask for. `limit` is the total. */
+export type RangeOptions = Pick<KeyPageOptions, 'start' | 'end' | 'reverse' | 'delimiter' | 'limit'>;
 
 export function addPagesOptions(command: Command, rDefault: 'one' | 'quorum' = 'one'): void {
   command
@@ -31,16 +34,19 @@ export function addPagesOptions(command: Command, rDefault: 'one' | 'quorum' = '
 export async function eachPage(
   client: RawClient,
   bucket: string,
-  { prefix, retryFor, atomic }: PagesOptions,
+  { prefix, start, end, reverse, delimiter, limit: total, retryFor, atomic }: PagesOptions & RangeOptions,
   values: boolean,
   onPage: (page: KeyPage) => Promise<void>,
 ): Promise<number> {
   const action = `list the ${atomic === true ? 'atomic ' : ''}keys of ${bucket}`;
-  const pages = pagesOf((cursor) =>
-    explaining(
-      action,
-      withRetry(() => client.keyPage(bucket, { prefix, cursor, values, atomic }), retryFor),
-    ),
+  const query = { prefix, start, end, reverse, delimiter, values, atomic };
+  const pages = pagesOf(
+    (cursor, limit) =>
+      explaining(
+        action,
+        withRetry(() => client.keyPage(bucket, { ...query, cursor, limit }), retryFor),
+      ),
+    total,
   );
   const missing = new Set<number>();
   for await (const page of pages) {

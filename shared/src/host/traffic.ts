@@ -35,6 +35,7 @@ const NAMES: Readonly<Record<MessageKind, TrafficName>> = {
   refused: 'requests',
   sequencePassed: 'requests',
   list: 'requests',
+  browse: 'requests',
   listReply: 'requests',
   traced: 'requests',
   allowance: 'membership',

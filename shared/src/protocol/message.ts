@@ -24,7 +24,7 @@ import { candidate, changeRequest, changeResponse, moved } from './change.ts';
 import { foundingRequest, foundingResponse, topologyRequest, topologyResponse } from './cluster.ts';
 import { heartbeat, heartbeatAck, rerouted } from './heartbeat.ts';
 import { hintAck, hintOffer, hintPage, hintPull, hintRefused } from './hint.ts';
-import { list, listReply } from './listing.ts';
+import { browse, list, listReply } from './listing.ts';
 import { discardRequest, discardResponse } from './hint-discard.ts';
 import { majorityLost, walTruncated } from './majority-loss.ts';
 import { swim } from './swim.ts';
@@ -102,6 +102,7 @@ const schemas = {
   pushRequest: [80, pushRequest],
   pushGrant: [81, pushGrant],
   refillLeaves: [82, refillLeaves],
+  browse: [86, browse],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;
@@ -110,7 +111,7 @@ export type MessageOf<K extends MessageKind> = { readonly kind: K } & Infer<Sche
 export type Message = { [K in MessageKind]: MessageOf<K> }[MessageKind];
 
 /** The requests that a coordinator waits on. Each gets its own kind of reply, or `refused`. */
-const REPLICA_REQUESTS = ['lead', 'merge', 'read', 'list', 'propose', 'vote'] as const;
+const REPLICA_REQUESTS = ['lead', 'merge', 'read', 'list', 'browse', 'propose', 'vote'] as const;
 export type ReplicaRequest = Extract<Message, { readonly kind: (typeof REPLICA_REQUESTS)[number] }>;
 
 export function isReplicaRequest(message: Message): message is ReplicaRequest {

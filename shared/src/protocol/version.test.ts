@@ -279,6 +279,7 @@ describe('message tags', () => {
       '80 pushRequest',
       '81 pushGrant',
       '82 refillLeaves',
+      '86 browse',
     ]);
   });
 });

@@ -933,8 +933,15 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'deleted-keys-listed',
     breaks: 'listing: a page includes deleted keys',
     file: LISTING,
-    from: "return first.isLive === 'no' || hasExpired",
-    to: 'return hasExpired',
+    from: ' || entries.every((entry) => isGone(entry, this.request.atMs))) return undefined;',
+    to: ') return undefined;',
+  },
+  {
+    name: 'reverse-listing-ascends',
+    breaks: 'listing: an owner answers a reverse listing with the lowest keys first',
+    file: 'storage/src/core/replica/listing.ts',
+    from: 'store.scanKeys(from, end, count, order.reverse);',
+    to: 'store.scanKeys(from, end, count);',
   },
   // ---- expiry ----
   {

@@ -1,7 +1,6 @@
 import type { NoResponse } from '@circlet/coordinator/core/admin/operator-requests.ts';
-import type { ListResponse } from '@circlet/coordinator/core/list/page.ts';
+import type { ListRequest, ListResponse } from '@circlet/coordinator/core/list/page.ts';
 import { must } from '@circlet/shared/assert.ts';
-import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { keyAfter, prefixEnd } from '@circlet/shared/protocol/listing.ts';
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
@@ -46,16 +45,18 @@ export class Listings {
       this.calls.narrate(operation, `list ${step.id}: ${response?.kind ?? 'no answer'}`);
       if (response?.kind === 'listed') {
         this.tally.countSuccess(step);
-        this.check(`${operation.client.name}'s list ${step.id}`, response, from, claims);
+        this.check(`${operation.client.name}'s list ${step.id}`, response, request, claims);
       }
       ended();
     };
-    this.calls.narrate(operation, `lists all keys through ${via} r=${r}`);
+    this.calls.narrate(operation, `lists keys through ${via} r=${r}`);
     // Some listings start after a key, as a later page would.
     const from = step.id % 3 === 0 ? FIRST : keyAfter(must(keys[step.id % keys.length], 'a key').key);
+    const other = must(keys[(step.id >> 2) % keys.length], 'a key').key;
     const request = {
       from,
-      end: prefixEnd(FIRST),
+      end: step.id % 5 === 0 && Buffer.compare(from, other) < 0 ? other : prefixEnd(FIRST),
+      reverse: step.id % 7 < 3,
       limit: 1 + (step.id % (2 * keys.length)),
       r,
       timeoutMs,
@@ -69,20 +70,19 @@ export class Listings {
   private check(
     source: string,
     { names, next, missing }: ListResponse,
-    from: Uint8Array,
+    { from, end, reverse }: Pick<ListRequest, 'from' | 'end' | 'reverse'>,
     claims: readonly Claims[],
   ): void {
     const { keys, blame, watch } = this.options;
-    const listed = names.map(({ key }) => latin1(key));
-    if (listed.some((name, i) => i > 0 && name <= (listed[i - 1] ?? '')))
+    const ascending = reverse ? names.toReversed() : names;
+    if (ascending.some(({ key }, i) => Buffer.compare(key, ascending[i - 1]?.key ?? FIRST) <= 0))
       blame('I6', `${source} is not in order`);
-    if (names.some(({ key }) => Buffer.compare(key, from) < 0))
-      blame('I6', `${source} has a key before its start`);
+    const [lower, upper] = reverse ? [next ?? from, end] : [from, next ?? end];
+    const isCovered = (key: Uint8Array) => Buffer.compare(key, lower) >= 0 && Buffer.compare(key, upper) < 0;
+    if (names.some(({ key }) => !isCovered(key))) blame('I6', `${source} has a key outside its range`);
     const vnodes = watch.topologies.newest?.vnodes ?? 1;
     const isInPage = ({ key }: PlanKey) =>
-      Buffer.compare(key, from) >= 0 &&
-      (next === undefined || Buffer.compare(key, next) < 0) &&
-      !missing.includes(vnodeOf(positionOf(key), vnodes));
+      isCovered(key) && !missing.includes(vnodeOf(positionOf(key), vnodes));
     keys.forEach((key, i) => {
       const claim = claims[i]?.absent;
       const name = names.find((each) => Buffer.compare(each.key, key.key) === 0);

@@ -115,6 +115,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   merge: replicaRequest,
   read: replicaRequest,
   list: replicaRequest,
+  browse: replicaRequest,
   propose: replicaRequest,
   vote: replicaRequest,
   allowance: {

@@ -113,6 +113,9 @@ it.each(seeds(10))(
       const present = namesIn(node.store, from).filter((n) => model.get('rows', nth(n)).kind === 'found');
       expect(present).toEqual(namesIn(model, from));
       expect(namesIn(node.store, from, 5)).toEqual(namesIn(node.store, from).slice(0, 5));
+      expect(node.store.scanKeys(FIRST, from, 5, true)).toEqual(
+        node.store.scanKeys(FIRST, from, 9_999).toReversed().slice(0, 5),
+      );
       expect(present.slice(0, 5).every((n) => node.store.isIndexed(nth(n)))).toBe(true);
     }
     node.store.finishNames();
@@ -128,6 +131,28 @@ it('the number of runs of names grows with the logarithm of the keys', () => {
   expect(node.query('SELECT count(*) FROM names')).toBeGreaterThan(1_000);
   node.store.close();
 });
+
+it.each([false, true])(
+  'a scan merges the runs along their indexes, and sorts nothing (reverse: %s)',
+  (reverse) => {
+    const node = new Node();
+    putAll(node.store, 100);
+    const connection = connectionOf(node.store);
+    const prepare = vi.spyOn(connection, 'prepare');
+    node.store.scanKeys(FIRST, LAST, 5, reverse);
+    const steps = connection.prepare(`EXPLAIN QUERY PLAN ${prepare.mock.lastCall?.[0]}`).all();
+    expect(new Set(steps.map(({ detail }) => detail))).toEqual(
+      new Set([
+        'MERGE (UNION ALL)',
+        'LEFT',
+        'RIGHT',
+        'SEARCH names USING PRIMARY KEY (key>? AND key<?)',
+        'SEARCH name_runs USING PRIMARY KEY (run=? AND key>? AND key<?)',
+      ]),
+    );
+    node.store.close();
+  },
+);
 
 it('runs that rollbacks cut short are merged too', () => {
   const store = new SqliteStore({ path: ':memory:', cacheKiB: 1024 });

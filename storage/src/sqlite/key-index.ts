@@ -78,15 +78,16 @@ export class KeyIndex {
     return this.runs !== undefined;
   }
 
-  scan(from: Uint8Array, end: Uint8Array, limit: number): readonly Locator[] {
+  scan(from: Uint8Array, end: Uint8Array, limit: number, reverse: boolean): readonly Locator[] {
     const runs = this.runs ?? [];
     const range = 'key >= ?1 AND key < ?2';
     // A removal repeats a name that is found anyway. To leave it out, SQLite would read a run of them to its end.
     const ofRuns = runs.map(
       (_, i) => `SELECT key, h FROM name_runs WHERE run = ?${i + 3} AND ${range} AND sign != 0`,
     );
-    // SQLite merges the parts as it goes, and so reads little more than it returns.
-    const query = `${[`SELECT key, h FROM names WHERE ${range}`, ...ofRuns].join(' UNION ALL ')} ORDER BY key`;
+    const parts = [`SELECT key, h FROM names WHERE ${range}`, ...ofRuns];
+    // SQLite merges the parts as it goes, in either direction, and so reads little more than it returns.
+    const query = `${parts.join(' UNION ALL ')} ORDER BY key ${reverse ? 'DESC' : 'ASC'}`;
     const found: Locator[] = [];
     for (const row of this.prepared(query).iterate(from, end, ...runs)) {
       const [key, prefix] = row as unknown as [Uint8Array, number];

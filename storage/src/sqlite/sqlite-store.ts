@@ -222,8 +222,8 @@ export class SqliteStore implements Store {
     return { entries, isAll };
   }
 
-  scanKeys(from: Uint8Array, end: Uint8Array, limit: number): readonly Locator[] {
-    return this.keys.scan(from, end, limit);
+  scanKeys(from: Uint8Array, end: Uint8Array, limit: number, reverse = false): readonly Locator[] {
+    return this.keys.scan(from, end, limit, reverse);
   }
 
   isIndexed(at: Locator): boolean {

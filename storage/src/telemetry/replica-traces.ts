@@ -16,6 +16,7 @@ import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { HostObserver, CommitGroup } from '@circlet/shared/host/observer.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { publicNameOf } from '@circlet/shared/protocol/public-names.ts';
+import { isListRequest } from '@circlet/shared/protocol/listing.ts';
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import { type Attributes, SpanKind } from '@opentelemetry/api';
 import type { StorageEffect, StorageEvent } from '../core/effects.ts';
@@ -125,7 +126,7 @@ export class ReplicaTraces implements HostObserver<StorageEvent, StorageEffect> 
     if (refusal !== undefined) {
       span.attributes['circlet.outcome'] = refusal;
       span.error = refusal;
-    } else if (message.kind !== 'read' && message.kind !== 'list') {
+    } else if (message.kind !== 'read' && !isListRequest(message)) {
       this.traceCommit(group, span);
       if ('key' in message) {
         const [map, max] = isHint ? [this.hintWriters, HINT_WRITERS_MAX] : [this.writers, WRITERS_MAX];

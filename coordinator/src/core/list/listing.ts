@@ -1,6 +1,7 @@
 import { compareBytes } from '@circlet/shared/codec/bytes.ts';
-import { keyAfter, type ListedName } from '@circlet/shared/protocol/listing.ts';
-import type { OperationEnv, Operation, Reply, RequestFailure } from '../rpc/operation.ts';
+import { ListOrder } from '@circlet/shared/protocol/list-order.ts';
+import { isGone, type ListedName } from '@circlet/shared/protocol/listing.ts';
+import type { OperationEnv, Operation, OutgoingRequest, Reply, RequestFailure } from '../rpc/operation.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Operations } from '../rpc/operations.ts';
 import { ReconnectWait } from '../rpc/reconnect-wait.ts';
@@ -14,7 +15,7 @@ interface Source {
   /** The keys of its last reply, in order, and the index of the first one not yet merged. */
   names: readonly ListedName[];
   at: number;
-  /** The owner has listed every key below this one. */
+  /** The owner has listed every key up to this position. */
   reached: Uint8Array;
   pending: { readonly id: number; readonly sentMs: number } | undefined;
   /** The owner gets no further list request before this time. */
@@ -26,6 +27,7 @@ interface Source {
  * owner's time for other work.
  */
 const PACE_MS = 3;
+const NO_DELIMITER = new Uint8Array(0);
 
 /**
  * Lists one page of keys. It queries R owners per vnode, on as few nodes as possible, and merges their sorted
@@ -37,18 +39,19 @@ const PACE_MS = 3;
  *    page  apple banana cherry?  not until b has passed it
  *
  * If an owner does not reply, another continues from the page's position. If none is left, its vnodes are
- * reported as missing.
+ * reported as missing. "Before" and "after" follow the listing's direction.
  */
 export class ListOperation implements Operation {
   readonly id: number;
   private readonly request: ListRequest;
+  private readonly order: ListOrder;
   private readonly deadlineMs: number;
   private readonly done: (response: ListResponse) => void;
   private sources: Source[] = [];
   /** The owners already tried for each vnode. None is tried twice. */
   private tried = new Map<number, Set<string>>();
   private readonly names: ListedKey[] = [];
-  /** Every key before this position is either in the page or absent. */
+  /** Every key before this position is in the page, absent, or in a folder that has a key in the page. */
   private position: Uint8Array;
   private readonly missing = new Set<number>();
   private readonly reconnect = new ReconnectWait();
@@ -61,7 +64,8 @@ export class ListOperation implements Operation {
     this.request = request;
     this.deadlineMs = deadlineMs;
     this.done = done;
-    this.position = request.from;
+    this.order = new ListOrder(request);
+    this.position = this.order.first;
   }
 
   begin(env: OperationEnv): void {
@@ -83,10 +87,11 @@ export class ListOperation implements Operation {
     const source = this.sources.find(({ pending }) => pending?.id === requestId);
     if (reply.kind !== 'listReply' || source?.node !== node) return;
     source.pending = undefined;
-    source.names = reply.names.filter(({ key }) => compareBytes(key, source.reached) >= 0);
+    const from = this.nextPositionOf(source);
+    source.names = reply.names.filter(({ key }) => this.order.isAhead(key, from));
     source.at = 0;
     // An owner that makes no progress would be queried forever.
-    if (compareBytes(reply.reached, source.reached) <= 0) this.replace(env, source);
+    if (this.order.compare(reply.reached, source.reached) <= 0) this.replace(env, source);
     else source.reached = reply.reached;
     this.advance(env);
   }
@@ -192,7 +197,8 @@ export class ListOperation implements Operation {
    * it back.
    */
   private advance(env: OperationEnv): void {
-    const { end, limit } = this.request;
+    const { order } = this;
+    const { limit } = this.request;
     if (this.missing.size > 0 && !this.isIncomplete) {
       const members = env.ring.topology.members.map(({ name }) => name);
       if (this.reconnect.begin(env, this, members, this.deadlineMs)) return;
@@ -203,8 +209,8 @@ export class ListOperation implements Operation {
       let areAllDone = true;
       for (const source of this.sources) {
         const key = source.names[source.at]?.key;
-        if (key !== undefined && (first === undefined || compareBytes(key, first) < 0)) first = key;
-        if (key !== undefined || compareBytes(source.reached, end) >= 0) continue;
+        if (key !== undefined && (first === undefined || order.compare(key, first) < 0)) first = key;
+        if (key !== undefined || order.isOver(this.nextPositionOf(source))) continue;
         areAllDone = false;
         if (source.pending !== undefined || this.names.length >= limit) continue;
         if (env.nowMs >= source.nextRequestMs) this.requestKeys(env, source);
@@ -222,10 +228,15 @@ export class ListOperation implements Operation {
     }
   }
 
+  /** The page's position is beyond the source's if another source has shown that a folder exists. */
+  private nextPositionOf({ reached }: Source): Uint8Array {
+    return this.order.further(reached, this.position);
+  }
+
   /** Whether a source has not yet listed as far as this key. */
   private isAnySourceBefore(key: Uint8Array): boolean {
     return this.sources.some(
-      ({ names, at, reached }) => at >= names.length && compareBytes(reached, key) <= 0,
+      ({ names, at, reached }) => at >= names.length && this.order.isAhead(key, reached),
     );
   }
 
@@ -234,38 +245,42 @@ export class ListOperation implements Operation {
    * only deleted keys.
    */
   private advancePosition(): void {
-    const [last] = this.sources
-      .map(({ names, at, reached }) => names[at]?.key ?? reached)
-      .toSorted(compareBytes);
-    if (last !== undefined && compareBytes(last, this.position) > 0) this.position = last;
+    const { order } = this;
+    const [slowest] = this.sources
+      .map(({ names, at, reached }) => {
+        const head = names[at];
+        return head === undefined ? reached : order.before(head.key);
+      })
+      .toSorted((a, b) => order.compare(a, b));
+    if (slowest !== undefined) this.position = order.further(slowest, this.position);
   }
 
   private takeKey(key: Uint8Array): void {
+    const { order } = this;
     const entries: ListedName[] = [];
-    for (const source of this.sources) {
-      const head = source.names[source.at];
-      if (head === undefined || compareBytes(head.key, key) !== 0) continue;
-      entries.push(head);
-      source.at++;
+    for (const { names, at } of this.sources) {
+      const head = names[at];
+      if (head !== undefined && compareBytes(head.key, key) === 0) entries.push(head);
     }
-    this.position = keyAfter(key);
     const name = this.resolveKey(key, entries);
     if (name !== undefined) this.names.push(name);
+    this.position = name === undefined ? order.after(key) : order.afterLive(key);
+    const isPassed = (head: ListedName | undefined) =>
+      head !== undefined && !order.isAhead(head.key, this.position);
+    for (const source of this.sources) while (isPassed(source.names[source.at])) source.at++;
   }
 
-  /** Combines the owners' entries for a key. Returns undefined if the key is deleted or expired. */
+  /** Combines the owners' entries for a key. Returns undefined if each has it as deleted or expired. */
   private resolveKey(key: Uint8Array, entries: readonly ListedName[]): ListedKey | undefined {
     const [first] = entries;
-    if (first === undefined) return undefined;
+    if (first === undefined || entries.every((entry) => isGone(entry, this.request.atMs))) return undefined;
     if (first.isLive === 'unsure' || !this.doOwnersAgree(entries, first.digest))
       return { key, isUnsure: true };
     // A release that does not know atomic keys reports a deleted one as live, under the same digest.
-    if (
-      entries.some(({ isLive, expiresAtMs }) => isLive !== first.isLive || expiresAtMs !== first.expiresAtMs)
-    )
-      return { key, isUnsure: true };
-    const hasExpired = first.expiresAtMs > 0 && first.expiresAtMs <= this.request.atMs;
-    return first.isLive === 'no' || hasExpired ? undefined : { key, isUnsure: false };
+    const isUnsure = entries.some(
+      ({ isLive, expiresAtMs }) => isLive !== first.isLive || expiresAtMs !== first.expiresAtMs,
+    );
+    return { key, isUnsure };
   }
 
   /** Whether R owners report this same state. Fewer could all have missed a delete. */
@@ -274,16 +289,24 @@ export class ListOperation implements Operation {
   }
 
   private requestKeys(env: OperationEnv, source: Source): void {
-    const { end, r } = this.request;
-    const vnodes = new Uint8Array(Math.ceil(env.ring.vnodes / 8));
-    for (const vnode of source.vnodes) vnodes[vnode >> 3] = (vnodes[vnode >> 3] ?? 0) | (1 << (vnode & 7));
-    const request = { kind: 'list' as const, from: source.reached, end, vnodes, withDeleted: r > 1 };
+    source.reached = this.nextPositionOf(source);
     source.pending = {
-      id: env.sendRequest(this, source.node, request, this.deadlineMs),
+      id: env.sendRequest(this, source.node, this.requestFor(env, source), this.deadlineMs),
       sentMs: env.nowMs,
     };
     source.nextRequestMs = env.nowMs + PACE_MS;
     env.wake(this, Math.min(this.deadlineMs, env.nowMs + this.nodeTimeoutMs));
+  }
+
+  private requestFor(env: OperationEnv, source: Source): OutgoingRequest {
+    const { r, reverse = false, delimiter = NO_DELIMITER, prefixBytes = 0, atMs } = this.request;
+    const vnodes = new Uint8Array(Math.ceil(env.ring.vnodes / 8));
+    for (const vnode of source.vnodes) vnodes[vnode >> 3] = (vnodes[vnode >> 3] ?? 0) | (1 << (vnode & 7));
+    const list = { ...this.order.rest(source.reached), vnodes, withDeleted: r > 1 };
+    if (!reverse && !this.order.hasFolders) return { kind: 'list', ...list };
+    // One key more than the page needs shows whether it is the last page.
+    const limit = this.request.limit - this.names.length + 1;
+    return { kind: 'browse', ...list, reverse, delimiter, prefixBytes, limit, atMs: Math.floor(atMs) };
   }
 
   private end(env: OperationEnv, next: Uint8Array | undefined): void {

@@ -1,9 +1,8 @@
-/** A request for one page of full keys, in byte order. */
-export interface ListRequest {
+import type { ListRange } from '@circlet/shared/protocol/list-order.ts';
+
+/** A request for one page of full keys. Of each folder, the page has only the first key that may be live. */
+export interface ListRequest extends ListRange {
   readonly id: number;
-  /** The range is from `from`, inclusive, to `end`, exclusive. */
-  readonly from: Uint8Array;
-  readonly end: Uint8Array;
   readonly limit: number;
   /** How many owners of each key to query: 1..N. */
   readonly r: number;
@@ -15,7 +14,7 @@ export interface ListRequest {
 export interface ListResponse {
   readonly kind: 'listed';
   readonly names: readonly ListedKey[];
-  /** Where the next page starts. Undefined on the last page. */
+  /** The position at which the next page starts (`ListOrder`). Undefined on the last page. */
   readonly next: Uint8Array | undefined;
   /** Vnodes for which too few owners replied, so their keys may be missing. */
   readonly missing: readonly number[];
@@ -23,6 +22,6 @@ export interface ListResponse {
 
 export interface ListedKey {
   readonly key: Uint8Array;
-  /** Only a read can decide whether the key exists: its owners disagree, or it has several siblings. */
+  /** Only a read can decide whether the key exists: its owners disagree or are too few, or it has several siblings. */
   readonly isUnsure: boolean;
 }

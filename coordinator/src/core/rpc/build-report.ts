@@ -1,3 +1,4 @@
+import { isListRequest } from '@circlet/shared/protocol/listing.ts';
 import { toHex } from '@circlet/shared/codec/bytes.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { OperationEnv, Reply, RequestFailure } from './operation.ts';
@@ -39,7 +40,7 @@ function callOf(
   role: NodeRole,
   beganMs: number,
 ): ReplicaCall | undefined {
-  if (request.kind === 'list') return undefined;
+  if (isListRequest(request)) return undefined;
   const isRead = request.kind === 'read';
   return {
     node,

@@ -2,7 +2,7 @@ import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { Propose, Vote } from '@circlet/shared/protocol/atomic.ts';
-import type { List } from '@circlet/shared/protocol/listing.ts';
+import type { Browse, List } from '@circlet/shared/protocol/listing.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Lead, Merge, Read, RefusalReason } from '@circlet/shared/protocol/replica.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
@@ -43,6 +43,7 @@ export type OutgoingRequest =
   | ({ readonly kind: 'merge' } & Omit<Merge, 'id' | 'deadlineMs'>)
   | ({ readonly kind: 'read' } & Omit<Read, 'id' | 'deadlineMs'>)
   | ({ readonly kind: 'list' } & Omit<List, 'id' | 'deadlineMs'>)
+  | ({ readonly kind: 'browse' } & Omit<Browse, 'id' | 'deadlineMs'>)
   | ({ readonly kind: 'vote' } & Omit<Vote, 'id' | 'deadlineMs'>)
   | ({ readonly kind: 'propose'; readonly command: Command } & Pick<
       Propose,

@@ -1,6 +1,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
+import { isListRequest } from '@circlet/shared/protocol/listing.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { PageAssembler } from '@circlet/shared/protocol/pages.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
@@ -215,7 +216,8 @@ export class Operations implements OperationEnv {
     this.complete(sent, reply);
     const view = this.node(from.name);
     const { kind } = sent.request;
-    if (kind !== 'list') (kind === 'read' ? view.reads : view.writes).add(this.nowMs - sent.sentMs);
+    if (!isListRequest(sent.request))
+      (kind === 'read' ? view.reads : view.writes).add(this.nowMs - sent.sentMs);
     sent.operation.onReply(this, from.name, sent.knownAs, reply);
   }
 

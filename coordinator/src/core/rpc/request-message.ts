@@ -1,3 +1,4 @@
+import { isListRequest } from '@circlet/shared/protocol/listing.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { OutgoingRequest } from './operation.ts';
 
@@ -16,7 +17,7 @@ export function requestMessage(request: OutgoingRequest, id: number, deadlineMs:
     return { kind: 'vote', id, deadlineMs, key, wantsState, state };
   }
   if (request.kind === 'propose') return proposeMessage(request, id, deadlineMs);
-  if (request.kind === 'list') return { ...request, id, deadlineMs };
+  if (isListRequest(request)) return { ...request, id, deadlineMs };
   return {
     kind: 'lead',
     id,

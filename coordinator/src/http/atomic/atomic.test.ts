@@ -348,6 +348,7 @@ it.each<[string, Options, Right[]]>([
   ['PUT', { path: `${KEY}?explain=1` }, ['write', 'admin']],
   ['GET', { path: '/v1/atomic/b' }, ['list']],
   ['GET', { path: '/v1/atomic/b?values=1' }, ['list', 'read']],
+  ['GET', { path: '/v1/atomic/b?values=meta' }, ['list', 'read']],
 ])('an atomic %s with %j needs exactly the rights %j', async (method, options, rights) => {
   expect([200, 204, 404, 412]).toContain(await statusOf(appWith(...rights), method, options));
   for (const missing of rights) {

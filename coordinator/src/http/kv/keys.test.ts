@@ -75,6 +75,28 @@ describe('key listings', () => {
     expect(objects[0].context).toMatch(/^[\w-]+$/);
   });
 
+  it('a listing with values=meta has sizes and the number of siblings in place of values', async () => {
+    const test = testApp();
+    await put(test, 'one', 'four', { 'content-type': 'text/plain', 'circlet-ttl': '60' });
+    await put(test, 'two', 'x');
+    await put(test, 'two', 'yy');
+    const { objects } = await page(test, '?values=meta');
+    expect(objects).toMatchObject([
+      { key: 'one', status: 200, bytes: 4, contentType: 'text/plain', ttlSeconds: 60 },
+      { key: 'two', status: 300, bytes: 3, siblingCount: 2 },
+    ]);
+    expect(JSON.stringify(objects)).not.toMatch(/valueBase64|"siblings"/);
+  });
+
+  it('a forward cursor is a position in base64url, as in every release, and no cursor changes direction', async () => {
+    const test = await filled('a', 'b', 'c');
+    expect((await page(test, '?limit=1')).cursor).toBe('YQA');
+    expect((await page(test, '?cursor=YQA')).keys).toEqual(['b', 'c']);
+    await expect(page(test, '?cursor=YQA&reverse=1')).rejects.toThrow(/^400 .*without reverse=1/);
+    const { cursor } = await page(test, '?limit=1&reverse=1');
+    await expect(page(test, `?cursor=${cursor}`)).rejects.toThrow(/^400 .*with reverse=1/);
+  });
+
   it('a page with values stays within its size limit, counting all siblings', async () => {
     const test = testApp();
     const value = 'v'.repeat(300_000);
@@ -124,6 +146,12 @@ describe('key listings', () => {
     '?prefix=%FF',
     `?prefix=${'x'.repeat(1025)}`,
     '?prefix=%00',
+    '?start=b&end=a&reverse=1',
+    '?start=%FF',
+    '?end=%00',
+    '?delimiter=%C3',
+    '?reverse=true',
+    '?reverse=1&cursor=r.',
     '?w=1',
   ])('a listing with the query %s gets 400', async (query) => {
     const { status, code } = await problemOfResponse(await testApp().app.request(`/v1/kv/b${query}`));

@@ -1,15 +1,9 @@
 import type { BatchResult } from '@circlet/api/objects.ts';
-import { prefixEnd } from '@circlet/shared/protocol/listing.ts';
-import {
-  KEY_BYTES_MAX,
-  SMALL_BYTES_MAX,
-  TIMEOUT_MS_MIN,
-  VALUE_BYTES_MAX,
-} from '@circlet/shared/protocol/limits.ts';
-import { type FullKey, fullKey, splitKey } from '@circlet/shared/ring/key.ts';
+import { ListOrder, type ListRange } from '@circlet/shared/protocol/list-order.ts';
+import { SMALL_BYTES_MAX, TIMEOUT_MS_MIN, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
+import { type FullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { ListedKey } from '../../core/list/page.ts';
-import { isUtf8 } from '../../node/builtins.ts';
 import type { Admission } from '../../core/admission/admission.ts';
 import { BudgetShare } from '../../core/admission/byte-budget.ts';
 import { CLOCK_UNKNOWN } from '../../service/clock-unknown.ts';
@@ -19,10 +13,11 @@ import type { KeySpace } from './key-space.ts';
 import { bucketInPath } from '../parse/key-path.ts';
 import { BATCH_CONCURRENCY, SIBLINGS_RESPONSE_BYTES_MAX } from '../../service/limits.ts';
 import type { CoordinatorPort } from '../../service/port.ts';
-import { NOT_READY, type Problem, Refused, invalidParameter } from '../../service/problems.ts';
+import { NOT_READY, type Problem, Refused } from '../../service/problems.ts';
+import { cursorOf, listRange } from '../parse/list-range.ts';
 import type { ListParams } from '../parse/quorum-params.ts';
 import { uncachedReply, type Reply } from '../reply.ts';
-import { prefixWarning } from './warnings.ts';
+import { plusWarning } from './warnings.ts';
 
 export interface KeyListOptions {
   readonly port: CoordinatorPort;
@@ -33,21 +28,22 @@ export interface KeyListOptions {
   readonly nowMs: () => number | undefined;
 }
 
-/** One key of a page. */
+/** One key or folder of a page. */
 interface PageItem {
   readonly key: string;
+  readonly isFolder?: true;
   /** Set when the page includes values. */
   readonly object?: object;
   /** The size of the key's values as they are sent. */
   readonly bytes: number;
 }
 
-/** Undefined if the key has no live value, or if the read failed (its vnode is then listed in `missing`). */
+/** Undefined if the key has no live value, or if its value is wanted and cannot be read. */
 type KeyReadResult = PageItem | undefined | 'overloaded';
 
 /**
- * Handles `GET /v1/kv/{bucket}` and `GET /v1/atomic/{bucket}`: lists the live keys in byte order, a page at a
- * time. A cursor is only a position among the keys, so it works on any coordinator, under any topology, and
+ * Handles `GET /v1/kv/{bucket}` and `GET /v1/atomic/{bucket}`: lists the live keys of a range in order, a page at
+ * a time. A cursor is only a position among the keys, so it works on any coordinator, under any topology, and
  * never expires.
  */
 export class KeyListHandler {
@@ -74,7 +70,7 @@ export class KeyListHandler {
       if (params.values) admission.releaseValuePage();
       if (page.isCutShort) admission.onPageCutShort(monotonicMs());
     }
-    return page.reply(name, prefixWarning(request.query));
+    return page.reply(name, plusWarning(request.query));
   }
 }
 
@@ -84,7 +80,8 @@ class Page {
   private readonly space: KeySpace;
   private readonly share: BudgetShare;
   private readonly params: ListParams;
-  private readonly end: Uint8Array;
+  private readonly range: ListRange;
+  private readonly order: ListOrder;
   private readonly deadlineMs: number;
   private readonly items: PageItem[] = [];
   private readonly missing = new Set<number>();
@@ -105,20 +102,19 @@ class Page {
     this.space = space;
     this.share = share;
     this.params = params;
-    const first = fullKey(bucket, keyBytes('prefix', Buffer.from(params.prefix, 'latin1')));
-    this.end = prefixEnd(first);
-    this.next = first;
-    if (params.cursor !== undefined) {
-      const cursor = fullKey(bucket, cursorBytes(params.cursor));
-      if (Buffer.compare(cursor, first) > 0) this.next = cursor;
-    }
+    this.range = listRange(bucket, params);
+    this.order = new ListOrder(this.range);
+    this.next = this.order.isOver(this.order.first) ? undefined : this.order.first;
     this.deadlineMs = options.monotonicMs() + params.quorum.timeoutMs;
   }
 
   reply(bucket: string, warning: string | undefined): Reply {
-    const { items, missing, next, params } = this;
+    const { missing, next, params } = this;
+    const items = this.items.filter(({ isFolder }) => !isFolder);
+    const folders = this.items.filter(({ isFolder }) => isFolder);
     const rest = {
-      cursor: next === undefined ? null : Buffer.from(splitKey(next).key).toString('base64url'),
+      prefixes: this.order.hasFolders ? folders.map(({ key }) => key) : undefined,
+      cursor: next === undefined ? null : cursorOf(next, params.reverse),
       complete: missing.size === 0,
       missing: [...missing].toSorted((a, b) => a - b),
       warning,
@@ -170,9 +166,14 @@ class Page {
   }
 
   private async fetchKeys(from: Uint8Array, limit: number): Promise<void> {
+    const { order } = this;
     const { port, nowMs } = this.options;
     const { quorum, values } = this.params;
-    const range = { from, end: this.end, limit: values ? Math.min(limit, this.concurrency) : limit };
+    const range = {
+      ...this.range,
+      ...order.rest(from),
+      limit: values ? Math.min(limit, this.concurrency) : limit,
+    };
     // Leave half of the time for reading the keys that the listing is unsure about.
     const timeoutMs = Math.max(TIMEOUT_MS_MIN, Math.floor(this.leftMs / 2));
     const atMs = nowMs();
@@ -181,14 +182,14 @@ class Page {
     if (listing.kind === 'noResponse') throw new Refused(LISTING_PROBLEMS[listing.why]);
     for (const vnode of listing.missing) this.missing.add(vnode);
     this.next = listing.next;
-    const toRead = listing.names.filter(({ isUnsure }) => isUnsure || values);
+    const toRead = listing.names.filter(({ key, isUnsure }) => isUnsure || this.needsValue(key));
     const read = new Map<ListedKey, KeyReadResult>();
     for (const name of listing.names) {
       const isToRead = name === toRead[read.size];
       // Leave the rest for the next page, because a key whose read timed out would be missing from this one.
       const isLate = isToRead && read.size > 0 && this.leftMs < quorum.timeoutMs / 4;
       if (this.isFull || isLate) {
-        this.next = name.key;
+        this.next = order.before(name.key);
         return;
       }
       if (isToRead) {
@@ -196,12 +197,17 @@ class Page {
         const found = await Promise.all(group.map((each) => this.read(each.key)));
         group.forEach((each, at) => read.set(each, found[at]));
       }
-      let item = read.has(name) ? read.get(name) : { key: keyText(name.key), bytes: 0 };
+      let item = read.has(name) ? read.get(name) : this.bareItem(name.key);
       // Retry the page's first key alone, because the page's other reads may have held the budget.
       if (item === 'overloaded' && this.items.length === 0) item = await this.read(name.key);
       if (item === 'overloaded') {
         this.isCutShort = true;
-        this.next = name.key;
+        this.next = order.before(name.key);
+        return;
+      }
+      if (item === undefined && order.folderOf(name.key) !== undefined) {
+        // The listing skipped the rest of the folder, where another key may be live.
+        this.next = order.after(name.key);
         return;
       }
       if (item === undefined) continue;
@@ -211,25 +217,43 @@ class Page {
     }
   }
 
+  private needsValue(key: FullKey): boolean {
+    return this.params.values !== false && this.order.folderOf(key) === undefined;
+  }
+
+  /** Returns the item without a value that stands for a live key: the key itself, or its folder. */
+  private bareItem(key: FullKey): PageItem {
+    const folder = this.order.folderOf(key);
+    return folder === undefined
+      ? { key: keyText(key), bytes: 0 }
+      : { key: keyText(folder), isFolder: true, bytes: 0 };
+  }
+
   private async read(key: FullKey): Promise<KeyReadResult> {
-    if (this.params.values && !this.options.admission.hasRoomForValues(this.share, this.share.bytes))
-      return 'overloaded';
-    const result = await this.space.read(key, { ...this.params.readQuorum, timeoutMs: this.leftMs });
+    const { values, readQuorum, degradedQuorum } = this.params;
+    const { admission, port } = this.options;
+    if (values && !admission.hasRoomForValues(this.share, this.share.bytes)) return 'overloaded';
+    const { ring } = port.cluster;
+    const vnode = ring && vnodeOf(positionOf(key), ring.vnodes);
+    const quorum = vnode !== undefined && this.missing.has(vnode) ? degradedQuorum : readQuorum;
+    const result = await this.space.read(key, { ...quorum, timeoutMs: this.leftMs });
     if (result.kind === 'absent') return undefined;
-    if (result.kind === 'found') {
-      // Drop the value: a page without values can have ten thousand keys.
-      if (!this.params.values) return { key: keyText(key), bytes: 0 };
-      const object = { key: keyText(key), ...result.json() };
-      const bytes = bytesOf(object);
-      this.share.add(bytes);
-      return { key: object.key, bytes, object: bytes > SMALL_BYTES_MAX ? new EncodedItem(object) : object };
+    if (result.kind === 'failed') {
+      if (result.problem.code === 'overloaded') return 'overloaded';
+      if (vnode !== undefined) this.missing.add(vnode);
     }
-    if (result.problem.code === 'overloaded') return 'overloaded';
-    const { ring } = this.options.port.cluster;
-    if (ring !== undefined) this.missing.add(vnodeOf(positionOf(key), ring.vnodes));
-    return undefined;
+    // Drop the value: a page without values can have ten thousand keys. After a failed read, an owner's word counts.
+    if (!this.needsValue(key)) return this.bareItem(key);
+    if (result.kind === 'failed' && values !== 'meta') return undefined;
+    const json = result.kind === 'found' ? result.json() : UNREAD;
+    const object = { key: keyText(key), ...(values === 'meta' ? summaryOf(json) : json) };
+    const bytes = values === 'meta' ? JSON.stringify(object).length : bytesOf(json);
+    this.share.add(bytes);
+    return { key: object.key, bytes, object: bytes > SMALL_BYTES_MAX ? new EncodedItem(object) : object };
   }
 }
+
+const UNREAD: BatchResult = { status: 503 };
 
 const TOO_SLOW: Problem = {
   code: 'timeout',
@@ -258,19 +282,18 @@ function bytesOf({ valueBase64 = '', siblings = [] }: BatchResult): number {
   return siblings.reduce((sum, sibling) => sum + sibling.valueBase64.length, valueBase64.length);
 }
 
+/** Replaces the values of a result with their size and number. */
+function summaryOf({ valueBase64, siblings, ...rest }: BatchResult): object {
+  if (siblings === undefined)
+    return {
+      ...rest,
+      bytes: valueBase64 === undefined ? undefined : Buffer.byteLength(valueBase64, 'base64'),
+    };
+  return {
+    ...rest,
+    bytes: siblings.reduce((sum, sibling) => sum + Buffer.byteLength(sibling.valueBase64, 'base64'), 0),
+    siblingCount: siblings.length + (rest.siblingsOmitted ?? 0),
+  };
+}
+
 const keyText = (key: FullKey) => Buffer.from(splitKey(key).key).toString();
-
-function cursorBytes(text: string): Uint8Array {
-  const bytes = Buffer.from(text, 'base64url');
-  const isValid =
-    bytes.length > 0 && bytes.length <= KEY_BYTES_MAX + 1 && bytes.toString('base64url') === text;
-  if (isValid) return bytes;
-  throw invalidParameter('cursor', 'cursor must come from an earlier page of this bucket.');
-}
-
-function keyBytes(name: string, bytes: Uint8Array): Uint8Array {
-  if (bytes.length > KEY_BYTES_MAX)
-    throw invalidParameter(name, `${name} is longer than ${KEY_BYTES_MAX} bytes, the limit of a key.`);
-  if (isUtf8(bytes) && !bytes.includes(0)) return bytes;
-  throw invalidParameter(name, `${name} must be the start of a key, in percent-encoded UTF-8 without NUL.`);
-}

@@ -20,10 +20,11 @@ export function metaWarning(meta: Body['meta']): string | undefined {
 }
 
 /** `query` is still percent-encoded. Form encoders write a space as `+`, and Circlet reads that as a plus. */
-export function prefixWarning(query: string): string | undefined {
-  return /(?:^|&)prefix=[^&]*\+/.test(query)
-    ? 'The "+" in prefix was read as a plus, not as a space. Write a space as %20 and a plus as %2B.'
-    : undefined;
+export function plusWarning(query: string): string | undefined {
+  const name = /(?:^|&)(prefix|start|end|delimiter)=[^&]*\+/.exec(query)?.[1];
+  return (
+    name && `The "+" in ${name} was read as a plus, not as a space. Write a space as %20 and a plus as %2B.`
+  );
 }
 
 export function withWarning(warning: string | undefined, response: HandlerResult): HandlerResult {

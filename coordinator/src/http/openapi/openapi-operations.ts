@@ -311,7 +311,7 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     tag: 'objects',
     summary: 'List the keys of a bucket',
     description:
-      'Returns pages of keys in byte order. No key appears twice. A key that exists throughout the listing is returned if a contacted owner has it; `missing` lists the vnodes with too few owners.',
+      'Returns pages of keys in byte order or its reverse. No key appears twice. A key that exists throughout the listing is returned if a contacted owner has it; `missing` lists the vnodes with too few owners.',
     query: 'list',
     requestHeaders: ['traceparent'],
     responses: {
@@ -386,7 +386,7 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     tag: 'atomic',
     summary: 'List the atomic keys of a bucket',
     description:
-      'Returns pages of keys in byte order, from a majority of their owners. Each value is read linearizably, but a page is not a snapshot. `missing` lists the vnodes without a majority.',
+      'Returns pages of keys in byte order or its reverse, from a majority of their owners. Each value is read linearizably, but a page is not a snapshot. `missing` lists the vnodes without a majority.',
     query: 'atomicList',
     requestHeaders: ['traceparent'],
     responses: {

@@ -56,11 +56,17 @@ export interface ListParams {
    * another listed.
    */
   readonly readQuorum: Quorum;
-  /** One character per byte. */
+  /** The quorum for the keys of a vnode that is already reported as missing: it settles for the reachable replicas. */
+  readonly degradedQuorum: Quorum;
+  /** These four have one character per byte. */
   readonly prefix: string;
+  readonly start: string;
+  readonly end: string | undefined;
+  readonly delimiter: string;
+  readonly reverse: boolean;
   readonly cursor: string | undefined;
   readonly limit: number;
-  readonly values: boolean;
+  readonly values: boolean | 'meta';
 }
 
 /** Parses a listing's query. By default, a listing contacts one owner of each key. */
@@ -68,11 +74,26 @@ export function listParams(query: string, replicas: number): ListParams {
   const rules = queryRulesFor(replicas);
   const parsed = rules.list.safeParse(parseQuery(query));
   if (!parsed.success) throw refusalOf(parsed.error.issues[0], rules.list);
-  const { prefix = '', cursor, limit, values, r = 'one', timeout } = parsed.data;
+  return listParamsOf(parsed.data, replicas);
+}
+
+function listParamsOf(query: z.output<QueryRules['list']>, replicas: number): ListParams {
+  const { prefix = '', start = '', end, delimiter = '', cursor, values, r = 'one', timeout } = query;
   const quorum = quorumOf({ r, timeout }, replicas);
   const majority = quorumOf({ timeout }, replicas);
-  const readQuorum = quorum.r < majority.r ? majority : quorum;
-  return { quorum, readQuorum, prefix, cursor, limit: limit ?? KEYS_DEFAULT, values: values === '1' };
+  return {
+    quorum,
+    readQuorum: quorum.r < majority.r ? majority : quorum,
+    degradedQuorum: majority,
+    prefix,
+    start,
+    end,
+    delimiter,
+    reverse: query.reverse === '1',
+    cursor,
+    limit: query.limit ?? KEYS_DEFAULT,
+    values: values === 'meta' ? values : values === '1',
+  };
 }
 
 /** The query parameters of a request for an atomic key. */
@@ -91,15 +112,7 @@ export function atomicParams(query: string): AtomicParams {
 
 /** Parses the query of an atomic listing. It contacts a majority, which has every acknowledged write. */
 export function atomicListParams(query: string, replicas: number): ListParams {
-  const {
-    prefix = '',
-    cursor,
-    limit,
-    values,
-    timeout,
-  } = parseAtomicQuery(query, queryRulesFor(1).atomicList);
-  const quorum = quorumOf({ r: 'quorum', timeout }, replicas);
-  return { quorum, readQuorum: quorum, prefix, cursor, limit: limit ?? KEYS_DEFAULT, values: values === '1' };
+  return listParamsOf({ ...parseAtomicQuery(query, queryRulesFor(1).atomicList), r: 'quorum' }, replicas);
 }
 
 /** Returns whether the query of `locate` asks for the atomic key. That route ignores other parameters. */

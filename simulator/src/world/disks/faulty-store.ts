@@ -120,8 +120,8 @@ export class FaultyStore implements Store {
     return { entries: this.markCorrupt(table, entries), isAll };
   }
 
-  scanKeys(from: Uint8Array, end: Uint8Array, limit: number): readonly Locator[] {
-    return this.engine.scanKeys(from, end, limit);
+  scanKeys(from: Uint8Array, end: Uint8Array, limit: number, reverse = false): readonly Locator[] {
+    return this.engine.scanKeys(from, end, limit, reverse);
   }
 
   isIndexed(at: Locator): boolean {

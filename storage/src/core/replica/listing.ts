@@ -5,39 +5,56 @@ import { type KeyState, liveSiblings } from '@circlet/shared/causality/key-state
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
-import { keyAfter, type List, type ListedName } from '@circlet/shared/protocol/listing.ts';
+import { ListOrder } from '@circlet/shared/protocol/list-order.ts';
+import { isGone, type ListedName } from '@circlet/shared/protocol/listing.ts';
 import { NO_DIGEST } from '@circlet/shared/protocol/replica.ts';
 import { isRow, type Replicas } from './replicas.ts';
 import { stateOf } from '../store/row.ts';
 import type { Store } from '../store/store.ts';
 
 /**
- * Builds the reply to a `list` request: this owner's keys in a range, in byte order. Rows are stored in ring
- * order, so the keys come from the store's key index. An index entry whose row is gone is skipped.
+ * Builds the reply to a `list` or `browse` request: this owner's keys in a range, in order. Rows are stored in
+ * ring order, so the keys come from the store's key index. An index entry whose row is gone is skipped.
  */
 export function listKeys(
   store: Store,
   replicas: Replicas,
   vnodes: number,
-  { id, from, end, vnodes: wanted, withDeleted }: List,
+  request: MessageOf<'list'> | MessageOf<'browse'>,
 ): MessageOf<'listReply'> {
-  const found = store.scanKeys(from, end, NAMES_MAX);
+  const { id, vnodes: wanted, withDeleted } = request;
+  const { limit, atMs } = request.kind === 'browse' ? request : { limit: NAMES_MAX, atMs: 0 };
+  const order = new ListOrder(request);
   const generation = replicas.ring?.topology.generation ?? '';
   const names: ListedName[] = [];
+  let reached = order.first;
   let bytes = 0;
-  for (const { key, prefix } of found) {
-    const { vnode } = rangeOf(prefix, 0, vnodes);
-    if (((wanted[vnode >> 3] ?? 0) & (1 << (vnode & 7))) === 0) continue;
-    const row = replicas.find('rows', { prefix, key });
-    if (row === undefined) continue;
-    const name =
-      isRow(row) && row.suspectSince === undefined ? toListEntry(key, row, generation) : unsure(key);
-    if (withDeleted || name.isLive !== 'no') names.push(name);
-    if (isRow(row)) bytes += row.state.length;
-    if (bytes >= BYTES_MAX) return { kind: 'listReply', id, names, reached: keyAfter(key) };
+  let live = 0;
+  let count = order.hasFolders ? NAMES_AFTER_FOLDER : NAMES_MAX;
+  for (let left = NAMES_MAX; left > 0 && !order.isOver(reached); ) {
+    const { from, end } = order.rest(reached);
+    const found = store.scanKeys(from, end, count, order.reverse);
+    for (const { key, prefix } of found) {
+      const { vnode } = rangeOf(prefix, 0, vnodes);
+      if (((wanted[vnode >> 3] ?? 0) & (1 << (vnode & 7))) === 0 || !order.isAhead(key, reached)) continue;
+      const row = replicas.find('rows', { prefix, key });
+      if (row === undefined) continue;
+      const name =
+        isRow(row) && row.suspectSince === undefined ? toListEntry(key, row, generation) : unsure(key);
+      if (withDeleted || name.isLive !== 'no') names.push(name);
+      const mayBeLive = !isGone(name, atMs);
+      reached = mayBeLive ? order.afterLive(key) : order.after(key);
+      if (mayBeLive) live++;
+      if (isRow(row)) bytes += row.state.length;
+      if (bytes >= BYTES_MAX || live >= limit) return { kind: 'listReply', id, names, reached };
+    }
+    const last = found[count - 1];
+    const scannedTo = last === undefined ? order.last : order.after(last.key);
+    const hasSkipped = order.compare(reached, scannedTo) > 0;
+    if (!hasSkipped) reached = scannedTo;
+    left -= count;
+    count = Math.min(left, hasSkipped ? NAMES_AFTER_FOLDER : 2 * count);
   }
-  const last = found.at(-1);
-  const reached = last === undefined || found.length < NAMES_MAX ? end : keyAfter(last.key);
   return { kind: 'listReply', id, names, reached };
 }
 
@@ -79,5 +96,7 @@ const unsure = (key: Uint8Array): ListedName => ({
 
 /** Bounds the time on the thread that serves requests to between 0.5 and 1 ms. */
 const NAMES_MAX = 100;
+/** The first scan after a folder is short, because its first key may begin the next folder to skip. */
+const NAMES_AFTER_FOLDER = 4;
 /** Each row is loaded in full, and a hundred rows can take 800 MiB. */
 const BYTES_MAX = 4 * 1024 * 1024;

@@ -1,3 +1,4 @@
+import { isListRequest } from '@circlet/shared/protocol/listing.ts';
 import { isReplicaRequest, type Message } from '@circlet/shared/protocol/message.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 
@@ -24,7 +25,7 @@ export class Overtaking {
       return !this.busy.has(prefixOf(positionOf(message.key)));
     }
     // A read that passed a write of its key would be stale, and cause a needless read repair.
-    if (isReplicaRequest(message) && message.kind !== 'list')
+    if (isReplicaRequest(message) && !isListRequest(message))
       this.busy.add(prefixOf(positionOf(message.key)));
     else if (message.kind === 'allowance') this.reservedReadId = message.readId;
     else if (message.kind === 'topologyResponse') this.isTopologyWaiting = true;

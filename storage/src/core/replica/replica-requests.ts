@@ -7,6 +7,7 @@ import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import { HEAVY_ROW_BYTES } from '@circlet/shared/protocol/allowance.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { CLOCK_ERROR_MS, STATE_PART_BYTES_MAX, TIMEOUT_MS_MAX } from '@circlet/shared/protocol/limits.ts';
+import { isListRequest } from '@circlet/shared/protocol/listing.ts';
 import type { MessageOf, ReplicaRequest } from '@circlet/shared/protocol/message.ts';
 import { NO_DIGEST, NO_STATE, type RefusalReason } from '@circlet/shared/protocol/replica.ts';
 import { checkFullKey, type FullKey } from '@circlet/shared/ring/key.ts';
@@ -73,13 +74,13 @@ export class ReplicaRequests {
     if (leftMs < 0 || leftMs > TIMEOUT_MS_MAX + CLOCK_ERROR_MS) return 'expired';
     if (!this.topologies.isShared(step, from)) return 'wrong_epoch';
     if (!this.readiness.ready) return 'not_ready';
-    const isWrite = message.kind !== 'read' && message.kind !== 'list';
+    const isWrite = message.kind !== 'read' && !isListRequest(message);
     return isWrite && this.options.store.readOnly ? 'read_only' : undefined;
   }
 
   private serve(step: Step, from: FrameHeader, message: ReplicaRequest): void {
     try {
-      if (message.kind === 'list') {
+      if (isListRequest(message)) {
         this.list(step, from, message);
         return;
       }
@@ -103,7 +104,7 @@ export class ReplicaRequests {
     else step.effects.push(send(addressOf(from), reply));
   }
 
-  private list(step: Step, from: FrameHeader, message: MessageOf<'list'>): void {
+  private list(step: Step, from: FrameHeader, message: MessageOf<'list'> | MessageOf<'browse'>): void {
     const { replicas, options } = this;
     const { ring } = replicas;
     if (ring === undefined || replicas.isRefilling) refuse(step, from, message, 'not_ready');

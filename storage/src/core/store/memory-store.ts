@@ -93,10 +93,13 @@ export class MemoryStore implements Store {
     return { entries, isAll: entries.length < limit };
   }
 
-  scanKeys(from: Uint8Array, end: Uint8Array, limit: number): readonly Locator[] {
+  scanKeys(from: Uint8Array, end: Uint8Array, limit: number, reverse = false): readonly Locator[] {
     const found: Locator[] = [];
-    for (const { prefix, key } of this.byKey.from({ prefix: 0, key: from })) {
-      if (found.length >= limit || compareBytes(key, end) >= 0) break;
+    const entries = reverse
+      ? this.byKey.below({ prefix: 0, key: end })
+      : this.byKey.from({ prefix: 0, key: from });
+    for (const { prefix, key } of entries) {
+      if (found.length >= limit || compareBytes(key, from) < 0 || compareBytes(key, end) >= 0) break;
       found.push({ prefix, key });
     }
     return found;

@@ -10,6 +10,7 @@ it('a sorted list agrees with a set while it grows to many chunks and shrinks to
     const sorted = [...model].toSorted((a, b) => a - b);
     expect([...list.from(undefined)]).toEqual(sorted);
     expect([...list.from(key)]).toEqual(sorted.filter((item) => item >= key));
+    expect([...list.below(key)]).toEqual(sorted.filter((item) => item < key).toReversed());
     expect(list.size).toBe(model.size);
   };
   const toggle = (key: number, step: number) => {

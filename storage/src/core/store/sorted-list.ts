@@ -53,6 +53,16 @@ export class SortedList<Key, Item extends Key> {
     }
   }
 
+  /** The items below `key`, in descending order. The list must not change during the iteration. */
+  *below(key: Key): Generator<Item> {
+    const first = this.chunkOf(key);
+    for (let position = first; position >= 0; position--) {
+      const chunk = this.chunks[position] ?? [];
+      const end = position === first ? this.indexIn(chunk, key) : chunk.length;
+      for (let i = end - 1; i >= 0; i--) yield chunk[i] as Item;
+    }
+  }
+
   /** The position of the chunk in which the key is, or would be. */
   private chunkOf(key: Key): number {
     let low = 0;

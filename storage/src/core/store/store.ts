@@ -25,10 +25,11 @@ export interface Store {
   /** Scans like `scan`, with a byte limit as well: a few hundred rows can take hundreds of megabytes. */
   scanWithin(table: Table, after: Locator | undefined, limits: ScanLimits): ScanResult;
   /**
-   * Returns at most `limit` keys of the key index in byte order, from `from` up to but excluding `end`. The
-   * index covers the `rows` table, and may still list a key whose row is gone.
+   * Returns at most `limit` keys of the key index in byte order, from `from` up to but excluding `end`. With
+   * `reverse`, it begins at the top of that range and descends. The index covers the `rows` table, and may still
+   * list a key whose row is gone.
    */
-  scanKeys(from: Uint8Array, end: Uint8Array, limit: number): readonly Locator[];
+  scanKeys(from: Uint8Array, end: Uint8Array, limit: number, reverse?: boolean): readonly Locator[];
   /**
    * Returns whether the key index has this key. The index has no checksums, so this is how a lost entry is
    * detected.
