@@ -72,10 +72,7 @@ const atomicSummarySchema = atomicObjectSchema
   .omit({ valueBase64: true })
   .partial()
   .extend({ key: z.string(), status: z.int(), bytes: z.int().optional() })
-  .meta({
-    id: 'AtomicSummary',
-    description: 'With `values=meta`. A key that cannot be read has only `key` and the status 503.',
-  });
+  .describe('With `values=meta`. A key that cannot be read has only `key` and the status 503.');
 
 export const atomicKeysSchema = z
   .object({

@@ -10,7 +10,8 @@ it.each(['bucket', 'atomic'] as const)(
   '%s.keys lists a range in either direction, and requests only its limit',
   async (kind) => {
     const proxy = await proxyTo(url);
-    const handle = connect({ url: proxy.url })[kind](newBucket());
+    const circlet = connect({ url: proxy.url });
+    const handle = kind === 'bucket' ? circlet.bucket(newBucket()) : circlet.atomic(newBucket());
     for (const key of ['a', 'b 1', 'b+2', 'c', 'd']) await handle.set(key, 1);
     expect(await all(handle.keys({ start: 'b+2', end: 'd' }))).toEqual(['b+2', 'c']);
     proxy.seen.length = 0;

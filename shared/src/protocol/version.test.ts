@@ -167,7 +167,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '9f5275ecf1d9ecce92be3b606d6982207a4809dda56ec539f1c85f43557ce433',
+      '109462b7e58aadb71651aac0b07302fe724d18af1fad1c6fc519e329546ef043',
     );
   });
 

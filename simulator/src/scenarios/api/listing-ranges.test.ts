@@ -115,9 +115,9 @@ it('every listing equals a sorted model, with deleted and expired keys, a stale 
       prefixes: [...new Set(inRange.flatMap(folderOf))],
     });
   });
-  await fc.assert(matchesModel, { numRuns: runs(200) });
+  await fc.assert(matchesModel, runs(200));
   world.crash('n2');
-  await fc.assert(matchesModel, { numRuns: runs(100) });
+  await fc.assert(matchesModel, runs(100));
 });
 
 it.each([0, 1])(
