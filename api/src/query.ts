@@ -11,6 +11,9 @@ import * as z from 'zod';
 export const KEYS_DEFAULT = 1_000;
 export const KEYS_MAX = 10_000;
 
+const keyText = (meaning: string) =>
+  z.string().meta({ maxLength: KEY_BYTES_MAX, pattern: String.raw`^[^\x00]*$` }).optional().describe(meaning);
+
 /** Returns the query schemas of all routes. The valid quorums depend on N. */
 export function querySchemas(replicas: number) {
   const numbers = Array.from({ length: replicas }, (_, i) => `${i + 1}`);
@@ -47,12 +50,6 @@ export function querySchemas(replicas: number) {
       ),
     returnvalue: z.enum(['1']).optional().describe('Respond to a put as to a get, with the stored value.'),
   });
-  const keyText = (meaning: string) =>
-    z
-      .string()
-      .meta({ maxLength: KEY_BYTES_MAX, pattern: String.raw`^[^\x00]*$` })
-      .optional()
-      .describe(meaning);
   const list = z.strictObject({
     prefix: keyText('List only keys that start with this prefix.'),
     start: keyText(

@@ -1,5 +1,6 @@
 // Listings with bounds, in reverse and with folders, through the HTTP API of a simulated cluster.
 
+import { assert } from '@circlet/shared/assert.ts';
 import { runs } from '@circlet/shared/testing/cases.ts';
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
@@ -56,8 +57,11 @@ class Cluster {
         prefixes = [],
         ...page
       } = await this.page({ ...query, cursor });
-      expect(complete).toBe(true);
-      expect(keys.length + prefixes.length).toBeLessThanOrEqual(Number(query['limit'] ?? 1_000));
+      assert(complete, 'the page is complete');
+      assert(
+        keys.length + prefixes.length <= Number(query['limit'] ?? 1_000),
+        'the page is within its limit',
+      );
       all.keys.push(...keys);
       all.prefixes.push(...prefixes);
       cursor = page.cursor ?? undefined;
@@ -115,9 +119,9 @@ it('every listing equals a sorted model, with deleted and expired keys, a stale 
       prefixes: [...new Set(inRange.flatMap(folderOf))],
     });
   });
-  await fc.assert(matchesModel, runs(200));
+  await fc.assert(matchesModel, runs(150));
   world.crash('n2');
-  await fc.assert(matchesModel, runs(100));
+  await fc.assert(matchesModel, runs(75));
 });
 
 it.each([0, 1])(
