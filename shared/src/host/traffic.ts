@@ -36,6 +36,7 @@ const NAMES: Readonly<Record<MessageKind, TrafficName>> = {
   refused: 'requests',
   sequencePassed: 'requests',
   list: 'requests',
+  browse: 'requests',
   listReply: 'requests',
   traced: 'requests',
   allowance: 'membership',

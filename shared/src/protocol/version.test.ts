@@ -280,6 +280,7 @@ describe('message tags', () => {
       '81 pushGrant',
       '82 refillLeaves',
       '83 proposeTtl',
+      '86 browse',
     ]);
   });
 });
