@@ -55,6 +55,14 @@ export const propertiesSchema = z
 
 export type BucketProperties = z.infer<typeof propertiesSchema>;
 
+/** A JSON merge patch (RFC 7386) of the properties. */
+export const propertyChangesSchema = z
+  .strictObject(
+    Object.fromEntries(Object.entries(propertiesSchema.shape).map(([name, type]) => [name, type.nullable()])),
+  )
+  .describe('The properties to change. `null` removes one.')
+  .meta({ id: 'BucketPropertyChanges' });
+
 export const bucketSchema = z
   .object({
     bucket: z.string().describe(`1 to ${BUCKET_BYTES_MAX} bytes.`),
@@ -66,5 +74,20 @@ export const bucketSchema = z
 
 export const bucketsSchema = z.object({ buckets: z.array(bucketSchema) }).meta({ id: 'Buckets' });
 
+const keysOfOneKind = z.object({
+  keys: z.int().describe('Keys that have a value. Deleted and expired keys do not count.'),
+  bytes: z.int().describe('The size of one copy of their values, with all siblings.'),
+});
+
+export const usageSchema = z
+  .object({
+    buckets: z.array(z.object({ bucket: z.string(), ordinary: keysOfOneKind, atomic: keysOfOneKind })),
+    complete: z
+      .boolean()
+      .describe('False if too few nodes have reported, so that buckets may be missing and figures too low.'),
+  })
+  .meta({ id: 'Usage' });
+
+export type Usage = z.infer<typeof usageSchema>;
 export type BucketDocument = z.infer<typeof bucketSchema>;
 export type BucketList = z.infer<typeof bucketsSchema>;

@@ -70,7 +70,16 @@ export const nodesSchema = z
           .int()
           .describe('The share of the data that the node should own, relative to the other nodes.'),
         vnodes: z.int(),
-        keys: z.int().nullable(),
+        liveKeys: z
+          .int()
+          .nullable()
+          .describe(
+            'Keys with a value of which this node has a replica. Null while the node counts them, and for a node of an earlier release.',
+          ),
+        keys: z
+          .int()
+          .nullable()
+          .describe('Stored rows, including those of deleted and expired keys that await reaping.'),
         bytes: z.int().nullable(),
         hints: z.object({
           held: z.int().nullable().describe('Keys that this node holds as hints for other nodes.'),

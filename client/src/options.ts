@@ -116,6 +116,8 @@ export const RAW_CALLS: Record<keyof RawClient, Signature> = {
   buckets: [0, REQUEST, 'read'],
   getBucket: [1, REQUEST, 'read'],
   setBucket: [2, REQUEST, 'write'],
+  updateBucket: [2, REQUEST, 'write'],
+  usage: [0, REQUEST, 'read'],
   cluster: [0, REQUEST, 'read'],
   nodes: [0, REQUEST, 'read'],
   locate: [2, ['atomic', ...REQUEST], 'read'],

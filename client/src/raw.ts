@@ -14,6 +14,7 @@ import type {
   BatchOperation,
   BucketInfo,
   BucketProperties,
+  BucketPropertyChanges,
   CallOptions,
   ClusterInfo,
   KeyLocation,
@@ -30,6 +31,7 @@ import type {
   RawRequest,
   ReadResult,
   RequestOptions,
+  Usage,
   WriteResult,
 } from './types.ts';
 import { needsContext, readOrUndefined, STRICT } from './writes/blind.ts';
@@ -61,6 +63,10 @@ export interface RawClient {
   getBucket(bucket: string, options?: RequestOptions): Promise<BucketInfo>;
   /** Replaces all properties of the bucket. */
   setBucket(bucket: string, properties: BucketProperties, options?: RequestOptions): Promise<BucketInfo>;
+  /** Changes the given properties and keeps the others. Null removes one. */
+  updateBucket(bucket: string, changes: BucketPropertyChanges, options?: RequestOptions): Promise<BucketInfo>;
+  /** The buckets that hold data, with their live keys and bytes. Check `complete`. */
+  usage(options?: RequestOptions): Promise<Usage>;
   cluster(options?: RequestOptions): Promise<ClusterInfo>;
   nodes(options?: RequestOptions): Promise<NodeInfo[]>;
   locate(bucket: string, key: string, options?: RequestOptions & KeySpaceOptions): Promise<KeyLocation>;
@@ -79,6 +85,11 @@ export interface InnerRawClient extends RawClient {
 }
 
 const BUCKET: Shape = { bucket: 'string', version: 'number', 'changedAt?': 'string', properties: {} };
+const AMOUNT: Shape = { keys: 'number', bytes: 'number' };
+const USAGE: Shape = {
+  buckets: [{ bucket: 'string', ordinary: AMOUNT, atomic: AMOUNT }],
+  complete: 'boolean',
+};
 const CLUSTER: Shape = { clusterId: 'string', epoch: 'number', partitions: 'number', replicas: 'number' };
 const NODE: Shape = { name: 'string', state: 'string', status: 'string' };
 const LOCATION: Shape = {
@@ -103,6 +114,24 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
 
   const readJson = async <T>(path: string, shape: Shape, options?: RequestOptions): Promise<T> =>
     jsonOf(await read(path, options), shape) as T;
+
+  const writeBucket = async (
+    method: 'PUT' | 'PATCH',
+    bucket: string,
+    properties: BucketPropertyChanges,
+    options: RequestOptions = {},
+  ): Promise<BucketInfo> => {
+    const call: Call = {
+      method,
+      path: `/v1/buckets/${beforeWrite(() => bucketPath(bucket))}`,
+      headers: { 'content-type': 'application/json' },
+      body: beforeWrite(() => jsonBody('properties', properties)),
+      isWrite: true,
+      idempotent: true,
+      neverHedges: true,
+    };
+    return jsonOf(await http.send(call, withDefaults(defaults, options)), BUCKET, 'unknown') as BucketInfo;
+  };
 
   const write = async (
     op: keyof typeof METHODS,
@@ -220,18 +249,11 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
     getBucket: async (bucket, options) =>
       await readJson(`/v1/buckets/${bucketPath(bucket)}`, BUCKET, options),
 
-    async setBucket(bucket, properties, options = {}) {
-      const call: Call = {
-        method: 'PUT',
-        path: `/v1/buckets/${beforeWrite(() => bucketPath(bucket))}`,
-        headers: { 'content-type': 'application/json' },
-        body: beforeWrite(() => jsonBody('properties', properties)),
-        isWrite: true,
-        idempotent: true,
-        neverHedges: true,
-      };
-      return jsonOf(await http.send(call, withDefaults(defaults, options)), BUCKET, 'unknown') as BucketInfo;
-    },
+    setBucket: (bucket, properties, options) => writeBucket('PUT', bucket, properties, options),
+
+    updateBucket: (bucket, changes, options) => writeBucket('PATCH', bucket, changes, options),
+
+    usage: (options) => readJson('/v1/usage', USAGE, options),
 
     cluster: (options) => readJson('/v1/cluster', CLUSTER, options),
 

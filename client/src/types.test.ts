@@ -1,4 +1,4 @@
-import type { BucketDocument, BucketProperties } from '@circlet/api/buckets.ts';
+import type { BucketDocument, BucketProperties, Usage } from '@circlet/api/buckets.ts';
 import type { ClusterSummary, KeyLocation, NodeList } from '@circlet/api/cluster.ts';
 import type { Explanation } from '@circlet/api/explanation.ts';
 import type { Conflict } from '@circlet/api/objects.ts';
@@ -11,6 +11,7 @@ import * as limits from './limits.ts';
 // `tsc` checks these. The public types are written out so that the package's declarations do not need zod.
 it("the client's result types accept what the server's schemas describe, and have the same fields", () => {
   expectTypeOf<BucketDocument>().toExtend<client.BucketInfo>();
+  expectTypeOf<Usage>().toExtend<client.Usage>();
   expectTypeOf<ClusterSummary>().toExtend<client.ClusterInfo>();
   expectTypeOf<NodeList['nodes'][number]>().toExtend<client.NodeInfo>();
   expectTypeOf<KeyLocation>().toExtend<client.KeyLocation>();

@@ -195,6 +195,26 @@ export interface BucketInfo {
   readonly properties: BucketProperties;
 }
 
+/** The properties to change. Null removes one. */
+export type BucketPropertyChanges = {
+  readonly [Name in keyof BucketProperties]?: BucketProperties[Name] | null;
+};
+
+/** What a cluster holds. The figures are estimates that may lag. */
+export interface Usage {
+  /** The buckets that hold live keys and that the token may list, ordered by name. */
+  readonly buckets: readonly BucketUsage[];
+  /** False if too few nodes have reported, so that buckets may be missing and figures too low. */
+  readonly complete: boolean;
+}
+
+/** `bytes` is the size of one copy of the values, with all siblings. */
+export interface BucketUsage {
+  readonly bucket: string;
+  readonly ordinary: { readonly keys: number; readonly bytes: number };
+  readonly atomic: { readonly keys: number; readonly bytes: number };
+}
+
 export interface ClusterInfo {
   readonly clusterId: string;
   readonly epoch: number;
@@ -230,6 +250,9 @@ export interface NodeInfo {
     | undefined;
   readonly weight: number;
   readonly vnodes: number;
+  /** Keys with a value of which the node has a replica. Absent if the coordinator is of an earlier release. */
+  readonly liveKeys?: number | null;
+  /** Stored rows, including those of deleted and expired keys that await reaping. */
   readonly keys: number | null;
   readonly bytes: number | null;
   readonly hints: {
