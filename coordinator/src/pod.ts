@@ -18,6 +18,8 @@ import type {
   HintDiscardResponse,
   BackupsResponse,
   HintDiscardRequest,
+  UsageRequest,
+  UsageResponse,
 } from './core/admin/operator-requests.ts';
 import type { AtomicRequest, AtomicResponse } from './core/atomic/contract.ts';
 import { type ClientRequest, type Failure, type Outcome, overloaded } from './core/client.ts';
@@ -30,6 +32,7 @@ import {
   type ListEvent,
   type HintDiscardEvent,
   type ListBackupsEvent,
+  type UsageEvent,
 } from './core/coordinator.ts';
 import type { OperationReport, OperationEvent } from './core/rpc/report.ts';
 import { InFlight } from './core/rpc/in-flight.ts';
@@ -71,6 +74,7 @@ function isOtherResponse(response: Exclude<CoordinatorResponse, OperationEvent>)
     response.kind === 'changeStatus' ||
     response.kind === 'discard' ||
     response.kind === 'backups' ||
+    response.kind === 'usage' ||
     response.kind === 'noResponse'
   );
 }
@@ -127,7 +131,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
       fatal: () => undefined,
       dropped: (event) => {
         if (event.kind === 'request' || event.kind === 'atomic') this.abort(event.request.id, 'none');
-        if (event.kind === 'list' || event.kind === 'change' || event.kind === 'discard')
+        if (event.kind === 'list' || event.kind === 'change' || event.kind === 'discard' || event.kind === 'usage')
           this.settle(event.request.id, FAILED);
       },
       observer: this.traces,
@@ -197,6 +201,10 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
   list(request: Omit<ListRequest, 'id'>): Promise<ListResponse | NoResponse> {
     const id = ++this.lastId;
     return this.submitOther<ListResponse | NoResponse>({ kind: 'list', request: { ...request, id } });
+  }
+
+  usage(request: Omit<UsageRequest, 'id'>): Promise<UsageResponse> {
+    return this.submitOther<UsageResponse>({ kind: 'usage', request: { ...request, id: ++this.lastId } });
   }
 
   change(change: TopologyChange, commits: TopologyDigest | undefined): Promise<TopologyChangeResponse> {
@@ -277,7 +285,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
    * safe.
    */
   private submitOther<A extends OtherResponse>(
-    event: ListEvent | ChangeEvent | HintDiscardEvent | ListBackupsEvent,
+    event: ListEvent | ChangeEvent | HintDiscardEvent | ListBackupsEvent | UsageEvent,
   ): Promise<A> {
     return new Promise((resolve) => {
       this.pendingOthers.set(event.request.id, resolve as (response: OtherResponse) => void);

@@ -22,8 +22,10 @@ import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import type { BusFault, BusSplit } from '@circlet/shared/host/ports.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import { keyAfter } from '@circlet/shared/protocol/listing.ts';
+import type { UsagePage } from '@circlet/shared/protocol/usage.ts';
 import { PreferenceLists } from '@circlet/shared/ring/preference-list.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
+import type { UsageRequest, UsageResponse } from '../src/core/admin/operator-requests.ts';
 import type { AtomicFailure, AtomicRequest, AtomicResponse } from '../src/core/atomic/contract.ts';
 import type { Failure, Quorum } from '../src/core/client.ts';
 import type { ClientResponse } from '../src/core/responses.ts';
@@ -56,6 +58,8 @@ export class MemoryPort implements CoordinatorPort {
   /** Failures to return for the next client requests, in order. */
   readonly failures: Failure[] = [];
   readonly atomicFailures: AtomicFailure[] = [];
+  /** What each node reports as its counts. The others do not respond. */
+  readonly usagePages = new Map<string, UsagePage>();
   /** Awaited before each client request is handled. */
   hold: (() => Promise<void>) | undefined;
   readonly cluster = new MemoryCluster();
@@ -104,6 +108,11 @@ export class MemoryPort implements CoordinatorPort {
       next: last === undefined || page.length === names.length ? undefined : keyAfter(last.key),
       missing: this.missing,
     };
+  }
+
+  async usage({ node }: Omit<UsageRequest, 'id'>): Promise<UsageResponse> {
+    const page = this.usagePages.get(node);
+    return page === undefined ? { kind: 'noResponse', why: 'silent' } : { kind: 'usage', ...page };
   }
 
   stateOf(key: Uint8Array): KeyState {

@@ -150,7 +150,7 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
         title: 'Keys',
         description: 'Nodes of equal weight should have similar counts.',
         unit: 'short',
-        lines: { '{{circlet_pod}}': series('circlet_store_keys') },
+        lines: { '{{circlet_pod}}': series('circlet_store_live_keys') },
       },
       {
         title: 'Hint size',

@@ -362,6 +362,16 @@ export function kindsOf(any: Ingredients): Kinds {
       isInvitation: fc.boolean(),
       inReplyTo: fc.option(any.number, { nil: undefined }),
     }),
+    usageRequest: fc.record({ kind: fc.constant('usageRequest'), id, after: bytesOf(8) }),
+    usageResponse: fc.record({
+      kind: fc.constant('usageResponse'),
+      id,
+      isKnown: fc.boolean(),
+      isCapped: fc.boolean(),
+      ownedShare: any.number,
+      buckets: fc.array(fc.record({ name: bytesOf(8), keys: any.number, bytes: any.number }), { maxLength: 4 }),
+    }),
+    liveKeys: fc.record({ kind: fc.constant('liveKeys'), keys: any.number }),
     backupListRequest: fc.record({ kind: fc.constant('backupListRequest'), id }),
     backupListResponse: fc.record({
       kind: fc.constant('backupListResponse'),

@@ -6,7 +6,7 @@ export const NODE_COLUMNS: readonly Column<Backup>[] = [
   { title: 'NAME', value: ({ name }) => name },
   { title: 'STATUS', value: ({ status }) => status },
   {
-    title: 'KEYS',
+    title: 'ROWS',
     value: ({ begun, copied }) => (begun === null ? '-' : formatCount(copied)),
     align: 'right',
   },

@@ -7,13 +7,13 @@ import { publicNameOf } from '@circlet/shared/protocol/public-names.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { NO_TOPOLOGY } from '@circlet/shared/ring/topology.ts';
 import { TopologyChanges } from './admin/changes.ts';
-import type { TopologyChangeRequest, HintDiscardRequest } from './admin/operator-requests.ts';
+import type { TopologyChangeRequest, HintDiscardRequest, UsageRequest } from './admin/operator-requests.ts';
 import type { AtomicRequest } from './atomic/contract.ts';
 import { ConsensusRequests } from './atomic/requests.ts';
 import type { ClientRequest } from './client.ts';
 import { Listings } from './list/listing.ts';
 import type { ListRequest } from './list/page.ts';
-import { NodeRequests } from './admin/node-requests.ts';
+import { NodeRequests, USAGE_LIMITS } from './admin/node-requests.ts';
 import { ClusterState } from './cluster/cluster-state.ts';
 import { HEARTBEAT_RETRY_MS } from './cluster/node-view.ts';
 import { Operations } from './rpc/operations.ts';
@@ -54,6 +54,12 @@ export interface ListBackupsEvent {
   readonly request: { readonly id: number; readonly node: string };
 }
 
+/** A client asks what the buckets hold. */
+export interface UsageEvent {
+  readonly kind: 'usage';
+  readonly request: UsageRequest;
+}
+
 /** A client lists keys. */
 export interface ListEvent {
   readonly kind: 'list';
@@ -67,7 +73,8 @@ export type ApiEvent =
   | ChangeEvent
   | HintDiscardEvent
   | BackupEvent
-  | ListBackupsEvent;
+  | ListBackupsEvent
+  | UsageEvent;
 export type CoordinatorEvent = HostEvent<CoordinatorTimer> | ApiEvent;
 
 export interface CoordinatorOptions extends RequestLimits {
@@ -93,6 +100,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
   private readonly consensusRequests: ConsensusRequests;
   private readonly changes: TopologyChanges;
   private readonly nodeRequests: NodeRequests;
+  private readonly usageRequests: NodeRequests;
   private readonly listings: Listings;
 
   constructor(options: CoordinatorOptions) {
@@ -108,6 +116,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     );
     this.changes = new TopologyChanges(this.step, this.clusterState);
     this.nodeRequests = new NodeRequests(this.step, this.clusterState);
+    this.usageRequests = new NodeRequests(this.step, this.clusterState, USAGE_LIMITS);
     this.listings = new Listings(this.step, this.clusterState, this.operations);
   }
 
@@ -147,6 +156,11 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           id,
         }));
         break;
+      case 'usage': {
+        const { id, node, after } = event.request;
+        this.usageRequests.begin(id, node, (messageId) => ({ kind: 'usageRequest', id: messageId, after }));
+        break;
+      }
       case 'backup':
         this.step.send(this.clusterState.node(event.node).address, { kind: 'backupRequest' });
         break;
@@ -206,6 +220,14 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           this.nodeRequests.onResponse(from.name, id, { ...fields, kind: 'backups' });
           break;
         }
+        case 'usageResponse': {
+          const { id, ...fields } = message;
+          this.usageRequests.onResponse(from.name, id, { ...fields, kind: 'usage' });
+          break;
+        }
+        case 'liveKeys':
+          if (view !== undefined) view.liveKeys = message.keys;
+          break;
         case 'heartbeatAck':
           if (view !== undefined) clusterState.onHeartbeatAck(from, view, message);
           break;
@@ -242,6 +264,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         break;
       case 'nodeRequest':
         this.nodeRequests.expire(timer.messageId);
+        this.usageRequests.expire(timer.messageId);
         break;
       case 'admission':
         this.requests.transfers.expire(timer.id);
@@ -263,5 +286,6 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     this.operations.onUndelivered(to.name, ids);
     this.changes.onUndelivered(to.name, ids);
     this.nodeRequests.onUndelivered(to.name, ids);
+    this.usageRequests.onUndelivered(to.name, ids);
   }
 }

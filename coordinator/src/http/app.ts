@@ -7,6 +7,7 @@ import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { Authenticator } from '../auth/authenticator.ts';
 import { Buckets } from '../service/buckets/buckets.ts';
 import { NO_RECONCILERS, type Reconcilers } from '../service/buckets/reconcile.ts';
+import { UsageReader } from '../service/buckets/usage.ts';
 import { WallClock } from '../service/buckets/wall-clock.ts';
 import { WriteNumbers } from '../core/write/write-numbers.ts';
 import type { OperationName, RequestMetrics } from '../telemetry/request-metrics.ts';
@@ -15,6 +16,7 @@ import { atomicKeySpace } from './atomic/atomic-key-space.ts';
 import { AtomicHandler } from './atomic/atomic.ts';
 import { BatchHandler } from './kv/batch.ts';
 import { BucketPropertiesHandler } from './kv/bucket-properties.ts';
+import { usageReply } from './kv/usage.ts';
 import { Admission } from '../core/admission/admission.ts';
 import { ClusterHandler } from './cluster/cluster.ts';
 import { TrafficHandler } from './cluster/traffic.ts';
@@ -134,6 +136,7 @@ function handlersOf(
     admission: options.admission,
     problemBodies: (request, problems) => reporter.batch(request, problems),
   });
+  const usage = new UsageReader(port);
   const cluster = new ClusterHandler(port.cluster, limits.valueBytes);
   const traffic = new TrafficHandler(options);
   let openapi: OpenApi | undefined;
@@ -158,6 +161,8 @@ function handlersOf(
     buckets: (request) => properties.list(request),
     getBucket: (request) => properties.get(request),
     putBucket: (request) => properties.put(request),
+    patchBucket: (request) => properties.patch(request),
+    usage: (request) => usageReply(usage, request),
     cluster: () => cluster.summary(),
     nodes: (request) => cluster.nodes(request),
     ring: (request) => cluster.ring(request),

@@ -20,6 +20,8 @@ export const ROUTES = [
   { id: 'buckets', method: 'GET', path: '/v1/buckets' },
   { id: 'getBucket', method: 'GET', path: '/v1/buckets/{bucket}' },
   { id: 'putBucket', method: 'PUT', path: '/v1/buckets/{bucket}' },
+  { id: 'patchBucket', method: 'PATCH', path: '/v1/buckets/{bucket}' },
+  { id: 'usage', method: 'GET', path: '/v1/usage' },
   { id: 'cluster', method: 'GET', path: '/v1/cluster' },
   { id: 'nodes', method: 'GET', path: '/v1/cluster/nodes' },
   { id: 'ring', method: 'GET', path: '/v1/cluster/ring' },

@@ -10,6 +10,8 @@ import type {
   HintDiscardResponse,
   BackupsResponse,
   HintDiscardRequest,
+  UsageRequest,
+  UsageResponse,
 } from '../core/admin/operator-requests.ts';
 import type { AtomicRequest, AtomicResponse } from '../core/atomic/contract.ts';
 import type { ClientRequest } from '../core/client.ts';
@@ -29,6 +31,8 @@ export interface CoordinatorPort {
   atomic(request: Omit<AtomicRequest, 'id'>): Promise<AtomicResponse>;
   /** Lists keys in byte order. Always resolves. */
   list(request: Omit<ListRequest, 'id'>): Promise<ListResponse | NoResponse>;
+  /** Fetches a page of one node's counts by bucket. Always resolves. */
+  usage(request: Omit<UsageRequest, 'id'>): Promise<UsageResponse>;
   readonly cluster: ClusterView;
 }
 
@@ -79,6 +83,8 @@ export interface NodeStatus {
   readonly reachable: boolean;
   /** The node's latest heartbeat ack. Undefined until one arrives. */
   readonly lastReport: HeartbeatAck | undefined;
+  /** The node's keys that have a value. Undefined while it counts them, and for an earlier release. */
+  readonly liveKeys?: number | undefined;
   /** The last alarm `majority_lost` that the node has reported. */
   readonly majorityLoss?: MajorityLoss | undefined;
   /** The node's wall clock minus this process's monotonic clock. Undefined until it is measured. */

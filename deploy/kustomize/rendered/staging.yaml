@@ -766,7 +766,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "circlet_store_keys{namespace=\"$namespace\"}",
+              "expr": "circlet_store_live_keys{namespace=\"$namespace\"}",
               "legendFormat": "{{circlet_pod}}"
             }
           ]

@@ -211,8 +211,15 @@ export const INSTRUMENTS = {
   'circlet.store.keys': {
     kind: 'gauge',
     unit: '{key}',
-    description: 'Keys that this node stores as an owner.',
+    description: 'Rows that this node stores as an owner, including those of deleted and expired keys.',
     worry: 'Nodes of equal weight differ by more than a third.',
+    of: 'storage nodes',
+  },
+  'circlet.store.live.keys': {
+    kind: 'gauge',
+    unit: '{key}',
+    description: 'Keys with a value of which this node has a replica. Absent while the node counts them.',
+    worry: 'It falls although no application deletes keys.',
     of: 'storage nodes',
   },
   // ---- latency and process ----

@@ -131,7 +131,20 @@ export function valueOf({ topValue }: Register): RegisterValue {
   if (topValue === undefined) return NEVER_WRITTEN;
   const { body, check } = topValue.sibling;
   if (crc32(body) !== check) throw new DecodeError('a body does not match its checksum');
-  const reader = new Reader(body, topValue.offset);
+  return readValue(new Reader(body, topValue.offset));
+}
+
+/** Returns the content in a sibling's body, without verifying its checksum. A claim and a delete have none. */
+export function contentIn(body: Reader): Content | undefined {
+  if (body.u8() !== VALUE) return undefined;
+  body.skip(GENERATION_BYTES);
+  // The epoch and the round.
+  body.varint();
+  body.varint();
+  return readValue(body).content;
+}
+
+function readValue(reader: Reader): RegisterValue {
   const leadMs = reader.varint();
   const clockMs = reader.varint();
   const revision = { epoch: reader.varint(), count: reader.varint() };

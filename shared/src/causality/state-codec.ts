@@ -84,6 +84,41 @@ export function decodeState(bytes: Uint8Array): KeyState {
   return { siblings, history, supersededIds, pruned };
 }
 
+/** What a sibling's head says about its value. The bodies end the encoding, in the order of the heads. */
+export type SiblingOutline = Pick<Sibling, 'deleted' | 'writtenAtMs' | 'ttlSeconds'> & {
+  readonly bodyBytes: number;
+};
+
+/** Reads only that of a state that is known to be valid. It builds no strings, and so is cheap enough for every write. */
+export function outlineOf(bytes: Uint8Array): readonly SiblingOutline[] {
+  const reader = new Reader(bytes);
+  const version = reader.u8();
+  for (let actors = reader.varint(); actors > 0; actors--) {
+    reader.skip(reader.varint());
+    skipVarints(reader, 2 * reader.varint());
+  }
+  reader.skip(reader.varint() * WRITE_ID_BYTES);
+  if (version === PRUNED) {
+    reader.varint();
+    skipVarints(reader, reader.varint());
+  }
+  const outlines = new Array<SiblingOutline>(reader.count(WRITE_ID_BYTES));
+  for (let i = 0; i < outlines.length; i++) {
+    reader.skip(WRITE_ID_BYTES);
+    const flags = reader.u8();
+    skipVarints(reader, 2 * reader.varint());
+    const writtenAtMs = reader.varint();
+    const ttlSeconds = (flags & EXPIRES) !== 0 ? reader.varint() : undefined;
+    reader.skip(4);
+    outlines[i] = { deleted: (flags & DELETED) !== 0, writtenAtMs, ttlSeconds, bodyBytes: reader.count(1) };
+  }
+  return outlines;
+}
+
+function skipVarints(reader: Reader, count: number): void {
+  for (let left = count; left > 0; left--) reader.varint();
+}
+
 /** Returns the size of the encoding without the bodies. */
 export function headSize(state: KeyState): number {
   writer.reset();

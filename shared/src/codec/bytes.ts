@@ -235,6 +235,11 @@ export class Reader {
     return new Uint8Array(this.memory, this.buffer.byteOffset + start, length);
   }
 
+  skip(length: number): void {
+    if (length > this.left) throw new DecodeError('truncated');
+    this.at += length;
+  }
+
   /** Reads a value that must take exactly the next `length` bytes. */
   within<T>(length: number, read: (reader: Reader) => T): T {
     if (length > this.left) throw new DecodeError('truncated');

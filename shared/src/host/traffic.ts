@@ -86,4 +86,7 @@ const NAMES: Readonly<Record<MessageKind, TrafficName>> = {
   backupListResponse: 'operators',
   walTruncated: 'membership',
   majorityLost: 'membership',
+  usageRequest: 'operators',
+  usageResponse: 'operators',
+  liveKeys: 'membership',
 };

@@ -32,6 +32,7 @@ import { reapBusy, reapRequest, reapReady, reapReport } from './reaping.ts';
 import { refillLeaves, refillRequest, refillResponse, replace } from './refill.ts';
 import { readReply, lead, leadReply, merge, mergeReply, read, refused, sequencePassed } from './replica.ts';
 import { traced } from './traced.ts';
+import { liveKeys, usageRequest, usageResponse } from './usage.ts';
 
 /**
  * Every message, with its tag on the wire. Append only: a retired tag stays reserved. A receiver skips
@@ -102,6 +103,9 @@ const schemas = {
   pushRequest: [80, pushRequest],
   pushGrant: [81, pushGrant],
   refillLeaves: [82, refillLeaves],
+  usageRequest: [88, usageRequest],
+  usageResponse: [89, usageResponse],
+  liveKeys: [90, liveKeys],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;

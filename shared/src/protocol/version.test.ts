@@ -279,6 +279,9 @@ describe('message tags', () => {
       '80 pushRequest',
       '81 pushGrant',
       '82 refillLeaves',
+      '88 usageRequest',
+      '89 usageResponse',
+      '90 liveKeys',
     ]);
   });
 });

@@ -13,6 +13,7 @@
  *
  * Messages added within version 6, which a peer may not know: traced, volunteer, sequencePassed, reapBusy,
  * allowance, oversize, rerouted, propose, proposeReply, vote, voteReply, walTruncated, majorityLost,
- * backupHold, backupListRequest, backupListResponse, pushRequest, pushGrant, refillLeaves.
+ * backupHold, backupListRequest, backupListResponse, pushRequest, pushGrant, refillLeaves,
+ * usageRequest, usageResponse, liveKeys.
  */
 export const PROTOCOL_VERSION = 6;

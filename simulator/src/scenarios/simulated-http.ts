@@ -57,5 +57,6 @@ function portOf(world: World, coordinator: string): CoordinatorPort {
     atomic: async (request) =>
       await new Promise((resolve) => world.submitAtomic(coordinator, request, resolve)),
     list: async (request) => await new Promise((resolve) => world.list(coordinator, request, resolve)),
+    usage: async (request) => await new Promise((resolve) => world.usage(coordinator, request, resolve)),
   };
 }

@@ -1,4 +1,4 @@
-import type { NoResponse } from '@circlet/coordinator/core/admin/operator-requests.ts';
+import type { NoResponse, UsageRequest, UsageResponse } from '@circlet/coordinator/core/admin/operator-requests.ts';
 import type { AtomicRequest, AtomicResponse } from '@circlet/coordinator/core/atomic/contract.ts';
 import type { GetRequest, WriteRequest } from '@circlet/coordinator/core/client.ts';
 import type { CoordinatorResponse } from '@circlet/coordinator/core/responses.ts';
@@ -56,6 +56,7 @@ export class World {
   private readonly pods = new Map<string, StoragePod | CoordinatorPod>();
   private readonly calls = new Map<number, ClientCall>();
   private readonly listings = new Map<number, (response: ListResponse | NoResponse) => void>();
+  private readonly usageCalls = new Map<number, (response: UsageResponse) => void>();
   private readonly atomicCalls = new Map<number, (response: AtomicResponse) => void>();
   private lastCall = 0;
 
@@ -140,6 +141,14 @@ export class World {
     pod.process?.run(() => pod.host?.deliver({ kind: 'list', request: { ...request, id } }));
   }
 
+  /** Asks a coordinator for a page of one node's counts. */
+  usage(coordinator: string, request: Omit<UsageRequest, 'id'>, onResponse: (response: UsageResponse) => void): void {
+    const id = ++this.lastCall;
+    this.usageCalls.set(id, onResponse);
+    const pod = this.coordinatorPod(coordinator);
+    pod.process?.run(() => pod.host?.deliver({ kind: 'usage', request: { ...request, id } }));
+  }
+
   /** Submits an operation on an atomic key to a coordinator. */
   submitAtomic(
     coordinator: string,
@@ -159,6 +168,11 @@ export class World {
       this.atomicCalls.delete(id);
       this.trace.add(this.nowMs, `answer ${id} ${response.result.kind}`);
       onResponse(response);
+      return;
+    }
+    if (response.kind === 'usage' || (response.kind === 'noResponse' && this.usageCalls.has(id))) {
+      this.usageCalls.get(id)?.(response);
+      this.usageCalls.delete(id);
       return;
     }
     if (response.kind === 'listed' || response.kind === 'noResponse') {

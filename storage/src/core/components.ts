@@ -2,6 +2,7 @@ import { hasLeft } from '@circlet/shared/placement/change.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
+import type { UsagePage } from '@circlet/shared/protocol/usage.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { AntiEntropy, type AntiEntropyOptions } from './anti-entropy/anti-entropy.ts';
 import { BackupBarrier } from './backup/backup-barrier.ts';
@@ -30,6 +31,7 @@ import { ReplicaRequests } from './replica/replica-requests.ts';
 import { Replicas, type ReplicasOptions } from './replica/replicas.ts';
 import type { Store } from './store/store.ts';
 import { Pacer } from './transfer/pacer.ts';
+import { UNKNOWN_USAGE } from './usage/usage.ts';
 
 export interface NodeOptions extends ReplicasOptions, AntiEntropyOptions, BootstrapOptions, JoinOptions {
   readonly cluster: string;
@@ -157,14 +159,18 @@ export class Components {
     this.ring = ring;
     if (this.hints === undefined) this.hints = new HintLedger(store, ring);
     else this.hints.adopt(ring);
-    const trees = antiEntropy.adopt(ring);
+    const trees = antiEntropy.adopt(ring, step.now.wallMs);
     // The reaper snapshots the trees as they are when a round's epoch begins, before any row can change.
     this.reaper.adopt(ring, origin === 'new' ? trees : undefined, step.now.monoMs);
     this.pruner.adopt(ring, isMember);
     this.replicas.adopt(ring, this.hints, {
-      changed: (at, before, after) => trees.changed(at, before, after),
+      changed: (at, before, after) => {
+        trees.changed(at, before, after);
+        antiEntropy.usage?.changed(at, before, after);
+      },
       replaced: (at) => {
         trees.replaced(at);
+        antiEntropy.usage?.replaced(at, step);
         antiEntropy.onCorruptRowReplaced(at.prefix);
       },
       suspect: (at, { monoMs }) => antiEntropy.onCorruptRow(at.prefix, monoMs),
@@ -207,6 +213,13 @@ export class Components {
     const isSettled = this.readiness.ready && this.antiEntropy.areTreesBuilt && this.pruner.isDone;
     const { isHolding: isBackingUp } = this.backupBarrier;
     return { isSettled, isBackingUp, hints: this.hints?.held ?? 0, dead: this.antiEntropy.reapableRows };
+  }
+
+  /** Returns a page of the counts by bucket. A node that may lack acknowledged writes has none to give. */
+  usagePage(after: string): UsagePage {
+    const { ring, name, readiness, replicas } = this;
+    const isAuthoritative = readiness.ready && this.isMember && !replicas.isRefilling;
+    return (isAuthoritative && ring && this.antiEntropy.usage?.page(after, ring, name)) || UNKNOWN_USAGE;
   }
 
   get report(): NodeReport {

@@ -27,6 +27,8 @@ export interface NodeStats {
   readonly repaired: number;
   /** The number of members that hold hints for this node. */
   readonly hintHolders: number;
+  /** Keys with a value of which this node has a replica. Undefined while it counts them. */
+  readonly liveKeys?: number | undefined;
   /** The last alarm `majority_lost` of this node's disk. */
   readonly majorityLoss?: MajorityLoss | undefined;
 }
@@ -117,7 +119,8 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
   get stats(): NodeStats {
     const { antiEntropy, handoff, majorityLoss } = this.components;
     const hintHolders = handoff.hintHolders(this).length;
-    return { ...antiEntropy.stats, hintHolders, majorityLoss: majorityLoss.last };
+    const liveKeys = antiEntropy.usage?.liveKeys;
+    return { ...antiEntropy.stats, hintHolders, liveKeys, majorityLoss: majorityLoss.last };
   }
 
   get topology(): Topology | undefined {
@@ -203,6 +206,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
       handoff.offerAll(this, gossip.isAlive);
       antiEntropy.tick(this, gossip.isAlive);
     }
+    antiEntropy.usage?.tick(this, this.components.pacer, readiness.ready);
     this.components.majorityLoss.tick(this);
     if (!splitBrain.isConflicted) this.tickTopology();
     backupBarrier.tick(this);

@@ -8,6 +8,7 @@ import { log, send, type Step } from './effects.ts';
 import type { HintMessage } from './hints/hint-exchange.ts';
 import type { ReapMessage } from './reaping/reaper.ts';
 import type { Announcement } from './reconfiguration/change-planner.ts';
+import { UNKNOWN_USAGE } from './usage/usage.ts';
 
 /** How a storage node handles one kind of message. */
 export interface Route<M extends Message> {
@@ -132,6 +133,9 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     handle: (node, step, from, { id, sentMs }) => {
       if (from.role === 'coordinator') node.coordinators.onHeartbeat(from.name, step.now.monoMs);
       step.effects.push(send(addressOf(from), { kind: 'heartbeatAck', id, sentMs, ...node.report }));
+      const keys = node.antiEntropy.usage?.liveKeys;
+      if (from.role === 'coordinator' && keys !== undefined)
+        step.effects.push(send(addressOf(from), { kind: 'liveKeys', keys }));
       const loss = node.majorityLoss.last;
       if (from.role === 'coordinator' && loss !== undefined)
         step.effects.push(send(addressOf(from), { kind: 'majorityLost', ...loss }));
@@ -257,6 +261,15 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     isUncounted: true,
     handle: (node, _step, from, { id }) => node.options.backups?.list(addressOf(from), id),
   },
+  usageRequest: {
+    from: 'coordinator',
+    requires: [],
+    isUncounted: true,
+    handle: (node, step, from, { id, after }) => {
+      const page = node.topologies.isShared(step, from) ? node.usagePage(after) : UNKNOWN_USAGE;
+      step.effects.push(send(addressOf(from), { kind: 'usageResponse', id, ...page }));
+    },
+  },
 
   // Sent only to coordinators, or consumed by the host.
   leadReply: undefined,
@@ -273,6 +286,8 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   changeResponse: undefined,
   discardResponse: undefined,
   backupListResponse: undefined,
+  usageResponse: undefined,
+  liveKeys: undefined,
   traced: undefined,
 };
 

@@ -1,3 +1,4 @@
+import { NODES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { NodeResponse, NoResponse } from './operator-requests.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
@@ -8,17 +9,25 @@ interface Pending {
   readonly node: string;
 }
 
-const PENDING_MAX = 16;
-const TIMEOUT_MS = 5_000;
+interface Limits {
+  readonly pendingMax: number;
+  readonly timeoutMs: number;
+}
 
-/** Forwards an operator's requests that one storage node answers: hint discards, and lists of backups. */
+const OPERATOR_LIMITS: Limits = { pendingMax: 16, timeoutMs: 5_000 };
+/** All nodes are asked at once. One of an earlier release never responds, and every response waits that long. */
+export const USAGE_LIMITS: Limits = { pendingMax: NODES_MAX, timeoutMs: 1_500 };
+
+/** Forwards requests that one storage node answers: hint discards, lists of backups, and counts of keys. */
 export class NodeRequests {
   private readonly step: Step;
   private readonly clusterState: Pick<ClusterState, 'ring' | 'isUsable'>;
+  private readonly limits: Limits;
   private readonly pending = new Map<number, Pending>();
 
-  constructor(step: Step, clusterState: Pick<ClusterState, 'ring' | 'isUsable'>) {
+  constructor(step: Step, clusterState: Pick<ClusterState, 'ring' | 'isUsable'>, limits = OPERATOR_LIMITS) {
     this.step = step;
+    this.limits = limits;
     this.clusterState = clusterState;
   }
 
@@ -32,7 +41,7 @@ export class NodeRequests {
     const messageId = step.nextId();
     this.pending.set(messageId, { requestId: id, node });
     step.send({ role: 'storage', name: node }, messageWith(messageId));
-    step.wake(TIMEOUT_MS, { kind: 'nodeRequest', messageId });
+    step.wake(this.limits.timeoutMs, { kind: 'nodeRequest', messageId });
   }
 
   onResponse(from: string, messageId: number, response: NodeResponse): void {
@@ -50,7 +59,7 @@ export class NodeRequests {
 
   private refusalReason(node: string): NoResponse['why'] | undefined {
     if (this.clusterState.ring === undefined) return 'not_ready';
-    if (this.pending.size >= PENDING_MAX) return 'overloaded';
+    if (this.pending.size >= this.limits.pendingMax) return 'overloaded';
     return this.clusterState.isUsable(node) ? undefined : 'unreachable';
   }
 

@@ -2,6 +2,7 @@ import type { BackupListResponse } from '@circlet/shared/protocol/backup.ts';
 import type { ChangeRequestMessage, ChangeResponse } from '@circlet/shared/protocol/change.ts';
 import type { Topology, TopologyDigest } from '@circlet/shared/ring/topology.ts';
 import type { DiscardResponse } from '@circlet/shared/protocol/hint-discard.ts';
+import type { UsagePage } from '@circlet/shared/protocol/usage.ts';
 
 /** A change of the member set, as an operator requests it. */
 export type TopologyChange = Pick<ChangeRequestMessage, 'verb' | 'names' | 'weight'>;
@@ -51,4 +52,14 @@ export type HintDiscardResponse = ({ readonly kind: 'discard' } & Omit<DiscardRe
 
 export type BackupsResponse = ({ readonly kind: 'backups' } & Omit<BackupListResponse, 'id'>) | NoResponse;
 
-export type NodeResponse = HintDiscardResponse | BackupsResponse;
+/** A request for a page of one node's counts by bucket. */
+export interface UsageRequest {
+  readonly id: number;
+  readonly node: string;
+  /** The last stored name of the previous page, or the empty string. */
+  readonly after: string;
+}
+
+export type UsageResponse = ({ readonly kind: 'usage' } & UsagePage) | NoResponse;
+
+export type NodeResponse = HintDiscardResponse | BackupsResponse | UsageResponse;

@@ -59,11 +59,12 @@ export class ClusterState {
    */
   statusOf(
     name: string,
-  ): Pick<NodeView, 'lastReport' | 'wallClock' | 'majorityLoss'> & { readonly reachable: boolean } {
+  ): Pick<NodeView, 'lastReport' | 'liveKeys' | 'wallClock' | 'majorityLoss'> & { readonly reachable: boolean } {
     const view = this.nodes.get(name);
     return {
       reachable: view?.isReachable(this.step.nowMs) ?? false,
       lastReport: view?.lastReport,
+      liveKeys: view?.liveKeys,
       majorityLoss: view?.majorityLoss,
       wallClock: view?.wallClock,
     };

@@ -25,6 +25,8 @@ export class NodeView {
   /** The address of that boot. */
   address: Address;
   lastReport: HeartbeatAck | undefined;
+  /** The count that followed the last report, if any did. */
+  liveKeys: number | undefined;
   /** The last alarm `majority_lost` that the node has reported. */
   majorityLoss: MajorityLoss | undefined;
   heardMs = Number.NEGATIVE_INFINITY;
@@ -128,6 +130,7 @@ export class NodeView {
   /** Records a heartbeat ack, and returns true if the node's clock jumped. */
   recordHeartbeatAck(lastReport: HeartbeatAck, nowMs: number): boolean {
     this.lastReport = lastReport;
+    this.liveKeys = undefined;
     this.missing = false;
     this.silent = false;
     return this.clock.add(lastReport.sentMs, lastReport.monoMs, nowMs);

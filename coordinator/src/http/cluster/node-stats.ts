@@ -13,7 +13,7 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
   const vnodes = members.map(() => 0);
   for (const indexes of owners) for (const index of indexes) vnodes[index] = (vnodes[index] ?? 0) + 1;
   return members.map(({ name, disk, zone, weight, state }, index) => {
-    const { reachable, lastReport, majorityLoss } = view.node(name);
+    const { reachable, lastReport, liveKeys, majorityLoss } = view.node(name);
     return {
       name,
       id: disk,
@@ -26,6 +26,7 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
       ...(majorityLoss && { majorityLost: majorityLostOf(majorityLoss) }),
       weight,
       vnodes: vnodes[index] ?? 0,
+      liveKeys: liveKeys ?? null,
       keys: lastReport?.keys ?? null,
       bytes: lastReport?.bytes ?? null,
       hints: {

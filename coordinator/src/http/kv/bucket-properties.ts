@@ -3,6 +3,7 @@ import {
   type BucketDocument,
   type BucketList,
   propertiesSchema,
+  propertyChangesSchema,
 } from '@circlet/api/buckets.ts';
 import { LAST_WRITE_WINS, SIBLINGS } from '@circlet/api/codes.ts';
 import type * as z from 'zod';
@@ -56,15 +57,21 @@ export class BucketPropertiesHandler {
   }
 
   async put(request: HttpRequest): Promise<Reply> {
-    const bucket = bucketInPath(request.path, BUCKETS_PREFIX);
-    request.principal.authorize('admin', bucket);
-    if (request.header('if-match') !== undefined || request.header('if-none-match') !== undefined)
-      throw invalidParameter(
-        'condition',
-        'Bucket properties cannot be changed conditionally. Remove If-Match and If-None-Match.',
-      );
+    const bucket = bucketToChange(request);
     const properties = this.validate(await jsonBody(request, BODY_BYTES_MAX));
-    return uncachedReply(200, documentOf(await this.options.buckets.set(bucket, properties)));
+    return uncachedReply(200, documentOf(await this.options.buckets.change(bucket, () => properties)));
+  }
+
+  /** Validates only the changes, and keeps stored properties that this release does not know. */
+  async patch(request: HttpRequest): Promise<Reply> {
+    const bucket = bucketToChange(request);
+    const parsed = propertyChangesSchema.safeParse(
+      await jsonBody(request, BODY_BYTES_MAX, undefined, 'application/merge-patch+json'),
+    );
+    if (!parsed.success) throw refusalOf(parsed.error.issues[0]);
+    this.validate(withoutNulls(parsed.data));
+    const entry = await this.options.buckets.change(bucket, (stored) => withoutNulls({ ...stored, ...parsed.data }));
+    return uncachedReply(200, documentOf(entry));
   }
 
   private validate(body: unknown): Properties {
@@ -83,6 +90,21 @@ export class BucketPropertiesHandler {
       throw invalidParameter('valueBytes', `valueBytes must be at most ${valueBytesMax}.`);
     return parsed.data;
   }
+}
+
+function bucketToChange(request: HttpRequest): string {
+  const bucket = bucketInPath(request.path, BUCKETS_PREFIX);
+  request.principal.authorize('admin', bucket);
+  if (request.header('if-match') !== undefined || request.header('if-none-match') !== undefined)
+    throw invalidParameter(
+      'condition',
+      'Bucket properties cannot be changed conditionally. Remove If-Match and If-None-Match.',
+    );
+  return bucket;
+}
+
+function withoutNulls(properties: BucketEntry['properties']): BucketEntry['properties'] {
+  return Object.fromEntries(Object.entries(properties).filter(([, value]) => value !== null));
 }
 
 function documentOf(entry: BucketEntry): BucketDocument {

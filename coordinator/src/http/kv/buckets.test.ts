@@ -35,6 +35,7 @@ const otherCoordinator = (
       submit,
       atomic: async (request) => await port.atomic(request),
       list: async (request) => await port.list(request),
+      usage: async (request) => await port.usage(request),
     },
     wallClockMs: () => clock.ms,
     monotonicMs: () => clock.ms,

@@ -6,7 +6,7 @@ import {
   patchResultSchema,
   patchSchema,
 } from '@circlet/api/atomic.ts';
-import { bucketSchema, bucketsSchema, propertiesSchema } from '@circlet/api/buckets.ts';
+import { bucketSchema, bucketsSchema, propertiesSchema, propertyChangesSchema, usageSchema } from '@circlet/api/buckets.ts';
 import { moveSchema } from '@circlet/api/changes.ts';
 import { clusterSchema, locationSchema, nodesSchema, ringSchema } from '@circlet/api/cluster.ts';
 import type { ProblemCode } from '@circlet/api/codes.ts';
@@ -113,6 +113,8 @@ export const NAMED_SCHEMAS = [
   propertiesSchema,
   bucketSchema,
   bucketsSchema,
+  propertyChangesSchema,
+  usageSchema,
   clusterSchema,
   nodesSchema,
   ringSchema,
@@ -422,6 +424,30 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
       'unsupported_media_type',
       ...BUCKET_PROBLEMS,
     ],
+  },
+  patchBucket: {
+    tag: 'buckets',
+    summary: 'Change some properties of a bucket',
+    description:
+      'A JSON merge patch: `null` removes a property, and those that are not named stay. Concurrent changes through one coordinator all apply. Of two that overlap on different coordinators, one may be lost.',
+    requestBody: propertyChangesSchema,
+    responses: { 200: { description: 'The new properties.', content: bucketSchema } },
+    problems: [
+      'invalid_key',
+      'invalid_parameter',
+      'request_timeout',
+      'value_too_large',
+      'unsupported_media_type',
+      ...BUCKET_PROBLEMS,
+    ],
+  },
+  usage: {
+    tag: 'buckets',
+    summary: 'List the buckets that hold data, with their live keys and bytes',
+    description:
+      'Shows the buckets that the caller may `list`. The figures are estimates that may lag. The cost does not grow with the number of keys.',
+    responses: { 200: { description: 'The buckets, ordered by name.', content: usageSchema } },
+    problems: ['not_ready', 'internal'],
   },
   cluster: clusterDoc('Get a summary of the cluster', clusterSchema),
   nodes: clusterDoc('List the storage nodes', nodesSchema),

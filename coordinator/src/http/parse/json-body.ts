@@ -14,9 +14,9 @@ const FEW_ITEMS: ItemLimit = {
   detail: 'The body has more array elements and object members than any valid one.',
 };
 
-/** Reads and parses a JSON body, or throws Refused. The caller must validate the result. */
-export async function jsonBody(request: HttpRequest, bytesMax: number, items = FEW_ITEMS): Promise<unknown> {
-  const text = await jsonText(request, bytesMax);
+/** Reads and parses a JSON body, or throws Refused. The caller must validate the result. `mediaType` is accepted beside plain JSON. */
+export async function jsonBody(request: HttpRequest, bytesMax: number, items = FEW_ITEMS, mediaType?: string): Promise<unknown> {
+  const text = await jsonText(request, bytesMax, mediaType);
   const excess = excessOf(text, DEPTH_MAX, items.count);
   if (excess === 'depth')
     throw invalidParameter('body', `JSON may be nested at most ${DEPTH_MAX} levels deep.`);
@@ -29,8 +29,8 @@ export function isJsonObject(value: unknown): value is Record<string, unknown> {
 }
 
 /** Reads the text of a JSON body, or throws Refused. Check its depth before parsing it. */
-export async function jsonText(request: HttpRequest, bytesMax: number): Promise<string> {
-  checkMediaType(request);
+export async function jsonText(request: HttpRequest, bytesMax: number, mediaType?: string): Promise<string> {
+  checkMediaType(request, mediaType);
   // Budget for two copies: the parsed text, and the values decoded from it.
   const bytes = await request.body(bytesMax, { copies: 2 });
   try {
@@ -62,9 +62,9 @@ const utf8 = new TextDecoder('utf-8', { fatal: true });
  * JSON, because a web page can send the other types to any host without a preflight, even to a server on the
  * user's own machine.
  */
-function checkMediaType(request: HttpRequest): void {
+function checkMediaType(request: HttpRequest, mediaType: string | undefined): void {
   const type = (request.header('content-type') ?? '').split(';', 1)[0]?.trim().toLowerCase() ?? '';
-  if (type === 'application/json') return;
+  if (type === 'application/json' || type === mediaType) return;
   if (TOOL_DEFAULT_TYPES.has(type) && request.header('origin') === undefined) return;
   throw new Refused({
     code: 'unsupported_media_type',

@@ -49,6 +49,8 @@ const RETRY_MS = 250;
 /** The timeout of a refresh, which requests may be waiting for. */
 const READ_TIMEOUT_MS = 250;
 
+type Change = (stored: BucketEntry['properties']) => BucketEntry['properties'];
+
 export interface BucketsOptions extends StoredRegistryOptions {
   readonly reconcilers: Reconcilers;
   readonly monotonicMs: () => number;
@@ -75,6 +77,8 @@ export class Buckets {
   private lastRefreshMs = Number.NEGATIVE_INFINITY;
   private hasFailed = false;
   private refreshing: Promise<void> | undefined;
+  /** For each bucket with changes in progress, the one that came last. */
+  private readonly lastChanges = new Map<string, Promise<BucketEntry>>();
 
   constructor(options: BucketsOptions) {
     this.options = options;
@@ -119,10 +123,21 @@ export class Buckets {
   }
 
   /**
-   * Replaces a bucket's properties. Throws Refused, whose `outcome` says whether the change may still take
-   * effect.
+   * Replaces a bucket's properties with a function of the stored ones. The changes of one bucket take turns, so
+   * none is lost within this coordinator. Throws Refused, whose `outcome` says whether the change may still take effect.
    */
-  async set(bucket: string, properties: BucketProperties): Promise<BucketEntry> {
+  async change(bucket: string, next: Change): Promise<BucketEntry> {
+    const apply = (): Promise<BucketEntry> => this.apply(bucket, next);
+    const applied = this.lastChanges.get(bucket)?.then(apply, apply) ?? apply();
+    this.lastChanges.set(bucket, applied);
+    try {
+      return await applied;
+    } finally {
+      if (this.lastChanges.get(bucket) === applied) this.lastChanges.delete(bucket);
+    }
+  }
+
+  private async apply(bucket: string, next: Change): Promise<BucketEntry> {
     const { registry, clientContext } = await this.read(TIMEOUT_MS_DEFAULT, true).catch(nothingWritten);
     const nowMs = this.options.nowMs();
     if (nowMs === undefined) throw new Refused(CLOCK_UNKNOWN);
@@ -131,7 +146,7 @@ export class Buckets {
       bucket,
       version: (before?.version ?? 0) + 1,
       changedAtMs: Math.max(0, Math.floor(nowMs)),
-      properties,
+      properties: next(before?.properties ?? {}),
     };
     if (before === undefined && isEmpty(entry)) return { ...entry, version: 0, changedAtMs: 0 };
     const changed = withEntry(registry, entry);

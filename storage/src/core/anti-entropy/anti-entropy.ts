@@ -13,6 +13,7 @@ import type { Pacer, StepSize, Work } from '../transfer/pacer.ts';
 import { rowsAt } from '../transfer/positions.ts';
 import { type RepairRequest, Repairs } from '../scrub/repairs.ts';
 import { isSuspect, Scrub } from '../scrub/scrub.ts';
+import { Usage } from '../usage/usage.ts';
 import { PushCredits, windowAmong } from './push-credits.ts';
 import { Trees } from './trees.ts';
 import { type TreeMessage, MerkleExchange } from './merkle-exchange.ts';
@@ -49,6 +50,8 @@ export interface AntiEntropyOptions {
 interface TopologyState {
   readonly ring: Ring;
   readonly trees: Trees;
+  /** Kept here because it shares the build of the trees, and relies on the scrub. */
+  readonly usage: Usage;
   readonly scrub: Scrub;
   readonly exchange: MerkleExchange;
 }
@@ -98,7 +101,7 @@ export class AntiEntropy {
   }
 
   /** Switches to a new topology. Returns the trees, which every row write must update. */
-  adopt(ring: Ring): Trees {
+  adopt(ring: Ring, wallMs: number): Trees {
     const { name, store } = this.options;
     // Another generation of the cluster can have a different number of vnodes.
     const before = this.state?.ring.vnodes === ring.vnodes ? this.state : undefined;
@@ -116,8 +119,14 @@ export class AntiEntropy {
       trees,
       (prefix, nowMs) => this.onCorruptRow(prefix, nowMs),
     );
-    this.state = { ring, trees, scrub, exchange };
+    const usage = Usage.adopt(before?.usage, store, trees, ring, wallMs);
+    this.state = { ring, trees, usage, scrub, exchange };
     return trees;
+  }
+
+  /** The counts of live keys, which every row write must update too. Undefined without a topology. */
+  get usage(): Usage | undefined {
+    return this.state?.usage;
   }
 
   /** Whether the trees cover every row. */
@@ -144,9 +153,10 @@ export class AntiEntropy {
     return this.state?.scrub.reapableRows ?? 0;
   }
 
-  /** Saves the trees. Call it in the last commit before a clean stop. */
+  /** Saves the trees and the counts. Call it in the last commit before a clean stop. */
   save(): void {
     if (!this.options.store.readOnly) this.state?.trees.save();
+    this.state?.usage.save();
   }
 
   /** Schedules the repair of a row that is corrupt, or that replaced a corrupt row. */
@@ -274,9 +284,10 @@ export class AntiEntropy {
     return exchange.isBusy && !this.pruner.isRunning;
   }
 
-  private build(step: Step, { trees }: TopologyState, size: StepSize): Work | undefined {
+  private build(step: Step, { trees, usage }: TopologyState, size: StepSize): Work | undefined {
     if (trees.isComplete) return undefined;
     const entries = trees.build(size.rows, size.bytes);
+    usage.onTreeRows({ entries, isAll: trees.isComplete });
     for (const entry of entries) if (isSuspect(entry)) this.onCorruptRow(entry.at.prefix, step.now.monoMs);
     if (this.areTreesBuilt)
       step.effects.push(log('info', 'trees_built', { rows: this.options.store.count('rows') }));
@@ -309,11 +320,12 @@ export class AntiEntropy {
 
   // ---- corrupt rows ----
 
-  private scrub(step: Step, { scrub }: TopologyState, { scrubRowsPerSecond }: RepairOptions): void {
+  private scrub(step: Step, { scrub, usage }: TopologyState, { scrubRowsPerSecond }: RepairOptions): void {
     const { monoMs } = step.now;
     const { suspects, vanished, unindexed } = scrub.runSlice(scrubRowsPerSecond, step.now);
     for (const prefix of suspects) this.onCorruptRow(prefix, monoMs);
     if (vanished > 0) step.effects.push(log('alarm', 'rows_vanished', { leaves: vanished }));
+    if (vanished > 0) usage.discard(monoMs);
     if (unindexed.length === 0 || this.options.store.readOnly) return;
     step.effects.push(log('alarm', 'names_damaged', { names: unindexed.length }));
     for (const at of unindexed) this.options.store.reindex(at);

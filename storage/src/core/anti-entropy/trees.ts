@@ -190,7 +190,7 @@ function leavesIn(record: Uint8Array, vnodes: number): readonly Infer<typeof sav
   }
 }
 
-function isUpTo(at: Locator, last: Locator): boolean {
+export function isUpTo(at: Locator, last: Locator): boolean {
   return at.prefix < last.prefix || (at.prefix === last.prefix && latin1(at.key) <= latin1(last.key));
 }
 
