@@ -131,7 +131,12 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
       fatal: () => undefined,
       dropped: (event) => {
         if (event.kind === 'request' || event.kind === 'atomic') this.abort(event.request.id, 'none');
-        if (event.kind === 'list' || event.kind === 'change' || event.kind === 'discard' || event.kind === 'usage')
+        if (
+          event.kind === 'list' ||
+          event.kind === 'change' ||
+          event.kind === 'discard' ||
+          event.kind === 'usage'
+        )
           this.settle(event.request.id, FAILED);
       },
       observer: this.traces,

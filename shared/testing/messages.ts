@@ -369,7 +369,9 @@ export function kindsOf(any: Ingredients): Kinds {
       isKnown: fc.boolean(),
       isCapped: fc.boolean(),
       ownedShare: any.number,
-      buckets: fc.array(fc.record({ name: bytesOf(8), keys: any.number, bytes: any.number }), { maxLength: 4 }),
+      buckets: fc.array(fc.record({ name: bytesOf(8), keys: any.number, bytes: any.number }), {
+        maxLength: 4,
+      }),
     }),
     liveKeys: fc.record({ kind: fc.constant('liveKeys'), keys: any.number }),
     backupListRequest: fc.record({ kind: fc.constant('backupListRequest'), id }),

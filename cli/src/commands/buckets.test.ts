@@ -1,8 +1,8 @@
-import type { BucketList } from '@circlet/api/buckets.ts';
+import type { BucketList, Usage } from '@circlet/api/buckets.ts';
 import { edit } from '@circlet/cluster/testing/fault-proxy.ts';
 import { expect, test } from 'vitest';
 import { type CliResult, jsonOf } from '../../testing/cli.ts';
-import { bucket, cluster, proxy, useCluster } from '../../testing/cluster.ts';
+import { bucket, cluster, problem, proxy, useCluster } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
 import { EXIT } from '../output/exit-codes.ts';
 
@@ -29,23 +29,41 @@ function only(...names: readonly string[]) {
   }));
 }
 
-test('buckets prints a table of the buckets that have properties', async () => {
+test('buckets prints a table of the buckets that have data or properties', async () => {
+  expect((await run()).stdout.toString()).toBe('no bucket has data or properties\n');
   await set('carts', { r: 2 });
   await set('carts', { r: 1, w: 'all' });
   await set('é', { sloppy: false });
-  proxy.next(only('carts', 'é'), only());
-  expect((await run()).stdout.toString()).toBe(
-    [
-      'BUCKET  PROPERTIES    VERSION  CHANGED',
-      'carts   r=1 w=all           2  3d00h ago',
-      'é       sloppy=false        1  3d00h ago',
+  for (const path of ['kv/carts/1', 'kv/carts/2', 'kv/demo/1?w=all', 'atomic/demo/1'])
+    await fetch(`${cluster.url}/v1/${path}`, { method: 'PUT', body: 'value' });
+  proxy.fault = ({ path }) => (path === '/v1/buckets' ? only('carts', 'é') : undefined);
+  await expect
+    .poll(async () => (await run()).stdout.toString().split('\n'))
+    .toEqual([
+      'BUCKET  KEYS  BYTES  ATOMIC KEYS  ATOMIC BYTES  PROPERTIES    VERSION  CHANGED',
+      'carts      2   10 B            -             -  r=1 w=all           2  3d00h ago',
+      'demo       1    5 B            1           5 B  -                   0  -',
+      'é          -      -            -             -  sloppy=false        1  3d00h ago',
+      'Keys and bytes are estimates that may lag.',
       '',
-    ].join('\n'),
-  );
-  expect((await run()).stdout.toString()).toBe('no bucket has properties\n');
+    ]);
 });
 
-test('buckets -o json prints the response of the coordinator', async () => {
+test.each([
+  [edit<Usage>((usage) => ({ ...usage, complete: false })), 'buckets may be missing'],
+  [problem('not_found'), 'only buckets with properties are shown'],
+])(
+  'buckets warns if the usage is incomplete or unknown, and still shows the properties',
+  async (fault, warning) => {
+    await set(bucket, { r: 1 });
+    proxy.fault = ({ path }) => (path === '/v1/usage' ? fault : undefined);
+    const { code, stdout, stderr } = await run();
+    expect([code, stderr]).toEqual([0, expect.stringContaining(warning)]);
+    expect(stdout.toString()).toMatch(new RegExp(`^${bucket} .* r=1 `, 'm'));
+  },
+);
+
+test('buckets -o json prints the responses of the coordinator', async () => {
   await set(bucket, { r: 1 });
   const list = (await (await fetch(`${cluster.url}/v1/buckets`)).json()) as BucketList;
   expect(list.buckets).toContainEqual({
@@ -54,7 +72,10 @@ test('buckets -o json prints the response of the coordinator', async () => {
     changedAt: expect.any(String),
     properties: { r: 1 },
   });
-  expect(jsonOf(await run('-o', 'json'))).toEqual(list);
+  expect(jsonOf(await run('-o', 'json'))).toEqual({
+    ...list,
+    usage: await (await fetch(`${cluster.url}/v1/usage`)).json(),
+  });
 });
 
 test('buckets set changes the given properties, resets empty ones and keeps the others', async () => {
@@ -63,9 +84,15 @@ test('buckets set changes the given properties, resets empty ones and keeps the 
   expect([result.code, result.stderr]).toEqual([0, '']);
   expect(result.stdout.toString()).toContain('w=all sloppy=false');
   expect(proxy.calls()).toEqual([
-    [`GET /v1/buckets/${bucket}`, undefined],
-    [`PUT /v1/buckets/${bucket}`, { w: 'all', sloppy: false, valueBytes: 100, reconcile: 'lww' }],
+    [`PATCH /v1/buckets/${bucket}`, { r: null, sloppy: false, valueBytes: 100, reconcile: 'lww' }],
   ]);
+});
+
+test('buckets set reads and replaces the properties if the coordinator has no PATCH', async () => {
+  await set(bucket, { r: 1, w: 'all' });
+  proxy.next(problem('method_not_allowed'));
+  expect((await run('set', bucket, 'r=', 'sloppy=false')).code).toBe(0);
+  expect(proxy.calls().at(-1)).toEqual([`PUT /v1/buckets/${bucket}`, { w: 'all', sloppy: false }]);
 });
 
 test('buckets set reports a refusal by the cluster, and sends nothing for malformed arguments', async () => {
@@ -74,5 +101,5 @@ test('buckets set reports a refusal by the cluster, and sends nothing for malfor
   expect(refused.stderr).toContain('r must be at most 3, the number of replicas of a key.');
   expect((await run('set', bucket, 'r')).code).toBe(EXIT.usage);
   expect((await run('set', '..', 'r=1')).code).toBe(EXIT.usage);
-  expect(proxy.seen).toHaveLength(2);
+  expect(proxy.seen).toHaveLength(1);
 });

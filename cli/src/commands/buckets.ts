@@ -1,29 +1,50 @@
-import type { BucketInfo } from '@circlet/client/index.ts';
+import {
+  type BucketInfo,
+  type BucketUsage,
+  CircletError,
+  type RawClient,
+  type Usage,
+} from '@circlet/client/index.ts';
 import type { Command } from 'commander';
 import { formatDuration } from '../output/duration.ts';
-import { explaining, usageFailure } from '../output/failure.ts';
-import { formatCount } from '../output/human.ts';
+import { explain, explaining, usageFailure } from '../output/failure.ts';
+import { formatBytes, formatCount } from '../output/human.ts';
 import { clientFrom, type GlobalOptions } from '../support/settings.ts';
 import { type Column, formatTable } from '../output/table.ts';
-import { writeData, writeJson } from '../output/terminal.ts';
+import { sayWarning, writeData, writeJson } from '../output/terminal.ts';
 import { checkedBucket } from '../support/name-checks.ts';
 
 export function addBuckets(program: Command): void {
   const command = program
     .command('buckets')
-    .summary('show or change bucket properties')
+    .summary('show what the buckets hold, or change their properties')
     .description(
-      'Show the buckets that have properties: quorums, the value size limit, the TTL and how siblings are reconciled. A bucket that is ' +
-        'not listed uses the defaults of the cluster.',
+      'Show every bucket that holds data or has properties: its live keys and the size of their values, for each kind of key, ' +
+        'and its quorums, value size limit, TTL and reconciliation. The figures are estimates that may lag, and need the right "list".',
     );
   command.action(async () => {
     const options = command.optsWithGlobals<GlobalOptions>();
     const client = clientFrom(options);
     const buckets = await explaining('read the buckets', client.buckets());
-    if (options.o === 'json') await writeJson({ buckets });
-    else await writeData(buckets.length === 0 ? 'no bucket has properties\n' : tableOf(buckets));
+    const usage = await usageOf(client);
+    if (options.o === 'json') await writeJson({ buckets, usage: usage ?? null });
+    else await writeData(usage === undefined ? formatTable(COLUMNS, buckets) : tableOf(buckets, usage));
   });
   addSet(command);
+}
+
+/** The properties are worth showing without the figures, which an earlier release does not have. */
+async function usageOf(client: RawClient): Promise<Usage | undefined> {
+  try {
+    const usage = await client.usage();
+    if (!usage.complete)
+      sayWarning('too few nodes have reported their keys, so buckets may be missing and figures too low.');
+    return usage;
+  } catch (error) {
+    if (!(error instanceof CircletError)) throw error;
+    sayWarning(`only buckets with properties are shown; ${explain('read the usage', error).message}`);
+    return undefined;
+  }
 }
 
 function addSet(buckets: Command): void {
@@ -40,18 +61,26 @@ function addSet(buckets: Command): void {
   command.action(async (bucket: string, words: readonly string[]) => {
     const options = command.optsWithGlobals<GlobalOptions>();
     const name = checkedBucket(bucket);
-    const changes = words.map(parseProperty);
-    const client = clientFrom(options);
-    const set = async () => {
-      const { properties } = await client.getBucket(name);
-      const merged = Object.entries({ ...properties, ...Object.fromEntries(changes) });
-      const kept = merged.filter(([, value]) => value !== undefined);
-      return await client.setBucket(name, Object.fromEntries(kept));
-    };
-    const changed = await explaining('change the bucket', set());
+    const changes = Object.fromEntries(words.map(parseProperty));
+    const changed = await explaining('change the bucket', update(clientFrom(options), name, changes));
     if (options.o === 'json') await writeJson(changed);
-    else await writeData(tableOf([changed]));
+    else await writeData(formatTable(COLUMNS, [changed]));
   });
+}
+
+async function update(
+  client: RawClient,
+  bucket: string,
+  changes: Record<string, unknown>,
+): Promise<BucketInfo> {
+  try {
+    return await client.updateBucket(bucket, changes);
+  } catch (error) {
+    // A coordinator of an earlier release can only replace all properties.
+    if (!(error instanceof CircletError && error.status === 405)) throw error;
+    const merged = Object.entries<unknown>({ ...(await client.getBucket(bucket)).properties, ...changes });
+    return await client.setBucket(bucket, Object.fromEntries(merged.filter(([, value]) => value !== null)));
+  }
 }
 
 /** Parses NAME=VALUE and infers the value's type. The cluster validates the name. */
@@ -59,14 +88,37 @@ function parseProperty(word: string): readonly [string, unknown] {
   const [, name, value] = /^([A-Za-z]+)=(.*)$/s.exec(word) ?? [];
   if (name === undefined || value === undefined)
     throw usageFailure('give each property as NAME=VALUE, such as r=1.');
-  if (value === '') return [name, undefined];
+  if (value === '') return [name, null];
   if (/^\d{1,15}$/.test(value)) return [name, Number(value)];
   return [name, value === 'true' || value === 'false' ? value === 'true' : value];
 }
 
-function tableOf(buckets: readonly BucketInfo[]): string {
-  return formatTable(COLUMNS, buckets);
+type Line = BucketInfo & Partial<BucketUsage>;
+
+function tableOf(withProperties: readonly BucketInfo[], usage: Usage): string {
+  const lines = new Map<string, Line>(withProperties.map((each) => [each.bucket, each]));
+  for (const each of usage.buckets)
+    lines.set(each.bucket, { ...NO_PROPERTIES, ...lines.get(each.bucket), ...each });
+  if (lines.size === 0) return 'no bucket has data or properties\n';
+  const sorted = [...lines.values()].toSorted((a, b) => (a.bucket < b.bucket ? -1 : 1));
+  const columns = [...COLUMNS.slice(0, 1), ...USAGE_COLUMNS, ...COLUMNS.slice(1)];
+  return `${formatTable<Line>(columns, sorted)}Keys and bytes are estimates that may lag.\n`;
 }
+
+const NO_PROPERTIES = { properties: {}, version: 0, changedAt: null };
+
+/** A dash stands for no data, or for a bucket that the token may not list. */
+const USAGE_COLUMNS = (['ordinary', 'atomic'] as const).flatMap((kind): Column<Line>[] => {
+  const title = kind === 'atomic' ? 'ATOMIC ' : '';
+  const cell = (line: Line, figure: 'keys' | 'bytes', format: (value: number) => string): string => {
+    const amount = line[kind];
+    return amount === undefined || amount.keys === 0 ? '-' : format(amount[figure]);
+  };
+  return [
+    { title: `${title}KEYS`, value: (line) => cell(line, 'keys', formatCount), align: 'right' },
+    { title: `${title}BYTES`, value: (line) => cell(line, 'bytes', formatBytes), align: 'right' },
+  ];
+});
 
 const COLUMNS: readonly Column<BucketInfo>[] = [
   { title: 'BUCKET', value: ({ bucket }) => bucket },

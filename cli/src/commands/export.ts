@@ -1,12 +1,13 @@
 import type { KeyPage, RawClient } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
-import { atomicExportLine, exportLine } from '../output/export-format.ts';
-import { explaining, Failure } from '../output/failure.ts';
+import { atomicExportLine, exportLine, inBucket, propertiesLine } from '../output/export-format.ts';
+import { explaining, Failure, usageFailure } from '../output/failure.ts';
 import { formatCount, plural, printableJson } from '../output/human.ts';
 import { type Display, showProgress } from '../import/report/display.ts';
 import { openOutputFile } from '../output/output-file.ts';
 import { lacksAtomicRoutes, mayHaveAtomicKeys } from '../support/atomic-option.ts';
+import { type Catalog, catalogOf } from '../support/catalog.ts';
 import { clientFrom } from '../support/settings.ts';
 import {
   say,
@@ -22,13 +23,18 @@ import { addPagesOptions, eachPage, exitFor, type PagesOptions } from '../suppor
 
 type KeyedObject = Pick<KeyPage['objects'][number], 'key' | 'siblings' | 'omitted' | 'revision'>;
 
-/** Passes all keys of one kind to `write`, and returns the number of vnodes whose keys may be missing. */
-type Source = (
-  isAtomic: boolean,
-  write: (objects: readonly KeyedObject[]) => Promise<void>,
-) => Promise<number>;
+interface Source {
+  catalog(): Promise<Catalog>;
+  /** Passes a bucket's keys of one kind to `write`, and returns the number of vnodes whose keys may be missing. */
+  keys(
+    bucket: string,
+    isAtomic: boolean,
+    write: (objects: readonly KeyedObject[]) => Promise<void>,
+  ): Promise<number>;
+}
 
 interface Options extends PagesOptions {
+  readonly all?: boolean;
   readonly file?: string;
   readonly fromBackup?: string;
 }
@@ -36,13 +42,14 @@ interface Options extends PagesOptions {
 export function addExport(program: Command): void {
   const command = program
     .command('export')
-    .summary('write a bucket to a file')
+    .summary('write a bucket, or all of them, to a file')
     .description(
       'Write all keys of a bucket as NDJSON, to stdout or a file: one line for each key, with its value, content type, ' +
         'metadata, remaining TTL and siblings. "circlet import BUCKET FILE" stores exactly that again. ' +
         'The atomic keys follow the ordinary ones; an import gives them new revisions.',
     )
-    .argument('<bucket>')
+    .argument('[bucket]')
+    .option('--all', 'export every bucket with its properties, for "circlet import --all FILE"')
     .option('--file <file>', 'write to a file instead of stdout; it appears only if the export is complete')
     .option(
       '--from-backup <backup>',
@@ -51,80 +58,114 @@ export function addExport(program: Command): void {
     .option('--atomic', 'export only the atomic keys')
     .option('--no-atomic', 'export only the ordinary keys');
   addPagesOptions(command, 'quorum');
-  command.action(async (bucket: string) => {
+  command.action(async (bucket: string | undefined) => {
     const options = command.optsWithGlobals<Options>();
-    checkedBucket(bucket);
+    if (bucket === undefined && options.all !== true)
+      throw usageFailure("missing required argument 'bucket'. Give a bucket, or --all.");
+    if (bucket !== undefined && options.all === true)
+      throw usageFailure('--all takes no bucket. To write to a file, give --file.');
+    if (bucket !== undefined) checkedBucket(bucket);
     const source =
       options.fromBackup === undefined
-        ? clusterSource(bucket, options)
+        ? clusterSource(options)
         : await backupSource(options.fromBackup, bucket, options);
-    process.exitCode = await exportAll(source, options);
+    const catalog =
+      bucket === undefined ? await source.catalog() : { withData: [bucket], withProperties: [] };
+    process.exitCode = await exportAll(source, catalog, options);
   });
 }
 
-function clusterSource(bucket: string, options: Options): Source {
+function clusterSource(options: Options): Source {
   const client = clientFrom({ ...options, r: options.r ?? 'quorum' });
-  return async (isAtomic, write) => {
-    if (isAtomic) return await eachAtomicPage(client, bucket, options, ({ objects }) => write(objects));
-    return await eachPage(client, bucket, options, true, async ({ objects }) => {
-      const read = await Promise.all(
-        objects.map((object) => withAllSiblings(client, bucket, object, options)),
-      );
-      // A key may have been deleted between its page and its get.
-      await write(read.filter(({ siblings }) => siblings.length > 0));
-    });
+  return {
+    catalog: () => catalogOf(client, options.retryFor),
+    async keys(bucket, isAtomic, write) {
+      if (isAtomic) return await eachAtomicPage(client, bucket, options, ({ objects }) => write(objects));
+      return await eachPage(client, bucket, options, true, async ({ objects }) => {
+        const read = await Promise.all(
+          objects.map((object) => withAllSiblings(client, bucket, object, options)),
+        );
+        // A key may have been deleted between its page and its get.
+        await write(read.filter(({ siblings }) => siblings.length > 0));
+      });
+    },
   };
 }
 
-async function backupSource(location: string, bucket: string, { prefix = '' }: Options): Promise<Source> {
-  const { openBucket } = await import('../backups/offline/bucket.ts');
-  const objectsOf = await openBucket(location, bucket, prefix);
-  return async (isAtomic, write) => {
-    for (const object of objectsOf(isAtomic)) {
-      if (stdoutIsClosed()) break;
-      await write([object]);
-    }
-    return 0;
+async function backupSource(
+  location: string,
+  only: string | undefined,
+  { prefix = '' }: Options,
+): Promise<Source> {
+  const { openBuckets } = await import('../backups/offline/bucket.ts');
+  const backup = await openBuckets(location, only, prefix);
+  return {
+    catalog: async () => backup.catalog(),
+    async keys(bucket, isAtomic, write) {
+      for (const object of backup.objects(bucket, isAtomic)) {
+        if (stdoutIsClosed()) break;
+        await write([object]);
+      }
+      return 0;
+    },
   };
 }
 
-async function exportAll(source: Source, options: Options): Promise<ExitCode> {
+async function exportAll(source: Source, catalog: Catalog, options: Options): Promise<ExitCode> {
   await using out = options.file === undefined ? undefined : await openOutputFile(options.file);
   let settled = 0;
   let atomicKeys = 0;
   let position = 0;
   let concurrent = 0;
   let partial = 0;
-  // An export to stdout needs no progress line: the data itself shows progress.
+  // On stdout, the data itself shows progress. A whole cluster takes long enough to need more in a pipe.
   const display: Display | undefined =
-    out && showProgress(() => ({ settled, failed: 0, position, totalBytes: undefined, trouble: undefined }));
+    out !== undefined || (options.all === true && !stdoutIsTerminal())
+      ? showProgress(() => ({ settled, failed: 0, position, totalBytes: undefined, trouble: undefined }))
+      : undefined;
   const write = async (lines: readonly string[]): Promise<void> => {
     const text = lines.join('');
     await (out === undefined ? writeData(stdoutIsTerminal() ? printableJson(text) : text) : out.write(text));
-    settled += lines.length;
     position += Buffer.byteLength(text);
   };
-  const writeOrdinary = async (objects: readonly KeyedObject[]): Promise<void> => {
-    await write(objects.map((object) => exportLine(object.key, object)));
+  const writeKeys = async (bucket: string, lines: readonly string[]): Promise<void> => {
+    await write(options.all === true ? lines.map((line) => inBucket(bucket, line)) : lines);
+    settled += lines.length;
+  };
+  const writeOrdinary = async (bucket: string, objects: readonly KeyedObject[]): Promise<void> => {
+    await writeKeys(
+      bucket,
+      objects.map((object) => exportLine(object.key, object)),
+    );
     concurrent += objects.filter(({ siblings }) => siblings.length > 1).length;
     partial += objects.filter(({ omitted }) => omitted > 0).length;
   };
-  const writeAtomic = async (objects: readonly KeyedObject[]): Promise<void> => {
+  const writeAtomic = async (bucket: string, objects: readonly KeyedObject[]): Promise<void> => {
     const lines = objects.flatMap(({ key, siblings, revision }) =>
       siblings.map((only) => atomicExportLine(key, only, revision)),
     );
-    await write(lines);
+    await writeKeys(bucket, lines);
     atomicKeys += lines.length;
   };
-  const writeAll = async (): Promise<readonly [ordinary: number, atomic: number]> => [
-    options.atomic === true ? 0 : await source(false, writeOrdinary),
-    options.atomic === false || stdoutIsClosed() ? 0 : await source(true, writeAtomic),
-  ];
+  const writeAll = async (): Promise<readonly [ordinary: number, atomic: number]> => {
+    if (catalog.withProperties.length > 0) await write(catalog.withProperties.map(propertiesLine));
+    let [ordinary, atomic] = [0, 0];
+    for (const bucket of catalog.withData) {
+      if (options.atomic !== true && !stdoutIsClosed())
+        ordinary = Math.max(
+          ordinary,
+          await source.keys(bucket, false, (each) => writeOrdinary(bucket, each)),
+        );
+      if (options.atomic !== false && !stdoutIsClosed())
+        atomic = Math.max(atomic, await source.keys(bucket, true, (each) => writeAtomic(bucket, each)));
+    }
+    return [ordinary, atomic];
+  };
   const [missingOrdinary, missingAtomic] = await writeAll()
     .catch(async (error: unknown) => {
       // A reader of redirected output never sees the exit code, so end with a truncated line, which `import`
       // rejects.
-      if (out === undefined && settled > 0 && !stdoutIsTerminal()) await writeData('{"key":');
+      if (out === undefined && position > 0 && !stdoutIsTerminal()) await writeData('{"key":');
       throw error;
     })
     .finally(() => display?.stop());
@@ -146,9 +187,15 @@ async function exportAll(source: Source, options: Options): Promise<ExitCode> {
     return code;
   }
   await out?.commit();
+  const scope =
+    options.all === true
+      ? ` of ${plural(catalog.withData.length, 'bucket')}, and the properties of ${formatCount(catalog.withProperties.length)}`
+      : '';
   if (out !== undefined && !stdoutIsClosed())
-    say(`exported ${plural(settled, 'key')}${atomicKeys > 0 ? ` (${formatCount(atomicKeys)} atomic)` : ''}`);
-  if (settled === 0 && options.fromBackup !== undefined)
+    say(
+      `exported ${plural(settled, 'key')}${atomicKeys > 0 ? ` (${formatCount(atomicKeys)} atomic)` : ''}${scope}`,
+    );
+  if (settled === 0 && options.all !== true && options.fromBackup !== undefined)
     sayWarning('the backup has no such keys: check the name of the bucket, and the prefix.');
   if (concurrent > 0)
     sayWarning(`${plural(concurrent, 'key')} had several concurrent values: they are under "siblings"`);
@@ -173,7 +220,8 @@ async function eachAtomicPage(
     });
   } catch (error) {
     if (options.atomic === true || hasRoutes || !(error instanceof Failure)) throw error;
-    if (!lacksAtomicRoutes(error.cause)) throw new Failure(`${error.message} ${WITHOUT_ATOMIC}`, error.exit);
+    if (options.all === true || !lacksAtomicRoutes(error.cause))
+      throw new Failure(`${error.message} ${WITHOUT_ATOMIC}`, error.exit);
     sayWarning('the server has no /v1/atomic, so the export holds only ordinary keys.');
     return 0;
   }

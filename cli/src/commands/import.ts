@@ -6,24 +6,20 @@ import { type Command, Option } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { Failure, explain, usageFailure } from '../output/failure.ts';
 import { formatCount, plural } from '../output/human.ts';
-import { AtomicSender, EXISTS } from '../import/atomic-sender.ts';
+import { EXISTS } from '../import/atomic-sender.ts';
+import { Destinations } from '../import/destinations.ts';
+import { type RestoredProperties, restoreProperties } from '../import/properties.ts';
 import { showProgress } from '../import/report/display.ts';
 import { ErrorsFile, errorEntry } from '../import/report/errors-file.ts';
-import { EXPORT_LINE_BYTES_MAX, NOT_AN_EXPORT, readExportLine } from '../import/read/export-line.ts';
+import type { PropertiesLine } from '../import/read/export-line.ts';
+import { exportReader } from '../import/read/export-reader.ts';
 import { type Chunk, type Ending, Importer } from '../import/importer.ts';
-import {
-  type Input,
-  type InputOptions,
-  type KeylessReader,
-  addInputOptions,
-  openInput,
-} from '../import/read/input.ts';
+import { type Input, type InputOptions, addInputOptions, openInput } from '../import/read/input.ts';
 import { type AnyRecord, asAtomic, InputError } from '../import/read/record.ts';
 import { formatReport, reportOf } from '../import/report/report.ts';
 import { resumeCommand } from '../import/resume.ts';
-import { Sender, SUPERSEDED } from '../import/sender.ts';
+import { type SenderOptions, SUPERSEDED } from '../import/sender.ts';
 import { Tally } from '../import/report/tally.ts';
-import { TargetBucket } from '../import/target.ts';
 import { Warnings } from '../import/report/warnings.ts';
 import {
   type GlobalOptions,
@@ -45,6 +41,7 @@ import {
 import { checkedBucket } from '../support/name-checks.ts';
 
 interface Options extends GlobalOptions, QuorumOptions, InputOptions, AtomicOption {
+  readonly all?: boolean;
   readonly concurrency?: number;
   readonly batch?: number;
   readonly ifAbsent?: boolean;
@@ -68,8 +65,15 @@ export function addImport(program: Command): void {
         'interruption or a failure: no record is stored twice. A key that has another value gets a sibling, unless ' +
         '--replace is given. An atomic key that has another value fails instead.',
     )
-    .argument('<bucket>')
-    .argument('<file>');
+    .usage('[options] <bucket> <file>\n       circlet import [options] --all <file>')
+    .argument('[bucket]')
+    .argument('[file]')
+    .addOption(
+      new Option(
+        '--all',
+        'restore every bucket and its properties from a file of "circlet export --all"',
+      ).conflicts(['key', 'value', 'records', 'atomic']),
+    );
   addInputOptions(command);
   command
     .addOption(
@@ -95,8 +99,16 @@ export function addImport(program: Command): void {
   addAtomicOption(command, 'store the records as atomic keys');
   addQuorumOptions(command);
   addRetryOption(command, '120s');
-  command.action(async (bucket: string, file: string) => {
-    process.exitCode = await runImport(bucket, file, command.optsWithGlobals<Options>());
+  command.action(async (first: string | undefined, second: string | undefined) => {
+    const options = command.optsWithGlobals<Options>();
+    if (options.all === true && second !== undefined)
+      throw usageFailure('--all takes only a file, whose lines name their buckets.');
+    const [bucket, file] = options.all === true ? ['', first] : [first, second];
+    if (bucket === undefined || file === undefined)
+      throw usageFailure(
+        `missing required argument '${bucket === undefined ? 'bucket' : 'file'}' (see --help)`,
+      );
+    process.exitCode = await runImport(bucket, file, options);
   });
 }
 
@@ -107,16 +119,22 @@ function number(flags: string, description: string, min: number, max: number): O
 /** How many failures are printed on stderr. The rest appear only in the counts and in the `--errors` file. */
 const FAILURES_PRINTED = 5;
 
+/** `bucket` is empty with `--all`. */
 async function runImport(bucket: string, path: string, options: Options): Promise<ExitCode> {
   check(bucket, path, options);
-  const input = await openInput(path, options, EXPORT_READER).catch((error: unknown) => {
-    throw error instanceof InputError ? unreadable(path, error) : error;
-  });
+  const isAll = options.all === true;
+  const withProperties = new Map<string, PropertiesLine>();
+  const reader = exportReader(isAll ? (line) => void withProperties.set(line.bucket, line) : undefined);
+  const input = await openInput(path, isAll ? { ...options, format: 'ndjson' } : options, reader).catch(
+    (error: unknown) => {
+      throw error instanceof InputError ? unreadable(path, error) : error;
+    },
+  );
   await using errorsFile =
     options.errors === undefined
       ? undefined
       : await ErrorsFile.open(options.errors, { append: options.skip > 0 });
-  const { importer, tally, warnings, stop } = importerFor(bucket, options, errorsFile);
+  const { client, importer, tally, warnings, stop } = importerFor(bucket, options, errorsFile);
   let exitWhenStopped: ExitCode = EXIT.interrupted;
   onFirstSignal((exit) => {
     exitWhenStopped = exit;
@@ -135,42 +153,70 @@ async function runImport(bucket: string, path: string, options: Options): Promis
     .finally(() => display.stop());
   const elapsedMs = performance.now() - startedMs;
   const isFinished = ending.kind === 'finished';
+  const restoring = { mode: modeOf(options), retryForMs: options.retryFor, stop: stop.signal };
+  const properties =
+    isAll && isFinished
+      ? await restoreProperties(client, [...withProperties.values()], restoring)
+      : undefined;
   const summary = input.summary();
   for (const note of summary.notes) say(`${note}.`);
-  const warningTexts = [...summary.warnings.map((text) => `${text}.`), ...(await warnings.all(isFinished))];
+  const warningTexts = [
+    ...summary.warnings.map((text) => `${text}.`),
+    ...(await warnings.all(isFinished, withProperties.size > 0)),
+  ];
   for (const warning of warningTexts) sayWarning(warning);
   if (ending.kind !== 'unreadable' || tally.read > 0) {
     const { unsettled, settledUpTo } = importer;
-    const facts = { bucket, source: path, ending: ending.kind, tally, unsettled, settledUpTo, elapsedMs };
+    const facts = {
+      bucket: isAll ? null : bucket,
+      source: path,
+      ending: ending.kind,
+      tally,
+      unsettled,
+      settledUpTo,
+      elapsedMs,
+    };
     const report = reportOf({ ...facts, ifAbsent: options.ifAbsent === true });
-    if (options.o === 'json') await writeJson({ ...report, input: summary, warnings: warningTexts });
+    if (options.o === 'json')
+      await writeJson({ ...report, properties, input: summary, warnings: warningTexts });
     else await writeData(formatReport(report, options));
   }
   // An import that stopped early without a failed record leaves an earlier errors file in place.
   if (isFinished || tally.failed > 0) await errorsFile?.commit();
   if (ending.kind === 'unreadable') throw unreadable(path, ending.error);
-  return conclude(ending, tally, importer, path, exitWhenStopped);
+  if (properties === undefined) return conclude(ending, tally, importer, path, exitWhenStopped);
+  const isCutShort = reportProperties(properties) < withProperties.size && stop.signal.aborted;
+  const exit = conclude(isCutShort ? { kind: 'stopped' } : ending, tally, importer, path, exitWhenStopped);
+  return exit === EXIT.ok && properties.failures.length > 0 ? EXIT.failure : exit;
+}
+
+/** Returns the number of buckets that were dealt with. */
+function reportProperties({ stored, kept, failures }: RestoredProperties): number {
+  say(
+    `Restored the properties of ${plural(stored, 'bucket')}${kept > 0 ? `; ${formatCount(kept)} kept their own` : ''}.`,
+  );
+  for (const failure of failures) sayError(failure);
+  return stored + kept + failures.length;
+}
+
+function modeOf({ replace, ifAbsent }: Options): SenderOptions['mode'] {
+  return replace === true ? 'replace' : ifAbsent === true ? 'ifAbsent' : 'add';
 }
 
 function importerFor(bucket: string, options: Options, errorsFile: ErrorsFile | undefined) {
   const client = clientFrom(options);
   const tally = new Tally();
   const stop = new AbortController();
-  const target = new TargetBucket(client, bucket);
-  const mode = options.replace === true ? 'replace' : options.ifAbsent === true ? 'ifAbsent' : 'add';
+  const mode = modeOf(options);
   const isBatched = options.batch !== undefined;
   const isValueAlone = /^\/?key$/.test(options.key ?? '') && /^\/?value$/.test(options.value ?? '');
-  const atomic = new AtomicSender(client, { bucket, mode, target });
-  const sender = new Sender(client, { bucket, mode, isBatched, quorum: callOptionsFrom(options), target });
-  const warnings = new Warnings({
-    client,
+  const destinations = new Destinations(client, {
     bucket,
-    target,
-    tally,
-    atomic,
-    isAdding: mode === 'add',
-    isValueAlone,
+    mode,
+    isBatched,
+    quorum: callOptionsFrom(options),
   });
+  const warnings = new Warnings({ client, destinations, tally, isAdding: mode === 'add', isValueAlone });
   const importer = new Importer({
     bucket,
     skip: options.skip,
@@ -178,7 +224,7 @@ function importerFor(bucket: string, options: Options, errorsFile: ErrorsFile | 
     batch: options.batch ?? 1,
     inOrder: mode === 'replace',
     retryForMs: options.retryFor,
-    send: atomic.beside(sender.send),
+    send: destinations.send,
     tally,
     stop: stop.signal,
     onStored: (record) => warnings.onStored(record),
@@ -191,23 +237,8 @@ function importerFor(bucket: string, options: Options, errorsFile: ErrorsFile | 
       }
     },
   });
-  return { importer, tally, warnings, stop };
+  return { client, importer, tally, warnings, stop };
 }
-
-/** Reads the input as an export. If its first record is of another kind, the user has left out `--key`. */
-const EXPORT_READER: KeylessReader = {
-  recordBytesMax: EXPORT_LINE_BYTES_MAX,
-  read: (source, position) => {
-    const parsed = readExportLine(source);
-    if (parsed === NOT_AN_EXPORT && position.number === 1) {
-      throw usageFailure(
-        'required option \'--key <field>\' not specified: only a file that "circlet export" wrote needs none, or a JSON object of keys and values with --format map (see --help)',
-      );
-    }
-    if (typeof parsed === 'string') return { kind: 'malformed', ...position, reason: parsed, source };
-    return { kind: 'record', ...position, source, ...parsed };
-  },
-};
 
 /** Reads no faster than the errors file is written, and stops when that fails. */
 async function* chunksOf(
@@ -226,8 +257,11 @@ function unreadable(path: string, error: InputError): Failure {
   return new Failure(`cannot import ${path}: ${error.message}.`, EXIT.failure);
 }
 
-function check(bucket: string, path: string, { atomic, batch, ifAbsent, replace, errors }: Options): void {
-  checkedBucket(bucket);
+function check(bucket: string, path: string, options: Options): void {
+  const { all, atomic, batch, ifAbsent, replace, errors, format = 'ndjson' } = options;
+  if (all !== true) checkedBucket(bucket);
+  else if (format !== 'ndjson')
+    throw usageFailure('--all reads an export, which is NDJSON. Leave out --format.');
   if (atomic === true && !mayHaveAtomicKeys(bucket))
     throw usageFailure(`the name of a bucket with atomic keys has at most ${ATOMIC_BUCKET_BYTES_MAX} bytes.`);
   if (replace === true && ifAbsent === true)

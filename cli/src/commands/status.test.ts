@@ -13,7 +13,8 @@ function node(name: string, zone: string, changes: Partial<Node> = {}): Partial<
   return {
     name,
     zone,
-    keys: 120_000,
+    liveKeys: 120_000,
+    keys: 130_000,
     bytes: 13_841_203,
     reaping: { rows: 0, waitsFor: 'nothing' },
     ...changes,
@@ -41,12 +42,12 @@ test('status prints a header and a line for each node', async () => {
   show([
     node('storage-0', 'a'),
     node('storage-1', 'b', { status: 'suspect', hints: { held: 1_200, owed: 3, oldestAgeMs: 200_000 } }),
-    node('storage-10', 'c', { state: 'joining', vnodes: 12, bytes: 0, keys: 0 }),
+    node('storage-10', 'c', { state: 'joining', vnodes: 12, bytes: 0, liveKeys: 0 }),
     node('storage-2', 'c', { state: 'leaving' }),
     node('new', 'c', {
       state: 'arriving' as never,
       status: 'odd' as never,
-      keys: null,
+      liveKeys: null,
       bytes: null,
       hints: { held: null, owed: null, oldestAgeMs: null },
     }),
@@ -80,7 +81,10 @@ test('status shows weights if a node has a non-default one', async () => {
 });
 
 test('status exits with 6 when a node is down', async () => {
-  show([node('storage-0', 'a'), node('storage-1', 'b', { status: 'down', keys: null, bytes: null })]);
+  show([
+    node('storage-0', 'a'),
+    node('storage-1', 'b', { status: 'down', liveKeys: null, keys: null, bytes: null }),
+  ]);
   const result = await run('status');
   expect([result.code, result.stderr]).toEqual([6, 'circlet: 1 node is down: storage-1.\n']);
   expect(result.stdout.toString()).toContain('DN     storage-1  b        256        -         -');
@@ -95,7 +99,7 @@ test('status exits with 6 when a node is down', async () => {
       version: expect.stringMatching(/^\d+\.\d+/),
     },
     nodes: [
-      { code: 'UN', keys: 120_000 },
+      { code: 'UN', liveKeys: 120_000, keys: 130_000 },
       { code: 'DN', name: 'storage-1', keys: null, hints: { held: 0, oldestAgeMs: 0 } },
     ],
   });

@@ -19,7 +19,7 @@ export function addStatus(program: Command): void {
     .summary('show the nodes of the cluster')
     .description(
       'Show the nodes of the cluster. STATE is two letters: U up, W waiting to be ready, S suspect, D down or ? unknown, and ' +
-        'N normal, J joining, L leaving or R refilling a lost disk. The last line shows how much deleted data awaits reaping, and what blocks it. ' +
+        'N normal, J joining, L leaving or R refilling a lost disk. KEYS leaves out deleted and expired keys. The last line shows how much deleted data awaits reaping, and what blocks it. ' +
         'Exits with 6 when writes fail, or a node is down, not ready or has a full disk; standard error says why. ' +
         'Exits with 5 when the coordinator does not respond, or has not received the topology since it started.',
     );
@@ -117,7 +117,7 @@ const COLUMNS: readonly Column<NodeInfo>[] = [
   { title: 'NAME', value: (node) => node.name },
   { title: 'ZONE', value: (node) => node.zone },
   { title: 'VNODES', value: (node) => orDash(node.vnodes, formatCount), align: 'right' },
-  { title: 'KEYS', value: (node) => orDash(node.keys, formatCount), align: 'right' },
+  { title: 'KEYS', value: (node) => orDash(node.liveKeys ?? null, formatCount), align: 'right' },
   { title: 'BYTES', value: (node) => orDash(node.bytes, formatBytes), align: 'right' },
   { title: 'HINTS HELD', value: (node) => orDash(node.hints.held, formatCount), align: 'right' },
   { title: 'OWED', value: (node) => orDash(node.hints.owed, formatCount), align: 'right' },
@@ -169,6 +169,7 @@ function documentOf(cluster: ClusterInfo, nodes: readonly NodeInfo[]): unknown {
       majorityLost: node.majorityLost,
       weight: node.weight,
       vnodes: node.vnodes,
+      liveKeys: node.liveKeys ?? null,
       keys: node.keys,
       bytes: node.bytes,
       hints: node.hints,

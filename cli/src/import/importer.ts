@@ -10,6 +10,7 @@ import { Semaphore } from './semaphore.ts';
 import type { Tally } from './report/tally.ts';
 
 export interface ImportOptions {
+  /** The bucket of the records that name none. */
   readonly bucket: string;
   /** Records up to this number were settled by an earlier run. */
   readonly skip: number;
@@ -74,7 +75,7 @@ export class Importer {
     this.#options = options;
     this.#slots = new Semaphore(options.concurrency);
     this.#batches = new Batches({ operations: options.batch, bytes: OPERATIONS_BYTES_MAX }, ({ record }) =>
-      operationBytes(options.bucket, record.key, valueBytes(record)),
+      operationBytes(record.bucket ?? options.bucket, record.key, valueBytes(record)),
     );
     if (options.stop.aborted) this.#end({ kind: 'stopped' });
     else options.stop.addEventListener('abort', () => this.#end({ kind: 'stopped' }), { once: true });
@@ -130,7 +131,7 @@ export class Importer {
       } else {
         this.#unsettled.add(record.number);
         if (this.#options.inOrder === true) {
-          const { key } = item.record;
+          const key = nameOf(item.record);
           if (this.#keysInBatch.has(key)) for (const unit of this.#batches.flush()) await this.#launch(unit);
           this.#keysInBatch.add(key);
         }
@@ -140,10 +141,10 @@ export class Importer {
   }
 
   #withIdempotencyKeys(record: ImportRecord): Item {
-    const { bucket } = this.#options;
+    const { bucket = this.#options.bucket } = record;
     // No key contains a NUL, so an atomic key never counts as a repeat of the ordinary one.
     const key = record.atomic === undefined ? record.key : `\0${record.key}`;
-    if (this.#sameKeys.count(keyDigest(key)) > 0) this.#options.tally.repeatedKeys++;
+    if (this.#sameKeys.count(keyDigest(`${bucket}\0${key}`)) > 0) this.#options.tally.repeatedKeys++;
     const idempotencyKeys = putsOf(record).map((put) => {
       const identity = identityOf({ bucket, key, ...put });
       return idempotencyKey(identity, this.#sameRecords.count(identity));
@@ -154,7 +155,7 @@ export class Importer {
   /** Waits for a free slot, then starts the unit without awaiting it. */
   async #launch(unit: readonly Item[]): Promise<void> {
     await this.#slots.acquire();
-    const keys = this.#options.inOrder === true ? unit.map(({ record }) => record.key) : [];
+    const keys = this.#options.inOrder === true ? unit.map(({ record }) => nameOf(record)) : [];
     const earlier = keys.flatMap((key) => this.#lastOfKey.get(key) ?? []);
     const settled =
       earlier.length === 0 ? this.#settle(unit) : Promise.all(earlier).then(() => this.#settle(unit));
@@ -255,6 +256,10 @@ export class Importer {
     this.#ending = ending;
     this.#halt.abort();
   }
+}
+
+function nameOf({ bucket = '', key }: ImportRecord): string {
+  return `${bucket}\0${key}`;
 }
 
 function valueBytes(record: ImportRecord): number {

@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import type { ReadResult, Sibling } from '@circlet/client/index.ts';
+import type { BucketInfo, ReadResult, Sibling } from '@circlet/client/index.ts';
 import { bufferOf } from '../support/client-results.ts';
 
 /**
@@ -27,6 +27,15 @@ export function exportLine(
 export function atomicExportLine(key: string, value: Sibling, revision: bigint | undefined): string {
   const revisionField = revision === undefined ? '' : `"revision":"${revision}",`;
   return `{"atomicKey":${JSON.stringify(key)},${revisionField}${ttlField(value)}${contentFields(value)}}\n`;
+}
+
+/** Adds the bucket to the line of a key, for `export --all`. An importer of one bucket rejects the field. */
+export function inBucket(bucket: string, line: string): string {
+  return `{"bucket":${JSON.stringify(bucket)},${line.slice(1)}`;
+}
+
+export function propertiesLine({ bucket, properties }: Pick<BucketInfo, 'bucket' | 'properties'>): string {
+  return `${JSON.stringify({ bucket, properties })}\n`;
 }
 
 /** Whether `value` is the stored JSON itself. For any other type it is a string that holds the text. */

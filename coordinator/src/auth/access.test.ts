@@ -171,6 +171,7 @@ describe('authentication and authorization', () => {
     ['r', 'GET /v1/buckets/logs', 403],
     ['r', 'GET /v1/buckets/carts', 200],
     ['r', 'PUT /v1/buckets/carts', 403],
+    ['w', 'PATCH /v1/buckets/carts', 403],
     ['l', 'GET /v1/kv/carts', 200],
     ['l', 'GET /v1/kv/carts?values=1', 403],
     ['l', 'GET /v1/kv/carts/1', 403],

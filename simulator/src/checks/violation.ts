@@ -20,6 +20,8 @@ export type Invariant =
   | 'I16'
   /** A guarantee of the bucket properties: `lww`, a TTL, or that a change takes effect in time. */
   | 'bucket'
+  /** A node's counts of live keys differ from its rows. */
+  | 'usage'
   /** A request got no response or failed without cause, or the cluster did not recover. */
   | 'liveness'
   /** A state machine hit an internal error, or raised an alarm without cause. */

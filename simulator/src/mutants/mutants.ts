@@ -628,6 +628,17 @@ export const MUTANTS: readonly Mutant[] = [
     to: '',
   },
   {
+    name: 'replaced-rows-keep-counts',
+    breaks: 'usage: the counts keep what a corrupt row held, and lack its replacement',
+    file: 'storage/src/core/usage/usage.ts',
+    from: 'if (this.isCounted(at)) this.discard(now.monoMs);',
+    to: 'if (this.isCounted(at) && now.monoMs < 0) this.discard(now.monoMs);',
+    killedBy: {
+      file: 'simulator/src/scenarios/api/usage.test.ts',
+      title: 'a node counts again after a crash, a corrupt row, and a clock that was ahead',
+    },
+  },
+  {
     name: 'rows-that-differ-stay',
     breaks: 'I3: anti-entropy sends only missing rows, not those that differ',
     file: MERKLE_EXCHANGE,

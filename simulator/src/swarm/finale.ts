@@ -9,6 +9,7 @@ import { IN_FLIGHT_MS_MAX } from '@circlet/storage/core/replica/replica.ts';
 import type { AtomicLedger } from '../checks/atomic/ledger.ts';
 import type { KeyLedger } from '../checks/key-ledger.ts';
 import type { ReplicaWatch } from '../checks/replica-watch.ts';
+import { miscountOf } from '../checks/usage.ts';
 import type { Invariant } from '../checks/violation.ts';
 import { type Story, valueOf } from '../scenarios/story.ts';
 import type { AtomicFinale } from './atomic/finale.ts';
@@ -62,6 +63,8 @@ const READS_MAX = 6;
 const REAP_MS_MAX = 400_000;
 /** The pause between passes of the scrub. */
 const SCRUB_MS = 60_000;
+/** Covers a pass of the scrub that finds lost rows, and the count that follows. */
+const COUNTS_MS_MAX = 180_000;
 const SET_BYTES_MAX = 1_000_000;
 const NOTHING = new Uint8Array(0);
 
@@ -113,7 +116,16 @@ export class Finale {
     atomic.play();
     const stray = this.strayRows();
     if (stray !== undefined) this.options.blame('I3', `${stray} holds rows that it does not own`);
+    this.checkCounts();
     return (repairedMs ?? readMs) - startMs;
+  }
+
+  private checkCounts(): void {
+    const { story, blame } = this.options;
+    for (const node of this.members) {
+      const miscount = () => miscountOf(story.world, node);
+      if (!this.poll(() => miscount() === undefined, COUNTS_MS_MAX)) blame('usage', miscount() ?? '');
+    }
   }
 
   /**

@@ -1,4 +1,8 @@
-import type { NoResponse, UsageRequest, UsageResponse } from '@circlet/coordinator/core/admin/operator-requests.ts';
+import type {
+  NoResponse,
+  UsageRequest,
+  UsageResponse,
+} from '@circlet/coordinator/core/admin/operator-requests.ts';
 import type { AtomicRequest, AtomicResponse } from '@circlet/coordinator/core/atomic/contract.ts';
 import type { GetRequest, WriteRequest } from '@circlet/coordinator/core/client.ts';
 import type { CoordinatorResponse } from '@circlet/coordinator/core/responses.ts';
@@ -142,7 +146,11 @@ export class World {
   }
 
   /** Asks a coordinator for a page of one node's counts. */
-  usage(coordinator: string, request: Omit<UsageRequest, 'id'>, onResponse: (response: UsageResponse) => void): void {
+  usage(
+    coordinator: string,
+    request: Omit<UsageRequest, 'id'>,
+    onResponse: (response: UsageResponse) => void,
+  ): void {
     const id = ++this.lastCall;
     this.usageCalls.set(id, onResponse);
     const pod = this.coordinatorPod(coordinator);

@@ -33,7 +33,9 @@ export function nodeMetrics({
     { name: 'circlet.repair.repaired', value: stats.repaired },
     { name: 'circlet.store.size', value: report.bytes },
     { name: 'circlet.store.keys', value: report.keys },
-    ...(stats.liveKeys === undefined ? [] : [{ name: 'circlet.store.live.keys' as const, value: stats.liveKeys }]),
+    ...(stats.liveKeys === undefined
+      ? []
+      : [{ name: 'circlet.store.live.keys' as const, value: stats.liveKeys }]),
     { name: 'circlet.transfer.count', value: filling.left },
     { name: 'circlet.majority.lost.time', value: (stats.majorityLoss?.atMs ?? 0) / 1000 },
     { name: 'circlet.reap.row.count', value: reaping.dead },

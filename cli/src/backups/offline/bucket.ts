@@ -7,11 +7,14 @@ import { type Body, decodeBody } from '@circlet/coordinator/core/request/body.ts
 import {
   decodeRegistry,
   EMPTY_REGISTRY,
+  isEmpty,
   mergeRegistries,
+  propertiesOf,
+  type Registry,
 } from '@circlet/coordinator/service/buckets/registry.ts';
 import { REGISTRY_KEY } from '@circlet/coordinator/service/buckets/stored-registry.ts';
 import { partOf } from '@circlet/coordinator/service/representation.ts';
-import { atomicKey } from '@circlet/shared/atomic/key.ts';
+import { atomicKey, isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { hasExpired, registerOf, valueOf } from '@circlet/shared/atomic/register.ts';
 import { revisionNumber } from '@circlet/shared/atomic/revision.ts';
 import { asOf, isExpired } from '@circlet/shared/causality/expiry.ts';
@@ -24,29 +27,36 @@ import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import { decodeRow, stateOf } from '@circlet/storage/core/store/row.ts';
 import type { Locator, Store } from '@circlet/storage/core/store/store.ts';
 import { sayWarning } from '../../output/terminal.ts';
+import type { Catalog } from '../../support/catalog.ts';
 import { backupAt, withProgress } from './inspect.ts';
 
 type KeyedObject = Pick<KeyPage['objects'][number], 'key' | 'siblings' | 'omitted' | 'revision'>;
 
-/** Returns the keys of one kind as a read would show them now, in the order of a listing. */
-type Objects = (isAtomic: boolean) => Iterable<KeyedObject>;
+export interface BackedUpBuckets {
+  catalog(): Catalog;
+  /** Returns the keys of one kind as a read would show them now, in the order of a listing. */
+  objects(bucket: string, isAtomic: boolean): Iterable<KeyedObject>;
+}
 
 /**
  * Reads a backup through, and merges the replicas of the wanted keys in a temporary store. So memory is bounded, and a
- * damaged backup is refused before any key is returned.
+ * damaged backup is refused before any key is returned. Without `only`, all buckets are wanted.
  */
-export async function openBucket(location: string, bucket: string, prefix: string): Promise<Objects> {
+export async function openBuckets(
+  location: string,
+  only: string | undefined,
+  prefix: string,
+): Promise<BackedUpBuckets> {
   const { kind, parts } = await backupAt(location);
   if (kind === 'node')
     sayWarning(
       `this is a backup of ${parts[0].manifest.node} alone, so it lacks the keys that only other nodes had.`,
     );
-  const names = [Buffer.from(bucket), Buffer.from(prefix)] as const;
-  const [ordinary, atomic] = [fullKey(...names), atomicKey(...names)];
+  const startOf = (bucket: string, isAtomic: boolean): Uint8Array =>
+    (isAtomic ? atomicKey : fullKey)(Buffer.from(bucket), Buffer.from(prefix));
+  const wanted = only === undefined ? undefined : [startOf(only, false), startOf(only, true), REGISTRY_KEY];
   const includes = ({ key }: Locator): boolean =>
-    [ordinary, atomic, REGISTRY_KEY].some(
-      (start) => Buffer.compare(key.subarray(0, start.length), start) === 0,
-    );
+    wanted?.some((start) => Buffer.compare(key.subarray(0, start.length), start) === 0) ?? true;
 
   const folder = mkdtempSync(join(tmpdir(), 'circlet-export-'));
   // The store lasts as long as the command, however that ends.
@@ -57,15 +67,38 @@ export async function openBucket(location: string, bucket: string, prefix: strin
     filledStore(join(folder, 'store'), { parts, clusterKey, includes, progress }),
   );
   const generation = Buffer.from(parts[0]?.manifest.partOf?.generation ?? '', 'hex').toString('latin1');
-  const isLww = reconcilerOf(store, bucket) === LAST_WRITE_WINS;
-  return function* (isAtomic) {
-    for (const at of keysFrom(store, isAtomic ? atomic : ordinary)) {
-      const state = stateAt(store, at);
-      const shown = isAtomic ? atomicValueOf(state, generation) : { siblings: siblingsOf(state, isLww) };
-      if (shown.siblings.some(({ deleted }) => !deleted))
-        yield { key: Buffer.from(splitKey(at.key).key).toString(), omitted: 0, ...shown };
-    }
+  const registry = registryIn(store);
+  return {
+    catalog: () => ({
+      withData: bucketsIn(store),
+      withProperties: [...registry.values()]
+        .filter((entry) => !isEmpty(entry))
+        .map((entry) => ({ bucket: entry.bucket, properties: propertiesOf(entry) })),
+    }),
+    *objects(bucket, isAtomic) {
+      const isLww = registry.get(bucket)?.properties['reconcile'] === LAST_WRITE_WINS;
+      for (const at of keysFrom(store, startOf(bucket, isAtomic))) {
+        const state = stateAt(store, at);
+        const shown = isAtomic ? atomicValueOf(state, generation) : { siblings: siblingsOf(state, isLww) };
+        if (shown.siblings.some(({ deleted }) => !deleted))
+          yield { key: Buffer.from(splitKey(at.key).key).toString(), omitted: 0, ...shown };
+      }
+    },
   };
+}
+
+/** Jumps from the first key of each bucket to the next bucket. */
+function bucketsIn(store: Store): string[] {
+  const names = new Set<string>();
+  for (let from: Uint8Array = Uint8Array.of(0); ; ) {
+    const [first] = store.scanKeys(from, Uint8Array.of(0xff), 1);
+    if (first === undefined) return [...names].toSorted();
+    const { bucket } = splitKey(first.key);
+    // A leading NUL marks the cluster's own keys.
+    if (bucket[0] !== 0)
+      names.add(Buffer.from(isAtomicKey(first.key) ? bucket.subarray(0, -1) : bucket).toString());
+    from = prefixEnd(fullKey(bucket, new Uint8Array(0)));
+  }
 }
 
 function* keysFrom(store: Store, start: Uint8Array): Generator<Locator> {
@@ -84,11 +117,10 @@ function stateAt(store: Store, at: Locator): KeyState {
   return found.kind === 'found' ? stateOf(decodeRow(found.value)) : emptyState;
 }
 
-function reconcilerOf(store: Store, bucket: string): unknown {
+function registryIn(store: Store): Registry {
   return liveSiblings(stateAt(store, locate(REGISTRY_KEY)))
     .map(({ body }) => decodeRegistry(decodeBody(body).value))
-    .reduce(mergeRegistries, EMPTY_REGISTRY)
-    .get(bucket)?.properties['reconcile'];
+    .reduce(mergeRegistries, EMPTY_REGISTRY);
 }
 
 /** In an `lww` bucket, writes of the same millisecond all stay, because only the cluster's secret decides between them. */

@@ -33,6 +33,18 @@ test('export reads the atomic keys with a prefix from a backup', async () => {
   );
 });
 
+test('export --all reads every bucket of a backup', async () => {
+  const { code, stdout } = await callCli(['export', '--all', '--from-backup', released('3fdbc69')]);
+  const lines = stdout.toString().trim().split('\n');
+  expect([code, lines.map((line) => JSON.parse(line) as unknown)]).toMatchObject([
+    0,
+    [
+      { bucket: 'carts', key: 'siblings' },
+      { bucket: 'shop', atomicKey: 'counter' },
+    ],
+  ]);
+});
+
 test('verify and export refuse a truncated backup by its name, and export writes none of its keys', async () => {
   const copy = join(folder, 'storage-0-2026-12-17T060000Z');
   cpSync(released('3fdbc69'), copy, { recursive: true });

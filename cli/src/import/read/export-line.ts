@@ -2,6 +2,8 @@ import { CONTENT_TYPE_BYTES_MAX, META_BYTES_MAX, TTL_SECONDS_MAX } from '@circle
 import { isUtf8 } from 'node:buffer';
 import { isObject } from '@circlet/client/shape.ts';
 import { isJsonType, onOneLine } from '../../output/export-format.ts';
+import { mayHaveAtomicKeys } from '../../support/atomic-option.ts';
+import { nameFault } from '../../support/name-checks.ts';
 import { membersOf, partsOf } from './json-parts.ts';
 import { type ImportRecord, JSON_TYPE, keyFault, type Put, TEXT_TYPE } from './record.ts';
 
@@ -14,31 +16,39 @@ export const EXPORT_LINE_BYTES_MAX = 64 * 1024 * 1024;
 export const NOT_AN_EXPORT = 'not a line that "circlet export" wrote; for other records, give --key';
 
 type Fields = Readonly<Record<string, unknown>>;
-type ParsedLine = Pick<ImportRecord, 'key' | 'value' | 'contentType' | 'exported' | 'atomic'>;
+type ParsedLine = Pick<ImportRecord, 'bucket' | 'key' | 'value' | 'contentType' | 'exported' | 'atomic'>;
+
+/** A line of `export --all` that holds the properties of a bucket. The cluster validates them. */
+export interface PropertiesLine {
+  readonly bucket: string;
+  readonly properties: Fields;
+}
 
 const VALUE_FIELDS = ['contentType', 'meta', 'ttlSeconds', 'value', 'valueText', 'valueBase64'];
-const SINGLE_FIELDS = ['key', ...VALUE_FIELDS];
-const ATOMIC_FIELDS = ['atomicKey', 'revision', ...VALUE_FIELDS];
-const SIBLINGS_FIELDS = ['key', 'siblings'];
+const SINGLE_FIELDS = ['bucket', 'key', ...VALUE_FIELDS];
+const ATOMIC_FIELDS = ['bucket', 'atomicKey', 'revision', ...VALUE_FIELDS];
+const SIBLINGS_FIELDS = ['bucket', 'key', 'siblings'];
 
 class Malformed extends Error {}
 
 /** Returns what to store for the line, or the reason why it is malformed. */
-export function readExportLine(bytes: Buffer): ParsedLine | string {
+export function readExportLine(bytes: Buffer): ParsedLine | PropertiesLine | string {
   try {
     if (!isUtf8(bytes)) throw new Malformed('not valid UTF-8, or cut off within a character');
     const text = bytes.toString();
     const line = parsed(text);
     if (line === undefined) {
       throw new Malformed(
-        /^\{"(key|atomicKey)":/.test(text)
+        /^\{"(bucket|key|atomicKey)":/.test(text)
           ? 'not valid JSON: the line is truncated or corrupt, so the export is incomplete'
           : 'not valid JSON',
       );
     }
-    if (isAtomicLine(line)) return keyFault(line.atomicKey) ?? atomicRecordOf(line, text);
-    if (!isExportLine(line)) return NOT_AN_EXPORT;
-    return keyFault(line.key) ?? recordOf(line, text);
+    if (isAtomicLine(line))
+      return keyFault(line.atomicKey) ?? { ...atomicRecordOf(line, text), ...bucketFieldOf(line) };
+    if (isExportLine(line)) return keyFault(line.key) ?? { ...recordOf(line, text), ...bucketFieldOf(line) };
+    if (!isPropertiesLine(line)) return NOT_AN_EXPORT;
+    return nameFault('bucket', line.bucket) ?? line;
   } catch (error) {
     if (error instanceof Malformed) return error.message;
     throw error;
@@ -72,6 +82,22 @@ function isExportLine(line: unknown): line is Fields & { readonly key: string } 
 
 function isAtomicLine(line: unknown): line is Fields & { readonly atomicKey: string } {
   return isObject(line) && typeof line['atomicKey'] === 'string' && typeof line['contentType'] === 'string';
+}
+
+function isPropertiesLine(line: unknown): line is PropertiesLine {
+  if (!isObject(line) || Object.keys(line).length !== 2) return false;
+  return typeof line['bucket'] === 'string' && isObject(line['properties']);
+}
+
+function bucketFieldOf(line: Fields): Pick<ParsedLine, 'bucket'> {
+  const { bucket } = line;
+  if (bucket === undefined) return {};
+  if (typeof bucket !== 'string') throw new Malformed('"bucket" is not a string');
+  const fault = nameFault('bucket', bucket);
+  if (fault !== undefined) throw new Malformed(fault);
+  if (isAtomicLine(line) && !mayHaveAtomicKeys(bucket))
+    throw new Malformed('the name of the bucket is too long for atomic keys');
+  return { bucket };
 }
 
 function atomicRecordOf(line: Fields & { readonly atomicKey: string }, text: string): ParsedLine {

@@ -7,6 +7,8 @@ export interface ImportRecord {
   /** The position in the input, from 1. Malformed records count too. */
   readonly number: number;
   readonly line: number;
+  /** Only a line of `export --all` names its bucket. */
+  readonly bucket?: string;
   readonly key: string;
   readonly value: Buffer;
   readonly contentType: string;

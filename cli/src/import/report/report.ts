@@ -6,7 +6,8 @@ import type { Tally } from './tally.ts';
 
 /** The result of an import, printed as JSON or as text. It reports only what the cluster confirmed. */
 export interface Report {
-  readonly bucket: string;
+  /** Null with `--all`. */
+  readonly bucket: string | null;
   readonly source: string;
   /** `unreadable`: the input broke off, after the records that are counted here. */
   readonly ending: Ending['kind'] | 'unreadable';
@@ -35,7 +36,7 @@ export interface Report {
 }
 
 export function reportOf(facts: {
-  readonly bucket: string;
+  readonly bucket: string | null;
   readonly source: string;
   readonly ending: Report['ending'];
   readonly ifAbsent: boolean;

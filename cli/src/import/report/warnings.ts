@@ -1,18 +1,17 @@
 import type { RawClient } from '@circlet/client/index.ts';
 import { reasonOf } from '../../output/failure.ts';
 import { formatCount, plural } from '../../output/human.ts';
+import type { Destination, Destinations } from '../destinations.ts';
 import { lostWithValueAlone } from '../read/export-line.ts';
 import { type AnyRecord, hasSiblings, type ImportRecord } from '../read/record.ts';
 import { Sample } from '../read/sample.ts';
 import type { Tally } from './tally.ts';
-import { hidesSiblings, type TargetBucket } from '../target.ts';
+import { hidesSiblings } from '../target.ts';
 
 export interface WarningsOptions {
   readonly client: RawClient;
-  readonly bucket: string;
-  readonly target: TargetBucket;
+  readonly destinations: Destinations;
   readonly tally: Tally;
-  readonly atomic: { readonly loweredRevisions: number };
   /** The import adds its values to those that are there. */
   readonly isAdding: boolean;
   /** `--key key --value value`, which is how earlier releases read an export. */
@@ -24,15 +23,17 @@ export class Warnings {
   readonly #options: WarningsOptions;
   readonly #sample = new Sample();
   readonly #lost = new Map<string, number>();
-  #withSiblings = 0;
+  readonly #withSiblings = new Map<Destination, number>();
 
   constructor(options: WarningsOptions) {
     this.#options = options;
   }
 
   onStored(record: ImportRecord): void {
-    if (this.#options.isAdding && record.atomic === undefined) this.#sample.add(record);
-    if (hasSiblings(record)) this.#withSiblings++;
+    const destination = this.#options.destinations.of(record);
+    if (this.#options.isAdding && record.atomic === undefined) this.#sample.add(destination.bucket, record);
+    if (hasSiblings(record))
+      this.#withSiblings.set(destination, (this.#withSiblings.get(destination) ?? 0) + 1);
     this.#countLost(record);
   }
 
@@ -47,45 +48,53 @@ export class Warnings {
   }
 
   /** Only an import that has finished spends a request on reading a sample of its keys. */
-  async all(isFinished: boolean): Promise<string[]> {
-    const { target, tally, bucket, atomic } = this.#options;
+  async all(isFinished: boolean, hasProperties: boolean): Promise<string[]> {
+    const { tally } = this.#options;
+    const destinations = this.#options.destinations.all;
+    const buckets = destinations.length > 1 ? 'their buckets' : destinations[0]?.bucket;
+    const loweredRevisions = destinations.reduce((sum, { atomic }) => sum + atomic.loweredRevisions, 0);
+    const unread = destinations.find(({ target }) => target.unreadable !== undefined);
+    const hidden = [];
+    for (const [destination, keys] of this.#withSiblings)
+      hidden.push(await hiddenSiblings(destination, keys));
     const lost = [...this.#lost].map(([aspect, count]) => `${aspect} (${plural(count, 'record')})`);
     const warnings = [
-      isFinished && tally.read === 0 && 'the input holds no records, so nothing was imported.',
+      isFinished &&
+        tally.read === 0 &&
+        !hasProperties &&
+        'the input holds no records, so nothing was imported.',
       isFinished &&
         tally.read > 0 &&
         tally.skipped === tally.read &&
         `--skip skipped all ${plural(tally.read, 'record')}, so nothing was imported.`,
       lost.length > 0 &&
         `this is an export, and --key key --value value drops its ${lost.join(', ')}. Leave out both options to import all of it.`,
-      await this.#hiddenSiblings(),
+      ...hidden,
       isFinished && (await this.#newSiblings()),
       tally.unchecked > 0 &&
-        `${plural(tally.unchecked, 'record')} with a TTL could not be read back, because the token may not read ${bucket}. One that an earlier import stored, and that has expired since, is not stored again.`,
-      atomic.loweredRevisions > 0 &&
-        `${plural(atomic.loweredRevisions, 'atomic key has', 'atomic keys have')} a lower revision than in the export. Reset the fencing tokens that other systems have stored.`,
-      target.unreadable !== undefined &&
-        `cannot read the properties of ${bucket}, so its TTL and reconcile were not considered: ${reasonOf(target.unreadable)}.`,
+        `${plural(tally.unchecked, 'record')} with a TTL could not be read back, because the token may not read ${buckets}. One that an earlier import stored, and that has expired since, is not stored again.`,
+      loweredRevisions > 0 &&
+        `${plural(loweredRevisions, 'atomic key has', 'atomic keys have')} a lower revision than in the export. Reset the fencing tokens that other systems have stored.`,
+      unread?.target.unreadable !== undefined &&
+        `cannot read the properties of ${unread.bucket}, so its TTL and reconcile were not considered: ${reasonOf(unread.target.unreadable)}.`,
     ];
     return warnings.filter((warning) => warning !== false);
   }
 
-  async #hiddenSiblings(): Promise<string | false> {
-    if (this.#withSiblings === 0) return false;
-    const { target, bucket } = this.#options;
-    const properties = await target.properties();
-    const effect = properties.reconcile === 'lww' ? 'keeps one value and drops the others' : 'merges them';
-    return (
-      hidesSiblings(properties) &&
-      `${plural(this.#withSiblings, 'key has', 'keys have')} siblings in the export, but ${bucket} has reconcile=${properties.reconcile}, which ${effect}. To keep them, import into a bucket with reconcile=siblings.`
-    );
-  }
-
   async #newSiblings(): Promise<string | false> {
-    const { keys, withSiblings } = await this.#sample.check(this.#options.client, this.#options.bucket);
+    const { keys, withSiblings } = await this.#sample.check(this.#options.client);
     return (
       withSiblings > 0 &&
       `${formatCount(withSiblings)} of ${plural(keys, 'key')} checked now ${withSiblings === 1 ? 'has' : 'have'} siblings: the import added its value beside another value or a delete. Import with --replace to keep only the imported value.`
     );
   }
+}
+
+async function hiddenSiblings({ bucket, target }: Destination, keys: number): Promise<string | false> {
+  const properties = await target.properties();
+  const effect = properties.reconcile === 'lww' ? 'keeps one value and drops the others' : 'merges them';
+  return (
+    hidesSiblings(properties) &&
+    `${plural(keys, 'key has', 'keys have')} siblings in the export, but ${bucket} has reconcile=${properties.reconcile}, which ${effect}. To keep them, import into a bucket with reconcile=siblings.`
+  );
 }

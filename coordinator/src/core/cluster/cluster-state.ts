@@ -59,7 +59,9 @@ export class ClusterState {
    */
   statusOf(
     name: string,
-  ): Pick<NodeView, 'lastReport' | 'liveKeys' | 'wallClock' | 'majorityLoss'> & { readonly reachable: boolean } {
+  ): Pick<NodeView, 'lastReport' | 'liveKeys' | 'wallClock' | 'majorityLoss'> & {
+    readonly reachable: boolean;
+  } {
     const view = this.nodes.get(name);
     return {
       reachable: view?.isReachable(this.step.nowMs) ?? false,

@@ -70,7 +70,9 @@ export class BucketPropertiesHandler {
     );
     if (!parsed.success) throw refusalOf(parsed.error.issues[0]);
     this.validate(withoutNulls(parsed.data));
-    const entry = await this.options.buckets.change(bucket, (stored) => withoutNulls({ ...stored, ...parsed.data }));
+    const entry = await this.options.buckets.change(bucket, (stored) =>
+      withoutNulls({ ...stored, ...parsed.data }),
+    );
     return uncachedReply(200, documentOf(entry));
   }
 

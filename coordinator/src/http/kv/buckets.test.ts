@@ -42,6 +42,54 @@ const otherCoordinator = (
     randomBytes,
   });
 
+describe('a patch of bucket properties', () => {
+  const patch = ({ app }: TestApp, changes: unknown) =>
+    app.request('/v1/buckets/b', {
+      method: 'PATCH',
+      headers: { 'content-type': 'application/merge-patch+json' },
+      body: JSON.stringify(changes),
+    });
+  const stored = async ({ app }: TestApp) => await okJson(await app.request('/v1/buckets/b'));
+
+  it('a patch sets the properties that it names, removes those that are null, and keeps the others', async () => {
+    const test = testApp();
+    await setProperties(test, { r: 1, ttlSeconds: 60 });
+    const patched = await okJson(await patch(test, { r: null, w: null, reconcile: 'lww' }));
+    expect(patched).toEqual(
+      expect.objectContaining({ version: 2, properties: { ttlSeconds: 60, reconcile: 'lww' } }),
+    );
+    expect(await stored(test)).toEqual(patched);
+  });
+
+  it('simultaneous patches through one coordinator all apply, even behind one that fails', async () => {
+    const test = testApp();
+    test.port.up = 1;
+    const submit = test.port.submit.bind(test.port);
+    test.port.submit = (request) => submit(request).finally(() => (test.port.up = 3));
+    const responses = await Promise.all(
+      [{ pr: 1 }, { r: 1 }, { w: 3 }, { sloppy: false }].map(async (each) => await patch(test, each)),
+    );
+    expect(responses.map(({ status }) => status)).toEqual([503, 200, 200, 200]);
+    expect(await stored(test)).toEqual(
+      expect.objectContaining({ properties: { r: 1, w: 3, sloppy: false } }),
+    );
+  });
+
+  it.each([
+    [{ r: 4 }, 'r'],
+    [{ ttlSeconds: 0 }, 'ttlSeconds'],
+    [{ reconcile: 'absent' }, 'reconcile'],
+    [{ ttl: null }, 'body'],
+    [null, 'body'],
+    [[], 'body'],
+  ])('the patch %j is refused, and changes nothing', async (changes, reason) => {
+    const test = testApp();
+    const response = await patch(test, changes);
+    expect([response.status, await response.json()]).toMatchObject([400, { reason }]);
+    expect(await stored(test)).toMatchObject({ version: 0 });
+  });
+});
+
 describe('bucket properties', () => {
   it('bucket properties are returned as they were set, with an increasing version', async () => {
     const test = testApp();

@@ -6,7 +6,13 @@ import {
   patchResultSchema,
   patchSchema,
 } from '@circlet/api/atomic.ts';
-import { bucketSchema, bucketsSchema, propertiesSchema, propertyChangesSchema, usageSchema } from '@circlet/api/buckets.ts';
+import {
+  bucketSchema,
+  bucketsSchema,
+  propertiesSchema,
+  propertyChangesSchema,
+  usageSchema,
+} from '@circlet/api/buckets.ts';
 import { moveSchema } from '@circlet/api/changes.ts';
 import { clusterSchema, locationSchema, nodesSchema, ringSchema } from '@circlet/api/cluster.ts';
 import type { ProblemCode } from '@circlet/api/codes.ts';

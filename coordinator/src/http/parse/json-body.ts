@@ -15,7 +15,12 @@ const FEW_ITEMS: ItemLimit = {
 };
 
 /** Reads and parses a JSON body, or throws Refused. The caller must validate the result. `mediaType` is accepted beside plain JSON. */
-export async function jsonBody(request: HttpRequest, bytesMax: number, items = FEW_ITEMS, mediaType?: string): Promise<unknown> {
+export async function jsonBody(
+  request: HttpRequest,
+  bytesMax: number,
+  items = FEW_ITEMS,
+  mediaType?: string,
+): Promise<unknown> {
   const text = await jsonText(request, bytesMax, mediaType);
   const excess = excessOf(text, DEPTH_MAX, items.count);
   if (excess === 'depth')

@@ -41,7 +41,11 @@ export class UsageReader {
     const sums: Sums = new Map();
     const nodes = await Promise.all(ring.topology.members.map(({ name }) => this.addCountsOf(name, sums)));
     const replicas = replicasAmong(ring, nodes, (result) => result !== 'unknown');
-    const copies = Math.max(1, replicas.reduce((sum, each) => sum + each, 0)) / ring.vnodes;
+    const copies =
+      Math.max(
+        1,
+        replicas.reduce((sum, each) => sum + each, 0),
+      ) / ring.vnodes;
     // A majority includes a node that has each acknowledged write, as in a read with the default quorum.
     const majority = Math.floor(ring.owners(0).length / 2) + 1;
     const complete =

@@ -107,14 +107,23 @@ export class Usage {
   page(after: string, ring: Ring, name: string): UsagePage {
     if (this.progress.kind !== 'done') return UNKNOWN_USAGE;
     const buckets = this.counts.page(after, USAGE_PAGE_BUCKETS);
-    return { isKnown: true, isCapped: this.counts.isCapped, ownedShare: this.ownedShare(ring, name), buckets };
+    return {
+      isKnown: true,
+      isCapped: this.counts.isCapped,
+      ownedShare: this.ownedShare(ring, name),
+      buckets,
+    };
   }
 
   /** Saves the counts. Call it in the last transaction before a clean stop. */
   save(): void {
     if (this.store.readOnly || this.progress.kind !== 'done' || !this.trees.isComplete) return;
     const writer = new Writer();
-    saved.write(writer, { generation: this.generation, rows: this.hashOfRows(), counts: this.counts.snapshot() });
+    saved.write(writer, {
+      generation: this.generation,
+      rows: this.hashOfRows(),
+      counts: this.counts.snapshot(),
+    });
     this.store.writeMeta(RECORD, writer.finish());
   }
 
@@ -143,9 +152,12 @@ export class Usage {
   /** Estimates the share from the leaves that have rows. Outside a move and its cleanup it is exact. */
   private ownedShare(ring: Ring, name: string): number {
     const all = Array.from({ length: this.vnodes }, (_, vnode) => wholeVnode(vnode));
-    const others = all.filter((each) => !ring.isOwner(each.vnode, name) && !isEmptyHash(this.trees.hash(each)));
+    const others = all.filter(
+      (each) => !ring.isOwner(each.vnode, name) && !isEmptyHash(this.trees.hash(each)),
+    );
     if (others.length === 0) return WHOLE_SHARE;
-    const rowsIn = (ranges: typeof all) => ranges.reduce((sum, each) => sum + this.trees.rowsAtLeast(each), 0);
+    const rowsIn = (ranges: typeof all) =>
+      ranges.reduce((sum, each) => sum + this.trees.rowsAtLeast(each), 0);
     return Math.round(WHOLE_SHARE * (1 - rowsIn(others) / rowsIn(all)));
   }
 

@@ -1,0 +1,44 @@
+import type { CallerAccess } from '@circlet/api/access.ts';
+import type { BucketInfo, RawClient } from '@circlet/client/index.ts';
+import { jsonOf } from '@circlet/client/responses.ts';
+import { EXIT } from '../output/exit-codes.ts';
+import { explaining, Failure } from '../output/failure.ts';
+import { withRetry } from './with-retry.ts';
+
+/** All buckets of a cluster or a backup. */
+export interface Catalog {
+  /** Includes every bucket that has a live key. */
+  readonly withData: readonly string[];
+  readonly withProperties: readonly Pick<BucketInfo, 'bucket' | 'properties'>[];
+}
+
+/** Fails rather than return a catalog that may lack a bucket. */
+export async function catalogOf(client: RawClient, retryForMs: number): Promise<Catalog> {
+  const read = <T>(call: () => Promise<T>): Promise<T> =>
+    explaining('list the buckets', withRetry(call, retryForMs));
+  const access = await read(async () =>
+    jsonOf(await client.request({ path: '/v1/access' }), {
+      grants: [{ buckets: ['string'], may: ['string'] }],
+    }),
+  );
+  const rights = (access as CallerAccess).grants.flatMap(({ buckets, may }) =>
+    buckets.includes('*') ? may : [],
+  );
+  if (!rights.includes('list') || !rights.includes('read')) {
+    throw new Failure(
+      'the token lacks "list" or "read" on all buckets (*), so --all could miss some. Use another token, or name a bucket.',
+      EXIT.failure,
+    );
+  }
+  const usage = await read(() => client.usage());
+  if (!usage.complete) {
+    throw new Failure(
+      'too few nodes have reported their buckets, so --all could miss some. Run it again when "circlet status" shows KEYS for every node.',
+      EXIT.unavailable,
+    );
+  }
+  return {
+    withData: usage.buckets.map(({ bucket }) => bucket),
+    withProperties: await read(() => client.buckets()),
+  };
+}
