@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { ABC, keyOf, ring } from '../../../testing/ring.ts';
+import { keyOf, ringOf } from '../../../testing/ring.ts';
 import { fill, keysOf, putRow, stateOfBytes } from '../../../testing/rows.ts';
 import { Trees } from '../anti-entropy/trees.ts';
 import { locate } from '../hints/hint-ledger.ts';
@@ -7,7 +7,7 @@ import { MemoryStore } from '../store/memory-store.ts';
 import { decodeRow } from '../store/row.ts';
 import { Usage } from './usage.ts';
 
-const RING = ring(ABC);
+const RING = ringOf(['a', 'b', 'c']);
 const KEYS = keysOf(40);
 
 /** One boot of a node. `counts: false` is a release that keeps only the trees. */
