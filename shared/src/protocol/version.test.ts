@@ -167,7 +167,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '9f5275ecf1d9ecce92be3b606d6982207a4809dda56ec539f1c85f43557ce433',
+      'a6f7cea9c0b2b8b1afa7c37635c81775a03083fc3907e3b959cbd7e561c19aa2',
     );
   });
 

@@ -40,7 +40,7 @@ test('export --all reads every bucket of a backup', async () => {
     0,
     [
       { bucket: 'carts', key: 'siblings' },
-      { bucket: 'shop', atomicKey: 'counter' },
+      ...['counter', 'name', 'post'].map((atomicKey) => ({ bucket: 'shop', atomicKey })),
     ],
   ]);
 });

@@ -54,11 +54,11 @@ export class Warnings {
     const buckets = destinations.length > 1 ? 'their buckets' : destinations[0]?.bucket;
     const loweredRevisions = destinations.reduce((sum, { atomic }) => sum + atomic.loweredRevisions, 0);
     const unread = destinations.find(({ target }) => target.unreadable !== undefined);
-    const hidden = [];
+    const hidden: (string | false)[] = [];
     for (const [destination, keys] of this.#withSiblings)
       hidden.push(await hiddenSiblings(destination, keys));
     const lost = [...this.#lost].map(([aspect, count]) => `${aspect} (${plural(count, 'record')})`);
-    const warnings = [
+    const warnings: (string | false)[] = [
       isFinished &&
         tally.read === 0 &&
         !hasProperties &&

@@ -112,6 +112,7 @@ describe('GET /v1/cluster/nodes', () => {
       ready: true,
       weight: 1,
       vnodes: 6,
+      liveKeys: null,
       keys: 9,
       bytes: 99,
       hints: { held: 12, owed: 0, oldestAgeMs: 1_234 },

@@ -35,11 +35,13 @@ export class UsageReader {
     return (this.next ??= this.running = this.running.then(begin, begin));
   }
 
-  private async collect(): Promise<Usage> {
+  private async collect(mayRepeat = true): Promise<Usage> {
     const { ring } = this.port.cluster;
     if (ring === undefined) throw new Refused(NOT_READY);
     const sums: Sums = new Map();
     const nodes = await Promise.all(ring.topology.members.map(({ name }) => this.addCountsOf(name, sums)));
+    // Nodes with a newer topology have sent it in place of their counts.
+    if (mayRepeat && this.port.cluster.ring !== ring) return await this.collect(false);
     const replicas = replicasAmong(ring, nodes, (result) => result !== 'unknown');
     const copies =
       Math.max(

@@ -34,7 +34,7 @@ it.each([1, 2, 3, 7])('usage is exact in an idle cluster of %i nodes', async (st
 });
 
 it('usage counts both kinds of key and all siblings, but no metadata, deleted or expired keys, or properties', async () => {
-  const { world, http, usage } = cluster({ storage: 3 }, 0);
+  const { world, http, usage } = cluster({ storage: 3, skew: () => ({ monoMs: 0, wallMs: 1.8e12 }) }, 0);
   const send = async (method: string, path: string, body?: string, headers = {}) =>
     expect(
       (await http.request(`/v1/${path}`, { method, headers, ...(body && { body }) })).status,
@@ -103,9 +103,9 @@ it('usage stays close during a move, and is exact after it', async () => {
 it('a node counts again after a crash, a corrupt row, and a clock that was ahead', () => {
   const { story, world } = cluster({ storage: 3, repair: REPAIR });
   story.written(story.put('p', 'expires', { w: 3, ttlSeconds: 3_000 }));
-  world.restart('n1');
   story.corrupt('n2', 'rows', keyNamed('k1'));
   story.written(story.put('p', 'longer value', { key: keyNamed('k1'), w: 3 }));
+  world.restart('n1');
   world.stepClock('n3', 7_200_000);
   world.run(2_000);
   world.stepClock('n3', -7_200_000);
