@@ -13,6 +13,7 @@ import type { World } from '../world/world.ts';
  * key leaves the counts a little late, so callers poll.
  */
 export function miscountOf(world: World, node: string): string | undefined {
+  if (!world.isRunning(node)) return undefined;
   const components = world.node(node)['components'];
   const { ring } = components;
   const page = ring && components.antiEntropy.usage?.page('', ring, node);

@@ -180,7 +180,10 @@ describe('heartbeats', () => {
   it('a heartbeat ack reports a disk that takes no writes', () => {
     const net = readyNet(TOPOLOGY);
     Object.assign(net.pod('a').store, { readOnly: true });
-    expect(net.fromCoordinator(net.pod('a'), HEARTBEAT)).toMatchObject([{ ready: true, writable: false }, { kind: 'liveKeys' }]);
+    expect(net.fromCoordinator(net.pod('a'), HEARTBEAT)).toMatchObject([
+      { ready: true, writable: false },
+      { kind: 'liveKeys' },
+    ]);
   });
 });
 

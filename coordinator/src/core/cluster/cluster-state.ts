@@ -57,9 +57,7 @@ export class ClusterState {
   /**
    * Returns a node's status for operators. Unlike `node`, it creates no entry, so any name is safe to pass.
    */
-  statusOf(
-    name: string,
-  ): Pick<NodeView, 'lastReport' | 'liveKeys' | 'wallClock' | 'majorityLoss'> & {
+  statusOf(name: string): Pick<NodeView, 'lastReport' | 'liveKeys' | 'wallClock' | 'majorityLoss'> & {
     readonly reachable: boolean;
   } {
     const view = this.nodes.get(name);

@@ -100,6 +100,7 @@ describe('GET /v1/cluster/nodes', () => {
     status.set('node-1', {
       reachable: true,
       lastReport: nodeReport({ ...report, hintsHeld: held }),
+      liveKeys: 8,
     });
     status.set('node-4', { reachable: true, lastReport: nodeReport({ hintsHeld: [hintsFor('node-2')] }) });
     const stats = await nodes(test);
@@ -112,7 +113,7 @@ describe('GET /v1/cluster/nodes', () => {
       ready: true,
       weight: 1,
       vnodes: 6,
-      liveKeys: null,
+      liveKeys: 8,
       keys: 9,
       bytes: 99,
       hints: { held: 12, owed: 0, oldestAgeMs: 1_234 },
