@@ -88,4 +88,7 @@ const NAMES: Readonly<Record<MessageKind, TrafficName>> = {
   backupListResponse: 'operators',
   walTruncated: 'membership',
   majorityLost: 'membership',
+  usageRequest: 'operators',
+  usageResponse: 'operators',
+  liveKeys: 'membership',
 };

@@ -281,6 +281,9 @@ describe('message tags', () => {
       '82 refillLeaves',
       '83 proposeTtl',
       '86 browse',
+      '88 usageRequest',
+      '89 usageResponse',
+      '90 liveKeys',
     ]);
   });
 });
