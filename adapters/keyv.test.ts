@@ -40,7 +40,7 @@ it.each([
     true,
   ]);
   await one.clear();
-  expect([await one.get('a'), await other.get('a')]).toEqual([undefined, 3]);
+  expect([await one.getMany(['a']), await other.getMany(['a'])]).toEqual([[undefined], [3]]);
 });
 
 it('two servers that set a key at once leave a value that both can read', async () => {

@@ -29,6 +29,7 @@ import type {
   QuorumOptions,
   ReadResult,
   Replicas,
+  RequestOptions,
   Sibling,
   TtlOptions,
   ValueEntry,
@@ -90,6 +91,13 @@ export interface Bucket<T> {
     key: string,
     change: Change<T, T | typeof UNCHANGED>,
     options?: WriteOptions,
+  ): Promise<T | undefined>;
+  /** Both handles have these two forms, so that TypeScript can call `update` on a handle of either kind. */
+  update(key: string, change: Change<T, T>, options?: RequestOptions & TtlOptions): Promise<T>;
+  update(
+    key: string,
+    change: Change<T, T | typeof UNCHANGED>,
+    options?: RequestOptions & TtlOptions,
   ): Promise<T | undefined>;
   /** Gives the value a new lifetime, and returns whether the key had one. It never undoes a concurrent write or delete. */
   touch(key: string, options?: TouchOptions): Promise<boolean>;

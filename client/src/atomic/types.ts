@@ -135,6 +135,13 @@ export interface AtomicBucket<T> {
     change: Change<T, T | typeof UNCHANGED>,
     options?: UpdateOptions,
   ): Promise<T | undefined>;
+  /** Both handles have these two forms, so that TypeScript can call `update` on a handle of either kind. */
+  update(key: string, change: Change<T, T>, options?: RequestOptions & TtlOptions): Promise<T>;
+  update(
+    key: string,
+    change: Change<T, T | typeof UNCHANGED>,
+    options?: RequestOptions & TtlOptions,
+  ): Promise<T | undefined>;
   /** Adds `by`, 1 by default, to an integer and returns the sum. A missing key or field counts as 0. */
   increment(key: string, by?: number, options?: IncrementOptions): Promise<number>;
   /** Like `increment`, but returns the sum as `value`, with the key's version and expiry. */
