@@ -1,7 +1,7 @@
 import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
 import { createStorage, prefixStorage } from 'unstorage';
 import { expect, it } from 'vitest';
-import circletDriver from './unstorage.ts';
+import { circletDriver } from './unstorage.ts';
 
 const { url } = await clusterForFile();
 const storageOf = (bucket: string, ttl?: number) =>
@@ -44,7 +44,9 @@ it("an item takes its ttl from the call or from the driver, and getMeta adds the
     { ttl: 2000 },
   );
   await storage.setMeta('own', { tag: 'a' });
-  expect(await Promise.all(['driver', 'never', 'call', 'own'].map((key) => storage.getMeta(key)))).toEqual([
+  expect(
+    await Promise.all(['driver', 'never', 'call', 'own'].map(async (key) => await storage.getMeta(key))),
+  ).toEqual([
     { ttl: expect.closeTo(1000, -2) },
     {},
     { ttl: expect.closeTo(2000, -2) },

@@ -1,4 +1,4 @@
-import { type Change, checkChange, checkChanged, UNCHANGED } from './change.ts';
+import { type Change, checkChange, checkChanged, isUnchanged, UNCHANGED } from './change.ts';
 import { Codec, type StandardSchema } from './codec.ts';
 import { deleteAll, type DeleteAllOptions } from './delete-all.ts';
 import {
@@ -212,7 +212,7 @@ export class BucketHandle<T> implements Bucket<T> {
         return result === undefined ? undefined : await this.#successorOf(read, key, result, options);
       const changed = await change(result);
       checkChanged(changed, { bucket: this.name, key });
-      if (changed === UNCHANGED) return UNCHANGED;
+      if (isUnchanged(changed)) return UNCHANGED;
       result = changed;
       return await this.#successorOf(read, key, changed, options);
     };
@@ -337,7 +337,7 @@ export class BucketHandle<T> implements Bucket<T> {
         const read = await session[readMethod](this.name, key, options);
         if (round === ROUNDS_MAX && read.omitted > 0) throw this.#incomplete(read);
         const content = await abortable(Promise.resolve(contentFor(read)), options.signal);
-        const write = content === UNCHANGED ? undefined : this.#writeOver(key, read, content);
+        const write = isUnchanged(content) ? undefined : this.#writeOver(key, read, content);
         if (write !== undefined) await session.write(write, options);
         if (read.omitted === 0) return;
       } catch (error) {

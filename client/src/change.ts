@@ -1,7 +1,12 @@
 import { invalidParameter, type KeyRef, ValueError } from './errors.ts';
 
+/** Not a `unique symbol`, which TypeScript would widen to `symbol` in `() => UNCHANGED`. */
+type Unchanged = symbol & { readonly circlet: 'unchanged' };
+
 /** The function given to `update` returns this to leave the key as it is. */
-export const UNCHANGED: unique symbol = Symbol.for('circlet.unchanged');
+export const UNCHANGED = Symbol.for('circlet.unchanged') as Unchanged;
+
+export const isUnchanged = (result: unknown): result is Unchanged => result === UNCHANGED;
 
 export type Change<T, Result> = (current: T | undefined) => Result | Promise<Result>;
 

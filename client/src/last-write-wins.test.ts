@@ -52,8 +52,8 @@ it('a key in an lww bucket does not grow, however often it is set', async () => 
 
 it('the retry of a set in an lww bucket does not win over a write that came in between', async () => {
   const { name, proxy, numbers, stored } = await setUp();
-  proxy.fault = async () =>
-    proxy.seen.length === 1 ? loseResponse : void (await direct.bucket(name).set('k', 2));
+  proxy.fault = () =>
+    proxy.seen.length === 1 ? loseResponse : (forward) => direct.bucket(name).set('k', 2).then(forward);
   await numbers.set('k', 1);
   expect([proxy.seen.length, await stored()]).toEqual([2, ['2']]);
 });

@@ -14,9 +14,10 @@ export function haveEqualBytes(siblings: readonly Sibling[]): boolean {
   );
 }
 
+const endOf = ({ ttlSeconds }: Sibling): number => ttlSeconds ?? Number.MAX_SAFE_INTEGER;
+
 /** A key has a value until the last of its siblings expires. */
 export function lastExpiryOf(siblings: readonly Sibling[]): Expiry {
-  const endOf = ({ ttlSeconds }: Sibling): number => ttlSeconds ?? Number.MAX_SAFE_INTEGER;
   const last = liveOf(siblings)
     .toSorted((a, b) => endOf(a) - endOf(b))
     .at(-1);

@@ -1,4 +1,4 @@
-import { type Change, checkChange, checkChanged, UNCHANGED } from '../change.ts';
+import { type Change, checkChange, checkChanged, isUnchanged, type UNCHANGED } from '../change.ts';
 import { Codec } from '../codec.ts';
 import { deleteAll, type DeleteAllOptions } from '../delete-all.ts';
 import { CircletError, invalidParameter, withOutcome } from '../errors.ts';
@@ -133,7 +133,7 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
       return this.#untilFirst(target, options, async (stored, current) => {
         const changed = await abortable(Promise.resolve(change(current)), options.signal);
         checkChanged(changed, target);
-        if (changed === UNCHANGED) return { result: current };
+        if (isUnchanged(changed)) return { result: current };
         // A value that expires in between no longer has its ETag, so `keepTtl` cannot make it permanent.
         const bytes = this.#codec.encode(changed, target, stored && [stored.value]);
         const version = await this.#swap(target, stored?.etag, bytes, { ...options, ...labelsOf(stored) });
