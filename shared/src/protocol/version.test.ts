@@ -167,7 +167,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '82769d831a42ba90912d902cf19a015ebdbe7f836ae825032f6b99cebd9098ed',
+      '5a1133499c75c4f76d2de56734d35d34af628fbdfb3546ee5fa7935905fa38b1',
     );
   });
 
