@@ -116,7 +116,16 @@ export type MessageOf<K extends MessageKind> = { readonly kind: K } & Infer<Sche
 export type Message = { [K in MessageKind]: MessageOf<K> }[MessageKind];
 
 /** The requests that a coordinator waits on. Each gets its own kind of reply, or `refused`. */
-const REPLICA_REQUESTS = ['lead', 'merge', 'read', 'list', 'browse', 'propose', 'proposeTtl', 'vote'] as const;
+const REPLICA_REQUESTS = [
+  'lead',
+  'merge',
+  'read',
+  'list',
+  'browse',
+  'propose',
+  'proposeTtl',
+  'vote',
+] as const;
 export type ReplicaRequest = Extract<Message, { readonly kind: (typeof REPLICA_REQUESTS)[number] }>;
 
 export function isReplicaRequest(message: Message): message is ReplicaRequest {
