@@ -42,9 +42,18 @@ export const patchSchema = z
   .strictObject({ operations: z.array(patchOperationSchema).min(1).max(PATCH_OPERATIONS_MAX) })
   .meta({ id: 'Patch', description: 'Operations that are applied in order: all of them, or none.' });
 
+const expiry = {
+  ttlSeconds: z
+    .int()
+    .optional()
+    .describe('The remaining lifetime in seconds. Absent if the value does not expire.'),
+  expiresAt: z.string().meta({ format: 'date-time' }).optional().describe('As `Circlet-Expires`.'),
+};
+
 export const patchResultSchema = z
   .object({
     counter: z.int().optional().describe('The result of the first `increment`. Absent if there was none.'),
+    ...expiry,
   })
   .meta({ id: 'PatchResult' });
 
@@ -60,18 +69,24 @@ export const atomicObjectSchema = z
     contentType: z.string(),
     lastModified: z.string().meta({ format: 'date-time' }),
     meta: z.record(z.string(), z.string()),
-    ttlSeconds: z
-      .int()
-      .optional()
-      .describe('The remaining lifetime in seconds. Absent if the value does not expire.'),
+    ...expiry,
     valueBase64: z.string(),
   })
   .meta({ id: 'AtomicObject' });
 
+const atomicSummarySchema = atomicObjectSchema
+  .omit({ valueBase64: true })
+  .partial()
+  .extend({ key: z.string(), status: z.int(), bytes: z.int().optional() })
+  .describe('With `values=meta`. A key that cannot be read has only `key` and the status 503.');
+
 export const atomicKeysSchema = z
   .object({
     ...keysSchema.shape,
-    objects: z.array(atomicObjectSchema).optional().describe('With `values=1`, in place of `keys`.'),
+    objects: z
+      .array(z.union([atomicObjectSchema, atomicSummarySchema]))
+      .optional()
+      .describe('With `values`, in place of `keys`.'),
   })
   .meta({ id: 'AtomicKeys' });
 

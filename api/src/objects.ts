@@ -7,6 +7,7 @@ const key = { bucket: z.string(), key: z.string() };
 const context = z.string().optional().describe('As `Circlet-Context`.');
 const idempotencyKey = z.string().optional().describe('As `Idempotency-Key`.');
 const sequence = z.int().min(0).optional().describe('As `Circlet-Sequence`.');
+const newTtl = z.int().min(0).max(TTL_SECONDS_MAX).describe('As `Circlet-TTL`.');
 
 export const operationSchema = z
   .discriminatedUnion('op', [
@@ -18,11 +19,13 @@ export const operationSchema = z
       contentType: z.string().optional(),
       meta: z.record(z.string(), z.string()).optional().describe('As `Circlet-Meta-*`.'),
       valueBase64: z.string().meta({ contentEncoding: 'base64' }),
-      ttlSeconds: z.int().min(0).max(TTL_SECONDS_MAX).optional().describe('As `Circlet-TTL`.'),
+      ttlSeconds: newTtl.optional(),
+      keepTtl: z.boolean().optional().describe('As `Circlet-TTL: keep`.'),
       idempotencyKey,
       sequence,
     }),
     z.strictObject({ op: z.literal('delete'), ...key, context, idempotencyKey, sequence }),
+    z.strictObject({ op: z.literal('touch'), ...key, ttlSeconds: newTtl }),
   ])
   .meta({ id: 'Operation' });
 
@@ -37,6 +40,7 @@ const ttlSeconds = z
   .optional()
   .describe('The remaining lifetime in seconds. Absent if the value does not expire.');
 const dateTime = z.string().meta({ format: 'date-time' });
+const expiresAt = dateTime.optional().describe('As `Circlet-Expires`.');
 
 export const siblingSchema = z
   .object({
@@ -46,6 +50,7 @@ export const siblingSchema = z
     meta: z.record(z.string(), z.string()),
     deleted: z.boolean(),
     ttlSeconds,
+    expiresAt,
     valueBase64: z.string(),
   })
   .meta({ id: 'Sibling' });
@@ -71,11 +76,14 @@ export const resultSchema = z
     lastModified: dateTime.optional(),
     meta: z.record(z.string(), z.string()).optional(),
     ttlSeconds,
+    expiresAt,
     valueBase64: z.string().optional(),
     conflict: conflictSchema.optional(),
     siblings: z.array(siblingSchema).optional(),
     siblingsOmitted: z.int().optional(),
     superseded: z.literal(true).optional().describe('As `Circlet-Superseded`.'),
+    existed: z.boolean().optional().describe('As `Circlet-Existed`.'),
+    reconcile: z.literal('lww').optional().describe('As `Circlet-Reconcile`.'),
     problem: problemSchema.optional(),
   })
   .meta({ id: 'Result' });
@@ -83,11 +91,26 @@ export const resultSchema = z
 export const keysSchema = z
   .object({
     bucket: z.string(),
-    keys: z.array(z.string()).optional().describe('In byte order.'),
-    objects: z
-      .array(resultSchema.omit({ problem: true, superseded: true }).extend({ key: z.string() }))
+    keys: z.array(z.string()).optional().describe('In byte order, descending with `reverse=1`.'),
+    prefixes: z
+      .array(z.string())
       .optional()
-      .describe('With `values=1`, in place of `keys`.'),
+      .describe('With `delimiter`: the folders that have a live key, in the same order.'),
+    objects: z
+      .array(
+        resultSchema.omit({ problem: true, superseded: true, existed: true, reconcile: true }).extend({
+          key: z.string(),
+          bytes: z
+            .int()
+            .optional()
+            .describe('With `values=meta`: the size of the value, or of the siblings that a read returns.'),
+          siblingCount: z.int().optional().describe('With `values=meta`, in place of `siblings`.'),
+        }),
+      )
+      .optional()
+      .describe(
+        'With `values`, in place of `keys`. With `values=meta`, a key that cannot be read has only `key` and the status 503.',
+      ),
     cursor: z
       .string()
       .nullable()
@@ -95,8 +118,13 @@ export const keysSchema = z
     complete: z.boolean().describe('Whether enough owners of every vnode responded.'),
     missing: z
       .array(z.int())
-      .describe('The vnodes with too few responding owners. Their keys may be absent from the page.'),
-    warning: z.string().optional().describe('For people: `prefix` had a bare `+`, which was read as a plus.'),
+      .describe(
+        'The vnodes with too few responding owners. Their keys may be absent from the page, or outdated.',
+      ),
+    warning: z
+      .string()
+      .optional()
+      .describe('For people: a parameter had a bare `+`, which was read as a plus.'),
   })
   .meta({ id: 'Keys' });
 

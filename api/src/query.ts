@@ -11,6 +11,9 @@ import * as z from 'zod';
 export const KEYS_DEFAULT = 1_000;
 export const KEYS_MAX = 10_000;
 
+const keyText = (meaning: string) =>
+  z.string().meta({ maxLength: KEY_BYTES_MAX, pattern: String.raw`^[^\x00]*$` }).optional().describe(meaning);
+
 /** Returns the query schemas of all routes. The valid quorums depend on N. */
 export function querySchemas(replicas: number) {
   const numbers = Array.from({ length: replicas }, (_, i) => `${i + 1}`);
@@ -48,24 +51,40 @@ export function querySchemas(replicas: number) {
     returnvalue: z.enum(['1']).optional().describe('Respond to a put as to a get, with the stored value.'),
   });
   const list = z.strictObject({
-    prefix: z
+    prefix: keyText('List only keys that start with this prefix.'),
+    start: keyText(
+      'The lower bound of the keys, inclusive, in both directions. It must not come after `end`.',
+    ),
+    end: keyText('The upper bound of the keys, exclusive, in both directions.'),
+    reverse: z.enum(['0', '1']).optional().describe('Whether to list the greatest key first.'),
+    delimiter: keyText(
+      'Keys that contain it after the prefix are left out, and `prefixes` has their folders.',
+    ),
+    cursor: z
       .string()
-      .meta({ maxLength: KEY_BYTES_MAX, pattern: String.raw`^[^\x00]*$` })
       .optional()
-      .describe('List only keys that start with this prefix.'),
-    cursor: z.string().optional().describe('The `cursor` of the previous page.'),
+      .describe('The `cursor` of the previous page, which had the same direction.'),
     limit: z
       .string()
       .regex(/^[1-9][0-9]{0,5}$/)
       .transform(Number)
       .pipe(z.int().min(1).max(KEYS_MAX))
       .optional()
-      .describe(`Keys in a page. Default ${KEYS_DEFAULT}, at most ${KEYS_MAX}.`),
-    values: z.enum(['0', '1']).optional().describe('Whether to include the values.'),
+      .describe(`Keys and folders in a page. Default ${KEYS_DEFAULT}, at most ${KEYS_MAX}.`),
+    values: z
+      .enum(['0', '1', 'meta'])
+      .optional()
+      .describe('`1` includes the values, and `meta` their sizes and metadata.'),
     r: count('Owners of each key to contact. Default `one`.'),
     timeout: batch.shape.timeout,
   });
   const atomic = object.pick({ timeout: true, explain: true });
+  const atomicDelete = atomic.extend({
+    returnvalue: z
+      .enum(['1'])
+      .optional()
+      .describe('Respond with the value that was deleted. Needs the `read` right.'),
+  });
   const atomicList = list.omit({ r: true });
   const locate = z.object({
     atomic: z
@@ -75,5 +94,5 @@ export function querySchemas(replicas: number) {
         `\`1\` locates the atomic key of this name, whose bucket has at most ${ATOMIC_BUCKET_BYTES_MAX} bytes.`,
       ),
   });
-  return { batch, object, list, atomic, atomicList, locate };
+  return { batch, object, list, atomic, atomicDelete, atomicList, locate };
 }

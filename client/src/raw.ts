@@ -7,13 +7,23 @@ import type { Call, SendOptions } from './transport/call.ts';
 import type { Http } from './transport/http.ts';
 import { bucketPath, keyPath } from './names.ts';
 import { queryOf, quorumQuery, withDefaults } from './query.ts';
-import { jsonOf, keyPage, patchResult, readResult, writeResult } from './responses.ts';
+import {
+  jsonOf,
+  keyPage,
+  patchResult,
+  type Presence,
+  presenceOf,
+  readResult,
+  touchResult,
+  writeResult,
+} from './responses.ts';
 import type { Shape } from './shape.ts';
 import type { TransportResponse } from './transport/transport.ts';
 import type {
   BatchOperation,
   BucketInfo,
   BucketProperties,
+  BucketPropertyChanges,
   CallOptions,
   ClusterInfo,
   KeyLocation,
@@ -28,8 +38,12 @@ import type {
   RawGetOptions,
   RawPutOptions,
   RawRequest,
+  RawTouchOptions,
   ReadResult,
   RequestOptions,
+  TouchResult,
+  TtlOptions,
+  Usage,
   WriteResult,
 } from './types.ts';
 import { needsContext, readOrUndefined, STRICT } from './writes/blind.ts';
@@ -42,6 +56,8 @@ export interface RawClient {
   put(bucket: string, key: string, value: Uint8Array | string, options?: RawPutOptions): Promise<WriteResult>;
   /** Without `context`, it deletes the current values, and is never applied to a later one. */
   delete(bucket: string, key: string, options?: RawDeleteOptions): Promise<WriteResult>;
+  /** Gives the key's value a new lifetime. Returns undefined if it has no value. */
+  touch(bucket: string, key: string, options: RawTouchOptions): Promise<TouchResult | undefined>;
   /** Changes the JSON value of an atomic key: all operations are applied, or none. */
   patch(
     bucket: string,
@@ -61,6 +77,10 @@ export interface RawClient {
   getBucket(bucket: string, options?: RequestOptions): Promise<BucketInfo>;
   /** Replaces all properties of the bucket. */
   setBucket(bucket: string, properties: BucketProperties, options?: RequestOptions): Promise<BucketInfo>;
+  /** Changes the given properties and keeps the others. Null removes one. */
+  updateBucket(bucket: string, changes: BucketPropertyChanges, options?: RequestOptions): Promise<BucketInfo>;
+  /** The buckets that hold data, with their live keys and bytes. Check `complete`. */
+  usage(options?: RequestOptions): Promise<Usage>;
   cluster(options?: RequestOptions): Promise<ClusterInfo>;
   nodes(options?: RequestOptions): Promise<NodeInfo[]>;
   locate(bucket: string, key: string, options?: RequestOptions & KeySpaceOptions): Promise<KeyLocation>;
@@ -70,6 +90,8 @@ export interface RawClient {
 
 /** For the handles, which encode a patch at the time of the call and send it when its turn comes. */
 export interface InnerRawClient extends RawClient {
+  /** A get that downloads no value. */
+  probe(bucket: string, key: string, options: RawGetOptions): Promise<Presence>;
   patch(
     bucket: string,
     key: string,
@@ -79,6 +101,11 @@ export interface InnerRawClient extends RawClient {
 }
 
 const BUCKET: Shape = { bucket: 'string', version: 'number', 'changedAt?': 'string', properties: {} };
+const AMOUNT: Shape = { keys: 'number', bytes: 'number' };
+const USAGE: Shape = {
+  buckets: [{ bucket: 'string', ordinary: AMOUNT, atomic: AMOUNT }],
+  complete: 'boolean',
+};
 const CLUSTER: Shape = { clusterId: 'string', epoch: 'number', partitions: 'number', replicas: 'number' };
 const NODE: Shape = { name: 'string', state: 'string', status: 'string' };
 const LOCATION: Shape = {
@@ -104,6 +131,24 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
   const readJson = async <T>(path: string, shape: Shape, options?: RequestOptions): Promise<T> =>
     jsonOf(await read(path, options), shape) as T;
 
+  const writeBucket = async (
+    method: 'PUT' | 'PATCH',
+    bucket: string,
+    properties: BucketPropertyChanges,
+    options: RequestOptions = {},
+  ): Promise<BucketInfo> => {
+    const call: Call = {
+      method,
+      path: `/v1/buckets/${beforeWrite(() => bucketPath(bucket))}`,
+      headers: { 'content-type': 'application/json' },
+      body: beforeWrite(() => jsonBody('properties', properties)),
+      isWrite: true,
+      idempotent: true,
+      neverHedges: true,
+    };
+    return jsonOf(await http.send(call, withDefaults(defaults, options)), BUCKET, 'unknown') as BucketInfo;
+  };
+
   const write = async (
     op: keyof typeof METHODS,
     path: string,
@@ -123,7 +168,7 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
           ...meta,
           'content-type': body && (options.contentType ?? 'application/octet-stream'),
           'circlet-context': options.context,
-          'circlet-ttl': options.ttlSeconds,
+          'circlet-ttl': ttlHeader(op, options),
           'idempotency-key': identity.idempotencyKey,
           'circlet-sequence': identity.sequence,
           'if-match': options.ifMatch,
@@ -141,12 +186,19 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
     }
   };
 
-  const get: RawClient['get'] = async (bucket, key, given = {}) => {
+  const readKey = (bucket: string, key: string, given: RawGetOptions, ifNoneMatch?: '*') => {
     const options = optionsFor(given);
     const path = `${routeOf(options)}/${keyPath(bucket, key)}${quorumQuery(options, options.explain)}`;
-    const headers = { accept: 'application/json', 'circlet-context': options.context };
-    return readResult(await read(path, options, { headers, mayBeMissing: true }));
+    const headers = {
+      accept: 'application/json',
+      'circlet-context': options.context,
+      'if-none-match': ifNoneMatch,
+    };
+    return read(path, options, { headers, mayBeMissing: true });
   };
+
+  const get: RawClient['get'] = async (bucket, key, options = {}) =>
+    readResult(await readKey(bucket, key, options));
 
   /** Puts the value, or deletes the key if there is none. */
   const replace = async (
@@ -167,8 +219,9 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
     const { context, traceId, omitted, siblings } = found;
     // The coordinator words the refusal of a condition, for a tag that cannot match.
     if (options.ifMatch !== undefined && siblings.length === 0) return await send({ ifMatch: '"none"' });
-    if (context === undefined) return { context, etag: undefined, traceId };
-    const result = await send({ context });
+    const existed = op === 'delete' && { existed: siblings.length > 0 };
+    if (context === undefined) return { context, etag: undefined, traceId, ...existed };
+    const result = { ...(await send({ context })), ...existed };
     if (omitted === 0) return result;
     // The context covered only the siblings that fitted the response.
     return await replace(bucket, key, value, options).catch((error: unknown) => {
@@ -179,6 +232,9 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
   return {
     get,
 
+    // A HEAD would lose the problem in the body, which tells a missing key from a missing route.
+    probe: async (bucket, key, options) => presenceOf(await readKey(bucket, key, options, '*')),
+
     put: async (bucket, key, value, options = {}) =>
       await replace(
         bucket,
@@ -188,6 +244,25 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
       ),
 
     delete: (bucket, key, options = {}) => replace(bucket, key, undefined, options),
+
+    async touch(bucket, key, given) {
+      const options = optionsFor(given);
+      const path = beforeWrite(() => {
+        if (options.ttlSeconds === undefined)
+          throw invalidParameter('touch() needs ttlSeconds, the new lifetime. 0 removes the expiry.');
+        return keyPath(bucket, key);
+      });
+      const call: Call = {
+        method: 'POST',
+        path: `/v1/touch/${options.atomic ? 'atomic' : 'kv'}/${path}${quorumQuery(options)}`,
+        headers: { 'circlet-ttl': options.ttlSeconds, 'if-match': options.ifMatch },
+        isWrite: true,
+        idempotent: true,
+        neverHedges: true,
+        mayBeMissing: true,
+      };
+      return touchResult(await http.send(call, options));
+    },
 
     async patch(bucket, key, operations, given = {}) {
       const [path, body] = beforeWrite(
@@ -200,18 +275,23 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
     batch: (operations, options = {}) => runBatch(http, operations, withDefaults(defaults, options)),
 
     async keyPage(bucket, given = {}) {
-      const { prefix, cursor, limit, values, r, timeoutMs } = optionsFor(given);
-      if (prefix !== undefined && !(typeof prefix === 'string' && prefix.isWellFormed()))
-        throw invalidParameter('The prefix must be a string without lone surrogates.');
+      const { prefix, start, end, reverse, delimiter, cursor, limit, values, r, timeoutMs } =
+        optionsFor(given);
+      const texts = { prefix: prefix || undefined, start, end, delimiter };
+      for (const [name, text] of Object.entries(texts)) {
+        if (text !== undefined && !(typeof text === 'string' && text.isWellFormed()))
+          throw invalidParameter(`The ${name} must be a string without lone surrogates.`);
+      }
       const query = queryOf({
-        prefix: prefix || undefined,
+        ...texts,
+        reverse: reverse ? 1 : undefined,
         cursor,
         limit,
-        values: values ? 1 : undefined,
+        values: values === true ? 1 : values || undefined,
         r,
         timeout: timeoutMs,
       });
-      return keyPage(await read(`${routeOf(given)}/${bucketPath(bucket)}${query}`, given));
+      return keyPage(await read(`${routeOf(given)}/${bucketPath(bucket)}${query}`, given), values === 'meta');
     },
 
     buckets: async (options) =>
@@ -220,18 +300,11 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
     getBucket: async (bucket, options) =>
       await readJson(`/v1/buckets/${bucketPath(bucket)}`, BUCKET, options),
 
-    async setBucket(bucket, properties, options = {}) {
-      const call: Call = {
-        method: 'PUT',
-        path: `/v1/buckets/${beforeWrite(() => bucketPath(bucket))}`,
-        headers: { 'content-type': 'application/json' },
-        body: beforeWrite(() => jsonBody('properties', properties)),
-        isWrite: true,
-        idempotent: true,
-        neverHedges: true,
-      };
-      return jsonOf(await http.send(call, withDefaults(defaults, options)), BUCKET, 'unknown') as BucketInfo;
-    },
+    setBucket: (bucket, properties, options) => writeBucket('PUT', bucket, properties, options),
+
+    updateBucket: (bucket, changes, options) => writeBucket('PATCH', bucket, changes, options),
+
+    usage: (options) => readJson('/v1/usage', USAGE, options),
 
     cluster: (options) => readJson('/v1/cluster', CLUSTER, options),
 
@@ -285,6 +358,16 @@ function jsonBody(name: string, value: unknown): Uint8Array {
       ? invalidParameter(`The ${name} cannot be sent: ${error.message}.`)
       : error;
   }
+}
+
+function ttlHeader(
+  op: keyof typeof METHODS,
+  { ttlSeconds, keepTtl }: TtlOptions,
+): string | number | undefined {
+  if (!keepTtl) return ttlSeconds;
+  if (ttlSeconds !== undefined) return `keep, ${ttlSeconds}`;
+  // A patch keeps the expiry anyway.
+  return op === 'put' ? 'keep' : undefined;
 }
 
 function metaHeaders(meta: RawPutOptions['meta'] = {}): Record<string, string> {

@@ -54,11 +54,38 @@ export interface RawDeleteOptions extends CallOptions, KeySpaceOptions {
   readonly explain?: boolean | undefined;
 }
 
-export interface RawPutOptions extends RawDeleteOptions {
+export interface TtlOptions {
+  /** The value expires this long after the write. 0 keeps it for ever, even if its bucket has a TTL. */
+  readonly ttlSeconds?: number | undefined;
+  /** Keeps the key's present expiry. `ttlSeconds` then applies only to a key that has none. */
+  readonly keepTtl?: boolean | undefined;
+}
+
+/** Both are undefined for a value that never expires. */
+export interface Expiry {
+  /** The time left, rounded up. */
+  readonly ttlSeconds: number | undefined;
+  /** The instant of expiry, in ISO 8601. */
+  readonly expiresAt: string | undefined;
+}
+
+export interface ValueEntry<T> extends Expiry {
+  readonly value: T;
+}
+
+/** An entry of `setMany`. Its own options win over those of the call. */
+export type EntryToSet<T> = readonly [key: string, value: T, options?: TtlOptions | undefined];
+
+export interface RawTouchOptions extends CallOptions, KeySpaceOptions {
+  /** The new lifetime, from now. 0 removes the expiry. */
+  readonly ttlSeconds: number;
+  /** For an atomic key: an ETag that the value must have. */
+  readonly ifMatch?: string | undefined;
+}
+
+export interface RawPutOptions extends RawDeleteOptions, TtlOptions {
   readonly contentType?: string | undefined;
   readonly meta?: Readonly<Record<string, string>> | undefined;
-  /** 0 keeps the value for ever, even if its bucket has a TTL. */
-  readonly ttlSeconds?: number | undefined;
   /** Writes only if the coordinator reads no live value. Unless the key is atomic, two concurrent writers can both pass. */
   readonly ifAbsent?: boolean | undefined;
 }
@@ -68,6 +95,8 @@ export interface RawPatchOptions
     Pick<RawPutOptions, 'idempotencyKey' | 'sequence' | 'ifMatch' | 'ifAbsent' | 'explain'> {
   /** Applies only if the patch creates the key. */
   readonly ttlSeconds?: number | undefined;
+  /** Makes `ttlSeconds` apply also to an existing key that has no expiry. */
+  readonly keepTtl?: boolean | undefined;
 }
 
 /** One change of an atomic key's JSON value. `path` names nested fields; without it, the change applies to the whole value. */
@@ -96,6 +125,8 @@ export interface Sibling {
   readonly lastModified: string | undefined;
   /** The time left, if the value expires. */
   readonly ttlSeconds: number | undefined;
+  /** When that ends, in ISO 8601. */
+  readonly expiresAt?: string | undefined;
 }
 
 export interface WriteResult {
@@ -108,9 +139,15 @@ export interface WriteResult {
   readonly superseded?: true;
   /** Only for an atomic key. It grows with every change of the key. */
   readonly revision?: bigint;
+  /** Whether a delete found a value. It needs the right `read`, and is not reported for a delete with a context. */
+  readonly existed?: boolean;
+  /** The bucket was `lww` for this put, so the put needed no context to replace the value. */
+  readonly lastWriteWins?: true;
 }
 
-export interface PatchResult extends WriteResult {
+export interface TouchResult extends WriteResult, Expiry {}
+
+export interface PatchResult extends WriteResult, Expiry {
   /** The result of the first increment, if there is one. */
   readonly counter: number | undefined;
 }
@@ -137,31 +174,72 @@ export interface BatchDelete extends Omit<BatchGet, 'op'> {
   readonly sequence?: number | undefined;
 }
 
-export interface BatchPut extends Omit<BatchDelete, 'op'> {
+export interface BatchPut extends Omit<BatchDelete, 'op'>, TtlOptions {
   readonly op: 'put';
   /** A string is stored as UTF-8. */
   readonly value: Uint8Array | string;
   readonly contentType?: string | undefined;
   readonly meta?: Readonly<Record<string, string>> | undefined;
-  readonly ttlSeconds?: number | undefined;
 }
 
-export type BatchOperation = BatchGet | BatchPut | BatchDelete;
+/** Its result is the error `not_found` if the key has no value. */
+export interface BatchTouch extends Omit<BatchGet, 'op' | 'context'> {
+  readonly op: 'touch';
+  readonly ttlSeconds: number;
+}
 
-export interface KeyPageOptions extends RequestOptions, KeySpaceOptions {
+export type BatchOperation = BatchGet | BatchPut | BatchDelete | BatchTouch;
+
+/** Which keys to list, and in which direction. Keys are ordered by their UTF-8 bytes. */
+export interface KeyRange {
   readonly prefix?: string | undefined;
+  /** The lower bound, inclusive, also with `reverse`. Like `end`, it is a whole key: the prefix is not put before it. */
+  readonly start?: string | undefined;
+  /** The upper bound, exclusive, also with `reverse`. */
+  readonly end?: string | undefined;
+  /** Lists the greatest key first. */
+  readonly reverse?: boolean | undefined;
+}
+
+export interface ListOptions extends KeyRange, RequestOptions {
+  /** The most keys to list in all. */
+  readonly limit?: number | undefined;
+}
+
+export interface KeyPageOptions extends KeyRange, RequestOptions, KeySpaceOptions {
   /** From the previous page. */
   readonly cursor?: string | undefined;
+  /** The most keys and folders in this page. */
   readonly limit?: number | undefined;
-  /** Fills `objects`. */
-  readonly values?: boolean | undefined;
+  /** Keys that contain it after the prefix are left out, and their folders fill `prefixes`. */
+  readonly delimiter?: string | undefined;
+  /** `true` fills `objects`, and `meta` fills `summaries`. */
+  readonly values?: boolean | 'meta' | undefined;
   readonly r?: Replicas | undefined;
+}
+
+/** A key without its value. It has only `key` if it could not be read, and the page is then incomplete. */
+export interface KeySummary {
+  readonly key: string;
+  /** The size of the value, or of the siblings that a read returns. */
+  readonly bytes: number | undefined;
+  /** Set if the key has concurrent values. The fields below are then undefined. */
+  readonly siblingCount: number | undefined;
+  readonly contentType: string | undefined;
+  /** In ISO 8601, as is `expiresAt`. */
+  readonly lastModified: string | undefined;
+  readonly ttlSeconds: number | undefined;
+  readonly expiresAt: string | undefined;
 }
 
 export interface KeyPage {
   readonly keys: readonly string[];
-  /** Empty unless `values` was set. */
+  /** The folders, each with the prefix and the delimiter. Empty unless `delimiter` was set. */
+  readonly prefixes: readonly string[];
+  /** Empty unless `values` was true. */
   readonly objects: readonly (ReadResult & { readonly key: string })[];
+  /** Empty unless `values` was `meta`. */
+  readonly summaries: readonly KeySummary[];
   /** Undefined on the last page. A page can be empty and still have a cursor. */
   readonly cursor: string | undefined;
   /** False when keys may be missing because too few replicas of the vnodes in `missing` answered. */
@@ -193,6 +271,26 @@ export interface BucketInfo {
   readonly version: number;
   readonly changedAt: string | null;
   readonly properties: BucketProperties;
+}
+
+/** The properties to change. Null removes one. */
+export type BucketPropertyChanges = {
+  readonly [Name in keyof BucketProperties]?: BucketProperties[Name] | null;
+};
+
+/** What a cluster holds. The figures are estimates that may lag. */
+export interface Usage {
+  /** The buckets that hold live keys and that the token may list, ordered by name. */
+  readonly buckets: readonly BucketUsage[];
+  /** False if too few nodes have reported, so that buckets may be missing and figures too low. */
+  readonly complete: boolean;
+}
+
+/** `bytes` is the size of one copy of the values, with all siblings. */
+export interface BucketUsage {
+  readonly bucket: string;
+  readonly ordinary: { readonly keys: number; readonly bytes: number };
+  readonly atomic: { readonly keys: number; readonly bytes: number };
 }
 
 export interface ClusterInfo {
@@ -230,6 +328,9 @@ export interface NodeInfo {
     | undefined;
   readonly weight: number;
   readonly vnodes: number;
+  /** Keys with a value of which the node has a replica. Absent if the coordinator is of an earlier release. */
+  readonly liveKeys?: number | null;
+  /** Stored rows, including those of deleted and expired keys that await reaping. */
   readonly keys: number | null;
   readonly bytes: number | null;
   readonly hints: {

@@ -7,7 +7,7 @@ import {
   isAtLeast,
   singleAttemptWrites,
 } from '@circlet/shared/causality/context.ts';
-import { asOf } from '@circlet/shared/causality/expiry.ts';
+import { asOf, touched } from '@circlet/shared/causality/expiry.ts';
 import {
   emptyState,
   findWrite,
@@ -21,9 +21,11 @@ import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import type { BusFault, BusSplit } from '@circlet/shared/host/ports.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
-import { keyAfter } from '@circlet/shared/protocol/listing.ts';
+import { ListOrder } from '@circlet/shared/protocol/list-order.ts';
+import type { UsagePage } from '@circlet/shared/protocol/usage.ts';
 import { PreferenceLists } from '@circlet/shared/ring/preference-list.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
+import type { UsageRequest, UsageResponse } from '../src/core/admin/operator-requests.ts';
 import type { AtomicFailure, AtomicRequest, AtomicResponse } from '../src/core/atomic/contract.ts';
 import type { Failure, Quorum } from '../src/core/client.ts';
 import type { ClientResponse } from '../src/core/responses.ts';
@@ -56,6 +58,8 @@ export class MemoryPort implements CoordinatorPort {
   /** Failures to return for the next client requests, in order. */
   readonly failures: Failure[] = [];
   readonly atomicFailures: AtomicFailure[] = [];
+  /** What each node reports as its counts. The others do not respond. */
+  readonly usagePages = new Map<string, UsagePage>();
   /** Awaited before each client request is handled. */
   hold: (() => Promise<void>) | undefined;
   readonly cluster = new MemoryCluster();
@@ -69,6 +73,7 @@ export class MemoryPort implements CoordinatorPort {
     if (isFromClient) await this.hold?.();
     const failure = (isFromClient ? this.failures.shift() : undefined) ?? this.quorumFailure(request);
     if (failure !== undefined) return { kind: 'failed', failure };
+    if (request.kind === 'touch') return this.touch(request.key, request.atMs, request.expiresAtMs);
     return request.kind === 'get'
       ? this.get(request.key, request.atLeast, request.atMs)
       : this.write(request);
@@ -89,21 +94,28 @@ export class MemoryPort implements CoordinatorPort {
   async list(request: Omit<ListRequest, 'id'>): Promise<ListResponse> {
     this.listed.push(request);
     const { from, end, limit, atMs } = request;
+    const order = new ListOrder(request);
     const names = [...this.states]
       .map(([name, state]) => ({ key: Buffer.from(name, 'latin1') as Buffer, state: asOf(state, atMs) }))
       .filter(({ state }) => liveSiblings(state).length > 0)
       .map(({ key, state }) => ({ key, isUnsure: state.siblings.length > 1 }))
       .concat(this.atomicKeys.liveKeys(atMs).map((key) => ({ key, isUnsure: false })))
       .filter(({ key }) => Buffer.compare(key, from) >= 0 && Buffer.compare(key, end) < 0)
-      .toSorted((a, b) => Buffer.compare(a.key, b.key));
+      .toSorted((a, b) => order.compare(a.key, b.key))
+      .filter(({ key }, i, all) => i === 0 || order.isAhead(key, order.afterLive(all[i - 1]?.key ?? key)));
     const page = names.slice(0, limit);
     const last = page.at(-1);
     return {
       kind: 'listed',
       names: page,
-      next: last === undefined || page.length === names.length ? undefined : keyAfter(last.key),
+      next: last === undefined || page.length === names.length ? undefined : order.afterLive(last.key),
       missing: this.missing,
     };
+  }
+
+  async usage({ node }: Omit<UsageRequest, 'id'>): Promise<UsageResponse> {
+    const page = this.usagePages.get(node);
+    return page === undefined ? { kind: 'noResponse', why: 'silent' } : { kind: 'usage', ...page };
   }
 
   stateOf(key: Uint8Array): KeyState {
@@ -128,7 +140,7 @@ export class MemoryPort implements CoordinatorPort {
       need,
       got: this.up,
       from: 'any',
-      outcome: kind === 'write' ? 'none' : undefined,
+      outcome: kind === 'get' ? undefined : 'none',
     };
   }
 
@@ -138,6 +150,13 @@ export class MemoryPort implements CoordinatorPort {
       return { kind: 'failed', failure: { code: 'stale_replicas' } };
     }
     return { kind: 'read', read: { state, context: contextOf(state, new Set()), atMs } };
+  }
+
+  private touch(key: Uint8Array, atMs: number, expiresAtMs: number): ClientResponse {
+    const state = touched(this.stateOf(key), atMs, expiresAtMs);
+    if (state === undefined) return failed({ code: 'history_full' });
+    if (state.siblings.length > 0) this.states.set(latin1(key), state);
+    return this.get(key, undefined, atMs);
   }
 
   private write({ key, write, context, condition, returnValue }: Write): ClientResponse {
@@ -180,7 +199,9 @@ export class MemoryPort implements CoordinatorPort {
     this.states.set(latin1(key), next);
     const returned = contextWith(replaced, write.writeId, dots, false);
     if (returnValue) return this.get(key, returned, write.writtenAtMs);
-    return { kind: 'written', context: returned, writeId: write.writeId };
+    const deleted =
+      write.deleted && context === undefined ? { state, context: read, atMs: write.writtenAtMs } : undefined;
+    return { kind: 'written', context: returned, writeId: write.writeId, deleted };
   }
 }
 

@@ -7,6 +7,7 @@ import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { Authenticator } from '../auth/authenticator.ts';
 import { Buckets } from '../service/buckets/buckets.ts';
 import { NO_RECONCILERS, type Reconcilers } from '../service/buckets/reconcile.ts';
+import { UsageReader } from '../service/buckets/usage.ts';
 import { WallClock } from '../service/buckets/wall-clock.ts';
 import { WriteNumbers } from '../core/write/write-numbers.ts';
 import type { OperationName, RequestMetrics } from '../telemetry/request-metrics.ts';
@@ -15,6 +16,7 @@ import { atomicKeySpace } from './atomic/atomic-key-space.ts';
 import { AtomicHandler } from './atomic/atomic.ts';
 import { BatchHandler } from './kv/batch.ts';
 import { BucketPropertiesHandler } from './kv/bucket-properties.ts';
+import { usageReply } from './kv/usage.ts';
 import { Admission } from '../core/admission/admission.ts';
 import { ClusterHandler } from './cluster/cluster.ts';
 import { TrafficHandler } from './cluster/traffic.ts';
@@ -134,13 +136,19 @@ function handlersOf(
     admission: options.admission,
     problemBodies: (request, problems) => reporter.batch(request, problems),
   });
+  const usage = new UsageReader(port);
   const cluster = new ClusterHandler(port.cluster, limits.valueBytes);
   const traffic = new TrafficHandler(options);
   let openapi: OpenApi | undefined;
   const keys = new KeyListHandler({ ...options, replicas, nowMs: () => clock.nowMs });
   const get = getOrList(keys, objectKeySpace(requests, buckets), (request) => objects.get(request));
   const atomicRequests = new AtomicRequests(requestOptions);
-  const atomic = new AtomicHandler({ requests: atomicRequests, buckets, limits });
+  const atomic = new AtomicHandler({
+    requests: atomicRequests,
+    buckets,
+    limits,
+    monotonicMs: options.monotonicMs,
+  });
   const getAtomic = getOrList(keys, atomicKeySpace(atomicRequests), (request) => atomic.get(request));
   return {
     getObject: get,
@@ -148,6 +156,7 @@ function handlersOf(
     headObject: (request) => objects.get(request),
     putObject: (request) => objects.put(request),
     deleteObject: (request) => objects.delete(request),
+    touchObject: (request) => objects.touch(request),
     batch: (request) => batch.post(request),
     getAtomic,
     listAtomicKeys: getAtomic,
@@ -155,9 +164,12 @@ function handlersOf(
     putAtomic: (request) => atomic.put(request),
     patchAtomic: (request) => atomic.patch(request),
     deleteAtomic: (request) => atomic.delete(request),
+    touchAtomic: (request) => atomic.touch(request),
     buckets: (request) => properties.list(request),
     getBucket: (request) => properties.get(request),
     putBucket: (request) => properties.put(request),
+    patchBucket: (request) => properties.patch(request),
+    usage: (request) => usageReply(usage, request),
     cluster: () => cluster.summary(),
     nodes: (request) => cluster.nodes(request),
     ring: (request) => cluster.ring(request),
@@ -189,12 +201,14 @@ const OPERATIONS: Partial<Record<RouteId, OperationName>> = {
   getObject: 'get',
   putObject: 'put',
   deleteObject: 'delete',
+  touchObject: 'touch',
   listKeys: 'list',
   batch: 'batch',
   getAtomic: 'atomic_get',
   putAtomic: 'atomic_put',
   patchAtomic: 'atomic_patch',
   deleteAtomic: 'atomic_delete',
+  touchAtomic: 'atomic_touch',
   listAtomicKeys: 'atomic_list',
 };
 

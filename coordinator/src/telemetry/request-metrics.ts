@@ -13,12 +13,14 @@ export class RequestMetrics {
     get: byOutcome(),
     put: byOutcome(),
     delete: byOutcome(),
+    touch: byOutcome(),
     list: byOutcome(),
     batch: byOutcome(),
     atomic_get: byOutcome(),
     atomic_put: byOutcome(),
     atomic_patch: byOutcome(),
     atomic_delete: byOutcome(),
+    atomic_touch: byOutcome(),
     atomic_list: byOutcome(),
     other: byOutcome(),
   };
@@ -77,9 +79,10 @@ export type OperationName =
   | 'get'
   | 'put'
   | 'delete'
+  | 'touch'
   | 'list'
   | 'batch'
-  | `atomic_${'get' | 'put' | 'patch' | 'delete' | 'list'}`
+  | `atomic_${'get' | 'put' | 'patch' | 'delete' | 'touch' | 'list'}`
   | 'other';
 
 function byOutcome() {

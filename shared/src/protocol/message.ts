@@ -18,13 +18,13 @@ import {
   epochPromise,
   epochRefused,
 } from './paxos.ts';
-import { propose, proposeReply, vote, voteReply } from './atomic.ts';
+import { propose, proposeReply, proposeTtl, vote, voteReply } from './atomic.ts';
 import { backupHold, backupListRequest, backupListResponse, backupRequest } from './backup.ts';
 import { candidate, changeRequest, changeResponse, moved } from './change.ts';
 import { foundingRequest, foundingResponse, topologyRequest, topologyResponse } from './cluster.ts';
 import { heartbeat, heartbeatAck, rerouted } from './heartbeat.ts';
 import { hintAck, hintOffer, hintPage, hintPull, hintRefused } from './hint.ts';
-import { list, listReply } from './listing.ts';
+import { browse, list, listReply } from './listing.ts';
 import { discardRequest, discardResponse } from './hint-discard.ts';
 import { majorityLost, walTruncated } from './majority-loss.ts';
 import { swim } from './swim.ts';
@@ -32,6 +32,7 @@ import { reapBusy, reapRequest, reapReady, reapReport } from './reaping.ts';
 import { refillLeaves, refillRequest, refillResponse, replace } from './refill.ts';
 import { readReply, lead, leadReply, merge, mergeReply, read, refused, sequencePassed } from './replica.ts';
 import { traced } from './traced.ts';
+import { liveKeys, usageRequest, usageResponse } from './usage.ts';
 
 /**
  * Every message, with its tag on the wire. Append only: a retired tag stays reserved. A receiver skips
@@ -102,6 +103,11 @@ const schemas = {
   pushRequest: [80, pushRequest],
   pushGrant: [81, pushGrant],
   refillLeaves: [82, refillLeaves],
+  proposeTtl: [83, proposeTtl],
+  browse: [86, browse],
+  usageRequest: [88, usageRequest],
+  usageResponse: [89, usageResponse],
+  liveKeys: [90, liveKeys],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;
@@ -110,7 +116,16 @@ export type MessageOf<K extends MessageKind> = { readonly kind: K } & Infer<Sche
 export type Message = { [K in MessageKind]: MessageOf<K> }[MessageKind];
 
 /** The requests that a coordinator waits on. Each gets its own kind of reply, or `refused`. */
-const REPLICA_REQUESTS = ['lead', 'merge', 'read', 'list', 'propose', 'vote'] as const;
+const REPLICA_REQUESTS = [
+  'lead',
+  'merge',
+  'read',
+  'list',
+  'browse',
+  'propose',
+  'proposeTtl',
+  'vote',
+] as const;
 export type ReplicaRequest = Extract<Message, { readonly kind: (typeof REPLICA_REQUESTS)[number] }>;
 
 export function isReplicaRequest(message: Message): message is ReplicaRequest {

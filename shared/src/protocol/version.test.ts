@@ -167,7 +167,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '9f5275ecf1d9ecce92be3b606d6982207a4809dda56ec539f1c85f43557ce433',
+      '5a1133499c75c4f76d2de56734d35d34af628fbdfb3546ee5fa7935905fa38b1',
     );
   });
 
@@ -279,6 +279,11 @@ describe('message tags', () => {
       '80 pushRequest',
       '81 pushGrant',
       '82 refillLeaves',
+      '83 proposeTtl',
+      '86 browse',
+      '88 usageRequest',
+      '89 usageResponse',
+      '90 liveKeys',
     ]);
   });
 });

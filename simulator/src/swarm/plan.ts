@@ -108,6 +108,8 @@ export type Verb =
   | 'add'
   /** Lists the keys. */
   | 'list'
+  /** Gives the key's values the step's TTL, or none if that is 0. */
+  | 'touch'
   /** Sent without a context, so it becomes a sibling of the existing values. */
   | 'blindPut'
   | 'blindDelete';
@@ -173,7 +175,13 @@ export type AtomicVerb =
   | 'increment'
   | 'take'
   /** A patch that changes a field, a set and a bounded counter of a document. */
-  | 'edit';
+  | 'edit'
+  /** Sets or removes the expiry. `renew` does so on condition of the last ETag that the client saw. */
+  | 'touch'
+  | 'renew'
+  /** A put and an increment that keep the expiry. Most give their TTL to a key that has none. */
+  | 'rewrite'
+  | 'hit';
 
 export interface AtomicStep {
   readonly kind: 'atomic';

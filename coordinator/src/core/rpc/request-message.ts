@@ -1,3 +1,4 @@
+import { isListRequest } from '@circlet/shared/protocol/listing.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { OutgoingRequest } from './operation.ts';
 
@@ -16,7 +17,7 @@ export function requestMessage(request: OutgoingRequest, id: number, deadlineMs:
     return { kind: 'vote', id, deadlineMs, key, wantsState, state };
   }
   if (request.kind === 'propose') return proposeMessage(request, id, deadlineMs);
-  if (request.kind === 'list') return { ...request, id, deadlineMs };
+  if (isListRequest(request)) return { ...request, id, deadlineMs };
   return {
     kind: 'lead',
     id,
@@ -42,15 +43,16 @@ function proposeMessage(
   deadlineMs: number,
 ): Message {
   const { command } = request;
+  const { action, ttlIf } = command;
   return {
-    kind: 'propose',
+    kind: action === 'touch' || ttlIf !== undefined ? 'proposeTtl' : 'propose',
     id,
     deadlineMs,
     key: request.key,
     promised: request.promised,
     rival: request.rival,
     unavailable: request.unavailable,
-    action: command.action,
+    action,
     atMs: request.atMs,
     condition: command.condition,
     tags: command.tags,
@@ -64,5 +66,6 @@ function proposeMessage(
     headBytes: command.headBytes,
     check: command.check,
     payload: command.payload,
-  };
+    ttlIf,
+  } as Message;
 }

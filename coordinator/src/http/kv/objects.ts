@@ -1,3 +1,4 @@
+import { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
 import type { Siblings } from '@circlet/api/objects.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Right } from '../../auth/principal.ts';
@@ -11,7 +12,7 @@ import { filterReports, withExplanation } from './explained.ts';
 import { bucketOf, keyInPath } from '../parse/key-path.ts';
 import { type HttpLimits, SIBLINGS_RESPONSE_BYTES_MAX } from '../../service/limits.ts';
 import { multipart } from './multipart.ts';
-import { checkedContentType, metaOf, ttlOf } from '../parse/object-headers.ts';
+import { checkedContentType, metaOf, ttlOf, ttlOfTouch } from '../parse/object-headers.ts';
 import type { ObjectRequests, ObjectResult, ObjectWrite } from '../../service/object-requests.ts';
 import {
   checkBodyEncoding,
@@ -22,15 +23,21 @@ import {
   readConditions,
   writeCondition,
 } from '../parse/preconditions.ts';
-import { NOTHING_STORED } from '../../service/problems.ts';
+import { invalidParameter, NOTHING_STORED } from '../../service/problems.ts';
 import type { HandlerResult } from '../problem-response.ts';
 import { type ObjectParams, objectParams } from '../parse/quorum-params.ts';
 import type { QuorumDefaults } from '../../service/buckets/quorum-defaults.ts';
 import type { HeaderFields, Reply } from '../reply.ts';
 import type { Representation } from '../../service/representation.ts';
-import { OBJECTS_PREFIX } from '../routes.ts';
+import { OBJECTS_PREFIX, TOUCH_OBJECT_PREFIX } from '../routes.ts';
 import { siblingJson } from './sibling-json.ts';
-import { addSafetyHeaders, etagHeaders, VALUE_CACHING, valueHeaders } from './value-headers.ts';
+import {
+  addExpiryHeaders,
+  addSafetyHeaders,
+  etagHeaders,
+  VALUE_CACHING,
+  valueHeaders,
+} from './value-headers.ts';
 import { metaWarning, withWarning } from './warnings.ts';
 import { checkedIdempotency } from '../../service/write-id.ts';
 
@@ -96,7 +103,7 @@ export class ObjectHandler {
     checkBodyEncoding(request);
     const contentType = checkedContentType(request.header('content-type'));
     const meta = metaOf(request);
-    const ttlSeconds = ttlOf(request);
+    const { ttlSeconds, keepsTtl } = ttlOf(request);
     const prefix = encodeBodyHead(contentType, meta);
     const body = await request.body(Math.min(limits.valueBytes, rules.valueBytesMax), { prefix });
     // Look the bucket up again: its properties may have changed while a slow body arrived.
@@ -109,6 +116,7 @@ export class ObjectHandler {
       method: 'PUT',
       body,
       ttlSeconds,
+      keepsTtl,
       defaultTtlSeconds: rules.ttlSeconds,
       clientContext: head.clientContext,
       idempotency: head.idempotency,
@@ -119,10 +127,10 @@ export class ObjectHandler {
       mayOverwrite: latest.mayOverwrite,
       reports: head.reports,
     });
-    return withWarning(
-      metaWarning(meta),
-      withExplanation(request, head.reports, this.respond(request, key, result)),
-    );
+    const response = this.respond(request, key, result);
+    if (latest.mayOverwrite && result.kind === 'done')
+      response.headers['Circlet-Reconcile'] = LAST_WRITE_WINS;
+    return withWarning(metaWarning(meta), withExplanation(request, head.reports, response));
   }
 
   async delete(request: HttpRequest): Promise<HandlerResult> {
@@ -143,6 +151,22 @@ export class ObjectHandler {
       reconcile: rules.reconcile,
     });
     return withExplanation(request, head.reports, this.respond(request, key, result));
+  }
+
+  async touch(request: HttpRequest): Promise<HandlerResult> {
+    const key = keyInPath(request.path, TOUCH_OBJECT_PREFIX);
+    authorize(request, 'write', key);
+    // The response reveals whether the key has a value.
+    authorize(request, 'read', key);
+    const { buckets, requests } = this.options;
+    const { quorumDefaults, reconcile } = buckets.cachedRulesFor(key) ?? (await buckets.rulesFor(key));
+    const { quorum, isExplained } = this.params(request, quorumDefaults);
+    if (isExplained) authorize(request, 'admin', key);
+    if (writeCondition(request) !== undefined)
+      throw invalidParameter('condition', 'A touch of an ordinary key takes no If-Match or If-None-Match.');
+    const reports = isExplained ? [] : undefined;
+    const result = await requests.touch({ key, quorum, ttlSeconds: ttlOfTouch(request), reconcile, reports });
+    return withExplanation(request, reports, this.respond(request, key, result));
   }
 
   /** Validates the query and headers that puts and deletes share, before any of the body is read. */
@@ -177,13 +201,16 @@ export class ObjectHandler {
     result: ObjectResult,
   ): HandlerResult | undefined {
     if (conditions === undefined || result.kind !== 'representation') return undefined;
-    const { status, etag, token, mayDifferUnderEtag = false } = result.representation;
+    const { status, etag, token, parts, unmerged, mayDifferUnderEtag = false } = result.representation;
     if (status === 404) return undefined;
     const headers = withToken({ ...etagHeaders(etag), 'Cache-Control': VALUE_CACHING }, token);
     if (!isMatch(conditions, etag)) return { problem: NOT_MATCHED, headers };
-    return isUnmodified(conditions, etag) && !mayDifferUnderEtag
-      ? { status: 304, headers, body: null }
-      : undefined;
+    // `*` asks only whether there is a value, so it matches without a tag.
+    if (!isUnmodified(conditions, mayDifferUnderEtag ? undefined : etag)) return undefined;
+    if (status === 300) headers[CONFLICT_HEADER] = conflictHeader(unmerged);
+    // A touch leaves the tag alone, so a cache learns of the new expiry only from these headers.
+    else addExpiryHeaders(headers, parts[0] ?? {});
+    return { status: 304, headers, body: null };
   }
 
   private respond(request: HttpRequest, key: FullKey, result: ObjectResult): HandlerResult {
@@ -192,6 +219,9 @@ export class ObjectHandler {
     if (result.kind === 'representation') return this.respondWithValues(request, result.representation);
     const headers = withToken(etagHeaders(result.etag), result.token);
     if (result.isSuperseded === true) headers['Circlet-Superseded'] = 'true';
+    if (result.existed !== undefined && request.principal.may('read', bucketOf(key)))
+      headers['Circlet-Existed'] = `${result.existed}`;
+    if (result.expiry !== undefined) addExpiryHeaders(headers, result.expiry);
     return { status: 204, headers, body: null };
   }
 
@@ -218,14 +248,18 @@ function authorize({ principal }: HttpRequest, right: Right, key: FullKey): void
   principal.authorize(right, bucketOf(key));
 }
 
+function conflictHeader(unmerged: Representation['unmerged']): string {
+  const { reason, detail } = conflictOf(unmerged);
+  return `${reason}: ${detail}`;
+}
+
 function siblingsHeaders(
   contentType: string,
   { etag, token, omitted, unmerged }: Representation,
 ): HeaderFields {
-  const { reason, detail } = conflictOf(unmerged);
   const headers: HeaderFields = {
     'Content-Type': contentType,
-    [CONFLICT_HEADER]: `${reason}: ${detail}`,
+    [CONFLICT_HEADER]: conflictHeader(unmerged),
     ...etagHeaders(etag),
     Vary: 'Accept',
   };

@@ -6,7 +6,13 @@ import {
   patchResultSchema,
   patchSchema,
 } from '@circlet/api/atomic.ts';
-import { bucketSchema, bucketsSchema, propertiesSchema } from '@circlet/api/buckets.ts';
+import {
+  bucketSchema,
+  bucketsSchema,
+  propertiesSchema,
+  propertyChangesSchema,
+  usageSchema,
+} from '@circlet/api/buckets.ts';
 import { moveSchema } from '@circlet/api/changes.ts';
 import { clusterSchema, locationSchema, nodesSchema, ringSchema } from '@circlet/api/cluster.ts';
 import type { ProblemCode } from '@circlet/api/codes.ts';
@@ -36,7 +42,7 @@ export interface OperationDoc {
   readonly summary: string;
   readonly description?: string;
   /** The query schema that validates the request. */
-  readonly query?: 'object' | 'batch' | 'list' | 'atomic' | 'atomicList' | 'locate';
+  readonly query?: 'object' | 'batch' | 'list' | 'atomic' | 'atomicDelete' | 'atomicList' | 'locate';
   readonly requestHeaders?: readonly HeaderName[];
   readonly requestBody?: Content;
   readonly responses: Readonly<Record<number, ResponseDoc>>;
@@ -58,19 +64,24 @@ export const HEADERS = {
   'Circlet-Conflict':
     'Why there are several values and what to do: the `reason` of a `Conflict`, a colon, and its `detail`.',
   'Circlet-Explain': 'With `explain=1`: the replica calls behind the response, as an `Explanation` in JSON.',
+  'Circlet-Reconcile':
+    '`lww` if the coordinator has confirmed that the bucket lets the last write win, so that a put needs no context.',
   'Circlet-Retry':
     '`true` if an earlier attempt at this write, with the same `Idempotency-Key`, has an unknown outcome. A refusal is then recorded, and marked with `Circlet-Final`.',
   'Circlet-Final':
     '`true` if this refusal is recorded, so that every other attempt at the write gets it too, even an earlier one that is still on its way.',
   'Circlet-Revision':
-    'A decimal number below 2^64 that grows with every change of an atomic key, also across a delete. Use it as a fencing token, and parse it as a 64-bit integer: it can exceed 2^53.',
+    'A decimal number below 2^64 that grows with every change of the value of an atomic key, also across a delete. Use it as a fencing token, and parse it as a 64-bit integer: it can exceed 2^53.',
   'Circlet-Trace-Id': 'Identifies the request in logs and traces. Sent with every response.',
   'Circlet-Warning': 'Explains why the metadata of this put may not pass through common proxies or clients.',
   'Circlet-Siblings-Omitted':
     'The number of concurrent values that did not fit. The context does not cover them, so they survive a write with that context.',
   'Circlet-Superseded':
     '`true` if the request retried a write that has since been replaced or deleted. The retry changed nothing.',
-  'Circlet-TTL': `In seconds. On a put, or a patch that creates the key, the lifetime of the value, at most ${TTL_SECONDS_MAX}, or 0 for no expiry. On a response, the remaining lifetime.`,
+  'Circlet-TTL': `In seconds. On a put, a touch, or a patch that creates the key, the lifetime of the value, at most ${TTL_SECONDS_MAX}, or 0 for no expiry. A put or a patch may send \`keep\` to keep the present expiry, or \`keep, 60\` to give 60 seconds only to a key that has none. On a response, the remaining lifetime.`,
+  'Circlet-Expires': 'When the value expires, in ISO 8601 with milliseconds. Absent if it never does.',
+  'Circlet-Existed':
+    '`true` if the key had a value, and otherwise `false`. Sent only to callers with the `read` right, and under `/v1/kv` only after a delete without a context.',
   'Circlet-Sequence':
     'A whole number up to 2^48 - 1. With it, `Idempotency-Key` identifies a writer, which must have only one write of this key in flight. A higher number is a new write, the same number is a retry, and a lower number is rejected.',
   'Idempotency-Key':
@@ -113,6 +124,8 @@ export const NAMED_SCHEMAS = [
   propertiesSchema,
   bucketSchema,
   bucketsSchema,
+  propertyChangesSchema,
+  usageSchema,
   clusterSchema,
   nodesSchema,
   ringSchema,
@@ -158,7 +171,7 @@ const getDoc: OperationDoc = {
     200: {
       description:
         'The single live value, with its stored content type. Its metadata is in `Circlet-Meta-NAME` headers.',
-      headers: ['Circlet-Context', 'Circlet-TTL', 'Circlet-ETag', 'ETag', 'Last-Modified'],
+      headers: ['Circlet-Context', 'Circlet-TTL', 'Circlet-Expires', 'Circlet-ETag', 'ETag', 'Last-Modified'],
       content: 'bytes',
     },
     300: {
@@ -169,7 +182,14 @@ const getDoc: OperationDoc = {
     },
     304: {
       description: 'The current ETag is listed in If-None-Match.',
-      headers: ['Circlet-Context', 'Circlet-ETag', 'ETag'],
+      headers: [
+        'Circlet-Conflict',
+        'Circlet-Context',
+        'Circlet-TTL',
+        'Circlet-Expires',
+        'Circlet-ETag',
+        'ETag',
+      ],
     },
   },
   problems: [...KEY_PROBLEMS, 'not_found', 'precondition_failed', ...READ_PROBLEMS],
@@ -199,6 +219,13 @@ const ATOMIC_WRITE_HEADERS = [
   'If-None-Match',
   'traceparent',
 ] as const;
+const ATOMIC_VERSION_HEADERS = [
+  'Circlet-Revision',
+  'Circlet-TTL',
+  'Circlet-Expires',
+  'Circlet-ETag',
+  'ETag',
+] as const;
 
 const getAtomicDoc: OperationDoc = {
   tag: 'atomic',
@@ -209,12 +236,12 @@ const getAtomicDoc: OperationDoc = {
   responses: {
     200: {
       description: 'The value, with its stored content type. Its metadata is in `Circlet-Meta-NAME` headers.',
-      headers: ['Circlet-Revision', 'Circlet-TTL', 'Circlet-ETag', 'ETag', 'Last-Modified'],
+      headers: [...ATOMIC_VERSION_HEADERS, 'Last-Modified'],
       content: 'bytes',
     },
     304: {
       description: 'The current ETag is listed in If-None-Match.',
-      headers: ['Circlet-Revision', 'Circlet-ETag', 'ETag'],
+      headers: ATOMIC_VERSION_HEADERS,
     },
   },
   problems: [...ATOMIC_PROBLEMS, 'not_found'],
@@ -264,7 +291,14 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     responses: {
       204: {
         description: 'Written. The returned context covers this write and the context that was sent.',
-        headers: ['Circlet-Context', 'Circlet-Superseded', 'Circlet-Warning', 'Circlet-ETag', 'ETag'],
+        headers: [
+          'Circlet-Context',
+          'Circlet-Reconcile',
+          'Circlet-Superseded',
+          'Circlet-Warning',
+          'Circlet-ETag',
+          'ETag',
+        ],
       },
       200: {
         description: 'With `returnvalue=1`: the same response as a get.',
@@ -302,16 +336,35 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     responses: {
       204: {
         description: 'Deleted, or the key had no value.',
-        headers: ['Circlet-Context', 'Circlet-Superseded'],
+        headers: ['Circlet-Context', 'Circlet-Superseded', 'Circlet-Existed'],
       },
     },
     problems: [...KEY_PROBLEMS, ...WRITE_PROBLEMS],
+  },
+  touchObject: {
+    tag: 'objects',
+    summary: 'Change the expiry of a value',
+    description:
+      'Gives the live values of the key the lifetime in `Circlet-TTL`. It never creates a value, adds a sibling or changes the ETag, and is safe to repeat. Needs the `read` and `write` rights.',
+    query: 'object',
+    requestHeaders: ['Circlet-TTL', 'traceparent'],
+    responses: { 204: { description: 'Touched.', headers: ['Circlet-TTL', 'Circlet-Expires'] } },
+    problems: [
+      'invalid_key',
+      'invalid_parameter',
+      'not_found',
+      'history_full',
+      'quorum_unavailable',
+      'overloaded',
+      'timeout',
+      'internal',
+    ],
   },
   listKeys: {
     tag: 'objects',
     summary: 'List the keys of a bucket',
     description:
-      'Returns pages of keys in byte order. No key appears twice. A key that exists throughout the listing is returned if a contacted owner has it; `missing` lists the vnodes with too few owners.',
+      'Returns pages of keys in byte order or its reverse. No key appears twice. A key that exists throughout the listing is returned if a contacted owner has it; `missing` lists the vnodes with too few owners.',
     query: 'list',
     requestHeaders: ['traceparent'],
     responses: {
@@ -345,7 +398,7 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     tag: 'atomic',
     summary: 'Put the value of an atomic key',
     description:
-      'Replaces the value, its content type, its metadata (`Circlet-Meta-NAME` headers) and its lifetime. With `If-Match` or `If-None-Match: *`, it is a compare-and-set.',
+      'Replaces the value, its content type, its metadata (`Circlet-Meta-NAME` headers) and, unless `Circlet-TTL` has `keep`, its lifetime. With `If-Match` or `If-None-Match: *`, it is a compare-and-set.',
     query: 'atomic',
     requestHeaders: ['Content-Type', 'Circlet-TTL', ...ATOMIC_WRITE_HEADERS],
     requestBody: 'bytes',
@@ -368,7 +421,7 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     responses: {
       200: {
         description: 'Applied.',
-        headers: ['Circlet-Revision', 'Circlet-ETag', 'ETag'],
+        headers: ATOMIC_VERSION_HEADERS,
         content: patchResultSchema,
       },
     },
@@ -377,16 +430,39 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
   deleteAtomic: {
     tag: 'atomic',
     summary: 'Delete the value of an atomic key',
-    query: 'atomic',
+    description:
+      'With `returnvalue=1`, takes the value: of several such requests, one gets it and the others a 404. They accept no `Idempotency-Key`, and a value whose response is lost is gone.',
+    query: 'atomicDelete',
     requestHeaders: ATOMIC_WRITE_HEADERS,
-    responses: { 204: { description: 'Deleted, or the key had no value.', headers: ['Circlet-Revision'] } },
-    problems: ATOMIC_WRITE_PROBLEMS,
+    responses: {
+      204: {
+        description: 'Deleted, or the key had no value.',
+        headers: ['Circlet-Revision', 'Circlet-Existed'],
+      },
+      200: {
+        description:
+          'With `returnvalue=1`: the value that was deleted, with its content type, metadata, tag and revision.',
+        headers: ['Circlet-Revision', 'Circlet-ETag', 'ETag', 'Last-Modified'],
+        content: 'bytes',
+      },
+    },
+    problems: [...ATOMIC_WRITE_PROBLEMS, 'not_found'],
+  },
+  touchAtomic: {
+    tag: 'atomic',
+    summary: 'Change when an atomic key expires',
+    description:
+      'Sets the lifetime to `Circlet-TTL`, which is required, and leaves the value, its tag and its revision alone. Never creates a key. Needs the `read` and `write` rights.',
+    query: 'atomic',
+    requestHeaders: ['Circlet-TTL', 'If-Match', 'traceparent'],
+    responses: { 204: { description: 'The key has the new lifetime.', headers: ATOMIC_VERSION_HEADERS } },
+    problems: [...ATOMIC_PROBLEMS, 'not_found', 'history_full'],
   },
   listAtomicKeys: {
     tag: 'atomic',
     summary: 'List the atomic keys of a bucket',
     description:
-      'Returns pages of keys in byte order, from a majority of their owners. Each value is read linearizably, but a page is not a snapshot. `missing` lists the vnodes without a majority.',
+      'Returns pages of keys in byte order or its reverse, from a majority of their owners. Each value is read linearizably, but a page is not a snapshot. `missing` lists the vnodes without a majority.',
     query: 'atomicList',
     requestHeaders: ['traceparent'],
     responses: {
@@ -422,6 +498,30 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
       'unsupported_media_type',
       ...BUCKET_PROBLEMS,
     ],
+  },
+  patchBucket: {
+    tag: 'buckets',
+    summary: 'Change some properties of a bucket',
+    description:
+      'A JSON merge patch: `null` removes a property, and those that are not named stay. Concurrent changes through one coordinator all apply. Of two that overlap on different coordinators, one may be lost.',
+    requestBody: propertyChangesSchema,
+    responses: { 200: { description: 'The new properties.', content: bucketSchema } },
+    problems: [
+      'invalid_key',
+      'invalid_parameter',
+      'request_timeout',
+      'value_too_large',
+      'unsupported_media_type',
+      ...BUCKET_PROBLEMS,
+    ],
+  },
+  usage: {
+    tag: 'buckets',
+    summary: 'List the buckets that hold data, with their live keys and bytes',
+    description:
+      'Shows the buckets that the caller may `list`. The figures are estimates that may lag. The cost does not grow with the number of keys.',
+    responses: { 200: { description: 'The buckets, ordered by name.', content: usageSchema } },
+    problems: ['not_ready', 'internal'],
   },
   cluster: clusterDoc('Get a summary of the cluster', clusterSchema),
   nodes: clusterDoc('List the storage nodes', nodesSchema),

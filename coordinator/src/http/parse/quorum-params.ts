@@ -56,11 +56,17 @@ export interface ListParams {
    * another listed.
    */
   readonly readQuorum: Quorum;
-  /** One character per byte. */
+  /** The quorum for the keys of a vnode that is already reported as missing: it settles for the reachable replicas. */
+  readonly degradedQuorum: Quorum;
+  /** These four have one character per byte. */
   readonly prefix: string;
+  readonly start: string;
+  readonly end: string | undefined;
+  readonly delimiter: string;
+  readonly reverse: boolean;
   readonly cursor: string | undefined;
   readonly limit: number;
-  readonly values: boolean;
+  readonly values: boolean | 'meta';
 }
 
 /** Parses a listing's query. By default, a listing contacts one owner of each key. */
@@ -68,38 +74,53 @@ export function listParams(query: string, replicas: number): ListParams {
   const rules = queryRulesFor(replicas);
   const parsed = rules.list.safeParse(parseQuery(query));
   if (!parsed.success) throw refusalOf(parsed.error.issues[0], rules.list);
-  const { prefix = '', cursor, limit, values, r = 'one', timeout } = parsed.data;
+  return listParamsOf(parsed.data, replicas);
+}
+
+function listParamsOf(query: z.output<QueryRules['list']>, replicas: number): ListParams {
+  const { prefix = '', start = '', end, delimiter = '', cursor, values, r = 'one', timeout } = query;
   const quorum = quorumOf({ r, timeout }, replicas);
   const majority = quorumOf({ timeout }, replicas);
-  const readQuorum = quorum.r < majority.r ? majority : quorum;
-  return { quorum, readQuorum, prefix, cursor, limit: limit ?? KEYS_DEFAULT, values: values === '1' };
+  return {
+    quorum,
+    readQuorum: quorum.r < majority.r ? majority : quorum,
+    degradedQuorum: majority,
+    prefix,
+    start,
+    end,
+    delimiter,
+    reverse: query.reverse === '1',
+    cursor,
+    limit: query.limit ?? KEYS_DEFAULT,
+    values: values === 'meta' ? values : values === '1',
+  };
 }
 
 /** The query parameters of a request for an atomic key. */
 export interface AtomicParams {
   readonly timeoutMs: number;
   readonly isExplained: boolean;
+  /** A delete responds with the value that it deleted. */
+  readonly returnValue: boolean;
 }
 
-const ATOMIC_DEFAULTS: AtomicParams = { timeoutMs: TIMEOUT_MS_DEFAULT, isExplained: false };
+const ATOMIC_DEFAULTS: AtomicParams = {
+  timeoutMs: TIMEOUT_MS_DEFAULT,
+  isExplained: false,
+  returnValue: false,
+};
 
-export function atomicParams(query: string): AtomicParams {
+export function atomicParams(query: string, method: string): AtomicParams {
   if (query === '') return ATOMIC_DEFAULTS;
-  const { timeout = TIMEOUT_MS_DEFAULT, explain } = parseAtomicQuery(query, queryRulesFor(1).atomic);
-  return { timeoutMs: timeout, isExplained: explain === '1' };
+  const { atomic, atomicDelete } = queryRulesFor(1);
+  const parsed = parseAtomicQuery(query, method === 'DELETE' ? atomicDelete : atomic);
+  const { timeout = TIMEOUT_MS_DEFAULT, explain } = parsed;
+  return { timeoutMs: timeout, isExplained: explain === '1', returnValue: 'returnvalue' in parsed };
 }
 
 /** Parses the query of an atomic listing. It contacts a majority, which has every acknowledged write. */
 export function atomicListParams(query: string, replicas: number): ListParams {
-  const {
-    prefix = '',
-    cursor,
-    limit,
-    values,
-    timeout,
-  } = parseAtomicQuery(query, queryRulesFor(1).atomicList);
-  const quorum = quorumOf({ r: 'quorum', timeout }, replicas);
-  return { quorum, readQuorum: quorum, prefix, cursor, limit: limit ?? KEYS_DEFAULT, values: values === '1' };
+  return listParamsOf({ ...parseAtomicQuery(query, queryRulesFor(1).atomicList), r: 'quorum' }, replicas);
 }
 
 /** Returns whether the query of `locate` asks for the atomic key. That route ignores other parameters. */
@@ -122,8 +143,11 @@ function parseAtomicQuery<S extends z.ZodObject>(query: string, schema: S): z.ou
       quorum,
       `Atomic keys take no ${quorum}: they always use a majority of their owners.`,
     );
-  if ('returnvalue' in parameters)
-    throw invalidParameter('returnvalue', 'Atomic keys take no returnvalue: a put stores exactly its body.');
+  if ('returnvalue' in parameters && !('returnvalue' in schema.shape))
+    throw invalidParameter(
+      'returnvalue',
+      'On atomic keys only a DELETE takes returnvalue: a put stores exactly its body.',
+    );
   throw refusalOf(parsed.error.issues[0], schema);
 }
 
