@@ -56,6 +56,12 @@ export const nodesSchema = z
           .describe(
             'False if the node responds but cannot serve requests: it has just started, or its disk is not the one in the topology. Its status is then `suspect`.',
           ),
+        downSince: z.iso
+          .datetime()
+          .optional()
+          .describe(
+            "When the node last acknowledged a heartbeat, by the node's clock. Present while this coordinator cannot reach the node, unless it has never reached it.",
+          ),
         diskFull: z
           .literal(true)
           .optional()

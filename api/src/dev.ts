@@ -35,9 +35,14 @@ export interface DevCopy {
   readonly isHint: boolean;
   /** Another replica has a write that this copy lacks. */
   readonly isStale: boolean;
+  /** Another replica has a write that this copy lacks, and lacks one that this copy has. */
+  readonly isDiverged: boolean;
   /** The beginning of each live sibling, as text. */
   readonly values: readonly string[];
 }
+
+/** The ids of the console's own traces begin with this, so that the list of traces can leave them out. */
+export const CONSOLE_TRACE_PREFIX = 'c0501e00';
 
 export const SPAN_KINDS = ['unspecified', 'internal', 'server', 'client', 'producer', 'consumer'] as const;
 
@@ -64,6 +69,8 @@ export interface TraceSpan {
 export interface TraceSummary {
   readonly id: string;
   readonly name: string;
+  /** The buckets that the request named. A batch can have several. */
+  readonly buckets: readonly string[];
   readonly startMs: number;
   readonly durationMs: number;
   /** The HTTP status, or null for background work. */

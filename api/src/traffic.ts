@@ -1,5 +1,27 @@
 import * as z from 'zod';
 
+const requestsSchema = (during: string) =>
+  z.array(
+    z.object({
+      operation: z.string().describe('As in the metric `circlet.request.duration`.'),
+      outcome: z.enum(['ok', 'refused', 'failed']).describe('A status below 400, a 4xx or a 5xx.'),
+      counts: z
+        .array(z.int())
+        .describe(`Requests ${during}, for each bucket and then for those above the last bound.`),
+    }),
+  );
+
+const historySchema = z
+  .object({
+    from: z.iso.datetime().describe('15 minutes ago, or the start of the coordinator if that is later.'),
+    until: z.iso.datetime().describe('The time of this response.'),
+    intervalMs: z.int().describe('Intervals start at the multiples of this since 1970.'),
+    intervals: z
+      .array(z.object({ start: z.iso.datetime(), requests: requestsSchema('in this interval') }))
+      .describe('The intervals that had requests. The one that contains `until` is still counting.'),
+  })
+  .describe('The recent requests for keys, by the wall clock. The operation `other` is left out.');
+
 /** The JSON of `/v1/cluster/traffic`. The difference between two responses gives rates and latencies. */
 export const trafficSchema = z
   .object({
@@ -8,15 +30,8 @@ export const trafficSchema = z
       .describe('Identifies this run of this coordinator. Compare only responses with the same instance.'),
     clockMs: z.number().describe('The monotonic clock of the coordinator.'),
     boundsMs: z.array(z.number()).describe('The inclusive upper bounds of the latency buckets.'),
-    requests: z.array(
-      z.object({
-        operation: z.string().describe('As in the metric `circlet.request.duration`.'),
-        outcome: z.enum(['ok', 'refused', 'failed']).describe('A status below 400, a 4xx or a 5xx.'),
-        counts: z
-          .array(z.int())
-          .describe('Requests since the start, for each bucket and then for those above the last bound.'),
-      }),
-    ),
+    requests: requestsSchema('since the start'),
+    history: historySchema,
   })
   .meta({ id: 'Traffic' });
 

@@ -223,6 +223,8 @@ export interface NodeInfo {
   readonly state: string;
   readonly status: string;
   readonly ready: boolean | null;
+  /** When a node that the coordinator cannot reach last answered it, in ISO 8601. */
+  readonly downSince?: string | undefined;
   readonly diskFull?: true | undefined;
   /** The last time that so many `nodes` had lost data that atomic keys of some vnodes may have gone back. */
   readonly majorityLost?:

@@ -6,7 +6,7 @@ import { startTraces } from '@circlet/otel/traces/start-traces.ts';
 const TRACES_MAX = 1_000;
 
 /** The console polls these routes, and their traces of one span would push out all others. */
-const POLLED = /^\/(?:v1\/cluster|v1\/access|healthz)/;
+const POLLED = /^\/(?:v1\/cluster|v1\/access|v1\/usage|healthz)/;
 
 /**
  * Traces every request. If the environment names no collector, this process keeps the traces for the console

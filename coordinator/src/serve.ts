@@ -77,6 +77,7 @@ export async function serveApi({
     log,
     reconcilers,
     tracer: processTracer(),
+    tracesBuckets: consoleOptions !== false && consoleOptions.localTraces,
     metrics: pod.requestMetrics,
     admission: pod.admission,
     authenticator,

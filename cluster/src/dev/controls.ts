@@ -46,7 +46,7 @@ export class DevControls {
   /** Returns at once. The coordinator and the other replicas find out by themselves, as in production. */
   set(name: string, state: ReplicaState): void {
     const replica = this.replicas.find(name);
-    if (replica === undefined) throw new Refused({ code: 'not_found', detail: 'There is no such replica.' });
+    if (replica === undefined) throw new Refused({ code: 'not_found', detail: 'There is no such node.' });
     this.look(replica);
     replica.isCutOff = state === 'cut-off';
     if (state === 'stopped') replica.stop();

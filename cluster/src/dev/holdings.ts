@@ -1,7 +1,7 @@
 import { DEMO_BUCKET, DEMO_CART, DEMO_COUNTERS, type DevCopy } from '@circlet/api/dev.ts';
 import { partOf } from '@circlet/coordinator/service/representation.ts';
 import type { ClusterView } from '@circlet/coordinator/service/port.ts';
-import { covers, emptyHistory, union } from '@circlet/shared/causality/history.ts';
+import { covers, emptyHistory } from '@circlet/shared/causality/history.ts';
 import { emptyState, liveSiblings } from '@circlet/shared/causality/key-state.ts';
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
@@ -35,16 +35,16 @@ export function copiesOf(
     const owners = cluster.ring ? cluster.preferences(vnodeOf(position, cluster.ring.vnodes)).owners : [];
     if (own.get(name) === undefined && !owners.includes(replica)) continue;
     const { state = emptyState, isHint = false } = own.get(name) ?? {};
-    const written = all.reduce(
-      (seen, other) => union(seen, other.get(name)?.state.history ?? emptyHistory),
-      emptyHistory,
-    );
+    const ahead = all
+      .map((other) => other.get(name)?.state.history ?? emptyHistory)
+      .filter((history) => !covers(state.history, history));
     const values = liveSiblings(state)
       .slice(0, SIBLINGS_SHOWN)
       .map((sibling) =>
         new TextDecoder().decode(partOf(sibling, '', Date.now()).value.subarray(0, BYTES_SHOWN)),
       );
-    copies[name] = { isHint, isStale: !covers(state.history, written), values };
+    const isDiverged = ahead.some((history) => !covers(history, state.history));
+    copies[name] = { isHint, isStale: ahead.length > 0, isDiverged, values };
   }
   return copies;
 }

@@ -28,7 +28,9 @@ export function addDevRoutes(app: App, controls: DevControls, traces: TraceStore
   app.delete('/dev/extra-replica', () => perform(() => controls.removeExtra()));
   if (traces === undefined) return;
   app.get('/dev/traces', (c) =>
-    respond(() => uncachedReply(200, searchTraces(traces, c.req.query('q') ?? ''))),
+    respond(() =>
+      uncachedReply(200, searchTraces(traces, c.req.query('q') ?? '', c.req.query('console') === '1')),
+    ),
   );
   app.get('/dev/traces/:id', (c) =>
     respond(() => uncachedReply(200, traceDetail(traces, c.req.param('id')))),

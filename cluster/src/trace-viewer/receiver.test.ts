@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { request } from 'node:http';
+import { CONSOLE_TRACE_PREFIX } from '@circlet/api/dev.ts';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Receiver, startReceiver } from './receiver.ts';
 import { TraceStore } from './trace-store.ts';
@@ -98,6 +99,17 @@ describe('the search for traces', () => {
     const hint = span('2', 'c', { parentSpanId: at('b'), name: 'hint on a for b' });
     store.take(exportOf(hint, span('2', 'b'), span('1', 'a', status)));
     expect(searchTraces(store, query).traces.map(({ id }) => id)).toEqual(ids.map(trace));
+  });
+
+  it("a search finds a trace by its bucket, and the console's own traces only on request", () => {
+    const values = [{ stringValue: 'users' }, { stringValue: 'Carts' }];
+    const attributes = [...status.attributes, { key: 'circlet.buckets', value: { arrayValue: { values } } }];
+    const own = CONSOLE_TRACE_PREFIX.padEnd(32, '1');
+    store.take(exportOf(span(own, 'b', { attributes }), span('1', 'a', { attributes })));
+    const found = (query: string, withConsole = false) =>
+      searchTraces(store, query, withConsole).traces.map(({ id }) => id);
+    expect([found('carts 503'), found('carts 204')]).toEqual([[trace('1')], []]);
+    expect(found('carts', true)).toEqual([trace('1'), own]);
   });
 
   it('a trace is summarised by its root span, and lists the traces that link to it', () => {

@@ -1,19 +1,29 @@
-import type { TraceDetail, TraceList, TraceSpan, TraceSummary } from '@circlet/api/dev.ts';
+import {
+  CONSOLE_TRACE_PREFIX,
+  type TraceDetail,
+  type TraceList,
+  type TraceSpan,
+  type TraceSummary,
+} from '@circlet/api/dev.ts';
 import type { TraceStore } from './trace-store.ts';
 
 const LISTED_MAX = 100;
 
-/** Returns the newest traces whose id or status begins with `query`, or that have it in a span's name. */
-export function searchTraces(store: TraceStore, query: string): TraceList {
-  const text = query.toLowerCase();
+/**
+ * Returns the newest traces that match every word of `query`. A word matches the beginning of the id or the
+ * status, or a part of a bucket's or a span's name.
+ */
+export function searchTraces(store: TraceStore, query: string, withConsole = false): TraceList {
+  const words = query.toLowerCase().split(' ');
   const matches = store.all().flatMap((spans) => {
     const summary = summaryOf(spans);
-    if (summary === null) return [];
-    const isMatch =
-      summary.id.startsWith(text) ||
-      String(summary.status ?? '').startsWith(text) ||
-      spans.some(({ name }) => name.toLowerCase().includes(text));
-    return isMatch ? [summary] : [];
+    if (summary === null || (!withConsole && summary.id.startsWith(CONSOLE_TRACE_PREFIX))) return [];
+    const names = [...summary.buckets, ...spans.map(({ name }) => name)].map((name) => name.toLowerCase());
+    const isMatch = (word: string): boolean =>
+      summary.id.startsWith(word) ||
+      String(summary.status ?? '').startsWith(word) ||
+      names.some((name) => name.includes(word));
+    return words.every(isMatch) ? [summary] : [];
   });
   const traces = matches.toSorted((a, b) => b.startMs - a.startMs).slice(0, LISTED_MAX);
   return { traces, omitted: matches.length - traces.length };
@@ -34,9 +44,11 @@ function summaryOf(spans: readonly TraceSpan[]): TraceSummary | null {
   const root = byStart.find(({ parentSpanId = '' }) => !ids.has(parentSpanId)) ?? byStart[0];
   if (root === undefined) return null;
   const status = root.attributes['http.response.status_code'];
+  const buckets = root.attributes['circlet.buckets'];
   return {
     id: root.traceId,
     name: root.name,
+    buckets: Array.isArray(buckets) ? buckets.map(String) : [],
     startMs: root.startMs,
     durationMs: root.endMs - root.startMs,
     status: typeof status === 'number' ? status : null,

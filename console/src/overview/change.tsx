@@ -1,8 +1,7 @@
 import type { ChangeStatus } from '@circlet/api/changes.ts';
 import type { VNode } from 'preact';
-import { formatBytes, plural } from '../ui/format.ts';
+import { formatBytes, plural, listOf } from '../ui/format.ts';
 import { Card, NodeName, Notice } from '../ui/parts.tsx';
-import { listOf } from './findings.ts';
 
 const PHASES = {
   filling: [

@@ -1,6 +1,6 @@
 import type { ClusterSummary, NodeList } from '@circlet/api/cluster.ts';
 import { unevenZones } from '@circlet/api/zones.ts';
-import { formatDuration, plural } from '../ui/format.ts';
+import { formatDuration, formatTime, listOf, plural } from '../ui/format.ts';
 
 export type Node = NodeList['nodes'][number];
 
@@ -12,7 +12,6 @@ export interface Finding {
 }
 
 const OLD_HINT_MS = 3_600_000;
-const NAMES_MAX = 5;
 
 /** Says whether the cluster is serving. It needs only the summary, which every token may read. */
 export function verdictOf({ outage, nodes: { up, down }, replicas }: ClusterSummary): Finding {
@@ -47,7 +46,11 @@ export function warningsOf(nodes: readonly Node[], replicas: number): readonly F
     [one, many]: readonly [string, string],
     detail: string,
   ): Finding[] => {
-    const names = nodes.filter(holds).map(({ name }) => name);
+    const names = nodes
+      .filter(holds)
+      .map(({ name, downSince }) =>
+        downSince === undefined ? name : `${name} (down since ${formatTime(downSince)})`,
+      );
     return names.length === 0
       ? []
       : [{ tone, title: `${listOf(names)} ${names.length === 1 ? one : many}.`, detail }];
@@ -100,13 +103,4 @@ function lostMajority(nodes: readonly Node[]): Finding[] {
       detail: `The data was on ${listOf(names)}. Atomic keys may have gone back to earlier values: see "Lost majority" in docs/operations/recovery.md.`,
     },
   ];
-}
-
-/** Returns "a, b and c", or the first few names and the number of the others. */
-export function listOf(names: readonly string[]): string {
-  const shown =
-    names.length > NAMES_MAX
-      ? [...names.slice(0, NAMES_MAX - 1), `${names.length - NAMES_MAX + 1} others`]
-      : names;
-  return new Intl.ListFormat('en-GB').format(shown);
 }

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import { href, navigate, useRoute } from '../shell/router.tsx';
-import { formatBytes, formatCount, formatDuration } from '../ui/format.ts';
+import { formatBytes, formatCount, formatDuration, formatFromNow, formatTime } from '../ui/format.ts';
 import { Badge, Card, NodeName, Table } from '../ui/parts.tsx';
 import { Empty } from '../ui/states.tsx';
 import { isNotReady, type Node } from './findings.ts';
@@ -35,7 +35,7 @@ export function NodesCard({ nodes }: { readonly nodes: readonly Node[] }): VNode
       {shown.length === 0 ? (
         <Empty>No node has this name or zone.</Empty>
       ) : (
-        <Table label="Storage nodes">
+        <Table label="Nodes">
           <thead>
             <tr>
               {['Node', 'State', 'Zone'].map((title) => (
@@ -71,6 +71,9 @@ function NodeRow({ node }: { readonly node: Node }): VNode {
       <td>
         <Liveness node={node} /> {state !== 'active' && <Badge tone="info">{state}</Badge>}{' '}
         {diskFull && <Badge tone="bad">disk full</Badge>}
+        {node.downSince !== undefined && (
+          <span title={formatFromNow(node.downSince)}>since {formatTime(node.downSince)}</span>
+        )}
       </td>
       <td>{zone || '–'}</td>
       <td class="num">{formatCount(vnodes)}</td>

@@ -3,7 +3,7 @@ import type { ClusterSummary, NodeList } from '@circlet/api/cluster.ts';
 import { CircletError } from '@circlet/client/index.ts';
 import type { VNode } from 'preact';
 import { useSession } from '../shell/session.ts';
-import { formatBytes, formatCount } from '../ui/format.ts';
+import { formatBytes, formatCount, formatTime } from '../ui/format.ts';
 import { useLoad } from '../ui/load.ts';
 import { Notice, PageHeader } from '../ui/parts.tsx';
 import { Loading, reasonOf } from '../ui/states.tsx';
@@ -16,7 +16,7 @@ import './overview.css';
 const POLL_MS = 2_000;
 
 interface Snapshot {
-  readonly at: Date;
+  readonly atMs: number;
   readonly summary: ClusterSummary;
   /** Only operators may see these two. */
   readonly nodes: readonly Node[] | undefined;
@@ -32,7 +32,7 @@ export function OverviewPage(): VNode {
         isOperator ? getJson<NodeList>('/v1/cluster/nodes', signal) : undefined,
         isOperator ? getJson<ChangeStatus>('/v1/cluster/change', signal) : undefined,
       ]);
-      return { at: new Date(), summary, nodes: list?.nodes, change };
+      return { atMs: Date.now(), summary, nodes: list?.nodes, change };
     },
     [getJson],
     { everyMs: POLL_MS },
@@ -76,7 +76,7 @@ export function OverviewPage(): VNode {
 /** A failed poll replaces the verdict, because an old "Serving" would mislead. */
 function verdictOfFailure(error: Error, last: Snapshot | undefined): Finding {
   const isNotServing = error instanceof CircletError && error.code === 'not_ready';
-  const age = last === undefined ? '' : ` The figures below are from ${last.at.toLocaleTimeString()}.`;
+  const age = last === undefined ? '' : ` The figures below are from ${formatTime(last.atMs)}.`;
   return {
     tone: 'bad',
     title: isNotServing ? 'Not serving' : 'State unknown',
@@ -95,7 +95,7 @@ function Figures({ snapshot: { summary, nodes } }: { readonly snapshot: Snapshot
   ];
   const figures = [
     ['Nodes up', `${up} of ${up + down}`],
-    ['Replicas (N)', summary.replicas],
+    ['Copies of a key (N)', summary.replicas],
     ...(nodes === undefined ? [] : ofNodes),
     ['Vnodes', formatCount(summary.partitions)],
     ['Epoch', summary.epoch],

@@ -44,16 +44,18 @@ describe.skipIf(NO_CHROMIUM)('the overview', () => {
     const keys = Array.from({ length: 20 }, (_, i) => `${url}/v1/kv/b/key-${i}`);
     await Promise.all(keys.map((key) => fetch(key, { method: 'PUT', body: 'v' })));
     await expect.poll(() => verdict(page), PATIENCE).toBe('Serving, with 1 of 4 nodes unavailable');
-    await page.getByText('storage-2 does not answer.').waitFor();
+    await page.getByText(/storage-2 \(down since .*\d\d:\d\d:\d\d\) does not answer\./).waitFor();
     await expect
       .poll(async () => Number((await cellsOf(page, 'storage-2')).at(-2)), PATIENCE)
       .toBeGreaterThan(0);
     expect(await page.getByRole('rowheader').first().innerText()).toBe('storage-2');
   });
 
-  it('the overview says why a cluster with too few nodes does not serve writes', async () => {
-    const page = await open(`${url}/console`);
+  it('the overview says why a cluster does not serve writes, and shows a failure from before it opened', async () => {
     for (const name of cluster.replicas.slice(0, 3)) await cluster.stopReplica(name);
+    expect((await fetch(`${url}/v1/kv/b/refused`, { method: 'PUT', body: 'v' })).status).toBe(503);
+    const page = await open(`${url}/console`);
+    await region(page, 'Traffic').getByText('1 request failed with a 5xx.').waitFor();
     await expect.poll(() => verdict(page), PATIENCE).toBe('Not serving writes');
     await page.getByText('Of 4 storage nodes, 3 do not answer.').waitFor();
   });

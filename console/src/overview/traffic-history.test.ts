@@ -1,51 +1,56 @@
 import type { Traffic } from '@circlet/api/traffic.ts';
 import { expect, it } from 'vitest';
-import { TrafficHistory } from './traffic-history.ts';
+import { type Recent, TrafficHistory } from './traffic-history.ts';
 
-function gets(instance: string, clockMs: number, counts: number[]): Traffic {
-  const polls = { operation: 'other', outcome: 'failed' as const, counts: [clockMs, 0, 0] };
-  return {
-    instance,
-    clockMs,
-    boundsMs: [10, 20],
-    requests: [{ operation: 'get', outcome: 'ok', counts }, polls],
-  };
+const iso = (seconds: number) => new Date(seconds * 1000).toISOString();
+
+/** `counts` has the gets of each interval, by the second at which it starts. */
+function gets(
+  instance: string,
+  [from, until]: [number, number],
+  counts: Record<number, number[]>,
+  outcome: 'ok' | 'failed' = 'ok',
+): Traffic {
+  const intervals = Object.entries(counts).map(([start, each]) => ({
+    start: iso(Number(start)),
+    requests: [{ operation: 'get', outcome, counts: each }],
+  }));
+  const history = { from: iso(from), until: iso(until), intervalMs: 10_000, intervals };
+  return { instance, clockMs: 0, boundsMs: [10, 20], requests: [], history };
 }
 
-function historyOf(...responses: readonly (readonly [number, Traffic])[]): TrafficHistory {
+function recentOf(...responses: readonly Traffic[]): Recent {
   const history = new TrafficHistory();
-  for (const [atMs, traffic] of responses) history.add(traffic, atMs);
-  return history;
+  for (const traffic of responses) history.add(traffic);
+  return history.recent;
 }
 
-const readRates = ({ points }: TrafficHistory) => points.map(({ measures }) => measures?.reads.perSecond);
+const readRates = ({ points }: Recent) =>
+  Object.fromEntries(points.map(({ atMs, measures }) => [atMs / 1000, measures.reads.perSecond]));
 
-it('rates and percentiles cover only the requests between two responses', () => {
-  const { points } = historyOf([0, gets('a', 0, [1_000, 0, 0])], [2_000, gets('a', 2_000, [1_020, 78, 2])]);
-  const idle = { perSecond: 0, p50Ms: null, p99Ms: null };
-  expect(points[1]?.measures).toEqual({
-    reads: { perSecond: 50, p50Ms: expect.closeTo(10 + (10 * 30) / 78), p99Ms: 20 },
-    writes: idle,
-    bulk: idle,
-    failed: idle,
+it("one response gives each interval's rates and percentiles, over the part of it that was measured", () => {
+  const recent = recentOf(gets('a', [5, 34], { 0: [100, 390, 10], 30: [8, 0, 0] }));
+  expect(readRates(recent)).toEqual({ 10: 100, 20: 0, 30: 0, 34: 2 });
+  expect(recent.points[0]?.measures.reads).toMatchObject({
+    p50Ms: expect.closeTo(10 + (10 * 30) / 78),
+    p99Ms: 20,
   });
+  expect(recent.points[1]?.measures.reads).toEqual({ perSecond: 0, p50Ms: null, p99Ms: null });
 });
 
-it('the rates of coordinators that answer in turn are added', () => {
-  const history = historyOf(
-    [0, gets('a', 0, [500, 0, 0])],
-    [1_000, gets('b', 70_000, [3, 0, 0])],
-    [2_000, gets('a', 2_000, [520, 0, 0])],
-    [3_000, gets('b', 72_000, [13, 0, 0])],
-  );
-  expect([readRates(history), history.coordinatorCount]).toEqual([[undefined, undefined, 10, 15], 2]);
+it('requests that failed a moment ago are counted, although their interval is too short for a rate', () => {
+  const recent = recentOf(gets('a', [0, 11], { 10: [3, 0, 0] }, 'failed'));
+  expect(recent).toMatchObject({ requests: 3, failed: 3, lastFailedMs: 11_000 });
+  expect(readRates(recent)).toEqual({ 10: 0 });
 });
 
-it('a pause leaves a gap in the traffic, and points older than five minutes are dropped', () => {
-  const history = historyOf(
-    [0, gets('a', 0, [0, 0, 0])],
-    [2_000, gets('a', 2_000, [2, 0, 0])],
-    [301_000, gets('a', 301_000, [900, 0, 0])],
-  );
-  expect(readRates(history)).toEqual([1, undefined]);
+it('the rates of coordinators that answer in turn are added, until a coordinator is 15 minutes out of date', () => {
+  const [a, b] = [gets('a', [0, 10], { 0: [100, 0, 0] }), gets('b', [0, 10], { 0: [50, 0, 0] })];
+  expect([readRates(recentOf(a, b, a)), recentOf(a, b, a).coordinators]).toEqual([{ 10: 15 }, 2]);
+  expect(recentOf(a, b, gets('a', [20, 911], {}))).toMatchObject({ coordinators: 1, requests: 0 });
+});
+
+it('the response of an earlier release, which has no history, adds no traffic', () => {
+  const { history: _, ...earlier } = gets('old', [0, 10], {});
+  expect(recentOf(earlier as Traffic)).toMatchObject({ points: [], coordinators: 0 });
 });

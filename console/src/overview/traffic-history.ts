@@ -3,7 +3,6 @@ import type { Traffic } from '@circlet/api/traffic.ts';
 const KINDS = ['reads', 'writes', 'bulk', 'failed'] as const;
 export type Kind = (typeof KINDS)[number];
 
-/** `other`, which includes the console's own polling, is left out. */
 const KIND_OF: Readonly<Record<string, Kind>> = {
   get: 'reads',
   atomic_get: 'reads',
@@ -26,66 +25,97 @@ export interface Measure {
 
 export interface Point {
   readonly atMs: number;
-  /** Undefined marks a time in which nothing was measured. */
-  readonly measures: Readonly<Record<Kind, Measure>> | undefined;
+  readonly measures: Readonly<Record<Kind, Measure>>;
 }
 
-interface Coordinator {
-  readonly seenAtMs: number;
-  readonly last: Traffic;
-  /** Requests per second in each latency bucket, between its last two responses. */
-  readonly rates: ReadonlyMap<Kind, readonly number[]> | undefined;
+/** The traffic of the last 15 minutes. */
+export interface Recent {
+  readonly points: readonly Point[];
+  readonly coordinators: number;
+  readonly requests: number;
+  readonly failed: number;
+  /** The end of the last interval in which a request failed. */
+  readonly lastFailedMs: number | undefined;
 }
 
-const KEEP_MS = 5 * 60_000;
-/** A coordinator that has not answered for this long no longer counts. */
-const FORGET_MS = 15_000;
+const KEEP_MS = 15 * 60_000;
+/** An interval that has only just begun would turn one request into a spike. */
+const MEASURED_MS_MIN = 2_000;
 
 /**
- * Turns the counters of `/v1/cluster/traffic` into rates and percentiles. Behind a load balancer the responses
- * come from several coordinators, so each is compared only with its own last one, and their rates are added.
+ * Turns the histories of `/v1/cluster/traffic` into rates and percentiles. Behind a load balancer the responses
+ * come from several coordinators, so it keeps the last response of each and adds their rates.
  */
 export class TrafficHistory {
-  points: readonly Point[] = [];
-  private readonly coordinators = new Map<string, Coordinator>();
+  private readonly responses = new Map<string, Traffic>();
 
-  get coordinatorCount(): number {
-    return this.coordinators.size;
+  add(traffic: Traffic): void {
+    // During an upgrade, a coordinator of an earlier release answers without a history.
+    if (Object.hasOwn(traffic, 'history')) this.responses.set(traffic.instance, traffic);
+    const oldestMs = this.untilMs - KEEP_MS;
+    for (const [instance, { history }] of this.responses)
+      if (Date.parse(history.until) < oldestMs) this.responses.delete(instance);
   }
 
-  add(traffic: Traffic, atMs: number): void {
-    for (const [instance, { seenAtMs }] of this.coordinators)
-      if (atMs - seenAtMs > FORGET_MS) this.coordinators.delete(instance);
-    const before = this.coordinators.get(traffic.instance)?.last;
-    if (before !== undefined && traffic.clockMs <= before.clockMs) return;
-    const rates = before && ratesBetween(before, traffic);
-    this.coordinators.set(traffic.instance, { seenAtMs: atMs, last: traffic, rates });
-    const known = [...this.coordinators.values()].flatMap((each) => each.rates ?? []);
-    const measureOf = (kind: Kind): Measure => {
-      const buckets = total(known.map((each) => each.get(kind) ?? []));
-      const [p50Ms, p99Ms] = [
-        quantile(buckets, traffic.boundsMs, 0.5),
-        quantile(buckets, traffic.boundsMs, 0.99),
-      ];
-      return { perSecond: sum(buckets), p50Ms, p99Ms };
+  get recent(): Recent {
+    const responses = [...this.responses.values()];
+    const oldestMs = this.untilMs - KEEP_MS;
+    const intervals = responses.flatMap(intervalsOf).filter(({ startMs }) => startMs >= oldestMs);
+    const measured = intervals.filter(({ ms }) => ms >= MEASURED_MS_MIN);
+    const points = Array.from(Map.groupBy(measured, ({ startMs }) => startMs).values(), (same) =>
+      pointOf(same, responses[0]?.boundsMs ?? []),
+    );
+    const count = (kind: Kind): number => sum(intervals.map((each) => sum(countsOf(each, kind))));
+    const failures = intervals.filter((each) => sum(countsOf(each, 'failed')) > 0);
+    return {
+      points: points.toSorted((a, b) => a.atMs - b.atMs),
+      coordinators: responses.length,
+      requests: count('reads') + count('writes') + count('bulk'),
+      failed: count('failed'),
+      lastFailedMs: failures.length === 0 ? undefined : Math.max(...failures.map(({ endMs }) => endMs)),
     };
-    const measures = Object.fromEntries(KINDS.map((kind) => [kind, measureOf(kind)])) as Point['measures'];
-    const kept = this.points.filter((point) => atMs - point.atMs <= KEEP_MS && point.atMs < atMs);
-    this.points = [...kept, { atMs, measures: known.length > 0 ? measures : undefined }];
+  }
+
+  private get untilMs(): number {
+    return Math.max(...Array.from(this.responses.values(), ({ history }) => Date.parse(history.until)));
   }
 }
 
-function ratesBetween(before: Traffic, after: Traffic): ReadonlyMap<Kind, readonly number[]> {
-  const seconds = (after.clockMs - before.clockMs) / 1000;
-  return new Map(
-    KINDS.map((kind) => {
-      const earlier = countsOf(before, kind);
-      return [kind, countsOf(after, kind).map((count, i) => (count - (earlier[i] ?? 0)) / seconds)];
-    }),
-  );
+/** One coordinator's requests in one interval, of which it has measured `ms`. */
+interface Interval extends Pick<Traffic, 'requests'> {
+  readonly startMs: number;
+  readonly endMs: number;
+  readonly ms: number;
 }
 
-function countsOf({ requests }: Traffic, kind: Kind): readonly number[] {
+/** Returns all intervals of a history, also those without requests. */
+function intervalsOf({ history: { from, until, intervalMs, intervals } }: Traffic): Interval[] {
+  const [fromMs, untilMs] = [Date.parse(from), Date.parse(until)];
+  const byStart = new Map(intervals.map(({ start, requests }) => [Date.parse(start), requests]));
+  const all: Interval[] = [];
+  for (let startMs = fromMs - (fromMs % intervalMs); startMs <= untilMs; startMs += intervalMs) {
+    const endMs = Math.min(untilMs, startMs + intervalMs);
+    all.push({ startMs, endMs, ms: endMs - Math.max(fromMs, startMs), requests: byStart.get(startMs) ?? [] });
+  }
+  return all;
+}
+
+function pointOf(intervals: readonly Interval[], boundsMs: readonly number[]): Point {
+  const measureOf = (kind: Kind): Measure => {
+    const rates = total(intervals.map((each) => countsOf(each, kind).map((n) => (n * 1000) / each.ms)));
+    return {
+      perSecond: sum(rates),
+      p50Ms: quantile(rates, boundsMs, 0.5),
+      p99Ms: quantile(rates, boundsMs, 0.99),
+    };
+  };
+  return {
+    atMs: Math.max(...intervals.map(({ endMs }) => endMs)),
+    measures: Object.fromEntries(KINDS.map((kind) => [kind, measureOf(kind)])) as Point['measures'],
+  };
+}
+
+function countsOf({ requests }: Interval, kind: Kind): readonly number[] {
   const matching = requests.filter(({ operation, outcome }) =>
     kind === 'failed' ? outcome === 'failed' && operation in KIND_OF : KIND_OF[operation] === kind,
   );

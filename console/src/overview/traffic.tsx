@@ -2,13 +2,13 @@ import type { Traffic } from '@circlet/api/traffic.ts';
 import type { VNode } from 'preact';
 import { type Session, useSession } from '../shell/session.ts';
 import { Chart, type Series } from '../ui/chart.tsx';
-import { formatDuration, formatNumber } from '../ui/format.ts';
+import { formatDuration, formatNumber, formatTime, plural } from '../ui/format.ts';
 import { useLoad } from '../ui/load.ts';
-import { Card } from '../ui/parts.tsx';
+import { Card, Notice } from '../ui/parts.tsx';
 import { Loaded } from '../ui/states.tsx';
 import { type Kind, type Measure, type Point, TrafficHistory } from './traffic-history.ts';
 
-/** The history outlives the page, so that a visit to another page leaves only a gap. */
+/** The history outlives the page, so that it remembers the coordinators that have answered. */
 const histories = new WeakMap<Session, TrafficHistory>();
 
 const COLORS: Readonly<Record<Kind, string>> = {
@@ -24,21 +24,32 @@ export function TrafficCard({ everyMs }: { readonly everyMs: number }): VNode {
   histories.set(session, history);
   const load = useLoad(
     async (signal) => {
-      history.add(await session.getJson<Traffic>('/v1/cluster/traffic', signal), Date.now());
-      return history.points;
+      history.add(await session.getJson<Traffic>('/v1/cluster/traffic', signal));
+      return history.recent;
     },
     [session],
     { everyMs },
   );
-  const { coordinatorCount } = history;
+  const coordinators = load.data?.coordinators ?? 1;
   const through =
-    coordinatorCount > 1
-      ? `the ${coordinatorCount} coordinators that have answered this page`
-      : 'this coordinator';
+    coordinators > 1 ? `the ${coordinators} coordinators that have answered this page` : 'this coordinator';
   return (
-    <Card title="Traffic" hint={`Requests through ${through}, measured while the page is open.`}>
+    <Card
+      title="Traffic"
+      hint={`Requests for keys through ${through}, in the last 15 minutes.`}
+      actions={load.data && <span class="muted">{plural(load.data.requests, 'request')}</span>}
+    >
       <Loaded load={load} what="the traffic">
-        {(points) => <Charts points={points} />}
+        {({ points, failed, lastFailedMs }) => (
+          <>
+            {lastFailedMs !== undefined && (
+              <Notice tone="warn" title={`${plural(failed, 'request')} failed with a 5xx.`}>
+                The last failure was at about {formatTime(lastFailedMs)}.
+              </Notice>
+            )}
+            <Charts points={points} />
+          </>
+        )}
       </Loaded>
     </Card>
   );
@@ -50,7 +61,7 @@ function Charts({ points }: { readonly points: readonly Point[] }): VNode {
     label,
     color: COLORS[kind],
     isDashed: field === 'p99Ms',
-    values: points.map(({ measures }) => measures?.[kind][field] ?? null),
+    values: points.map(({ measures }) => measures[kind][field]),
   });
   const rates = [
     line('Reads', 'reads', 'perSecond'),

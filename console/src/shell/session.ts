@@ -1,5 +1,6 @@
 import type { CallerAccess } from '@circlet/api/access.ts';
 import type { ConsoleSettings } from '@circlet/api/console.ts';
+import { CONSOLE_TRACE_PREFIX } from '@circlet/api/dev.ts';
 import { type Circlet, connect } from '@circlet/client/index.ts';
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
@@ -51,8 +52,10 @@ export async function openSession(
     token,
     retry: false,
     fetch: async (url, init) => {
+      const headers = new Headers(init.headers);
+      if (settings.localTraces) headers.set('traceparent', ownTraceparent());
       // Without no-store, the browser would keep values in its disk cache after the user has signed out.
-      const response = await fetch(url, { ...init, cache: 'no-store' });
+      const response = await fetch(url, { ...init, headers, cache: 'no-store' });
       if (response.status === 401) onRefused();
       return response;
     },
@@ -69,6 +72,14 @@ export async function openSession(
     may: (right, bucket) => patternsFor(right).some((pattern) => covers(pattern, bucket)),
     getJson: (path, callSignal) => readJson(circlet, path, callSignal),
   };
+}
+
+function ownTraceparent(): string {
+  const random = (bytes: number): string =>
+    Array.from(crypto.getRandomValues(new Uint8Array(bytes)), (byte) =>
+      byte.toString(16).padStart(2, '0'),
+    ).join('');
+  return `00-${CONSOLE_TRACE_PREFIX}${random(12)}-${random(8)}-01`;
 }
 
 function covers(pattern: string, bucket: string): boolean {

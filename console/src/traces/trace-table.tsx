@@ -1,7 +1,8 @@
 import type { TraceSummary } from '@circlet/api/dev.ts';
 import type { VNode } from 'preact';
+import { Name } from '../keys/names.tsx';
 import { href, Link } from '../shell/router.tsx';
-import { formatDuration, plural } from '../ui/format.ts';
+import { formatDuration, listOf, plural } from '../ui/format.ts';
 import { Badge, Table } from '../ui/parts.tsx';
 
 const TIME = new Intl.DateTimeFormat('en', {
@@ -24,6 +25,7 @@ export function TraceTable({
       <thead>
         <tr>
           <th>Operation</th>
+          <th>Bucket</th>
           <th>Status</th>
           <th class="num">Duration</th>
           <th class="num">Spans</th>
@@ -37,6 +39,9 @@ export function TraceTable({
             <th scope="row">
               <Link to={href('traces', { id: trace.id })}>{trace.name}</Link>
             </th>
+            <td>
+              <Name text={listOf(trace.buckets)} />
+            </td>
             <td>
               <TraceStatus trace={trace} />
             </td>

@@ -1,8 +1,9 @@
 import type { TraceDetail } from '@circlet/api/dev.ts';
 import type { VNode } from 'preact';
+import { Name } from '../keys/names.tsx';
 import { readDev } from '../shell/dev-routes.ts';
 import { useSession } from '../shell/session.ts';
-import { formatDuration, plural } from '../ui/format.ts';
+import { formatDuration, listOf, plural } from '../ui/format.ts';
 import { useLoad } from '../ui/load.ts';
 import { Card } from '../ui/parts.tsx';
 import { Empty, Loaded } from '../ui/states.tsx';
@@ -48,8 +49,15 @@ function Trace({
           actions={<TraceStatus trace={summary} />}
           hint={
             <>
-              Trace <code>{id}</code> took {formatDuration(summary.durationMs)} and has{' '}
-              {plural(summary.spans, 'span')}. Open a span to see its attributes.
+              Trace <code>{id}</code>
+              {summary.buckets.length > 0 && (
+                <>
+                  {' '}
+                  of <Name text={listOf(summary.buckets)} />
+                </>
+              )}{' '}
+              took {formatDuration(summary.durationMs)} and has {plural(summary.spans, 'span')}. Open a span
+              to see its attributes.
             </>
           }
         >

@@ -60,7 +60,7 @@ function LocalTraces({ query }: { readonly query: string }): VNode {
   return (
     <>
       <div class="row">
-        <SearchField label="Search by trace id, status or span name" query={query} />
+        <SearchField label="Search by bucket, status, span name or trace id" query={query} />
         {id !== undefined && (
           <Link to={href('traces')} class="trace-back">
             All traces
@@ -75,23 +75,30 @@ function LocalTraces({ query }: { readonly query: string }): VNode {
 function RecentTraces({ query }: { readonly query: string }): VNode {
   const { circlet } = useSession();
   const [isLive, setLive] = useState(true);
-  const path = `/traces?${new URLSearchParams({ q: query })}`;
+  const [withConsole, setWithConsole] = useState(false);
+  const path = `/traces?${new URLSearchParams({ q: query, console: withConsole ? '1' : '0' })}`;
   const load = useLoad((signal) => readDev<TraceList>(circlet, path, signal), [path], {
     everyMs: isLive ? 1_000 : undefined,
   });
-  const pause = (
-    <button type="button" class="small" onClick={() => setLive(!isLive)}>
-      {isLive ? 'Pause' : 'Resume'}
-    </button>
+  const actions = (
+    <>
+      <label class="muted">
+        <input type="checkbox" checked={withConsole} onChange={() => setWithConsole(!withConsole)} /> Include
+        the console’s requests
+      </label>
+      <button type="button" class="small" onClick={() => setLive(!isLive)}>
+        {isLive ? 'Pause' : 'Resume'}
+      </button>
+    </>
   );
   return (
-    <Card title="Recent traces" actions={pause}>
+    <Card title="Recent traces" actions={actions}>
       <Loaded load={load} what="the traces">
         {({ traces, omitted }) =>
           traces.length === 0 ? (
             <Empty>
               {query === ''
-                ? 'There are no traces yet. Read or write a key, and its trace appears here.'
+                ? 'There are no traces yet. Read or write a key with a client, and its trace appears here.'
                 : 'No recent trace matches this search.'}
             </Empty>
           ) : (

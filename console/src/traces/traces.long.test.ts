@@ -32,6 +32,18 @@ describe.skipIf(NO_CHROMIUM)('the traces page', () => {
       .poll(() => page.getByRole('rowheader').allTextContents(), PATIENCE)
       .toEqual(['GET /v1/kv/{bucket}/{key}']);
 
+    const body = JSON.stringify({ operations: [{ op: 'get', bucket: 'carts', key: 'secret-key' }] });
+    await fetch(`${url}/v1/batch`, { method: 'POST', headers: { 'content-type': 'application/json' }, body });
+    await page.goto(`${url}/console/keys?bucket=carts&key=secret-key`);
+    await page.getByText('This key has no value.').waitFor();
+    await page.goto(`${url}/console/traces?q=carts`);
+    await page.getByLabel('Include the console').check();
+    await page.getByRole('rowheader', { name: 'GET /v1/kv/{bucket}/{key}' }).waitFor();
+    await page.getByLabel('Include the console').uncheck();
+    await expect
+      .poll(() => page.getByRole('rowheader').allTextContents(), PATIENCE)
+      .toEqual(['POST /v1/batch']);
+
     await page.getByRole('searchbox').fill(id);
     await expect.poll(() => page.locator('summary', { hasText: 'commit' }).count(), PATIENCE).toBe(3);
     expect(page.url()).toBe(`${url}/console/traces?id=${id}`);

@@ -9,6 +9,7 @@ import { Buckets } from '../service/buckets/buckets.ts';
 import { NO_RECONCILERS, type Reconcilers } from '../service/buckets/reconcile.ts';
 import { WallClock } from '../service/buckets/wall-clock.ts';
 import { WriteNumbers } from '../core/write/write-numbers.ts';
+import { RecentRequests } from '../telemetry/recent-requests.ts';
 import type { OperationName, RequestMetrics } from '../telemetry/request-metrics.ts';
 import { AtomicRequests } from '../service/atomic-requests.ts';
 import { atomicKeySpace } from './atomic/atomic-key-space.ts';
@@ -63,6 +64,8 @@ export interface AppOptions {
   readonly corsOrigins?: readonly string[] | undefined;
   /** Undefined if tracing is off. */
   readonly tracer?: Tracer | undefined;
+  /** Whether spans name their buckets. Only for spans that stay in the process. */
+  readonly tracesBuckets?: boolean | undefined;
   readonly metrics?: RequestMetrics | undefined;
 }
 
@@ -82,21 +85,23 @@ export function createApp(options: AppOptions): App {
   assert(limits.valueBytes <= VALUE_BYTES_MAX, 'a value fits a frame');
   const { corsOrigins = [] } = options;
   const admission = options.admission ?? new Admission();
+  const recent = new RecentRequests(options.wallClockMs);
   return mount({
     routes: ROUTES,
-    handlers: handlersOf({ ...options, admission }, limits, reporter),
+    handlers: handlersOf({ ...options, admission, recent }, limits, reporter),
     admission,
     reporter,
     draining: options.draining,
     tracer: options.tracer,
+    tracesBuckets: options.tracesBuckets,
     authenticator: options.authenticator,
     cors: corsOrigins.length === 0 ? undefined : new Cors(corsOrigins),
-    observer: options.metrics && metricsObserver(options.metrics, options.monotonicMs),
+    observer: options.metrics && metricsObserver(options.metrics, recent, options.monotonicMs),
   });
 }
 
 function handlersOf(
-  options: AppOptions & { readonly admission: Admission },
+  options: AppOptions & { readonly admission: Admission; readonly recent: RecentRequests },
   limits: HttpLimits,
   reporter: ProblemReporter,
 ): Record<RouteId, Handler> {
@@ -198,10 +203,17 @@ const OPERATIONS: Partial<Record<RouteId, OperationName>> = {
   listAtomicKeys: 'atomic_list',
 };
 
-function metricsObserver(metrics: RequestMetrics, monotonicMs: () => number): ResponseObserver {
+function metricsObserver(
+  metrics: RequestMetrics,
+  recent: RecentRequests,
+  monotonicMs: () => number,
+): ResponseObserver {
   return {
     nowMs: monotonicMs,
-    served: (route, status, ms) =>
-      metrics.recordDuration(OPERATIONS[route as RouteId] ?? 'other', status, ms / 1000),
+    served: (route, status, ms) => {
+      const operation = OPERATIONS[route as RouteId];
+      metrics.recordDuration(operation ?? 'other', status, ms / 1000);
+      if (operation !== undefined) recent.record(operation, status, ms / 1000);
+    },
   };
 }

@@ -17,7 +17,7 @@ import { explainRewrittenTag } from './parse/preconditions.ts';
 import { BodyReader } from './parse/request-body.ts';
 import { isBucketPath } from './parse/key-path.ts';
 import { type AnyRoute, OBJECTS_PREFIX, Router, ROUTES } from './routes.ts';
-import { ServerSpans } from './server-spans.ts';
+import { namingBuckets, ServerSpans } from './server-spans.ts';
 import { TRACE_HEADER, traceIdOf } from './parse/trace-id.ts';
 import { UnsentResponses } from './unsent.ts';
 import { unrouted } from './unrouted.ts';
@@ -44,6 +44,8 @@ export interface MountOptions<Id extends string> {
   readonly draining: () => boolean;
   /** Undefined if tracing is off. */
   readonly tracer: Tracer | undefined;
+  /** Whether spans name their buckets. */
+  readonly tracesBuckets?: boolean | undefined;
   readonly observer?: ResponseObserver | undefined;
   /** If undefined, requests need no credentials and have all rights. */
   readonly authenticator?: Pick<Authenticator, 'authenticate'> | undefined;
@@ -79,6 +81,7 @@ export function mount<Id extends string>({
   reporter,
   draining,
   tracer,
+  tracesBuckets = false,
   observer,
   authenticator,
   cors,
@@ -97,13 +100,14 @@ export function mount<Id extends string>({
     outgoing: ServerResponse,
     matched: AnyRoute<Id> | undefined,
   ): Promise<Reply> => {
-    const handler = matched === undefined ? noRoute : handlers[matched.id];
+    let handler = matched === undefined ? noRoute : handlers[matched.id];
     const beganMs = observer?.nowMs() ?? 0;
     const route = reportedRoute(matched, request.path);
     const traceparent = request.header('traceparent');
     const clientTraceId = traceIdOf(traceparent);
     request.traceId = clientTraceId ?? newTraceId();
     const span = spans?.begin(request, route, clientTraceId === undefined ? undefined : traceparent);
+    if (span !== undefined && tracesBuckets) handler = namingBuckets(handler, span);
     const needsCredentials = authenticator !== undefined && route !== undefined && route.isOpen !== true;
     const handle = needsCredentials ? withAuthentication(handler, authenticator) : handler;
     let result: HandlerResult;

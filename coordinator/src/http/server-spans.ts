@@ -1,6 +1,7 @@
 import { begin, nameOf, type Span } from '@circlet/otel/traces/span.ts';
 import type { Tracer } from '@circlet/otel/traces/tracing.ts';
 import { SpanKind } from '@opentelemetry/api';
+import { Principal, type Right } from '../auth/principal.ts';
 import type { HttpRequest } from './request.ts';
 import type { AnyRoute } from './routes.ts';
 import { isSampled, parentIdOf } from './parse/trace-id.ts';
@@ -46,6 +47,32 @@ export class ServerSpans {
     if (status >= 500) span.error = span.attributes['error.type'] = problem ?? `${status}`;
     else span.attributes['circlet.problem'] = problem;
     this.tracer.end(span);
+  }
+}
+
+/**
+ * Wraps a handler so that the span names the request's buckets. Every route, and every operation of a batch, has
+ * its bucket authorized, so that is where the names are taken.
+ */
+export function namingBuckets<R>(handler: (request: HttpRequest) => R, span: Span): typeof handler {
+  return (request) => {
+    request.principal = new TracedPrincipal(request.principal, span);
+    return handler(request);
+  };
+}
+
+class TracedPrincipal extends Principal {
+  private readonly span: Span;
+  private readonly buckets = new Set<string>();
+
+  constructor({ name, grants }: Principal, span: Span) {
+    super(name, grants);
+    this.span = span;
+  }
+
+  override authorize(right: Right, bucket: string): void {
+    if (!this.buckets.has(bucket)) this.span.attributes['circlet.buckets'] = [...this.buckets.add(bucket)];
+    super.authorize(right, bucket);
   }
 }
 

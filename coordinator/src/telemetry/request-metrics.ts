@@ -36,8 +36,7 @@ export class RequestMetrics {
 
   /** Records an HTTP response that was sent `seconds` after the request's headers arrived. */
   recordDuration(operation: OperationName, status: number, seconds: number): void {
-    const outcome = status < 400 ? 'ok' : status < 500 ? 'refused' : 'failed';
-    this.durations[operation][outcome].add(seconds);
+    this.durations[operation][outcomeOfStatus(status)].add(seconds);
   }
 
   recordOutcome(response: ClientResponse | AtomicResponse): void {
@@ -81,6 +80,10 @@ export type OperationName =
   | 'batch'
   | `atomic_${'get' | 'put' | 'patch' | 'delete' | 'list'}`
   | 'other';
+
+export function outcomeOfStatus(status: number): 'ok' | 'refused' | 'failed' {
+  return status < 400 ? 'ok' : status < 500 ? 'refused' : 'failed';
+}
 
 function byOutcome() {
   return {

@@ -123,6 +123,20 @@ describe('GET /v1/cluster/nodes', () => {
     expect(stats['node-4']?.state).toBe('leaving');
   });
 
+  it('the node list says since when a node is down, if the coordinator has ever reached it', async () => {
+    const test = testApp();
+    const lastReport = nodeReport({ wallMs: Date.parse('2026-03-01T12:30:00Z') });
+    test.port.cluster.status.set('node-1', { reachable: true, lastReport });
+    test.port.cluster.status.set('node-2', { reachable: false, lastReport });
+    test.port.cluster.status.set('node-3', down);
+    const stats = await nodes(test);
+    expect(['node-1', 'node-2', 'node-3'].map((name) => stats[name]?.downSince)).toEqual([
+      undefined,
+      '2026-03-01T12:30:00.000Z',
+      undefined,
+    ]);
+  });
+
   it('the node list has null for unknown values, and the last report of an unreachable node', async () => {
     const test = testApp();
     test.port.cluster.status.set('node-2', down);

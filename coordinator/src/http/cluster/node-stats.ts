@@ -14,6 +14,7 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
   for (const indexes of owners) for (const index of indexes) vnodes[index] = (vnodes[index] ?? 0) + 1;
   return members.map(({ name, disk, zone, weight, state }, index) => {
     const { reachable, lastReport, majorityLoss } = view.node(name);
+    const downSince = reachable ? null : isoTimeOf(lastReport?.wallMs);
     return {
       name,
       id: disk,
@@ -22,6 +23,7 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
       status: livenessOf(view, ring, name),
       // The last report of an unreachable node is out of date.
       ready: reachable ? (lastReport?.ready ?? null) : null,
+      ...(downSince !== null && { downSince }),
       ...(reachable && lastReport?.writable === false && { diskFull: true as const }),
       ...(majorityLoss && { majorityLost: majorityLostOf(majorityLoss) }),
       weight,

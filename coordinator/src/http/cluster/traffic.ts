@@ -1,11 +1,13 @@
 import type { Traffic } from '@circlet/api/traffic.ts';
 import { DURATIONS } from '@circlet/shared/histogram.ts';
+import type { RecentRequests } from '../../telemetry/recent-requests.ts';
 import type { RequestMetrics } from '../../telemetry/request-metrics.ts';
 import { type Reply, uncachedReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 
 export interface TrafficOptions {
   readonly metrics?: RequestMetrics | undefined;
+  readonly recent: RecentRequests;
   readonly monotonicMs: () => number;
   readonly randomBytes: (n: number) => Uint8Array;
 }
@@ -21,13 +23,14 @@ export class TrafficHandler {
 
   get({ principal }: HttpRequest): Reply {
     principal.authorizeOperator();
-    const { metrics, monotonicMs, randomBytes } = this.options;
+    const { metrics, recent, monotonicMs, randomBytes } = this.options;
     this.instance ??= Buffer.from(randomBytes(8)).toString('hex');
     return uncachedReply(200, {
       instance: this.instance,
       clockMs: monotonicMs(),
       boundsMs: DURATIONS.map((seconds) => seconds * 1000),
       requests: metrics?.durationCounts() ?? [],
+      history: recent.history(),
     } satisfies Traffic);
   }
 }
