@@ -22,12 +22,18 @@ export function BreakItPage(): VNode {
         These controls act on your development cluster, so your application meets the same failures. The page
         writes only to the bucket <Link to={href('keys', { bucket: DEMO_BUCKET })}>{DEMO_BUCKET}</Link>.
       </PageHeader>
-      <Loaded load={load} what="the replicas">
+      <Loaded load={load} what="the nodes">
         {(cluster) => (
           <>
             <Guide experiments={experiments} />
-            {error && <Failure title="The replica did not change." error={error} />}
+            {error && <Failure title="The node did not change." error={error} />}
             <div class="replicas">
+              {cluster.replicas.some(({ state }) => state === 'cut-off') && (
+                <>
+                  <h3 class="side">The coordinator’s side of the split</h3>
+                  <h3 class="side far">The other side, which the coordinator cannot reach</h3>
+                </>
+              )}
               {cluster.replicas.map((replica) => (
                 <ReplicaCard
                   key={replica.name}
@@ -37,7 +43,7 @@ export function BreakItPage(): VNode {
               ))}
             </div>
             <p class="row muted copy-legend">
-              Each key has the same square on every replica:
+              Each key has the same square on every node:
               {Object.entries(COPY_STATES).map(([kind, meaning]) => (
                 <span key={kind}>
                   <span class={`copy ${kind}`} /> {meaning}

@@ -22,6 +22,7 @@ describe.skipIf(NO_CHROMIUM)('the page "Break it"', () => {
     };
     await page.getByRole('button', { name: 'Write 24 keys' }).focus();
     await next(/one copy of a key/);
+    expect(await page.locator('[aria-current=step]').textContent()).toBe('1. Write');
     await expect.poll(squares(page, 'up to date, 1'), PATIENCE).toBe(72);
     await next(/is its fallback/);
     await expect.poll(squares(page, 'not an owner'), PATIENCE).toBe(24);
@@ -38,17 +39,28 @@ describe.skipIf(NO_CHROMIUM)('the page "Break it"', () => {
 
     await next(/disagree/);
     await expect.poll(carts(page), PATIENCE).toEqual(['tea, eggs', 'tea, milk', 'tea, milk', 'tea, milk']);
+    expect(await page.locator('.replica-facts .diverged').count()).toBe(3);
+    const top = async (selector: string) => (await page.locator(selector).first().boundingBox())?.y ?? 0;
+    expect(await top('.replica.running')).toBeLessThan(await top('.side.far'));
+    expect(await top('.replica.cut-off')).toBeGreaterThan(await top('.side.far'));
     await expectToFit(page, 'break-it-split');
     await next(/returned 2 values/);
     await expect.poll(() => page.locator('.replica-facts .siblings').count(), PATIENCE).toBe(6);
     await expectToFit(page, 'break-it-siblings');
     await next(/No acknowledged write was lost/);
     expect(await (await fetch(`${url}/v1/kv/break-it/cart`)).text()).toBe('eggs, milk, tea');
-    await next(/three replicas again/);
+    await next(/three nodes again/);
     await replica(page, 'storage-3').waitFor({ state: 'detached' });
   }, 300_000);
 
-  it('the stream says why it fails while two of three replicas are away, and resumes', async () => {
+  it('a step that is chosen out of order first runs the step that it needs', async () => {
+    const page = await open(`${url}/console/break-it`);
+    await press(page, '6. Heal');
+    await press(page, 'Reconnect and read the cart');
+    await page.getByText('This step needs “Split”, which ran first. The read returned 2 values').waitFor();
+  }, 120_000);
+
+  it('the stream says why it fails while two of three nodes are away, and resumes', async () => {
     const page = await open(`${url}/console/break-it`);
     await replica(page, 'storage-0').getByRole('button', { name: 'Stop' }).click();
     await replica(page, 'storage-2').getByRole('button', { name: 'Cut off' }).click();

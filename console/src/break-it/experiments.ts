@@ -53,7 +53,7 @@ export class Experiments {
 
   async removeReplica(): Promise<void> {
     await changeDev(this.circlet, 'DELETE', '/extra-replica', this.signal);
-    await this.until('the replica to leave', ({ replicas, extraReplica }) =>
+    await this.until('the node to leave', ({ replicas, extraReplica }) =>
       replicas.every(({ name }) => name !== extraReplica),
     );
   }

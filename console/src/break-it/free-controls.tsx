@@ -28,7 +28,7 @@ export function FreeControls({
   return (
     <Card
       title="On your own"
-      hint="Start the stream, then stop or cut off replicas above. A write needs two reachable nodes."
+      hint="Start the stream, then stop or cut off nodes above. A write needs two reachable nodes."
     >
       <div class="row">
         <button type="button" onClick={() => setStreaming(!isStreaming)}>

@@ -4,43 +4,46 @@ import { useAction } from '../ui/load.ts';
 import { Card } from '../ui/parts.tsx';
 import { Failure } from '../ui/states.tsx';
 import type { Experiments } from './experiments.ts';
-import { type Step, STEPS } from './steps.ts';
+import { runStep, type Step, STEPS } from './steps.ts';
 
 export function Guide({ experiments }: { readonly experiments: Experiments }): VNode {
+  // A step stays the current one while its outcome shows, and the button then runs the next one.
   const [{ index, outcome }, setProgress] = useState({ index: 0, outcome: '' });
   const { isBusy, error, run } = useAction();
-  const step = STEPS[index] as Step;
+  const offered = outcome === '' ? index : (index + 1) % STEPS.length;
+  const step = STEPS[offered] as Step;
   // The buttons are not disabled while busy, because that would take the keyboard's focus from them.
   const unlessBusy = (act: () => void) => () => {
     if (!isBusy) act();
   };
   const perform = async (): Promise<void> => {
-    setProgress({ index, outcome: '' });
-    const result = await step.run(experiments);
-    setProgress({ index: (index + 1) % STEPS.length, outcome: result });
+    setProgress({ index: offered, outcome: '' });
+    setProgress({ index: offered, outcome: await runStep(offered, experiments) });
   };
-  const steps = STEPS.map(({ title }, i) => (
+  const steps = STEPS.map((_, i) => (
     <button
-      key={title}
+      key={i}
       type="button"
       class="small guide-step"
       aria-current={i === index ? 'step' : undefined}
       aria-disabled={isBusy}
       onClick={unlessBusy(() => setProgress({ index: i, outcome: '' }))}
     >
-      {i + 1}. {title}
+      {nameOf(i)}
     </button>
   ));
   return (
     <Card title="How a Dynamo works, in a minute" actions={steps}>
       <p class={`notice ${outcome ? 'good' : 'plain'}`} role="status">
-        {isBusy
-          ? 'Working. Watch the replicas below.'
-          : outcome || 'Each step takes one click. Watch the replicas below as it runs.'}
+        {outcome && <strong>{nameOf(index)}: </strong>}
+        {outcome ||
+          (isBusy
+            ? 'Working. Watch the nodes below.'
+            : 'Each step takes one click. Watch the nodes below as it runs.')}
       </p>
       <div class="guide-next">
         <p>
-          <strong>{step.title}.</strong> {step.text}
+          <strong>{outcome ? `Next: ${step.title}` : step.title}.</strong> {step.text}
         </p>
         <button type="button" class="primary" aria-disabled={isBusy} onClick={unlessBusy(() => run(perform))}>
           {step.button}
@@ -50,3 +53,5 @@ export function Guide({ experiments }: { readonly experiments: Experiments }): V
     </Card>
   );
 }
+
+const nameOf = (index: number): string => `${index + 1}. ${STEPS[index]?.title}`;

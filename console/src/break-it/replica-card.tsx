@@ -13,6 +13,7 @@ import { Badge, NodeName } from '../ui/parts.tsx';
 export const COPY_STATES = {
   good: 'up to date',
   warn: 'stale',
+  diverged: 'concurrent',
   info: 'hint',
   siblings: 'siblings',
   unwritten: 'no value',
@@ -22,6 +23,7 @@ export const COPY_STATES = {
 function stateOf(copy: DevCopy | undefined): keyof typeof COPY_STATES {
   if (copy === undefined) return 'elsewhere';
   if (copy.isHint) return 'info';
+  if (copy.isDiverged) return 'diverged';
   if (copy.isStale) return 'warn';
   if (copy.values.length === 0) return 'unwritten';
   return copy.values.length > 1 ? 'siblings' : 'good';

@@ -1,12 +1,14 @@
-import { DEMO_COUNTERS, type DevCluster } from '@circlet/api/dev.ts';
-import { plural } from '../ui/format.ts';
+import { DEMO_CART, DEMO_COUNTERS, type DevCluster } from '@circlet/api/dev.ts';
+import { listOf, plural } from '../ui/format.ts';
 import type { Experiments } from './experiments.ts';
 
-/** A step first puts the replicas into the states that it needs, so it also works after the free controls. */
+/** A step first puts the nodes into the states that it needs, so it also works after the free controls. */
 export interface Step {
   readonly title: string;
   readonly text: string;
   readonly button: string;
+  /** Whether the cluster has what the step before this one leaves behind. If not, that step runs first. */
+  readonly isPrepared?: (cluster: DevCluster) => boolean;
   /** Resolves with what happened. */
   readonly run: (experiments: Experiments) => Promise<string>;
 }
@@ -19,6 +21,8 @@ function hintsForVictim({ replicas }: DevCluster): number {
     .flatMap(({ hints }) => hints)
     .reduce((sum, { target, keys }) => sum + (target === VICTIM ? keys : 0), 0);
 }
+
+const cartsOf = ({ replicas }: DevCluster) => replicas.flatMap(({ copies }) => copies[DEMO_CART] ?? []);
 
 export const STEPS: readonly Step[] = [
   {
@@ -34,7 +38,7 @@ export const STEPS: readonly Step[] = [
   {
     title: 'Grow',
     text: 'With three nodes, every node owns every key, so none is left to stand in for another. A fourth node takes over a share of the ring, and is the fallback for the rest.',
-    button: 'Join a fourth replica',
+    button: 'Join a fourth node',
     run: async (experiments) => {
       await experiments.arrange();
       await experiments.addReplica();
@@ -45,6 +49,8 @@ export const STEPS: readonly Step[] = [
     title: 'Fail',
     text: 'Writes go on while an owner is down. The fallback stores the missing copy as a hint, which counts towards W. This is a sloppy quorum.',
     button: `Stop ${VICTIM} and write again`,
+    isPrepared: ({ replicas, extraReplica }) =>
+      replicas.some(({ name, membership }) => name === extraReplica && membership === 'active'),
     run: async (experiments) => {
       await experiments.arrange({ [VICTIM]: 'stopped' });
       await experiments.writeCounters();
@@ -56,6 +62,7 @@ export const STEPS: readonly Step[] = [
     title: 'Recover',
     text: 'When the owner returns, the fallbacks hand it their hints and then delete them. This is hinted handoff.',
     button: `Start ${VICTIM}`,
+    isPrepared: (cluster) => hintsForVictim(cluster) > 0,
     run: async (experiments) => {
       await experiments.arrange();
       await experiments.until('the hints to drain', (cluster) => hintsForVictim(cluster) === 0);
@@ -74,8 +81,10 @@ export const STEPS: readonly Step[] = [
   },
   {
     title: 'Heal',
-    text: 'Neither write had seen the other, so neither may replace it. When the replicas meet again, they keep both as siblings.',
+    text: 'Neither write had seen the other, so neither may replace it. When the two sides meet again, they keep both as siblings.',
     button: 'Reconnect and read the cart',
+    isPrepared: (cluster) =>
+      cartsOf(cluster).some(({ isDiverged, values }) => isDiverged || values.length > 1),
     run: async (experiments) => {
       await experiments.arrange();
       const values = (await experiments.readCart()).map((value) => `“${value}”`);
@@ -86,6 +95,7 @@ export const STEPS: readonly Step[] = [
     title: 'Merge',
     text: 'Only the application knows how to combine two carts. It writes their union with the context of its read, which replaces both siblings.',
     button: 'Merge the siblings',
+    isPrepared: (cluster) => cartsOf(cluster).some(({ values }) => values.length > 1),
     run: async (experiments) => {
       await experiments.arrange();
       return `The cart is “${await experiments.mergeCart()}”. No acknowledged write was lost.`;
@@ -93,13 +103,24 @@ export const STEPS: readonly Step[] = [
   },
   {
     title: 'Tidy up',
-    text: 'The fourth replica stays a member across restarts until you remove it. It hands its data back before it leaves.',
-    button: 'Delete the keys and remove the replica',
+    text: 'The fourth node stays a member across restarts until you remove it. It hands its data back before it leaves.',
+    button: 'Delete the keys and remove the node',
     run: async (experiments) => {
       await experiments.arrange();
       await experiments.deleteKeys();
       await experiments.removeReplica();
-      return 'The cluster has three replicas again.';
+      return 'The cluster has three nodes again.';
     },
   },
 ];
+
+/** Runs a step, after the earlier steps that it depends on, and returns what happened. */
+export async function runStep(index: number, experiments: Experiments): Promise<string> {
+  const cluster = await experiments.look();
+  const first = STEPS.findLastIndex((step, at) => at <= index && (step.isPrepared?.(cluster) ?? true));
+  const earlier = STEPS.slice(first, index);
+  for (const step of earlier) await step.run(experiments);
+  const outcome = await (STEPS[index] as Step).run(experiments);
+  if (earlier.length === 0) return outcome;
+  return `This step needs ${listOf(earlier.map(({ title }) => `“${title}”`))}, which ran first. ${outcome}`;
+}

@@ -97,9 +97,10 @@ function Calls({ operation }: { readonly operation: Operation }): VNode {
   const digests = new Set(
     calls.flatMap(({ digest, outcome }) => digest ?? (outcome === 'absent' ? outcome : [])),
   );
-  const rows = nodes.flatMap((node) => {
-    const own: (Call | undefined)[] = calls.filter((call) => call.node === node.node);
-    return (own.length > 0 ? own : [undefined]).map((call) => ({ ...node, call }));
+  // The coordinator can call a node twice: for its digest, and then for its copy.
+  const rows = nodes.map((node) => {
+    const own = calls.filter((call) => call.node === node.node);
+    return { ...node, call: own.findLast(({ outcome }) => outcome !== undefined) ?? own.at(-1) };
   });
   return (
     <>
@@ -123,8 +124,8 @@ function Calls({ operation }: { readonly operation: Operation }): VNode {
           </tr>
         </thead>
         <tbody class="unbroken">
-          {rows.map(({ node, role, skipped, call }, at) => (
-            <tr key={at}>
+          {rows.map(({ node, role, skipped, call }) => (
+            <tr key={node}>
               <th scope="row">
                 <NodeName name={node} />
               </th>

@@ -3,12 +3,14 @@ import { useMemo, useState } from 'preact/hooks';
 import { plural } from '../ui/format.ts';
 import { nodeColor } from '../ui/node-color.ts';
 import { pointAt, sector, turnAt } from './geometry.ts';
-import { type Arrival, formatShare, type Owners, type Slot, slotsByNode } from './ownership.ts';
+import { type Arrival, compareNames, formatShare, type Owners, type Slot, slotsByNode } from './ownership.ts';
 
 const HALF = 200;
 const OUTER = 172;
 const INNER = 106;
 const BAND_GAP = 2;
+/** With more nodes, a band for each would be too thin to see. */
+const NODE_BANDS_MAX = 8;
 
 interface PictureProps {
   readonly owners: Owners;
@@ -20,16 +22,13 @@ interface PictureProps {
   readonly place: { readonly turn: number; readonly vnode: number } | undefined;
 }
 
-/** The ring, with one band for each slot. The pointer or the arrow keys choose a vnode, whose owners it names. */
+/** The ring, with one band for each node, or in a large cluster for each slot. The pointer or the arrow keys choose a vnode, whose owners it names. */
 export function Picture({ owners, arrivals, node, place }: PictureProps): VNode {
   const count = owners.length;
   const [pointed, point] = useState<number>();
   const vnode = pointed ?? place?.vnode;
   const slots = useMemo(() => slotsByNode(owners), [owners]);
-  const bands = useMemo(
-    () => [...slots].map(([name, own]) => ({ name, d: pathOf(own, owners) })),
-    [slots, owners],
-  );
+  const bands = useMemo(() => bandsOf(slots, owners), [slots, owners]);
   const marks = useMemo(
     () =>
       [...Map.groupBy(arrivals, ({ to }) => to)].map(([name, own]) => ({
@@ -71,7 +70,9 @@ export function Picture({ owners, arrivals, node, place }: PictureProps): VNode 
     if (vnode !== undefined && (pointed !== undefined || node === undefined))
       return [`vnode ${vnode}`, ...ownersOf(vnode)];
     if (node === undefined)
-      return [plural(count, 'vnode'), `${plural(owners[0]?.length ?? 0, 'owner')} each`];
+      return slots.size === owners[0]?.length
+        ? [plural(count, 'vnode'), 'every node owns', 'all of them']
+        : [plural(count, 'vnode'), `${plural(owners[0]?.length ?? 0, 'owner')} each`];
     const owned = slots.get(node)?.length ?? 0;
     return [plural(owned, 'vnode'), node, `holds ${formatShare(owned, count)} of all keys`];
   };
@@ -114,14 +115,32 @@ export function Picture({ owners, arrivals, node, place }: PictureProps): VNode 
   );
 }
 
-function pathOf(slots: readonly Slot[], owners: Owners): string {
-  const width = (OUTER - INNER + BAND_GAP) / (owners[0]?.length ?? 1);
-  return slots
-    .map(({ vnode, slot }) => {
-      const outer = OUTER - slot * width;
-      return sector(vnode / owners.length, (vnode + 1) / owners.length, outer - width + BAND_GAP, outer);
-    })
-    .join('');
+/** Says what the bands of the picture mean. */
+export function bandsHint(owners: Owners): string {
+  return new Set(owners.flat()).size <= NODE_BANDS_MAX
+    ? 'Each band is a node, and is filled at the vnodes that the node owns.'
+    : 'Each spoke is a vnode, and each band one of its owners.';
+}
+
+function bandsOf(slots: ReadonlyMap<string, readonly Slot[]>, owners: Owners): { name: string; d: string }[] {
+  const isByNode = slots.size <= NODE_BANDS_MAX;
+  const width = (OUTER - INNER + BAND_GAP) / (isByNode ? slots.size : (owners[0]?.length ?? 1));
+  return [...slots]
+    .toSorted(([a], [b]) => compareNames(a, b))
+    .map(([name, own], index) => {
+      // Neighbouring vnodes become one sector, because the seams between sectors would show.
+      const runs: { band: number; from: number; to: number }[] = [];
+      for (const { vnode, slot } of own) {
+        const [band, last] = [isByNode ? index : slot, runs.at(-1)];
+        if (last?.band === band && last.to === vnode) last.to++;
+        else runs.push({ band, from: vnode, to: vnode + 1 });
+      }
+      const sectors = runs.map(({ band, from, to }) => {
+        const outer = OUTER - band * width;
+        return sector(from / owners.length, to / owners.length, outer - width + BAND_GAP, outer);
+      });
+      return { name, d: sectors.join('') };
+    });
 }
 
 function Pin({ turn }: { readonly turn: number }): VNode {

@@ -10,7 +10,7 @@ import { Card, Notice, PageHeader } from '../ui/parts.tsx';
 import { Loaded } from '../ui/states.tsx';
 import { Locate } from './locate.tsx';
 import { isChanging, type RingState, turnOf } from './ownership.ts';
-import { Picture } from './picture.tsx';
+import { bandsHint, Picture } from './picture.tsx';
 import { planInWorker } from './plan-in-worker.ts';
 import type { Wish } from './plan.ts';
 import { Preview } from './preview.tsx';
@@ -103,7 +103,7 @@ function Ring({ ring, place, locate }: RingProps & { readonly ring: RingState })
       <div class="ring-layout">
         <Card
           title={plan ? 'Ownership after the change' : 'Ownership'}
-          hint="Each spoke is a vnode, and each band one of its owners. Point at a vnode, or use the arrow keys, to name its owners."
+          hint={`${bandsHint(plan?.owners ?? owners)} Point at a vnode, or use the arrow keys, to name its owners.`}
           actions={!plan && <span class="muted">epoch {epoch}</span>}
         >
           <figure>
