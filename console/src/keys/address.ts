@@ -14,7 +14,9 @@ export interface KeyName extends KeySpace {
 export interface KeysAddress extends KeyName {
   readonly prefix: string;
   readonly cursor: string;
-  /** What is shown beside the list if no key is: `new` for a new key, and otherwise the bucket's properties. */
+  /** What ends a folder's name: `/`, `:` or `none`. If it is empty, the keys decide. */
+  readonly folders: string;
+  /** What is shown beside the list if no key is: `new` for a new key, or `properties`. */
   readonly view: string;
 }
 
@@ -26,12 +28,26 @@ export function keysAddressOf(params: URLSearchParams): KeysAddress {
     key: text('key'),
     prefix: text('prefix'),
     cursor: text('cursor'),
+    folders: text('folders'),
     view: text('view'),
   };
 }
 
-export function keysHref({ bucket, atomic, prefix, cursor, key, view }: Partial<KeysAddress>): string {
-  return href('keys', { bucket, atomic: atomic ? '1' : undefined, prefix, cursor, key, view });
+export function keysHref({
+  bucket,
+  atomic,
+  prefix,
+  cursor,
+  folders,
+  key,
+  view,
+}: Partial<KeysAddress>): string {
+  return href('keys', { bucket, atomic: atomic ? '1' : undefined, prefix, cursor, folders, key, view });
+}
+
+/** Returns the address of the first page of a prefix, with nothing beside the list. */
+export function listHref({ bucket, atomic, folders }: KeysAddress, prefix: string): string {
+  return keysHref({ bucket, atomic, folders, prefix });
 }
 
 export function keyParams({ bucket, atomic, key }: KeyName): Params {

@@ -1,5 +1,6 @@
 import type { Sibling } from '@circlet/client/index.ts';
-import { bytesOfHex, hexOf, isJson, isJsonType, textOf } from './formats.ts';
+import { bytesOfHex, hexOf, isJsonType, textOf } from './formats.ts';
+import { checkJson } from './json-fault.ts';
 
 /** A value as the editor holds it. A text area reports every line break as LF, so `lineBreak` restores CRLF. */
 export type Content =
@@ -25,6 +26,8 @@ export interface Version {
   readonly contentType: string;
   readonly meta: Readonly<Record<string, string>>;
   readonly ttlSeconds: number | undefined;
+  /** Whether the user left the expiry as it was read. */
+  readonly keepsExpiry: boolean;
 }
 
 export const EMPTY_DRAFT: Draft = {
@@ -84,9 +87,9 @@ export function versionOf(draft: Draft, nowMs: number): Version {
   const value = bytesOf(content);
   // A value that was stored as broken JSON can still get a new TTL or metadata.
   const isAsStored = origin?.sibling.contentType === contentType && isSame(origin.sibling.value, value);
-  if (content.as === 'text' && isJsonType(contentType) && !isAsStored && !isJson(content.text))
-    throw new Error('The value is not valid JSON. Correct it, or change the content type.');
-  return { value, contentType, meta: metaOf(draft.meta), ttlSeconds: ttlOf(draft, nowMs) };
+  if (content.as === 'text' && isJsonType(contentType) && !isAsStored) checkJson(content.text);
+  const keepsExpiry = origin !== undefined && draft.ttl === ttlFieldOf(origin.sibling);
+  return { value, contentType, meta: metaOf(draft.meta), ttlSeconds: ttlOf(draft, nowMs), keepsExpiry };
 }
 
 const isSame = (a: Uint8Array, b: Uint8Array): boolean =>
@@ -105,7 +108,7 @@ function metaOf(text: string): Version['meta'] {
   return Object.fromEntries(meta);
 }
 
-/** Every put resets the TTL, so an untouched field sends the time that is left, and the expiry stays. */
+/** An untouched field gives the time that is left, so that the expiry stays. */
 function ttlOf({ ttl, origin }: Draft, nowMs: number): number | undefined {
   if (ttl === '') return undefined;
   if (!/^\d+$/.test(ttl)) throw new Error('The TTL must be a whole number of seconds.');

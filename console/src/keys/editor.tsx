@@ -3,7 +3,10 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { formatBytes } from '../ui/format.ts';
 import { useAction } from '../ui/load.ts';
 import { Failure } from '../ui/states.tsx';
+import { COLOURED_MAX, ColouredJson } from './coloured-json.tsx';
 import { type Content, convert, type Draft, type Version, versionOf } from './draft.ts';
+import { indentJson, isJsonType } from './formats.ts';
+import { checkJson, JsonFault } from './json-fault.ts';
 import { isConflict } from './store.ts';
 import { useWrite } from './use-write.ts';
 
@@ -27,6 +30,12 @@ export function Editor({ initial, saveLabel, save, cancel, basis, conflict, chil
   const saving = useWrite(basis);
   const form = useRef<HTMLFormElement>(null);
   useLayoutEffect(() => form.current?.querySelector<HTMLElement>('input, textarea')?.focus(), []);
+  useLayoutEffect(() => {
+    const area = form.current?.querySelector('textarea');
+    if (!(saving.error instanceof JsonFault) || !area) return;
+    area.focus();
+    area.setSelectionRange(saving.error.at, saving.error.at);
+  }, [saving.error]);
   const onSubmit = (event: Event): void => {
     event.preventDefault();
     if (!saving.isBusy) saving.run(async () => await save(versionOf(draft, Date.now())));
@@ -34,7 +43,7 @@ export function Editor({ initial, saveLabel, save, cancel, basis, conflict, chil
   return (
     <form ref={form} class="stack editor" onSubmit={onSubmit}>
       {children}
-      <ContentField content={draft.content} change={change} />
+      <ContentField content={draft.content} isJson={isJsonType(draft.contentType)} change={change} />
       <div class="row">
         <label class="field">
           Content type
@@ -85,15 +94,21 @@ const FORMS = { text: 'Text', hex: 'Hex', file: 'File' } as const;
 
 interface ContentFieldProps {
   readonly content: Content;
+  readonly isJson: boolean;
   readonly change: (fields: Partial<Draft>) => void;
 }
 
-function ContentField({ content, change }: ContentFieldProps): VNode {
+function ContentField({ content, isJson, change }: ContentFieldProps): VNode {
   const converting = useAction();
   const upload = async (file: File | undefined): Promise<void> => {
     if (file === undefined) return;
     const bytes = new Uint8Array(await file.arrayBuffer());
     change({ content: { as: 'file', bytes }, contentType: file.type || 'application/octet-stream' });
+  };
+  const isColoured = isJson && content.as === 'text' && content.text.length <= COLOURED_MAX;
+  const indent = async (json: Content & { readonly as: 'text' }): Promise<void> => {
+    checkJson(json.text);
+    change({ content: { ...json, text: indentJson(json.text) } });
   };
   return (
     <>
@@ -108,26 +123,40 @@ function ContentField({ content, change }: ContentFieldProps): VNode {
       ) : (
         <label class="field">
           Value
-          <textarea
-            rows={8}
-            spellcheck={false}
-            value={content.text}
-            onInput={({ currentTarget }) => change({ content: { ...content, text: currentTarget.value } })}
-          />
+          <div class={isColoured ? 'source coloured' : 'source'}>
+            {isColoured && (
+              <pre aria-hidden="true">
+                <ColouredJson text={`${content.text}\n`} />
+              </pre>
+            )}
+            <textarea
+              rows={8}
+              spellcheck={false}
+              value={content.text}
+              onInput={({ currentTarget }) => change({ content: { ...content, text: currentTarget.value } })}
+            />
+          </div>
         </label>
       )}
-      <div class="segmented" role="group" aria-label="Edit as">
-        {(Object.keys(FORMS) as Content['as'][]).map((as) => (
-          <button
-            key={as}
-            type="button"
-            class="small"
-            aria-pressed={as === content.as}
-            onClick={() => converting.run(async () => change({ content: convert(content, as) }))}
-          >
-            {FORMS[as]}
+      <div class="row">
+        <div class="segmented" role="group" aria-label="Edit as">
+          {(Object.keys(FORMS) as Content['as'][]).map((as) => (
+            <button
+              key={as}
+              type="button"
+              class="small"
+              aria-pressed={as === content.as}
+              onClick={() => converting.run(async () => change({ content: convert(content, as) }))}
+            >
+              {FORMS[as]}
+            </button>
+          ))}
+        </div>
+        {isJson && content.as === 'text' && (
+          <button type="button" class="small" onClick={() => converting.run(() => indent(content))}>
+            Indent
           </button>
-        ))}
+        )}
       </div>
       {converting.error && <Failure title="The value stays as it was." error={converting.error} />}
     </>

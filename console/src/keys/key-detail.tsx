@@ -10,6 +10,7 @@ import { TraceLink } from '../ui/trace-link.tsx';
 import { type KeyName, keyParams } from './address.ts';
 import { type Draft, draftOf, EMPTY_DRAFT, type Version, versionOf } from './draft.ts';
 import { Editor } from './editor.tsx';
+import { ExpiryForm } from './expiry-form.tsx';
 import { Name } from './names.tsx';
 import { Replicas, ShortQuorum } from './replicas.tsx';
 import { Siblings } from './siblings.tsx';
@@ -105,7 +106,7 @@ interface VersionsProps {
 /** What the user has begun. `read` is what the page showed at that time. */
 type Task = { readonly read: Read } & (
   | { readonly is: 'edit'; readonly draft: Draft }
-  | { readonly is: 'delete' }
+  | { readonly is: 'delete' | 'expiry' }
 );
 
 function Versions({ name, read, reload, onBegin, onCancel, onWritten }: VersionsProps): VNode {
@@ -115,7 +116,7 @@ function Versions({ name, read, reload, onBegin, onCancel, onWritten }: Versions
   const [first] = read.siblings;
   const hasSiblings = read.siblings.length + read.omitted > 1;
   const isIdle = may('write', name.bucket) && task === undefined && !writing.isBusy;
-  const hasChanged = task !== undefined && task.read.etag !== read.etag;
+  const hasChanged = task !== undefined && task.is !== 'expiry' && task.read.etag !== read.etag;
 
   const begin = (next: Task): void => {
     onBegin();
@@ -132,6 +133,12 @@ function Versions({ name, read, reload, onBegin, onCancel, onWritten }: Versions
   const remove = async (): Promise<void> => {
     setTask(undefined);
     onWritten('The key is deleted.', await deleteKey(circlet.raw, name, read));
+  };
+  const touch = async (ttlSeconds: number): Promise<void> => {
+    const { bucket, key, atomic } = name;
+    const result = await circlet.raw.touch(bucket, key, { ttlSeconds, atomic });
+    if (result === undefined) throw new Error('It has been deleted, or has expired.');
+    onWritten('The expiry is changed.', result);
   };
   const keep = (sibling: Sibling): void => {
     onBegin();
@@ -167,6 +174,9 @@ function Versions({ name, read, reload, onBegin, onCancel, onWritten }: Versions
         />
       )}
       {task?.is === 'delete' && <ConfirmDelete confirm={() => writing.run(remove)} cancel={cancel} />}
+      {task?.is === 'expiry' && (
+        <ExpiryForm touch={(seconds) => writing.run(() => touch(seconds))} cancel={cancel} />
+      )}
       {writing.error &&
         (isConflict(writing.error) ? (
           conflict
@@ -179,6 +189,11 @@ function Versions({ name, read, reload, onBegin, onCancel, onWritten }: Versions
           {!hasSiblings && (
             <button type="button" onClick={() => edit(first)}>
               {first ? 'Edit' : 'Create'}
+            </button>
+          )}
+          {first && (
+            <button type="button" onClick={() => begin({ is: 'expiry', read })}>
+              Change the expiry
             </button>
           )}
           {first && (

@@ -1,97 +1,164 @@
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
-import { Link, navigate } from '../shell/router.tsx';
+import { useLayoutEffect, useState } from 'preact/hooks';
+import { navigate } from '../shell/router.tsx';
 import { useSession } from '../shell/session.ts';
 import { plural } from '../ui/format.ts';
 import { useLoad } from '../ui/load.ts';
-import { Card, Notice } from '../ui/parts.tsx';
+import { Notice } from '../ui/parts.tsx';
 import { Empty, Loaded } from '../ui/states.tsx';
-import { type KeysAddress, keysHref } from './address.ts';
-import { Name } from './names.tsx';
-import { type Listing, listKeys } from './store.ts';
+import { type KeysAddress, keysHref, listHref } from './address.ts';
+import { BulkDelete } from './bulk-delete.tsx';
+import { DELIMITERS } from './folders.ts';
+import { KeyTable } from './key-table.tsx';
+import { type Entry, type Listing, listKeys } from './store.ts';
 
 interface KeyListProps {
   readonly address: KeysAddress;
   /** The list is read again whenever this changes. */
   readonly writes: number;
+  readonly onWritten: () => void;
 }
 
-/** One page of the keys that begin with a prefix. */
-export function KeyList({ address, writes }: KeyListProps): VNode {
+/** One page of the folders and keys that begin with a prefix. */
+export function KeyList({ address, writes, onWritten }: KeyListProps): VNode {
   const { circlet, may } = useSession();
-  const { bucket, atomic, prefix, cursor } = address;
+  const { bucket, atomic, prefix, cursor, folders } = address;
   const load = useLoad(
-    (signal) => listKeys(circlet.raw, address, signal),
-    [circlet, bucket, atomic, prefix, cursor, writes],
+    (signal) => listKeys(circlet.raw, address, { mayRead: may('read', bucket), signal }),
+    [circlet, bucket, atomic, prefix, cursor, folders, writes],
   );
+  const [ticked, setTicked] = useState<readonly Entry[]>([]);
+  const entries = load.data?.entries ?? [];
+  // Each load makes new entries, so a delete never includes one that the page no longer shows.
+  const selected = entries.filter((entry) => ticked.includes(entry));
+  const mayDelete = may('write', bucket);
+  return (
+    <section class="card key-list" aria-label={atomic ? 'Atomic keys' : 'Keys'}>
+      <Search address={address} />
+      {mayDelete && (
+        <BulkDelete
+          key={keysHref({ bucket, atomic, prefix })}
+          address={address}
+          selected={selected}
+          hasKeys={entries.length > 0}
+          onDeleted={onWritten}
+        />
+      )}
+      <Loaded load={load} what="the keys">
+        {(listing) => (
+          <>
+            <Doubts listing={listing} />
+            {entries.length > 0 && (
+              <KeyTable
+                address={address}
+                entries={entries}
+                selected={selected}
+                select={mayDelete ? setTicked : undefined}
+              />
+            )}
+            {entries.length === 0 && listing.missing === 0 && <Empty>{whyEmpty(address)}</Empty>}
+          </>
+        )}
+      </Loaded>
+      <Pager address={address} next={load.data?.next} />
+    </section>
+  );
+}
+
+function Search({ address }: { readonly address: KeysAddress }): VNode {
+  const [typed, setTyped] = useState(address.prefix);
+  useLayoutEffect(() => setTyped(address.prefix), [address.prefix]);
+  const onSubmit = (event: Event): void => {
+    event.preventDefault();
+    navigate(listHref(address, typed));
+  };
+  return (
+    <form class="row key-search" role="search" onSubmit={onSubmit}>
+      <input
+        aria-label="Prefix"
+        placeholder="Prefix or key"
+        autocapitalize="off"
+        value={typed}
+        onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+      />
+      <button type="submit">List</button>
+      <button
+        type="button"
+        disabled={typed === ''}
+        onClick={() => navigate(keysHref({ ...address, key: typed }))}
+      >
+        Open as a key
+      </button>
+      <select
+        aria-label="Folders"
+        value={address.folders}
+        onChange={({ currentTarget }) =>
+          navigate(listHref({ ...address, folders: currentTarget.value }, address.prefix))
+        }
+      >
+        <option value="">Folders by / or :</option>
+        {DELIMITERS.map((delimiter) => (
+          <option key={delimiter} value={delimiter}>
+            Folders by {delimiter}
+          </option>
+        ))}
+        <option value="none">No folders</option>
+      </select>
+    </form>
+  );
+}
+
+function Doubts({ listing: { missing, isOfOneReplica } }: { readonly listing: Listing }): VNode | null {
+  if (missing > 0)
+    return (
+      <Notice tone="warn" title="Keys may be missing.">
+        Too few owners of {plural(missing, 'vnode')} answered.
+      </Notice>
+    );
+  if (!isOfOneReplica) return null;
+  return (
+    <Notice tone="warn" title="This list may be stale.">
+      Too few owners answered for a quorum, so it shows what one replica of each key knows.
+    </Notice>
+  );
+}
+
+function Pager({
+  address,
+  next,
+}: {
+  readonly address: KeysAddress;
+  readonly next: string | undefined;
+}): VNode | null {
+  const { cursor } = address;
   // Cursors only lead forwards, so the way back is remembered. A deep link has none, and returns to the start.
   const [before, setBefore] = useState<ReadonlyMap<string, string>>(new Map());
   const previous = before.get(cursor);
-  const next = load.data?.next;
   const forward = (to: string): void => {
     setBefore(new Map(before).set(to, cursor));
     navigate(keysHref({ ...address, cursor: to }));
   };
+  if (cursor === '' && next === undefined) return null;
+  // `disabled` would take the keyboard focus from a button while its page loads.
   return (
-    <Card
-      title={atomic ? 'Atomic keys' : 'Keys'}
-      actions={
-        <>
-          <Link to={keysHref({ ...address, key: '', view: '' })}>Properties</Link>
-          {may('write', bucket) && <Link to={keysHref({ ...address, key: '', view: 'new' })}>New key</Link>}
-        </>
-      }
-    >
-      <Loaded load={load} what="the keys">
-        {(listing) => <Keys address={address} listing={listing} />}
-      </Loaded>
-      {(cursor !== '' || next !== undefined) && (
-        // `disabled` would take the keyboard focus from a button while its page loads.
-        <nav class="row pager" aria-label="Pages of keys">
-          <button
-            type="button"
-            class="small"
-            aria-disabled={cursor === ''}
-            onClick={() => navigate(keysHref({ ...address, cursor: previous ?? '' }))}
-          >
-            {cursor !== '' && previous === undefined ? 'First page' : 'Previous'}
-          </button>
-          <button
-            type="button"
-            class="small"
-            aria-disabled={next === undefined}
-            onClick={() => next && forward(next)}
-          >
-            Next
-          </button>
-        </nav>
-      )}
-    </Card>
-  );
-}
-
-function Keys({ address, listing }: { readonly address: KeysAddress; readonly listing: Listing }): VNode {
-  const { keys, missing } = listing;
-  return (
-    <>
-      {missing > 0 && (
-        <Notice tone="warn" title="Keys may be missing.">
-          Too few owners of {plural(missing, 'vnode')} answered.
-        </Notice>
-      )}
-      {keys.length === 0 && missing === 0 && <Empty>{whyEmpty(address)}</Empty>}
-      {keys.length > 0 && (
-        <ul class="key-list">
-          {keys.map((key) => (
-            <li key={key}>
-              <Link to={keysHref({ ...address, key, view: '' })} isCurrent={key === address.key}>
-                <Name text={key} />
-              </Link>
-            </li>
-          ))}
-        </ul>
-      )}
-    </>
+    <nav class="row pager" aria-label="Pages of keys">
+      <button
+        type="button"
+        class="small"
+        aria-disabled={cursor === ''}
+        onClick={() => navigate(keysHref({ ...address, cursor: previous ?? '' }))}
+      >
+        {cursor !== '' && previous === undefined ? 'First page' : 'Previous'}
+      </button>
+      <button
+        type="button"
+        class="small"
+        aria-disabled={next === undefined}
+        onClick={() => next && forward(next)}
+      >
+        Next
+      </button>
+    </nav>
   );
 }
 

@@ -13,7 +13,7 @@ const linkTo = (params: Record<string, string>): string =>
 const button = (within: Page | Locator, name: string): Locator =>
   within.getByRole('button', { name, exact: true });
 const field = (page: Page, name: string): Locator => page.getByRole('textbox', { name, exact: true });
-const listed = (page: Page): Promise<string[]> => page.locator('.key-list a').allTextContents();
+const listed = (page: Page): Promise<string[]> => page.locator('.key-table a').allTextContents();
 const shown = (page: Page): Promise<string[]> => page.locator('.value pre').allTextContents();
 
 async function stored(bucket: string, key: string, options?: RawGetOptions): Promise<string[]> {
@@ -61,23 +61,98 @@ describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
     await expect
       .poll(() => shown(page), PATIENCE)
       .toEqual(['{\n  "id": 12345678901234567890,\n  "tags": []\n}']);
+    expect(await page.locator('.json-name').allTextContents()).toEqual(['"id":', '"tags":']);
     await expectToFit(page, 'keys-json');
     await button(page, 'Edit').click();
     await field(page, 'Value').fill('{"id":');
     await button(page, 'Save').click();
-    await page.getByText('The value is not valid JSON.').waitFor();
+    await page.getByText('The value is not valid JSON: line 1, column 7 needs a value.').waitFor();
     await field(page, 'Value').fill('{"id":1}');
     await expectToFit(page, 'keys-edit');
+    const touched = await raw.touch('users', 'alice', { ttlSeconds: 7200 });
     await save(page);
     const [edited] = (await raw.get('users', 'alice')).siblings;
     expect(edited).toMatchObject(fields);
-    expect(edited?.ttlSeconds).toBeGreaterThan(3000);
+    expect(edited?.ttlSeconds).toBeGreaterThan(7000);
+    expect(edited?.expiresAt).toBe(touched?.expiresAt);
 
     await button(page, 'Edit').click();
     await page.getByLabel('TTL in seconds').fill('900');
     await save(page);
     expect(await stored('users', 'alice')).toEqual(['{"id":1}']);
     expect((await raw.get('users', 'alice')).siblings[0]?.ttlSeconds).toBeLessThanOrEqual(900);
+  });
+
+  it.each([
+    ['an ordinary key', false],
+    ['an atomic key', true],
+  ])('the expiry of %s is set and removed without a write of its value', async (_, atomic) => {
+    await raw.put('leases', 'k', 'held', { atomic });
+    const page = await open(linkTo({ bucket: 'leases', key: 'k', atomic: atomic ? '1' : '0' }));
+    const writes: string[] = [];
+    page.on(
+      'request',
+      (request) => request.method() === 'GET' || writes.push(new URL(request.url()).pathname),
+    );
+    await button(page, 'Change the expiry').click();
+    await page.getByLabel('Time to live', { exact: true }).fill('2');
+    await button(page, 'Set the expiry').click();
+    await page.getByText(/\d\d:\d\d:\d\d \(in 2 hours\)/).waitFor();
+    await expect.poll(() => page.locator('td.expires').textContent(), PATIENCE).toMatch(/\d\d:\d\d:\d\d$/);
+    await button(page, 'Change the expiry').click();
+    await button(page, 'Never expire').click();
+    await expect.poll(() => page.locator('td.expires').textContent(), PATIENCE).toBe('never');
+    expect(writes).toEqual(Array(2).fill(`/v1/touch/${atomic ? 'atomic' : 'kv'}/leases/k`));
+  });
+
+  it.each([
+    ['ordinary', false],
+    ['atomic', true],
+  ])(
+    'a bucket of %s keys is found by its data, has folders, and is deleted in parts',
+    async (kind, atomic) => {
+      const bucket = `shop-${kind}`;
+      const keys = ['eu/user:1', 'eu/user:2', 'eu/vat', 'europe', 'readme', 'us/user:3'];
+      for (const key of keys) await raw.put(bucket, key, 'value', { atomic });
+      const left = async () => (await raw.keyPage(bucket, { atomic })).keys;
+      const page = await open(linkTo({}));
+      await page.getByRole('row', { name: new RegExp(`^${bucket} .*6 \\d+ B`) }).waitFor();
+      await expectToFit(page, 'keys-buckets');
+      await page.getByRole('link', { name: bucket }).click();
+      await expect.poll(() => listed(page), PATIENCE).toEqual(['eu/', 'us/', 'europe', 'readme']);
+      await page.getByRole('link', { name: 'eu/' }).click();
+      await expect.poll(() => listed(page), PATIENCE).toEqual(['user:', 'vat']);
+      await page.getByRole('link', { name: bucket }).click();
+
+      await page.getByLabel('Select eu/', { exact: true }).check();
+      await page.getByLabel('Select readme').check();
+      await button(page, 'Delete 2 selected').click();
+      await expectToFit(page, 'keys-delete');
+      expect(await button(page, 'Delete the keys').isDisabled()).toBe(true);
+      await page.getByLabel('Type the name of the bucket').fill(bucket);
+      await button(page, 'Delete the keys').click();
+      await page.getByText('Deleted 4 keys.').waitFor();
+      await expect.poll(left, PATIENCE).toEqual(['europe', 'us/user:3']);
+
+      await button(page, 'Delete all').click();
+      await page.getByLabel('Type the name of the bucket').fill(bucket);
+      await page.keyboard.press('Enter');
+      await page.getByText(`This bucket has no ${kind} keys.`).waitFor();
+    },
+  );
+
+  it('a delete of many keys shows its progress, and can be stopped', async () => {
+    for (const key of ['a', 'b', 'c']) await raw.put('stopped', key, 'value');
+    const page = await open(linkTo({ bucket: 'stopped' }));
+    // The delete of the second key gets no response.
+    await page.route('**/v1/kv/stopped/b*', () => undefined);
+    await page.getByLabel('Select this page').check();
+    await button(page, 'Delete 3 selected').click();
+    await button(page, 'Delete the keys').click();
+    await page.getByText('Deleted 1 key so far.').waitFor();
+    await button(page, 'Stop').click();
+    await page.getByText('Stopped after 1 key.').waitFor();
+    await expect.poll(() => listed(page), PATIENCE).toEqual(['b', 'c']);
   });
 
   it('bytes show as a dump, are edited as hex, are replaced from a file and are downloaded', async () => {
@@ -148,7 +223,7 @@ describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
     const { revision } = await raw.put('both', 'counter', '7', { atomic: true });
     const page = await open(linkTo({ bucket: 'both' }));
     await expect.poll(() => listed(page), PATIENCE).toEqual(['ordinary']);
-    await page.getByRole('combobox', { name: 'Kind' }).selectOption('atomic');
+    await page.getByRole('link', { name: 'Atomic ≈ 1 key' }).click();
     await page.getByRole('link', { name: 'counter' }).click();
     await page.getByText(`revision ${revision}`).waitFor();
     expect(await listed(page)).toEqual(['counter']);
@@ -165,6 +240,7 @@ describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
     const page = await open(linkTo({ bucket: 'carts', key: 'alice' }));
     const siblings = page.getByRole('region', { name: /^Sibling/ });
     await page.getByText('This key has 2 siblings.').waitFor();
+    await page.getByRole('row', { name: 'alice 2 siblings 15 B' }).waitFor();
     await expectToFit(page, 'keys-siblings');
     expect((await siblings.first().boundingBox())?.y).toBe((await siblings.last().boundingBox())?.y);
     await button(siblings.filter({ hasText: 'cake' }), 'Keep this one').click();
@@ -190,21 +266,27 @@ describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
     expect(await stored('carts', 'bob')).toEqual([]);
   });
 
-  it("a bucket's properties are changed, but not to a bad value or over another's change", async () => {
-    await raw.setBucket('sessions', { ttlSeconds: 60 });
+  it("a bucket's properties are changed one at a time, but not to a bad value", async () => {
+    await raw.setBucket('sessions', { ttlSeconds: 60, r: 1 });
     const page = await open(linkTo({}));
     await page.getByRole('link', { name: 'sessions' }).click();
-    const saveW = async (text: string, message: string): Promise<unknown> => {
-      await page.getByLabel('w', { exact: true }).fill(text);
+    await page.getByRole('link', { name: 'Properties' }).click();
+    const choose = (name: string, value: string) =>
+      page.getByLabel(name, { exact: true }).selectOption(value);
+    const saved = async (message: string): Promise<unknown> => {
       await button(page, 'Save the properties').click();
       await page.getByText(message).waitFor();
       return (await raw.getBucket('sessions')).properties;
     };
-    expect(await saveW('4', 'w must be at most 3')).toEqual({ ttlSeconds: 60 });
-    await raw.setBucket('sessions', { ttlSeconds: 90 });
-    expect(await saveW('3', 'They have changed since you read them.')).toEqual({ ttlSeconds: 90 });
-    await expect.poll(() => page.getByLabel('ttlSeconds').inputValue(), PATIENCE).toBe('90');
-    expect(await saveW('3', 'The properties are saved.')).toEqual({ ttlSeconds: 90, w: 3 });
+    await choose('reconcile', 'module');
+    await field(page, 'Name of the reconciler').fill('misspelt');
+    expect(await saved('Could not save the properties.')).toEqual({ ttlSeconds: 60, r: 1 });
+    await raw.updateBucket('sessions', { ttlSeconds: 7_200 });
+    await choose('reconcile', 'lww');
+    await choose('w', '3');
+    await choose('r', '');
+    expect(await saved('The properties are saved.')).toEqual({ ttlSeconds: 7_200, reconcile: 'lww', w: 3 });
+    await expect.poll(() => page.getByLabel('ttlSeconds', { exact: true }).inputValue(), PATIENCE).toBe('2');
     await expectToFit(page, 'keys-properties');
   });
 
@@ -227,14 +309,14 @@ describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
       meta: Object.fromEntries([['__proto__', markup]]) as Record<string, string>,
     };
     for (const [at, key] of keys.entries()) await raw.put(bucket, key, `${at}${markup}`, fields);
-    const page = await open(linkTo({ bucket }));
+    const page = await open(linkTo({ bucket, folders: 'none' }));
     await expect.poll(async () => (await listed(page)).length, PATIENCE).toBe(keys.length);
     expect(await listed(page)).toEqual(
       expect.arrayContaining([markup, 'lineU+000DU+000AbreakU+0009U+0001', 'U+202Egpj.exe', 'U+FEFFU+0020']),
     );
     const values: string[] = [];
     for (const link of await page
-      .locator('.key-list a')
+      .locator('.key-table a')
       .evaluateAll((all: HTMLAnchorElement[]) => all.map(({ href }) => href))) {
       await page.goto(link);
       await page.getByText(`__proto__: ${markup}`).waitFor();
@@ -306,5 +388,8 @@ describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
     await cluster.stopReplica('storage-2');
     await button(page, 'Reload').click();
     await page.getByText('only 1 replica answered').waitFor();
+    await page.goto(linkTo({ bucket: 'users' }));
+    await page.getByText('This list may be stale.').waitFor();
+    expect(await listed(page)).toContain('carol');
   });
 });

@@ -1,44 +1,30 @@
-import type { BucketInfo, BucketProperties } from '@circlet/client/index.ts';
-import type { VNode } from 'preact';
+import type { BucketInfo, BucketProperties, BucketPropertyChanges } from '@circlet/client/index.ts';
+import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { useSession } from '../shell/session.ts';
 import { useAction, useLoad } from '../ui/load.ts';
 import { Card, Notice } from '../ui/parts.tsx';
 import { Failure, Loaded } from '../ui/states.tsx';
+import { AmountField, BYTES, SECONDS } from './amount-field.tsx';
 
-const COUNTS = ['one', 'quorum', 'all'];
-
-/** Each property with its default, its meaning, and values to suggest. */
-const PROPERTIES: readonly (readonly [keyof BucketProperties, string, string, readonly string[]])[] = [
-  ['r', 'quorum', 'Replicas that must answer a read.', COUNTS],
-  ['w', 'quorum', 'Nodes that must store a write.', COUNTS],
-  ['pr', 'none', 'How many of the r must be owners.', COUNTS],
-  ['pw', 'none', 'How many of the w must be owners.', COUNTS],
-  ['sloppy', 'true', 'Whether a fallback may stand in for an unreachable owner.', ['true', 'false']],
-  [
-    'reconcile',
-    'siblings',
-    'siblings keeps concurrent values, lww loses all but the latest, and any other name selects a reconciler.',
-    ['siblings', 'lww'],
-  ],
-  ['ttlSeconds', 'none', 'The lifetime of a value that is written without a TTL.', []],
-  ['valueBytes', 'none', "A size limit for new values, below the cluster's.", []],
-];
+type Name = keyof BucketProperties;
+type Value = string | number | boolean;
+/** Null removes a property. */
+type Changes = Readonly<Partial<Record<Name, Value | null>>>;
 
 /** The properties of a bucket, which must not change while the component is mounted. */
 export function Properties({ bucket }: { readonly bucket: string }): VNode {
   const { circlet } = useSession();
-  const load = useLoad((signal) => circlet.raw.getBucket(bucket, { signal }), [circlet]);
+  const load = useLoad(
+    (signal) => Promise.all([circlet.raw.getBucket(bucket, { signal }), circlet.raw.cluster({ signal })]),
+    [circlet],
+  );
   const saving = useAction();
   const [isSaved, setSaved] = useState(false);
-  const save = async ({ version }: BucketInfo, properties: BucketProperties): Promise<void> => {
+  const save = async (changes: Changes): Promise<void> => {
     setSaved(false);
-    // The API has no condition for properties. This check misses only a change between the two requests.
-    if ((await circlet.raw.getBucket(bucket)).version !== version) {
-      load.reload();
-      throw new Error('They have changed since you read them. The form now shows the current ones.');
-    }
-    await circlet.raw.setBucket(bucket, properties);
+    // The coordinator checks the values, and says what it accepts.
+    await circlet.raw.updateBucket(bucket, changes as BucketPropertyChanges);
     setSaved(true);
     load.reload();
   };
@@ -48,11 +34,12 @@ export function Properties({ bucket }: { readonly bucket: string }): VNode {
       hint="These are the defaults for requests to this bucket. Only ttlSeconds and valueBytes apply to its atomic keys."
     >
       <Loaded load={load} what="the properties">
-        {(info) => (
+        {([info, { replicas }]) => (
           <Form
             key={info.version}
             info={info}
-            save={(next) => saving.isBusy || saving.run(() => save(info, next))}
+            replicas={replicas}
+            save={(changes) => saving.isBusy || saving.run(() => save(changes))}
           />
         )}
       </Loaded>
@@ -68,65 +55,131 @@ export function Properties({ bucket }: { readonly bucket: string }): VNode {
 
 interface FormProps {
   readonly info: BucketInfo;
-  readonly save: (properties: BucketProperties) => void;
+  readonly replicas: number;
+  /** Gets only the edited properties, so that another's change to the rest survives. */
+  readonly save: (changes: Changes) => void;
 }
 
-function Form({ info, save }: FormProps): VNode {
-  const mayChange = useSession().may('admin', info.bucket);
-  // Only edited fields are kept here, so a property that this page does not know survives a save.
-  const [texts, setTexts] = useState<Readonly<Record<string, string>>>({});
+function Form({ info: { bucket, properties }, replicas, save }: FormProps): VNode {
+  const mayChange = useSession().may('admin', bucket);
+  const [changes, setChanges] = useState<Changes>({});
+  const change = (name: Name, value: Value | undefined): void =>
+    setChanges({ ...changes, [name]: value ?? null });
+  const values = { ...properties, ...changes };
   const onSubmit = (event: Event): void => {
     event.preventDefault();
-    const edited = Object.entries(texts).map(
-      ([name, text]) => [name, propertyOf(name, text.trim())] as const,
-    );
-    save({ ...info.properties, ...Object.fromEntries(edited) });
+    save(changes);
   };
+  const choice = (name: Name, unset: string, choices: readonly Value[]): VNode => (
+    <select
+      aria-label={name}
+      value={String(values[name] ?? '')}
+      onChange={({ currentTarget }) =>
+        change(
+          name,
+          choices.find((each) => String(each) === currentTarget.value),
+        )
+      }
+    >
+      <option value="">default ({unset})</option>
+      {choices.map((each) => (
+        <option key={each} value={String(each)}>
+          {String(each)}
+        </option>
+      ))}
+    </select>
+  );
+  const counts = ['one', 'quorum', 'all', ...Array.from({ length: replicas }, (_, i) => i + 1)];
+  const { reconcile } = values;
+  const [isModule, setModule] = useState(!['siblings', 'lww'].includes(properties.reconcile ?? 'siblings'));
   return (
-    <form class="stack" onSubmit={onSubmit}>
-      <div class="properties">
-        {PROPERTIES.map(([name, fallback, meaning, suggestions]) => (
-          <div key={name}>
-            <label class="mono" for={`property-${name}`}>
-              {name}
-            </label>
+    <form onSubmit={onSubmit}>
+      <fieldset class="properties" disabled={!mayChange}>
+        <Property name="ttlSeconds" meaning="The lifetime of a value that is written without a TTL.">
+          <AmountField
+            label="ttlSeconds"
+            units={SECONDS}
+            placeholder="for ever"
+            initial={properties.ttlSeconds}
+            change={(amount) => change('ttlSeconds', amount)}
+          />
+        </Property>
+        <Property name="valueBytes" meaning="A size limit for new values, below the cluster's.">
+          <AmountField
+            label="valueBytes"
+            units={BYTES}
+            placeholder="none"
+            initial={properties.valueBytes}
+            change={(amount) => change('valueBytes', amount)}
+          />
+        </Property>
+        <Property
+          name="reconcile"
+          meaning="What becomes of concurrent values. With lww, all but the latest are lost."
+        >
+          <select
+            aria-label="reconcile"
+            value={isModule ? 'module' : String(reconcile ?? 'siblings')}
+            onChange={({ currentTarget: { value } }) => {
+              setModule(value === 'module');
+              change('reconcile', value === 'module' ? '' : value);
+            }}
+          >
+            <option value="siblings">siblings: keep them all</option>
+            <option value="lww">lww: keep the latest</option>
+            <option value="module">a reconciler merges them</option>
+          </select>
+          {isModule && (
             <input
-              id={`property-${name}`}
-              list={`values-of-${name}`}
-              aria-describedby={`meaning-of-${name}`}
-              placeholder={fallback}
-              readOnly={!mayChange}
-              value={texts[name] ?? String(info.properties[name] ?? '')}
-              onInput={({ currentTarget }) => setTexts({ ...texts, [name]: currentTarget.value })}
+              required
+              aria-label="Name of the reconciler"
+              placeholder="its name"
+              value={String(reconcile)}
+              onInput={({ currentTarget }) => change('reconcile', currentTarget.value)}
             />
-            <datalist id={`values-of-${name}`}>
-              {suggestions.map((value) => (
-                <option key={value} value={value} />
-              ))}
-            </datalist>
-            <span id={`meaning-of-${name}`} class="muted">
-              {meaning}
-            </span>
-          </div>
-        ))}
-      </div>
-      <div class="row">
-        {mayChange ? (
-          <button type="submit" class="primary">
-            Save the properties
-          </button>
-        ) : (
-          <span class="muted">A change needs the admin right on this bucket.</span>
-        )}
-      </div>
+          )}
+        </Property>
+        <Property name="r" meaning="Replicas that must answer a read.">
+          {choice('r', 'quorum', counts)}
+        </Property>
+        <Property name="w" meaning="Nodes that must store a write.">
+          {choice('w', 'quorum', counts)}
+        </Property>
+        <Property name="pr" meaning="How many of the r must be owners.">
+          {choice('pr', 'none', counts)}
+        </Property>
+        <Property name="pw" meaning="How many of the w must be owners.">
+          {choice('pw', 'none', counts)}
+        </Property>
+        <Property name="sloppy" meaning="Whether a fallback may stand in for an unreachable owner.">
+          {choice('sloppy', 'true', [true, false])}
+        </Property>
+        <p>
+          {mayChange ? (
+            <button type="submit" class="primary" disabled={Object.keys(changes).length === 0}>
+              Save the properties
+            </button>
+          ) : (
+            <span class="muted">A change needs the admin right on this bucket.</span>
+          )}
+        </p>
+      </fieldset>
     </form>
   );
 }
 
-/** Gives a field's text its JSON type. The coordinator checks the result, and says what it accepts. */
-function propertyOf(name: string, text: string): string | number | boolean | undefined {
-  if (text === '') return undefined;
-  if (name === 'reconcile') return text;
-  if (text === 'true' || text === 'false') return text === 'true';
-  return /^\d+$/.test(text) ? Number(text) : text;
+interface PropertyProps {
+  readonly name: Name;
+  readonly meaning: string;
+  readonly children: ComponentChildren;
+}
+
+function Property({ name, meaning, children }: PropertyProps): VNode {
+  return (
+    <div>
+      <code>{name}</code>
+      <div class="stack">{children}</div>
+      <span class="muted">{meaning}</span>
+    </div>
+  );
 }

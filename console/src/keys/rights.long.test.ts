@@ -13,11 +13,14 @@ describe.skipIf(NO_CHROMIUM)("the console's keys and ring with a limited token",
     await signIn(page, 'reader-token');
     await page.getByRole('link', { name: 'carts' }).click();
     await page.getByText('Could not load the keys.').waitFor();
+    await page.getByRole('link', { name: 'Properties' }).click();
     await page.getByText('A change needs the admin right').waitFor();
     await page.getByLabel('Prefix').fill('alice');
     await page.getByRole('button', { name: 'Open as a key' }).click();
     await page.getByText('green tea').waitFor();
-    expect(await page.getByRole('main').innerText()).not.toMatch(/Edit|Delete|New key|storage-/);
+    expect(await page.getByRole('main').innerText()).not.toMatch(
+      /Edit|Delete|Change the expiry|New key|storage-/,
+    );
 
     await page.getByRole('link', { name: 'Show on the ring' }).click();
     await page.getByRole('table', { name: 'Preference list' }).waitFor();

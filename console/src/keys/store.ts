@@ -1,49 +1,101 @@
 import {
+  type Circlet,
   CircletError,
+  type KeyPageOptions,
+  type KeySummary,
   type RawClient,
   type RawPutOptions,
   type ReadResult,
   type WriteResult,
 } from '@circlet/client/index.ts';
-import type { KeyName, KeySpace } from './address.ts';
+import type { KeyName, KeysAddress, KeySpace } from './address.ts';
 import type { Version } from './draft.ts';
+import { DELIMITERS, delimiterOf } from './folders.ts';
 
-/** The requests of the Keys page. Every write names the read that it is based on. */
+/** The requests of the Keys page. Every write of one key names the read that it is based on. */
 
 export const PAGE_KEYS = 50;
 
+/** A folder, or a key with what the token may know of it. */
+export interface Entry extends Partial<Omit<KeySummary, 'key'>> {
+  /** The whole key, or the folder's prefix. */
+  readonly key: string;
+  readonly isFolder?: true;
+}
+
 export interface Listing {
-  readonly keys: readonly string[];
+  /** The folders, and then the keys. */
+  readonly entries: readonly Entry[];
   readonly next: string | undefined;
   /** The number of vnodes whose keys may be missing. */
   readonly missing: number;
+  /** Whether a quorum was out of reach, so that one replica listed each key. */
+  readonly isOfOneReplica: boolean;
+}
+
+export async function listKeys(
+  raw: RawClient,
+  { bucket, atomic, prefix, cursor, folders }: KeysAddress,
+  { mayRead, signal }: { readonly mayRead: boolean; readonly signal: AbortSignal },
+): Promise<Listing> {
+  const common = { atomic, prefix, signal };
+  // Every page of a prefix samples the same keys, so all get the same folders.
+  const delimiter =
+    folders === ''
+      ? delimiterOf(
+          (await raw.keyPage(bucket, { ...common, limit: PAGE_KEYS, r: atomic ? undefined : 1 })).keys,
+          prefix,
+        )
+      : DELIMITERS.find((each) => each === folders);
+  const options: KeyPageOptions = {
+    ...common,
+    delimiter,
+    cursor: cursor || undefined,
+    values: mayRead && 'meta',
+  };
+  // Atomic keys are always listed by a majority.
+  if (atomic) return await fullPage(raw, bucket, options);
+  // One owner alone may not have a key that was just written.
+  const listing = await fullPage(raw, bucket, { ...options, r: 'quorum' });
+  return listing.missing === 0 ? listing : await fullPage(raw, bucket, { ...options, r: 1 });
 }
 
 /** Follows cursors until a page is full, since the API may return a short or empty one before the end. */
-export async function listKeys(
-  raw: RawClient,
-  { bucket, atomic, prefix, cursor }: KeySpace & { readonly prefix: string; readonly cursor: string },
-  signal: AbortSignal,
-): Promise<Listing> {
-  const keys: string[] = [];
+async function fullPage(raw: RawClient, bucket: string, options: KeyPageOptions): Promise<Listing> {
+  const [folders, keys]: [Entry[], Entry[]] = [[], []];
   const missing = new Set<number>();
-  let next = cursor || undefined;
+  let next = options.cursor;
   do {
-    // One owner alone may not have a key that was just written. Atomic keys are always listed by a majority.
-    const r = atomic ? undefined : 'quorum';
-    const page = await raw.keyPage(bucket, {
-      atomic,
-      prefix,
-      cursor: next,
-      limit: PAGE_KEYS - keys.length,
-      r,
-      signal,
-    });
-    keys.push(...page.keys);
+    const limit = PAGE_KEYS - folders.length - keys.length;
+    const page = await raw.keyPage(bucket, { ...options, cursor: next, limit });
+    folders.push(...page.prefixes.map((key) => ({ key, isFolder: true as const })));
+    keys.push(...(options.values ? page.summaries : page.keys.map((key) => ({ key }))));
     for (const vnode of page.missing) missing.add(vnode);
     next = page.cursor;
-  } while (next !== undefined && keys.length < PAGE_KEYS);
-  return { keys, next, missing: missing.size };
+  } while (next !== undefined && folders.length + keys.length < PAGE_KEYS);
+  return { entries: [...folders, ...keys], next, missing: missing.size, isOfOneReplica: options.r === 1 };
+}
+
+/** Deletes keys and whole folders, whatever their values, and reports the number of keys deleted so far. */
+export async function deleteEntries(
+  circlet: Circlet,
+  { bucket, atomic }: KeySpace,
+  entries: readonly Entry[],
+  { signal, onProgress }: { readonly signal: AbortSignal; readonly onProgress: (deleted: number) => void },
+): Promise<void> {
+  const handle = atomic ? circlet.atomic(bucket) : circlet.bucket(bucket);
+  let done = 0;
+  for (const { key, isFolder } of entries) {
+    if (isFolder) {
+      const before = done;
+      const report = ({ deleted }: { readonly deleted: number }): void => onProgress(before + deleted);
+      done += await handle.deleteAll({ ...(key !== '' && { prefix: key }), signal, onProgress: report });
+    } else {
+      await circlet.raw.delete(bucket, key, { atomic, signal });
+      done++;
+    }
+    onProgress(done);
+  }
 }
 
 export interface Read extends ReadResult {
@@ -64,13 +116,15 @@ export async function putKey(
   read: ReadResult,
   version: Version,
 ): Promise<WriteResult> {
-  const { value, ...fields } = version;
-  return await raw.put(name.bucket, name.key, value, { ...fields, ...basedOn(read, name) });
+  const { value, ttlSeconds, keepsExpiry, ...fields } = version;
+  // A touch since the read leaves the tag alone, and must survive. Siblings each have an expiry of their own.
+  const expiry = keepsExpiry && read.siblings.length === 1 ? { keepTtl: true } : { ttlSeconds };
+  return await raw.put(name.bucket, name.key, value, { ...fields, ...expiry, ...basedOn(read, name) });
 }
 
 /** Fails with `precondition_failed` if the key has a value. */
 export async function createKey(raw: RawClient, name: KeyName, version: Version): Promise<WriteResult> {
-  const { value, ...fields } = version;
+  const { value, keepsExpiry: _, ...fields } = version;
   // A conditional put without a context replaces what its check read, such as the tombstone of a deleted key.
   return await raw.put(name.bucket, name.key, value, { ...fields, atomic: name.atomic, ifAbsent: true });
 }

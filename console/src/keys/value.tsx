@@ -1,8 +1,9 @@
 import type { Sibling } from '@circlet/client/index.ts';
 import type { VNode } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import { formatBytes, formatDuration } from '../ui/format.ts';
+import { formatBytes, formatFromNow, formatTime } from '../ui/format.ts';
 import { Empty } from '../ui/states.tsx';
+import { ColouredJson } from './coloured-json.tsx';
 import { hexDump, imageUrlOf, indentJson, isJson, isJsonType, textOf } from './formats.ts';
 import { Name } from './names.tsx';
 
@@ -74,10 +75,11 @@ function Source({ bytes, format }: { readonly bytes: Uint8Array; readonly format
     return format === 'JSON' ? indentJson(text) : text;
   }, [bytes, format]);
   const isCut = !showsAll && source.length > SHOWN_AT_FIRST;
+  const shown = isCut ? source.slice(0, SHOWN_AT_FIRST) : source;
   return (
     <>
       <pre class={format === 'Bytes' ? 'dump' : undefined} tabIndex={0}>
-        {isCut ? source.slice(0, SHOWN_AT_FIRST) : source}
+        {format === 'JSON' ? <ColouredJson text={shown} /> : shown}
       </pre>
       {isCut && (
         <p class="muted">
@@ -92,7 +94,7 @@ function Source({ bytes, format }: { readonly bytes: Uint8Array; readonly format
 }
 
 function Facts({ sibling }: { readonly sibling: Sibling }): VNode {
-  const { contentType, value, lastModified, ttlSeconds, meta } = sibling;
+  const { contentType, value, lastModified, expiresAt, meta } = sibling;
   return (
     <dl class="value-facts">
       <dt>Content type</dt>
@@ -104,11 +106,11 @@ function Facts({ sibling }: { readonly sibling: Sibling }): VNode {
       {lastModified !== undefined && (
         <>
           <dt>Written</dt>
-          <dd>{new Date(lastModified).toLocaleString()}</dd>
+          <dd>{formatTime(lastModified)}</dd>
         </>
       )}
       <dt>Expires</dt>
-      <dd>{ttlSeconds === undefined ? 'never' : `${formatDuration(ttlSeconds * 1000)} after this read`}</dd>
+      <dd>{expiresAt === undefined ? 'never' : `${formatTime(expiresAt)} (${formatFromNow(expiresAt)})`}</dd>
       {Object.keys(meta).length > 0 && (
         <>
           <dt>Metadata</dt>

@@ -43,7 +43,7 @@ export function NodesCard({ nodes }: { readonly nodes: readonly Node[] }): VNode
                   {title}
                 </th>
               ))}
-              {['Vnodes', 'Keys', 'Size', 'Hints it holds', 'Hints for it', 'Version'].map((title) => (
+              {['Vnodes', 'Keys', 'On disk', 'Hints it holds', 'Hints for it', 'Version'].map((title) => (
                 <th key={title} scope="col" class="num">
                   {title}
                 </th>
@@ -62,7 +62,7 @@ export function NodesCard({ nodes }: { readonly nodes: readonly Node[] }): VNode
 }
 
 function NodeRow({ node }: { readonly node: Node }): VNode {
-  const { name, zone, state, status, vnodes, keys, bytes, hints, version, diskFull } = node;
+  const { name, zone, state, status, vnodes, liveKeys, bytes, hints, version, diskFull } = node;
   return (
     <tr class={status === 'alive' ? undefined : 'muted'}>
       <th scope="row">
@@ -77,7 +77,7 @@ function NodeRow({ node }: { readonly node: Node }): VNode {
       </td>
       <td>{zone || '–'}</td>
       <td class="num">{formatCount(vnodes)}</td>
-      <td class="num">{formatCount(keys)}</td>
+      <td class="num">{formatCount(liveKeys)}</td>
       <td class="num">{formatBytes(bytes)}</td>
       <td class="num">
         {Boolean(hints.held) && <span class="muted">oldest {formatDuration(hints.oldestAgeMs)} · </span>}

@@ -2,6 +2,8 @@ import type { ChangeStatus } from '@circlet/api/changes.ts';
 import type { ClusterSummary, NodeList } from '@circlet/api/cluster.ts';
 import { CircletError } from '@circlet/client/index.ts';
 import type { VNode } from 'preact';
+import { ESTIMATES, useUsage } from '../keys/usage.ts';
+import { href, Link } from '../shell/router.tsx';
 import { useSession } from '../shell/session.ts';
 import { formatBytes, formatCount, formatTime } from '../ui/format.ts';
 import { useLoad } from '../ui/load.ts';
@@ -88,8 +90,8 @@ function Figures({ snapshot: { summary, nodes } }: { readonly snapshot: Snapshot
   const total = (valueOf: (node: Node) => number | null) =>
     nodes?.reduce((all, node) => all + (valueOf(node) ?? 0), 0);
   const { up, down } = summary.nodes;
+  const { may } = useSession();
   const ofNodes = [
-    ['Stored rows', formatCount(total(({ keys }) => keys))],
     ['Size on disk', formatBytes(total(({ bytes }) => bytes))],
     ['Hints waiting', formatCount(total(({ hints }) => hints.held))],
   ];
@@ -103,6 +105,7 @@ function Figures({ snapshot: { summary, nodes } }: { readonly snapshot: Snapshot
   ];
   return (
     <dl class="figures">
+      {may('list', '*') && <KeysFigure />}
       {figures.map(([label, value]) => (
         <div key={label}>
           <dt>{label}</dt>
@@ -110,5 +113,19 @@ function Figures({ snapshot: { summary, nodes } }: { readonly snapshot: Snapshot
         </div>
       ))}
     </dl>
+  );
+}
+
+/** Counts each live key once, whereas the nodes count their replicas. */
+function KeysFigure(): VNode {
+  const { data } = useUsage();
+  const keys = data?.buckets.reduce((all, { ordinary, atomic }) => all + ordinary.keys + atomic.keys, 0);
+  return (
+    <div title={ESTIMATES}>
+      <dt>{data?.complete === false ? 'Keys (at least)' : 'Keys (estimate)'}</dt>
+      <dd>
+        <Link to={href('keys')}>{formatCount(keys)}</Link>
+      </dd>
+    </div>
   );
 }

@@ -34,8 +34,15 @@ describe.skipIf(NO_CHROMIUM)('the overview', () => {
     await expect.poll(afterTraffic, PATIENCE).toEqual([rate, rate, '0', '0', time, time, time, time]);
     await expect
       .poll(() => region(page, 'State of the cluster').innerText(), PATIENCE)
-      .toMatch(/Stored rows\s+3\s/);
+      .toMatch(/Keys \(estimate\)\s+1\s/);
     await expectToFit(page, 'overview');
+    await fetch(`${url}/v1/kv/b/one?w=all`, { method: 'DELETE' });
+    await expect
+      .poll(() => region(page, 'State of the cluster').innerText(), PATIENCE)
+      .toMatch(/Keys \(estimate\)\s+0\s/);
+    await expect
+      .poll(() => page.locator('.nodes td:nth-child(5)').allInnerTexts(), PATIENCE)
+      .toEqual(['0', '0', '0', '0']);
   });
 
   it('the overview names a stopped node, and counts the hints for it', async () => {
@@ -88,7 +95,7 @@ describe.skipIf(NO_CHROMIUM)('the overview', () => {
         ...(real as Node),
         name: `storage-${i}`,
         zone: `zone-${i % 4}`,
-        keys: 1_234_567,
+        liveKeys: 1_234_567,
         bytes: 5e9,
         ...troubles[i],
       })),

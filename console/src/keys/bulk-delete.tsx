@@ -1,0 +1,141 @@
+import type { VNode } from 'preact';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useSession } from '../shell/session.ts';
+import { listOf, plural } from '../ui/format.ts';
+import { useAction } from '../ui/load.ts';
+import { Notice } from '../ui/parts.tsx';
+import { Failure } from '../ui/states.tsx';
+import type { KeysAddress } from './address.ts';
+import { Name } from './names.tsx';
+import { deleteEntries, type Entry } from './store.ts';
+
+interface BulkDeleteProps {
+  /** Its bucket, kind and prefix must not change while the component is mounted. */
+  readonly address: KeysAddress;
+  readonly selected: readonly Entry[];
+  readonly hasKeys: boolean;
+  readonly onDeleted: () => void;
+}
+
+/** Deletes the selected keys and folders, or all keys of the prefix. Leaving the list stops it. */
+export function BulkDelete({ address, selected, hasKeys, onDeleted }: BulkDeleteProps): VNode {
+  const { circlet } = useSession();
+  const [asked, ask] = useState<readonly Entry[]>();
+  const [deleted, setDeleted] = useState<number>();
+  const [stopping, setStopping] = useState<AbortController>();
+  useEffect(() => () => stopping?.abort(), [stopping]);
+  const { isBusy, error, run } = useAction();
+  const remove = async (entries: readonly Entry[]): Promise<void> => {
+    const stop = new AbortController();
+    setStopping(stop);
+    ask(undefined);
+    setDeleted(0);
+    try {
+      await deleteEntries(circlet, address, entries, { signal: stop.signal, onProgress: setDeleted });
+    } finally {
+      onDeleted();
+    }
+  };
+  const keys = plural(deleted ?? 0, 'key');
+  if (isBusy)
+    return (
+      <div class="row" role="status">
+        <progress aria-label="Deleting" /> Deleted {keys} so far. Leaving this list stops the delete.
+        <button type="button" class="small" onClick={() => stopping?.abort()}>
+          Stop
+        </button>
+      </div>
+    );
+  if (asked !== undefined)
+    return (
+      <Confirm
+        address={address}
+        entries={asked}
+        confirm={() => run(() => remove(asked))}
+        cancel={() => ask(undefined)}
+      />
+    );
+  return (
+    <>
+      {error === undefined ? (
+        deleted !== undefined && <Notice tone="good" title={`Deleted ${keys}.`} />
+      ) : stopping?.signal.aborted ? (
+        <Notice tone="warn" title={`Stopped after ${keys}.`}>
+          The request that was under way may have deleted more.
+        </Notice>
+      ) : (
+        <Failure title={`The delete failed after ${keys}.`} error={error} />
+      )}
+      {hasKeys && (
+        <div class="row">
+          <button
+            type="button"
+            class="small danger"
+            disabled={selected.length === 0}
+            onClick={() => ask(selected)}
+          >
+            Delete {selected.length > 0 && selected.length} selected
+          </button>
+          <button type="button" class="small" onClick={() => ask([{ key: address.prefix, isFolder: true }])}>
+            {address.prefix === '' ? 'Delete all' : 'Delete all with this prefix'}
+          </button>
+        </div>
+      )}
+    </>
+  );
+}
+
+interface ConfirmProps {
+  readonly address: KeysAddress;
+  readonly entries: readonly Entry[];
+  readonly confirm: () => void;
+  readonly cancel: () => void;
+}
+
+/** A folder can hold any number of keys that the page has not shown, so its delete needs the bucket's name. */
+function Confirm({ address: { bucket, atomic }, entries, confirm, cancel }: ConfirmProps): VNode {
+  const [typed, setTyped] = useState('');
+  const form = useRef<HTMLFormElement>(null);
+  useLayoutEffect(() => form.current?.querySelector<HTMLElement>('input, [type=button]')?.focus(), []);
+  const prefixes = entries.filter(({ isFolder }) => isFolder).map(({ key }) => key);
+  const keys = entries.length - prefixes.length;
+  const noun = atomic ? 'atomic key' : 'ordinary key';
+  const onSubmit = (event: Event): void => {
+    event.preventDefault();
+    confirm();
+  };
+  return (
+    <form ref={form} class="stack notice bad" aria-label="Confirm the delete" onSubmit={onSubmit}>
+      <p>
+        Delete {keys > 0 && plural(keys, noun)}
+        {keys > 0 && prefixes.length > 0 && ' and '}
+        {prefixes.length > 0 && `every ${noun}`}
+        {prefixes.some((prefix) => prefix !== '') && (
+          <>
+            {' '}
+            that begins with <Name text={listOf(prefixes)} />
+          </>
+        )}{' '}
+        in <Name text={bucket} />? This cannot be undone.
+      </p>
+      {prefixes.length > 0 && (
+        <label class="field">
+          Type the name of the bucket
+          <input
+            autocapitalize="off"
+            value={typed}
+            onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+          />
+        </label>
+      )}
+      <div class="row">
+        <button type="submit" class="danger" disabled={prefixes.length > 0 && typed !== bucket}>
+          Delete the keys
+        </button>
+        <button type="button" onClick={cancel}>
+          Cancel
+        </button>
+      </div>
+    </form>
+  );
+}
