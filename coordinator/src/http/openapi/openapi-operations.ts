@@ -58,6 +58,8 @@ export const HEADERS = {
   'Circlet-Conflict':
     'Why there are several values and what to do: the `reason` of a `Conflict`, a colon, and its `detail`.',
   'Circlet-Explain': 'With `explain=1`: the replica calls behind the response, as an `Explanation` in JSON.',
+  'Circlet-Reconcile':
+    '`lww` if the coordinator has confirmed that the bucket lets the last write win, so that a put needs no context.',
   'Circlet-Retry':
     '`true` if an earlier attempt at this write, with the same `Idempotency-Key`, has an unknown outcome. A refusal is then recorded, and marked with `Circlet-Final`.',
   'Circlet-Final':
@@ -158,7 +160,7 @@ const getDoc: OperationDoc = {
     200: {
       description:
         'The single live value, with its stored content type. Its metadata is in `Circlet-Meta-NAME` headers.',
-      headers: ['Circlet-Context', 'Circlet-TTL', 'Circlet-ETag', 'ETag', 'Last-Modified'],
+      headers: ['Circlet-Context', 'Circlet-TTL', 'Circlet-Expires', 'Circlet-ETag', 'ETag', 'Last-Modified'],
       content: 'bytes',
     },
     300: {
@@ -169,7 +171,7 @@ const getDoc: OperationDoc = {
     },
     304: {
       description: 'The current ETag is listed in If-None-Match.',
-      headers: ['Circlet-Context', 'Circlet-ETag', 'ETag'],
+      headers: ['Circlet-Conflict', 'Circlet-Context', 'Circlet-ETag', 'ETag'],
     },
   },
   problems: [...KEY_PROBLEMS, 'not_found', 'precondition_failed', ...READ_PROBLEMS],
@@ -264,7 +266,14 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     responses: {
       204: {
         description: 'Written. The returned context covers this write and the context that was sent.',
-        headers: ['Circlet-Context', 'Circlet-Superseded', 'Circlet-Warning', 'Circlet-ETag', 'ETag'],
+        headers: [
+          'Circlet-Context',
+          'Circlet-Reconcile',
+          'Circlet-Superseded',
+          'Circlet-Warning',
+          'Circlet-ETag',
+          'ETag',
+        ],
       },
       200: {
         description: 'With `returnvalue=1`: the same response as a get.',
@@ -302,10 +311,29 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     responses: {
       204: {
         description: 'Deleted, or the key had no value.',
-        headers: ['Circlet-Context', 'Circlet-Superseded'],
+        headers: ['Circlet-Context', 'Circlet-Superseded', 'Circlet-Existed'],
       },
     },
     problems: [...KEY_PROBLEMS, ...WRITE_PROBLEMS],
+  },
+  touchObject: {
+    tag: 'objects',
+    summary: 'Change the expiry of a value',
+    description:
+      'Gives the live values of the key the lifetime in `Circlet-TTL`. It never creates a value, adds a sibling or changes the ETag, and is safe to repeat. Needs the `read` and `write` rights.',
+    query: 'object',
+    requestHeaders: ['Circlet-TTL', 'traceparent'],
+    responses: { 204: { description: 'Touched.', headers: ['Circlet-TTL', 'Circlet-Expires'] } },
+    problems: [
+      'invalid_key',
+      'invalid_parameter',
+      'not_found',
+      'history_full',
+      'quorum_unavailable',
+      'overloaded',
+      'timeout',
+      'internal',
+    ],
   },
   listKeys: {
     tag: 'objects',
