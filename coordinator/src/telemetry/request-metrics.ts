@@ -20,6 +20,7 @@ export class RequestMetrics {
     atomic_put: byOutcome(),
     atomic_patch: byOutcome(),
     atomic_delete: byOutcome(),
+    atomic_touch: byOutcome(),
     atomic_list: byOutcome(),
     other: byOutcome(),
   };
@@ -80,7 +81,7 @@ export type OperationName =
   | 'touch'
   | 'list'
   | 'batch'
-  | `atomic_${'get' | 'put' | 'patch' | 'delete' | 'list'}`
+  | `atomic_${'get' | 'put' | 'patch' | 'delete' | 'touch' | 'list'}`
   | 'other';
 
 export function outcomeOfStatus(status: number): 'ok' | 'refused' | 'failed' {

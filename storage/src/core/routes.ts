@@ -117,6 +117,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   list: replicaRequest,
   browse: replicaRequest,
   propose: replicaRequest,
+  proposeTtl: replicaRequest,
   vote: replicaRequest,
   allowance: {
     from: 'coordinator',
