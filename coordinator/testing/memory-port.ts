@@ -22,7 +22,6 @@ import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import type { BusFault, BusSplit } from '@circlet/shared/host/ports.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import { ListOrder } from '@circlet/shared/protocol/list-order.ts';
-import { keyAfter } from '@circlet/shared/protocol/listing.ts';
 import type { UsagePage } from '@circlet/shared/protocol/usage.ts';
 import { PreferenceLists } from '@circlet/shared/ring/preference-list.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';

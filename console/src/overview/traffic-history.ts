@@ -11,6 +11,8 @@ const KIND_OF: Readonly<Record<string, Kind>> = {
   atomic_put: 'writes',
   atomic_patch: 'writes',
   atomic_delete: 'writes',
+  touch: 'writes',
+  atomic_touch: 'writes',
   batch: 'bulk',
   list: 'bulk',
   atomic_list: 'bulk',
