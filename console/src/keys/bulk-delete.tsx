@@ -24,6 +24,8 @@ export function BulkDelete({ address, selected, hasKeys, onDeleted }: BulkDelete
   const [deleted, setDeleted] = useState<number>();
   const [stopping, setStopping] = useState<AbortController>();
   useEffect(() => () => stopping?.abort(), [stopping]);
+  // The question must not outlast the ticks that it is about.
+  useLayoutEffect(() => ask(undefined), [selected.length]);
   const { isBusy, error, run } = useAction();
   const remove = async (entries: readonly Entry[]): Promise<void> => {
     const stop = new AbortController();
@@ -77,7 +79,7 @@ export function BulkDelete({ address, selected, hasKeys, onDeleted }: BulkDelete
             Delete {selected.length > 0 && selected.length} selected
           </button>
           <button type="button" class="small" onClick={() => ask([{ key: address.prefix, isFolder: true }])}>
-            {address.prefix === '' ? 'Delete all' : 'Delete all with this prefix'}
+            {address.prefix === '' ? 'Delete all' : 'Delete this prefix'}
           </button>
         </div>
       )}
