@@ -57,7 +57,9 @@ describe.skipIf(NO_CHROMIUM)('the page "Break it"', () => {
     const page = await open(`${url}/console/break-it`);
     await press(page, '6. Heal');
     await press(page, 'Reconnect and read the cart');
-    await page.getByText('This step needs “Split”, which ran first. The read returned 2 values').waitFor();
+    await expect
+      .poll(() => page.getByRole('status').textContent(), PATIENCE)
+      .toContain('This step needs “Split”, which ran first. The read returned 2 values');
   }, 120_000);
 
   it('the stream says why it fails while two of three nodes are away, and resumes', async () => {

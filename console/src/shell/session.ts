@@ -74,12 +74,11 @@ export async function openSession(
   };
 }
 
-function ownTraceparent(): string {
-  const random = (bytes: number): string =>
-    Array.from(crypto.getRandomValues(new Uint8Array(bytes)), (byte) =>
-      byte.toString(16).padStart(2, '0'),
-    ).join('');
-  return `00-${CONSOLE_TRACE_PREFIX}${random(12)}-${random(8)}-01`;
+const ownTraceparent = (): string => `00-${CONSOLE_TRACE_PREFIX}${randomHex(12)}-${randomHex(8)}-01`;
+
+function randomHex(bytes: number): string {
+  const random = crypto.getRandomValues(new Uint8Array(bytes));
+  return Array.from(random, (byte) => byte.toString(16).padStart(2, '0')).join('');
 }
 
 function covers(pattern: string, bucket: string): boolean {
