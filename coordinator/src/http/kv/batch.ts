@@ -330,7 +330,7 @@ class BatchRun {
     rules: BucketRules,
   ): OperationResult {
     if (result.kind === 'done') {
-      const superseded = result.isSuperseded === true ? true : undefined;
+      const superseded = result.isSuperseded === true ? (true as const) : undefined;
       const existed =
         result.existed === undefined || !this.principal.may('read', operation.bucket)
           ? undefined
