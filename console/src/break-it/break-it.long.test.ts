@@ -60,6 +60,8 @@ describe.skipIf(NO_CHROMIUM)('the page "Break it"', () => {
     await expect
       .poll(() => page.getByRole('status').textContent(), PATIENCE)
       .toContain('This step needs “Split”, which ran first. The read returned 2 values');
+    await press(page, 'Merge the siblings');
+    await expect.poll(carts(page), PATIENCE).toEqual(Array(3).fill('eggs, milk, tea'));
   }, 120_000);
 
   it('the stream says why it fails while two of three nodes are away, and resumes', async () => {
