@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import { href, navigate, useRoute } from '../shell/router.tsx';
-import { formatBytes, formatCount, formatDuration } from '../ui/format.ts';
+import { formatBytes, formatCount, formatDuration, formatFromNow, formatTime } from '../ui/format.ts';
 import { Badge, Card, NodeName, Table } from '../ui/parts.tsx';
 import { Empty } from '../ui/states.tsx';
 import { isNotReady, type Node } from './findings.ts';
@@ -35,7 +35,7 @@ export function NodesCard({ nodes }: { readonly nodes: readonly Node[] }): VNode
       {shown.length === 0 ? (
         <Empty>No node has this name or zone.</Empty>
       ) : (
-        <Table label="Storage nodes">
+        <Table label="Nodes">
           <thead>
             <tr>
               {['Node', 'State', 'Zone'].map((title) => (
@@ -43,7 +43,7 @@ export function NodesCard({ nodes }: { readonly nodes: readonly Node[] }): VNode
                   {title}
                 </th>
               ))}
-              {['Vnodes', 'Keys', 'Size', 'Hints it holds', 'Hints for it', 'Version'].map((title) => (
+              {['Vnodes', 'Keys', 'On disk', 'Hints it holds', 'Hints for it', 'Version'].map((title) => (
                 <th key={title} scope="col" class="num">
                   {title}
                 </th>
@@ -62,7 +62,7 @@ export function NodesCard({ nodes }: { readonly nodes: readonly Node[] }): VNode
 }
 
 function NodeRow({ node }: { readonly node: Node }): VNode {
-  const { name, zone, state, status, vnodes, keys, bytes, hints, version, diskFull } = node;
+  const { name, zone, state, status, vnodes, liveKeys, bytes, hints, version, diskFull } = node;
   return (
     <tr class={status === 'alive' ? undefined : 'muted'}>
       <th scope="row">
@@ -71,10 +71,13 @@ function NodeRow({ node }: { readonly node: Node }): VNode {
       <td>
         <Liveness node={node} /> {state !== 'active' && <Badge tone="info">{state}</Badge>}{' '}
         {diskFull && <Badge tone="bad">disk full</Badge>}
+        {node.downSince !== undefined && (
+          <span title={formatFromNow(node.downSince)}>since {formatTime(node.downSince)}</span>
+        )}
       </td>
       <td>{zone || '–'}</td>
       <td class="num">{formatCount(vnodes)}</td>
-      <td class="num">{formatCount(keys)}</td>
+      <td class="num">{formatCount(liveKeys)}</td>
       <td class="num">{formatBytes(bytes)}</td>
       <td class="num">
         {Boolean(hints.held) && <span class="muted">oldest {formatDuration(hints.oldestAgeMs)} · </span>}

@@ -2,8 +2,10 @@ import type { ChangeStatus } from '@circlet/api/changes.ts';
 import type { ClusterSummary, NodeList } from '@circlet/api/cluster.ts';
 import { CircletError } from '@circlet/client/index.ts';
 import type { VNode } from 'preact';
+import { ESTIMATES, useUsage } from '../keys/usage.ts';
+import { href, Link } from '../shell/router.tsx';
 import { useSession } from '../shell/session.ts';
-import { formatBytes, formatCount } from '../ui/format.ts';
+import { formatBytes, formatCount, formatTime } from '../ui/format.ts';
 import { useLoad } from '../ui/load.ts';
 import { Notice, PageHeader } from '../ui/parts.tsx';
 import { Loading, reasonOf } from '../ui/states.tsx';
@@ -16,7 +18,7 @@ import './overview.css';
 const POLL_MS = 2_000;
 
 interface Snapshot {
-  readonly at: Date;
+  readonly atMs: number;
   readonly summary: ClusterSummary;
   /** Only operators may see these two. */
   readonly nodes: readonly Node[] | undefined;
@@ -32,7 +34,7 @@ export function OverviewPage(): VNode {
         isOperator ? getJson<NodeList>('/v1/cluster/nodes', signal) : undefined,
         isOperator ? getJson<ChangeStatus>('/v1/cluster/change', signal) : undefined,
       ]);
-      return { at: new Date(), summary, nodes: list?.nodes, change };
+      return { atMs: Date.now(), summary, nodes: list?.nodes, change };
     },
     [getJson],
     { everyMs: POLL_MS },
@@ -76,7 +78,7 @@ export function OverviewPage(): VNode {
 /** A failed poll replaces the verdict, because an old "Serving" would mislead. */
 function verdictOfFailure(error: Error, last: Snapshot | undefined): Finding {
   const isNotServing = error instanceof CircletError && error.code === 'not_ready';
-  const age = last === undefined ? '' : ` The figures below are from ${last.at.toLocaleTimeString()}.`;
+  const age = last === undefined ? '' : ` The figures below are from ${formatTime(last.atMs)}.`;
   return {
     tone: 'bad',
     title: isNotServing ? 'Not serving' : 'State unknown',
@@ -88,14 +90,14 @@ function Figures({ snapshot: { summary, nodes } }: { readonly snapshot: Snapshot
   const total = (valueOf: (node: Node) => number | null) =>
     nodes?.reduce((all, node) => all + (valueOf(node) ?? 0), 0);
   const { up, down } = summary.nodes;
+  const { may } = useSession();
   const ofNodes = [
-    ['Stored rows', formatCount(total(({ keys }) => keys))],
     ['Size on disk', formatBytes(total(({ bytes }) => bytes))],
     ['Hints waiting', formatCount(total(({ hints }) => hints.held))],
   ];
   const figures = [
     ['Nodes up', `${up} of ${up + down}`],
-    ['Replicas (N)', summary.replicas],
+    ['Copies of a key (N)', summary.replicas],
     ...(nodes === undefined ? [] : ofNodes),
     ['Vnodes', formatCount(summary.partitions)],
     ['Epoch', summary.epoch],
@@ -103,6 +105,7 @@ function Figures({ snapshot: { summary, nodes } }: { readonly snapshot: Snapshot
   ];
   return (
     <dl class="figures">
+      {may('list', '*') && <KeysFigure />}
       {figures.map(([label, value]) => (
         <div key={label}>
           <dt>{label}</dt>
@@ -110,5 +113,19 @@ function Figures({ snapshot: { summary, nodes } }: { readonly snapshot: Snapshot
         </div>
       ))}
     </dl>
+  );
+}
+
+/** Counts each live key once, whereas the nodes count their replicas. */
+function KeysFigure(): VNode {
+  const { data } = useUsage();
+  const keys = data?.buckets.reduce((all, { ordinary, atomic }) => all + ordinary.keys + atomic.keys, 0);
+  return (
+    <div title={ESTIMATES}>
+      <dt>{data?.complete === false ? 'Keys (at least)' : 'Keys (estimate)'}</dt>
+      <dd>
+        <Link to={href('keys')}>{formatCount(keys)}</Link>
+      </dd>
+    </div>
   );
 }
