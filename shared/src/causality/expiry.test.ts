@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { deletionOf, exactTtl, expiryOf, SHORTENINGS_MAX, touched } from './expiry.ts';
 import { type KeyState, merge, type Sibling, stateOfOnly } from './key-state.ts';

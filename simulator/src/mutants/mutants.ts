@@ -581,8 +581,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'delete-covers-nothing',
     breaks: 'rule 17: a conditional write does not supersede the values that it checked',
     file: REQUESTS,
-    from: 'this.write(request, request.context ?? read.context, deadlineMs);',
-    to: 'this.write(request, request.context ?? emptyContext, deadlineMs);',
+    from: 'request.context ?? read.context,',
+    to: 'request.context ?? emptyContext,',
   },
   {
     name: 'context-covers-its-future',
