@@ -315,11 +315,10 @@ export class Reaper {
       verdict === 'equal' ? topology.epoch : ring.reapEpochOf(vnode),
     );
     // Use the slowest member's clock minus the allowed error. Every coordinator whose clock is within that
-    // error already hides the values that had expired by then.
-    const expiredMs = Math.max(
-      0,
-      Math.min(...Array.from(this.reports.values(), (report) => report.atMs)) - CLOCK_ERROR_MS,
-    );
+    // error already hides the values that had expired by then. Go back to the start of the round, because
+    // an owner may have missed a touch since then (rule 33).
+    const slowestMs = Math.min(...Array.from(this.reports.values(), (report) => report.atMs));
+    const expiredMs = Math.max(0, slowestMs - Math.ceil(sinceStartMs) - CLOCK_ERROR_MS);
     return { ...successorOf(topology), reaped: { atMs, expiredMs, epochs } };
   }
 }
