@@ -56,11 +56,19 @@ export function mergedTtl(kept: Sibling, other: Sibling): number | undefined {
 /**
  * Returns the state in which the values that are live at `nowMs` expire at `expiresAtMs`, which may be infinite. All else
  * stays, so merging it can neither add a sibling nor remove one. Returns undefined if an expiry has been shortened too often.
+ *
+ * `readMs` is how long the touch took to read the state. A touch with the same TTL that overtook it has set an expiry
+ * that is later by up to that time.
  */
-export function touched(state: KeyState, nowMs: number, expiresAtMs: number): KeyState | undefined {
+export function touched(
+  state: KeyState,
+  nowMs: number,
+  expiresAtMs: number,
+  readMs = 0,
+): KeyState | undefined {
   const siblings: Sibling[] = [];
   for (const sibling of state.siblings) {
-    const isShortened = expiresAtMs + SHORTENING_MS_MIN < endOf(sibling);
+    const isShortened = expiresAtMs + readMs + SHORTENING_MS_MIN < endOf(sibling);
     const isLive = !sibling.deleted && !hasExpired(sibling, nowMs);
     if (!isLive || !(isShortened || expiresAtMs > endOf(sibling))) {
       siblings.push(sibling);

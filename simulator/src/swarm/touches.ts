@@ -19,13 +19,15 @@ interface Touch {
   readonly atMs: number;
   readonly expiresAtMs: number;
   readonly sentMs: number;
+  /** The most that its read can have taken, once it is acknowledged. */
+  tookMs: number;
   /** When it was acknowledged, if majorities of the owners served it. */
   settledMs: number;
   /** The values that it has reached, or may have. */
   readonly values: Set<WriteRecord>;
 }
 
-/** A touch may leave an expiry that is this much later than its own. */
+/** A touch may leave an expiry that is this much later than its own, plus the time that it took. */
 const TOLERANCE_MS = 500;
 
 /**
@@ -59,6 +61,7 @@ export class Touches {
       atMs,
       expiresAtMs: ttlSeconds === 0 ? Number.POSITIVE_INFINITY : atMs + 1000 * ttlSeconds,
       sentMs: story.world.nowMs,
+      tookMs: 0,
       settledMs: Number.POSITIVE_INFINITY,
       values: new Set(),
     };
@@ -101,6 +104,7 @@ export class Touches {
 
   private onAcknowledged(touch: Touch, call: ClientCall, { state, atMs }: ReadResult): void {
     const { key, name } = touch;
+    touch.tookMs = call.request.quorum.timeoutMs;
     if (this.isStrict(call, key, 'r') && this.isStrict(call, key, 'w'))
       touch.settledMs = this.options.story.world.nowMs;
     for (const sibling of liveSiblings(asOf(state, atMs))) {
@@ -137,7 +141,7 @@ export class Touches {
   }
 }
 
-function hasExpiryOf({ expiresAtMs }: Touch, sibling: Sibling): boolean {
+function hasExpiryOf({ expiresAtMs, tookMs }: Touch, sibling: Sibling): boolean {
   const endMs = expiryOf(sibling) ?? Number.POSITIVE_INFINITY;
-  return endMs >= expiresAtMs && endMs <= Math.max(expiresAtMs + TOLERANCE_MS, sibling.writtenAtMs);
+  return endMs >= expiresAtMs && endMs <= Math.max(expiresAtMs + tookMs + TOLERANCE_MS, sibling.writtenAtMs);
 }

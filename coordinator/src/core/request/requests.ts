@@ -1,7 +1,7 @@
 import { type Context, emptyContext, isTruncated, withoutPruned } from '@circlet/shared/causality/context.ts';
 import { hasExpired, touched } from '@circlet/shared/causality/expiry.ts';
 import { knowsWrite, type WriteId } from '@circlet/shared/causality/key-state.ts';
-import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
+import { CLOCK_ERROR_MS, SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { OperationReport, ResultCode, OperationSubject } from '../rpc/report.ts';
 import type { Admission } from '../admission/admission.ts';
@@ -195,10 +195,13 @@ export class Requests {
    * Replicates what was read, with the new expiry, as if it were a retry of one of its writes. It does so even if nothing
    * changes, because an earlier touch may have reached fewer than W replicas.
    */
-  private touch(request: TouchRequest, read: ReadResult, deadlineMs: number): void {
-    const { atMs, expiresAtMs } = request;
+  private touch(request: TouchRequest, stored: ReadResult, deadlineMs: number): void {
+    const readMs = this.step.nowMs - (deadlineMs - request.quorum.timeoutMs);
+    // A reap round may be removing what expired CLOCK_ERROR_MS ago, and its tombstone would win over the touch.
+    const atMs = request.atMs + Math.max(0, Math.floor(readMs - CLOCK_ERROR_MS / 2));
+    const read = { ...stored, atMs };
     const live = read.state.siblings.find((sibling) => !sibling.deleted && !hasExpired(sibling, atMs));
-    const state = touched(read.state, atMs, expiresAtMs);
+    const state = touched(read.state, atMs, request.expiresAtMs, readMs);
     if (live === undefined) this.respond(request, { kind: 'read', read });
     else if (state === undefined) this.fail(request, { code: 'history_full' });
     else {
