@@ -19,12 +19,12 @@ export type Edit = { readonly path: readonly string[] } & (
 export type Command = {
   /** `absent`, `*` for any live value, or the ETag that the value must have. */
   readonly condition?: string;
-} & // `ttlIf` is what the key must lack for the TTL to apply. Otherwise it keeps its expiry.
-(
+} & (
   | {
       readonly kind: 'put';
       readonly value: Json;
       readonly ttlSeconds?: number;
+      /** What the key must lack for the TTL to apply. Otherwise it keeps its expiry. */
       readonly ttlIf?: 'no_value' | 'no_expiry';
     }
   | {
