@@ -13,7 +13,8 @@ const PROGRESS_EVERY_MS = 5_000;
 export async function downgrade(args: readonly string[]): Promise<void> {
   const { dataDir } = readOptions({ dataDir: restoreOptions.dataDir }, args, process.env);
   const path = join(dataDir, STORE_FILE);
-  if (!existsSync(path)) throw new OptionError(`${dataDir} has no store`);
+  if (!existsSync(path))
+    throw new OptionError(`${dataDir} has no store.sqlite: name the directory of one storage node`);
   // Imported lazily because it loads node:sqlite, which the memory engine does not need.
   const { SqliteStore } = await import('./sqlite/sqlite-store.ts');
   const store = new SqliteStore({ path, cacheKiB: 64 * 1024 });

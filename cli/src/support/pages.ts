@@ -54,7 +54,7 @@ export async function eachPage(
 export function exitFor(missing: number): ExitCode {
   if (missing === 0) return EXIT.ok;
   sayWarning(
-    `too few owners of ${plural(missing, 'vnode')} were reachable, so keys may be missing. Run it again when all nodes are up.`,
+    `too few owners of ${plural(missing, 'vnode')} were reachable, so keys may be missing. Run it again when all nodes are up and none is refilling.`,
   );
   return EXIT.unavailable;
 }
