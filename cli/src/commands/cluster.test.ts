@@ -69,10 +69,10 @@ describe('cluster plan', () => {
       stderr: '',
       stdout: Buffer.from(
         [
-          'epoch 8 would begin the change: 1,359 vnodes, about 120.0 MiB, in about 1m01s',
+          'epoch 8 would begin the change: 1,359 vnodes, about 120.0 MiB, in about 49s',
           'FROM       TO  VNODES     BYTES  SECONDS',
-          'storage-0  n4      57  80.0 MiB       18',
-          'storage-1  n4   1,300  40.0 MiB       41',
+          'storage-0  n4      57  80.0 MiB       10',
+          'storage-1  n4   1,300  40.0 MiB       37',
           '-          n5       2       0 B        1',
           '',
           'Commit it with:',
@@ -125,8 +125,8 @@ describe('cluster plan', () => {
     expect(jsonOf(await run('plan', 'replace', 'a', 'n4', '-o', 'json'))).toEqual({
       digest: DIGEST,
       epoch: 8,
-      transfers: PLAN.transfers.map((each, i) => ({ ...each, seconds: [18, 41, 1][i] })),
-      seconds: 61,
+      transfers: PLAN.transfers.map((each, i) => ({ ...each, seconds: [10, 37, 1][i] })),
+      seconds: 49,
       givenUp: [],
       waitsFor: [],
       commit: `circlet cluster commit ${DIGEST} replace a n4`,
