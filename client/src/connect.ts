@@ -1,7 +1,8 @@
 import { AtomicHandle } from './atomic/handle.ts';
 import { Lanes } from './atomic/lanes.ts';
 import type { AtomicBucket, AtomicBucketOptions } from './atomic/types.ts';
-import { type Bucket, BucketHandle, type BucketOptions } from './bucket.ts';
+import { BucketHandle } from './bucket.ts';
+import type { Bucket, BucketOptions } from './bucket-types.ts';
 import { invalidParameter } from './errors.ts';
 import { fetchTransport } from './transport/fetch-transport.ts';
 import { Http } from './transport/http.ts';

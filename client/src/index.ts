@@ -1,5 +1,12 @@
 export type * from './atomic/types.ts';
-export type { Bucket, BucketOptions, KeysOptions, Merge, TouchOptions, WriteOptions } from './bucket.ts';
+export type {
+  Bucket,
+  BucketOptions,
+  KeysOptions,
+  Merge,
+  TouchOptions,
+  WriteOptions,
+} from './bucket-types.ts';
 export { UNCHANGED } from './change.ts';
 export type { StandardSchema } from './codec.ts';
 export { type Circlet, connect, type ConnectOptions } from './connect.ts';

@@ -7,7 +7,7 @@ import type {
   PatchOptions,
   UpdateOptions,
 } from './atomic/types.ts';
-import type { Bucket, BucketOptions, KeysOptions, WriteOptions } from './bucket.ts';
+import type { Bucket, BucketOptions, KeysOptions, WriteOptions } from './bucket-types.ts';
 import { invalidParameter } from './errors.ts';
 import { checkedOption, isRecord, type OptionName } from './option-types.ts';
 import { beforeWrite, type RawClient } from './raw.ts';

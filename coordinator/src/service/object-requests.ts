@@ -1,7 +1,8 @@
 import { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
 import { unreachable } from '@circlet/shared/assert.ts';
 import type { Context } from '@circlet/shared/causality/context.ts';
-import { asOf, exactTtl, expiryOf, secondsLeft, SHORTENINGS_MAX } from '@circlet/shared/causality/expiry.ts';
+import { asOf, secondsLeft } from '@circlet/shared/causality/expiry.ts';
+import { exactTtl, expiryOf, SHORTENINGS_MAX } from '@circlet/shared/causality/ttl.ts';
 import { findWrite, liveSiblings, type Sibling } from '@circlet/shared/causality/key-state.ts';
 import type { WriteId } from '@circlet/shared/causality/write-id.ts';
 import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';

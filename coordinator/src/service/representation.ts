@@ -1,5 +1,6 @@
 import { contextOfSome } from '@circlet/shared/causality/context.ts';
-import { asOf, expiryOf, isExpired, secondsLeft } from '@circlet/shared/causality/expiry.ts';
+import { asOf, isExpired, secondsLeft } from '@circlet/shared/causality/expiry.ts';
+import { expiryOf } from '@circlet/shared/causality/ttl.ts';
 import type { Sibling } from '@circlet/shared/causality/key-state.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';

@@ -1,6 +1,7 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { deletionOf, exactTtl, expiryOf, SHORTENINGS_MAX, touched } from './expiry.ts';
+import { deletionOf, touched } from './expiry.ts';
+import { exactTtl, expiryOf, SHORTENINGS_MAX } from './ttl.ts';
 import { type KeyState, merge, type Sibling, stateOfOnly } from './key-state.ts';
 import { decodeState, encodeState } from './state-codec.ts';
 

@@ -1,6 +1,6 @@
 import { type SupersededIds, compact, isAmong, isSuperseded, unionOfSorted } from './superseded-ids.ts';
 import { type Dot, compareDots } from './dot.ts';
-import { mergedTtl } from './expiry.ts';
+import { mergedTtl } from './ttl.ts';
 import { covers, emptyHistory, hasDot, type History, historyOf, union } from './history.ts';
 import type { WriteId } from './write-id.ts';
 
@@ -57,7 +57,7 @@ export interface Sibling {
   readonly writtenAtMs: number;
   /**
    * The time to live, at least 1, after which the value reads as a tombstone. Undefined: no expiry. A touch stores more
-   * than seconds here, so read it only through `expiry.ts`.
+   * than seconds here, so read it only through `ttl.ts`.
    */
   readonly ttlSeconds?: number | undefined;
   /** CRC-32 of the body, computed when it enters the cluster and verified when it leaves. */

@@ -1,4 +1,4 @@
-import { expiryOf } from '@circlet/shared/causality/expiry.ts';
+import { expiryOf } from '@circlet/shared/causality/ttl.ts';
 import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { pruneAtomic } from '@circlet/shared/atomic/prune.ts';
 import { RECEIPT_MS } from '@circlet/shared/atomic/receipts.ts';

@@ -45,6 +45,7 @@ const OBJECT_REQUESTS = 'coordinator/src/service/object-requests.ts';
 const OPERATION = 'shared/src/atomic/operation.ts';
 const CONTEXT = 'shared/src/causality/context.ts';
 const EXPIRY = 'shared/src/causality/expiry.ts';
+const TTL = 'shared/src/causality/ttl.ts';
 const HISTORY = 'shared/src/causality/history.ts';
 const KEY_STATE = 'shared/src/causality/key-state.ts';
 const PRUNE = 'shared/src/causality/prune.ts';
@@ -972,7 +973,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'touch-lost-in-merge',
     breaks: 'rule 33: a merge keeps the expiry that the put gave a value',
-    file: EXPIRY,
+    file: TTL,
     from: 'return isOtherAhead ? ttlFrom',
     to: 'return isOtherAhead && rankOf(kept) > 0 ? ttlFrom',
   },

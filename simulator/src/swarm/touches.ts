@@ -1,5 +1,6 @@
 import type { ReadResult } from '@circlet/coordinator/core/client.ts';
-import { asOf, expiryOf } from '@circlet/shared/causality/expiry.ts';
+import { asOf } from '@circlet/shared/causality/expiry.ts';
+import { expiryOf } from '@circlet/shared/causality/ttl.ts';
 import { liveSiblings, type Sibling } from '@circlet/shared/causality/key-state.ts';
 import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import { equalBytes } from '@circlet/shared/codec/bytes.ts';

@@ -1,5 +1,5 @@
 import { type Context, contextOfSome } from '@circlet/shared/causality/context.ts';
-import { ttlFrom } from '@circlet/shared/causality/expiry.ts';
+import { ttlFrom } from '@circlet/shared/causality/ttl.ts';
 import { hasDot } from '@circlet/shared/causality/history.ts';
 import { knowsWrite, type Sibling } from '@circlet/shared/causality/key-state.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';

@@ -1,4 +1,4 @@
-import { expiryOf } from '@circlet/shared/causality/expiry.ts';
+import { expiryOf } from '@circlet/shared/causality/ttl.ts';
 import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { hasPendingClaim, registerOf, valueOf } from '@circlet/shared/atomic/register.ts';
 import { type KeyState, liveSiblings } from '@circlet/shared/causality/key-state.ts';

@@ -1,6 +1,6 @@
 import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { contentIn, registerOf } from '@circlet/shared/atomic/register.ts';
-import { expiryOf } from '@circlet/shared/causality/expiry.ts';
+import { expiryOf } from '@circlet/shared/causality/ttl.ts';
 import { decodeState, outlineOf } from '@circlet/shared/causality/state-codec.ts';
 import { DecodeError, Reader } from '@circlet/shared/codec/bytes.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
