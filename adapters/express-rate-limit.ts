@@ -1,6 +1,6 @@
 import { type AtomicBucket, CircletError, type Entry } from 'circlet/client';
 import type { ClientRateLimitInfo, Options, Store } from 'express-rate-limit';
-import { clientOf, type StoreOptions, ttlSecondsOf } from './options.ts';
+import { checked, clientOf, type StoreOptions, ttlSecondsOf } from './options.ts';
 
 export type RateLimitStoreOptions = StoreOptions & {
   /** Precedes each key: `hits:` by default. Limiters that share a bucket need different prefixes. */
@@ -15,7 +15,8 @@ export class CircletStore implements Store {
   readonly #hits: AtomicBucket<number>;
   #ttlSeconds = 60;
 
-  constructor({ prefix = 'hits:', ...options }: RateLimitStoreOptions) {
+  constructor(given: RateLimitStoreOptions) {
+    const { prefix = 'hits:', ...options } = checked('CircletStore', given, ['prefix']);
     this.#hits = clientOf(options).atomic(options.bucket ?? 'rate-limits');
     this.#keyPrefix = prefix;
     this.prefix = `${this.#hits.name}/${prefix}`;

@@ -1,7 +1,7 @@
 import { callbackify } from 'node:util';
 import { type AtomicBucket, CircletError, type RawClient } from 'circlet/client';
 import session, { type SessionData } from 'express-session';
-import { clientOf, type StoreOptions, ttlSecondsOf } from './options.ts';
+import { checked, clientOf, type StoreOptions, ttlSecondsOf } from './options.ts';
 
 export type SessionStoreOptions = StoreOptions & {
   /** The lifetime of a session whose cookie has no `maxAge`: one day by default. */
@@ -21,8 +21,9 @@ export class CircletStore extends session.Store {
   /** The id under which each session object is known to have been stored. */
   readonly #storedAs = new WeakMap<object, string>();
 
-  constructor({ ttlSeconds = 86_400, ...options }: SessionStoreOptions) {
+  constructor(given: SessionStoreOptions) {
     super();
+    const { ttlSeconds = 86_400, ...options } = checked('CircletStore', given, ['ttlSeconds']);
     const client = clientOf(options);
     this.#raw = client.raw;
     this.#sessions = client.atomic(options.bucket ?? 'sessions');

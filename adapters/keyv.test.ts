@@ -56,3 +56,8 @@ it('a store refuses an option that it would ignore', () => {
   expect(() => new KeyvCirclet({ url, buckt: 'b' } as never)).toThrow('no option "buckt"');
   expect(() => new KeyvCirclet({ client, token: 't' })).toThrow('"token"');
 });
+
+it('a store that gets no object of options shows the two forms', () => {
+  for (const given of [undefined, url, new URL(url), client])
+    expect(() => new KeyvCirclet(given as never)).toThrow('{ url }, or { client }');
+});

@@ -1,5 +1,5 @@
 import type { Bucket } from 'circlet/client';
-import { newestTexts, type StoreOptions, ttlSecondsOf } from './options.ts';
+import { checked, newestTexts, type StoreOptions, ttlSecondsOf } from './options.ts';
 
 /**
  * A store for Keyv 5 and 6: `new Keyv({ store: new KeyvCirclet({ url }) })`. It has no `has`, because Keyv then reads
@@ -13,7 +13,7 @@ export class KeyvCirclet {
   readonly #values: Bucket<string>;
 
   constructor(options: StoreOptions) {
-    this.#values = newestTexts(options, 'keyv');
+    this.#values = newestTexts(checked('KeyvCirclet', options), 'keyv');
   }
 
   async get(key: string): Promise<string | undefined> {

@@ -1,4 +1,5 @@
 import { TTL_SECONDS_MAX } from '@circlet/client/limits.ts';
+import { CONNECT } from '@circlet/client/options.ts';
 import { type Bucket, type Circlet, connect, type ConnectOptions } from 'circlet/client';
 
 /** A client, or the options from which to create one, and the bucket to use. */
@@ -6,12 +7,36 @@ export type StoreOptions = ({ readonly client: Circlet } | ConnectOptions) & {
   readonly bucket?: string | undefined;
 };
 
+/** Returns the options if a store can use them all. `own` names those that only this store has. */
+export function checked<O extends StoreOptions>(
+  store: string,
+  options: O,
+  own: readonly (keyof O & string)[] = [],
+): O {
+  const given: unknown = options;
+  if (
+    typeof given !== 'object' ||
+    given === null ||
+    given instanceof URL ||
+    Array.isArray(given) ||
+    typeof options.bucket === 'function'
+  )
+    throw new TypeError(
+      `${store} takes an object of options: { url }, or { client } with a result of connect().`,
+    );
+  const names = ['client', 'bucket', ...own, ...('client' in given ? [] : CONNECT)];
+  const [unknown] =
+    Object.entries(given).find(
+      ([name, value]) => !names.includes(name) && (value ?? undefined) !== undefined,
+    ) ?? [];
+  if (unknown === undefined) return options;
+  const others = 'client' in given ? ' Options of the connection belong to the connect() of the client.' : '';
+  throw new TypeError(`${store} has no option "${unknown}". It takes ${names.join(', ')}.${others}`);
+}
+
 export function clientOf({ bucket: _bucket, ...options }: StoreOptions): Circlet {
   if (!('client' in options)) return connect(options);
-  const { client, ...others } = options;
-  const [unknown] = Object.keys(others);
-  if (unknown !== undefined)
-    throw new TypeError(`The option "${unknown}" is unknown, or belongs to the connect() of the client.`);
+  const { client } = options;
   if (typeof client?.bucket !== 'function') throw new TypeError('client must be a result of connect().');
   return client;
 }

@@ -53,3 +53,7 @@ it("an item takes its ttl from the call or from the driver, and getMeta adds the
     { ttl: expect.closeTo(3000, -2), tag: 'a' },
   ]);
 });
+
+it('the driver lists its own options when it refuses one', () => {
+  expect(() => circletDriver({ ttlSeconds: 1 } as never)).toThrow(/"ttlSeconds".*bucket, ttl, url/);
+});

@@ -1,6 +1,6 @@
 import type { Bucket } from 'circlet/client';
 import type { Driver, TransactionOptions } from 'unstorage';
-import { newestTexts, type StoreOptions, ttlSecondsOf } from './options.ts';
+import { checked, newestTexts, type StoreOptions, ttlSecondsOf } from './options.ts';
 
 export type DriverOptions = StoreOptions & {
   /** The lifetime in seconds of items that are set without a `ttl`. */
@@ -8,7 +8,8 @@ export type DriverOptions = StoreOptions & {
 };
 
 /** A driver for unstorage: `createStorage({ driver: circletDriver({ url }) })`. */
-export function circletDriver({ ttl: defaultTtl, ...options }: DriverOptions): Driver<never, Bucket<string>> {
+export function circletDriver(driverOptions: DriverOptions): Driver<never, Bucket<string>> {
+  const { ttl: defaultTtl, ...options } = checked('circletDriver', driverOptions, ['ttl']);
   const items = newestTexts(options, 'unstorage');
   const ttlOf = ({ ttl = defaultTtl }: TransactionOptions = {}) => ({
     ttlSeconds: ttl ? ttlSecondsOf(ttl * 1000) : (ttl as number | undefined),
