@@ -56,7 +56,10 @@ export function querySchemas(replicas: number) {
       'The lower bound of the keys, inclusive, in both directions. It must not come after `end`.',
     ),
     end: keyText('The upper bound of the keys, exclusive, in both directions.'),
-    reverse: z.enum(['0', '1']).optional().describe('Whether to list the greatest key first.'),
+    reverse: z
+      .enum(['0', '1', 'false', 'true'])
+      .optional()
+      .describe('Whether to list the greatest key first.'),
     delimiter: keyText(
       'Keys that contain it after the prefix are left out, and `prefixes` has their folders.',
     ),

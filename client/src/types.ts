@@ -223,7 +223,7 @@ export interface KeySummary {
   readonly key: string;
   /** The size of the value, or of the siblings that a read returns. */
   readonly bytes: number | undefined;
-  /** Set if the key has concurrent values. The fields below are then undefined. */
+  /** Set if the key has concurrent values. Of the fields below it then has only the last expiry, if all values expire. */
   readonly siblingCount: number | undefined;
   readonly contentType: string | undefined;
   /** In ISO 8601, as is `expiresAt`. */

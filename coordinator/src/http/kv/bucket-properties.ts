@@ -6,6 +6,7 @@ import {
   propertyChangesSchema,
 } from '@circlet/api/buckets.ts';
 import { LAST_WRITE_WINS, SIBLINGS } from '@circlet/api/codes.ts';
+import { TTL_SECONDS_MAX } from '@circlet/shared/protocol/limits.ts';
 import type * as z from 'zod';
 import { RIGHTS } from '../../auth/principal.ts';
 import type { Buckets } from '../../service/buckets/buckets.ts';
@@ -121,8 +122,11 @@ function refusalOf(issue: z.core.$ZodIssue | undefined) {
     typeof name === 'string' && name in propertiesSchema.shape
       ? propertiesSchema.shape[name as keyof Properties].description
       : undefined;
-  if (typeof name === 'string' && description !== undefined)
-    return invalidParameter(name, `${name} is not valid. ${description}`);
+  if (typeof name === 'string' && description !== undefined) {
+    const range = name === 'ttlSeconds' ? ` Give a whole number from 1 to ${TTL_SECONDS_MAX}.` : '';
+    const removal = `To remove it, PATCH it with null, or give ${name}= to "circlet buckets set".`;
+    return invalidParameter(name, `${name} is not valid. ${description}${range} ${removal}`);
+  }
   const known = Object.keys(propertiesSchema.shape).join(', ');
   return invalidParameter('body', `The body must be a JSON object with no fields other than ${known}.`);
 }

@@ -88,12 +88,21 @@ describe('key listings', () => {
     expect(JSON.stringify(objects)).not.toMatch(/valueBase64|"siblings"/);
   });
 
+  it('a listing with values=meta gives the last expiry of siblings, and none if one never expires', async () => {
+    const test = testApp();
+    for (const ttl of ['60', '600', '90']) await put(test, 'a', 'v', { 'circlet-ttl': ttl });
+    for (const ttl of ['60', '0']) await put(test, 'b', 'v', { 'circlet-ttl': ttl });
+    const { objects } = await page(test, '?values=meta');
+    expect(objects[0]).toMatchObject({ ttlSeconds: 600, expiresAt: expect.any(String) });
+    expect(objects[1]).not.toHaveProperty('expiresAt');
+  });
+
   it('a forward cursor is a position in base64url, as in every release, and no cursor changes direction', async () => {
     const test = await filled('a', 'b', 'c');
     expect((await page(test, '?limit=1')).cursor).toBe('YQA');
     expect((await page(test, '?cursor=YQA')).keys).toEqual(['b', 'c']);
     await expect(page(test, '?cursor=YQA&reverse=1')).rejects.toThrow(/^400 .*without reverse=1/);
-    const { cursor } = await page(test, '?limit=1&reverse=1');
+    const { cursor } = await page(test, '?limit=1&reverse=true');
     await expect(page(test, `?cursor=${cursor}`)).rejects.toThrow(/^400 .*with reverse=1/);
   });
 
@@ -150,7 +159,7 @@ describe('key listings', () => {
     '?start=%FF',
     '?end=%00',
     '?delimiter=%C3',
-    '?reverse=true',
+    '?reverse=yes',
     '?reverse=1&cursor=r.',
     '?w=1',
   ])('a listing with the query %s gets 400', async (query) => {

@@ -1,4 +1,4 @@
-import type { BatchResult } from '@circlet/api/objects.ts';
+import type { BatchResult, Sibling } from '@circlet/api/objects.ts';
 import { ListOrder, type ListRange } from '@circlet/shared/protocol/list-order.ts';
 import { SMALL_BYTES_MAX, TIMEOUT_MS_MIN, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { type FullKey, splitKey } from '@circlet/shared/ring/key.ts';
@@ -293,7 +293,19 @@ function summaryOf({ valueBase64, siblings, ...rest }: BatchResult): object {
     ...rest,
     bytes: siblings.reduce((sum, sibling) => sum + Buffer.byteLength(sibling.valueBase64, 'base64'), 0),
     siblingCount: siblings.length + (rest.siblingsOmitted ?? 0),
+    // An omitted sibling may outlive the others.
+    ...(rest.siblingsOmitted ? {} : lastExpiryOf(siblings)),
   };
+}
+
+/** A key lasts as long as any of its values. */
+function lastExpiryOf(siblings: readonly Sibling[]): object {
+  const values = siblings.filter(({ deleted }) => !deleted);
+  if (values.some(({ expiresAt }) => expiresAt === undefined)) return {};
+  const last = values
+    .toSorted((a, b) => Date.parse(a.expiresAt ?? '') - Date.parse(b.expiresAt ?? ''))
+    .at(-1);
+  return { ttlSeconds: last?.ttlSeconds, expiresAt: last?.expiresAt };
 }
 
 const keyText = (key: FullKey) => Buffer.from(splitKey(key).key).toString();

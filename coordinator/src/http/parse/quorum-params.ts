@@ -89,7 +89,7 @@ function listParamsOf(query: z.output<QueryRules['list']>, replicas: number): Li
     start,
     end,
     delimiter,
-    reverse: query.reverse === '1',
+    reverse: query.reverse === '1' || query.reverse === 'true',
     cursor,
     limit: query.limit ?? KEYS_DEFAULT,
     values: values === 'meta' ? values : values === '1',
