@@ -104,3 +104,20 @@ test.each([
     expect([code, stderr, proxy.seen]).toEqual([EXIT.usage, expect.stringContaining(message), []]);
   },
 );
+
+test('import --all stores no key if the token may not store the properties, and needs no right for those that are there', async () => {
+  const writer = edit<CallerAccess>(({ name }) => ({
+    name,
+    grants: [
+      { buckets: ['*'], may: ['write'] },
+      { buckets: ['other*'], may: ['admin'] },
+    ],
+  }));
+  proxy.fault = ({ path }) => (path === '/v1/access' ? writer : undefined);
+  const stdin = `{"bucket":"guarded","properties":{"w":1}}\n{"bucket":"guarded",${KEY}`;
+  const run = () => callCli(['import', '--all', '-', '--url', proxy.url], { stdin });
+  expect(await run()).toMatchObject({ code: EXIT.failure, stderr: expect.stringContaining('lacks "admin"') });
+  expect((await raw.get('guarded', 'k')).siblings).toEqual([]);
+  await raw.setBucket('guarded', { w: 1 });
+  expect((await run()).code).toBe(EXIT.ok);
+});

@@ -8,7 +8,7 @@ import { Failure, explain, usageFailure } from '../output/failure.ts';
 import { formatCount, plural } from '../output/human.ts';
 import { EXISTS } from '../import/atomic-sender.ts';
 import { Destinations } from '../import/destinations.ts';
-import { type RestoredProperties, restoreProperties } from '../import/properties.ts';
+import { checkMayRestore, type RestoredProperties, restoreProperties } from '../import/properties.ts';
 import { showProgress } from '../import/report/display.ts';
 import { ErrorsFile, errorEntry } from '../import/report/errors-file.ts';
 import type { PropertiesLine } from '../import/read/export-line.ts';
@@ -62,7 +62,7 @@ export function addImport(program: Command): void {
     .description(
       'Store the records of a JSON or CSV file (- for stdin), each under the key that --key names. Without --key, ' +
         'the file is a JSON object of keys and values, or one that "circlet export" wrote. Run it again after an ' +
-        'interruption or a failure: no record is stored twice. A key that has another value gets a sibling, unless ' +
+        'interruption or a failure: with the same token, no record is stored twice. A key that has another value gets a sibling, unless ' +
         '--replace is given. An atomic key that has another value fails instead.',
     )
     .usage('[options] <bucket> <file>\n       circlet import [options] --all <file>')
@@ -124,7 +124,12 @@ async function runImport(bucket: string, path: string, options: Options): Promis
   check(bucket, path, options);
   const isAll = options.all === true;
   const withProperties = new Map<string, PropertiesLine>();
-  const reader = exportReader(isAll ? (line) => void withProperties.set(line.bucket, line) : undefined);
+  const unchecked: PropertiesLine[] = [];
+  const onProperties = (line: PropertiesLine): void => {
+    withProperties.set(line.bucket, line);
+    unchecked.push(line);
+  };
+  const reader = exportReader(isAll ? onProperties : undefined);
   const input = await openInput(path, isAll ? { ...options, format: 'ndjson' } : options, reader).catch(
     (error: unknown) => {
       throw error instanceof InputError ? unreadable(path, error) : error;
@@ -142,10 +147,13 @@ async function runImport(bucket: string, path: string, options: Options): Promis
     stop.abort();
   });
 
+  const restoring = { mode: modeOf(options), retryForMs: options.retryFor, stop: stop.signal };
+  // An export has its properties before its keys, so this fails before any key is sent.
+  const checkRights = (): Promise<void> => checkMayRestore(client, unchecked.splice(0), restoring);
   const startedMs = performance.now();
   const display = showProgress(() => ({ ...progressOf(tally), totalBytes: input.totalBytes }));
   const ending = await importer
-    .run(chunksOf(input, importer.halted, errorsFile, options))
+    .run(chunksOf(input, importer.halted, errorsFile, options, checkRights))
     .catch((error: unknown) => {
       if (error instanceof InputError) return { kind: 'unreadable' as const, error };
       throw error;
@@ -153,7 +161,6 @@ async function runImport(bucket: string, path: string, options: Options): Promis
     .finally(() => display.stop());
   const elapsedMs = performance.now() - startedMs;
   const isFinished = ending.kind === 'finished';
-  const restoring = { mode: modeOf(options), retryForMs: options.retryFor, stop: stop.signal };
   const properties =
     isAll && isFinished
       ? await restoreProperties(client, [...withProperties.values()], restoring)
@@ -246,8 +253,10 @@ async function* chunksOf(
   halted: AbortSignal,
   errorsFile: ErrorsFile | undefined,
   { atomic }: AtomicOption,
+  beforeChunk: () => Promise<void>,
 ): AsyncGenerator<Chunk> {
   for await (const chunk of input.chunks(halted)) {
+    await beforeChunk();
     yield atomic === true ? { ...chunk, records: chunk.records.map(asAtomic) } : chunk;
     await errorsFile?.flush();
   }
@@ -301,10 +310,11 @@ function adviceFor(failed: number, { retryable, failures }: Tally): string {
     tooLarge === 0
       ? ''
       : ' For a value that is too large, split the record, or store one field of it with --value.';
-  if (retryable >= failed) return 'Run the import again to retry them: no record is stored twice.';
+  if (retryable >= failed)
+    return 'Run the import again to retry them: with the same token, no record is stored twice.';
   const them =
     retryable === 0 ? 'them' : `the ${formatCount(failed - retryable)} that cannot be stored as they are,`;
-  return `Correct ${them} and run the import again: no record is stored twice.${limit}`;
+  return `Correct ${them} and run the import again: with the same token, no record is stored twice.${limit}`;
 }
 
 function conclude(

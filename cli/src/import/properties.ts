@@ -1,8 +1,10 @@
 import { isDeepStrictEqual } from 'node:util';
 import { CircletError, type RawClient } from '@circlet/client/index.ts';
-import { explain } from '../output/failure.ts';
+import { EXIT } from '../output/exit-codes.ts';
+import { explain, explaining, Failure } from '../output/failure.ts';
 import { formatCount, printable } from '../output/human.ts';
 import { showLine } from '../output/progress-display.ts';
+import { grantedBuckets } from '../support/grants.ts';
 import { withRetry } from '../support/with-retry.ts';
 import type { PropertiesLine } from './read/export-line.ts';
 import type { SenderOptions } from './sender.ts';
@@ -15,6 +17,47 @@ export interface RestoredProperties {
   readonly kept: number;
   /** A message for each bucket whose properties were not stored. */
   readonly failures: readonly string[];
+}
+
+/**
+ * Fails if {@link restoreProperties} would lack the right for one of the lines. An import checks this before it stores keys,
+ * because a second run with another token would store each of them again, as a sibling.
+ */
+export async function checkMayRestore(
+  client: RawClient,
+  lines: readonly PropertiesLine[],
+  { mode, retryForMs }: { readonly mode: SenderOptions['mode']; readonly retryForMs: number },
+): Promise<void> {
+  if (lines.length === 0) return;
+  const read = <T>(call: () => Promise<T>): Promise<T> =>
+    explaining('check the rights of the token', withRetry(call, retryForMs));
+  const patterns = await read(() =>
+    grantedBuckets(client).then(
+      (granted) => granted('admin'),
+      (error: unknown) => {
+        // A coordinator of an earlier release cannot tell.
+        if (error instanceof CircletError && error.status === 404) return ['*'];
+        throw error;
+      },
+    ),
+  );
+  const denied = lines.filter(
+    ({ bucket }) =>
+      !patterns.some((each) => (each.endsWith('*') ? bucket.startsWith(each.slice(0, -1)) : each === bucket)),
+  );
+  if (denied.length === 0) return;
+  const present = new Map(
+    (await read(() => client.buckets())).map(({ bucket, properties }) => [bucket, properties]),
+  );
+  const line = denied.find(
+    ({ bucket, properties }) =>
+      !present.has(bucket) || (mode !== 'ifAbsent' && !isDeepStrictEqual(present.get(bucket), properties)),
+  );
+  if (line === undefined) return;
+  throw new Failure(
+    `cannot store the properties of ${printable(line.bucket)}: the token lacks "admin" on that bucket. Use a token that has it.`,
+    EXIT.failure,
+  );
 }
 
 /**

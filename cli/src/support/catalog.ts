@@ -1,8 +1,7 @@
-import type { CallerAccess } from '@circlet/api/access.ts';
 import type { BucketInfo, RawClient } from '@circlet/client/index.ts';
-import { jsonOf } from '@circlet/client/responses.ts';
 import { EXIT } from '../output/exit-codes.ts';
 import { explaining, Failure } from '../output/failure.ts';
+import { grantedBuckets } from './grants.ts';
 import { withRetry } from './with-retry.ts';
 
 /** All buckets of a cluster or a backup. */
@@ -16,15 +15,8 @@ export interface Catalog {
 export async function catalogOf(client: RawClient, retryForMs: number): Promise<Catalog> {
   const read = <T>(call: () => Promise<T>): Promise<T> =>
     explaining('list the buckets', withRetry(call, retryForMs));
-  const access = await read(async () =>
-    jsonOf(await client.request({ path: '/v1/access' }), {
-      grants: [{ buckets: ['string'], may: ['string'] }],
-    }),
-  );
-  const rights = (access as CallerAccess).grants.flatMap(({ buckets, may }) =>
-    buckets.includes('*') ? may : [],
-  );
-  if (!rights.includes('list') || !rights.includes('read')) {
+  const granted = await read(() => grantedBuckets(client));
+  if (!granted('list').includes('*') || !granted('read').includes('*')) {
     throw new Failure(
       'the token lacks "list" or "read" on all buckets (*), so --all could miss some. Use another token, or name a bucket.',
       EXIT.failure,

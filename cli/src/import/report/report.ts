@@ -121,7 +121,7 @@ function alreadyThere({ alreadyThere: present, unchanged }: Report, { replace, a
   if (replace === true) return `${formatCount(unchanged)} unchanged; other values were replaced`;
   if (present !== null) return `${formatCount(present)} with another value, left as they were`;
   if (atomic === true) return `${formatCount(unchanged)} unchanged`;
-  return 'not checked: a repeated record is not stored twice; beside another value it becomes a sibling, unless --replace is given';
+  return 'not checked: a record repeated with the same token is not stored twice; beside another value it becomes a sibling, unless --replace is given';
 }
 
 function repeatedKeys({ replace, atomic }: Mode): string {
