@@ -11,7 +11,7 @@ interface CallOptions {
   readonly env?: Readonly<Record<string, string>>;
   readonly stdin?: Buffer | string | undefined;
   /** The stream that should appear to be a terminal. */
-  readonly terminal?: 'stdout' | 'stderr';
+  readonly terminal?: 'stdout' | 'stderr' | 'both';
 }
 
 /**
@@ -28,8 +28,8 @@ export async function callCli(
   using _ = vi
     .spyOn(process, 'stdin', 'get')
     .mockReturnValue(Readable.from([Buffer.from(stdin)], { objectMode: false }) as typeof process.stdin);
-  using stdout = captured(process.stdout, terminal === 'stdout');
-  using stderr = captured(process.stderr, terminal === 'stderr');
+  using stdout = captured(process.stdout, terminal === 'stdout' || terminal === 'both');
+  using stderr = captured(process.stderr, terminal === 'stderr' || terminal === 'both');
   try {
     const code = await exitCodeOf(args);
     return { code, stdout: stdout.bytes(), stderr: stderr.bytes().toString() };

@@ -30,7 +30,9 @@ function only(...names: readonly string[]) {
 }
 
 test('buckets prints a table of the buckets that have data or properties', async () => {
-  expect((await run()).stdout.toString()).toBe('no bucket has data or properties\n');
+  expect((await run()).stdout.toString()).toBe(
+    'no bucket has data or properties\nData is shown only for the buckets that the token may list.\n',
+  );
   await set('carts', { r: 2 });
   await set('carts', { r: 1, w: 'all' });
   await set('é', { sloppy: false });
@@ -44,7 +46,7 @@ test('buckets prints a table of the buckets that have data or properties', async
       'carts      2   10 B            -             -  r=1 w=all           2  3d00h ago',
       'demo       1    5 B            1           5 B  -                   0  -',
       'é          -      -            -             -  sloppy=false        1  3d00h ago',
-      'Keys and bytes are estimates that may lag.',
+      'Keys and bytes are estimates that may lag. Data is shown only for the buckets that the token may list.',
       '',
     ]);
 });
@@ -102,4 +104,11 @@ test('buckets set reports a refusal by the cluster, and sends nothing for malfor
   expect((await run('set', bucket, 'r')).code).toBe(EXIT.usage);
   expect((await run('set', '..', 'r=1')).code).toBe(EXIT.usage);
   expect(proxy.seen).toHaveLength(1);
+});
+
+test.each([
+  ['ttl=60', /no property "ttl".*ttlSeconds/],
+  ['ttlSeconds=1h', /whole number from 1 to \d+.*null.*ttlSeconds=/],
+])('buckets set %s says what is valid', async (word, message) => {
+  expect(await run('set', 'users', word)).toMatchObject({ code: 2, stderr: expect.stringMatching(message) });
 });

@@ -68,6 +68,17 @@ function addSet(buckets: Command): void {
   });
 }
 
+const PROPERTIES: readonly string[] = [
+  'r',
+  'w',
+  'pr',
+  'pw',
+  'sloppy',
+  'reconcile',
+  'ttlSeconds',
+  'valueBytes',
+] satisfies (keyof BucketInfo['properties'])[];
+
 async function update(
   client: RawClient,
   bucket: string,
@@ -76,6 +87,12 @@ async function update(
   try {
     return await client.updateBucket(bucket, changes);
   } catch (error) {
+    const unknown = Object.keys(changes).find((name) => !PROPERTIES.includes(name));
+    // The cluster decides, since a later release may have more properties, but it never repeats a name.
+    if (error instanceof CircletError && error.status === 400 && unknown !== undefined)
+      throw usageFailure(
+        `a bucket has no property "${unknown}". The properties are ${PROPERTIES.join(', ')}.`,
+      );
     // A coordinator of an earlier release can only replace all properties.
     if (!(error instanceof CircletError && error.status === 405)) throw error;
     const merged = Object.entries<unknown>({ ...(await client.getBucket(bucket)).properties, ...changes });
@@ -99,11 +116,13 @@ function tableOf(withProperties: readonly BucketInfo[], usage: Usage): string {
   const lines = new Map<string, Line>(withProperties.map((each) => [each.bucket, each]));
   for (const each of usage.buckets)
     lines.set(each.bucket, { ...NO_PROPERTIES, ...lines.get(each.bucket), ...each });
-  if (lines.size === 0) return 'no bucket has data or properties\n';
+  if (lines.size === 0) return `no bucket has data or properties\n${VISIBLE}\n`;
   const sorted = [...lines.values()].toSorted((a, b) => (a.bucket < b.bucket ? -1 : 1));
   const columns = [...COLUMNS.slice(0, 1), ...USAGE_COLUMNS, ...COLUMNS.slice(1)];
-  return `${formatTable<Line>(columns, sorted)}Keys and bytes are estimates that may lag.\n`;
+  return `${formatTable<Line>(columns, sorted)}Keys and bytes are estimates that may lag. ${VISIBLE}\n`;
 }
+
+const VISIBLE = 'Data is shown only for the buckets that the token may list.';
 
 const NO_PROPERTIES = { properties: {}, version: 0, changedAt: null };
 

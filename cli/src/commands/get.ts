@@ -29,6 +29,8 @@ interface Options extends GlobalOptions, QuorumOptions, AtomicOption {
   readonly retryFor: number;
 }
 
+const NEWLINE = 0x0a;
+
 export function addGet(program: Command): void {
   const command = program
     .command('get')
@@ -75,8 +77,10 @@ async function printResult(
   const { siblings, omitted } = result;
   const only = onlyValue(result);
   if (only !== undefined) {
-    if (o !== 'json' && output === undefined) await printValue(only.value);
-    if (o !== 'json') noteExpiry(only);
+    if (o === 'json') return EXIT.ok;
+    if (output === undefined) await printValue(only.value);
+    const isUnfinished = (only.value.at(-1) ?? NEWLINE) !== NEWLINE;
+    noteExpiry(only, output === undefined && stdoutIsTerminal() && isUnfinished);
     return EXIT.ok;
   }
   if (siblings.length === 0) {

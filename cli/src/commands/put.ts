@@ -63,7 +63,7 @@ export function addPut(program: Command): void {
     .option('--meta <name=value>', 'metadata to store with the value; repeatable', parseMeta)
     .option(
       '--ttl <duration>',
-      'expire the value after this time: 90s, 15m, 24h; 0s keeps it for ever',
+      'expire the value after this time: 90s, 15m, 24h, 30d; 0s keeps it for ever',
       parseTtl,
     )
     .option('--keep-ttl', "keep the key's present expiry; --ttl then applies only if it has none")

@@ -31,3 +31,11 @@ test('take prints the value also when the response to its delete is lost', async
   proxy.failNext('DELETE', loseResponse);
   expect(await take('--retry-for', '10s')).toEqual([0, 'second']);
 });
+
+test('take points out an ordinary key of the same name', async () => {
+  await connect({ url: cluster.url }).raw.put(bucket, 'plain', 'v');
+  expect(await callCli(['take', bucket, 'plain', '--url', proxy.url])).toMatchObject({
+    code: 3,
+    stderr: expect.stringContaining('ordinary key has this name'),
+  });
+});

@@ -5,6 +5,7 @@ import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { explaining, Failure } from '../output/failure.ts';
 import { sayError, writeJson } from '../output/terminal.ts';
 import { rethrowAfterWrite } from '../output/write-result.ts';
+import { hintAtOrdinaryKey } from '../support/atomic-hints.ts';
 import { checkedName } from '../support/name-checks.ts';
 import { sendWrite } from '../support/send-write.ts';
 import { addRetryOption, clientFrom, type GlobalOptions } from '../support/settings.ts';
@@ -51,6 +52,7 @@ async function take(bucket: string, key: string, options: Options): Promise<Exit
     if (read.siblings.length === 0) {
       await print(read);
       sayError(`${name} not found among the atomic keys.`);
+      await hintAtOrdinaryKey(client, bucket, key);
       return EXIT.notFound;
     }
     if (read.etag === undefined)

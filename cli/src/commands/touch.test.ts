@@ -55,3 +55,12 @@ test('increment gives a TTL to a counter that has none, and its result and its r
     stderr: expect.stringContaining('expires in 4d0'),
   });
 });
+
+test('get starts the expiry on a line of its own on a terminal, and lists that of each sibling', async () => {
+  await run('put', 'k', 'v', '--ttl', '30d');
+  expect((await callCli(argsOf('get', ['k']), { terminal: 'both' })).stderr).toMatch(/^\nThe key expires/);
+  await run('put', 'k', 'w');
+  const table = (await run('get', 'k')).stdout.toString();
+  expect(table).toMatch(/Z +\S+Z +no +v\n/);
+  expect(table).toMatch(/Z +never +no +w\n/);
+});

@@ -33,7 +33,7 @@ export function addTouch(program: Command): void {
     .argument('<key>')
     .requiredOption(
       '--ttl <duration>',
-      'expire the value this long from now: 90s, 15m, 24h; 0s keeps it for ever',
+      'expire the value this long from now: 90s, 15m, 24h, 30d; 0s keeps it for ever',
       parseTtl,
     );
   addAtomicOption(command);

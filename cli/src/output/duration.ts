@@ -1,14 +1,16 @@
-/** Parses and formats durations such as `500ms`, `2s`, `1.5m` and `1h`. */
-const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
+/** Parses and formats durations such as `500ms`, `2s`, `1.5m`, `30d` and `2h05m`. */
+const UNIT_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 /**
  * Returns milliseconds, or undefined if the text is not a duration. The unit is required, because `120` is
  * ambiguous.
  */
 export function parseDuration(text: string): number | undefined {
-  const match = /^(\d+(?:\.\d+)?)(ms|s|m|h)$/.exec(text);
-  if (match === null) return undefined;
-  return Math.round(Number(match[1]) * (UNIT_MS[match[2] ?? ''] ?? Number.NaN));
+  const parts = [...text.matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h|d)/gy)];
+  if (text === '' || parts.map(([part]) => part).join('') !== text) return undefined;
+  return Math.round(
+    parts.reduce((ms, [, count, unit = '']) => ms + Number(count) * (UNIT_MS[unit] ?? Number.NaN), 0),
+  );
 }
 
 /** Two units at most: `850ms`, `12s`, `3m20s`, `2h05m`, `4d03h`. */

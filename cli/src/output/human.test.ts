@@ -11,7 +11,10 @@ test.each([
   ['120', undefined],
   ['', undefined],
   ['-1s', undefined],
-  ['1d', undefined],
+  ['1d', 86_400_000],
+  ['4d03h', 356_400_000],
+  ['1h30', undefined],
+  ['1w', undefined],
   ['1s ', undefined],
 ])('the duration %j is parsed as %j', (text, ms) => {
   expect(parseDuration(text)).toBe(ms);

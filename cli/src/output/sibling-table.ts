@@ -6,7 +6,8 @@ import { type Column, formatTable } from './table.ts';
 
 /** Formats the siblings of a key, one per line. */
 export function siblingTable(siblings: readonly Sibling[]): string {
-  return formatTable(COLUMNS, siblings);
+  const expires = siblings.some(({ expiresAt }) => expiresAt !== undefined);
+  return formatTable(expires ? COLUMNS : COLUMNS.filter(({ title }) => title !== 'EXPIRES'), siblings);
 }
 
 const COLUMNS: readonly Column<Sibling>[] = [
@@ -18,6 +19,7 @@ const COLUMNS: readonly Column<Sibling>[] = [
   },
   { title: 'TYPE', value: ({ deleted, contentType }) => (deleted ? '-' : contentType) },
   { title: 'TIME', value: ({ lastModified }) => lastModified ?? '-' },
+  { title: 'EXPIRES', value: ({ deleted, expiresAt }) => (deleted ? '-' : (expiresAt ?? 'never')) },
   { title: 'DELETED', value: ({ deleted }) => (deleted ? 'yes' : 'no') },
   { title: 'VALUE', value: ({ deleted, value }) => (deleted ? '-' : previewOf(bufferOf(value))) },
 ];

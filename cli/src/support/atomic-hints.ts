@@ -3,7 +3,7 @@ import { say } from '../output/terminal.ts';
 import { type AtomicOption, mayHaveAtomicKeys } from './atomic-option.ts';
 import type { clientFrom } from './settings.ts';
 
-/** Hints for a user who may have forgotten `--atomic`. */
+/** Hints for a user who may mean the other kind of key. */
 
 type Client = ReturnType<typeof clientFrom>;
 
@@ -21,6 +21,15 @@ export async function hintAtAtomicKey(
   const exists = async (): Promise<boolean> => (await client.get(bucket, key, PROBE)).siblings.length > 0;
   if (await isConfirmed(bucket, exists))
     say(`A separate atomic key has this name. To ${verb} that one, add --atomic.`);
+}
+
+export async function hintAtOrdinaryKey(client: Client, bucket: string, key: string): Promise<void> {
+  const exists = async (): Promise<boolean> =>
+    (await client.get(bucket, key, { ...PROBE, atomic: false })).siblings.length > 0;
+  if (await isConfirmed(bucket, exists))
+    say(
+      'A separate ordinary key has this name. Only atomic keys can be taken: use get and delete for that one.',
+    );
 }
 
 export async function hintAtAtomicKeys(

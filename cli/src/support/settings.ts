@@ -207,7 +207,7 @@ export function parseEvery(text: string): number {
 export function parseTtl(text: string): number {
   const ms = parseDuration(text);
   if (ms === undefined || ms % 1_000 !== 0)
-    throw new InvalidArgumentError('Give whole seconds with a unit: 90s, 15m, 24h.');
+    throw new InvalidArgumentError('Give whole seconds with a unit: 90s, 15m, 24h, 30d. 0s means no expiry.');
   return ms / 1_000;
 }
 
