@@ -6,13 +6,13 @@ import { expect, it } from 'vitest';
 
 /** SQLite reads its temporary directory from the environment once, so this needs a process of its own. */
 const FILL_AND_CLOSE = `
-  import { randomBytes, randomInt } from 'node:crypto';
+  import { randomBytes, randomInt, randomUUID } from 'node:crypto';
   import { SqliteStore } from ${JSON.stringify(import.meta.resolve('./sqlite-store.ts'))};
   const store = new SqliteStore({ path: process.argv[1], cacheKiB: 2048 });
   for (let commits = 0; commits < 5; commits++) {
     store.begin();
     for (let n = 0; n < 2000; n++)
-      store.put('rows', { prefix: randomInt(2 ** 40), key: randomBytes(20) }, randomBytes(1 + ((n * 7919) % 10000)));
+      store.put('rows', { prefix: randomInt(2 ** 40), key: Buffer.from(randomUUID()) }, randomBytes(1 + ((n * 7919) % 10000)));
     store.commit();
   }
   store.close();
