@@ -303,6 +303,15 @@ describe('the owners that a read queries', () => {
     rig.receive('c', { kind: 'oversize', id: rig.lastTo('c', 'read').id, bytes: 20_000 });
     expect(rig.to('c', 'read')).toHaveLength(2);
   });
+
+  it('a read that learns of a large row after its deadline reports a timeout, and not overload', () => {
+    const rig = Rig.up({ bytesMax: 100_000 });
+    const id = rig.request(get);
+    // A busy host delivers messages before timers.
+    rig.nowMs += QUORUM.timeoutMs;
+    rig.receive('a', { kind: 'oversize', id: rig.lastTo('a', 'read').id, bytes: 20_000 });
+    expect(rig.responses.get(id)).toMatchObject({ failure: { code: 'timeout' } });
+  });
 });
 
 describe('routing of replies', () => {

@@ -316,7 +316,10 @@ export class Requests {
     const { request, deadlineMs, done } = read;
     const start = (onFinish: (() => void) | undefined) => this.startRead(read, bytes, onFinish);
     const refuse = () => done?.({ kind: 'failed', failure: this.overloaded(undefined) });
-    if (this.admission.isExempt(request.id) && this.step.nowMs < deadlineMs) start(undefined);
+    const need = request.quorum.r;
+    if (this.step.nowMs >= deadlineMs)
+      done?.({ kind: 'failed', failure: { code: 'timeout', need, got: 0, from: 'any', outcome: undefined } });
+    else if (this.admission.isExempt(request.id)) start(undefined);
     else this.transfers.enter({ bytes, deadlineMs, start, refuse }, 'read');
   }
 
