@@ -32,13 +32,15 @@ import {
   type ListEvent,
   type HintDiscardEvent,
   type ListBackupsEvent,
+  type StreamEvent,
   type UsageEvent,
 } from './core/coordinator.ts';
 import type { OperationReport, OperationEvent } from './core/rpc/report.ts';
 import { InFlight } from './core/rpc/in-flight.ts';
 import type { ListResponse, ListRequest } from './core/list/page.ts';
 import type { CoordinatorTimer } from './core/step.ts';
-import type { AdminPort, ClusterView, CoordinatorPort, Submission } from './service/port.ts';
+import type { WatchRequest, WatchResponse } from './core/watch/contract.ts';
+import type { AdminPort, ClusterView, CoordinatorPort, Submission, Watch } from './service/port.ts';
 import { RequestMetrics } from './telemetry/request-metrics.ts';
 import { withInitialSkipReasons } from './telemetry/skipped-nodes.ts';
 import { RequestTraces } from './telemetry/request-traces.ts';
@@ -66,11 +68,13 @@ interface PendingRequest {
 
 type KeyResponse = ClientResponse | AtomicResponse;
 
-type OtherResponse = OperatorResponse | ListResponse;
+type OtherResponse = OperatorResponse | ListResponse | WatchResponse;
 
 function isOtherResponse(response: Exclude<CoordinatorResponse, OperationEvent>): response is OtherResponse {
   return (
     response.kind === 'listed' ||
+    response.kind === 'watchBatch' ||
+    response.kind === 'watchEnded' ||
     response.kind === 'changeStatus' ||
     response.kind === 'discard' ||
     response.kind === 'backups' ||
@@ -91,7 +95,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
   private readonly host: Host<ApiEvent, CoordinatorTimer, CoordinatorResponse>;
   private machine: Coordinator;
   private readonly pending = new InFlight<PendingRequest>();
-  /** The resolvers of operator and list requests, by id. There are few, so a Map will do. */
+  /** The resolvers of operator requests, listings and pulls, by id. */
   private readonly pendingOthers = new Map<number, (response: OtherResponse) => void>();
   /** Undefined when tracing is off. */
   private readonly traces: RequestTraces | undefined;
@@ -133,6 +137,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
         if (event.kind === 'request' || event.kind === 'atomic') this.abort(event.request.id, 'none');
         if (
           event.kind === 'list' ||
+          event.kind === 'watchPull' ||
           event.kind === 'change' ||
           event.kind === 'discard' ||
           event.kind === 'usage'
@@ -206,6 +211,21 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
   list(request: Omit<ListRequest, 'id'>): Promise<ListResponse | NoResponse> {
     const id = ++this.lastId;
     return this.submitOther<ListResponse | NoResponse>({ kind: 'list', request: { ...request, id } });
+  }
+
+  watch(request: Omit<WatchRequest, 'stream'>): Watch {
+    const stream = ++this.lastId;
+    this.deliver({ kind: 'watch', request: { ...request, stream } });
+    return {
+      next: async (atMs) => {
+        const response = await this.submitOther<WatchResponse | NoResponse>({
+          kind: 'watchPull',
+          request: { id: ++this.lastId, stream, atMs },
+        });
+        return response.kind === 'watchBatch' ? response : undefined;
+      },
+      close: () => this.deliver({ kind: 'watchClose', stream }),
+    };
   }
 
   usage(request: Omit<UsageRequest, 'id'>): Promise<UsageResponse> {
@@ -290,7 +310,13 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
    * safe.
    */
   private submitOther<A extends OtherResponse>(
-    event: ListEvent | ChangeEvent | HintDiscardEvent | ListBackupsEvent | UsageEvent,
+    event:
+      | ListEvent
+      | ChangeEvent
+      | HintDiscardEvent
+      | ListBackupsEvent
+      | UsageEvent
+      | Extract<StreamEvent, { readonly kind: 'watchPull' }>,
   ): Promise<A> {
     return new Promise((resolve) => {
       this.pendingOthers.set(event.request.id, resolve as (response: OtherResponse) => void);

@@ -19,6 +19,8 @@ import { HEARTBEAT_RETRY_MS } from './cluster/node-view.ts';
 import { Operations } from './rpc/operations.ts';
 import { type RequestLimits, Requests } from './request/requests.ts';
 import { type CoordinatorEffect, type CoordinatorTimer, Step } from './step.ts';
+import type { WatchPull, WatchRequest } from './watch/contract.ts';
+import { Watches } from './watch/watches.ts';
 
 export interface RequestEvent {
   readonly kind: 'request';
@@ -66,7 +68,14 @@ export interface ListEvent {
   readonly request: ListRequest;
 }
 
+/** A client opens a stream of changes, asks for its next batch, or closes it. */
+export type StreamEvent =
+  | { readonly kind: 'watch'; readonly request: WatchRequest }
+  | { readonly kind: 'watchPull'; readonly request: WatchPull }
+  | { readonly kind: 'watchClose'; readonly stream: number };
+
 export type ApiEvent =
+  | StreamEvent
   | RequestEvent
   | AtomicEvent
   | ListEvent
@@ -102,6 +111,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
   private readonly nodeRequests: NodeRequests;
   private readonly usageRequests: NodeRequests;
   private readonly listings: Listings;
+  private readonly watches: Watches;
 
   constructor(options: CoordinatorOptions) {
     const { cluster, clusterKey, siblingsMax } = options;
@@ -118,6 +128,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     this.nodeRequests = new NodeRequests(this.step, this.clusterState);
     this.usageRequests = new NodeRequests(this.step, this.clusterState, USAGE_LIMITS);
     this.listings = new Listings(this.step, this.clusterState, this.operations);
+    this.watches = new Watches(this.step);
   }
 
   handle(event: CoordinatorEvent, now: Now): readonly CoordinatorEffect[] {
@@ -136,6 +147,15 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         break;
       case 'list':
         this.listings.begin(event.request);
+        break;
+      case 'watch':
+        this.watches.open(event.request);
+        break;
+      case 'watchPull':
+        this.watches.pull(event.request);
+        break;
+      case 'watchClose':
+        this.watches.close(event.stream);
         break;
       case 'change':
         this.changes.begin(event.request);

@@ -4,6 +4,7 @@ import type { OperationReport, OperationEvent } from './rpc/report.ts';
 import type { TopologyChangeResponse, NodeResponse } from './admin/operator-requests.ts';
 import type { AtomicResponse } from './atomic/contract.ts';
 import type { ListResponse } from './list/page.ts';
+import type { WatchResponse } from './watch/contract.ts';
 import type { ReadResult, Failure } from './client.ts';
 
 /** Everything that the coordinator's state machine returns to its pod. */
@@ -11,6 +12,7 @@ export type CoordinatorResponse =
   | ClientResponse
   | AtomicResponse
   | ListResponse
+  | WatchResponse
   | OperatorResponse
   | OperationEvent;
 

@@ -18,6 +18,7 @@ import type { ClientRequest } from '../core/client.ts';
 import type { ClientResponse } from '../core/responses.ts';
 import type { Offset } from '../core/cluster/clock-offset.ts';
 import type { ListResponse, ListRequest } from '../core/list/page.ts';
+import type { WatchBatch, WatchRequest } from '../core/watch/contract.ts';
 
 /**
  * The interface between the API and the coordinator's state machine. The pod implements it over the machine,
@@ -33,7 +34,19 @@ export interface CoordinatorPort {
   list(request: Omit<ListRequest, 'id'>): Promise<ListResponse | NoResponse>;
   /** Fetches a page of one node's counts by bucket. Always resolves. */
   usage(request: Omit<UsageRequest, 'id'>): Promise<UsageResponse>;
+  /** Opens a stream of the changes to a key or prefix. The caller must close it. */
+  watch(request: Omit<WatchRequest, 'stream'>): Watch;
   readonly cluster: ClusterView;
+}
+
+export interface Watch {
+  /**
+   * Resolves with the next batch within `HEARTBEAT_MS`, or with undefined once the stream has been closed or has failed.
+   * Call it again only after that. `atMs` is the present time, if it is known.
+   */
+  next(atMs: number | undefined): Promise<WatchBatch | undefined>;
+  /** Ends a pending `next`. It may be called more than once. */
+  close(): void;
 }
 
 /** The operations that the admin listener needs. */
