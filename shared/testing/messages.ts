@@ -51,6 +51,7 @@ const dot = fc.record({
   actor: fc.tuple(name, boot, fc.nat()).map(([node, bootId, serial]) => makeActor(node, bootId, serial)),
   counter: number.map((n) => Math.max(1, n)),
 });
+const changePosition = fc.record({ life: u32, stamp: number });
 const writeId = bytesOf(16);
 const dots = fc.array(dot, { maxLength: 4 });
 const context = fc.record({
@@ -453,6 +454,23 @@ export function kindsOf(any: Ingredients): Kinds {
         { maxLength: 4 },
       ),
       reached: any.key,
+    }),
+    changes: fc.record({
+      kind: fc.constant('changes'),
+      id,
+      key: any.key,
+      isPrefix: fc.boolean(),
+      since: fc.option(changePosition, { nil: undefined }),
+      scan: fc.option(fc.record({ began: changePosition, from: any.key }), { nil: undefined }),
+      mayHold: fc.boolean(),
+    }),
+    changed: fc.record({
+      kind: fc.constant('changed'),
+      id,
+      status: fc.constantFrom('current', 'more', 'reaped', 'lost'),
+      keys: fc.array(fc.record({ key: any.key, digest: any.digest }), { maxLength: 4 }),
+      position: changePosition,
+      scan: fc.option(fc.record({ began: changePosition, from: any.key }), { nil: undefined }),
     }),
     traced: fc.record({
       kind: fc.constant('traced'),

@@ -38,6 +38,8 @@ const NAMES: Readonly<Record<MessageKind, TrafficName>> = {
   list: 'requests',
   browse: 'requests',
   listReply: 'requests',
+  changes: 'requests',
+  changed: 'requests',
   traced: 'requests',
   allowance: 'membership',
   oversize: 'requests',

@@ -21,6 +21,7 @@ import {
 import { propose, proposeReply, proposeTtl, vote, voteReply } from './atomic.ts';
 import { backupHold, backupListRequest, backupListResponse, backupRequest } from './backup.ts';
 import { candidate, changeRequest, changeResponse, moved } from './change.ts';
+import { changed, changes } from './changes.ts';
 import { foundingRequest, foundingResponse, topologyRequest, topologyResponse } from './cluster.ts';
 import { heartbeat, heartbeatAck, rerouted } from './heartbeat.ts';
 import { hintAck, hintOffer, hintPage, hintPull, hintRefused } from './hint.ts';
@@ -108,6 +109,8 @@ const schemas = {
   usageRequest: [88, usageRequest],
   usageResponse: [89, usageResponse],
   liveKeys: [90, liveKeys],
+  changes: [91, changes],
+  changed: [92, changed],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;

@@ -284,6 +284,8 @@ describe('message tags', () => {
       '88 usageRequest',
       '89 usageResponse',
       '90 liveKeys',
+      '91 changes',
+      '92 changed',
     ]);
   });
 });

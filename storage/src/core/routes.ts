@@ -278,6 +278,8 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   mergeReply: undefined,
   readReply: undefined,
   listReply: undefined,
+  changes: undefined,
+  changed: undefined,
   proposeReply: undefined,
   voteReply: undefined,
   refused: undefined,
