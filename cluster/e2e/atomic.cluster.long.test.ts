@@ -8,6 +8,7 @@ import { type AtomicCall, increment, RetryingCaller, send } from '../testing/ato
 import { circletOutput } from '../testing/circlet.ts';
 import { nodes } from '../testing/client.ts';
 import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
+import { freeze, kill, type ProcessFault } from '../testing/process-faults.ts';
 import { until } from '../testing/until.ts';
 
 const CLIENTS = 64;
@@ -28,33 +29,6 @@ afterAll(() => cluster.down());
 const call = (request: AtomicCall) => new RetryingCaller(cluster.urls, 0).send(request);
 const get = (key: string) => call({ method: 'GET', key });
 const numbers = (length: number) => Array.from({ length }, (_, i) => i);
-
-/** Each fault returns the function that ends it. */
-type Fault = (...names: readonly string[]) => Promise<() => Promise<void>>;
-
-const kill: Fault = async (...names) => {
-  await Promise.all(names.map((name) => cluster.supervisor.kill(name)));
-  return async () => {
-    await Promise.all(names.map((name) => cluster.supervisor.start(name)));
-    await untilAllServe();
-  };
-};
-
-const freeze: Fault = async (...names) => {
-  const pids = names.map((name) => cluster.pid(name));
-  for (const pid of pids) process.kill(pid, 'SIGSTOP');
-  return async () => {
-    for (const pid of pids) process.kill(pid, 'SIGCONT');
-    await untilAllServe();
-  };
-};
-
-async function untilAllServe(): Promise<void> {
-  for (const each of cluster.urls)
-    await until('all nodes are alive and active', async () =>
-      (await nodes(each)).every(({ status, state }) => status === 'alive' && state === 'active'),
-    );
-}
 
 /** Clients that each increment one counter in a loop, and retry every increment until it is acknowledged. */
 function startIncrements(key: string) {
@@ -101,12 +75,12 @@ it('a counter equals its acknowledged increments after nodes, a coordinator and 
   for (const fault of [kill, freeze]) {
     // Each node has a turn, so the key's lead is among the victims.
     for (const victim of [...STORAGE, 'coordinator-1', 'nats-0']) {
-      const end = await fault(victim);
+      const end = await fault(cluster, victim);
       await load.untilEachSucceeds(`without ${victim}`);
       await end();
     }
     for (const victims of [STORAGE.slice(1), NATS]) {
-      const end = await fault(...victims);
+      const end = await fault(cluster, ...victims);
       await load.untilEachFails(`without ${victims.join(', ')}`);
       await end();
       await load.untilEachSucceeds(`after ${victims.join(', ')} are back`);
@@ -127,7 +101,7 @@ it('each of 1,000 contested names has exactly one winner, although a node is kil
   const CONTENDERS = 4;
   const names = numbers(1_000).values();
   const wrong: string[] = [];
-  let restart: ReturnType<Fault> | undefined;
+  let restart: ReturnType<ProcessFault> | undefined;
   const claim = (key: string, contender: number) =>
     new RetryingCaller(cluster.urls, contender).send({
       method: 'PUT',
@@ -137,7 +111,7 @@ it('each of 1,000 contested names has exactly one winner, although a node is kil
     });
   const contest = async () => {
     for (const name of names) {
-      if (name === 500) restart = kill('storage-1');
+      if (name === 500) restart = kill(cluster, 'storage-1');
       const key = `names/n${name}`;
       const statuses = (await Promise.all(numbers(CONTENDERS).map((i) => claim(key, i)))).map(
         (r) => r.status,
@@ -156,7 +130,7 @@ it('each of 1,000 contested names has exactly one winner, although a node is kil
 it('without a majority of the owners every request gets 503, and no write takes effect later', async () => {
   const key = 'minority/k';
   const { etag } = await call({ method: 'PUT', key, body: '7' });
-  const restart = await kill('storage-0', 'storage-1');
+  const restart = await kill(cluster, 'storage-0', 'storage-1');
   await until('both nodes are seen to be gone', async () =>
     (await nodes(url)).every(({ name, status }) => (name === 'storage-2') === (status === 'alive')),
   );
@@ -207,7 +181,7 @@ async function statusWarnings(): Promise<string> {
 
 it('atomic keys and their receipts survive when every process is killed', async () => {
   const check = await writeSamples('restart');
-  await (await kill(...STORAGE, ...COORDINATORS, ...NATS))();
+  await (await kill(cluster, ...STORAGE, ...COORDINATORS, ...NATS))();
   await expect(check()).resolves.toBeUndefined();
 });
 
@@ -216,13 +190,13 @@ it('restoring one node from an older backup undoes no write to an atomic key, an
   await call({ method: 'PUT', key: 'one/deleted', body: 'old' });
   await circletOutput(cluster, 'backup', 'storage-0');
   // Only storage-0 and storage-1 get the newer writes.
-  const restartLagging = await kill('storage-2');
+  const restartLagging = await kill(cluster, 'storage-2');
   const check = await writeSamples('one');
   await cluster.supervisor.kill('storage-0');
   await restoreFromBackup('storage-0');
   await Promise.all([restartLagging(), cluster.supervisor.start('storage-0')]);
   expect(await statusWarnings()).toBe('');
-  const restart = await kill('storage-1');
+  const restart = await kill(cluster, 'storage-1');
   await check();
   await restart();
 });
@@ -231,7 +205,7 @@ it('a cluster founded on backups has the atomic keys as they were backed up, and
   const check = await writeSamples('all');
   await circletOutput(cluster, 'backup', '--all');
   await call({ method: 'PUT', key: 'all/value', body: 'after the backups' });
-  const restart = await kill(...STORAGE, ...COORDINATORS);
+  const restart = await kill(cluster, ...STORAGE, ...COORDINATORS);
   await Promise.all(STORAGE.map(restoreFromBackup));
   await restart();
   await check();

@@ -1,5 +1,5 @@
 /**
- * The property that a run violated: `I1` to `I16` are the numbered invariants of docs/internals/protocol.md.
+ * The property that a run violated: `I1` to `I17` are the numbered invariants of docs/internals/protocol.md.
  */
 export type Invariant =
   | 'I1'
@@ -18,6 +18,7 @@ export type Invariant =
   | 'I14'
   | 'I15'
   | 'I16'
+  | 'I17'
   /** A guarantee of the bucket properties: `lww`, a TTL, or that a change takes effect in time. */
   | 'bucket'
   /** A node's counts of live keys differ from its rows. */

@@ -4,8 +4,8 @@ import { DAY_MS } from '../world/world.ts';
 import type { Draw } from './draw.ts';
 import type { Fault, FaultStep, Network, Shape } from './plan.ts';
 
-/** A scramble is drawn together with the atomic operations that it disturbs. */
-type FaultName = Exclude<Fault['fault'], 'scramble'>;
+/** The other two are drawn together with the operations that they disturb. */
+type FaultName = Exclude<Fault['fault'], 'scramble' | 'dropCopies'>;
 
 /** For each fault: its highest rate, its longest duration, and the probability that a seed includes it. */
 const FAULTS: Record<FaultName, { perMinute: number; forMs: number; has: number }> = {

@@ -3,6 +3,7 @@ import { drawAtomic, withTouchedKey } from './atomic/draw-atomic.ts';
 import { Draw } from './draw.ts';
 import { avoidSparesOnly, crashesInSync, oldBackups, strandedHints, themeAt } from './draw-faults.ts';
 import type { BucketWorkload, ClientStep, FaultStep, Network, Plan, Shape, Verb } from './plan.ts';
+import { withWatchers } from './watch/draw-watchers.ts';
 
 /**
  * Draws a seed's plan by swarm testing (Groce et al., ISSTA 2012): each seed chooses which faults exist at
@@ -10,6 +11,10 @@ import type { BucketWorkload, ClientStep, FaultStep, Network, Plan, Shape, Verb 
  * quiet period, and a little of everything would miss those that need a lot of one thing.
  */
 export function drawPlan(seed: number): Plan {
+  return withWatchers(new Draw(seed ^ 0x3a7c4), drawUnwatchedPlan(seed));
+}
+
+export function drawUnwatchedPlan(seed: number): Plan {
   const draw = new Draw(seed ^ 0x5eed);
   // Separate generators keep each part of a plan independent of how many draws the others take.
   const theme = themeAt(new Draw(seed ^ 0xdecaf).share());

@@ -136,6 +136,8 @@ export class Faults {
         return this.storm(step);
       case 'scramble':
         return scramble(world, step, () => this.count(step));
+      case 'dropCopies':
+        return this.dropCopies(step);
       case 'replay':
         if (world.bus.replay(step.frames) > 0) this.count(step);
         return nothing;
@@ -275,6 +277,14 @@ export class Faults {
     return () => {
       this.storms.splice(this.storms.indexOf(storm), 1);
       this.updateWeather();
+    };
+  }
+
+  private dropCopies(step: FaultStep): () => void {
+    const tap = this.world.tap({ kind: 'merge' }, 'drop');
+    return () => {
+      tap.stop();
+      if (tap.seen > 0) this.count(step);
     };
   }
 

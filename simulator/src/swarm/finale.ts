@@ -17,6 +17,7 @@ import type { Clients } from './clients.ts';
 import type { Faults } from './faults.ts';
 import type { PlanKey } from './operation.ts';
 import { elementsOf, unionOf } from './set-value.ts';
+import type { Watchers } from './watch/watchers.ts';
 
 export interface FinaleOptions {
   readonly story: Story;
@@ -26,6 +27,7 @@ export interface FinaleOptions {
   readonly keys: readonly PlanKey[];
   readonly atomicKeys: readonly AtomicLedger[];
   readonly atomic: AtomicFinale;
+  readonly watchers: Watchers;
   readonly repair: RepairOptions | undefined;
   /** Whether to spend the time to check that anti-entropy goes quiet once owners are equal. */
   readonly checksQuiescence: boolean;
@@ -87,11 +89,12 @@ export class Finale {
    * all owners were equal.
    */
   play(): number {
-    const { story, faults, atomic } = this.options;
+    const { story, faults, atomic, watchers } = this.options;
     const { keys } = this;
     const { world } = story;
     const startMs = world.nowMs;
     faults.restartAll();
+    watchers.endBreaks();
     this.settle();
     atomic.resolve();
     const [first] = keys;
@@ -113,7 +116,9 @@ export class Finale {
       this.repairByReading();
     for (const key of this.options.keys) this.checkWrites(key);
     for (const key of keys) this.checkOwners(key);
+    watchers.checkCaughtUp();
     atomic.play();
+    watchers.checkCaughtUp();
     const stray = this.strayRows();
     if (stray !== undefined) this.options.blame('I3', `${stray} holds rows that it does not own`);
     this.checkCounts();

@@ -46,6 +46,10 @@ export interface Shape {
   /** How long receipts are kept, if so briefly that deleted atomic keys are reaped within the run. */
   readonly receiptMs?: number;
   readonly clients: number;
+  readonly watchers?: readonly WatchedKeys[];
+  /** So small that watchers outrun the journal, and a scan takes many pages. */
+  readonly journalKeysMax?: number;
+  readonly scanKeysMax?: number;
   /** Small in seeds that test full hint holders. */
   readonly hintKeysMax: number;
   readonly hintBytesMax: number;
@@ -94,7 +98,7 @@ export interface Network {
   readonly delayMs: number;
 }
 
-export type Step = ClientStep | AtomicStep | FaultStep;
+export type Step = ClientStep | AtomicStep | WatchStep | FaultStep;
 
 // ---- client operations ----
 
@@ -204,6 +208,29 @@ export interface AtomicStep {
   readonly ttlSeconds?: number;
 }
 
+// ---- watchers ----
+
+export interface WatchedKeys {
+  /** The name of a key, or with `isPrefix` the beginning of names. */
+  readonly name: string;
+  readonly isPrefix: boolean;
+  readonly isAtomic: boolean;
+}
+
+/** Starts a watcher, or else makes it take a break. */
+export interface WatchStep {
+  readonly kind: 'watch';
+  readonly atMs: number;
+  /** An index into the shape's `watchers`. */
+  readonly watcher: number;
+  /** `leave` closes the stream and resumes through coordinator `via`. `stall` only stops pulling. */
+  readonly verb: 'leave' | 'stall';
+  readonly via: number;
+  /** The break begins after this many more events, even within a batch. A cursor counts as one. */
+  readonly afterEvents: number;
+  readonly forMs: number;
+}
+
 // ---- faults ----
 
 /**
@@ -248,6 +275,8 @@ export type Fault =
    * link, and again every `everyMs`.
    */
   | { readonly fault: 'scramble'; readonly seed: number; readonly everyMs: number; readonly share: number }
+  /** Drops the copies that coordinators send to replicas, so that each write stays on its lead. */
+  | { readonly fault: 'dropCopies' }
   /** Delivers this many old frames again, some of them hours old. */
   | { readonly fault: 'replay'; readonly frames: number }
   | { readonly fault: 'diskFull'; readonly pod: string }

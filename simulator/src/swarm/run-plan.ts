@@ -28,6 +28,7 @@ import type { ClientsOptions, PlanKey } from './operation.ts';
 import type { Outcome } from './outcome.ts';
 import type { Plan } from './plan.ts';
 import { narrateCopies } from './narrate-copies.ts';
+import { Watchers } from './watch/watchers.ts';
 
 export interface RunOptions {
   /** Receives the story of the run: one line per event, in time order. */
@@ -92,6 +93,7 @@ class Run {
   private readonly clients: Clients | undefined;
   private readonly atomicClients: AtomicClients | undefined;
   private readonly atomicKeys: readonly AtomicLedger[];
+  private readonly watchers: Watchers | undefined;
   private readonly faults: Faults | undefined;
   private convergedMs = 0;
   /** Whether every key had a suspect row at some time. */
@@ -205,7 +207,8 @@ class Run {
     };
     this.clients = new Clients(clientsOptions);
     this.atomicClients = new AtomicClients(clientsOptions, this.atomicKeys);
-    this.play(clientsOptions, this.clients, new AtomicFinale(clientsOptions, this.atomicClients));
+    this.watchers = new Watchers(clientsOptions, this.atomicKeys);
+    this.play(clientsOptions, this.clients, new AtomicFinale(clientsOptions, this.atomicClients), this.watchers);
     for (const ledger of this.atomicKeys) ledger.check();
   }
 
@@ -253,7 +256,7 @@ class Run {
       violations: this.violations.toSorted((a, b) => a.atMs - b.atMs),
       operations,
       succeeded,
-      answered: { ...clients?.tally.answered, ...atomicClients?.calls.answered },
+      answered: { ...clients?.tally.answered, ...atomicClients?.calls.answered, ...this.watchers?.seen },
       faults: faults?.fired ?? {},
       virtualMs: this.nowMs(),
       convergedMs: this.convergedMs,
@@ -262,7 +265,7 @@ class Run {
     };
   }
 
-  private play({ story, watch, faults }: ClientsOptions, clients: Clients, atomic: AtomicFinale): void {
+  private play({ story, watch, faults }: ClientsOptions, clients: Clients, atomic: AtomicFinale, watchers: Watchers): void {
     const { world } = story;
     const startMs = world.nowMs;
     faults.disks.prepare(this.plan, startMs);
@@ -280,6 +283,7 @@ class Run {
         keys: this.keys,
         atomicKeys: this.atomicKeys,
         atomic,
+        watchers,
         repair: this.plan.shape.repair,
         checksQuiescence: this.plan.seed % 3 === 0,
         lateCorruption: lateCorruptionOf(this.plan.seed),
@@ -303,6 +307,7 @@ class Run {
       this.playFrom(first + 1, startMs, world, clients, faults);
       if (step.kind === 'client') clients.act(step);
       else if (step.kind === 'atomic') this.atomicClients?.act(step);
+      else if (step.kind === 'watch') this.watchers?.act(step);
       else faults.act(step, startMs);
     });
   }

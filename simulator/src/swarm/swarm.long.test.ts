@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import { drawPlan } from './draw-plan.ts';
+import { drawPlan, drawUnwatchedPlan } from './draw-plan.ts';
 import { runPlan } from './run-plan.ts';
 
 /**
@@ -15,7 +15,7 @@ describe('selected seeds', () => {
     ['the only row of an atomic key is corrupt during a reap round', 1_401_133],
     ['a restored backup has an atomic key that has moved to other owners since', 1_501_772],
   ])('no invariant is violated when %s (seed %i)', (_, seed) => {
-    expect(runPlan(drawPlan(seed)).violations).toEqual([]);
+    expect(runPlan(drawUnwatchedPlan(seed)).violations).toEqual([]);
   });
 
   it('replaying frames that are hours old violates no invariant (seed 1112)', { timeout: 120_000 }, () => {
@@ -25,14 +25,14 @@ describe('selected seeds', () => {
   });
 
   it('the convergence time excludes the later check that anti-entropy goes quiet (seed 925014)', () => {
-    const plan = drawPlan(925_014);
+    const plan = drawUnwatchedPlan(925_014);
     const { convergedMs, virtualMs } = runPlan(plan);
     expect(virtualMs - plan.busyMs).toBeGreaterThan(50_000);
     expect(convergedMs).toBeLessThan(10_000);
   });
 
   it('reaped writes are not counted as superseded by writes of unknown outcome (seed 925012)', () => {
-    expect(runPlan(drawPlan(925_012)).excusedByUnknown).toBe(0);
+    expect(runPlan(drawUnwatchedPlan(925_012)).excusedByUnknown).toBe(0);
   });
 
   it('two processes give the same output for the same seed', async () => {

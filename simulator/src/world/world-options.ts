@@ -24,6 +24,9 @@ export interface WorldOptions {
   readonly siblingsMax?: number;
   /** How long the receipts of atomic keys are kept. Default ten minutes. */
   readonly receiptMs?: number;
+  /** The most keys in a storage node's journal of changes, and in a page of the scan that replaces it. */
+  readonly journalKeysMax?: number;
+  readonly scanKeysMax?: number;
   readonly disks?: NewDisk;
   /**
    * How long the sync of a commit takes, in the background, as on a slow disk. By default, and on a

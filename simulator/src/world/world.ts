@@ -5,9 +5,11 @@ import type {
 } from '@circlet/coordinator/core/admin/operator-requests.ts';
 import type { AtomicRequest, AtomicResponse } from '@circlet/coordinator/core/atomic/contract.ts';
 import type { GetRequest, TouchRequest, WriteRequest } from '@circlet/coordinator/core/client.ts';
+import type { StreamEvent } from '@circlet/coordinator/core/coordinator.ts';
 import type { CoordinatorResponse } from '@circlet/coordinator/core/responses.ts';
 import type { ListResponse, ListRequest } from '@circlet/coordinator/core/list/page.ts';
 import type { ClusterState } from '@circlet/coordinator/core/cluster/cluster-state.ts';
+import type { WatchRequest, WatchResponse } from '@circlet/coordinator/core/watch/contract.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
@@ -36,6 +38,12 @@ const START_MS_MAX = 20_000;
 const EXPECTED_ERRORS =
   /^(Crash|InjectedError|StoreDamaged|StoreOutdated): |disk image is malformed|file is not a database|disk I\/O error/;
 
+/** A stream of changes at one coordinator. A pull gets no response if the coordinator dies. */
+export interface WatchStream {
+  pull(atMs: number, onResponse: (response: WatchResponse) => void): void;
+  close(): void;
+}
+
 /**
  * A whole cluster in one thread. It runs the production state machines in the production host, on a simulated
  * clock, scheduler, bus and disks.
@@ -62,6 +70,7 @@ export class World {
   private readonly listings = new Map<number, (response: ListResponse | NoResponse) => void>();
   private readonly usageCalls = new Map<number, (response: UsageResponse) => void>();
   private readonly atomicCalls = new Map<number, (response: AtomicResponse) => void>();
+  private readonly pulls = new Map<number, (response: WatchResponse) => void>();
   private lastCall = 0;
 
   constructor(options: WorldOptions) {
@@ -170,7 +179,31 @@ export class World {
     pod.process?.run(() => pod.host?.deliver({ kind: 'atomic', request: { ...request, id } }));
   }
 
+  /** Opens a stream of changes at a coordinator. */
+  watch(coordinator: string, request: Omit<WatchRequest, 'stream'>): WatchStream {
+    const stream = ++this.lastCall;
+    this.trace.add(this.nowMs, `${coordinator} watch`, request.key);
+    const pod = this.coordinatorPod(coordinator);
+    const deliver = (event: StreamEvent) => pod.process?.run(() => pod.host?.deliver(event));
+    deliver({ kind: 'watch', request: { ...request, stream } });
+    return {
+      pull: (atMs, onResponse) => {
+        const id = ++this.lastCall;
+        this.pulls.set(id, onResponse);
+        deliver({ kind: 'watchPull', request: { id, stream, atMs } });
+      },
+      close: () => deliver({ kind: 'watchClose', stream }),
+    };
+  }
+
   private onResponse(id: number, response: CoordinatorResponse): void {
+    if (response.kind === 'watchBatch' || response.kind === 'watchEnded') {
+      const onResponse = must(this.pulls.get(id), 'a pull gets one response');
+      this.pulls.delete(id);
+      this.trace.add(this.nowMs, `answer ${id} ${response.kind}`);
+      onResponse(response);
+      return;
+    }
     if (response.kind === 'atomic') {
       const onResponse = must(this.atomicCalls.get(id), 'an atomic request gets one response');
       this.atomicCalls.delete(id);

@@ -43,7 +43,7 @@ function shorter(plan: Plan): readonly Plan[] {
 }
 
 function overAtMs(step: Step): number {
-  if (step.kind === 'fault') return step.atMs + step.forMs;
+  if (step.kind === 'fault' || step.kind === 'watch') return step.atMs + step.forMs;
   const { timeoutMs } = step.kind === 'client' ? step.quorum : step;
   return step.atMs + timeoutMs * (step.retries + 1) + (step.repeatMs ?? 0);
 }

@@ -8,7 +8,7 @@ export interface History {
    * search for what the writes of unknown outcome did.
    */
   readonly versions: readonly Version[];
-  /** The reap rounds, each of which may expire the values whose TTL had ended by its `wallMs`. */
+  /** The reap rounds and watchers' reads, each of which may expire the values whose TTL had ended by its `wallMs`. */
   readonly rounds: readonly Moment[];
 }
 

@@ -48,13 +48,15 @@ export class AtomicLedger {
   }
 
   onStored(version: Version): void {
-    this.versions.set(
-      [version.revision, 'etag' in version && [version.etag, version.content, version.expiresAtMs]].join(),
-      version,
-    );
+    this.versions.set(idOf(version), version);
   }
 
-  onReapRound(expiredMs: number): void {
+  wasStored(version: Version): boolean {
+    return this.versions.has(idOf(version));
+  }
+
+  /** Records a reap round or a watcher's read, which may expire a value whose TTL had ended by `expiredMs`. */
+  mayExpireBy(expiredMs: number): void {
     this.rounds.push({ tick: ++this.tick, wallMs: expiredMs });
   }
 
@@ -73,4 +75,8 @@ export class AtomicLedger {
     );
     if (why !== undefined) this.blame('I15', `${this.name}: ${why}`);
   }
+}
+
+function idOf(version: Version): string {
+  return [version.revision, 'etag' in version && [version.etag, version.content, version.expiresAtMs]].join();
 }

@@ -83,7 +83,7 @@ export class AtomicRows {
 
   onNextTopology(last: Ring, { lastReapEpoch, topology }: Ring): void {
     if (lastReapEpoch === last.lastReapEpoch) return;
-    for (const { ledger } of this.keys.values()) ledger.onReapRound(topology.reaped?.expiredMs ?? 0);
+    for (const { ledger } of this.keys.values()) ledger.mayExpireBy(topology.reaped?.expiredMs ?? 0);
   }
 
   /**

@@ -159,9 +159,9 @@ function pausesOf({ steps }: Plan, { pauses }: BucketWorkload): readonly Step[] 
 
 const STEPS_AFTER_PAUSE = 8;
 
-/** Leaves out the faults that destroy data, and everything about atomic keys. */
+/** Leaves out the faults that destroy data, and everything about atomic keys and watchers. */
 function isRepeated(step: Step): boolean {
   if (step.kind !== 'fault') return step.kind === 'client';
   if (step.fault === 'change') return step.verb !== 'replace';
-  return !['wipe', 'restore', 'rot', 'flipRow', 'flipLog', 'scramble'].includes(step.fault);
+  return !['wipe', 'restore', 'rot', 'flipRow', 'flipLog', 'scramble', 'dropCopies'].includes(step.fault);
 }

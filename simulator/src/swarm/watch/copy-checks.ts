@@ -1,0 +1,102 @@
+import type { WatchChange } from '@circlet/coordinator/core/watch/contract.ts';
+import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
+import { asOf } from '@circlet/shared/causality/expiry.ts';
+import { type KeyState, liveSiblings } from '@circlet/shared/causality/key-state.ts';
+import { expiryOf } from '@circlet/shared/causality/ttl.ts';
+import { latin1 } from '@circlet/shared/codec/bytes.ts';
+import { describeRevision } from '../../checks/atomic/history.ts';
+import type { AtomicLedger } from '../../checks/atomic/ledger.ts';
+import { type StoredValue, topValueOf } from '../../checks/atomic/stored.ts';
+import { valueOf } from '../../scenarios/story.ts';
+import { isInRange, type Watcher } from '../../scenarios/watcher.ts';
+import { calmNodes } from '../must-succeed.ts';
+import type { ClientsOptions, PlanKey } from '../operation.ts';
+
+type AnyKey = Pick<PlanKey, 'name' | 'key'>;
+
+/** A coordinator calls a stream current for less than this long after it last heard from the owners. */
+const SETTLED_MS = 15_000;
+/** A coordinator's clock may run ahead, so a value may be dropped this long before its expiry. */
+const EXPIRY_MARGIN_MS = 1_000;
+const NOTHING = 'nothing';
+
+/** Compares the copies of watchers with the rows of the owners. */
+export class CopyChecks {
+  private readonly options: ClientsOptions;
+  private readonly keys: readonly AnyKey[];
+  /** The digest on which the owners of each key agree, and since when. */
+  private readonly agreed = new Map<AnyKey, { readonly digest: string | undefined; readonly sinceMs: number }>();
+
+  constructor(options: ClientsOptions, atomicKeys: readonly AtomicLedger[]) {
+    this.options = options;
+    this.keys = [...options.keys, ...atomicKeys];
+  }
+
+  /** Describes the first key in which the copy differs from the owners, if there is one. */
+  differenceOf(watcher: Watcher, keys = this.keys): string | undefined {
+    const { watch, story } = this.options;
+    const atMs = story.wallMs + EXPIRY_MARGIN_MS;
+    for (const { name, key } of keys.filter((each) => isInRange(watcher.range, each.key))) {
+      const state = watch.copies.merged(key);
+      const stored = isAtomicKey(key)
+        ? describeAtomic(topValueOf(state, watch.topologies.newest?.topology.generation ?? '')?.value, atMs)
+        : describeState(state, atMs);
+      const copied = describeResult(watcher.copy.get(latin1(key)), atMs);
+      if (copied !== stored) return `has ${copied} for ${name}, whose owners have ${stored}`;
+    }
+    return undefined;
+  }
+
+  /**
+   * Checks a stream that is called current, for the keys whose owners have agreed for a while. The finale alone
+   * would miss most errors, because any later write or reset corrects them.
+   */
+  checkCurrent(name: string, watcher: Watcher): void {
+    const settled = this.keys.filter((each) => isInRange(watcher.range, each.key) && this.isSettled(each));
+    const difference = this.differenceOf(watcher, settled);
+    if (difference !== undefined) this.options.blame('I17', `${name} is called current, but ${difference}`);
+  }
+
+  private isSettled(each: AnyKey): boolean {
+    const { watch, story } = this.options;
+    const { nowMs } = story.world;
+    const digest = this.digestOf(each);
+    const known = this.agreed.get(each);
+    const sinceMs = known !== undefined && known.digest === digest ? known.sinceMs : nowMs;
+    this.agreed.set(each, { digest, sinceMs });
+    if (digest === undefined || Math.max(sinceMs, watch.lastTopologyMs) > nowMs - SETTLED_MS) return false;
+    if (!watch.losses.hasLossSince(each.key, 0)) return true;
+    // Only the node that lost a write can take it back, and a stream can be current without that node.
+    const isUp = calmNodes(this.options, each.key, nowMs - SETTLED_MS);
+    return isUp !== undefined && [...story.world.storage, ...story.world.coordinators].every(isUp);
+  }
+
+  /** Returns undefined unless all owners are equal, and no hint is on its way to them. */
+  private digestOf({ key }: AnyKey): string | undefined {
+    const { copies, topologies } = this.options.watch;
+    const digests = new Set(copies.ownersOf(key).map((owner) => copies.rowOf(owner, key)?.digest ?? ''));
+    const hasHint = [...copies.disks.values()].some(({ hints }) => hints.has(latin1(key)));
+    return digests.size > 1 || hasHint || topologies.isMoving ? undefined : [...digests][0];
+  }
+}
+
+function describeResult(result: WatchChange['result'] | undefined, atMs: number): string {
+  if (result === undefined || result.kind === 'absent') return NOTHING;
+  return result.kind === 'read' ? describeState(result.read.state, atMs) : describeAtomic({ ...result, content: '' }, atMs);
+}
+
+function describeState(state: KeyState | undefined, atMs: number): string {
+  const values = (state === undefined ? [] : liveSiblings(asOf(state, atMs))).map(
+    (sibling) => `${valueOf(sibling, 8)} (${sibling.check}${describeExpiry(expiryOf(sibling))})`,
+  );
+  return values.toSorted().join(' and ') || NOTHING;
+}
+
+function describeAtomic(value: StoredValue | undefined, atMs: number): string {
+  if (value?.content === undefined || (value.expiresAtMs ?? Number.POSITIVE_INFINITY) <= atMs) return NOTHING;
+  return `${describeRevision(value.revision)} (${value.etag}${describeExpiry(value.expiresAtMs)})`;
+}
+
+function describeExpiry(atMs: number | undefined): string {
+  return atMs === undefined ? '' : `, until ${atMs}`;
+}
