@@ -70,6 +70,8 @@ export interface GetRequest extends RequestBase {
   readonly atMs: number;
   /** The result must be at least as new as this context (session guarantee). */
   readonly atLeast: Context | undefined;
+  /** For a watch: an owner that has reported a change, which the others may not have yet. */
+  readonly notifier?: string | undefined;
 }
 
 export interface WriteRequest extends RequestBase {

@@ -20,6 +20,7 @@ import { Operations } from './rpc/operations.ts';
 import { type RequestLimits, Requests } from './request/requests.ts';
 import { type CoordinatorEffect, type CoordinatorTimer, Step } from './step.ts';
 import type { WatchPull, WatchRequest } from './watch/contract.ts';
+import { QuorumReads } from './watch/reads.ts';
 import { Watches } from './watch/watches.ts';
 
 export interface RequestEvent {
@@ -96,7 +97,7 @@ export interface CoordinatorOptions extends RequestLimits {
  * The coordinator's state machine, which does no I/O: it takes one event and returns the effects. Client
  * requests become operations, which send requests to the storage nodes that the cluster state knows:
  *
- *    Requests, ConsensusRequests -> Operations (read, write, consensus) -> ClusterState
+ *    Watches -> Requests, ConsensusRequests -> Operations (read, write, consensus) -> ClusterState
  *
  * It keeps no durable state, so any coordinator can serve a client's next request.
  */
@@ -128,7 +129,9 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     this.nodeRequests = new NodeRequests(this.step, this.clusterState);
     this.usageRequests = new NodeRequests(this.step, this.clusterState, USAGE_LIMITS);
     this.listings = new Listings(this.step, this.clusterState, this.operations);
-    this.watches = new Watches(this.step);
+    const { step, clusterState, operations, requests, consensusRequests } = this;
+    const reads = new QuorumReads(step, clusterState, operations, requests, consensusRequests);
+    this.watches = new Watches(step, clusterState, reads, clusterKey);
   }
 
   handle(event: CoordinatorEvent, now: Now): readonly CoordinatorEffect[] {
@@ -195,13 +198,16 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         break;
       case 'bus':
         this.clusterState.onBusChange(event.up);
+        this.watches.onFramesLost(undefined);
         break;
       case 'rerouted':
         this.operations.resend(undefined);
+        this.watches.onFramesLost(undefined);
         break;
       case 'stop':
         break;
     }
+    this.watches.advance();
     return this.step.effects;
   }
 
@@ -222,6 +228,10 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           break;
         case 'refused':
           operations.onRefused(from, message);
+          this.watches.onRefused(from, message);
+          break;
+        case 'changed':
+          this.watches.onChanged(from, message);
           break;
         case 'sequencePassed':
           operations.onSequencePassed(from, message.id);
@@ -253,6 +263,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           break;
         case 'rerouted':
           operations.resend(from.name);
+          this.watches.onFramesLost(from.name);
           break;
         case 'majorityLost':
           if (view !== undefined) view.majorityLoss = message;
@@ -261,6 +272,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           if (!clusterState.onTopologyResponse(from, message.document)) break;
           operations.restart();
           clusterState.sendHeartbeats();
+          this.watches.onTopology();
           break;
         case 'topologyRequest':
           clusterState.sendTopology(from);
@@ -289,6 +301,9 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
       case 'admission':
         this.requests.transfers.expire(timer.id);
         break;
+      case 'watchExpiry':
+        this.watches.onExpiry(timer.feed);
+        break;
       case 'operations':
         this.operations.onTimer(timer.atMs);
         break;
@@ -299,6 +314,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     this.step.wake(HEARTBEAT_RETRY_MS, { kind: 'heartbeat' });
     this.operations.dropExpiredRequests();
     if (this.clusterState.isConnected) this.clusterState.sendHeartbeats();
+    this.watches.tick();
   }
 
   private onUndelivered(to: Address, ids: readonly number[]): void {
@@ -307,5 +323,6 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     this.changes.onUndelivered(to.name, ids);
     this.nodeRequests.onUndelivered(to.name, ids);
     this.usageRequests.onUndelivered(to.name, ids);
+    this.watches.onFramesLost(to.name);
   }
 }

@@ -8,6 +8,7 @@ export type CoordinatorTimer =
   | { readonly kind: 'admission'; readonly id: number }
   | { readonly kind: 'change'; readonly number: number }
   | { readonly kind: 'nodeRequest'; readonly messageId: number }
+  | { readonly kind: 'watchExpiry'; readonly feed: string }
   | { readonly kind: 'operations'; readonly atMs: number };
 
 export type CoordinatorEffect = HostEffect<CoordinatorTimer, CoordinatorResponse>;

@@ -1,5 +1,6 @@
 import { hasExpired, hasPendingClaim, registerOf, valueOf } from '@circlet/shared/atomic/register.ts';
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
+import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { GetRequest, Outcome, Quorum } from '../client.ts';
@@ -17,6 +18,9 @@ import { failed, resultOfRead, resultOfVerdict } from './results.ts';
 
 /** N until a topology is known. It appears only in the failure that says so. */
 const DEFAULT_REPLICAS = 3;
+
+/** `stateOf` returns the state that a successful result was taken from. */
+type Done = (result: AtomicResult, stateOf: () => KeyState | undefined) => void;
 
 /**
  * Runs requests for atomic keys, within the same limits as ordinary {@link Requests}:
@@ -40,14 +44,30 @@ export class ConsensusRequests {
   }
 
   begin(request: AtomicRequest): void {
-    const { action, timeoutMs } = request;
-    const w = Math.floor((this.clusterState.ring?.topology.replicas ?? DEFAULT_REPLICAS) / 2) + 1;
-    const quorum = { r: w, rIsExplicit: true, w, pr: w, pw: w, sloppy: false, timeoutMs };
-    const deadlineMs = this.step.nowMs + timeoutMs;
+    const { action } = request;
+    const quorum = this.quorumFor(request);
     const refusal = this.requests.open(request, quorum, action.kind === 'get' ? undefined : bytesOf(request));
     if (refusal !== undefined) this.respond(request, failed(refusal));
-    else if (action.kind === 'get' && !this.isMoving(request)) this.read(request, quorum, deadlineMs);
-    else this.runConsensus(request, quorum, deadlineMs);
+    else this.run(request, quorum, (result) => this.respond(request, result));
+  }
+
+  /** Runs a get for a watch, outside the limit on requests. */
+  get(request: AtomicRequest, done: (result: AtomicResult, state: KeyState | undefined) => void): void {
+    this.run(request, this.quorumFor(request), (result, stateOf) =>
+      done(result, result.kind === 'failed' ? undefined : stateOf()),
+    );
+  }
+
+  private quorumFor({ timeoutMs }: AtomicRequest): Quorum {
+    const w = Math.floor((this.clusterState.ring?.topology.replicas ?? DEFAULT_REPLICAS) / 2) + 1;
+    return { r: w, rIsExplicit: true, w, pr: w, pw: w, sloppy: false, timeoutMs };
+  }
+
+  private run(request: AtomicRequest, quorum: Quorum, done: Done): void {
+    const deadlineMs = this.step.nowMs + request.timeoutMs;
+    if (request.action.kind === 'get' && !this.isMoving(request))
+      this.read(request, quorum, deadlineMs, done);
+    else this.runConsensus(request, quorum, deadlineMs, done);
   }
 
   /** A read asks only the owners, but a moving slot has voted only when both of its nodes have (rule 28). */
@@ -58,7 +78,7 @@ export class ConsensusRequests {
     return transitionReplicas.some((name) => name !== undefined);
   }
 
-  private read(request: AtomicRequest, quorum: Quorum, deadlineMs: number): void {
+  private read(request: AtomicRequest, quorum: Quorum, deadlineMs: number, done: Done): void {
     const { id, key, atMs, isExplained = false, isTraced = false } = request;
     // The fields are in the order of an ordinary get, so that both have one shape.
     const get: GetRequest = {
@@ -74,8 +94,8 @@ export class ConsensusRequests {
     };
     this.requests.read(get, undefined, deadlineMs, (read) => {
       const result = read.kind === 'failed' ? read : this.resultIfSettled(request, read.agreed);
-      if (result === undefined) this.runConsensus(request, quorum, deadlineMs);
-      else this.respond(request, result);
+      if (result === undefined) this.runConsensus(request, quorum, deadlineMs, done);
+      else done(result, () => (read.kind === 'read' ? read.agreed : undefined));
     });
   }
 
@@ -97,8 +117,11 @@ export class ConsensusRequests {
     }
   }
 
-  private runConsensus(request: AtomicRequest, quorum: Quorum, deadlineMs: number): void {
-    const done = (result: ConsensusResult): void => this.respond(request, this.resultOf(request, result));
+  private runConsensus(request: AtomicRequest, quorum: Quorum, deadlineMs: number, finish: Done): void {
+    const done = (result: ConsensusResult): void =>
+      finish(this.resultOf(request, result), () =>
+        result.kind === 'failed' ? undefined : decodeState(result.reply.state),
+      );
     new ConsensusRun(this.runEnv, { id: this.step.nextId(), request, quorum, deadlineMs, done }).begin();
   }
 

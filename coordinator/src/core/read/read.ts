@@ -39,6 +39,8 @@ export interface ReadOptions {
   readonly isInternal?: boolean | undefined;
   /** Queries all owners from the start, whatever R is. */
   readonly queriesAll?: boolean | undefined;
+  /** An owner whose reply the result should include. All owners are queried, and it is awaited until the hedge. */
+  readonly notifier?: string | undefined;
   readonly tracedFor?: number | undefined;
   readonly allowance?: number | undefined;
   readonly done: (env: OperationEnv, result: ReadOperationResult) => void;
@@ -108,14 +110,15 @@ export class ReadOperation implements Operation {
   }
 
   begin(env: OperationEnv): void {
-    const { key, quorum, queriesAll, deadlineMs } = this.options;
+    const { key, quorum, queriesAll, notifier, deadlineMs } = this.options;
     const preferences = env.preferences(vnodeOf(positionOf(key), env.ring.vnodes));
     const { owners, transitionReplicas, fallbacks } = preferences;
     this.reconnect.reset(env);
     this.replies.owners = owners;
     this.fallbacks = fallbacks;
     this.transitionReplicas = transitionReplicas;
-    const need = queriesAll === true ? owners.length : Math.max(quorum.r, quorum.pr);
+    const need =
+      queriesAll === true || notifier !== undefined ? owners.length : Math.max(quorum.r, quorum.pr);
     const { queried, source, spares, hedgeMs } = planRead(env, preferences, need);
     this.spares = spares;
     for (const view of queried) this.query(env, view.name, view === source ? 'state' : 'digest');
@@ -365,6 +368,7 @@ export class ReadOperation implements Operation {
     }
     const verdict = readVerdict(this.options.quorum, this.replies.tally());
     if (verdict.kind === 'met' && this.isFirstOwnerAwaited) return;
+    if (verdict.kind === 'met' && this.isNotifierAwaited) return;
     if (verdict.kind === 'met') this.answerIfAcceptable(env);
     else if (verdict.kind === 'impossible')
       this.degradeOrFail(env, quorumFailure('quorum_unavailable', verdict));
@@ -452,6 +456,12 @@ export class ReadOperation implements Operation {
   private get isFirstOwnerAwaited(): boolean {
     const { owners, ownersOpen } = this.replies.tally('late');
     return owners === 0 && ownersOpen > 0;
+  }
+
+  private get isNotifierAwaited(): boolean {
+    const { notifier } = this.options;
+    const contact = notifier === undefined ? undefined : this.replies.contactOf(notifier);
+    return contact !== undefined && contact.open > 0 && !contact.isOverdue;
   }
 
   /** Fails the read, unless a late reply or an owner that reconnects could still make it succeed. */

@@ -338,6 +338,7 @@ export class Requests {
       deadlineMs,
       isInternal: request.isInternal,
       queriesAll,
+      notifier: request.kind === 'get' ? request.notifier : undefined,
       tracedFor: isAnswered ? undefined : tracedFor(request),
       // Leave room for growth, or a read of a key that is being written might never catch up with its size.
       allowance: bytes === undefined ? undefined : 2 * bytes,

@@ -2,13 +2,16 @@ import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { AtomicValue } from '../atomic/contract.ts';
 import type { ReadResult } from '../client.ts';
 
-/** Opens a stream. It gets no response: whoever opened it pulls one batch at a time, and closes it in the end. */
-export interface WatchRequest {
-  /** Names the stream. Unique within this process. */
-  readonly stream: number;
+export interface WatchRange {
   /** Built by `fullKey` or `atomicKey`. A prefix may be empty after the bucket. */
   readonly key: FullKey;
   readonly isPrefix: boolean;
+}
+
+/** Opens a stream. It gets no response: whoever opened it pulls one batch at a time, and closes it in the end. */
+export interface WatchRequest extends WatchRange {
+  /** Names the stream. Unique within this process. */
+  readonly stream: number;
   /** The cursor of an earlier batch. One that is malformed, outdated or of another watch causes a reset. */
   readonly cursor: string | undefined;
   /** The time in whole milliseconds since 1970. Expiry is judged by it, plus the time that has passed since. */

@@ -1,18 +1,131 @@
+import type { SipKey } from '@circlet/shared/hash/siphash.ts';
+import type { Changed } from '@circlet/shared/protocol/changes.ts';
+import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
+import type { MessageOf } from '@circlet/shared/protocol/message.ts';
+import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
+import type { Ring } from '@circlet/shared/ring/topology.ts';
+import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Step } from '../step.ts';
-import type { WatchPull, WatchRequest } from './contract.ts';
+import { Agenda } from './agenda.ts';
+import type { WatchPull, WatchRange, WatchRequest } from './contract.ts';
+import { nameOf } from './cursor.ts';
+import { Feed } from './feed.ts';
+import { changeOf, type Layout, layoutOf } from './layout.ts';
+import { ReadQueue } from './read-queue.ts';
+import type { Reads } from './reads.ts';
+import { Stream, type StreamEnv } from './stream.ts';
 
+type Cluster = StreamEnv['clusterState'] & Pick<ClusterState, 'ring' | 'sendTopology'>;
+
+/**
+ * Runs all watches of a coordinator (rules 34 to 37). Owners report which keys have changed, and the coordinator
+ * reads those keys as a client would:
+ *
+ *    owners --Source--> UnreadKeys --ReadQueue--> Feed --> Stream --batch--> client
+ *
+ * It has no timer of its own except for an expiry: timeouts and retries go by the coordinator's tick.
+ */
 export class Watches {
-  private readonly step: Step;
+  private readonly env: StreamEnv;
+  private readonly clusterState: Cluster;
+  private readonly reads: Reads;
+  private readonly streams = new Map<number, Stream>();
+  /** The layout that all prefixes share, which takes a pass over the ring to compute. */
+  private whole: { readonly ring: Ring; readonly layout: Layout } | undefined;
 
-  constructor(step: Step) {
-    this.step = step;
+  constructor(step: Step, clusterState: Cluster, reads: Reads, clusterKey: SipKey) {
+    const agenda = new Agenda();
+    this.clusterState = clusterState;
+    this.reads = reads;
+    this.env = {
+      step,
+      clusterState,
+      clusterKey,
+      reads,
+      agenda,
+      readQueue: new ReadQueue(agenda, reads),
+      asked: new Map(),
+      unanswered: new Map(),
+      feeds: new Map(),
+      feedFor: (range) => this.feedFor(range),
+    };
   }
 
-  open(_request: WatchRequest): void {}
-
-  pull({ id }: WatchPull): void {
-    this.step.respond(id, { kind: 'watchEnded' });
+  open(request: WatchRequest): void {
+    this.reads.setTime(request.atMs);
+    this.streams.set(request.stream, new Stream(this.env, request));
   }
 
-  close(_stream: number): void {}
+  pull({ id, stream, atMs }: WatchPull): void {
+    const open = this.streams.get(stream);
+    if (atMs !== undefined) this.reads.setTime(atMs);
+    if (open === undefined) this.env.step.respond(id, { kind: 'watchEnded' });
+    else open.onPull(id);
+  }
+
+  close(stream: number): void {
+    this.streams.get(stream)?.close();
+    this.streams.delete(stream);
+  }
+
+  /** Does the work that the current event has caused. Call at the end of every event. */
+  advance(): void {
+    this.env.agenda.run();
+  }
+
+  tick(): void {
+    for (const feed of this.env.feeds.values()) {
+      feed.unread.retry();
+      this.env.agenda.add(feed);
+    }
+    for (const stream of this.streams.values()) stream.tick();
+  }
+
+  onExpiry(name: string): void {
+    const feed = this.env.feeds.get(name);
+    if (feed !== undefined) this.env.agenda.add(feed);
+  }
+
+  onChanged(from: FrameHeader, reply: Changed): void {
+    const source = this.env.asked.get(reply.id);
+    if (source?.node === from.name) source.onReply(from, reply);
+  }
+
+  onRefused(from: FrameHeader, { id, reason }: MessageOf<'refused'>): void {
+    const source = this.env.asked.get(id);
+    if (source?.node !== from.name) return;
+    if (reason === 'wrong_epoch' && from.epoch < (this.clusterState.ring?.topology.epoch ?? 0))
+      this.clusterState.sendTopology(from);
+    source.onFailure();
+  }
+
+  /** Asks one node again, or all, because the bus may have lost requests or replies. */
+  onFramesLost(node: string | undefined): void {
+    for (const source of this.env.asked.values())
+      if (source.node === (node ?? source.node)) source.onFailure();
+  }
+
+  /** Ends the feeds whose owners or disks have changed (rule 36). */
+  onTopology(): void {
+    const { ring } = this.clusterState;
+    if (ring === undefined) return;
+    for (const feed of this.env.feeds.values()) {
+      const change = changeOf(feed.layout, this.layoutFor(ring, feed.range));
+      if (change !== undefined) feed.onOutdated(change);
+    }
+  }
+
+  private feedFor(range: WatchRange): Feed | undefined {
+    const { ring } = this.clusterState;
+    if (ring === undefined) return undefined;
+    return this.env.feeds.get(nameOf(range)) ?? new Feed(this.env, range, this.layoutFor(ring, range));
+  }
+
+  private layoutFor(ring: Ring, { key, isPrefix }: WatchRange): Layout {
+    const { clusterKey } = this.env;
+    if (!isPrefix) return layoutOf(ring, [vnodeOf(positionOf(key), ring.vnodes)], clusterKey);
+    if (this.whole?.ring !== ring)
+      this.whole = { ring, layout: layoutOf(ring, [...ring.topology.owners.keys()], clusterKey) };
+    return this.whole.layout;
+  }
 }

@@ -1,0 +1,101 @@
+import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
+import type { ConsensusRequests } from '../atomic/requests.ts';
+import type { ClusterState } from '../cluster/cluster-state.ts';
+import { ListOperation } from '../list/listing.ts';
+import type { ListResponse } from '../list/page.ts';
+import type { Requests } from '../request/requests.ts';
+import type { Operations } from '../rpc/operations.ts';
+import type { Step } from '../step.ts';
+import { quorumOf } from './layout.ts';
+import { atomicReadingOf, type Reading, readingOf } from './reading.ts';
+
+/** Reads keys for watches. Each call gets one result, which is undefined after a failure. */
+export interface Reads {
+  /** The time against which expiry is judged, in milliseconds since 1970. */
+  readonly atMs: number;
+  setTime(atMs: number): void;
+  /** `notifier` is an owner that has reported a change of the key. */
+  get(key: FullKey, notifier: string | undefined, done: (reading: Reading | undefined) => void): void;
+  /** Lists the first keys from `from` up to `end`, exclusive. */
+  list(from: Uint8Array, end: Uint8Array, done: (page: ListResponse | undefined) => void): void;
+}
+
+const TIMEOUT_MS = 5_000;
+const PAGE_KEYS = 256;
+
+/**
+ * Runs strict reads and listings, and linearizable gets of atomic keys. They bypass the limit on requests, because
+ * `ReadQueue` has its own. Large values share the memory budget of clients' reads.
+ */
+export class QuorumReads implements Reads {
+  private readonly step: Step;
+  private readonly clusterState: ClusterState;
+  private readonly operations: Operations;
+  private readonly requests: Requests;
+  private readonly consensusRequests: ConsensusRequests;
+  /** The time of the streams' requests minus the monotonic clock. */
+  private zeroMs = 0;
+
+  constructor(
+    step: Step,
+    clusterState: ClusterState,
+    operations: Operations,
+    requests: Requests,
+    consensusRequests: ConsensusRequests,
+  ) {
+    this.step = step;
+    this.clusterState = clusterState;
+    this.operations = operations;
+    this.requests = requests;
+    this.consensusRequests = consensusRequests;
+  }
+
+  get atMs(): number {
+    return Math.round(this.zeroMs + this.step.nowMs);
+  }
+
+  setTime(atMs: number): void {
+    this.zeroMs = atMs - this.step.nowMs;
+  }
+
+  get(key: FullKey, notifier: string | undefined, done: (reading: Reading | undefined) => void): void {
+    const { step, operations, requests, atMs } = this;
+    if (!this.clusterState.isConnected) {
+      done(undefined);
+      return;
+    }
+    // The ids of clients' requests are positive.
+    const id = -step.nextId();
+    if (isAtomicKey(key)) {
+      const request = { id, key, action: { kind: 'get' as const }, atMs, timeoutMs: TIMEOUT_MS };
+      this.consensusRequests.get(request, (result, state) => {
+        requests.close(id);
+        const value = result.kind === 'found' ? { ...result, atMs } : undefined;
+        const { generation } = operations.ring.topology;
+        if (state === undefined) done(undefined);
+        else done(atomicReadingOf(operations.digestKey, key, value, state, generation));
+      });
+      return;
+    }
+    const r = quorumOf(operations.ring);
+    const quorum = { r, rIsExplicit: true, w: r, pr: r, pw: r, sloppy: false, timeoutMs: TIMEOUT_MS };
+    const request = { kind: 'get' as const, id, key, quorum, atMs, atLeast: undefined, notifier };
+    requests.read(request, undefined, step.nowMs + TIMEOUT_MS, (result) => {
+      requests.close(id);
+      done(result.kind === 'read' ? readingOf(operations.digestKey, key, result.read) : undefined);
+    });
+  }
+
+  list(from: Uint8Array, end: Uint8Array, done: (page: ListResponse | undefined) => void): void {
+    const { step, operations, atMs } = this;
+    if (!this.clusterState.isConnected) {
+      done(undefined);
+      return;
+    }
+    const id = step.nextId();
+    const r = quorumOf(operations.ring);
+    const request = { id, from, end, limit: PAGE_KEYS, r, atMs, timeoutMs: TIMEOUT_MS };
+    operations.begin(new ListOperation(id, request, step.nowMs + TIMEOUT_MS, done));
+  }
+}

@@ -1,0 +1,133 @@
+import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
+import {
+  type Changed,
+  type ChangePosition,
+  type Changes,
+  HOLD_MS,
+} from '@circlet/shared/protocol/changes.ts';
+import type { ClusterState } from '../cluster/cluster-state.ts';
+import type { Step } from '../step.ts';
+import { type Agenda, backoffMs, type Task } from './agenda.ts';
+import type { WatchRange } from './contract.ts';
+
+export interface SourceEnv {
+  readonly step: Step;
+  readonly clusterState: Pick<ClusterState, 'isUsable' | 'isSettled' | 'node'>;
+  readonly agenda: Agenda;
+  /** The sources that await a reply, by message id. */
+  readonly asked: Map<number, Source>;
+  /** By node: since when a boot has been asked for a position without answering. An earlier release never does. */
+  readonly unanswered: Map<string, { readonly boot: string | undefined; readonly sinceMs: number }>;
+}
+
+/** The feed or stream for which a source asks. */
+export interface Follower extends Task {
+  readonly range: WatchRange;
+  /** The node has reported keys that were written after `since`. */
+  onKeys(node: string, since: ChangePosition, keys: Changed['keys']): void;
+  onOutdated(reason: 'reaped' | 'disk'): void;
+}
+
+/** How long a listing waits for a node's position. Without it, all of that node's rows are reported later. */
+const POSITION_WAIT_MS = 500;
+/** The wait for a reply, beyond the time for which the node may hold it. It doubles up to three times. */
+const REPLY_MS = 1_000;
+
+/** Asks one node for the changes in a range, one request at a time. */
+export class Source {
+  readonly node: string;
+  /** The node has reported all changes up to here. Undefined until it has given its first position. */
+  position: ChangePosition | undefined;
+  /** The node's last reply reached its present, and nothing has gone wrong since. */
+  isCurrent = false;
+  private readonly env: SourceEnv;
+  private readonly follower: Follower;
+  private scan: Changes['scan'];
+  private pending: { readonly id: number; readonly untilMs: number } | undefined;
+  private boot: string | undefined;
+  private failures = 0;
+  private retryMs = 0;
+
+  constructor(env: SourceEnv, follower: Follower, node: string, position: ChangePosition | undefined) {
+    this.env = env;
+    this.follower = follower;
+    this.node = node;
+    this.position = position;
+  }
+
+  /** Later replies report every change after this position. A scan has already reported some that precede it. */
+  get horizon(): ChangePosition | undefined {
+    return this.scan?.began ?? this.position;
+  }
+
+  /** Whether the node is likely to give its first position in a moment. */
+  get isAwaited(): boolean {
+    const { clusterState, unanswered, step } = this.env;
+    if (this.position !== undefined) return false;
+    if (!clusterState.isUsable(this.node)) return !clusterState.isSettled;
+    const silence = unanswered.get(this.node);
+    if (silence === undefined || silence.boot !== clusterState.node(this.node).boot) return true;
+    return step.nowMs < silence.sinceMs + POSITION_WAIT_MS;
+  }
+
+  /** Gives up on a request that will get no reply, and sends the next one if the follower has room for its keys. */
+  advance(hasRoom: boolean): void {
+    const { clusterState, step } = this.env;
+    const isUsable = clusterState.isUsable(this.node);
+    const { boot } = clusterState.node(this.node);
+    if (!isUsable || boot !== this.boot) {
+      this.cancel();
+      this.boot = boot;
+      this.failures = this.retryMs = 0;
+    } else if (this.pending !== undefined && step.nowMs >= this.pending.untilMs) {
+      this.cancel();
+      this.failures++;
+    }
+    if (isUsable && hasRoom && this.pending === undefined && step.nowMs >= this.retryMs) this.ask();
+  }
+
+  /** Ignores the reply to the pending request. */
+  cancel(): void {
+    if (this.pending !== undefined) this.env.asked.delete(this.pending.id);
+    this.pending = undefined;
+    this.isCurrent = false;
+  }
+
+  /** The request was refused, or the bus may have lost it. */
+  onFailure(): void {
+    this.cancel();
+    this.retryMs = this.env.step.nowMs + backoffMs(this.failures++);
+  }
+
+  onReply(from: FrameHeader, { status, keys, position, scan }: Changed): void {
+    const { follower, position: since } = this;
+    this.cancel();
+    this.env.unanswered.delete(this.node);
+    this.env.agenda.add(follower);
+    if (status === 'reaped' || status === 'lost') {
+      follower.onOutdated(status === 'lost' ? 'disk' : 'reaped');
+      return;
+    }
+    this.boot = from.boot;
+    this.failures = 0;
+    this.position = position;
+    this.scan = scan;
+    this.isCurrent = status === 'current';
+    if (since !== undefined) follower.onKeys(this.node, since, keys);
+  }
+
+  private ask(): void {
+    const { step, asked, unanswered } = this.env;
+    const { node, boot, position: since, scan } = this;
+    const { key, isPrefix } = this.follower.range;
+    // After a failure, an immediate reply shows that the node is heard again.
+    const mayHold = this.isCurrent;
+    const id = step.nextId();
+    const waitMs = (mayHold ? HOLD_MS : 0) + REPLY_MS * 2 ** Math.min(3, this.failures);
+    this.pending = { id, untilMs: step.nowMs + waitMs };
+    asked.set(id, this);
+    if (since === undefined && unanswered.get(node)?.boot !== boot)
+      unanswered.set(node, { boot, sinceMs: step.nowMs });
+    step.send({ role: 'storage', name: node }, { kind: 'changes', id, key, isPrefix, since, scan, mayHold });
+  }
+}

@@ -1,0 +1,288 @@
+import { latin1 } from '@circlet/shared/codec/bytes.ts';
+import { type Changed, type ChangePosition, ORIGIN } from '@circlet/shared/protocol/changes.ts';
+import { HEARTBEAT_RETRY_MS } from '../cluster/node-view.ts';
+import {
+  HEARTBEAT_MS,
+  type ResetReason,
+  type WatchEvent,
+  type WatchRange,
+  type WatchRequest,
+} from './contract.ts';
+import { decodeCursor, encodeCursor } from './cursor.ts';
+import type { Feed, FeedEnv, Subscriber } from './feed.ts';
+import { KeyListing } from './key-listing.ts';
+import { changeOf, hasQuorumsWithout, type LayoutId } from './layout.ts';
+import type { Reading } from './reading.ts';
+import { type Follower, Source } from './source.ts';
+import { UnreadKeys } from './unread.ts';
+
+export interface StreamEnv extends FeedEnv {
+  /** Returns the range's feed, which the caller must join. Undefined until a topology is known. */
+  feedFor(range: WatchRange): Feed | undefined;
+}
+
+/** The changes between a stream's position on one node and the point from which its feed reports them. */
+interface Gap {
+  readonly source: Source;
+  /** Undefined until the stream is in a feed that has a position of this node. */
+  end: ChangePosition | undefined;
+}
+
+/** A stream with this many unsent events leaves its feed. At half of it, it pauses its own reads. */
+const UNSENT_KEYS_MAX = 1_024;
+const UNSENT_BYTES_MAX = 1024 * 1024;
+
+/**
+ * One client's watch. Its feed brings what changes from now on. What it lacks from before, it fetches for itself,
+ * as fast as its client pulls (rule 37):
+ *
+ *    no cursor, or an outdated one      reset, list the keys, synced
+ *    a cursor                           ask each node for the gap up to the feed's position
+ *    the client has stopped pulling     leave the feed; later, join again with gaps
+ */
+export class Stream implements Subscriber, Follower {
+  readonly range: WatchRange;
+  private readonly env: StreamEnv;
+  private feed: Feed | undefined;
+  /** The layout to which the gaps belong. Undefined until the stream has joined a feed since its last reset. */
+  private layout: LayoutId | undefined;
+  /** The client's positions, until the layout tells whose they are. */
+  private resumed: readonly ChangePosition[] = [];
+  private readonly gaps = new Map<string, Gap>();
+  private unread: UnreadKeys;
+  /** Set from a reset until its `synced` is sent. */
+  private listing: KeyListing | undefined;
+  private unsentReset: ResetReason | undefined;
+  /** The latest reading of each key. */
+  private readonly unsent = new Map<string, Reading>();
+  private unsentBytes = 0;
+  private last: Pick<Reading, 'name' | 'version'> | undefined;
+  private pull: { readonly id: number; readonly untilMs: number } | undefined;
+  private wasCurrent = false;
+  private isClosed = false;
+
+  constructor(env: StreamEnv, { key, isPrefix, cursor: text }: WatchRequest) {
+    this.env = env;
+    this.range = { key, isPrefix };
+    this.unread = new UnreadKeys(env, 'backlog', this);
+    const cursor = text === undefined ? undefined : decodeCursor(env.clusterKey, this.range, text);
+    if (cursor === undefined) {
+      this.reset(text === undefined ? 'start' : 'cursor');
+      return;
+    }
+    this.layout = cursor;
+    this.resumed = cursor.positions;
+    // Only a read tells when the key expires, and it may have expired meanwhile.
+    if (!isPrefix) this.unread.add(latin1(key));
+    env.agenda.add(this);
+  }
+
+  get isSteady(): boolean {
+    return this.wasCurrent && this.gaps.size === 0;
+  }
+
+  onPull(id: number): void {
+    // The tick that notices the deadline may come that much later.
+    this.pull = { id, untilMs: this.env.step.nowMs + HEARTBEAT_MS - HEARTBEAT_RETRY_MS };
+    this.env.agenda.add(this);
+  }
+
+  tick(): void {
+    this.unread.retry();
+    this.env.agenda.add(this);
+  }
+
+  close(): void {
+    this.isClosed = true;
+    this.unread.close();
+    this.dropGaps();
+    this.feed?.leave(this);
+    if (this.pull !== undefined) this.env.step.respond(this.pull.id, { kind: 'watchEnded' });
+  }
+
+  advance(): void {
+    if (this.isClosed) return;
+    if (this.feed === undefined && this.unsent.size === 0) this.join();
+    if (this.feed !== undefined) this.catchUp(this.feed);
+    this.answerPull();
+  }
+
+  // ---- what happens to it ----
+
+  onLive(reading: Reading): void {
+    this.keep(reading);
+    if (this.unsent.size > 1 && this.fullness >= 1) this.fallBehind();
+  }
+
+  onReading(reading: Reading): void {
+    this.keep(reading);
+    this.feed?.onOwnReading(this, reading);
+  }
+
+  onKeys(node: string, since: ChangePosition, keys: Changed['keys']): void {
+    for (const { key, digest } of keys) this.unread.add(latin1(key), node, since, digest);
+  }
+
+  onOutdated(reason: ResetReason): void {
+    this.reset(reason);
+  }
+
+  onFeedLost(reason: ResetReason): void {
+    this.feed = undefined;
+    this.layout = undefined;
+    this.reset(reason);
+  }
+
+  private reset(reason: ResetReason): void {
+    const { env } = this;
+    env.step.log('debug', 'watch_reset', { reason });
+    this.unread.close();
+    this.unread = new UnreadKeys(env, 'backlog', this);
+    this.listing = new KeyListing(env, this.range, this.unread, this);
+    this.dropGaps();
+    this.clearUnsent();
+    this.unsentReset ??= reason;
+    this.last = undefined;
+    this.wasCurrent = false;
+    this.feed?.join(this);
+    env.agenda.add(this);
+  }
+
+  private keep(reading: Reading): void {
+    const { name, version, bytes } = reading;
+    if (this.last?.version === version && this.last.name === name) return;
+    this.last = { name, version };
+    this.unsentBytes += bytes - (this.unsent.get(name)?.bytes ?? 0);
+    this.unsent.set(name, reading);
+    this.env.agenda.add(this);
+  }
+
+  private get fullness(): number {
+    return Math.max(this.unsent.size / UNSENT_KEYS_MAX, this.unsentBytes / UNSENT_BYTES_MAX);
+  }
+
+  // ---- joining the feed, and catching up with it ----
+
+  private join(): void {
+    const feed = this.env.feedFor(this.range);
+    if (feed === undefined) return;
+    const { layout } = feed;
+    const change = this.layout && changeOf(this.layout, layout);
+    this.feed = feed;
+    this.layout = layout;
+    feed.join(this);
+    if (change === undefined) this.resumed.forEach((position, i) => this.addGap(layout.nodes[i], position));
+    else this.reset(change);
+    this.resumed = [];
+  }
+
+  private fallBehind(): void {
+    const { feed } = this;
+    if (feed === undefined) return;
+    this.env.step.log('debug', 'watch_fell_behind');
+    for (const node of feed.layout.nodes) {
+      const gap = this.gaps.get(node);
+      gap?.source.cancel();
+      if (gap === undefined) this.addGap(node, feed.positionOf(node) ?? ORIGIN);
+      else gap.end = undefined;
+    }
+    this.feed = undefined;
+    feed.leave(this);
+  }
+
+  private catchUp(feed: Feed): void {
+    const { listing, unread } = this;
+    const isPaused = this.fullness >= 0.5;
+    const hasRoom = !isPaused && unread.hasRoom;
+    if (listing?.isReady === true && hasRoom && (listing.hasBegun || this.takePositions(feed)))
+      listing.nextPage();
+    for (const [node, gap] of this.gaps) {
+      gap.end ??= feed.sources.get(node)?.horizon;
+      if (gap.end === undefined) continue;
+      if (!isCrossed(gap.source, gap.end)) gap.source.advance(hasRoom);
+      else if (unread.heldAt(node) === undefined) this.gaps.delete(node);
+    }
+    if (!isPaused) unread.startReads();
+  }
+
+  /**
+   * Lets the listing that is about to begin stand for all changes up to the feed's positions. A node that has
+   * given none must later report all of its rows (rule 35). Returns false if it is better to wait for one.
+   */
+  private takePositions(feed: Feed): boolean {
+    const sources = [...feed.sources.values()];
+    if (sources.some((source) => source.isAwaited)) return false;
+    this.dropGaps();
+    for (const { node, position } of sources) if (position === undefined) this.addGap(node, ORIGIN);
+    return true;
+  }
+
+  private addGap(node: string | undefined, position: ChangePosition): void {
+    if (node !== undefined)
+      this.gaps.set(node, { source: new Source(this.env, this, node, position), end: undefined });
+  }
+
+  private dropGaps(): void {
+    for (const { source } of this.gaps.values()) source.cancel();
+    this.gaps.clear();
+  }
+
+  // ---- answering the client ----
+
+  private answerPull(): void {
+    const { pull, unsentReset, env } = this;
+    if (pull === undefined) return;
+    const isSynced = this.listing?.isDone === true;
+    const events: WatchEvent[] = unsentReset === undefined ? [] : [{ kind: 'reset', reason: unsentReset }];
+    for (const { change } of this.unsent.values()) events.push(change);
+    if (isSynced) {
+      events.push({ kind: 'synced' });
+      this.listing = undefined;
+    }
+    const isHeard = this.isHeard;
+    const isCurrent = isHeard && this.unread.isEmpty && this.feed?.unread.isEmpty === true;
+    // A read that is under way is no news: its event follows.
+    const isNews = this.wasCurrent ? !isHeard : isCurrent;
+    if (events.length === 0 && !isNews && env.step.nowMs < pull.untilMs) return;
+    this.pull = this.unsentReset = undefined;
+    this.wasCurrent = isCurrent;
+    // A stream that was paused or has left its feed can go on now.
+    if (this.fullness >= 0.5 || this.feed === undefined) env.agenda.add(this);
+    this.clearUnsent();
+    env.step.respond(pull.id, { kind: 'watchBatch', events, cursor: this.cursor(), isCurrent });
+  }
+
+  /** Whether the stream is synced, and has caught up with a quorum of every vnode's owners. */
+  private get isHeard(): boolean {
+    const { feed } = this;
+    if (feed === undefined || this.listing !== undefined) return false;
+    const isBehind = (node: string) => this.gaps.has(node) || feed.sources.get(node)?.isCurrent !== true;
+    return hasQuorumsWithout(feed.layout, feed.layout.nodes.filter(isBehind));
+  }
+
+  /** Valid only when nothing is unsent (rule 35). */
+  private cursor(): string | undefined {
+    const { feed, layout, gaps } = this;
+    if (layout === undefined || this.listing !== undefined) return undefined;
+    if (feed?.cursor !== undefined && gaps.size === 0) return feed.cursor;
+    const positions = (feed?.layout.nodes ?? [...gaps.keys()].toSorted()).map((node) => {
+      const gap = gaps.get(node);
+      const position = gap ? (this.unread.heldAt(node) ?? gap.source.position) : feed?.positionOf(node);
+      return position ?? ORIGIN;
+    });
+    const { owners, disks } = layout;
+    const cursor = encodeCursor(this.env.clusterKey, this.range, { owners, disks, positions });
+    if (feed !== undefined && gaps.size === 0) feed.cursor = cursor;
+    return cursor;
+  }
+
+  private clearUnsent(): void {
+    this.unsent.clear();
+    this.unsentBytes = 0;
+  }
+}
+
+/** Stamps of different lives are compared only by the node, which may find that the earlier is not from its past. */
+function isCrossed({ position, isCurrent }: Source, end: ChangePosition): boolean {
+  return isCurrent || (position?.life === end.life && position.stamp >= end.stamp);
+}
