@@ -16,6 +16,7 @@ export function begin(
   quorum: Partial<Quorum> = {},
   env = new ScriptedEnv(),
   atLeast?: Context,
+  notifier?: string,
 ): ScriptedRead {
   const results: ReadOperationResult[] = [];
   const fullQuorum = { ...QUORUM, ...quorum };
@@ -25,6 +26,7 @@ export function begin(
     quorum: fullQuorum,
     atMs: 0,
     atLeast,
+    notifier,
     deadlineMs: env.nowMs + fullQuorum.timeoutMs,
     done: (_, result) => results.push(result),
   });

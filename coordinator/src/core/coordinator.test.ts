@@ -1,4 +1,5 @@
 import { must } from '@circlet/shared/assert.ts';
+import { atomicKey } from '@circlet/shared/atomic/key.ts';
 import { historyOf } from '@circlet/shared/causality/history.ts';
 import type { KeyState, Sibling } from '@circlet/shared/causality/key-state.ts';
 import { partsOf } from '@circlet/shared/causality/parts.ts';
@@ -1028,5 +1029,27 @@ describe('returnvalue=1', () => {
     expect(rig.responses.get(id)).toBeUndefined();
     rig.advance(4_100);
     expect(rig.responses.get(id)).toMatchObject({ kind: 'written', writeId: idOf('X') });
+  });
+});
+
+describe('watches', () => {
+  it.each([
+    ['an ordinary key', KEY, { kind: 'read' }],
+    ['an atomic key', atomicKey(KEY, KEY), { kind: 'absent', revision: undefined }],
+  ])('a watch reads %s although the limit on requests is reached', (_, key, result) => {
+    const rig = Rig.up({ requestsMax: 0 });
+    rig.handle({ kind: 'watch', request: { stream: 1, key, isPrefix: false, cursor: undefined, atMs: 0 } });
+    for (const name of ['a', 'b', 'c']) {
+      const { id } = rig.lastTo(name, 'changes');
+      const position = { life: 1, stamp: 1 };
+      rig.receive(name, { kind: 'changed', id, status: 'current', keys: [], position, scan: undefined });
+    }
+    for (const name of ['a', 'b']) rig.replyAbsent(name);
+    rig.handle({ kind: 'watchPull', request: { id: 2, stream: 1, atMs: 0 } });
+    expect(rig.responses.get(2)).toMatchObject({
+      events: [{ kind: 'reset' }, { kind: 'change', result }, { kind: 'synced' }],
+      isCurrent: true,
+    });
+    expect(rig.responses.get(rig.request(get))).toMatchObject({ failure: { code: 'overloaded' } });
   });
 });

@@ -35,6 +35,21 @@ describe('quorum reads', () => {
     expect(env.requests()).toHaveLength(3);
   });
 
+  // @rule 34
+  it('a read for a watch waits for the owner that reported the change, but only until the hedge', () => {
+    const [prompt, late] = [0, 1].map(() => {
+      const read = begin({ sloppy: false }, new ScriptedEnv(), undefined, 'c');
+      for (const node of ['a', 'b']) read.env.replyToRead(read.operation, node, X);
+      expect(answers(read)).toEqual([]);
+      return read;
+    }) as [ScriptedRead, ScriptedRead];
+    // Its digest, and then its state.
+    prompt.env.replyToRead(prompt.operation, 'c', XY);
+    prompt.env.replyToRead(prompt.operation, 'c', XY);
+    late.env.advance(late.operation, 20);
+    expect([answers(prompt), answers(late)]).toEqual([['XY'], ['X']]);
+  });
+
   it('a read whose digests arrive first waits for the state without sending more requests', () => {
     const read = begin();
     const { env, operation } = read;

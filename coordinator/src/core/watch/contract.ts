@@ -53,7 +53,8 @@ export type WatchEvent =
 
 /**
  * `start`: there was no cursor. `cursor`: it belongs to another watch or cluster. `topology`: the owners have changed.
- * `disk`: a node's disk was replaced or went back. `reaped`: a node may have forgotten a change since the cursor.
+ * `disk`: a node's disk was replaced, or the node no longer vouches for its positions. `reaped`: a reap round has
+ * removed a row that changed after the cursor.
  */
 export type ResetReason = 'start' | 'cursor' | 'topology' | 'disk' | 'reaped';
 
