@@ -67,3 +67,11 @@ export const REVISION_HEADER = 'Circlet-Revision';
 export const RETRY_HEADER = 'Circlet-Retry';
 /** `true` on a refused atomic write: every other attempt at it is refused too, even one that arrives later. */
 export const FINAL_HEADER = 'Circlet-Final';
+
+/** The paths that stream changes, followed by `{bucket}`. */
+export const WATCH_OBJECTS_PREFIX = '/v1/watch/kv/';
+export const WATCH_ATOMIC_PREFIX = '/v1/watch/atomic/';
+/** A stream sends an event at least this often, so a much longer silence means a dead connection. */
+export const WATCH_HEARTBEAT_MS = 5_000;
+/** The largest `wait` of a GET. */
+export const WAIT_SECONDS_MAX = 60;
