@@ -6,6 +6,7 @@ import {
   TIMEOUT_MS_MIN,
 } from '@circlet/shared/protocol/limits.ts';
 import * as z from 'zod';
+import { WAIT_SECONDS_MAX } from './codes.ts';
 
 /** The default and maximum number of keys in one page of a listing. */
 export const KEYS_DEFAULT = 1_000;
@@ -50,6 +51,16 @@ export function querySchemas(replicas: number) {
       ),
     returnvalue: z.enum(['1']).optional().describe('Respond to a put as to a get, with the stored value.'),
   });
+  const wait = z
+    .string()
+    .regex(/^[0-9]{1,2}$/)
+    .transform(Number)
+    .pipe(z.int().min(0).max(WAIT_SECONDS_MAX))
+    .optional()
+    .describe(
+      'Seconds to hold the response while the key has the tag in `If-None-Match` or, without that header, no value.',
+    );
+  const objectGet = object.extend({ wait });
   const list = z.strictObject({
     prefix: keyText('List only keys that start with this prefix.'),
     start: keyText(
@@ -82,6 +93,7 @@ export function querySchemas(replicas: number) {
     timeout: batch.shape.timeout,
   });
   const atomic = object.pick({ timeout: true, explain: true });
+  const atomicGet = atomic.extend({ wait });
   const atomicDelete = atomic.extend({
     returnvalue: z
       .enum(['1'])
@@ -97,5 +109,10 @@ export function querySchemas(replicas: number) {
         `\`1\` locates the atomic key of this name, whose bucket has at most ${ATOMIC_BUCKET_BYTES_MAX} bytes.`,
       ),
   });
-  return { batch, object, list, atomic, atomicDelete, atomicList, locate };
+  const watch = z.strictObject({
+    key: keyText('Watch only this key. Not beside `prefix`.'),
+    prefix: keyText('Watch the keys that start with this prefix. Default: the whole bucket.'),
+    cursor: z.string().optional().describe('As `Last-Event-ID`, which takes precedence.'),
+  });
+  return { batch, object, objectGet, list, atomic, atomicGet, atomicDelete, atomicList, locate, watch };
 }

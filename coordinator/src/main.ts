@@ -108,6 +108,7 @@ async function main(): Promise<void> {
     host: options.host,
     port: options.port,
     connectionsMax: options.connectionsMax,
+    watchesMax: options.watchesMax,
     corsOrigins: options.corsOrigins,
     allowedHosts: options.allowedHosts,
     console: options.noConsole ? false : { jaegerUrl: options.jaegerUrl || undefined },

@@ -2,6 +2,7 @@ import { allowedHosts, isLoopback } from '@circlet/shared/config/allowed-hosts.t
 import { clusterOptions, metricsHost, podName } from '@circlet/shared/config/cluster-options.ts';
 import { flag, integer, OptionError, text, words } from '@circlet/shared/config/options.ts';
 import { SIBLINGS_DEFAULT_MAX, SIBLINGS_MAX } from '@circlet/shared/protocol/limits.ts';
+import { DEFAULT_HTTP_LIMITS } from './service/limits.ts';
 
 const MEBIBYTE = 1024 * 1024;
 
@@ -96,6 +97,12 @@ export const coordinatorOptions = {
     max: 1_000_000,
     fallback: 4_096,
     help: 'Limit on open HTTP connections; further ones are closed. The metrics port is not affected.',
+  }),
+  watchesMax: integer({
+    min: 0,
+    max: 1_000_000,
+    fallback: DEFAULT_HTTP_LIMITS.watches,
+    help: 'Limit on open watch streams and waiting GETs; further ones get 429. Each holds a connection, so keep it well below --connections-max.',
   }),
   reconcilers: text({
     fallback: '',

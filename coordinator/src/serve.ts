@@ -3,6 +3,7 @@ import { processTracer } from '@circlet/otel/traces/tracing.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { Authenticator } from './auth/authenticator.ts';
 import type { Reconcilers } from './service/buckets/reconcile.ts';
+import { DEFAULT_HTTP_LIMITS } from './service/limits.ts';
 import { createAdminApp } from './http/admin-app.ts';
 import { createApp } from './http/app.ts';
 import { type ConsoleOptions, mountConsole } from './http/console/console.ts';
@@ -20,6 +21,7 @@ export interface ApiOptions {
   /** 0 picks a free port. */
   readonly port: number;
   readonly connectionsMax: number;
+  readonly watchesMax?: number | undefined;
   readonly reconcilers: Reconcilers;
   readonly log: (event: LogEvent) => void;
   /** Undefined disables authentication. */
@@ -40,7 +42,7 @@ export interface Api {
   readonly health: Health;
   /**
    * Reports not ready at once, and from then on closes each connection after its next response. After `delayMs` it
-   * stops accepting connections, closes the idle ones, and gives requests `graceMs` to finish.
+   * stops accepting connections, closes the idle ones, ends all watches, and gives requests `graceMs` to finish.
    */
   close(graceMs: number, delayMs?: number): Promise<void>;
 }
@@ -54,6 +56,7 @@ export async function serveApi({
   host,
   port,
   connectionsMax,
+  watchesMax = DEFAULT_HTTP_LIMITS.watches,
   reconcilers,
   log,
   authenticator,
@@ -65,6 +68,7 @@ export async function serveApi({
 }: ApiOptions): Promise<Api> {
   let isDraining = false;
   const draining = () => isDraining;
+  const closing = new AbortController();
   const app = createApp({
     port: pod,
     clusterKey: secrets.clusterKey,
@@ -74,6 +78,8 @@ export async function serveApi({
     monotonicMs: () => performance.now(),
     randomBytes,
     draining,
+    closing: closing.signal,
+    limits: { watches: watchesMax },
     log,
     reconcilers,
     tracer: processTracer(),
@@ -102,6 +108,8 @@ export async function serveApi({
     close: async (graceMs, delayMs = 0) => {
       isDraining = true;
       if (delayMs > 0) await sleep(delayMs);
+      // Only now, because during the delay a client that reconnects may be sent here again.
+      closing.abort();
       await server.close(graceMs);
     },
   };

@@ -31,7 +31,7 @@ it('with "https" the Ingress targets a port that proxies recognize as TLS, and k
 
 /** These need CRDs, so an overlay that used them could not be applied to every cluster. */
 describe.runIf(hasKubectl)('components that no overlay uses', () => {
-  it('"gateway" routes only /v1 to a port of the Service, without retries', () => {
+  it('"gateway" routes only /v1 to a port of the Service, without retries, and lets watches last', () => {
     const manifests = manifestsIn(render('dev', ['gateway']));
     const route = named(manifests, 'HTTPRoute');
     expect(() => new HTTPRoute(route).validate()).not.toThrow();
@@ -40,6 +40,11 @@ describe.runIf(hasKubectl)('components that no overlay uses', () => {
         matches: [{ path: { type: 'PathPrefix', value: '/v1' } }],
         backendRefs: [{ name: 'circlet', port: named(manifests, 'Service').spec.ports[0].port }],
         timeouts: { request: '75s' },
+      },
+      {
+        matches: [{ path: { type: 'PathPrefix', value: '/v1/watch' } }],
+        backendRefs: route.spec.rules[0].backendRefs,
+        timeouts: { request: '0s' },
       },
     ]);
   });
@@ -50,9 +55,8 @@ describe.runIf(hasKubectl)('components that no overlay uses', () => {
     expect(() => new BackendTLSPolicy(policy).validate()).not.toThrow();
     expect(named(manifests, 'Service').spec.ports).toContainEqual(TLS_PORT);
     expect(policy.spec.targetRefs).toMatchObject([{ name: 'circlet', sectionName: TLS_PORT.name }]);
-    expect(named(manifests, 'HTTPRoute').spec.rules[0].backendRefs).toEqual([
-      { name: 'circlet', port: TLS_PORT.port },
-    ]);
+    const rule = { backendRefs: [{ name: 'circlet', port: TLS_PORT.port }] };
+    expect(named(manifests, 'HTTPRoute').spec.rules).toMatchObject([rule, rule]);
   });
 
   it('"https-traefik" names its ServersTransport as Traefik does', () => {

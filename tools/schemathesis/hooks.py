@@ -1,6 +1,7 @@
 """Fits Schemathesis to the rules that the OpenAPI document can state only in prose, and guards against its own faults."""
 
 import os
+import re
 import threading
 from urllib.parse import unquote
 
@@ -8,6 +9,7 @@ import schemathesis
 
 NUMBERS_MAX = {"Circlet-TTL": 316_224_000, "Circlet-Sequence": 2**48 - 1}
 PATCH_DEPTH_MAX = 8
+WAIT_SECONDS_MAX = 60
 
 
 def end_run(crash):
@@ -24,6 +26,10 @@ def before_call(context, case, kwargs):
     # A value is any bytes under any type, but Schemathesis crashes on a response that is not the YAML it claims.
     if "yaml" in (case.media_type or "") or "yml" in (case.media_type or ""):
         case.headers["Content-Type"] = "application/octet-stream"
+    # A valid wait would hold a worker for up to a minute. An invalid one must still be refused.
+    wait = str((case.query or {}).get("wait", "")).strip("[]'")
+    if re.fullmatch("[0-9]{1,2}", wait) and int(wait) <= WAIT_SECONDS_MAX:
+        case.query["wait"] = 0
     if case.meta is not None and case.meta.generation.mode.is_positive:
         make_valid(case)
 

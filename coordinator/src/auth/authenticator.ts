@@ -61,19 +61,21 @@ export class Authenticator {
 
   /**
    * Returns the principal, or throws Refused: 401 for missing or invalid credentials, 403 if they grant no
-   * rights, 429 over the rate limit, 503 if they cannot be verified.
+   * rights, 429 over the rate limit, 503 if they cannot be verified. A request that is checked `again` while it
+   * lasts counts against the rate limit only once.
    */
-  authenticate(authorization: string | undefined): Principal | Promise<Principal> {
+  authenticate(authorization: string | undefined, turn: 'first' | 'again' = 'first'): Principal | Promise<Principal> {
+    const admit = (entitled: Entitlement): Principal => turn === 'first' ? this.applyRateLimit(entitled) : entitled.principal;
     const [, token] = /^Bearer ([\x21-\x7e]+)$/i.exec(authorization ?? '') ?? [];
     if (token === undefined) throw new Refused(NO_CREDENTIALS);
     const id = hash('sha256', token, 'hex');
     const known = this.tokens.get(id) ?? this.verifiedJwts.get(id);
-    if (known !== undefined && known.untilMs > this.options.wallClockMs()) return this.applyRateLimit(known);
+    if (known !== undefined && known.untilMs > this.options.wallClockMs()) return admit(known);
     if (this.options.issuer === undefined || !JWT.test(token)) throw new Refused(BAD_CREDENTIALS);
-    return this.verifyJwt(this.options.issuer, id, token);
+    return this.verifyJwt(this.options.issuer, id, token).then(admit);
   }
 
-  private async verifyJwt(issuer: Issuer, id: string, token: string): Promise<Principal> {
+  private async verifyJwt(issuer: Issuer, id: string, token: string): Promise<Entitlement> {
     const verdict = await issuer.verify(token, (name) => this.roles.has(name));
     if (verdict.kind === 'unavailable')
       throw new Refused({ ...NO_ISSUER, retryAfterMs: verdict.retryAfterMs });
@@ -83,7 +85,7 @@ export class Authenticator {
     if (roles.length === 0) throw new Refused(NO_ROLE);
     const entitled = entitlement(`${JWT_NAME_PREFIX}${verdict.subject}`, roles, verdict.untilMs);
     remember(this.verifiedJwts, id, entitled);
-    return this.applyRateLimit(entitled);
+    return entitled;
   }
 
   private applyRateLimit({ principal, perSecond }: Entitlement): Principal {

@@ -1,3 +1,4 @@
+import { ATOMIC_PREFIX } from '@circlet/api/codes.ts';
 import { assert } from '@circlet/shared/assert.ts';
 import type { Tracer } from '@circlet/otel/traces/tracing.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
@@ -12,6 +13,7 @@ import { WallClock } from '../service/buckets/wall-clock.ts';
 import { WriteNumbers } from '../core/write/write-numbers.ts';
 import { RecentRequests } from '../telemetry/recent-requests.ts';
 import type { OperationName, RequestMetrics } from '../telemetry/request-metrics.ts';
+import { WatchMetrics } from '../telemetry/watch-metrics.ts';
 import { AtomicRequests } from '../service/atomic-requests.ts';
 import { atomicKeySpace } from './atomic/atomic-key-space.ts';
 import { AtomicHandler } from './atomic/atomic.ts';
@@ -35,7 +37,11 @@ import type { OpenApi } from './openapi/openapi.ts';
 import type { CoordinatorPort } from '../service/port.ts';
 import { ProblemReporter } from './problem-reporter.ts';
 import { uncachedReply } from './reply.ts';
-import { type RouteId, ROUTES } from './routes.ts';
+import { OBJECTS_PREFIX, type RouteId, ROUTES } from './routes.ts';
+import { ChangeEvents } from './watch/change-events.ts';
+import { OpenWatches } from './watch/open-watches.ts';
+import { StreamHandler } from './watch/stream.ts';
+import { withWait } from './watch/wait.ts';
 
 /**
  * The dependencies of the public API. All are injected, so tests can call the app without a socket and with
@@ -54,6 +60,8 @@ export interface AppOptions {
    * Whether the pod is shutting down. It then reports not ready, and asks clients to close their connections.
    */
   readonly draining: () => boolean;
+  /** Aborted when the server stops listening, which ends all streams and waits. */
+  readonly closing?: AbortSignal | undefined;
   readonly log: (event: LogEvent) => void;
   readonly limits?: Partial<HttpLimits>;
   /** The pod's own, so that handlers and operations count against the same limits. */
@@ -146,7 +154,18 @@ function handlersOf(
   const traffic = new TrafficHandler(options);
   let openapi: OpenApi | undefined;
   const keys = new KeyListHandler({ ...options, replicas, nowMs: () => clock.nowMs });
-  const get = getOrList(keys, objectKeySpace(requests, buckets), (request) => objects.get(request));
+  const metrics = options.metrics?.watches ?? new WatchMetrics();
+  const watches = new OpenWatches({
+    port,
+    watchesMax: limits.watches,
+    metrics,
+    nowMs: () => clock.nowMs,
+    authenticator: options.authenticator,
+    closing: options.closing,
+  });
+  const waits = { watches, monotonicMs: options.monotonicMs };
+  const getObject = withWait(waits, OBJECTS_PREFIX, (request, seen) => objects.get(request, seen));
+  const get = getOrList(keys, objectKeySpace(requests, buckets), getObject);
   const atomicRequests = new AtomicRequests(requestOptions);
   const atomic = new AtomicHandler({
     requests: atomicRequests,
@@ -154,11 +173,13 @@ function handlersOf(
     limits,
     monotonicMs: options.monotonicMs,
   });
-  const getAtomic = getOrList(keys, atomicKeySpace(atomicRequests), (request) => atomic.get(request));
+  const getAtomic = getOrList(keys, atomicKeySpace(atomicRequests), withWait(waits, ATOMIC_PREFIX, (request) => atomic.get(request)));
+  const changes = new ChangeEvents({ requests, atomicRequests, buckets });
+  const streams = new StreamHandler({ watches, changes, metrics, reporter, unreadMs: limits.unreadMs });
   return {
     getObject: get,
     listKeys: get,
-    headObject: (request) => objects.get(request),
+    headObject: getObject,
     putObject: (request) => objects.put(request),
     deleteObject: (request) => objects.delete(request),
     touchObject: (request) => objects.touch(request),
@@ -170,6 +191,8 @@ function handlersOf(
     patchAtomic: (request) => atomic.patch(request),
     deleteAtomic: (request) => atomic.delete(request),
     touchAtomic: (request) => atomic.touch(request),
+    watchObjects: (request) => streams.get(request, 'watchObjects'),
+    watchAtomic: (request) => streams.get(request, 'watchAtomic'),
     buckets: (request) => properties.list(request),
     getBucket: (request) => properties.get(request),
     putBucket: (request) => properties.put(request),

@@ -131,7 +131,7 @@ export function mount<Id extends string>({
         ? reporter.reply(request, route?.id ?? 'none', result.problem, result.headers)
         : result;
     if (span !== undefined) spans?.end(span, reply.status, problem?.code);
-    observer?.served(route?.id ?? 'none', reply.status, observer.nowMs() - beganMs);
+    observer?.served(route?.id ?? 'none', reply.status, observer.nowMs() - beganMs - request.waitedMs);
     // A handler's headers may be shared between replies, so add to a copy.
     const traced = Object.assign({}, reply.headers);
     traced[TRACE_HEADER] = request.traceId;
@@ -147,7 +147,7 @@ export function mount<Id extends string>({
   const app = new Hono<Env>({ getPath: (_, options) => pathOf(must(options?.env, 'bindings').incoming) });
   // The console adds its pages to the application. Everything else is for the route table.
   app.notFound(async ({ env: { incoming, outgoing } }) => {
-    const request = new HttpRequest(incoming, bodyReader);
+    const request = new HttpRequest(incoming, outgoing, bodyReader);
     const reply = await serve(request, outgoing, router.find(request.method, request.path));
     return toResponse(reply, request.method === 'HEAD');
   });
@@ -156,7 +156,7 @@ export function mount<Id extends string>({
     throw error;
   });
   const replyTo: App['replyTo'] = (incoming, outgoing) => {
-    const request = new HttpRequest(incoming, bodyReader);
+    const request = new HttpRequest(incoming, outgoing, bodyReader);
     const route = router.find(request.method, request.path);
     return route && serve(request, outgoing, route);
   };

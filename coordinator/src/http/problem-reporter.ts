@@ -26,6 +26,12 @@ export class ProblemReporter {
 
   reply(request: HttpRequest, route: string, original: Problem, headers?: HeaderFields): Reply {
     const problem = withCause(original, this.options.port.cluster);
+    this.log(request, route, problem);
+    const isUnsupportedPatch = problem.code === 'unsupported_media_type' && request.method === 'PATCH';
+    return problemReply(problem, request.traceId, isUnsupportedPatch ? { ...headers, ...ACCEPT_PATCH } : headers);
+  }
+
+  log(request: HttpRequest, route: string, problem: Problem): void {
     const { traceId } = request;
     const { code, reason } = problem;
     const fields = { code, status: statusOf(problem), route, method: request.method, traceId };
@@ -34,8 +40,6 @@ export class ProblemReporter {
       event: 'http_problem',
       fields: reason === undefined ? fields : { ...fields, reason },
     });
-    const isUnsupportedPatch = code === 'unsupported_media_type' && request.method === 'PATCH';
-    return problemReply(problem, traceId, isUnsupportedPatch ? { ...headers, ...ACCEPT_PATCH } : headers);
   }
 
   /** Logs one line with the count of each problem code in a batch, and returns the problems' JSON bodies. */

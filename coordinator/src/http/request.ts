@@ -1,6 +1,6 @@
 import { ANONYMOUS, type Principal } from '../auth/principal.ts';
 import type { BudgetShare } from '../core/admission/byte-budget.ts';
-import type { IncomingMessage } from '../node/builtins.ts';
+import type { IncomingMessage, ServerResponse } from '../node/builtins.ts';
 import type { BodyOptions, BodyReader } from './parse/request-body.ts';
 
 /**
@@ -12,14 +12,18 @@ export class HttpRequest {
   traceId = '';
   /** The authenticated client. `mount` sets it before the handler runs. */
   principal: Principal = ANONYMOUS;
+  /** The time that the request spent waiting for a change, which is not latency. */
+  waitedMs = 0;
   /** The path with its escapes and dot segments untouched. */
   readonly path: string;
   private readonly incoming: IncomingMessage;
+  private readonly outgoing: ServerResponse;
   private readonly bodyReader: BodyReader;
   private share: BudgetShare | undefined;
 
-  constructor(incoming: IncomingMessage, bodyReader: BodyReader) {
+  constructor(incoming: IncomingMessage, outgoing: ServerResponse, bodyReader: BodyReader) {
     this.incoming = incoming;
+    this.outgoing = outgoing;
     this.bodyReader = bodyReader;
     this.path = pathOf(incoming);
   }
@@ -59,6 +63,19 @@ export class HttpRequest {
   body(bytesMax: number, options: BodyOptions): Promise<Uint8Array> {
     this.share ??= this.bodyReader.share();
     return this.bodyReader.read(this.incoming, bytesMax, this.share, options);
+  }
+
+  get isDisconnected(): boolean {
+    return this.incoming.socket.destroyed || this.outgoing.destroyed;
+  }
+
+  /** Calls the listener when the response has been sent, or the client has disconnected. */
+  onClose(listener: () => void): void {
+    this.outgoing.once('close', listener);
+  }
+
+  disconnect(): void {
+    this.incoming.socket.destroy();
   }
 
   /** Returns the body's bytes to the budget once the handler is done. */

@@ -20,6 +20,8 @@ export const ROUTES = [
   { id: 'patchAtomic', method: 'PATCH', path: '/v1/atomic/{bucket}/{key}' },
   { id: 'deleteAtomic', method: 'DELETE', path: '/v1/atomic/{bucket}/{key}' },
   { id: 'touchAtomic', method: 'POST', path: '/v1/touch/atomic/{bucket}/{key}' },
+  { id: 'watchObjects', method: 'GET', path: '/v1/watch/kv/{bucket}' },
+  { id: 'watchAtomic', method: 'GET', path: '/v1/watch/atomic/{bucket}' },
   { id: 'buckets', method: 'GET', path: '/v1/buckets' },
   { id: 'getBucket', method: 'GET', path: '/v1/buckets/{bucket}' },
   { id: 'putBucket', method: 'PUT', path: '/v1/buckets/{bucket}' },

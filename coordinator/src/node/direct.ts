@@ -1,7 +1,4 @@
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from 'node:http';
-import { Readable } from 'node:stream';
-import { pipeline } from 'node:stream/promises';
-import type { ReadableStream as WebStream } from 'node:stream/web';
 import { isStream, type Reply } from '../http/reply.ts';
 
 /**
@@ -37,9 +34,20 @@ async function sendStream(outgoing: ServerResponse, body: ReadableStream<Uint8Ar
     return await body.cancel();
   }
   outgoing.flushHeaders();
-  await pipeline(Readable.fromWeb(body as WebStream), outgoing).catch((error: NodeJS.ErrnoException) => {
-    if (error.code !== 'ERR_STREAM_PREMATURE_CLOSE') throw error;
+  const reader = body.getReader();
+  let resume: (() => void) | undefined;
+  const closed = new Promise((resolve) => outgoing.once('close', resolve)).then(async () => {
+    resume?.();
+    await reader.cancel();
   });
+  outgoing.on('drain', () => resume?.());
+  // `pipeline` would read ahead of the socket.
+  const copy = async (): Promise<void> => {
+    for (let read = await reader.read(); !read.done; read = await reader.read())
+      if (!outgoing.write(read.value) && !outgoing.destroyed) await new Promise<void>((resolve) => (resume = resolve));
+    outgoing.end();
+  };
+  await Promise.all([copy(), closed]);
 }
 
 /** Node joins a string to the headers and writes once. Bytes need a vectored write, which costs more to set up. */

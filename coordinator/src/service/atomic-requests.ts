@@ -105,8 +105,13 @@ export class AtomicRequests {
     if (result.kind === 'absent') return result;
     if (result.kind === 'failed') return failed(result, reports, GET);
     if (result.kind === 'written') throw new Error('a get of an atomic key was answered as a write');
+    return this.resultOfValue(result, atMs);
+  }
+
+  /** Converts a value that was read at `atMs` into what a client sees. */
+  resultOfValue(value: AtomicValue, atMs: number): Exclude<AtomicGetResult, { readonly kind: 'absent' }> {
     try {
-      return { kind: 'found', part: partOf(result, atMs) };
+      return { kind: 'found', part: partOf(value, atMs) };
     } catch (error) {
       this.options.alarm('value_unreadable', error);
       return { kind: 'failed', problem: atomicProblemOf({ code: 'internal', outcome: undefined }, GET) };

@@ -2,6 +2,7 @@ import { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
 import { unreachable } from '@circlet/shared/assert.ts';
 import type { Context } from '@circlet/shared/causality/context.ts';
 import { asOf, secondsLeft } from '@circlet/shared/causality/expiry.ts';
+import { union } from '@circlet/shared/causality/history.ts';
 import { exactTtl, expiryOf, SHORTENINGS_MAX } from '@circlet/shared/causality/ttl.ts';
 import { findWrite, liveSiblings, type Sibling } from '@circlet/shared/causality/key-state.ts';
 import type { WriteId } from '@circlet/shared/causality/write-id.ts';
@@ -41,6 +42,8 @@ export interface ObjectGet extends Explainable {
   readonly key: FullKey;
   readonly quorum: Quorum;
   readonly clientContext: ClientContext | undefined;
+  /** The context of a read by this coordinator. The result is at least as new as that too. */
+  readonly seen?: Context | undefined;
   /** The most bytes of sibling values to return. */
   readonly bytesMax: number;
   /** How the bucket resolves siblings. Undefined returns them to the client. */
@@ -106,6 +109,8 @@ export type ObjectResult =
     }
   | { readonly kind: 'failed'; readonly problem: Problem };
 
+type ReadOutcome = Exclude<ObjectResult, { readonly kind: 'done' }>;
+
 type WriteOutcome = ClientResponse & {
   /** In an `lww` bucket: this is a retry of a stored write, and a later write wins over it. */
   readonly hasLost?: boolean;
@@ -138,11 +143,11 @@ export class ObjectRequests {
 
   /** Reads a key and returns what the client should see of it. */
   async get(get: ObjectGet): Promise<ObjectResult> {
-    const { key, quorum, clientContext } = get;
+    const { key, quorum, clientContext, seen } = get;
     const beganMs = this.options.monotonicMs();
     const atMs = this.nowMs;
     if (atMs === undefined) return this.withoutClock('get', quorum);
-    const request = { kind: 'get' as const, key, quorum, atMs, atLeast: clientContext?.context };
+    const request = { kind: 'get' as const, key, quorum, atMs, atLeast: both(clientContext?.context, seen) };
     const response = await this.submit(request, get);
     if (response.kind !== 'read') return this.resultOfOutcome(key, response, 'get');
     const { read } = response;
@@ -475,11 +480,11 @@ export class ObjectRequests {
    * Converts a read into its representation, resolving siblings as the bucket specifies. Only a reconciler
    * makes this asynchronous.
    */
-  private resultOfRead(
+  resultOfRead(
     { key, bytesMax, reconcile }: Pick<ObjectGet, 'key' | 'bytesMax' | 'reconcile'>,
     read: ReadResult,
     request: 'get' | 'write',
-  ): ObjectResult | Promise<ObjectResult> {
+  ): ReadOutcome | Promise<ReadOutcome> {
     try {
       if (reconcile === LAST_WRITE_WINS) return resultWith(representLast(this.options, key, read));
       const all = represent(this.options, key, read, bytesMax);
@@ -492,7 +497,7 @@ export class ObjectRequests {
     }
   }
 
-  private unreadable(error: unknown, request: 'get' | 'write'): ObjectResult {
+  private unreadable(error: unknown, request: 'get' | 'write'): ReadOutcome {
     this.options.alarm(error instanceof CorruptValueError ? 'value_damaged' : 'value_unreadable', error);
     return { kind: 'failed', problem: problemOf({ code: 'internal', outcome: undefined }, request) };
   }
@@ -537,6 +542,12 @@ export class ObjectRequests {
   }
 }
 
+/** Returns the bound for a read that must be at least as new as both contexts. */
+function both(older: Context | undefined, newer: Context | undefined): Context | undefined {
+  if (older === undefined || newer === undefined) return older ?? newer;
+  return { ...older, history: union(older.history, newer.history) };
+}
+
 function isNotFound(result: ObjectResult): boolean {
   return result.kind === 'representation' && result.representation.status === 404;
 }
@@ -568,7 +579,7 @@ const SHORTENED_TOO_OFTEN: Problem = {
   detail: `Touches have shortened the expiry of this value ${SHORTENINGS_MAX} times, which is the limit; nothing was written. Put the value again with the new TTL.`,
 };
 
-function resultWith(representation: Representation): ObjectResult {
+function resultWith(representation: Representation): ReadOutcome {
   return { kind: 'representation', representation };
 }
 

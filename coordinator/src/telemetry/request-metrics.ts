@@ -3,9 +3,11 @@ import type { MetricSample } from '@circlet/otel/metrics/instruments.ts';
 import { AMOUNTS, DURATIONS, Histogram } from '@circlet/shared/histogram.ts';
 import type { AtomicFailure, AtomicResponse } from '../core/atomic/contract.ts';
 import type { ClientResponse } from '../core/responses.ts';
+import { WatchMetrics } from './watch-metrics.ts';
 
 /** The coordinator's metrics of client requests. They are plain counters, read on each scrape. */
 export class RequestMetrics {
+  readonly watches = new WatchMetrics();
   /**
    * Every series exists from the start, because `rate()` misses the value with which a series first appears.
    */
@@ -70,6 +72,7 @@ export class RequestMetrics {
         attributes: { 'circlet.quorum.outcome': outcome },
       })),
       { name: 'circlet.sibling.count', value: this.siblings },
+      ...this.watches.samples(),
     ];
   }
 }

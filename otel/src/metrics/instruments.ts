@@ -19,7 +19,7 @@ export const INSTRUMENTS = {
   'circlet.request.duration': {
     kind: 'histogram',
     unit: 's',
-    description: 'Duration of client requests, from receipt of the headers to the response.',
+    description: 'Duration of client requests, from receipt of the headers to the response, without the time spent in `wait`.',
     attributes: {
       'circlet.operation': [
         'get',
@@ -62,6 +62,29 @@ export const INSTRUMENTS = {
     description: 'Bytes held for reads and writes in flight, and for unsent responses.',
     attributes: { 'circlet.held': ['values', 'responses'] },
     worry: 'The sum stays near `--bytes-max`, beyond which large requests get 429.',
+    of: 'coordinators',
+  },
+  'circlet.watch.active': {
+    kind: 'gauge',
+    unit: '{watch}',
+    description: 'Open watch streams, and GETs that are waiting for a change.',
+    attributes: { 'circlet.watch.kind': ['stream', 'wait'] },
+    worry: 'The sum stays near `--watches-max`, beyond which watches get 429.',
+    of: 'coordinators',
+  },
+  'circlet.watch.change.count': {
+    kind: 'counter',
+    unit: '{event}',
+    description: 'Change events sent, counted once per stream.',
+    worry: 'It far exceeds the writes times their watchers: streams are starting over.',
+    of: 'coordinators',
+  },
+  'circlet.watch.reset.count': {
+    kind: 'counter',
+    unit: '{event}',
+    description: 'Times that a stream began to send all of its keys, by reason.',
+    attributes: { 'circlet.reset.reason': ['start', 'cursor', 'topology', 'disk', 'reaped'] },
+    worry: 'It keeps growing outside a move. For `start`, clients are reconnecting without their cursor.',
     of: 'coordinators',
   },
   'circlet.quorum.count': {

@@ -16,12 +16,12 @@ export function atomicKeySpace(requests: AtomicRequests): KeySpace {
     params: atomicListParams,
     read: async (key, { timeoutMs }) => {
       const result = await requests.get({ key, timeoutMs });
-      return result.kind === 'found' ? { kind: 'found', json: () => objectOf(result.part) } : result;
+      return result.kind === 'found' ? { kind: 'found', json: () => atomicJson(result.part) } : result;
     },
   };
 }
 
-function objectOf(part: AtomicPart): Omit<AtomicObject, 'key'> {
+export function atomicJson(part: AtomicPart): Omit<AtomicObject, 'key'> {
   const { etag, revision, contentType, writtenAtMs, meta, value } = part;
   return {
     status: 200,

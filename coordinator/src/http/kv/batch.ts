@@ -26,9 +26,8 @@ import {
   BATCH_RESPONSE_BYTES_MAX,
   BATCH_CONCURRENCY,
   BATCH_OPERATION_BYTES,
-  BATCH_SIBLINGS_BYTES_MAX,
+  batchBytesMax,
   type HttpLimits,
-  SIBLINGS_RESPONSE_BYTES_MAX,
 } from '../../service/limits.ts';
 import { checkedContentType, META_FIELDS_MAX, metaOfFields } from '../parse/object-headers.ts';
 import type { ObjectRequests, ObjectResult } from '../../service/object-requests.ts';
@@ -274,8 +273,7 @@ class BatchRun {
     if (operation.op === 'touch')
       return requests.touch({ key, quorum, ttlSeconds: operation.ttlSeconds, reconcile });
     const clientContext = requests.verifyContext(key, operation.context);
-    // Resolving siblings to one value needs all of them, so use the larger limit.
-    const bytesMax = reconcile === undefined ? BATCH_SIBLINGS_BYTES_MAX : SIBLINGS_RESPONSE_BYTES_MAX;
+    const bytesMax = batchBytesMax(reconcile);
     if (operation.op === 'get') {
       const problem = this.obstacleToGet();
       if (problem !== undefined) return { kind: 'failed', problem };

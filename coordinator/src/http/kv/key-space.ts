@@ -2,7 +2,7 @@ import type { BatchResult } from '@circlet/api/objects.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Quorum } from '../../core/client.ts';
 import type { Buckets } from '../../service/buckets/buckets.ts';
-import { BATCH_SIBLINGS_BYTES_MAX, SIBLINGS_RESPONSE_BYTES_MAX } from '../../service/limits.ts';
+import { batchBytesMax } from '../../service/limits.ts';
 import type { ObjectRequests } from '../../service/object-requests.ts';
 import type { Problem } from '../../service/problems.ts';
 import { type ListParams, listParams } from '../parse/quorum-params.ts';
@@ -33,7 +33,7 @@ export function objectKeySpace(requests: ObjectRequests, buckets: Buckets): KeyS
     params: listParams,
     read: async (key, quorum) => {
       const { reconcile } = await buckets.rulesFor(key);
-      const bytesMax = reconcile === undefined ? BATCH_SIBLINGS_BYTES_MAX : SIBLINGS_RESPONSE_BYTES_MAX;
+      const bytesMax = batchBytesMax(reconcile);
       const result = await requests.get({ key, quorum, clientContext: undefined, bytesMax, reconcile });
       if (result.kind === 'failed') return result;
       if (result.kind !== 'representation' || result.representation.status === 404) return { kind: 'absent' };

@@ -1,5 +1,6 @@
 import { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
 import type { Siblings } from '@circlet/api/objects.ts';
+import type { Context } from '@circlet/shared/causality/context.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Right } from '../../auth/principal.ts';
 import type { BucketRules, Buckets } from '../../service/buckets/buckets.ts';
@@ -68,7 +69,7 @@ export class ObjectHandler {
     this.options = options;
   }
 
-  async get(request: HttpRequest): Promise<HandlerResult> {
+  async get(request: HttpRequest, seen?: Context): Promise<HandlerResult> {
     const key = keyInPath(request.path, OBJECTS_PREFIX);
     authorize(request, 'read', key);
     const { buckets } = this.options;
@@ -83,6 +84,7 @@ export class ObjectHandler {
       key,
       quorum,
       clientContext,
+      seen,
       bytesMax,
       reconcile,
       reports,
@@ -192,7 +194,7 @@ export class ObjectHandler {
   }
 
   private params(request: HttpRequest, quorumDefaults: QuorumDefaults): ObjectParams {
-    return objectParams(request.query, this.options.replicas(), quorumDefaults);
+    return objectParams(request.query, this.options.replicas(), quorumDefaults, request.method);
   }
 
   /** Returns the 412 or 304 that replaces the response to a conditional get, if any. */

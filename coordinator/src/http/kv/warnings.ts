@@ -21,7 +21,7 @@ export function metaWarning(meta: Body['meta']): string | undefined {
 
 /** `query` is still percent-encoded. Form encoders write a space as `+`, and Circlet reads that as a plus. */
 export function plusWarning(query: string): string | undefined {
-  const name = /(?:^|&)(prefix|start|end|delimiter)=[^&]*\+/.exec(query)?.[1];
+  const name = /(?:^|&)(key|prefix|start|end|delimiter)=[^&]*\+/.exec(query)?.[1];
   return (
     name && `The "+" in ${name} was read as a plus, not as a space. Write a space as %20 and a plus as %2B.`
   );

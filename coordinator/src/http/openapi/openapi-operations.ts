@@ -30,6 +30,7 @@ import {
 } from '@circlet/api/objects.ts';
 import { problemSchema } from '@circlet/api/problems.ts';
 import { trafficSchema } from '@circlet/api/traffic.ts';
+import { watchChangeSchema, watchCursorSchema, watchResetSchema } from '@circlet/api/watch.ts';
 import { TTL_SECONDS_MAX } from '@circlet/shared/protocol/limits.ts';
 import * as z from 'zod';
 import type { RouteId } from '../routes.ts';
@@ -38,11 +39,11 @@ import type { RouteId } from '../routes.ts';
  * The OpenAPI description of one route. The prose is here, and the shapes come from the validating schemas.
  */
 export interface OperationDoc {
-  readonly tag: 'objects' | 'atomic' | 'buckets' | 'cluster' | 'health';
+  readonly tag: 'objects' | 'atomic' | 'watch' | 'buckets' | 'cluster' | 'health';
   readonly summary: string;
   readonly description?: string;
   /** The query schema that validates the request. */
-  readonly query?: 'object' | 'batch' | 'list' | 'atomic' | 'atomicDelete' | 'atomicList' | 'locate';
+  readonly query?: 'object' | 'objectGet' | 'batch' | 'list' | 'watch' | 'atomic' | 'atomicGet' | 'atomicDelete' | 'atomicList' | 'locate';
   readonly requestHeaders?: readonly HeaderName[];
   readonly requestBody?: Content;
   readonly responses: Readonly<Record<number, ResponseDoc>>;
@@ -55,8 +56,8 @@ export interface ResponseDoc {
   readonly content?: Content;
 }
 
-/** A body: arbitrary bytes, siblings (multipart or JSON), or JSON with the given schema. */
-export type Content = 'bytes' | 'siblings' | z.ZodType;
+/** A body: arbitrary bytes, siblings (multipart or JSON), server-sent events, or JSON with the given schema. */
+export type Content = 'bytes' | 'siblings' | 'events' | z.ZodType;
 
 export const HEADERS = {
   'Circlet-Context':
@@ -96,6 +97,7 @@ export const HEADERS = {
     'The same as `ETag`, which a proxy that compresses the response may rewrite. Prefer it for `If-Match`.',
   'Last-Modified':
     'The time of the write, by the clock of the coordinator that accepted it. It orders writes only in `lww` buckets.',
+  'Last-Event-ID': 'Resumes a watch after the event with this `id`, through any coordinator.',
   Allow: 'The methods that this path accepts.',
   'Retry-After': 'Seconds to wait before a retry.',
   Accept: 'Send `application/json` to get concurrent values as JSON.',
@@ -121,6 +123,9 @@ export const NAMED_SCHEMAS = [
   patchResultSchema,
   atomicObjectSchema,
   atomicKeysSchema,
+  watchResetSchema,
+  watchChangeSchema,
+  watchCursorSchema,
   propertiesSchema,
   bucketSchema,
   bucketsSchema,
@@ -165,7 +170,7 @@ const getDoc: OperationDoc = {
   summary: 'Get a value, or all concurrent values',
   description:
     'With `Circlet-Context`, the response is at least as new as that context, or is `503 stale_replicas`.',
-  query: 'object',
+  query: 'objectGet',
   requestHeaders: ['Circlet-Context', 'If-None-Match', 'If-Match', 'Accept', 'traceparent'],
   responses: {
     200: {
@@ -192,7 +197,7 @@ const getDoc: OperationDoc = {
       ],
     },
   },
-  problems: [...KEY_PROBLEMS, 'not_found', 'precondition_failed', ...READ_PROBLEMS],
+  problems: [...KEY_PROBLEMS, 'not_found', 'precondition_failed', 'not_ready', ...READ_PROBLEMS],
 };
 
 const ATOMIC_PROBLEMS = [
@@ -231,7 +236,7 @@ const getAtomicDoc: OperationDoc = {
   tag: 'atomic',
   summary: 'Get the value of an atomic key',
   description: "The read is linearizable. It needs a majority of the key's owners, and is a 503 without one.",
-  query: 'atomic',
+  query: 'atomicGet',
   requestHeaders: ['If-None-Match', 'If-Match', 'traceparent'],
   responses: {
     200: {
@@ -244,8 +249,25 @@ const getAtomicDoc: OperationDoc = {
       headers: ATOMIC_VERSION_HEADERS,
     },
   },
-  problems: [...ATOMIC_PROBLEMS, 'not_found'],
+  problems: [...ATOMIC_PROBLEMS, 'not_found', 'not_ready'],
 };
+
+const watchDoc = (summary: string): OperationDoc => ({
+  tag: 'watch',
+  summary,
+  description:
+    "Once a key's owners agree, the last event for it is their state. Needs the `read` right, and `list` unless `key` is given.",
+  query: 'watch',
+  requestHeaders: ['Last-Event-ID', 'traceparent'],
+  responses: {
+    200: {
+      description:
+        'An endless stream of server-sent events, each with one line of JSON as its data: `reset` (`WatchReset`), `change` (`WatchChange`), `synced` (empty), `cursor` (`WatchCursor`) and, as the last one, `error` (`Problem`).',
+      content: 'events',
+    },
+  },
+  problems: ['invalid_key', 'invalid_parameter', 'not_ready', 'quorum_unavailable', 'overloaded', 'internal'],
+});
 
 const healthDoc = (summary: string): OperationDoc => ({
   tag: 'health',
@@ -470,6 +492,8 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     },
     problems: ['invalid_key', 'invalid_parameter', 'not_ready', 'overloaded', 'timeout', 'internal'],
   },
+  watchObjects: watchDoc('Stream the changes of a key, a prefix or a bucket'),
+  watchAtomic: watchDoc('Stream the changes of atomic keys'),
   buckets: {
     tag: 'buckets',
     summary: 'List the buckets that have properties',

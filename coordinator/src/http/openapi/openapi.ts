@@ -212,6 +212,7 @@ const BYTES = { schema: { type: 'string', format: 'binary' } };
 
 function contentOf(content: Content): Json {
   if (content === 'bytes') return { '*/*': BYTES };
+  if (content === 'events') return { 'text/event-stream': { schema: { type: 'string' } } };
   if (content === 'siblings') {
     return { 'multipart/mixed': BYTES, 'application/json': { schema: { $ref: refOf('Siblings') } } };
   }

@@ -45,8 +45,8 @@ function cursorBytes(cursor: string, reverse: boolean): Uint8Array {
   );
 }
 
-/** `text` has one character per byte. */
-function keyBytes(name: string, text: string): Uint8Array {
+/** Validates a query parameter that is a key or part of one. `text` has one character per byte. */
+export function keyBytes(name: string, text: string): Uint8Array {
   const bytes = Buffer.from(text, 'latin1');
   if (bytes.length > KEY_BYTES_MAX)
     throw invalidParameter(name, `${name} is longer than ${KEY_BYTES_MAX} bytes, the limit of a key.`);

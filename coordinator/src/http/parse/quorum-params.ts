@@ -1,3 +1,4 @@
+import { WAIT_SECONDS_MAX } from '@circlet/api/codes.ts';
 import { KEYS_DEFAULT, KEYS_MAX, querySchemas } from '@circlet/api/query.ts';
 import {
   REPLICAS_MAX,
@@ -27,14 +28,28 @@ export function objectParams(
   query: string,
   replicas: number,
   bucketDefaults = NO_QUORUM_DEFAULTS,
+  method = 'GET',
 ): ObjectParams {
   const rules = queryRulesFor(replicas);
   if (query === '' && bucketDefaults === NO_QUORUM_DEFAULTS) return rules.defaults;
-  const parsed = rules.object.safeParse(parseQuery(query));
-  if (!parsed.success) throw refusalOf(parsed.error.issues[0], rules.object);
+  const schema = isRead(method) ? rules.objectGet : rules.object;
+  const parsed = schema.safeParse(parseQuery(query));
+  if (!parsed.success) throw refusalOf(parsed.error.issues[0], schema);
   const quorum = quorumOf({ ...bucketDefaults, ...parsed.data }, replicas);
   const { returnvalue, explain } = parsed.data;
   return { quorum, returnValue: returnvalue === '1', isExplained: explain === '1' };
+}
+
+function isRead(method: string): boolean {
+  return method === 'GET' || method === 'HEAD';
+}
+
+/** Parses the query of a watch. The key and the prefix have one character per byte. */
+export function watchParams(query: string): z.output<QueryRules['watch']> {
+  const schema = queryRulesFor(1).watch;
+  const parsed = schema.safeParse(parseQuery(query));
+  if (!parsed.success) throw refusalOf(parsed.error.issues[0], schema);
+  return parsed.data;
 }
 
 /** Parses a batch's query. Returns a function that combines it with the defaults of an operation's bucket. */
@@ -112,8 +127,8 @@ const ATOMIC_DEFAULTS: AtomicParams = {
 
 export function atomicParams(query: string, method: string): AtomicParams {
   if (query === '') return ATOMIC_DEFAULTS;
-  const { atomic, atomicDelete } = queryRulesFor(1);
-  const parsed = parseAtomicQuery(query, method === 'DELETE' ? atomicDelete : atomic);
+  const { atomic, atomicGet, atomicDelete } = queryRulesFor(1);
+  const parsed = parseAtomicQuery(query, method === 'DELETE' ? atomicDelete : isRead(method) ? atomicGet : atomic);
   const { timeout = TIMEOUT_MS_DEFAULT, explain } = parsed;
   return { timeoutMs: timeout, isExplained: explain === '1', returnValue: 'returnvalue' in parsed };
 }
@@ -206,6 +221,8 @@ function refusalOf(issue: z.core.$ZodIssue | undefined, schema: z.ZodObject) {
   if (issue.code === 'invalid_value') {
     return invalidParameter(name, `${name} must be one of ${issue.values.join(', ')}.`);
   }
+  if (name === 'wait')
+    return invalidParameter(name, `wait must be a whole number of seconds from 0 to ${WAIT_SECONDS_MAX}.`);
   if (name === 'limit') return invalidParameter(name, `limit must be a whole number from 1 to ${KEYS_MAX}.`);
   return invalidParameter(
     name,

@@ -28,3 +28,13 @@ spec:
       timeouts:
         # A client may request a timeout of 60 s.
         request: 75s
+    - matches:
+        - path:
+            type: PathPrefix
+            value: /v1/watch
+      backendRefs:
+        - name: circlet
+          port: 80
+      timeouts:
+        # The timeout covers the whole response, and a watch has no end. 0s turns it off.
+        request: 0s

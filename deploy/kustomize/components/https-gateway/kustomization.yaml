@@ -12,3 +12,6 @@ patches:
       - op: replace
         path: /spec/rules/0/backendRefs/0/port
         value: 443
+      - op: replace
+        path: /spec/rules/1/backendRefs/0/port
+        value: 443

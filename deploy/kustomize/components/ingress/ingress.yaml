@@ -15,7 +15,7 @@ metadata:
     nginx.ingress.kubernetes.io/proxy-busy-buffers-size: 64k
     # A batch has up to 4 MiB.
     nginx.ingress.kubernetes.io/proxy-body-size: 5m
-    # A client may request a timeout of 60 s.
+    # A client may request a timeout or a wait of 60 s. It limits silence, so a watch's heartbeats keep it open.
     nginx.ingress.kubernetes.io/proxy-read-timeout: "75"
 spec:
   tls:

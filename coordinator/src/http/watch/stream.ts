@@ -1,0 +1,162 @@
+import { WATCH_ATOMIC_PREFIX, WATCH_OBJECTS_PREFIX } from '@circlet/api/codes.ts';
+import { fullKey } from '@circlet/shared/ring/key.ts';
+import type { WatchBatch, WatchEvent } from '../../core/watch/contract.ts';
+import { isCursor } from '../../core/watch/cursor.ts';
+import { invalidParameter, type Problem, problemOf, Refused } from '../../service/problems.ts';
+import type { WatchMetrics } from '../../telemetry/watch-metrics.ts';
+import { plusWarning, withWarning } from '../kv/warnings.ts';
+import { atomicBucketOf, bucketInPath, keyOfText } from '../parse/key-path.ts';
+import { keyBytes } from '../parse/list-range.ts';
+import { watchParams } from '../parse/quorum-params.ts';
+import type { ProblemReporter } from '../problem-reporter.ts';
+import { type HandlerResult, problemBody } from '../problem-response.ts';
+import type { HeaderFields } from '../reply.ts';
+import type { HttpRequest } from '../request.ts';
+import { type ChangeEvents, encodeEvent } from './change-events.ts';
+import {
+  authorizeWatch,
+  type OpenWatch,
+  type OpenWatches,
+  SHUTTING_DOWN,
+  type WatchTarget,
+} from './open-watches.ts';
+
+export interface StreamHandlerOptions {
+  readonly watches: OpenWatches;
+  readonly changes: ChangeEvents;
+  readonly metrics: WatchMetrics;
+  readonly reporter: ProblemReporter;
+  /** How long a client may leave a chunk unread before it is disconnected. */
+  readonly unreadMs: number;
+}
+
+type WatchRoute = 'watchObjects' | 'watchAtomic';
+
+const STREAM_HEADERS: HeaderFields = {
+  'Content-Type': 'text/event-stream',
+  // A proxy that compresses or buffers holds events back. nginx ignores `no-transform`, and obeys the next header.
+  'Cache-Control': 'no-store, no-transform',
+  'X-Accel-Buffering': 'no',
+};
+
+/** Small events are joined into chunks of about this size. Larger ones are not copied, because streams share them. */
+const CHUNK_BYTES = 16 * 1024;
+/** At shutdown, a client that does not take its last event within this time is disconnected. */
+const LAST_EVENT_MS = 250;
+
+/**
+ * Handles `/v1/watch` with server-sent events. The server reads a chunk when the socket has taken the last one, and
+ * only then is the next batch pulled, so a client that does not read holds one batch.
+ */
+export class StreamHandler {
+  private readonly options: StreamHandlerOptions;
+
+  constructor(options: StreamHandlerOptions) {
+    this.options = options;
+  }
+
+  get(request: HttpRequest, route: WatchRoute): HandlerResult {
+    const target = parseTarget(request, route);
+    authorizeWatch(request, target);
+    const body = request.method === 'HEAD' ? null : this.stream(request, target, route);
+    return withWarning(plusWarning(request.query), { status: 200, headers: STREAM_HEADERS, body });
+  }
+
+  private stream(request: HttpRequest, target: WatchTarget, route: WatchRoute): ReadableStream<Uint8Array> {
+    const disconnect = (): void => {
+      watch.close();
+      request.disconnect();
+    };
+    const watch = this.options.watches.open(request, target, 'stream', () => {
+      clearTimeout(unread);
+      unread = setTimeout(disconnect, LAST_EVENT_MS).unref();
+    });
+    // Heartbeats keep a client that reads from reaching this timeout.
+    let unread = setTimeout(disconnect, this.options.unreadMs).unref();
+    let isOver = false;
+    const end = (): void => {
+      isOver = true;
+      clearTimeout(unread);
+      watch.close();
+    };
+    const chunks = this.chunks(request, watch, route, () => isOver || request.isDisconnected);
+    const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
+      unread.refresh();
+      const { value } = await chunks.next();
+      if (isOver) return;
+      if (value !== undefined) return controller.enqueue(value);
+      end();
+      controller.close();
+    };
+    return new ReadableStream({ pull, cancel: end }, { highWaterMark: 0 });
+  }
+
+  /** Yields the stream's bytes. Unless the client has gone, the last event says why the stream ends. */
+  private async *chunks(
+    request: HttpRequest,
+    watch: OpenWatch,
+    route: WatchRoute,
+    hasGone: () => boolean,
+  ): AsyncGenerator<Uint8Array, undefined> {
+    const { watches, reporter } = this.options;
+    let problem: Problem = FAILED;
+    try {
+      for (let batch = await watch.next(); batch !== undefined; batch = await watch.next())
+        yield* this.chunksOf(batch);
+    } catch (error) {
+      if (error instanceof Refused) problem = error.problem;
+      else reporter.alarm('http_handler_failed', error, request.traceId);
+    }
+    if (hasGone()) return;
+    if (watches.isClosing) problem = SHUTTING_DOWN;
+    else reporter.log(request, route, problem);
+    yield encodeEvent('error', problemBody(problem, request.traceId));
+  }
+
+  private async *chunksOf({ events, cursor, isCurrent }: WatchBatch): AsyncGenerator<Uint8Array> {
+    let small: Uint8Array[] = [];
+    let smallBytes = 0;
+    for (const event of events) {
+      const bytes = await this.encode(event);
+      this.options.metrics.recordEvent(event);
+      if (smallBytes > 0 && smallBytes + bytes.length > CHUNK_BYTES) {
+        yield Buffer.concat(small);
+        [small, smallBytes] = [[], 0];
+      }
+      if (bytes.length > CHUNK_BYTES) {
+        yield bytes;
+      } else {
+        small.push(bytes);
+        smallBytes += bytes.length;
+      }
+    }
+    yield Buffer.concat([...small, encodeEvent('cursor', { current: isCurrent }, cursor)]);
+  }
+
+  private async encode(event: WatchEvent): Promise<Uint8Array> {
+    if (event.kind === 'change') return await this.options.changes.encode(event);
+    return event.kind === 'reset'
+      ? encodeEvent('reset', { reason: event.reason }, '')
+      : encodeEvent('synced', {});
+  }
+}
+
+const FAILED = problemOf({ code: 'internal', outcome: undefined }, 'get');
+
+function parseTarget(request: HttpRequest, route: WatchRoute): WatchTarget {
+  const isAtomic = route === 'watchAtomic';
+  const bucket = bucketInPath(request.path, isAtomic ? WATCH_ATOMIC_PREFIX : WATCH_OBJECTS_PREFIX);
+  const params = watchParams(request.query);
+  const isPrefix = params.key === undefined;
+  if (!isPrefix && params.prefix !== undefined)
+    throw invalidParameter('key', 'Send either key or prefix, not both.');
+  const name = keyBytes(isPrefix ? 'prefix' : 'key', params.key ?? params.prefix ?? '');
+  // A key has rules that a prefix has not.
+  if (!isPrefix) keyOfText(bucket, Buffer.from(name).toString());
+  const stored = isAtomic ? atomicBucketOf(Buffer.from(bucket)) : Buffer.from(bucket);
+  // An EventSource reconnects to the URL that it began with, so the header is the newer of the two.
+  const cursor = request.header('last-event-id') || params.cursor || undefined;
+  if (cursor !== undefined && !isCursor(cursor))
+    throw invalidParameter('cursor', 'Last-Event-ID and cursor must be the id of an event of a watch.');
+  return { bucket, key: fullKey(stored, name), isPrefix, cursor };
+}
