@@ -4,6 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { freePorts } from '@circlet/cluster/free-ports.ts';
 import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
+import { changesIn, openStream } from '@circlet/coordinator/testing/event-stream.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, it, onTestFinished } from 'vitest';
 import { newBucket } from '../testing/helpers.ts';
@@ -20,7 +21,7 @@ const PROXIES = {
   nginx: {
     args: ['-p', '.', '-c', 'config', '-e', 'stderr'],
     config: (port: number) => `daemon off; master_process off; pid nginx.pid; events {}
-      http { access_log off; ${TEMPORARY.join(' ')} gzip on; gzip_types application/json;
+      http { access_log off; ${TEMPORARY.join(' ')} gzip on; gzip_types application/json text/event-stream;
         server { listen 127.0.0.1:${port}; location / { proxy_pass ${cluster.url}; } } }`,
     // nginx ignores no-transform, and marks the ETag as weak.
     encoding: 'gzip',
@@ -74,3 +75,18 @@ for (const name of ['nginx', 'caddy'] as const)
     const headers = { 'if-match': read.headers.get('circlet-etag') ?? '' };
     expect((await fetch(address, { method: 'PUT', headers, body: '1' })).status).toBe(204);
   });
+
+for (const name of ['nginx', 'caddy'] as const)
+  it.skipIf(findProgram(name) === undefined)(
+    `a watch delivers each change behind ${name} with gzip`,
+    async () => {
+      const [url, bucket] = [await start(name), newBucket()];
+      const stream = await openStream(`${url}/v1/watch/atomic/${bucket}`);
+      expect(stream.response.headers.get('content-encoding')).toBe(PROXIES[name].encoding);
+      for (const body of ['1', '2']) {
+        await fetch(`${url}/v1/atomic/${bucket}/k`, { method: 'PUT', body });
+        await expect.poll(() => changesIn(stream).at(-1), { timeout: 30_000 }).toBe(`k=${body}`);
+      }
+      stream.close();
+    },
+  );

@@ -2,6 +2,7 @@ import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { changesIn, openStream } from '@circlet/coordinator/testing/event-stream.ts';
 import { exportTo, type Receiver, startReceiver } from '../src/trace-viewer/receiver.ts';
 import { TraceStore } from '../src/trace-viewer/trace-store.ts';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -139,6 +140,26 @@ describe.each([
       expect(await (await fetch(`${edge.adminUrl}/v1/hints`)).json()).toMatchObject({ omitted: 0 });
     });
 
+    it('the coordinator streams a watch, ends a wait, and notices when their clients leave', async () => {
+      const open = async () =>
+        Array.from(
+          (await (await fetch(`${edge.metricsUrl}/metrics`)).text()).matchAll(
+            /^circlet_watch_active\S* (\d+)$/gm,
+          ),
+          ([, count]) => count,
+        );
+      const stream = await openStream(`${edge.url}/v1/watch/kv/${runtime}?prefix=watched`);
+      const waiting = at(`${kv}/watched?wait=60`);
+      const leaving = raw(edge.port, `GET ${kv}/never?wait=60 HTTP/1.1\r\nHost: localhost\r\n\r\n`);
+      await expect.poll(open, POLL).toEqual(['1', '2']);
+      await put(`${kv}/watched`, '1');
+      expect(await (await waiting).text()).toBe('1');
+      await expect.poll(() => changesIn(stream), POLL).toContain('watched=1');
+      stream.close();
+      leaving.socket.destroy();
+      await expect.poll(open, POLL).toEqual(['0', '0']);
+    });
+
     it('the coordinator merges siblings with a reconciler, and restarts a reconciler that hangs', async () => {
       const read = async (reconcile: string, key: string) => {
         const bucket = `${runtime}-${reconcile}`;
@@ -177,7 +198,7 @@ describe.each([
       used.socket.destroy();
     });
 
-    it('on SIGTERM the coordinator finishes a write, sends its last spans, and exits with 0 and a clean log', async () => {
+    it('on SIGTERM the coordinator finishes a write, ends a watch, sends its last spans, and exits with 0 and a clean log', async () => {
       const traceId = Buffer.from(runtime).toString('hex').padStart(32, '0');
       await put(`${kv}/traced`, '1', { traceparent: `00-${traceId}-00000000000000aa-01` });
       const write = raw(
@@ -185,11 +206,14 @@ describe.each([
         `PUT ${kv}/last HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n`,
       );
       await expect.poll(() => write.text, POLL).toContain('HTTP/1.1 100');
+      const stream = await openStream(`${edge.url}/v1/watch/kv/${runtime}?key=never`);
       const stopped = edge.child.stop(15_000);
       await expect.poll(async () => (await fetch(`${edge.metricsUrl}/healthz/ready`)).status, POLL).toBe(503);
       write.socket.write('1');
       await stopped;
       expect(write.text).toContain('HTTP/1.1 204');
+      await stream.ended;
+      expect(stream.events.at(-1)).toMatchObject({ event: 'error', data: { reason: 'shutdown' } });
       expect(edge.child.exitCode).toBe(0);
       expect(traces.trace(traceId).map(({ service, name }) => `${service} ${name}`)).toEqual(
         expect.arrayContaining([

@@ -33,6 +33,8 @@ import { etagOf } from '../src/core/request/etag.ts';
 import { MemoryAtomicKeys } from './memory-atomic-keys.ts';
 import { nodeReport as pulseOf } from './node-report.ts';
 import type { ListResponse, ListRequest } from '../src/core/list/page.ts';
+import type { WatchRequest } from '../src/core/watch/contract.ts';
+import { ScriptedWatch } from './scripted-watch.ts';
 import type { CoordinatorPort, NodeStatus, Submission } from '../src/service/port.ts';
 
 export const CLUSTER_KEY = sipKey(new Uint8Array(16).fill(7));
@@ -50,6 +52,7 @@ export class MemoryPort implements CoordinatorPort {
   readonly submitted: Submission[] = [];
   readonly atomicSubmitted: Omit<AtomicRequest, 'id'>[] = [];
   readonly listed: Omit<ListRequest, 'id'>[] = [];
+  readonly watches: ScriptedWatch[] = [];
   /** The number of reachable replicas, of N = 3. */
   up = 3;
   siblingsMax = 1_000;
@@ -116,6 +119,12 @@ export class MemoryPort implements CoordinatorPort {
   async usage({ node }: Omit<UsageRequest, 'id'>): Promise<UsageResponse> {
     const page = this.usagePages.get(node);
     return page === undefined ? { kind: 'noResponse', why: 'silent' } : { kind: 'usage', ...page };
+  }
+
+  watch(request: Omit<WatchRequest, 'stream'>): ScriptedWatch {
+    const watch = new ScriptedWatch(request);
+    this.watches.push(watch);
+    return watch;
   }
 
   stateOf(key: Uint8Array): KeyState {

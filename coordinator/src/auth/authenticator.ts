@@ -64,8 +64,12 @@ export class Authenticator {
    * rights, 429 over the rate limit, 503 if they cannot be verified. A request that is checked `again` while it
    * lasts counts against the rate limit only once.
    */
-  authenticate(authorization: string | undefined, turn: 'first' | 'again' = 'first'): Principal | Promise<Principal> {
-    const admit = (entitled: Entitlement): Principal => turn === 'first' ? this.applyRateLimit(entitled) : entitled.principal;
+  authenticate(
+    authorization: string | undefined,
+    turn: 'first' | 'again' = 'first',
+  ): Principal | Promise<Principal> {
+    const admit = (entitled: Entitlement): Principal =>
+      turn === 'first' ? this.applyRateLimit(entitled) : entitled.principal;
     const [, token] = /^Bearer ([\x21-\x7e]+)$/i.exec(authorization ?? '') ?? [];
     if (token === undefined) throw new Refused(NO_CREDENTIALS);
     const id = hash('sha256', token, 'hex');

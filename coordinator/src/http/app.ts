@@ -173,7 +173,11 @@ function handlersOf(
     limits,
     monotonicMs: options.monotonicMs,
   });
-  const getAtomic = getOrList(keys, atomicKeySpace(atomicRequests), withWait(waits, ATOMIC_PREFIX, (request) => atomic.get(request)));
+  const getAtomic = getOrList(
+    keys,
+    atomicKeySpace(atomicRequests),
+    withWait(waits, ATOMIC_PREFIX, (request) => atomic.get(request)),
+  );
   const changes = new ChangeEvents({ requests, atomicRequests, buckets });
   const streams = new StreamHandler({ watches, changes, metrics, reporter, unreadMs: limits.unreadMs });
   return {

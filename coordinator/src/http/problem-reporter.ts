@@ -28,7 +28,11 @@ export class ProblemReporter {
     const problem = withCause(original, this.options.port.cluster);
     this.log(request, route, problem);
     const isUnsupportedPatch = problem.code === 'unsupported_media_type' && request.method === 'PATCH';
-    return problemReply(problem, request.traceId, isUnsupportedPatch ? { ...headers, ...ACCEPT_PATCH } : headers);
+    return problemReply(
+      problem,
+      request.traceId,
+      isUnsupportedPatch ? { ...headers, ...ACCEPT_PATCH } : headers,
+    );
   }
 
   log(request: HttpRequest, route: string, problem: Problem): void {

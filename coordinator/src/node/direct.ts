@@ -44,7 +44,8 @@ async function sendStream(outgoing: ServerResponse, body: ReadableStream<Uint8Ar
   // `pipeline` would read ahead of the socket.
   const copy = async (): Promise<void> => {
     for (let read = await reader.read(); !read.done; read = await reader.read())
-      if (!outgoing.write(read.value) && !outgoing.destroyed) await new Promise<void>((resolve) => (resume = resolve));
+      if (!outgoing.write(read.value) && !outgoing.destroyed)
+        await new Promise<void>((resolve) => (resume = resolve));
     outgoing.end();
   };
   await Promise.all([copy(), closed]);

@@ -19,7 +19,8 @@ export const INSTRUMENTS = {
   'circlet.request.duration': {
     kind: 'histogram',
     unit: 's',
-    description: 'Duration of client requests, from receipt of the headers to the response, without the time spent in `wait`.',
+    description:
+      'Duration of client requests, from receipt of the headers to the response, without the time spent in `wait`.',
     attributes: {
       'circlet.operation': [
         'get',

@@ -43,7 +43,17 @@ export interface OperationDoc {
   readonly summary: string;
   readonly description?: string;
   /** The query schema that validates the request. */
-  readonly query?: 'object' | 'objectGet' | 'batch' | 'list' | 'watch' | 'atomic' | 'atomicGet' | 'atomicDelete' | 'atomicList' | 'locate';
+  readonly query?:
+    | 'object'
+    | 'objectGet'
+    | 'batch'
+    | 'list'
+    | 'watch'
+    | 'atomic'
+    | 'atomicGet'
+    | 'atomicDelete'
+    | 'atomicList'
+    | 'locate';
   readonly requestHeaders?: readonly HeaderName[];
   readonly requestBody?: Content;
   readonly responses: Readonly<Record<number, ResponseDoc>>;

@@ -128,7 +128,10 @@ const ATOMIC_DEFAULTS: AtomicParams = {
 export function atomicParams(query: string, method: string): AtomicParams {
   if (query === '') return ATOMIC_DEFAULTS;
   const { atomic, atomicGet, atomicDelete } = queryRulesFor(1);
-  const parsed = parseAtomicQuery(query, method === 'DELETE' ? atomicDelete : isRead(method) ? atomicGet : atomic);
+  const parsed = parseAtomicQuery(
+    query,
+    method === 'DELETE' ? atomicDelete : isRead(method) ? atomicGet : atomic,
+  );
   const { timeout = TIMEOUT_MS_DEFAULT, explain } = parsed;
   return { timeoutMs: timeout, isExplained: explain === '1', returnValue: 'returnvalue' in parsed };
 }

@@ -41,7 +41,10 @@ export function withWait(options: WaitOptions, prefix: string, get: Get): Get {
         const change = batch.events.findLast((event) => event.kind === 'change');
         if (change === undefined) continue;
         // Other replicas than the watch's may respond, and lack the change. The watch would not report it again.
-        const result = await get(request, change.result.kind === 'read' ? change.result.read.context : undefined);
+        const result = await get(
+          request,
+          change.result.kind === 'read' ? change.result.read.context : undefined,
+        );
         if (!isUnchanged(request, result) || statusOfResult(result) !== statusOfResult(first)) return result;
       }
     } finally {
