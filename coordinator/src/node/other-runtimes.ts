@@ -77,6 +77,11 @@ class Connection {
   }
 }
 
+/** Bun does not close a response when its client disconnects, so a stream or a wait would not notice. */
+export function closeWhenAborted(incoming: IncomingMessage, outgoing: ServerResponse): void {
+  incoming.once('aborted', () => outgoing.emit('close'));
+}
+
 /** Headers of which Node keeps only the first occurrence. */
 const SINGLE = new Set(['authorization', 'content-length', 'content-type', 'host']);
 

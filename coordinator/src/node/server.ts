@@ -24,7 +24,7 @@ import { Admission } from '../core/admission/admission.ts';
 import { isOrdinary, send } from './direct.ts';
 import type { Certificate } from './certificate.ts';
 import { OpenResponses } from './open-responses.ts';
-import { enforceBounds, IS_BUN, IS_NODE, joinRepeatedHeaders } from './other-runtimes.ts';
+import { closeWhenAborted, enforceBounds, IS_BUN, IS_NODE, joinRepeatedHeaders } from './other-runtimes.ts';
 import { RequestPacer } from './request-pacer.ts';
 import { TRACE_HEADER, traceIdOf } from '../http/parse/trace-id.ts';
 import { HEAD_TOO_LARGE, methodIn, type ParserError, parseErrorProblem } from './parse-errors.ts';
@@ -206,7 +206,10 @@ function listenTo(server: Server, app: App, options: ServeOptions, bounds: Serve
   const pacer = new RequestPacer(options.admission ?? new Admission());
   server.on('connection', () => pacer.onConnection());
   server.on('request', (incoming, outgoing) => {
-    if (IS_BUN) joinRepeatedHeaders(incoming);
+    if (IS_BUN) {
+      joinRepeatedHeaders(incoming);
+      closeWhenAborted(incoming, outgoing);
+    }
     open.add(incoming.socket, outgoing);
     const refused = refusalOf(incoming, bounds, options.allowedHosts);
     if (refused === undefined) {
