@@ -38,6 +38,7 @@ import type { CoordinatorPort } from '../service/port.ts';
 import { ProblemReporter } from './problem-reporter.ts';
 import { uncachedReply } from './reply.ts';
 import { OBJECTS_PREFIX, type RouteId, ROUTES } from './routes.ts';
+import { BlockedStreams } from './watch/blocked-streams.ts';
 import { ChangeEvents } from './watch/change-events.ts';
 import { OpenWatches } from './watch/open-watches.ts';
 import { StreamHandler } from './watch/stream.ts';
@@ -179,7 +180,8 @@ function handlersOf(
     withWait(waits, ATOMIC_PREFIX, (request) => atomic.get(request)),
   );
   const changes = new ChangeEvents({ requests, atomicRequests, buckets });
-  const streams = new StreamHandler({ watches, changes, metrics, reporter, unreadMs: limits.unreadMs });
+  const blocked = new BlockedStreams(limits, () => watches.isClosing);
+  const streams = new StreamHandler({ watches, changes, metrics, reporter, blocked });
   return {
     getObject: get,
     listKeys: get,

@@ -10,6 +10,9 @@ export interface HttpLimits {
   readonly watches: number;
   /** How long the client of a stream may leave it unread. */
   readonly unreadMs: number;
+  /** How many streams may have been unread for `stalledMs` or longer. */
+  readonly stalledStreams: number;
+  readonly stalledMs: number;
 }
 
 export const DEFAULT_HTTP_LIMITS: HttpLimits = {
@@ -18,6 +21,8 @@ export const DEFAULT_HTTP_LIMITS: HttpLimits = {
   batchOperations: BATCH_OPERATIONS_MAX,
   watches: 1_024,
   unreadMs: 75_000,
+  stalledStreams: 64,
+  stalledMs: 2_000,
 };
 
 /** Bytes of sibling values in one response. At least one sibling is always returned. */

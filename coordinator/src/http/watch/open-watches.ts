@@ -38,13 +38,13 @@ export interface OpenWatch {
  */
 export class OpenWatches {
   private readonly options: OpenWatchesOptions;
-  /** For each open watch, the function that ends it at shutdown. */
-  private readonly stoppers = new Set<() => void>();
+  /** The function that closes each open watch. */
+  private readonly closers = new Set<() => void>();
 
   constructor(options: OpenWatchesOptions) {
     this.options = options;
     options.closing?.addEventListener('abort', () => {
-      for (const stop of this.stoppers) stop();
+      for (const close of this.closers) close();
     });
   }
 
@@ -52,31 +52,27 @@ export class OpenWatches {
     return this.options.closing?.aborted === true;
   }
 
-  /** Throws Refused if the watch cannot be served now. `onShutdown` runs after a shutdown has closed it. */
-  open(request: HttpRequest, target: WatchTarget, kind: WatchKind, onShutdown?: () => void): OpenWatch {
+  /** Throws Refused if the watch cannot be served now. */
+  open(request: HttpRequest, target: WatchTarget, kind: WatchKind): OpenWatch {
     const { port, watchesMax, metrics } = this.options;
     if (this.isClosing) throw new Refused(SHUTTING_DOWN);
-    if (this.stoppers.size >= watchesMax) throw new Refused(TOO_MANY_WATCHES);
+    if (this.closers.size >= watchesMax) throw new Refused(TOO_MANY_WATCHES);
     if (port.cluster.ring === undefined) throw new Refused(NOT_READY);
     const atMs = this.nowMs;
     if (atMs === undefined) throw new Refused(problemWithoutClock(port.cluster, 'get', 1, 'owners'));
     const { key, isPrefix, cursor } = target;
     const watch = port.watch({ key, isPrefix, cursor, atMs });
     const close = (): void => {
-      if (!this.stoppers.delete(stop)) return;
+      if (!this.closers.delete(close)) return;
       metrics.open[kind]--;
       watch.close();
     };
-    const stop = (): void => {
-      close();
-      onShutdown?.();
-    };
-    this.stoppers.add(stop);
+    this.closers.add(close);
     metrics.open[kind]++;
     const next = async (): Promise<WatchBatch | undefined> => {
       // A pipelined request gets no event when its connection closes.
       if (request.isDisconnected) close();
-      const batch = this.stoppers.has(stop) ? await watch.next(this.nowMs) : undefined;
+      const batch = this.closers.has(close) ? await watch.next(this.nowMs) : undefined;
       const { authenticator } = this.options;
       if (authenticator === undefined) return batch;
       request.principal = await authenticator.authenticate(request.header('authorization'), 'again');

@@ -12,6 +12,7 @@ import type { ProblemReporter } from '../problem-reporter.ts';
 import { type HandlerResult, problemBody } from '../problem-response.ts';
 import type { HeaderFields } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
+import type { BlockedStreams } from './blocked-streams.ts';
 import { type ChangeEvents, encodeEvent } from './change-events.ts';
 import {
   authorizeWatch,
@@ -26,8 +27,7 @@ export interface StreamHandlerOptions {
   readonly changes: ChangeEvents;
   readonly metrics: WatchMetrics;
   readonly reporter: ProblemReporter;
-  /** How long a client may leave a chunk unread before it is disconnected. */
-  readonly unreadMs: number;
+  readonly blocked: BlockedStreams;
 }
 
 type WatchRoute = 'watchObjects' | 'watchAtomic';
@@ -41,8 +41,6 @@ const STREAM_HEADERS: HeaderFields = {
 
 /** Small events are joined into chunks of about this size. Larger ones are not copied, because streams share them. */
 const CHUNK_BYTES = 16 * 1024;
-/** At shutdown, a client that does not take its last event within this time is disconnected. */
-const LAST_EVENT_MS = 250;
 
 /**
  * Handles `/v1/watch` with server-sent events. The server reads a chunk when the socket has taken the last one, and
@@ -63,30 +61,32 @@ export class StreamHandler {
   }
 
   private stream(request: HttpRequest, target: WatchTarget, route: WatchRoute): ReadableStream<Uint8Array> {
-    const disconnect = (): void => {
-      watch.close();
-      request.disconnect();
-    };
-    const watch = this.options.watches.open(request, target, 'stream', () => {
-      clearTimeout(unread);
-      unread = setTimeout(disconnect, LAST_EVENT_MS).unref();
-    });
-    // Heartbeats keep a client that reads from reaching this timeout.
-    let unread = setTimeout(disconnect, this.options.unreadMs).unref();
+    const { watches, blocked } = this.options;
+    const watch = watches.open(request, target, 'stream');
     let isOver = false;
     const end = (): void => {
       isOver = true;
-      clearTimeout(unread);
+      blocked.delete(disconnect);
       watch.close();
     };
+    const disconnect = (): void => {
+      end();
+      request.disconnect();
+    };
+    // Frees the watch even if the server never reads the stream.
+    blocked.add(disconnect);
     const chunks = this.chunks(request, watch, route, () => isOver || request.isDisconnected);
     const pull = async (controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> => {
-      unread.refresh();
+      blocked.delete(disconnect);
       const { value } = await chunks.next();
       if (isOver) return;
-      if (value !== undefined) return controller.enqueue(value);
-      end();
-      controller.close();
+      if (value === undefined) {
+        end();
+        controller.close();
+      } else {
+        blocked.add(disconnect);
+        controller.enqueue(value);
+      }
     };
     return new ReadableStream({ pull, cancel: end }, { highWaterMark: 0 });
   }

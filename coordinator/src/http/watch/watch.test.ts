@@ -221,6 +221,15 @@ describe('the bounds of watches', () => {
     },
   );
 
+  it('of too many clients that do not read, the one that stopped first is disconnected', async () => {
+    const { unread, url, port } = await start({ limits: { stalledStreams: 1, stalledMs: 100 } });
+    await openStream(url('watch/kv/b'));
+    const first = await unread();
+    await expect.poll(() => first.watch.batches.length, POLL).toBeLessThan(100);
+    await unread();
+    await expect.poll(() => port.watches.map(({ isClosed }) => isClosed), POLL).toEqual([false, true, false]);
+  });
+
   it('a stream goes on when its client reads again', async () => {
     const { watch, socket } = await (await start()).unread();
     await expect.poll(() => watch.batches.length, POLL).toBeLessThan(100);
