@@ -618,7 +618,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'saved-trees-stay',
     breaks: 'I3: Merkle trees saved at a clean stop are trusted after a later crash',
     file: TREES,
-    from: 'this.store.writeMeta(RECORD, new Uint8Array(0));',
+    from: 'writeTrees(this.store, new Uint8Array(0));',
     to: '',
   },
   {

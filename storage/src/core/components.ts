@@ -6,6 +6,7 @@ import type { UsagePage } from '@circlet/shared/protocol/usage.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { AntiEntropy, type AntiEntropyOptions } from './anti-entropy/anti-entropy.ts';
 import { BackupBarrier } from './backup/backup-barrier.ts';
+import { ChangeFeed } from './changes/change-feed.ts';
 import { Bootstrap, type BootstrapOptions } from './cluster/bootstrap.ts';
 import { Coordinators } from './cluster/coordinators.ts';
 import { Gossip } from './cluster/gossip.ts';
@@ -58,6 +59,7 @@ export class Components {
   readonly readiness: Readiness;
   readonly topologies: TopologyExchange;
   readonly replicas: Replicas;
+  readonly changes: ChangeFeed;
   readonly majorityLoss: MajorityLossAlarm;
   readonly requests: ReplicaRequests;
   readonly handoff: HintExchange;
@@ -100,15 +102,16 @@ export class Components {
       if (!store.readOnly) this.adopt(topology);
     });
 
+    const { repair } = options;
+    const refillRate = repair?.refillBytesPerSecond ?? repair?.bytesPerSecond ?? Number.POSITIVE_INFINITY;
+    const pacer = (this.pacer = new Pacer(refillRate));
+    this.changes = new ChangeFeed(options, pacer);
     const pruner = (this.pruner = new Pruner(store, options.receiptMs));
-    const replicas = (this.replicas = new Replicas(options, pruner));
+    const replicas = (this.replicas = new Replicas(options, pruner, this.changes));
     this.majorityLoss = new MajorityLossAlarm(name, store, replicas);
     this.handoff = new HintExchange(store, replicas, Math.floor(random() * 2 ** 40));
     this.hintDiscard = new HintDiscard(store, Math.floor(discardRandom() * 2 ** 40));
     this.requests = new ReplicaRequests(options, replicas, this.handoff, this.topologies, this.readiness);
-    const { repair } = options;
-    const refillRate = repair?.refillBytesPerSecond ?? repair?.bytesPerSecond ?? Number.POSITIVE_INFINITY;
-    const pacer = (this.pacer = new Pacer(refillRate));
     this.antiEntropy = new AntiEntropy(options, replicas, pruner, pacer, random);
     this.reaper = new Reaper({ ...options, pruner, everyMs: repair?.reapEveryMs });
 
@@ -147,8 +150,8 @@ export class Components {
   }
 
   /**
-   * Switches every part to a topology. It writes nothing, so a node with a full disk can restart and still serve
-   * reads (rule 20). The order matters where the comments say so.
+   * Switches every part to a topology. For a stored one it writes nothing, so a node with a full disk can restart
+   * and still serve reads (rule 20). The order matters where the comments say so.
    */
   activate(ring: Ring, origin: 'new' | 'stored'): void {
     const { name, store, step, antiEntropy } = this;
@@ -191,6 +194,7 @@ export class Components {
     // The host stamps all later frames with this epoch, so it precedes everything that gossip and readiness send.
     step.effects.push({ kind: 'epoch', epoch, topology: ring.digest });
     step.effects.push(log('info', 'topology_adopted', { epoch, members: members.length }));
+    this.changes.adopt(step, ring);
     const vnodes = lost.filter((lostIn) => lostIn === epoch).length;
     if (vnodes > 0) step.effects.push(log('alarm', 'all_copies_lost', { vnodes, restore: 'backups' }));
     this.majorityLoss.adopt(step, ring, isMember);

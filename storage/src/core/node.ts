@@ -90,6 +90,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
         antiEntropy.save();
         break;
     }
+    this.components.changes.flush(this);
     return this.effects;
   }
 
@@ -208,6 +209,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
     }
     antiEntropy.usage?.tick(this, this.components.pacer, readiness.ready);
     this.components.majorityLoss.tick(this);
+    this.components.changes.tick(this);
     if (!splitBrain.isConflicted) this.tickTopology();
     backupBarrier.tick(this);
   }

@@ -120,6 +120,15 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   propose: replicaRequest,
   proposeTtl: replicaRequest,
   vote: replicaRequest,
+  changes: {
+    from: 'coordinator',
+    requires: [],
+    handle: (node, step, from, message) => {
+      const unready = node.readiness.ready && node.isMember ? undefined : 'not_ready';
+      const reason = node.topologies.isShared(step, from) ? unready : 'wrong_epoch';
+      node.changes.onRequest(step, addressOf(from), message, reason);
+    },
+  },
   allowance: {
     from: 'coordinator',
     requires: [],
@@ -278,7 +287,6 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   mergeReply: undefined,
   readReply: undefined,
   listReply: undefined,
-  changes: undefined,
   changed: undefined,
   proposeReply: undefined,
   voteReply: undefined,

@@ -326,6 +326,8 @@ export class AntiEntropy {
     for (const prefix of suspects) this.onCorruptRow(prefix, monoMs);
     if (vanished > 0) step.effects.push(log('alarm', 'rows_vanished', { leaves: vanished }));
     if (vanished > 0) usage.discard(monoMs);
+    // A scan for changes has passed over such rows.
+    if (vanished > 0 || unindexed.length > 0) this.replicas.changes.outdateAll();
     if (unindexed.length === 0 || this.options.store.readOnly) return;
     step.effects.push(log('alarm', 'names_damaged', { names: unindexed.length }));
     for (const at of unindexed) this.options.store.reindex(at);

@@ -7,6 +7,7 @@ import { LEAVES, MerkleTree, TREE_DEPTH } from '@circlet/shared/merkle/tree.ts';
 import { VNODES_MAX } from '@circlet/shared/ring/position.ts';
 import { decodeRow, type Row } from '../store/row.ts';
 import { type Entry, justBefore, type Locator, RING_END, type Store } from '../store/store.ts';
+import { readTrees, writeTrees } from '../store/trees-record.ts';
 
 /**
  * The in-memory Merkle trees of all vnodes. Every row write updates them in the same step.
@@ -102,7 +103,7 @@ export class Trees {
     if (!this.isComplete || this.record === 'current') return;
     const writer = new Writer();
     saved.write(writer, { vnodes: this.vnodes, leaves: [...this.leaves()] });
-    this.store.writeMeta(RECORD, writer.finish());
+    writeTrees(this.store, writer.finish());
     this.record = 'current';
   }
 
@@ -116,8 +117,8 @@ export class Trees {
   }
 
   private load(): void {
-    const record = this.store.readDerived(RECORD);
-    if (record === undefined || record.length === 0) return;
+    const record = readTrees(this.store);
+    if (record.length === 0) return;
     const leaves = leavesIn(record, this.vnodes);
     if (leaves === undefined) {
       this.record = 'unusable';
@@ -136,7 +137,7 @@ export class Trees {
   private invalidateSaved(): void {
     if (this.record === 'none') return;
     this.record = 'none';
-    this.store.writeMeta(RECORD, new Uint8Array(0));
+    writeTrees(this.store, new Uint8Array(0));
   }
 
   private isCounted(at: Locator): boolean {
@@ -194,7 +195,6 @@ export function isUpTo(at: Locator, last: Locator): boolean {
   return at.prefix < last.prefix || (at.prefix === last.prefix && latin1(at.key) <= latin1(last.key));
 }
 
-const RECORD = 'trees';
 const ROWS_MAX = 2 ** 31;
 /** This much is read in a fraction of a millisecond. */
 const BUILD_BYTES = 512 * 1024;

@@ -1,5 +1,5 @@
 import { assert } from '@circlet/shared/assert.ts';
-import { emptyState, idsOf } from '@circlet/shared/causality/key-state.ts';
+import { emptyState, idsOf, type KeyState } from '@circlet/shared/causality/key-state.ts';
 import { decodeState, digestOfEncoded } from '@circlet/shared/causality/state-codec.ts';
 import { DecodeError, latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
@@ -9,6 +9,7 @@ import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
 import { checkFullKey, type FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, prefixOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
+import type { ChangeFeed } from '../changes/change-feed.ts';
 import { log, type Step } from '../effects.ts';
 import type { HintLedger, HintLimits } from '../hints/hint-ledger.ts';
 import {
@@ -20,9 +21,18 @@ import {
   NOT_A_HINT,
 } from './replica.ts';
 import type { Pruner } from '../reaping/pruner.ts';
-import { decodeRow, encodeRow, encodeRowBriefly, type Row, stateFields, stateOf } from '../store/row.ts';
+import {
+  decodeRow,
+  encodeRow,
+  encodeRowBriefly,
+  type Row,
+  stampOf,
+  stateFields,
+  stateOf,
+} from '../store/row.ts';
 import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 import type { Entry, Locator, Lookup, Store, Table } from '../store/store.ts';
+import { liveValueOf } from '../usage/live-value.ts';
 
 export interface ReplicasOptions extends HintLimits {
   readonly name: string;
@@ -63,6 +73,7 @@ export class Replicas {
   private readonly options: ReplicasOptions;
   private readonly store: Store;
   private readonly pruner: Pruner;
+  readonly changes: ChangeFeed;
   ring: Ring | undefined;
   hints: HintLedger | undefined;
   rows: RowObserver | undefined;
@@ -74,7 +85,8 @@ export class Replicas {
   /** The last actor serial issued in this boot (design principle 3). */
   serial = 0;
 
-  constructor(options: ReplicasOptions, pruner: Pruner) {
+  constructor(options: ReplicasOptions, pruner: Pruner, changes: ChangeFeed) {
+    this.changes = changes;
     this.options = options;
     this.store = options.store;
     this.pruner = pruner;
@@ -144,6 +156,7 @@ export class Replicas {
     this.mutations++;
     this.store.delete('rows', at);
     this.rows?.replaced(at);
+    this.changes.outdateAll();
     step.effects.push(log('alarm', 'row_lost'));
     return undefined;
   }
@@ -165,6 +178,8 @@ export class Replicas {
   /** Records that the commits lost with the WAL have been recovered from peers. */
   markRecovered(): void {
     this.mutations++;
+    // After this commit, only the record of the stamps shows that positions from before the loss are outdated.
+    this.changes.stamps.prepare();
     this.store.markRecovered();
     this.mayHaveLostCommits = false;
   }
@@ -241,6 +256,7 @@ export class Replicas {
         this.store.delete('rows', at);
         this.rows?.changed(at, before, undefined);
         // The row replaced a corrupt one, and no other owner had the key.
+        this.changes.outdateAll();
         step.effects.push(log('alarm', 'row_lost'));
       } else {
         this.hints?.drop(at, before);
@@ -254,7 +270,7 @@ export class Replicas {
   /** Stores a row in `rows` or `hints`, and notifies the observers. */
   write({ now }: Step, isWriteReplica: boolean, at: Locator, before: StoredRow, row: Row): void {
     if (isWriteReplica) {
-      this.store.put('rows', at, encodeRowBriefly(row));
+      this.store.put('rows', at, encodeRowBriefly(row, this.changes.stamp(at, row)));
       this.pruner.busy?.recordWrite(at, before, this.epoch);
       if (before === 'corrupt') this.rows?.replaced(at);
       else this.rows?.changed(at, before, row);
@@ -291,8 +307,18 @@ export class Replicas {
     // On a full disk the result cannot be stored, so the row is pruned again on each access.
     if (this.store.readOnly) return prunedRow;
     this.mutations++;
-    if (prunedRow === undefined) this.store.delete('rows', at);
-    else this.store.put('rows', at, encodeRow(prunedRow));
+    // Watches are told only of pruning that changes what a read returns, such as the end of an expired value.
+    const isUnnoticed =
+      prunedState === undefined
+        ? liveValueOf(at.key, row.state, this.ring?.topology.generation ?? '') === undefined
+        : hasSameSiblings(state, prunedState);
+    const stamp = isUnnoticed ? stampOf(row) : this.changes.stamp(at, prunedRow);
+    if (prunedRow === undefined) {
+      this.store.delete('rows', at);
+      this.changes.stamps.raiseFloor(stamp);
+    } else {
+      this.store.put('rows', at, encodeRow(prunedRow, stamp));
+    }
     this.rows?.changed(at, row, prunedRow);
     return prunedRow;
   }
@@ -353,6 +379,12 @@ export interface MergedEntry {
 
 export function alarmOnDoubleDots(step: Step, doubleDots: number): void {
   if (doubleDots > 0) step.effects.push(log('alarm', 'dot_issued_twice', { dots: doubleDots }));
+}
+
+function hasSameSiblings({ siblings }: KeyState, pruned: KeyState): boolean {
+  return (
+    siblings.length === pruned.siblings.length && siblings.every((each, i) => each === pruned.siblings[i])
+  );
 }
 
 export function isRow(before: StoredRow): before is Row {

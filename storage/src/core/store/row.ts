@@ -43,7 +43,10 @@ export interface Row {
    * a target until both have acknowledged (rule 10).
    */
   readonly covered: readonly string[];
-  /** For a hint: the wall clock when its first write was taken, in milliseconds since 1970. */
+  /**
+   * For a hint: the wall clock when its first write was taken, in milliseconds since 1970. An owner's row is stored
+   * with its stamp here ({@link stampOf}), which earlier releases ignore.
+   */
   readonly hintedAtMs: number;
 }
 
@@ -54,15 +57,15 @@ const disks = list(diskId, REPLICAS_MAX);
 
 const writer = new Writer(4096);
 
-export function encodeRow(row: Row): Uint8Array {
-  writeLocalFields(row);
+export function encodeRow(row: Row, stamp = row.hintedAtMs): Uint8Array {
+  writeLocalFields(row, stamp);
   return writer.finishWith(row.state);
 }
 
 /** Like {@link encodeRow}, but allocates no memory for the result, which is valid only until the next call of either. */
-export function encodeRowBriefly(row: Row): Uint8Array {
-  if (row.state.length > REUSED_BYTES_MAX) return encodeRow(row);
-  writeLocalFields(row);
+export function encodeRowBriefly(row: Row, stamp: number): Uint8Array {
+  if (row.state.length > REUSED_BYTES_MAX) return encodeRow(row, stamp);
+  writeLocalFields(row, stamp);
   writer.bytes(row.state);
   return writer.view();
 }
@@ -70,7 +73,7 @@ export function encodeRowBriefly(row: Row): Uint8Array {
 /** The writer keeps its memory for good, so it is not used for rows of many large siblings. */
 const REUSED_BYTES_MAX = 1024 * 1024;
 
-function writeLocalFields(row: Row): void {
+function writeLocalFields(row: Row, hintedAtOrStamp: number): void {
   writer.reset();
   writer.u8(VERSION);
   writer.u8(row.suspectSince === undefined ? 0 : 1);
@@ -81,7 +84,7 @@ function writeLocalFields(row: Row): void {
   writer.varint(row.changedIn);
   writer.u8(row.hintSlots);
   disks.write(writer, row.covered);
-  writer.varint(row.hintedAtMs);
+  writer.varint(hintedAtOrStamp);
   writer.u8(row.own === undefined ? 0 : 1);
   if (row.own !== undefined) {
     actorId.write(writer, row.own.actor);
@@ -108,6 +111,11 @@ export function decodeRow(bytes: Uint8Array): Row {
   const digest = reader.latin1(16);
   const state = reader.bytes(reader.left);
   return { state, digest, own, singleAttempt: mask, suspectSince, changedIn, hintSlots, covered, hintedAtMs };
+}
+
+/** Returns the stamp of an owner's stored row (`changes/stamps.ts`), or 0 if it was restored or is of an earlier release. */
+export function stampOf(row: Row): number {
+  return row.hintedAtMs;
 }
 
 export function stateOf(row: Row): KeyState {

@@ -19,6 +19,7 @@ export type Job = (step: Step, size: StepSize) => Work | undefined;
 /** Each kind of work has its own cost per row. */
 const KINDS = {
   build: { isWriting: false, isTransfer: false },
+  scan: { isWriting: false, isTransfer: false },
   list: { isWriting: false, isTransfer: true },
   serve: { isWriting: false, isTransfer: true },
   merge: { isWriting: true, isTransfer: true },
@@ -29,7 +30,8 @@ const KINDS = {
 export type WorkKind = keyof typeof KINDS;
 
 /**
- * Runs bulk work in the time that requests leave: refills, moves, tree builds, and the cleanup after a move or a reap round.
+ * Runs bulk work in the time that requests leave: refills, moves, tree builds, scans for watches, and the cleanup
+ * after a move or a reap round.
  *
  * Each job runs in a commit group of its own, on a timer without delay. The host handles timers after the
  * messages that have arrived, so a request waits for at most the one step that is running. If requests have

@@ -1,0 +1,221 @@
+import { assert } from '@circlet/shared/assert.ts';
+import { fromLatin1, latin1 } from '@circlet/shared/codec/bytes.ts';
+import type { Address } from '@circlet/shared/host/machine.ts';
+import { rangeOf } from '@circlet/shared/merkle/range.ts';
+import {
+  type Changed,
+  type ChangePosition,
+  type Changes,
+  HELD_MAX,
+  HOLD_MS,
+} from '@circlet/shared/protocol/changes.ts';
+import { prefixEnd } from '@circlet/shared/protocol/listing.ts';
+import type { RefusalReason } from '@circlet/shared/protocol/replica.ts';
+import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
+import type { Ring } from '@circlet/shared/ring/topology.ts';
+import { send, type Step } from '../effects.ts';
+import type { Row } from '../store/row.ts';
+import type { Locator, Store } from '../store/store.ts';
+import type { Pacer, StepSize, Work } from '../transfer/pacer.ts';
+import { HeldRequests } from './held-requests.ts';
+import { Journal, type KeyRange } from './journal.ts';
+import { changedAmong, digestOf } from './scan.ts';
+import { Stamps } from './stamps.ts';
+
+interface Request extends KeyRange {
+  readonly to: Address;
+  readonly id: number;
+}
+
+/** A request that has a position, and so may be due some keys. */
+interface Poll extends Request, Pick<Changes, 'scan' | 'mayHold'> {
+  readonly since: ChangePosition;
+}
+
+/**
+ * Tells coordinators which keys have changed (`protocol/changes.ts` of shared). A request is served from the journal
+ * if that reaches back to its position, and otherwise by a scan for later stamps. Without requests, the feed only
+ * issues stamps.
+ *
+ * Replies are effects, so the host sends them after the commit of the writes that they cover.
+ */
+export class ChangeFeed {
+  readonly stamps: Stamps;
+  private readonly name: string;
+  private readonly store: Store;
+  private readonly pacer: Pacer;
+  private readonly held = new HeldRequests<Request>();
+  /** The held requests that the current step has woken. */
+  private woken: Poll[] = [];
+  private readonly scans: Poll[] = [];
+  private ring: Ring | undefined;
+  private journal: Journal | undefined;
+  private lastRequestMs = 0;
+
+  constructor({ name, boot, store }: { name: string; boot: string; store: Store }, pacer: Pacer) {
+    this.name = name;
+    this.store = store;
+    this.pacer = pacer;
+    this.stamps = new Stamps(store, boot);
+  }
+
+  /** Call it after the pacer was cleared, and once frames carry the new epoch. */
+  adopt(step: Step, ring: Ring): void {
+    const { name, ring: before } = this;
+    this.ring = ring;
+    const isGained = (vnode: number) =>
+      ring.isOwner(vnode, name) && (before?.vnodes !== ring.vnodes || !before.isOwner(vnode, name));
+    if (before !== undefined && ring.topology.owners.some((_, vnode) => isGained(vnode))) {
+      // The node has reported nothing of that vnode, and may have owned it when an old position was given.
+      for (const request of this.held.takeArrivedBy(step.now.monoMs)) refuse(step, request, 'wrong_epoch');
+      this.outdateAll();
+    }
+    this.paceScans(step);
+  }
+
+  /** Returns the stamp for a write of a row. `row` is undefined for a removal that changes what a read returns. */
+  stamp(at: Locator, row: Row | undefined): number {
+    const stamp = this.stamps.next();
+    if (this.journal === undefined || !this.isOwned(at)) return stamp;
+    const key = latin1(at.key);
+    this.journal.add(stamp, key, digestOf(row));
+    for (const request of this.held.takeMatching(key)) this.wake(request, stamp - 1);
+    return stamp;
+  }
+
+  /** Outdates all positions, because rows have changed in a way that no stamp shows. */
+  outdateAll(): void {
+    const { stamp } = this.stamps.present;
+    for (const request of this.held.takeArrivedBy(Number.POSITIVE_INFINITY)) this.wake(request, stamp);
+    this.stamps.outdateAll();
+  }
+
+  /** Serves a request, or refuses it for `reason`. */
+  onRequest(step: Step, to: Address, message: Changes, reason: RefusalReason | undefined): void {
+    const { id, isPrefix, since, mayHold } = message;
+    const request = { to, id, key: latin1(message.key), isPrefix };
+    if (reason !== undefined || !this.stamps.prepare()) return refuse(step, request, reason ?? 'read_only');
+    this.lastRequestMs = step.now.monoMs;
+    this.journal ??= new Journal(this.stamps.present.stamp);
+    if (since === undefined) return this.replyNow(step, request, 'current');
+    // Copy the key, which is a view into the frame.
+    const scan = message.scan && { began: message.scan.began, from: Uint8Array.from(message.scan.from) };
+    this.serve(step, { ...request, since, scan, mayHold });
+  }
+
+  /** Replies to the requests that the step has woken. Call it at the end of every step. */
+  flush(step: Step): void {
+    if (this.woken.length === 0) return;
+    const { woken } = this;
+    this.woken = [];
+    for (const poll of woken) this.serve(step, poll);
+  }
+
+  /** Runs once a second. */
+  tick(step: Step): void {
+    const { monoMs } = step.now;
+    for (const request of this.held.takeArrivedBy(monoMs - (HOLD_MS - 1_000)))
+      this.replyNow(step, request, 'current');
+    if (monoMs - this.lastRequestMs > JOURNAL_IDLE_MS) this.journal = undefined;
+  }
+
+  /** A held request has missed nothing up to `stamp`, however old its own position is. */
+  private wake(request: Request, stamp: number): void {
+    this.woken.push({ ...request, since: this.stamps.positionAt(stamp), scan: undefined, mayHold: false });
+  }
+
+  private serve(step: Step, poll: Poll): void {
+    const { journal, stamps } = this;
+    if (journal !== undefined && journal.from <= poll.since.stamp) {
+      if (this.isOutdated(step, poll, 0)) return;
+      const { keys, stoppedAt } = journal.read(poll, poll.since.stamp);
+      const position = stoppedAt === undefined ? stamps.present : stamps.positionAt(stoppedAt);
+      if (keys.length > 0 || stoppedAt !== undefined || !poll.mayHold) this.reply(step, poll, keys, position);
+      else if (this.held.size < HELD_MAX) this.held.add(poll, step.now.monoMs);
+      else refuse(step, poll, 'busy');
+    } else if (!poll.isPrefix) {
+      // One row costs no more than a read.
+      this.scanPage(step, poll, UNLIMITED);
+    } else if (this.scans.length < SCANS_MAX) {
+      this.scans.push(poll);
+      this.paceScans(step);
+    } else {
+      refuse(step, poll, 'busy');
+    }
+  }
+
+  /** Replies, and returns true, if the node cannot tell what has changed since the request's position. */
+  private isOutdated(step: Step, poll: Poll, floor: number): boolean {
+    if (!this.stamps.prepare()) refuse(step, poll, 'read_only');
+    else if (!this.stamps.isKnown(poll.since)) this.replyNow(step, poll, 'lost');
+    else if (poll.since.stamp < floor) this.replyNow(step, poll, 'reaped');
+    else return false;
+    return true;
+  }
+
+  private paceScans(step: Step): void {
+    if (this.scans.length > 0)
+      this.pacer.submit(step, 'changes', 'scan', (later, size) => this.scan(later, size));
+  }
+
+  /** Serves one page of each waiting scan, as far as the step's size allows. */
+  private scan(step: Step, size: StepSize): Work {
+    const done = { rows: 0, bytes: 0 };
+    while (done.rows < size.rows && done.bytes < size.bytes) {
+      const poll = this.scans.shift();
+      if (poll === undefined) break;
+      const work = this.scanPage(step, poll, { rows: size.rows - done.rows, bytes: size.bytes - done.bytes });
+      done.rows += Math.max(1, work.rows);
+      done.bytes += work.bytes;
+    }
+    this.paceScans(step);
+    return done;
+  }
+
+  private scanPage(step: Step, poll: Poll, size: StepSize): Work {
+    const { store, stamps } = this;
+    // Checked for every page, because a row may be removed before the scan reaches it.
+    if (this.isOutdated(step, poll, stamps.floor)) return { rows: 0, bytes: 0 };
+    const key = fromLatin1(poll.key);
+    const { began, from } = poll.scan ?? { began: stamps.present, from: key };
+    const found = poll.isPrefix
+      ? store.scanKeys(from, prefixEnd(key), size.rows)
+      : [{ key, prefix: prefixOf(positionOf(key)) }];
+    const { keys, next, work } = changedAmong(store, found, poll.since.stamp, size, (at) => this.isOwned(at));
+    if (next === undefined) this.reply(step, poll, keys, began);
+    else this.reply(step, poll, keys, poll.since, { began, from: next });
+    return work;
+  }
+
+  private reply(
+    step: Step,
+    { to, id }: Request,
+    keys: Changed['keys'],
+    position: ChangePosition,
+    scan?: Changed['scan'],
+  ): void {
+    const status = scan === undefined && position.stamp === this.stamps.present.stamp ? 'current' : 'more';
+    step.effects.push(send(to, { kind: 'changed', id, status, keys, position, scan }));
+  }
+
+  private replyNow(step: Step, { to, id }: Request, status: Changed['status']): void {
+    const position = this.stamps.present;
+    step.effects.push(send(to, { kind: 'changed', id, status, keys: [], position, scan: undefined }));
+  }
+
+  private isOwned({ prefix }: Locator): boolean {
+    const { ring } = this;
+    assert(ring !== undefined, 'a node with rows to report has a ring');
+    return ring.isOwner(rangeOf(prefix, 0, ring.vnodes).vnode, this.name);
+  }
+}
+
+function refuse(step: Step, { to, id }: Request, reason: RefusalReason): void {
+  step.effects.push(send(to, { kind: 'refused', id, reason, monoMs: Math.floor(step.now.monoMs) }));
+}
+
+/** A client that reconnects within this time finds the journal still there. */
+const JOURNAL_IDLE_MS = 60_000;
+/** A saturated node serves this many full pages in two seconds, so coordinators need not give up on them. */
+const SCANS_MAX = 128;
+const UNLIMITED: StepSize = { rows: Number.POSITIVE_INFINITY, bytes: Number.POSITIVE_INFINITY };

@@ -1,0 +1,43 @@
+import { CHANGED_KEYS_MAX, type ChangedKey, ORIGIN } from '@circlet/shared/protocol/changes.ts';
+import { keyAfter } from '@circlet/shared/protocol/listing.ts';
+import { NO_DIGEST } from '@circlet/shared/protocol/replica.ts';
+import { decodeRow, type Row, stampOf } from '../store/row.ts';
+import type { Locator, Store } from '../store/store.ts';
+import type { StepSize } from '../transfer/pacer.ts';
+
+export interface ScanPage {
+  readonly keys: readonly ChangedKey[];
+  /** The first key of the next page, unless this is the last. */
+  readonly next: Uint8Array | undefined;
+  readonly work: StepSize;
+}
+
+/** Reads the rows of `found`, which are in key order, and returns those that were written after a stamp. */
+export function changedAmong(
+  store: Store,
+  found: readonly Locator[],
+  after: number,
+  size: StepSize,
+  isOwned: (at: Locator) => boolean,
+): ScanPage {
+  const keys: ChangedKey[] = [];
+  const work = { rows: 0, bytes: 0 };
+  for (const at of found) {
+    const entry = isOwned(at) ? store.get('rows', at) : undefined;
+    // The stamp of a corrupt row is unknown.
+    if (entry?.kind === 'corrupt') keys.push({ key: at.key, digest: NO_DIGEST });
+    if (entry?.kind === 'found') {
+      const row = decodeRow(entry.value);
+      if (stampOf(row) > after || after === ORIGIN.stamp) keys.push({ key: at.key, digest: digestOf(row) });
+      work.bytes += entry.value.length;
+    }
+    if (++work.rows >= size.rows || work.bytes >= size.bytes || keys.length === CHANGED_KEYS_MAX)
+      return { keys, next: keyAfter(at.key), work };
+  }
+  return { keys, next: undefined, work };
+}
+
+/** A suspect row does not count in a read, so its digest says nothing about the read's result. */
+export function digestOf(row: Row | undefined): string {
+  return row === undefined || row.suspectSince !== undefined ? NO_DIGEST : row.digest;
+}
