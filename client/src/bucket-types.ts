@@ -11,6 +11,7 @@ import type {
   TtlOptions,
   ValueEntry,
 } from './types.ts';
+import type { KeyChange, Mirror, MirrorOptions, WatchOptions } from './watch/types.ts';
 
 /**
  * Makes one value of concurrent ones. `values` holds at least one, oldest first by the coordinators' clocks. `deleted` says that
@@ -84,6 +85,13 @@ export interface Bucket<T> {
   keys(options?: KeysOptions): AsyncGenerator<string, void, undefined>;
   /** Like `keys`, with the values, which come in the same responses. */
   entries(options?: KeysOptions): AsyncGenerator<[key: string, value: T], void, undefined>;
+  /**
+   * The present state of a key, a prefix or the bucket, and then its changes, which may repeat or skip states. It
+   * reconnects by itself, and ends on its signal.
+   */
+  watch(options?: WatchOptions): AsyncGenerator<KeyChange<T>, void, undefined>;
+  /** A local map of the keys that follows their changes. It resolves once it has all of them. */
+  mirror(options?: MirrorOptions<T>): Promise<Mirror<T>>;
   /** The values of the keys that exist. Throws a BatchError if any key fails. */
   getMany(keys: Iterable<string>, options?: CallOptions): Promise<Map<string, T>>;
   /** Not atomic. Throws a BatchError if any key fails. */

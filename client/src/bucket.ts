@@ -24,6 +24,9 @@ import type { Session, Write } from './session.ts';
 import { haveEqualBytes, lastExpiryOf, liveOf } from './siblings.ts';
 import type { CallOptions, EntryToSet, ReadResult, Sibling, TtlOptions, ValueEntry } from './types.ts';
 import type { Bucket, BucketOptions, KeysOptions, TouchOptions, WriteOptions } from './bucket-types.ts';
+import { watchChanges } from './watch/changes.ts';
+import { openMirror } from './watch/mirror.ts';
+import type { KeyChange, Mirror, MirrorOptions, WatchOptions } from './watch/types.ts';
 
 /** What all buckets of a client share. */
 export interface ClientParts {
@@ -66,8 +69,7 @@ export class BucketHandle<T> implements Bucket<T> {
 
   async getEntry(key: string, options: CallOptions = {}): Promise<ValueEntry<T> | undefined> {
     const read = await this.#client.session.read(this.name, key, withDefaults(this.#options, options));
-    const value = await this.#resolveComplete(key, read, options);
-    return value === undefined ? undefined : { value, ...lastExpiryOf(read.siblings) };
+    return await this.#entryOf(key, read, options);
   }
 
   async has(key: string, options: CallOptions = {}): Promise<boolean> {
@@ -161,6 +163,18 @@ export class BucketHandle<T> implements Bucket<T> {
         : this.#resolveComplete(key, listed, options));
       if (value !== undefined) yield [key, value];
     }
+  }
+
+  watch(given: WatchOptions = {}): AsyncGenerator<KeyChange<T>, void, undefined> {
+    const { signal, timeoutMs = this.#options.timeoutMs } = given;
+    // A single get has room for more siblings than an event has.
+    return watchChanges(this.#client.raw, this.name, { ...given, timeoutMs }, (key, read) =>
+      read.omitted > 0 ? this.getEntry(key, { signal, timeoutMs }) : this.#entryOf(key, read, { signal }),
+    );
+  }
+
+  mirror(options: MirrorOptions<T> = {}): Promise<Mirror<T>> {
+    return openMirror((range) => this.watch(range), options);
   }
 
   async getMany(keys: Iterable<string>, options: CallOptions = {}): Promise<Map<string, T>> {
@@ -326,6 +340,11 @@ export class BucketHandle<T> implements Bucket<T> {
     const ttlSeconds = content.ttlSeconds ?? this.#options.ttlSeconds;
     const { contentType } = this.#codec;
     return { op: 'put', bucket: this.name, key, context, contentType, ...content, ttlSeconds };
+  }
+
+  async #entryOf(key: string, read: ReadResult, options: CallOptions): Promise<ValueEntry<T> | undefined> {
+    const value = await this.#resolveComplete(key, read, options);
+    return value === undefined ? undefined : { value, ...lastExpiryOf(read.siblings) };
   }
 
   async #resolveComplete(key: string, read: ReadResult, { signal }: CallOptions): Promise<T | undefined> {

@@ -68,9 +68,11 @@ export interface Circlet {
   atomic<T = unknown>(name: string, options?: AtomicBucketOptions<T>): AtomicBucket<T>;
   /** The lower level: bytes, contexts, siblings, metadata, conditions and the cluster's state. */
   readonly raw: RawClient;
+  /** Ends the client's watches and mirrors, also later ones. Nothing else needs closing, and other calls still work. */
+  close(): void;
 }
 
-/** Creates a client. It opens connections when it needs them, and does not have to be closed. */
+/** Creates a client. It opens connections when it needs them, and only watches and mirrors keep a process alive. */
 export function connect(given: ConnectOptions): Circlet {
   const urls = [given?.url].flat().map(baseUrl);
   if (urls.length === 0) throw invalidParameter(URL_EXPECTED);
@@ -87,17 +89,20 @@ export function connect(given: ConnectOptions): Circlet {
   const raw = rawClient(http, defaults);
   const parts = { raw, retry, session: new Session(raw, defaults), queue: new KeyQueue() };
   const atomicParts = { raw, retry, lanes: new Lanes() };
+  const closing = new AbortController();
+  const closed = closing.signal;
   return {
-    raw: withCheckedOptions(raw, RAW_CALLS, deadlineMs),
+    close: () => closing.abort(),
+    raw: withCheckedOptions(raw, RAW_CALLS, deadlineMs, closed),
     bucket: <T>(name: string, ofCaller?: BucketOptions<T>): Bucket<T> => {
       const own = checkedOptions('bucket()', ofCaller, BUCKET);
       const handle = new BucketHandle(parts, name, own);
-      return { name, ...withCheckedOptions(handle, BUCKET_CALLS, own.deadlineMs ?? deadlineMs) };
+      return { name, ...withCheckedOptions(handle, BUCKET_CALLS, own.deadlineMs ?? deadlineMs, closed) };
     },
     atomic: <T>(name: string, ofCaller?: AtomicBucketOptions<T>): AtomicBucket<T> => {
       const own = checkedOptions('atomic()', ofCaller, ATOMIC_BUCKET);
       const handle = new AtomicHandle(atomicParts, name, { ...own, timeoutMs: own.timeoutMs ?? timeoutMs });
-      return { name, ...withCheckedOptions(handle, ATOMIC_CALLS, own.deadlineMs ?? deadlineMs) };
+      return { name, ...withCheckedOptions(handle, ATOMIC_CALLS, own.deadlineMs ?? deadlineMs, closed) };
     },
   };
 }

@@ -25,9 +25,12 @@ export type { RawClient } from './raw.ts';
 export type { RetryOptions } from './transport/retry.ts';
 export {
   type Fetch,
+  type StreamRequest,
   type Transport,
   TransportError,
   type TransportRequest,
   type TransportResponse,
+  type TransportStream,
 } from './transport/transport.ts';
 export type * from './types.ts';
+export type * from './watch/types.ts';

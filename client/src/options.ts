@@ -14,6 +14,7 @@ import { beforeWrite, type RawClient } from './raw.ts';
 import { withDeadline } from './transport/deadline.ts';
 import type { RetryOptions } from './transport/retry.ts';
 import type { KeyPageOptions, RawPatchOptions, RawPutOptions, RawRequest, RequestOptions } from './types.ts';
+import type { MirrorOptions, WatchOptions, WatchRange } from './watch/types.ts';
 
 /** Lists the options of each call, and refuses others. In JavaScript, `{ ttl: 60 }` or `keys('a')` would otherwise be ignored without a word. */
 
@@ -67,17 +68,28 @@ const UPDATE: Names<UpdateOptions> = [...TTL, 'attempts', ...REQUEST];
 const INCREMENT: Names<IncrementOptions> = ['path', 'min', 'max', ...ATOMIC_WRITE];
 const PATCH: Names<PatchOptions> = ['ifMatch', ...ATOMIC_WRITE];
 const LOCK: Names<LockOptions> = ['ttlSeconds', 'waitMs', 'renew', ...REQUEST];
+const RANGE = [
+  'key',
+  'prefix',
+  'cursor',
+  'signal',
+  'timeoutMs',
+  'traceparent',
+] as const satisfies Names<WatchRange>;
+const WATCH: Names<WatchOptions> = [...RANGE, 'onStatus'];
+const MIRROR: Names<MirrorOptions<unknown>> = ['prefix', 'onChange', 'onStatus', ...REQUEST];
 const RAW_PATCH: Names<RawPatchOptions> = ['ifMatch', 'ifAbsent', 'explain', ...ATOMIC_WRITE];
 const RAW_REQUEST: Names<RawRequest> = ['method', 'path', 'headers', 'body', 'idempotent', ...REQUEST];
 
 /**
  * Which argument holds a call's options, their names, and what kind of call it is. An iterator and a long write
- * take as long as their work does, so they apply `deadlineMs` to each of their steps themselves.
+ * take as long as their work does, so they apply `deadlineMs` to each of their steps themselves. A watch and a
+ * mirror last until the client is closed.
  */
 type Signature = readonly [
   position: number,
   names: readonly OptionName[],
-  kind: 'read' | 'write' | 'long write' | 'iterator',
+  kind: 'read' | 'write' | 'long write' | 'iterator' | 'watch' | 'mirror',
 ];
 
 export const BUCKET_CALLS: Record<Exclude<keyof Bucket<unknown>, 'name'>, Signature> = {
@@ -90,6 +102,8 @@ export const BUCKET_CALLS: Record<Exclude<keyof Bucket<unknown>, 'name'>, Signat
   delete: [1, CALL, 'write'],
   keys: [0, KEYS, 'iterator'],
   entries: [0, KEYS, 'iterator'],
+  watch: [0, WATCH, 'watch'],
+  mirror: [0, MIRROR, 'mirror'],
   getMany: [1, CALL, 'read'],
   setMany: [1, WRITE, 'write'],
   deleteMany: [1, CALL, 'write'],
@@ -113,6 +127,8 @@ export const ATOMIC_CALLS: Record<Exclude<keyof AtomicBucket<unknown>, 'name'>, 
   compareAndDelete: [2, [...IDENTITY, ...REQUEST], 'write'],
   keys: [0, LIST, 'iterator'],
   entries: [0, LIST, 'iterator'],
+  watch: [0, WATCH, 'watch'],
+  mirror: [0, MIRROR, 'mirror'],
   getMany: [1, REQUEST, 'read'],
   setMany: [1, [...TTL, ...REQUEST], 'write'],
   deleteMany: [1, REQUEST, 'write'],
@@ -129,6 +145,7 @@ export const RAW_CALLS: Record<keyof RawClient, Signature> = {
   patch: [3, RAW_PATCH, 'write'],
   batch: [1, CALL, 'write'],
   keyPage: [1, KEY_PAGE, 'read'],
+  watch: [1, [...RANGE, 'atomic'], 'watch'],
   buckets: [0, REQUEST, 'read'],
   getBucket: [1, REQUEST, 'read'],
   setBucket: [2, REQUEST, 'write'],
@@ -165,21 +182,26 @@ export function withCheckedOptions<T, Name extends keyof T & string>(
   target: T,
   calls: Record<Name, Signature>,
   deadlineMs: number | undefined,
+  closed: AbortSignal,
 ): Pick<T, Name> {
   const checked = Object.entries<Signature>(calls).map(([name, [position, names, kind]]) => {
     const method = target[name as Name] as (...args: unknown[]) => Promise<unknown>;
+    const isLasting = kind === 'watch' || kind === 'mirror';
     const call = (...args: unknown[]): Promise<unknown> => {
       const check = (): RequestOptions =>
         checkedOptions(`${name}()`, args[position] as RequestOptions, names);
       const given = kind === 'write' || kind === 'long write' ? beforeWrite(check) : check();
-      const options = { ...given, deadlineMs: given.deadlineMs ?? deadlineMs };
+      const options = { ...given, deadlineMs: given.deadlineMs ?? deadlineMs, ...(isLasting && { closed }) };
       const run = (bounded: RequestOptions): Promise<unknown> => {
         args[position] = bounded;
         return method.apply(target, args);
       };
       return kind === 'read' || kind === 'write' ? withDeadline(options, run) : run(options);
     };
-    return [name, kind === 'iterator' ? call : async (...args: unknown[]) => await call(...args)];
+    return [
+      name,
+      kind === 'iterator' || kind === 'watch' ? call : async (...args: unknown[]) => await call(...args),
+    ];
   });
   return Object.fromEntries(checked) as Pick<T, Name>;
 }

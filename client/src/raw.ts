@@ -46,6 +46,8 @@ import type {
   Usage,
   WriteResult,
 } from './types.ts';
+import { rawWatch } from './watch/raw-watch.ts';
+import type { RawWatchEvent, RawWatchOptions } from './watch/types.ts';
 import { needsContext, readOrUndefined, STRICT } from './writes/blind.ts';
 import { identifyWrite } from './writes/writes.ts';
 
@@ -72,6 +74,8 @@ export interface RawClient {
   batch(operations: readonly BatchOperation[], options?: CallOptions): Promise<(ReadResult | CircletError)[]>;
   /** One page of a bucket's keys. Check `complete`. */
   keyPage(bucket: string, options?: KeyPageOptions): Promise<KeyPage>;
+  /** The events of a watch. It connects when the loop begins, reconnects and resumes by itself, and ends on its signal. */
+  watch(bucket: string, options?: RawWatchOptions): AsyncGenerator<RawWatchEvent, void, undefined>;
   /** The buckets that have properties. */
   buckets(options?: RequestOptions): Promise<BucketInfo[]>;
   getBucket(bucket: string, options?: RequestOptions): Promise<BucketInfo>;
@@ -293,6 +297,9 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
       });
       return keyPage(await read(`${routeOf(given)}/${bucketPath(bucket)}${query}`, given), values === 'meta');
     },
+
+    watch: (bucket, options = {}) =>
+      rawWatch(http, bucket, { ...options, timeoutMs: options.timeoutMs ?? defaults.timeoutMs }),
 
     buckets: async (options) =>
       (await readJson<{ buckets: BucketInfo[] }>('/v1/buckets', { buckets: [BUCKET] }, options)).buckets,

@@ -5,6 +5,7 @@ import { asExplanation, problemError, responseError, saysNoValue } from './probl
 import { mismatch, type Shape } from './shape.ts';
 import type { TransportResponse } from './transport/transport.ts';
 import type { Expiry, KeyPage, PatchResult, ReadResult, Sibling, TouchResult, WriteResult } from './types.ts';
+import type { RawWatchEvent } from './watch/types.ts';
 
 /** Turns responses into results. Another program may be listening at the URL, so nothing is taken on trust. */
 
@@ -42,10 +43,19 @@ const PAGE: Shape = {
   missing: ['number'],
 };
 
+const EVENTS = new Map<string | undefined, Shape>([
+  ['reset', { reason: 'string' }],
+  ['change', { ...RESULT, key: 'string', status: 'number' }],
+  ['synced', {}],
+  ['cursor', { current: 'boolean' }],
+]);
+
+type Head = Omit<TransportResponse, 'body'>;
+
 const NOT_A_COORDINATOR = 'check that the URL is that of a Circlet coordinator';
 
 function unexpected(
-  { status, headers }: TransportResponse,
+  { status, headers }: Head,
   { fault, advice }: { readonly fault?: string; readonly advice?: string },
   outcome?: Outcome,
 ): CircletError {
@@ -172,10 +182,7 @@ function onlySibling({ headers, body }: TransportResponse): Sibling {
   };
 }
 
-function siblingOf(
-  response: TransportResponse,
-  json: Omit<wire.BatchResult, 'status'> | wire.Sibling,
-): Sibling {
+function siblingOf(response: Head, json: Omit<wire.BatchResult, 'status'> | wire.Sibling): Sibling {
   const { contentType = CONTENT_TYPE_DEFAULT, meta = {}, etag, lastModified, ttlSeconds, expiresAt } = json;
   const deleted = 'deleted' in json && json.deleted;
   const base64 = deleted ? '' : json.valueBase64;
@@ -186,7 +193,7 @@ function siblingOf(
 
 /** One result of a batch or one object of a page. */
 function embeddedResult(
-  response: TransportResponse,
+  response: Head,
   json: wire.BatchResult & { readonly revision?: string },
   hasValue: boolean,
 ): ReadResult {
@@ -222,6 +229,29 @@ export function batchResults(
   } catch (error) {
     throw withOutcome(error, 'unknown');
   }
+}
+
+export function notAnEventStream(response: Head): CircletError {
+  return unexpected(response, { fault: 'the body is not an event stream', advice: NOT_A_COORDINATOR });
+}
+
+/** Undefined for an event that a later release has added. */
+export function watchEvent(
+  response: Head,
+  type?: string,
+  data?: string,
+  id?: string,
+): RawWatchEvent | undefined {
+  const shape = EVENTS.get(type);
+  if (shape === undefined) return undefined;
+  const parsed = parseJson(data);
+  const fault = mismatch(parsed, shape, type);
+  if (fault !== undefined) throw unexpected(response, { fault });
+  const json = parsed as wire.BatchResult & { key: string; reason: string; current: boolean };
+  if (type === 'reset') return { type, reason: json.reason };
+  if (type === 'cursor') return { type, cursor: id || undefined, current: json.current };
+  if (type !== 'change') return { type: 'synced' };
+  return { type, key: json.key, ...embeddedResult(response, json, json.status !== 404) };
 }
 
 export function keyPage(response: TransportResponse, hasSummaries: boolean): KeyPage {

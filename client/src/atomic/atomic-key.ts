@@ -3,7 +3,7 @@ import { keyPath } from '../names.ts';
 import type { InnerRawClient } from '../raw.ts';
 import type { SendOptions } from '../transport/call.ts';
 import { withDeadline } from '../transport/deadline.ts';
-import type { RawPutOptions, Sibling, WriteResult } from '../types.ts';
+import type { RawPutOptions, ReadResult, Sibling, WriteResult } from '../types.ts';
 import type { AtomicDeleteOptions, Entry, Patched, PatchOptions, Version } from './types.ts';
 
 export interface Stored
@@ -29,10 +29,7 @@ export class AtomicKey {
     const read = await withDeadline({ ...options, atomic: true }, (bounded) =>
       this.#raw.get(this.bucket, this.key, bounded),
     );
-    const [only] = read.siblings;
-    if (only === undefined) return undefined;
-    const { value, ttlSeconds, expiresAt, contentType, meta } = only;
-    return { ...versionOf(read), value, ttlSeconds, expiresAt, contentType, meta, traceId: read.traceId };
+    return storedOf(read);
   }
 
   async put(value: Uint8Array, options: RawPutOptions): Promise<Version> {
@@ -79,6 +76,13 @@ async function unlessRefused<T>(write: Promise<T>, etag: string | undefined): Pr
     if (isRefused && (etag !== undefined || error.outcome === 'none')) return undefined;
     throw error;
   }
+}
+
+export function storedOf(read: ReadResult): Stored | undefined {
+  const [only] = read.siblings;
+  if (only === undefined) return undefined;
+  const { value, ttlSeconds, expiresAt, contentType, meta } = only;
+  return { ...versionOf(read), value, ttlSeconds, expiresAt, contentType, meta, traceId: read.traceId };
 }
 
 function versionOf({ etag, revision, traceId }: WriteResult, outcome?: 'unknown'): Version {

@@ -16,7 +16,10 @@ import type {
   RequestOptions,
   TtlOptions,
 } from '../types.ts';
-import { AtomicKey, type Stored } from './atomic-key.ts';
+import { watchChanges } from '../watch/changes.ts';
+import { openMirror } from '../watch/mirror.ts';
+import type { KeyChange, Mirror, MirrorOptions, WatchOptions } from '../watch/types.ts';
+import { AtomicKey, type Stored, storedOf } from './atomic-key.ts';
 import { backoffMs } from './backoff.ts';
 import { forEachKey } from './each-key.ts';
 import type { Lanes } from './lanes.ts';
@@ -69,7 +72,14 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
   }
 
   async getEntry(key: string, options: RequestOptions = {}): Promise<Entry<T> | undefined> {
-    const found = await this.#key(key).read(this.#withTimeout(options));
+    return await this.#entryOf(key, await this.#key(key).read(this.#withTimeout(options)), options);
+  }
+
+  async #entryOf(
+    key: string,
+    found: Stored | undefined,
+    options: RequestOptions,
+  ): Promise<Entry<T> | undefined> {
     if (found === undefined) return undefined;
     const { etag, revision, ttlSeconds, expiresAt } = found;
     const entry = {
@@ -234,6 +244,19 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
           key,
           await abortable(this.#codec.decode(value, { bucket: this.name, key, traceId }), options.signal),
         ];
+  }
+
+  watch(options: WatchOptions = {}): AsyncGenerator<KeyChange<T, Entry<T>>, void, undefined> {
+    return watchChanges(
+      this.#client.raw,
+      this.name,
+      this.#forRaw(options),
+      async (key, read) => await this.#entryOf(key, storedOf(read), options),
+    );
+  }
+
+  mirror(options: MirrorOptions<T, Entry<T>> = {}): Promise<Mirror<T>> {
+    return openMirror((range) => this.watch(range), options);
   }
 
   async getMany(keys: Iterable<string>, options?: RequestOptions): Promise<Map<string, T>> {

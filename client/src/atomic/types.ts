@@ -11,6 +11,7 @@ import type {
   TtlOptions,
   ValueEntry,
 } from '../types.ts';
+import type { KeyChange, Mirror, MirrorOptions, WatchOptions } from '../watch/types.ts';
 
 export interface AtomicBucketOptions<T> {
   /** How values are stored: `json` by default. `increment` and `patch` need JSON. */
@@ -164,6 +165,13 @@ export interface AtomicBucket<T> {
   keys(options?: ListOptions): AsyncGenerator<string, void, undefined>;
   /** Like `keys`, with the values, which come in the same responses. */
   entries(options?: ListOptions): AsyncGenerator<[key: string, value: T], void, undefined>;
+  /**
+   * The present state of a key, a prefix or the bucket, and then its changes, which may repeat or skip states. It
+   * reconnects by itself, and ends on its signal.
+   */
+  watch(options?: WatchOptions): AsyncGenerator<KeyChange<T, Entry<T>>, void, undefined>;
+  /** A local map of the keys that follows their changes. It resolves once it has all of them. */
+  mirror(options?: MirrorOptions<T, Entry<T>>): Promise<Mirror<T>>;
   /** The values of the keys that exist, with a request for each. This is not a snapshot. Throws a BatchError if any key fails. */
   getMany(keys: Iterable<string>, options?: RequestOptions): Promise<Map<string, T>>;
   /** A request for each key, not a transaction. Throws a BatchError if any key fails. */

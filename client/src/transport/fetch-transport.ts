@@ -4,17 +4,23 @@ import {
   type Fetch,
   RESPONSE_BYTES_MAX,
   reasonOf,
+  type StreamRequest,
   TOO_LARGE,
   type Transport,
   TransportError,
   type TransportRequest,
   type TransportResponse,
+  type TransportStream,
 } from './transport.ts';
 
 export function fetchTransport(fetcher: Fetch = (url, init) => fetch(url, init)): Transport {
   // A redirect would repeat a write at another address.
   const fixed: RequestInit = { redirect: 'manual', ...noStore() };
-  return { send: (request) => send(fetcher, fixed, request), mayResend: true };
+  return {
+    send: (request) => send(fetcher, fixed, request),
+    stream: (request) => stream(fetcher, fixed, request),
+    mayResend: true,
+  };
 }
 
 /**
@@ -77,6 +83,24 @@ async function send(
     clearTimeout(timer);
     unsubscribe();
   }
+}
+
+async function stream(
+  fetcher: Fetch,
+  fixed: RequestInit,
+  { base, path, headers, signal }: StreamRequest,
+): Promise<TransportStream> {
+  const fail = (error: unknown): never => {
+    throw transportError(error);
+  };
+  const response = await fetcher(base + path, { ...fixed, headers, signal }).catch(fail);
+  connected.add(base);
+  const reader: ReadableStreamDefaultReader<Uint8Array> | undefined = response.body?.getReader();
+  return {
+    status: response.status,
+    headers: Object.fromEntries(response.headers),
+    read: async () => (await reader?.read().catch(fail))?.value,
+  };
 }
 
 const NOT_CONNECTED = new Set(['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'UND_ERR_CONNECT_TIMEOUT']);

@@ -3,10 +3,10 @@ import { TIMEOUT_MS_DEFAULT } from '../limits.ts';
 import { abortable } from './abort.ts';
 import { type Attempt, Attempts } from './attempts.ts';
 import type { Call, Reply, SendOptions } from './call.ts';
-import { Coordinators } from './coordinators.ts';
+import { type Coordinator, Coordinators } from './coordinators.ts';
 import { TIMER_MS_MAX } from './deadline.ts';
 import type { RetryPolicy } from './retry.ts';
-import type { Transport, TransportResponse } from './transport.ts';
+import { type Transport, TransportError, type TransportResponse, type TransportStream } from './transport.ts';
 
 export type { Call, Reply };
 
@@ -21,6 +21,13 @@ export interface HttpOptions {
   /** The clock that decides how long a failed coordinator is avoided. */
   readonly now?: (() => number) | undefined;
 }
+
+/** Makes one attempt to open a stream. Aborting the controller closes it. */
+export type OpenStream = (
+  base: string,
+  path: string,
+  connection: AbortController,
+) => Promise<TransportStream>;
 
 /** The coordinator responds at its deadline. The network and a busy machine add a little. */
 const GRACE_MS = 2_000;
@@ -54,8 +61,39 @@ export class Http {
       throw call.isWrite ? withOutcome(error, 'none') : error;
     }
     const { retry, mayResend } = this;
-    const order = this.#coordinators.order(this.#now());
+    const order = this.order();
     return await new Attempts(call, options, { order, retry, mayResend, now: this.#now, send }).run();
+  }
+
+  /** The coordinators, in the order in which to try them now. */
+  order(): Coordinator[] {
+    return this.#coordinators.order(this.#now());
+  }
+
+  avoid(coordinator: Coordinator): void {
+    coordinator.onFailure(this.#now());
+  }
+
+  /** Streams take no place in a pool, because they would never give it back. */
+  streamer(options: SendOptions): OpenStream {
+    const { transport } = this.#options;
+    const stream = transport.stream?.bind(transport);
+    if (stream === undefined) throw invalidParameter('A watch needs a transport with a stream function.');
+    const timeoutMs = checkedTimeout(options.timeoutMs) + GRACE_MS;
+    const traceparent = options.traceparent ?? this.#options.traceparent?.() ?? undefined;
+    const fixedHeaders = checkedHeaders({ traceparent, accept: 'text/event-stream' });
+    return async (base, path, connection) => {
+      const { signal } = connection;
+      const headers = { ...fixedHeaders, ...(await this.#authorization(signal)) };
+      const onTimeout = (): void =>
+        connection.abort(new TransportError(`no response within ${timeoutMs} ms`, true, timeoutMs));
+      const timer = setTimeout(onTimeout, timeoutMs);
+      try {
+        return await abortable(stream({ base, path, headers, signal }), signal);
+      } finally {
+        clearTimeout(timer);
+      }
+    };
   }
 
   /** Checks the request, and returns the function that makes one attempt at it. */

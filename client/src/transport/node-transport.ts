@@ -4,11 +4,13 @@ import {
   concat,
   RESPONSE_BYTES_MAX,
   reasonOf,
+  type StreamRequest,
   TOO_LARGE,
   type Transport,
   TransportError,
   type TransportRequest,
   type TransportResponse,
+  type TransportStream,
 } from './transport.ts';
 
 /**
@@ -21,7 +23,10 @@ export function nodeTransport(): Transport | undefined {
   const isNode = host.navigator?.userAgent?.startsWith('Node.js') ?? true;
   const load = host.process?.getBuiltinModule;
   if (!isNode || load === undefined) return undefined;
-  return (ofProcess ??= { send: (request) => send(targetOf(request.base, load), request) });
+  return (ofProcess ??= {
+    send: (request) => send(targetOf(request.base, load), request),
+    stream: (request) => stream(targetOf(request.base, load), request),
+  });
 }
 
 let ofProcess: Transport | undefined;
@@ -49,21 +54,63 @@ function targetOf(base: string, load: NodeJS.Process['getBuiltinModule']): Targe
   return { request, agent, url };
 }
 
-function send(
+function begin(
   { request, agent, url }: Target,
+  method: string,
+  path: string,
+  headers: Http.OutgoingHttpHeaders,
+): Http.ClientRequest {
+  return request({
+    agent,
+    method,
+    hostname: url.hostname.replace(/^\[|\]$/g, ''),
+    port: url.port,
+    path: url.pathname === '/' ? path : url.pathname + path,
+    headers,
+    // A context of 12 KiB and 4 KiB of metadata exceed the default.
+    maxHeaderSize: 64 * 1024,
+  });
+}
+
+function describe({ code, message }: NodeJS.ErrnoException): string {
+  return code === undefined ? message : (reasonOf(code) ?? `${message || 'failed'} (${code})`);
+}
+
+function headOf(incoming: Http.IncomingMessage): Omit<TransportResponse, 'body'> {
+  // Node gives a list only for Set-Cookie.
+  const { 'set-cookie': _cookies, ...fields } = incoming.headers;
+  return { status: incoming.statusCode ?? 0, headers: fields as Record<string, string> };
+}
+
+function stream(target: Target, { path, headers, signal }: StreamRequest): Promise<TransportStream> {
+  return new Promise((resolve, reject) => {
+    const outgoing = begin(target, 'GET', path, headers);
+    outgoing.on('error', (error: NodeJS.ErrnoException) =>
+      reject(new TransportError(describe(error), error.code === 'ECONNRESET')),
+    );
+    outgoing.on('response', (incoming) => {
+      const chunks: AsyncIterator<Uint8Array, undefined> = incoming[Symbol.asyncIterator]();
+      const fail = (error: NodeJS.ErrnoException): never => {
+        throw new TransportError(describe(error), true);
+      };
+      resolve({ ...headOf(incoming), read: () => chunks.next().then(({ value }) => value, fail) });
+    });
+    outgoing.end();
+    onAbort(signal, () => outgoing.destroy());
+  });
+}
+
+function send(
+  target: Target,
   { method, path, headers, body, timeoutMs, signal }: TransportRequest,
 ): Promise<TransportResponse> {
   return new Promise((resolve, reject) => {
-    const outgoing = request({
-      agent,
+    const outgoing = begin(
+      target,
       method,
-      hostname: url.hostname.replace(/^\[|\]$/g, ''),
-      port: url.port,
-      path: url.pathname === '/' ? path : url.pathname + path,
-      headers: body === undefined ? headers : { ...headers, 'content-length': body.length },
-      // A context of 12 KiB and 4 KiB of metadata exceed the default.
-      maxHeaderSize: 64 * 1024,
-    });
+      path,
+      body === undefined ? headers : { ...headers, 'content-length': body.length },
+    );
     let connected = false;
     let timer: ReturnType<typeof setTimeout> | undefined;
     let unsubscribe: (() => void) | undefined;
@@ -77,8 +124,7 @@ function send(
       outgoing.destroy();
       reject(new TransportError(reason, connected, silentMs));
     };
-    const onError = ({ code, message }: NodeJS.ErrnoException): void =>
-      fail(code === undefined ? message : (reasonOf(code) ?? `${message || 'failed'} (${code})`));
+    const onError = (error: NodeJS.ErrnoException): void => fail(describe(error));
     const expect = (what: string, ms: number): void => {
       clearTimeout(timer);
       timer = setTimeout(() => fail(`no ${what} within ${ms} ms`, connected ? ms : undefined), ms);
@@ -94,7 +140,7 @@ function send(
     outgoing.on('socket', (socket) => {
       if (!socket.connecting) return onConnected();
       expect('connection', Math.min(CONNECT_MS_MAX, timeoutMs));
-      socket.once(url.protocol === 'https:' ? 'secureConnect' : 'connect', onConnected);
+      socket.once(target.url.protocol === 'https:' ? 'secureConnect' : 'connect', onConnected);
     });
     outgoing.on('response', (incoming) => {
       const chunks: Uint8Array[] = [];
@@ -108,13 +154,8 @@ function send(
       });
       incoming.on('end', () => {
         finish();
-        // Node gives a list only for Set-Cookie.
-        const { 'set-cookie': _cookies, ...fields } = incoming.headers;
-        resolve({
-          status: incoming.statusCode ?? 0,
-          headers: fields as Record<string, string>,
-          body: concat(chunks),
-        });
+        const { status, headers: fields } = headOf(incoming);
+        resolve({ status, headers: fields, body: concat(chunks) });
       });
     });
     outgoing.end(body);

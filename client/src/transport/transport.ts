@@ -5,6 +5,11 @@ export interface Transport {
    */
   send(request: TransportRequest): Promise<TransportResponse>;
   /**
+   * Resolves as soon as a response of any status begins. Watches need it. The request's signal closes the connection,
+   * also when the client has waited long enough.
+   */
+  stream?(request: StreamRequest): Promise<TransportStream>;
+  /**
    * Set this if one `send` can reach the server twice. Browsers, Deno and Bun repeat a `fetch` whose reused
    * connection ends before the response.
    */
@@ -29,6 +34,16 @@ export interface TransportResponse {
   /** Names are in lower case. */
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array;
+}
+
+/** A GET whose response does not end. */
+export interface StreamRequest extends Pick<TransportRequest, 'base' | 'path' | 'headers'> {
+  readonly signal: AbortSignal;
+}
+
+export interface TransportStream extends Omit<TransportResponse, 'body'> {
+  /** The next part of the body, or undefined at its end. Rejects with a TransportError when the connection breaks. */
+  read(): Promise<Uint8Array | undefined>;
 }
 
 export type Fetch = (url: string, init: RequestInit) => Promise<Response>;

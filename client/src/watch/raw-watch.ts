@@ -1,0 +1,97 @@
+import { asCircletError, type CircletError, invalidParameter } from '../errors.ts';
+import { bucketPath, checkName } from '../names.ts';
+import { queryOf } from '../query.ts';
+import { onAbort } from '../transport/abort.ts';
+import type { Coordinator } from '../transport/coordinators.ts';
+import type { Http } from '../transport/http.ts';
+import { pause, RETRY_AFTER_MS_MAX } from '../transport/retry.ts';
+import { eventsOf } from './connection.ts';
+import type { RawWatchEvent, RawWatchOptions } from './types.ts';
+
+export interface Closable {
+  /** Fires when the client is closed. The client's own watches, those of locks, have none. */
+  readonly closed?: AbortSignal | undefined;
+}
+
+/** A stream that ends sooner counts as one more failure, so the backoff also grows while streams keep breaking. */
+const STEADY_MS = 5_000;
+
+/**
+ * Follows a watch from coordinator to coordinator. The first connection fails as any read does, so that a wrong URL
+ * is an error. After that the client reconnects for as long as a retry can help.
+ */
+export async function* rawWatch(
+  http: Http,
+  bucket: string,
+  options: RawWatchOptions & Closable,
+): AsyncGenerator<RawWatchEvent, void, undefined> {
+  const pathAt = pathOf(bucket, options);
+  const open = http.streamer(options);
+  const ended = new AbortController();
+  const { signal } = ended;
+  const subscriptions = [options.signal, options.closed].map((each) => onAbort(each, () => ended.abort()));
+  let { cursor } = options;
+  let wasOpen = false;
+  let failures = 0;
+  let untried: Coordinator[] = [];
+  /** How many times in a row each coordinator has responded that it lacks the route. */
+  const refusals = new Map<Coordinator, number>();
+  try {
+    while (!signal.aborted) {
+      if (untried.length === 0) untried = http.order();
+      const coordinator = untried.shift() as Coordinator;
+      let openedMs: number | undefined;
+      let error: CircletError;
+      try {
+        for await (const event of eventsOf(open, coordinator.url, pathAt(cursor), signal)) {
+          if (signal.aborted) return;
+          if (openedMs === undefined) coordinator.onResponse();
+          openedMs ??= performance.now();
+          if (event.type === 'reset') cursor = undefined;
+          if (event.type === 'cursor') cursor = event.cursor ?? cursor;
+          yield event.type === 'cursor' ? { ...event, cursor } : event;
+        }
+        return;
+      } catch (thrown) {
+        if (signal.aborted) return;
+        error = asCircletError(thrown);
+      }
+      if (openedMs !== undefined) {
+        wasOpen = true;
+        refusals.clear();
+        if (performance.now() - openedMs >= STEADY_MS) failures = 0;
+      }
+      failures++;
+      if (error.code === 'unreachable' || error.code === 'no_response') http.avoid(coordinator);
+      const lacksRoute = error.status === 404;
+      refusals.set(coordinator, lacksRoute ? (refusals.get(coordinator) ?? 0) + 1 : 0);
+      // During an upgrade, one URL may lead to coordinators with and without watches.
+      const refusalsMax = wasOpen ? http.retry.attempts : 1;
+      const isFinal = lacksRoute
+        ? http.order().every((each) => (refusals.get(each) ?? 0) >= refusalsMax)
+        : !error.retryable && !(wasOpen && error.code === 'token_failed');
+      if (isFinal) throw error;
+      const failsOver = openedMs === undefined && untried.length > 0;
+      const delayMs = wasOpen
+        ? Math.min(error.retryAfterMs ?? 0, RETRY_AFTER_MS_MAX) + http.retry.backoffMs(failures)
+        : http.retry.delayMs(failures, error.retryAfterMs);
+      if (delayMs === undefined && !failsOver) throw error;
+      if (wasOpen) yield { type: 'disconnected', error };
+      if (!failsOver) await pause(delayMs as number, signal);
+    }
+  } catch (error) {
+    if (!signal.aborted) throw error;
+  } finally {
+    for (const unsubscribe of subscriptions) unsubscribe();
+  }
+}
+
+function pathOf(bucket: string, { key, prefix, atomic }: RawWatchOptions): (cursor?: string) => string {
+  if (key !== undefined && prefix !== undefined)
+    throw invalidParameter('A watch takes a key or a prefix, not both.');
+  if (key !== undefined) checkName('key', key);
+  if (prefix?.isWellFormed() === false)
+    throw invalidParameter('The prefix must be a string without lone surrogates.');
+  const path = `/v1/watch/${atomic ? 'atomic' : 'kv'}/${bucketPath(bucket)}`;
+  return (cursor) => path + queryOf({ key, prefix: prefix || undefined, cursor: cursor || undefined });
+}
