@@ -28,7 +28,9 @@ interface Writable {
  */
 function startWriters(buckets: readonly Writable[]) {
   const over = new AbortController();
-  const writers = buckets.flatMap((bucket) => Array.from({ length: WRITERS }, (_, id) => ({ bucket, id, done: 0 })));
+  const writers = buckets.flatMap((bucket) =>
+    Array.from({ length: WRITERS }, (_, id) => ({ bucket, id, done: 0 })),
+  );
   const finished = Promise.all(
     writers.map(async (writer) => {
       const { bucket, id } = writer;
@@ -57,16 +59,25 @@ function startWriters(buckets: readonly Writable[]) {
 }
 
 // @rule 34
-it('a mirror equals a strict listing after storage nodes, coordinators and NATS are killed and frozen', { timeout: 600_000 }, async () => {
+it('a mirror equals a strict listing after storage nodes, coordinators and NATS are killed and frozen', {
+  timeout: 600_000,
+}, async () => {
   const client = connect({ url: cluster.urls });
   onTestFinished(() => client.close());
   // A retried write can leave siblings.
-  const ordinary = client.bucket<number>('mirrored', { merge: (values) => Math.min(...values), timeoutMs: 1_000 });
+  const ordinary = client.bucket<number>('mirrored', {
+    merge: (values) => Math.min(...values),
+    timeoutMs: 1_000,
+  });
   const atomic = client.atomic<number>('mirrored', { timeoutMs: 1_000 });
   const prefix = 'in/';
   await Promise.all([ordinary.set('outside', 0), atomic.set('outside', 0)]);
   const kinds = [
-    { bucket: ordinary, mirror: await ordinary.mirror({ prefix }), list: () => ordinary.entries({ prefix, r: 'all' }) },
+    {
+      bucket: ordinary,
+      mirror: await ordinary.mirror({ prefix }),
+      list: () => ordinary.entries({ prefix, r: 'all' }),
+    },
     { bucket: atomic, mirror: await atomic.mirror({ prefix }), list: () => atomic.entries({ prefix }) },
   ];
   const load = startWriters([ordinary, atomic]);
@@ -77,8 +88,13 @@ it('a mirror equals a strict listing after storage nodes, coordinators and NATS 
       const end = await fault(cluster, victim);
       await load.untilEachSucceeds(`without ${victim}`);
       const mark = `in/mark-${++marks}`;
-      for (const { bucket } of kinds) await untilSucceeds(`${mark} is written`, () => bucket.set(mark, marks));
-      await until(`the mirrors follow without ${victim}`, async () => kinds.every(({ mirror }) => mirror.has(mark)), CATCH_UP_MS);
+      for (const { bucket } of kinds)
+        await untilSucceeds(`${mark} is written`, () => bucket.set(mark, marks));
+      await until(
+        `the mirrors follow without ${victim}`,
+        async () => kinds.every(({ mirror }) => mirror.has(mark)),
+        CATCH_UP_MS,
+      );
       await end();
     }
   }
@@ -87,7 +103,9 @@ it('a mirror equals a strict listing after storage nodes, coordinators and NATS 
   for (const { mirror, list } of kinds) {
     const differences = async () => {
       const listed = new Map(await Array.fromAsync(list()));
-      return [...new Set([...listed.keys(), ...mirror.keys()])].filter((key) => listed.get(key) !== mirror.get(key));
+      return [...new Set([...listed.keys(), ...mirror.keys()])].filter(
+        (key) => listed.get(key) !== mirror.get(key),
+      );
     };
     await expect.poll(differences, { timeout: CATCH_UP_MS, interval: 500 }).toEqual([]);
     await expect.poll(() => mirror.current, { timeout: CATCH_UP_MS }).toBe(true);

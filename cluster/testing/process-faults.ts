@@ -3,7 +3,10 @@ import type { LocalCluster } from './local-cluster.ts';
 import { until } from './until.ts';
 
 /** Begins a fault of these processes. Returns the function that ends it and waits until all nodes serve. */
-export type ProcessFault = (cluster: LocalCluster, ...names: readonly string[]) => Promise<() => Promise<void>>;
+export type ProcessFault = (
+  cluster: LocalCluster,
+  ...names: readonly string[]
+) => Promise<() => Promise<void>>;
 
 export const kill: ProcessFault = async (cluster, ...names) => {
   await Promise.all(names.map((name) => cluster.supervisor.kill(name)));

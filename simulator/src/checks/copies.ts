@@ -1,7 +1,7 @@
 import { covers } from '@circlet/shared/causality/history.ts';
 import { type KeyState, merge } from '@circlet/shared/causality/key-state.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
-import { decodeRow, stateOf } from '@circlet/storage/core/store/row.ts';
+import { decodeRow, stampOf, stateOf } from '@circlet/storage/core/store/row.ts';
 import type { Table } from '@circlet/storage/core/store/store.ts';
 import { Bits } from './bits.ts';
 import type { KeyLedger, WriteRecord } from './key-ledger.ts';
@@ -13,6 +13,8 @@ export interface StoredEntry {
   readonly state: KeyState;
   readonly changedIn: number;
   readonly digest: string;
+  /** Means nothing in a hint. */
+  readonly stamp: number;
   readonly hintSlots: number;
   readonly covered: readonly string[];
   /** Whether the entry replaced a corrupt one and is not authoritative yet. */
@@ -129,6 +131,7 @@ export function decodeEntry(value: Uint8Array): StoredEntry {
     state: stateOf(row),
     changedIn: row.changedIn,
     digest: row.digest,
+    stamp: stampOf(row),
     hintSlots: row.hintSlots,
     covered: row.covered,
     isSuspect: row.suspectSince !== undefined,

@@ -39,6 +39,9 @@ const MINTED = 'coordinator/src/core/write/minted.ts';
 const PAGES = 'shared/src/protocol/pages.ts';
 const PLACEMENT = 'coordinator/src/core/write/placement.ts';
 const WRITE = 'coordinator/src/core/write/write.ts';
+const WATCH_FEED = 'coordinator/src/core/watch/feed.ts';
+const WATCH_LAYOUT = 'coordinator/src/core/watch/layout.ts';
+const CHANGE_FEED = 'storage/src/core/changes/change-feed.ts';
 const BUCKETS = 'coordinator/src/service/buckets/buckets.ts';
 const LAST_WRITE = 'coordinator/src/service/buckets/last-write.ts';
 const OBJECT_REQUESTS = 'coordinator/src/service/object-requests.ts';
@@ -1387,5 +1390,75 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'shared/src/atomic/revision.ts',
     from: 'previous.epoch < epoch ? { epoch, count: 0 }',
     to: 'previous.epoch === 0 && epoch > 0 ? { epoch: 1, count: 0 }',
+  },
+  {
+    name: 'watch-one-owner',
+    breaks: 'rule 34: a watch follows only one owner of each vnode',
+    file: WATCH_LAYOUT,
+    from: 'ring.owners(vnode).toSorted());',
+    to: 'ring.owners(vnode).toSorted().slice(0, 1));',
+    and: { file: WATCH_LAYOUT, from: 'quorum: quorumOf(ring),', to: 'quorum: 1,' },
+  },
+  {
+    name: 'watch-unstamped-repair',
+    breaks: 'rule 34: a row that a peer repairs keeps its stamp',
+    file: 'storage/src/core/replica/replicas.ts',
+    from: '      this.storeMerged(step, true, at, before, result);\n      const isNew',
+    to: `      const stamp = this.changes.stamp.bind(this.changes);
+      this.changes.stamp = () => (isRow(before) ? stampOf(before) : 0);
+      this.storeMerged(step, true, at, before, result);
+      this.changes.stamp = stamp;
+      const isNew`,
+  },
+  {
+    name: 'watch-reads-overlap',
+    breaks: 'rule 34: a second read of a key starts during the first, whose older result may arrive last',
+    file: 'coordinator/src/core/watch/unread.ts',
+    from: 'if (entry.reading === undefined) this.ready.add(entry);',
+    to: 'this.ready.add(entry);',
+    and: {
+      file: 'coordinator/src/core/watch/read-queue.ts',
+      from: 'if (!queued.isRunning) this.lanes',
+      to: 'this.lanes',
+    },
+  },
+  {
+    name: 'watch-cursor-early',
+    breaks: 'rule 35: a cursor covers keys that were reported but not read yet',
+    file: WATCH_FEED,
+    from: 'return this.unread.heldAt(node) ?? this.sources',
+    to: 'return this.sources',
+    and: {
+      file: 'coordinator/src/core/watch/stream.ts',
+      from: '(this.unread.heldAt(node) ?? gap.source.position)',
+      to: 'gap.source.position',
+    },
+  },
+  {
+    name: 'watch-position-after-scan',
+    breaks: 'rule 35: the position after a scan covers the writes during it',
+    file: CHANGE_FEED,
+    from: 'this.reply(step, poll, keys, began);',
+    to: 'this.reply(step, poll, keys, stamps.present);',
+  },
+  {
+    name: 'watch-no-floor',
+    breaks: 'rule 36: a position stays valid although a row that was written after it has been reaped',
+    file: CHANGE_FEED,
+    from: 'this.isOutdated(step, poll, stamps.floor)',
+    to: 'this.isOutdated(step, poll, 0)',
+  },
+  {
+    name: 'watch-no-reset-for-disk',
+    breaks: 'rule 36: a watch goes on after a disk is replaced, and asks the new disk for all of its rows',
+    file: WATCH_LAYOUT,
+    from: "before.disks === after.disks ? undefined : 'disk'",
+    to: 'undefined',
+    and: {
+      file: CHANGE_FEED,
+      from: 'this.serve(step, { ...request, since, scan, mayHold });',
+      to: `const known = this.stamps.isKnown(since) ? since : { life: 0, stamp: 0 };
+    this.serve(step, { ...request, since: known, scan, mayHold });`,
+    },
   },
 ];

@@ -6,6 +6,7 @@ import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import { AtomicLedger } from '../checks/atomic/ledger.ts';
 import { Voters } from '../checks/atomic/voters.ts';
 import { BusWatch, REPLIES } from '../checks/bus-watch.ts';
+import { ChangeReports } from '../checks/change-reports.ts';
 import { KeyLedger } from '../checks/key-ledger.ts';
 import { ReplicaWatch } from '../checks/replica-watch.ts';
 import { TRANSFER_KINDS, StateTransfers } from '../checks/state-transfers.ts';
@@ -172,6 +173,14 @@ class Run {
         voters.toCoordinator(message, frame),
       );
     }
+    if (shape.watchers !== undefined) {
+      const reports = new ChangeReports(
+        watch.copies,
+        (pod) => world.bootOf(pod),
+        (invariant, what) => this.blame(invariant, what),
+      );
+      observe({ kind: ['changes', 'changed'] }, (message, frame) => reports.onMessage(message, frame));
+    }
     this.listen(world, watch, transfers);
     this.keys = Array.from({ length: shape.keys }, (_, i) => {
       const name = `key-${i}`;
@@ -208,7 +217,12 @@ class Run {
     this.clients = new Clients(clientsOptions);
     this.atomicClients = new AtomicClients(clientsOptions, this.atomicKeys);
     this.watchers = new Watchers(clientsOptions, this.atomicKeys);
-    this.play(clientsOptions, this.clients, new AtomicFinale(clientsOptions, this.atomicClients), this.watchers);
+    this.play(
+      clientsOptions,
+      this.clients,
+      new AtomicFinale(clientsOptions, this.atomicClients),
+      this.watchers,
+    );
     for (const ledger of this.atomicKeys) ledger.check();
   }
 
@@ -265,7 +279,12 @@ class Run {
     };
   }
 
-  private play({ story, watch, faults }: ClientsOptions, clients: Clients, atomic: AtomicFinale, watchers: Watchers): void {
+  private play(
+    { story, watch, faults }: ClientsOptions,
+    clients: Clients,
+    atomic: AtomicFinale,
+    watchers: Watchers,
+  ): void {
     const { world } = story;
     const startMs = world.nowMs;
     faults.disks.prepare(this.plan, startMs);

@@ -6,7 +6,7 @@ import type { UsagePage } from '@circlet/shared/protocol/usage.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { AntiEntropy, type AntiEntropyOptions } from './anti-entropy/anti-entropy.ts';
 import { BackupBarrier } from './backup/backup-barrier.ts';
-import { ChangeFeed } from './changes/change-feed.ts';
+import { ChangeFeed, type ChangeFeedOptions } from './changes/change-feed.ts';
 import { Bootstrap, type BootstrapOptions } from './cluster/bootstrap.ts';
 import { Coordinators } from './cluster/coordinators.ts';
 import { Gossip } from './cluster/gossip.ts';
@@ -34,7 +34,12 @@ import type { Store } from './store/store.ts';
 import { Pacer } from './transfer/pacer.ts';
 import { UNKNOWN_USAGE } from './usage/usage.ts';
 
-export interface NodeOptions extends ReplicasOptions, AntiEntropyOptions, BootstrapOptions, JoinOptions {
+export interface NodeOptions
+  extends ReplicasOptions,
+    ChangeFeedOptions,
+    AntiEntropyOptions,
+    BootstrapOptions,
+    JoinOptions {
   readonly cluster: string;
   /** Seeds all random choices of the node. */
   readonly seed: number;

@@ -64,7 +64,8 @@ describe('a watch that resumes', () => {
     // Such a node skips the request, and handles the rest of its frame.
     const node = world.node(A);
     const handle = node.handle.bind(node);
-    node.handle = (event, now) => (event.kind === 'message' && event.message.kind === 'changes' ? [] : handle(event, now));
+    node.handle = (event, now) =>
+      event.kind === 'message' && event.message.kind === 'changes' ? [] : handle(event, now);
     const replies = world.tap({ from: A, kind: 'changed' }, 'watch');
     story.set('old', 'X');
     const watcher = story.watch('p');

@@ -30,7 +30,9 @@ export class WatchStory extends Story {
   set(name: string, value: string | undefined): void {
     const key = keyNamed(name);
     const { context } = this.found(this.get('q', { key }));
-    this.written(value === undefined ? this.remove('q', { key, context }) : this.put('q', value, { key, context }));
+    this.written(
+      value === undefined ? this.remove('q', { key, context }) : this.put('q', value, { key, context }),
+    );
   }
 
   /** Returns the live values in the watcher's copy, by key. */

@@ -25,7 +25,10 @@ export class CopyChecks {
   private readonly options: ClientsOptions;
   private readonly keys: readonly AnyKey[];
   /** The digest on which the owners of each key agree, and since when. */
-  private readonly agreed = new Map<AnyKey, { readonly digest: string | undefined; readonly sinceMs: number }>();
+  private readonly agreed = new Map<
+    AnyKey,
+    { readonly digest: string | undefined; readonly sinceMs: number }
+  >();
 
   constructor(options: ClientsOptions, atomicKeys: readonly AtomicLedger[]) {
     this.options = options;
@@ -82,7 +85,9 @@ export class CopyChecks {
 
 function describeResult(result: WatchChange['result'] | undefined, atMs: number): string {
   if (result === undefined || result.kind === 'absent') return NOTHING;
-  return result.kind === 'read' ? describeState(result.read.state, atMs) : describeAtomic({ ...result, content: '' }, atMs);
+  return result.kind === 'read'
+    ? describeState(result.read.state, atMs)
+    : describeAtomic({ ...result, content: '' }, atMs);
 }
 
 function describeState(state: KeyState | undefined, atMs: number): string {

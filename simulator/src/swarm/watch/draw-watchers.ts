@@ -17,7 +17,11 @@ export function withWatchers(draw: Draw, plan: Plan): Plan {
   const quiet = Array.from({ length: draw.between(2, 4) }, (_, i) => shape.keys + i);
   const watchers = drawRanges(draw, shape, quiet);
   const breaks = watchers.flatMap((_, watcher) => drawBreaks(draw, plan, watcher));
-  const write = (key: number, atMs: number): Write => ({ key, atMs, verb: draw.chance(0.3) ? 'delete' : 'put' });
+  const write = (key: number, atMs: number): Write => ({
+    key,
+    atMs,
+    verb: draw.chance(0.3) ? 'delete' : 'put',
+  });
   const writes = quiet.map((key): Write => ({ key, atMs: draw.share() * 0.05 * busyMs, verb: 'put' }));
   const faults: FaultStep[] = [];
   // The events of one key's last writes are the ones that count, so each key gets only a few.
@@ -32,12 +36,15 @@ export function withWatchers(draw: Draw, plan: Plan): Plan {
     writes.push(...quiet.map((key) => write(key, atMs + 10 * draw.share())));
     faults.push(...loneWrites(draw, shape, atMs, draw.pick(quiet)));
   }
-  const firstId = 1 + plan.steps.reduce((id, step) => (step.kind === 'client' ? Math.max(id, step.id) : id), 0);
+  const firstId =
+    1 + plan.steps.reduce((id, step) => (step.kind === 'client' ? Math.max(id, step.id) : id), 0);
   const steps: Step[] = [
     ...plan.steps,
     ...breaks,
     ...faults,
-    ...writes.filter(({ atMs }) => atMs < busyMs).map((each, i) => clientStep(draw, shape, each, firstId + i)),
+    ...writes
+      .filter(({ atMs }) => atMs < busyMs)
+      .map((each, i) => clientStep(draw, shape, each, firstId + i)),
   ];
   return {
     ...plan,

@@ -48,7 +48,12 @@ export class EventChecks {
     const atomic = this.atomicKeys.find((each) => equalBytes(each.key, key));
     if (!isInRange(watcher.range, key)) blame('I17', `${name} got a key that it does not watch`);
     else if (result.kind === 'read' && ordinary !== undefined)
-      this.reads.checkRead(ordinary, result.read, { shown: NO_CLAIM, absent: NO_CLAIM }, `an event of ${name}`);
+      this.reads.checkRead(
+        ordinary,
+        result.read,
+        { shown: NO_CLAIM, absent: NO_CLAIM },
+        `an event of ${name}`,
+      );
     else if (result.kind !== 'read' && atomic !== undefined) this.checkAtomic(name, watcher, atomic, result);
     // Shrinking a plan may remove the one key of a watcher.
     else if (watcher.range.isPrefix) blame('I17', `${name} got a key that nobody wrote`);
@@ -68,7 +73,10 @@ export class EventChecks {
     const before = revisions?.get(ledger) ?? 0n;
     if (revision === undefined) return;
     if (revision < before && ledger.excused === undefined)
-      blame('I17', `${name} got ${ledger.name} at ${describeRevision(revision)} after ${describeRevision(before)}`);
+      blame(
+        'I17',
+        `${name} got ${ledger.name} at ${describeRevision(revision)} after ${describeRevision(before)}`,
+      );
     revisions?.set(ledger, revision);
   }
 
@@ -86,6 +94,8 @@ export function describeSeen(seen: Seen): string {
   const { key, result } = seen;
   const name = /(key|atomic)-\d+$/.exec(latin1(key))?.[0];
   if (result.kind === 'read')
-    return `${name}: [${liveSiblings(result.read.state).map((sibling) => valueOf(sibling, 8)).join()}]`;
+    return `${name}: [${liveSiblings(result.read.state)
+      .map((sibling) => valueOf(sibling, 8))
+      .join()}]`;
   return `${name}: ${result.kind}${result.revision === undefined ? '' : ` at ${describeRevision(result.revision)}`}`;
 }

@@ -38,7 +38,13 @@ export class Watchers {
     this.watchers = (options.plan.shape.watchers ?? []).map(({ name, isPrefix, isAtomic }, i) => {
       const range = { key: isAtomic ? atomicKeyNamed(name) : keyNamed(name), isPrefix };
       const watcher = new Watcher(options.story, range, (seen) => this.onSeen(each, seen));
-      const each: PlanWatcher = { name: `w${i + 1}`, watcher, due: undefined, hasStarted: false, isOnBreak: false };
+      const each: PlanWatcher = {
+        name: `w${i + 1}`,
+        watcher,
+        due: undefined,
+        hasStarted: false,
+        isOnBreak: false,
+      };
       return each;
     });
   }
@@ -66,7 +72,8 @@ export class Watchers {
     }
     const endMs = story.world.nowMs + CATCH_UP_MS_MAX;
     for (const { name, watcher } of this.watchers) {
-      const fault = () => this.copies.differenceOf(watcher) ?? (watcher.isCurrent ? undefined : 'is not current');
+      const fault = () =>
+        this.copies.differenceOf(watcher) ?? (watcher.isCurrent ? undefined : 'is not current');
       while (fault() !== undefined && story.world.nowMs < endMs) story.world.run(POLL_MS);
       if (fault() !== undefined) blame('I17', `${name} ${fault()}, long after the owners have converged`);
     }

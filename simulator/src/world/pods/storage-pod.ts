@@ -112,6 +112,8 @@ export class StoragePod extends Pod {
         repair: options.repair,
         backups,
         receiptMs: options.receiptMs,
+        journalKeysMax: options.journalKeysMax,
+        scanKeysMax: options.scanKeysMax,
         version: '0.0.0',
       });
       return this.node;

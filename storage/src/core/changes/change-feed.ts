@@ -22,6 +22,15 @@ import { Journal, type KeyRange } from './journal.ts';
 import { changedAmong, digestOf } from './scan.ts';
 import { Stamps } from './stamps.ts';
 
+export interface ChangeFeedOptions {
+  readonly name: string;
+  readonly boot: string;
+  readonly store: Store;
+  /** Only tests lower the size of the journal and of a scan's pages, to reach both limits with a few keys. */
+  readonly journalKeysMax?: number | undefined;
+  readonly scanKeysMax?: number | undefined;
+}
+
 interface Request extends KeyRange {
   readonly to: Address;
   readonly id: number;
@@ -44,6 +53,8 @@ export class ChangeFeed {
   private readonly name: string;
   private readonly store: Store;
   private readonly pacer: Pacer;
+  private readonly journalKeysMax: number | undefined;
+  private readonly scanKeysMax: number;
   private readonly held = new HeldRequests<Request>();
   /** The held requests that the current step has woken. */
   private woken: Poll[] = [];
@@ -52,7 +63,9 @@ export class ChangeFeed {
   private journal: Journal | undefined;
   private lastRequestMs = 0;
 
-  constructor({ name, boot, store }: { name: string; boot: string; store: Store }, pacer: Pacer) {
+  constructor({ name, boot, store, journalKeysMax, scanKeysMax }: ChangeFeedOptions, pacer: Pacer) {
+    this.journalKeysMax = journalKeysMax;
+    this.scanKeysMax = scanKeysMax ?? Number.POSITIVE_INFINITY;
     this.name = name;
     this.store = store;
     this.pacer = pacer;
@@ -96,7 +109,7 @@ export class ChangeFeed {
     const request = { to, id, key: latin1(message.key), isPrefix };
     if (reason !== undefined || !this.stamps.prepare()) return refuse(step, request, reason ?? 'read_only');
     this.lastRequestMs = step.now.monoMs;
-    this.journal ??= new Journal(this.stamps.present.stamp);
+    this.journal ??= new Journal(this.stamps.present.stamp, this.journalKeysMax);
     if (since === undefined) return this.replyNow(step, request, 'current');
     // Copy the key, which is a view into the frame.
     const scan = message.scan && { began: message.scan.began, from: Uint8Array.from(message.scan.from) };
@@ -164,7 +177,8 @@ export class ChangeFeed {
     while (done.rows < size.rows && done.bytes < size.bytes) {
       const poll = this.scans.shift();
       if (poll === undefined) break;
-      const work = this.scanPage(step, poll, { rows: size.rows - done.rows, bytes: size.bytes - done.bytes });
+      const rows = Math.min(size.rows - done.rows, this.scanKeysMax);
+      const work = this.scanPage(step, poll, { rows, bytes: size.bytes - done.bytes });
       done.rows += Math.max(1, work.rows);
       done.bytes += work.bytes;
     }

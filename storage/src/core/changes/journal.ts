@@ -15,20 +15,22 @@ interface Entry {
 
 /** The latest row writes, in memory and in order of their stamps. It spares a watch that keeps up the scan. */
 export class Journal {
+  private readonly entriesMax: number;
   private entries: Entry[] = [];
   private keyBytes = 0;
   /** The journal has every write after this stamp. */
   from: number;
 
-  constructor(from: number) {
+  constructor(from: number, entriesMax = ENTRIES_MAX) {
+    this.entriesMax = entriesMax;
     this.from = from;
   }
 
   add(stamp: number, key: string, digest: string): void {
     this.entries.push({ stamp, key, digest });
     this.keyBytes += key.length;
-    if (this.entries.length <= ENTRIES_MAX && this.keyBytes <= KEY_BYTES_MAX) return;
-    for (const dropped of this.entries.splice(0, this.entries.length >> 2)) {
+    if (this.entries.length <= this.entriesMax && this.keyBytes <= KEY_BYTES_MAX) return;
+    for (const dropped of this.entries.splice(0, Math.ceil(this.entries.length / 4))) {
       this.keyBytes -= dropped.key.length;
       this.from = dropped.stamp;
     }
