@@ -167,7 +167,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '5a1133499c75c4f76d2de56734d35d34af628fbdfb3546ee5fa7935905fa38b1',
+      '7601d8b22f24e954eb5b3c33774f926b2d9f7ec72da385d5e6f5a8dbe9950d8d',
     );
   });
 

@@ -23,6 +23,7 @@ import { fill, keysOf, putRow, REPAIR, stateWith } from '../../../testing/rows.t
 import { SqliteStore } from '../../sqlite/sqlite-store.ts';
 import { decodePiece, piecesOf, putPiece } from '../backup/pieces.ts';
 import { locate } from '../hints/hint-ledger.ts';
+import { RoundRecord } from '../reaping/round-record.ts';
 import { MemoryStore } from '../store/memory-store.ts';
 import { decodeRow, stampOf } from '../store/row.ts';
 
@@ -58,7 +59,10 @@ class Watched {
   /** Overwrites a key, and returns the notices that the write's own step has sent. */
   write(name: string, more: Partial<Copy> = {}, pod = this.a) {
     const key = keyOf(name);
-    const message = lead(this.net, copyOf(++this.ids, more), { key, context: contextOf(stored(pod, key), new Set()) });
+    const message = lead(this.net, copyOf(++this.ids, more), {
+      key,
+      context: contextOf(stored(pod, key), new Set()),
+    });
     return this.net.fromCoordinator(pod, message).filter((reply) => reply.kind === 'changed');
   }
 
@@ -107,6 +111,8 @@ class Watched {
   /** Takes the nodes through the two epochs of a reap round, and lets them prune. */
   reap() {
     this.adopt({ reaping: { by: 'a', boot: this.a.boot } });
+    for (const { store, name } of this.net.pods.values())
+      new RoundRecord(store, name).save(this.topology.epoch);
     const epochs = this.topology.owners.map(() => this.topology.epoch);
     this.adopt({ reaping: undefined, reaped: { atMs: 1, expiredMs: 1_700_000_000_000, epochs } });
     this.net.run(1500);
