@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { must } from '@circlet/shared/assert.ts';
 import { contextOf } from '@circlet/shared/causality/context.ts';
+import { stateOfOnly } from '@circlet/shared/causality/key-state.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import {
   type Changed,
@@ -12,7 +13,9 @@ import {
 } from '@circlet/shared/protocol/changes.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { NO_DIGEST } from '@circlet/shared/protocol/replica.ts';
+import { fullKey } from '@circlet/shared/ring/key.ts';
 import { encodeTopology, type Topology } from '@circlet/shared/ring/topology.ts';
+import { atomicSibling, liveValue } from '@circlet/shared/testing/atomic.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { describe, expect, it } from 'vitest';
 import { type Copy, copyOf, DIGEST_KEY } from '../../../testing/one-key.ts';
@@ -122,6 +125,7 @@ class Watched {
 /** Without anti-entropy, so that only A has the rows. */
 const NO_REPAIR = { repair: { ...REPAIR, everyMs: 1e9 } };
 
+// @rule 34
 describe('a watch that keeps up', () => {
   it('a node reports each key of the prefix once, with the digest that a read returns', () => {
     const w = new Watched();
@@ -193,6 +197,7 @@ describe('a watch that keeps up', () => {
   });
 });
 
+// @rule 35
 describe('a watch that resumes', () => {
   it('after restarts, a scan finds the keys written since the position, for a prefix and for one key', () => {
     const w = new Watched();
@@ -262,6 +267,7 @@ describe('a watch that resumes', () => {
   });
 });
 
+// @rule 36
 describe('reap rounds', () => {
   it('pruning history causes no notice, and hides no earlier write from a scan', () => {
     const w = new Watched(NO_REPAIR);
@@ -284,6 +290,18 @@ describe('reap rounds', () => {
     expect(w.follow(since).names).toEqual(['brief']);
   });
 
+  it('removing an expired atomic value is reported, and resets only a watch that is away', () => {
+    const w = new Watched(NO_REPAIR);
+    const range = { key: fullKey(Uint8Array.of(98, 0), Uint8Array.of(107)), isPrefix: false };
+    fill(w.a.store, [range.key], stateOfOnly([atomicSibling(liveValue('lease', 2_000))]));
+    w.restart();
+    const since = w.ask().position;
+    for (let round = 0; round < 2; round++) w.reap();
+    expect(w.ask({ ...range, since }).keys).toEqual([{ key: range.key, digest: NO_DIGEST }]);
+    w.restart();
+    expect(w.ask({ ...range, since }).status).toBe('reaped');
+  });
+
   it('removing a deleted row outdates only the positions before the delete that the journal does not reach', () => {
     const w = new Watched(NO_REPAIR);
     w.write('key');
@@ -303,6 +321,7 @@ describe('reap rounds', () => {
   });
 });
 
+// @rule 36
 describe('changes that leave no stamp', () => {
   it('a corrupt row that no other owner has outdates all positions', () => {
     const w = new Watched(NO_REPAIR);

@@ -45,6 +45,11 @@ it('a vote never overtakes, and a read does not overtake a waiting vote on its k
   expect(allowed(vote, read(2), read(3))).toEqual([false, false, true]);
 });
 
+it('a request for changes never overtakes, because its position would cover unsynced stamps', () => {
+  const fields = { key: keyOf(2), isPrefix: false, since: undefined, scan: undefined, mayHold: false };
+  expect(allowed({ kind: 'changes', id: 1, ...fields })).toEqual([false]);
+});
+
 it('a read does not overtake its own allowance', () => {
   const allowance: Message = { kind: 'allowance', readId: 7, bytes: 1 };
   expect(allowed(allowance, read(2, 7), read(2, 8))).toEqual([false, false, true]);
