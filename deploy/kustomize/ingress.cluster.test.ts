@@ -6,9 +6,10 @@ import { circlet } from '@circlet/cluster/testing/circlet.ts';
 import { clientAt, textAt } from '@circlet/cluster/testing/client.ts';
 import { type LocalCluster, startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
 import { untilSucceeds } from '@circlet/cluster/testing/until.ts';
+import { changesIn, openStream } from '@circlet/coordinator/testing/event-stream.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { BATCH_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { ANNOTATED, NGINX, SHIPPED, startNginx } from '../testing/nginx.ts';
 
 if (NGINX === undefined) process.stderr.write('SKIPPED: the API behind nginx, which is not installed\n');
@@ -177,4 +178,17 @@ describe.runIf(NGINX)('behind nginx with the settings of the ingress component',
       expect(await created(await startNginx(ANNOTATED, upstreams), 'shipped')).toEqual([502, 200]);
     },
   );
+
+  it('a watch delivers a change, and resumes from its cursor', async () => {
+    const url = `${await startNginx(SHIPPED, [port])}/v1/watch/kv/watched`;
+    const first = await openStream(url);
+    await clientAt(direct).put('watched', 'a', '1');
+    await expect.poll(() => changesIn(first), { timeout: 30_000 }).toContain('a=1');
+    const cursor = await vi.waitUntil(() => first.events.at(-1)?.id, 30_000);
+    first.close();
+    await clientAt(direct).put('watched', 'b', '2');
+    const resumed = await openStream(url, { 'last-event-id': cursor });
+    await expect.poll(() => changesIn(resumed), { timeout: 30_000 }).toContain('b=2');
+    expect(resumed.events.map(({ event }) => event)).not.toContain('reset');
+  });
 });

@@ -38,7 +38,7 @@ async function sendStream(outgoing: ServerResponse, body: ReadableStream<Uint8Ar
   let resume: (() => void) | undefined;
   const closed = new Promise((resolve) => outgoing.once('close', resolve)).then(async () => {
     resume?.();
-    await reader.cancel();
+    return await reader.cancel();
   });
   outgoing.on('drain', () => resume?.());
   // `pipeline` would read ahead of the socket.

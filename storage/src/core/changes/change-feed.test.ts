@@ -58,7 +58,10 @@ class Watched {
   /** Overwrites a key, and returns the notices that the write's own step has sent. */
   write(name: string, more: Partial<Copy> = {}, pod = this.a) {
     const key = keyOf(name);
-    const message = lead(this.net, copyOf(++this.ids, more), { key, context: contextOf(stored(pod, key), new Set()) });
+    const message = lead(this.net, copyOf(++this.ids, more), {
+      key,
+      context: contextOf(stored(pod, key), new Set()),
+    });
     return this.net.fromCoordinator(pod, message).filter((reply) => reply.kind === 'changed');
   }
 
