@@ -272,7 +272,7 @@ const watchDoc = (summary: string): OperationDoc => ({
   responses: {
     200: {
       description:
-        'An endless stream of server-sent events, each with one line of JSON as its data: `reset` (`WatchReset`), `change` (`WatchChange`), `synced` (empty), `cursor` (`WatchCursor`) and, as the last one, `error` (`Problem`).',
+        'An endless stream of server-sent events, each with one line of JSON as its data, which the schema describes: `reset` (`WatchReset`), `change` (`WatchChange`), `synced` (empty), `cursor` (`WatchCursor`) and, as the last one, `error` (`Problem`).',
       content: 'events',
     },
   },

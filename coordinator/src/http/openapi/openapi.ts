@@ -212,7 +212,12 @@ const BYTES = { schema: { type: 'string', format: 'binary' } };
 
 function contentOf(content: Content): Json {
   if (content === 'bytes') return { '*/*': BYTES };
-  if (content === 'events') return { 'text/event-stream': { schema: { type: 'string' } } };
+  if (content === 'events') {
+    const anyOf = ['WatchReset', 'WatchChange', 'WatchCursor', 'Problem'].map((name) => ({
+      $ref: refOf(name),
+    }));
+    return { 'text/event-stream': { schema: { anyOf: [...anyOf, { type: 'object', maxProperties: 0 }] } } };
+  }
   if (content === 'siblings') {
     return { 'multipart/mixed': BYTES, 'application/json': { schema: { $ref: refOf('Siblings') } } };
   }
