@@ -20,6 +20,7 @@ import { addStatus } from './commands/status.ts';
 import { addTake } from './commands/take.ts';
 import { addTouch } from './commands/touch.ts';
 import { addWait } from './commands/wait.ts';
+import { addWatch } from './commands/watch.ts';
 import { addToken } from './commands/token.ts';
 import { EXIT_CODES_HELP } from './output/exit-codes.ts';
 import { addGlobalOptions } from './support/settings.ts';
@@ -56,6 +57,7 @@ export function createProgram(): Command {
     addIncrement,
     addPatch,
     addLs,
+    addWatch,
     addStatus,
     addWait,
     addLocate,

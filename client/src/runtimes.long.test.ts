@@ -90,6 +90,7 @@ const expected = (deadCode: 'unreachable' | 'no_response') => ({
   atomic: { token: 'bigint', created: [true, false], sum: 3, updated: 6 },
   released: 'lock_released',
   lostResponses: { results: [true, true, true, true], stored: [1, 1, 'newer'] },
+  watch: { changes: ['Zürich 🏔', 'delete'], mirrored: [['b', 2]], ended: [true, true] },
   dead: { code: deadCode, namesKey: false },
 });
 

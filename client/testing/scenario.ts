@@ -133,6 +133,25 @@ export async function run({
     stored: [await counters.get('cut-count'), await other.get('cut-put'), await other.get('cut-old')],
   };
 
+  const flags = circlet.bucket(`${bucket}-flags`);
+  await flags.set('a', 'Zürich 🏔');
+  const changes: unknown[] = [];
+  for await (const { type, value } of flags.watch({ key: 'a' })) {
+    changes.push(value ?? type);
+    if (type === 'delete') break;
+    await flags.delete('a');
+  }
+  let onChange!: () => void;
+  const changed = new Promise<void>((resolve) => (onChange = resolve));
+  const mirror = await flags.mirror({ onChange });
+  await flags.set('b', 2);
+  await changed;
+  const idle = flags.watch({ key: 'b' });
+  await idle.next();
+  const waiting = idle.next();
+  circlet.close();
+  seen['watch'] = { changes, mirrored: [...mirror], ended: [mirror.closed, (await waiting).done] };
+
   const dead = await failureOf(connect({ url: deadUrl, retry: false }).raw.put(bucket, 'private-key', 'v'));
   seen['dead'] = { code: dead.code, namesKey: dead.message.includes('private-key') };
   return seen;

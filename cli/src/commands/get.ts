@@ -111,7 +111,7 @@ function suggestResolutions(bucket: string, key: string, connection: readonly st
 }
 
 /** Builds the JSON output. It has one shape for any number of values, so a script always reads `siblings`. */
-export function documentOf(bucket: string, key: string, result: ReadResult): unknown {
+export function documentOf(bucket: string, key: string, result: ReadResult): object {
   const { siblings, omitted } = result;
   return {
     bucket,

@@ -16,6 +16,9 @@ export interface Closable {
 /** A stream that ends sooner counts as one more failure, so the backoff also grows while streams keep breaking. */
 const STEADY_MS = 5_000;
 
+/** During an upgrade, one URL leads to coordinators with and without watches. A running watch takes this many 404s from each. */
+const REFUSALS_MAX = 8;
+
 /**
  * Follows a watch from coordinator to coordinator. The first connection fails as any read does, so that a wrong URL
  * is an error. After that the client reconnects for as long as a retry can help.
@@ -65,8 +68,7 @@ export async function* rawWatch(
       if (error.code === 'unreachable' || error.code === 'no_response') http.avoid(coordinator);
       const lacksRoute = error.status === 404;
       refusals.set(coordinator, lacksRoute ? (refusals.get(coordinator) ?? 0) + 1 : 0);
-      // During an upgrade, one URL may lead to coordinators with and without watches.
-      const refusalsMax = wasOpen ? http.retry.attempts : 1;
+      const refusalsMax = wasOpen ? REFUSALS_MAX : 1;
       const isFinal = lacksRoute
         ? http.order().every((each) => (refusals.get(each) ?? 0) >= refusalsMax)
         : !error.retryable && !(wasOpen && error.code === 'token_failed');

@@ -11,10 +11,11 @@ import { type KeyName, keyParams } from './address.ts';
 import { type Draft, draftOf, EMPTY_DRAFT, type Version, versionOf } from './draft.ts';
 import { Editor } from './editor.tsx';
 import { ExpiryForm } from './expiry-form.tsx';
+import { Live } from './live.tsx';
 import { Name } from './names.tsx';
 import { Replicas, ShortQuorum } from './replicas.tsx';
 import { Siblings } from './siblings.tsx';
-import { deleteKey, isConflict, putKey, type Read, readKey } from './store.ts';
+import { deleteKey, isConflict, isSameState, putKey, type Read, readKey } from './store.ts';
 import { useWrite } from './use-write.ts';
 import { Value } from './value.tsx';
 
@@ -35,6 +36,18 @@ export function KeyDetail({ name, onWritten }: KeyDetailProps): VNode {
     (signal) => readKey(circlet.raw, name, { explain, signal }),
     [circlet, explain, writes],
   );
+  const [isAtWork, setAtWork] = useState(false);
+  // The page keeps its read while that is right, because the replicas' answers belong to it.
+  const latest = useRef({ load, isAtWork });
+  latest.current = { load, isAtWork };
+  const refreshIfChanged = async (): Promise<void> => {
+    // If this read fails, that of the refresh shows why.
+    const found = await circlet.raw
+      .get(name.bucket, name.key, { atomic: name.atomic })
+      .catch(() => undefined);
+    const { data, error, refresh } = latest.current.load;
+    if (!latest.current.isAtWork && (error || !found || !data || !isSameState(found, data))) refresh();
+  };
   const heading = useRef<HTMLHeadingElement>(null);
   const focusHeading = (): void => heading.current?.focus();
   useLayoutEffect(focusHeading, [writes]);
@@ -57,6 +70,7 @@ export function KeyDetail({ name, onWritten }: KeyDetailProps): VNode {
                 <Badge tone="info">revision {String(load.data.revision)}</Badge>
               </span>
             )}
+            {load.data && <Live range={name} isPaused={isAtWork} refresh={() => void refreshIfChanged()} />}
             <Link to={href('ring', keyParams(name))}>Show on the ring</Link>
             <button type="button" class="small" onClick={load.reload}>
               Reload
@@ -81,6 +95,7 @@ export function KeyDetail({ name, onWritten }: KeyDetailProps): VNode {
               reload={load.reload}
               onBegin={() => setWritten(undefined)}
               onCancel={focusHeading}
+              onAtWork={setAtWork}
               onWritten={report}
             />
           )}
@@ -100,6 +115,8 @@ interface VersionsProps {
   readonly reload: () => void;
   readonly onBegin: () => void;
   readonly onCancel: () => void;
+  /** A newer read would become the basis of the write, which would then replace a change that the user has not seen. */
+  readonly onAtWork: (isAtWork: boolean) => void;
   readonly onWritten: (title: string, result: WriteResult) => void;
 }
 
@@ -109,7 +126,7 @@ type Task = { readonly read: Read } & (
   | { readonly is: 'delete' | 'expiry' }
 );
 
-function Versions({ name, read, reload, onBegin, onCancel, onWritten }: VersionsProps): VNode {
+function Versions({ name, read, reload, onBegin, onCancel, onAtWork, onWritten }: VersionsProps): VNode {
   const { circlet, may } = useSession();
   const [task, setTask] = useState<Task>();
   const writing = useWrite(read);
@@ -117,6 +134,8 @@ function Versions({ name, read, reload, onBegin, onCancel, onWritten }: Versions
   const hasSiblings = read.siblings.length + read.omitted > 1;
   const isIdle = may('write', name.bucket) && task === undefined && !writing.isBusy;
   const hasChanged = task !== undefined && task.is !== 'expiry' && task.read.etag !== read.etag;
+  const isAtWork = task !== undefined || writing.isBusy || writing.error !== undefined;
+  useLayoutEffect(() => onAtWork(isAtWork), [isAtWork]);
 
   const begin = (next: Task): void => {
     onBegin();

@@ -1,5 +1,5 @@
-import type { VNode } from 'preact';
-import { useLayoutEffect, useState } from 'preact/hooks';
+import type { ComponentChildren, VNode } from 'preact';
+import { useEffect, useLayoutEffect, useState } from 'preact/hooks';
 import { navigate } from '../shell/router.tsx';
 import { useSession } from '../shell/session.ts';
 import { plural } from '../ui/format.ts';
@@ -10,7 +10,11 @@ import { type KeysAddress, keysHref, listHref } from './address.ts';
 import { BulkDelete } from './bulk-delete.tsx';
 import { DELIMITERS } from './folders.ts';
 import { KeyTable } from './key-table.tsx';
+import { Live } from './live.tsx';
 import { type Entry, type Listing, listKeys } from './store.ts';
+
+/** The list does not show when the keys in a folder expire. */
+const EXPIRY_WAIT_SECONDS_MAX = 60;
 
 interface KeyListProps {
   readonly address: KeysAddress;
@@ -23,18 +27,39 @@ interface KeyListProps {
 export function KeyList({ address, writes, onWritten }: KeyListProps): VNode {
   const { circlet, may } = useSession();
   const { bucket, atomic, prefix, cursor, folders } = address;
+  const inputs = [circlet, bucket, atomic, prefix, cursor, folders, writes];
   const load = useLoad(
     (signal) => listKeys(circlet.raw, address, { mayRead: may('read', bucket), signal }),
-    [circlet, bucket, atomic, prefix, cursor, folders, writes],
+    inputs,
   );
   const [ticked, setTicked] = useState<readonly Entry[]>([]);
+  useLayoutEffect(() => setTicked([]), inputs);
   const entries = load.data?.entries ?? [];
-  // Each load makes new entries, so a delete never includes one that the page no longer shows.
-  const selected = entries.filter((entry) => ticked.includes(entry));
+  // A delete never includes an entry that the page no longer shows.
+  const selected = entries.filter((entry) => ticked.some(({ key }) => key === entry.key));
+  const isPaused = selected.length > 0;
+  // A watch does not report that a key has expired.
+  useEffect(() => {
+    const seconds = Math.min(
+      EXPIRY_WAIT_SECONDS_MAX,
+      ...entries.map(({ ttlSeconds }) => ttlSeconds ?? Infinity),
+    );
+    const timer = isPaused || !load.data ? undefined : setTimeout(load.refresh, Math.max(1, seconds) * 1000);
+    return () => clearTimeout(timer);
+  }, [load.data, isPaused]);
   const mayDelete = may('write', bucket);
   return (
     <section class="card key-list" aria-label={atomic ? 'Atomic keys' : 'Keys'}>
-      <Search address={address} />
+      <Search address={address}>
+        {load.data && (
+          <Live
+            range={{ bucket, atomic, prefix }}
+            isPaused={isPaused}
+            isLarge={cursor !== '' || load.data.next !== undefined}
+            refresh={load.refresh}
+          />
+        )}
+      </Search>
       {mayDelete && (
         <BulkDelete
           key={keysHref({ bucket, atomic, prefix })}
@@ -65,7 +90,13 @@ export function KeyList({ address, writes, onWritten }: KeyListProps): VNode {
   );
 }
 
-function Search({ address }: { readonly address: KeysAddress }): VNode {
+function Search({
+  address,
+  children,
+}: {
+  readonly address: KeysAddress;
+  readonly children: ComponentChildren;
+}): VNode {
   const [typed, setTyped] = useState(address.prefix);
   useLayoutEffect(() => setTyped(address.prefix), [address.prefix]);
   const onSubmit = (event: Event): void => {
@@ -104,6 +135,7 @@ function Search({ address }: { readonly address: KeysAddress }): VNode {
         ))}
         <option value="none">No folders</option>
       </select>
+      {children}
     </form>
   );
 }

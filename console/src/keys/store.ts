@@ -110,6 +110,13 @@ export async function readKey(
   return { ...(await raw.get(bucket, key, { ...options, atomic })), atMs: Date.now() };
 }
 
+/** A touch changes the expiry, but not the tag. */
+export function isSameState(a: ReadResult, b: ReadResult): boolean {
+  const stateOf = ({ siblings }: ReadResult): string =>
+    siblings.map(({ etag, expiresAt }) => `${etag} ${expiresAt}`).join();
+  return stateOf(a) === stateOf(b);
+}
+
 export async function putKey(
   raw: RawClient,
   name: KeyName,

@@ -1,4 +1,4 @@
-import { useCallback, useEffect, useMemo, useState } from 'preact/hooks';
+import { useCallback, useEffect, useMemo, useRef, useState } from 'preact/hooks';
 
 /** The state of a request. After a failed refresh, both `data` and `error` are set. */
 export interface Load<T> {
@@ -6,6 +6,11 @@ export interface Load<T> {
   readonly error: Error | undefined;
   /** Loads again, and keeps the data until the result arrives. */
   readonly reload: () => void;
+}
+
+export interface RefreshableLoad<T> extends Load<T> {
+  /** Like `reload`, but lets a running call finish first, so that frequent refreshes cannot starve a slow one. */
+  readonly refresh: () => void;
 }
 
 export interface LoadOptions {
@@ -24,15 +29,18 @@ export function useLoad<T>(
   load: (signal: AbortSignal) => Promise<T>,
   inputs: readonly unknown[],
   { everyMs }: LoadOptions = {},
-): Load<T> {
+): RefreshableLoad<T> {
   const subject = useMemo(() => ({}), [...inputs]);
   const [result, setResult] = useState<Result<T>>();
   const [reloads, setReloads] = useState(0);
+  const reload = useCallback(() => setReloads((count) => count + 1), []);
+  const call = useRef<'none' | 'running' | 'outdated'>('none');
   useEffect(() => {
     const stopping = new AbortController();
     const { signal } = stopping;
     let timer: ReturnType<typeof setTimeout> | undefined;
     const run = async (): Promise<void> => {
+      call.current = 'running';
       try {
         const data = await load(signal);
         if (!signal.aborted) setResult({ subject, data });
@@ -41,7 +49,13 @@ export function useLoad<T>(
         if (!signal.aborted)
           setResult((last) => ({ subject, error, data: last?.subject === subject ? last.data : undefined }));
       }
-      if (everyMs !== undefined && !signal.aborted) timer = setTimeout(runIfVisible, everyMs);
+      if (signal.aborted) return;
+      settle();
+      if (everyMs !== undefined) timer = setTimeout(runIfVisible, everyMs);
+    };
+    const settle = (): void => {
+      if (call.current === 'outdated') reload();
+      call.current = 'none';
     };
     const runIfVisible = (): void => {
       if (document.hidden)
@@ -54,9 +68,12 @@ export function useLoad<T>(
       clearTimeout(timer);
     };
   }, [subject, reloads, everyMs]);
-  const reload = useCallback(() => setReloads((count) => count + 1), []);
+  const refresh = (): void => {
+    if (call.current === 'none') reload();
+    else call.current = 'outdated';
+  };
   const current = result?.subject === subject ? result : undefined;
-  return { data: current?.data, error: current?.error, reload };
+  return { data: current?.data, error: current?.error, reload, refresh };
 }
 
 /** The state of something that the user sets off, such as a write. */

@@ -1,0 +1,127 @@
+import { isUtf8 } from 'node:buffer';
+import { connect, type ReadResult, type WatchStatus } from '@circlet/client/index.ts';
+import { watchChanges } from '@circlet/client/watch/changes.ts';
+import type { Command } from 'commander';
+import { explaining, reasonOf, usageFailure } from '../output/failure.ts';
+import { formatBytes, printable, printableJson } from '../output/human.ts';
+import {
+  forStdout,
+  say,
+  sayWarning,
+  stderrIsTerminal,
+  stdoutIsClosed,
+  stdoutIsTerminal,
+  writeData,
+} from '../output/terminal.ts';
+import { type AtomicOption, addAtomicOption } from '../support/atomic-option.ts';
+import { bufferOf, onlyValue } from '../support/client-results.ts';
+import { checkedBucket, checkedName } from '../support/name-checks.ts';
+import { addRetryOption, type GlobalOptions, tokenFrom, URL_DEFAULT } from '../support/settings.ts';
+import { withRetry } from '../support/with-retry.ts';
+import { documentOf } from './get.ts';
+
+interface Options extends GlobalOptions, AtomicOption {
+  readonly prefix?: string;
+  readonly retryFor: number;
+}
+
+const MISSING: ReadResult = {
+  siblings: [],
+  omitted: 0,
+  context: undefined,
+  etag: undefined,
+  traceId: undefined,
+};
+
+export function addWatch(program: Command): void {
+  const command = program
+    .command('watch')
+    .summary('print the changes of a key, a prefix or a bucket')
+    .description(
+      'Print the present values and then each change, one per line, until interrupted. ' +
+        'Once connected, it reconnects and resumes by itself.',
+    )
+    .argument('<bucket>')
+    .argument('[key]')
+    .option('--prefix <text>', 'only keys that begin with this');
+  addAtomicOption(command, 'watch the atomic keys instead of the ordinary ones');
+  addRetryOption(command, '0s');
+  command.action(async (bucket: string, key: string | undefined) => {
+    const options = command.optsWithGlobals<Options>();
+    if (key !== undefined && options.prefix !== undefined)
+      throw usageFailure('A key and --prefix exclude each other. Give one.');
+    const name = key === undefined ? checkedBucket(bucket) : checkedName(bucket, key);
+    await explaining(
+      `watch ${name}`,
+      withRetry(() => watch(bucket, key, options), options.retryFor),
+    );
+  });
+}
+
+async function watch(bucket: string, key: string | undefined, options: Options): Promise<void> {
+  const { prefix, atomic, o } = options;
+  // An unreadable token file fails here, with its name. Each reconnect reads it again, because tokens rotate.
+  const token = (): string | undefined => tokenFrom(options);
+  token();
+  const { raw } = connect({
+    url: options.url ?? URL_DEFAULT,
+    timeoutMs: options.timeout,
+    token,
+    retry: false,
+  });
+  const range = { key, prefix, atomic, onStatus: statusPrinter(options) };
+  for await (const change of watchChanges(raw, bucket, range, async (_, read) => ({ read }))) {
+    const read = change.type === 'set' ? change.read : MISSING;
+    await writeData(
+      o === 'json'
+        ? jsonLine({ event: 'change', ...documentOf(bucket, change.key, read) })
+        : textLine(change.key, read),
+    );
+    if (stdoutIsClosed()) return;
+  }
+}
+
+/** A busy stream is often behind for a moment. A lag that outlasts a heartbeat deserves a warning. */
+const LAG_MS_MAX = 5_000;
+
+/** Marks the end of the present values, and says once when the watch loses or regains touch. */
+function statusPrinter({ o }: Options): (status: WatchStatus) => void {
+  let wasEverSynced = false;
+  let hasWarned = false;
+  let behindSinceMs: number | undefined;
+  return ({ synced, current, error }) => {
+    if (synced && !wasEverSynced) {
+      wasEverSynced = true;
+      if (o === 'json') void writeData(jsonLine({ event: 'synced' }));
+      else if (stderrIsTerminal()) say('Waiting for changes. Ctrl-C ends the watch.');
+    }
+    behindSinceMs = current || !synced ? undefined : (behindSinceMs ?? performance.now());
+    const lags = behindSinceMs !== undefined && performance.now() - behindSinceMs > LAG_MS_MAX;
+    if (hasWarned && current) say('The watch is current again.');
+    if (!hasWarned && error !== undefined) sayWarning(`the watch is reconnecting: ${reasonOf(error)}.`);
+    else if (!hasWarned && lags)
+      sayWarning('the watch is behind, or too few nodes answer. Changes may be late.');
+    hasWarned = !current && (hasWarned || lags || error !== undefined);
+  };
+}
+
+function jsonLine(document: object): string {
+  const json = JSON.stringify(document);
+  return `${stdoutIsTerminal() ? printableJson(json) : json}\n`;
+}
+
+function textLine(key: string, read: ReadResult): string {
+  const only = onlyValue(read);
+  const count = read.siblings.length + read.omitted;
+  const fields =
+    only !== undefined
+      ? ['set', key, textOf(bufferOf(only.value))]
+      : count === 0
+        ? ['delete', key]
+        : ['siblings', key, String(count)];
+  return `${fields.map((field) => forStdout(field).replaceAll('\t', printable)).join('\t')}\n`;
+}
+
+function textOf(value: Buffer): string {
+  return value.includes(0) || !isUtf8(value) ? `(binary, ${formatBytes(value.length)})` : value.toString();
+}
