@@ -106,6 +106,7 @@ const HELD: StoredEntry = {
   changedIn: 0,
   digest: '',
   hintSlots: 0,
+  stamp: 0,
   covered: [],
   isSuspect: false,
   bytes: new Uint8Array(),

@@ -5,7 +5,7 @@ import type {
 } from '@circlet/coordinator/core/admin/operator-requests.ts';
 import type { AtomicRequest, AtomicResponse } from '@circlet/coordinator/core/atomic/contract.ts';
 import type { GetRequest, TouchRequest, WriteRequest } from '@circlet/coordinator/core/client.ts';
-import type { StreamEvent } from '@circlet/coordinator/core/coordinator.ts';
+import type { Coordinator, StreamEvent } from '@circlet/coordinator/core/coordinator.ts';
 import type { CoordinatorResponse } from '@circlet/coordinator/core/responses.ts';
 import type { ListResponse, ListRequest } from '@circlet/coordinator/core/list/page.ts';
 import type { ClusterState } from '@circlet/coordinator/core/cluster/cluster-state.ts';
@@ -488,7 +488,11 @@ export class World {
 
   /** Returns a coordinator's view of the cluster. */
   coordinator(id: string): ClusterState {
-    return must(this.coordinatorPod(id).machine, `${id} is not running`).clusterState;
+    return this.machineOf(id).clusterState;
+  }
+
+  machineOf(coordinator: string): Coordinator {
+    return must(this.coordinatorPod(coordinator).machine, `${coordinator} is not running`);
   }
 
   isRunning(id: string): boolean {

@@ -66,7 +66,7 @@ describe('the cost of watches', () => {
       for (let i = 0; i < writes; i++) story.put('q', 'X', { key: keyNamed(`key ${count++}`) });
       world.run(1_000);
       expect(reading.copy.size).toBe(count);
-      return sizeOf(world.coordinator('p'));
+      return sizeOf(world.machineOf('p'));
     };
     const before = sizeAfter(1_000);
     expect(sizeAfter(1_000) - before).toBeLessThan(100);

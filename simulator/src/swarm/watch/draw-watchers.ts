@@ -105,9 +105,7 @@ function drawBreaks(draw: Draw, { shape, busyMs }: Plan, watcher: number): Watch
  */
 function loneWrites(draw: Draw, shape: Shape, atMs: number, key: number): FaultStep[] {
   const pod = `n${draw.between(1, shape.storage - shape.spares)}`;
-  const loss = draw.pick<Fault | undefined>([
-    undefined,
-    undefined,
+  const loss = draw.pick<Fault>([
     { fault: 'wipe', pod, refillMs: 0 },
     { fault: 'wipe', pod, refillMs: 0 },
     { fault: 'restore', pod, ageMs: 400 },
@@ -115,7 +113,7 @@ function loneWrites(draw: Draw, shape: Shape, atMs: number, key: number): FaultS
   ]);
   return [
     { kind: 'fault', atMs, forMs: 1_500, fault: 'dropCopies' },
-    ...(loss === undefined ? [] : [{ kind: 'fault' as const, atMs: atMs + 200, forMs: 500, ...loss }]),
+    ...(draw.chance(0.7) ? [{ kind: 'fault' as const, atMs: atMs + 200, forMs: 500, ...loss }] : []),
   ];
 }
 
