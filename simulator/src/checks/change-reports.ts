@@ -45,7 +45,9 @@ export class ChangeReports {
   private onReply({ id, status, keys, position, scan }: Changed, { from, header }: Frame): void {
     const request = this.requests.get(header.toBoot, id);
     if (request === undefined || status === 'lost' || status === 'reaped') return;
-    const scanId = [from, request.key, request.isPrefix, request.since].join();
+    // A scan keeps its position until its last page. A request that was held begins one later than it asked.
+    const since = scan === undefined ? request.since : position.stamp;
+    const scanId = [from, request.key, request.isPrefix, since].join();
     const reported = new Set([...(this.scanned.get(scanId) ?? []), ...keys.map(({ key }) => latin1(key))]);
     if (scan !== undefined) this.scanned.set(scanId, reported);
     const ring = this.copies.topologies.of(from);

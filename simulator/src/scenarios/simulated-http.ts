@@ -57,6 +57,9 @@ function portOf(world: World, coordinator: string): CoordinatorPort {
     atomic: async (request) =>
       await new Promise((resolve) => world.submitAtomic(coordinator, request, resolve)),
     list: async (request) => await new Promise((resolve) => world.list(coordinator, request, resolve)),
+    watch: () => {
+      throw new Error('scenarios watch through a Watcher, and not over HTTP');
+    },
     usage: async (request) => await new Promise((resolve) => world.usage(coordinator, request, resolve)),
   };
 }

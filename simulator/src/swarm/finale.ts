@@ -94,7 +94,6 @@ export class Finale {
     const { world } = story;
     const startMs = world.nowMs;
     faults.restartAll();
-    watchers.endBreaks();
     this.settle();
     atomic.resolve();
     const [first] = keys;

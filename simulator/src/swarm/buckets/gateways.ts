@@ -111,6 +111,9 @@ export class Gateways {
         submit: (request) => this.submit(via, gateway, request),
         atomic: () => Promise.reject(new Error('this workload has no atomic keys')),
         list: () => Promise.reject(new Error('this workload lists no keys')),
+        watch: () => {
+          throw new Error('this workload watches no keys');
+        },
         usage: () => Promise.reject(new Error('these clients do not ask for the usage')),
       },
       clusterKey: world.clusterKey,

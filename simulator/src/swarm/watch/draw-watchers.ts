@@ -36,6 +36,13 @@ export function withWatchers(draw: Draw, plan: Plan): Plan {
     writes.push(...quiet.map((key) => write(key, atMs + 10 * draw.share())));
     faults.push(...loneWrites(draw, shape, atMs, draw.pick(quiet)));
   }
+  if (shape.repair?.reapEveryMs !== undefined && draw.chance(0.7)) {
+    // The finale waits until this key is reaped. Without any watcher, the nodes drop their journals meanwhile.
+    const leave = { kind: 'watch', atMs: busyMs, verb: 'leave', via: 0, afterEvents: 0, forMs: BUSY_MS_MAX } as const;
+    breaks.push(...watchers.map((_, watcher) => ({ ...leave, watcher })));
+    const key = draw.pick(quiet);
+    writes.push({ key, atMs: 0.95 * busyMs, verb: 'put' }, { key, atMs: busyMs + 1, verb: 'blindDelete' });
+  }
   const firstId =
     1 + plan.steps.reduce((id, step) => (step.kind === 'client' ? Math.max(id, step.id) : id), 0);
   const steps: Step[] = [
@@ -43,7 +50,7 @@ export function withWatchers(draw: Draw, plan: Plan): Plan {
     ...breaks,
     ...faults,
     ...writes
-      .filter(({ atMs }) => atMs < busyMs)
+      .filter(({ atMs }) => atMs <= busyMs + 1)
       .map((each, i) => clientStep(draw, shape, each, firstId + i)),
   ];
   return {
@@ -91,7 +98,7 @@ function drawBreaks(draw: Draw, { shape, busyMs }: Plan, watcher: number): Watch
   });
   const start = step(draw.share() * 0.1 * busyMs, 0, 0);
   // Two rounds reap a deleted key.
-  if (shape.repair?.reapEveryMs !== undefined && draw.chance(0.6))
+  if (shape.repair?.reapEveryMs !== undefined && draw.chance(0.3))
     return [start, step(draw.scale(0.1, 0.2) * busyMs, draw.scale(0.7, 1) * busyMs, 0)];
   const breaks = Array.from({ length: draw.between(0, 8) }, () =>
     step(draw.share() * busyMs, draw.scale(1, 0.3 * busyMs), draw.chance(0.5) ? 0 : draw.between(1, 6)),

@@ -29,7 +29,6 @@ export class Watchers {
   private readonly events: EventChecks;
   private readonly copies: CopyChecks;
   private readonly watchers: readonly PlanWatcher[];
-  private areBreaksOver = false;
 
   constructor(options: ClientsOptions, atomicKeys: readonly AtomicLedger[]) {
     this.options = options;
@@ -39,7 +38,7 @@ export class Watchers {
       const range = { key: isAtomic ? atomicKeyNamed(name) : keyNamed(name), isPrefix };
       const watcher = new Watcher(options.story, range, (seen) => this.onSeen(each, seen));
       const each: PlanWatcher = {
-        name: `w${i + 1}`,
+        name: `watcher ${i + 1}`,
         watcher,
         due: undefined,
         hasStarted: false,
@@ -57,15 +56,11 @@ export class Watchers {
     else this.takeBreak(each, step);
   }
 
-  /** Lets no more breaks begin. Those in progress go on, so that a watcher can miss the finale's reap rounds. */
-  endBreaks(): void {
-    this.areBreaksOver = true;
-  }
-
   /** Brings every watcher back, and checks that its copy becomes the state of the owners, which are equal by now. */
   checkCaughtUp(): void {
     const { story, blame } = this.options;
     for (const each of this.watchers) {
+      each.due = undefined;
       each.isOnBreak = false;
       if (each.watcher.isConnected) each.watcher.resume();
       else this.connect(each, 0);
@@ -88,7 +83,7 @@ export class Watchers {
   }
 
   private takeBreak(each: PlanWatcher, { verb, forMs, via }: WatchStep): void {
-    if (each.isOnBreak || this.areBreaksOver) return;
+    if (each.isOnBreak) return;
     this.options.narrate(`${each.name} ${verb}s for ${(forMs / 1000).toFixed(3)} s`);
     each.isOnBreak = true;
     if (verb === 'leave') each.watcher.disconnect();
