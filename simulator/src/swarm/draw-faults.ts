@@ -5,7 +5,7 @@ import type { Draw } from './draw.ts';
 import type { Fault, FaultStep, Network, Shape } from './plan.ts';
 
 /** The other two are drawn together with the operations that they disturb. */
-type FaultName = Exclude<Fault['fault'], 'scramble' | 'dropCopies'>;
+type FaultName = Exclude<Fault['fault'], 'scramble' | 'drop'>;
 
 /** For each fault: its highest rate, its longest duration, and the probability that a seed includes it. */
 const FAULTS: Record<FaultName, { perMinute: number; forMs: number; has: number }> = {

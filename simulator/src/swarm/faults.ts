@@ -5,6 +5,7 @@ import type { ReplicaWatch } from '../checks/replica-watch.ts';
 import { scramble } from './atomic/scramble.ts';
 import { DiskFaults, type DiskStep } from './disk-faults.ts';
 import type { FaultName, FaultStep, Plan } from './plan.ts';
+import { drop } from './watch/drops.ts';
 
 /**
  * Starts and ends the faults of a plan. When several faults hold the same pod down or the same link
@@ -136,8 +137,8 @@ export class Faults {
         return this.storm(step);
       case 'scramble':
         return scramble(world, step, () => this.count(step));
-      case 'dropCopies':
-        return this.dropCopies(step);
+      case 'drop':
+        return drop(world, step, () => this.count(step));
       case 'replay':
         if (world.bus.replay(step.frames) > 0) this.count(step);
         return nothing;
@@ -277,14 +278,6 @@ export class Faults {
     return () => {
       this.storms.splice(this.storms.indexOf(storm), 1);
       this.updateWeather();
-    };
-  }
-
-  private dropCopies(step: FaultStep): () => void {
-    const tap = this.world.tap({ kind: 'merge' }, 'drop');
-    return () => {
-      tap.stop();
-      if (tap.seen > 0) this.count(step);
     };
   }
 

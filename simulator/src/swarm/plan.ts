@@ -275,8 +275,11 @@ export type Fault =
    * link, and again every `everyMs`.
    */
   | { readonly fault: 'scramble'; readonly seed: number; readonly everyMs: number; readonly share: number }
-  /** Drops the copies that coordinators send to replicas, so that each write stays on its lead. */
-  | { readonly fault: 'dropCopies' }
+  /**
+   * Drops requests of coordinators. Without copies, each write stays on its lead. Without reads of a key at
+   * its lead too, a watch is told of a write that it cannot see.
+   */
+  | { readonly fault: 'drop'; readonly what: 'copies' | 'copies and reads of leads' | 'reads' }
   /** Delivers this many old frames again, some of them hours old. */
   | { readonly fault: 'replay'; readonly frames: number }
   | { readonly fault: 'diskFull'; readonly pod: string }

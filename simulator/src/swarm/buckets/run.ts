@@ -163,5 +163,5 @@ const STEPS_AFTER_PAUSE = 8;
 function isRepeated(step: Step): boolean {
   if (step.kind !== 'fault') return step.kind === 'client';
   if (step.fault === 'change') return step.verb !== 'replace';
-  return !['wipe', 'restore', 'rot', 'flipRow', 'flipLog', 'scramble', 'dropCopies'].includes(step.fault);
+  return !['wipe', 'restore', 'rot', 'flipRow', 'flipLog', 'scramble', 'drop'].includes(step.fault);
 }

@@ -1,11 +1,13 @@
+import { HEARTBEAT_MS } from '@circlet/coordinator/core/watch/contract.ts';
 import type { Draw } from '../draw.ts';
-import type { ClientStep, Fault, FaultStep, Plan, Shape, Step, WatchedKeys, WatchStep } from '../plan.ts';
+import type { ClientStep, Fault, FaultStep, Plan, Shape, WatchedKeys, WatchStep } from '../plan.ts';
 
 const WATCHED_SHARE = 0.4;
 /** Longer runs would consist of heartbeats. */
 const BUSY_MS_MAX = 3_600_000;
 
-type Write = Pick<ClientStep, 'atMs' | 'key' | 'verb'>;
+type Write = Pick<ClientStep, 'kind' | 'atMs' | 'key' | 'verb'>;
+type Episode = readonly (Write | WatchStep | FaultStep)[];
 
 /**
  * Adds watchers to some plans, together with a few quiet keys. A missed change shows only until the key's next
@@ -17,42 +19,22 @@ export function withWatchers(draw: Draw, plan: Plan): Plan {
   const quiet = Array.from({ length: draw.between(2, 4) }, (_, i) => shape.keys + i);
   const watchers = drawRanges(draw, shape, quiet);
   const breaks = watchers.flatMap((_, watcher) => drawBreaks(draw, plan, watcher));
-  const write = (key: number, atMs: number): Write => ({
-    key,
-    atMs,
-    verb: draw.chance(0.3) ? 'delete' : 'put',
-  });
-  const writes = quiet.map((key): Write => ({ key, atMs: draw.share() * 0.05 * busyMs, verb: 'put' }));
-  const faults: FaultStep[] = [];
-  // The events of one key's last writes are the ones that count, so each key gets only a few.
-  for (const { atMs, forMs } of breaks.filter(({ watcher, forMs }) => watcher === 0 && forMs > 0)) {
-    if (draw.chance(0.5)) continue;
-    // While the watcher is away, and while it catches up.
-    writes.push(write(draw.pick(quiet), atMs + draw.share() * Math.min(forMs, 5_000)));
-    writes.push(write(draw.pick(quiet), atMs + forMs + draw.scale(0.2, 30) * plan.network.hopMs));
-  }
-  if (draw.chance(0.6)) {
-    const atMs = (0.3 + 0.6 * draw.share()) * busyMs;
-    writes.push(...quiet.map((key) => write(key, atMs + 10 * draw.share())));
-    faults.push(...loneWrites(draw, shape, atMs, draw.pick(quiet)));
-  }
-  if (shape.repair?.reapEveryMs !== undefined && draw.chance(0.7)) {
-    // The finale waits until this key is reaped. Without any watcher, the nodes drop their journals meanwhile.
-    const leave = { kind: 'watch', atMs: busyMs, verb: 'leave', via: 0, afterEvents: 0, forMs: BUSY_MS_MAX } as const;
-    breaks.push(...watchers.map((_, watcher) => ({ ...leave, watcher })));
-    const key = draw.pick(quiet);
-    writes.push({ key, atMs: 0.95 * busyMs, verb: 'put' }, { key, atMs: busyMs + 1, verb: 'blindDelete' });
-  }
-  const firstId =
-    1 + plan.steps.reduce((id, step) => (step.kind === 'client' ? Math.max(id, step.id) : id), 0);
-  const steps: Step[] = [
-    ...plan.steps,
+  const drawn: Episode = [
     ...breaks,
-    ...faults,
-    ...writes
-      .filter(({ atMs }) => atMs <= busyMs + 1)
-      .map((each, i) => clientStep(draw, shape, each, firstId + i)),
+    ...quiet.map((key): Write => ({ kind: 'client', key, atMs: draw.share() * 0.05 * busyMs, verb: 'put' })),
+    ...breaks.flatMap((step) =>
+      step.watcher === 0 && draw.chance(0.5) ? writesAround(draw, plan, quiet, step) : [],
+    ),
+    ...(draw.chance(0.7) ? loneWrites(draw, plan, quiet) : []),
+    ...(busyMs > 5 * HEARTBEAT_MS && draw.chance(0.5) ? unreadWrites(draw, plan, quiet) : []),
+    ...(shape.repair?.reapEveryMs !== undefined && draw.chance(0.7)
+      ? reapedDelete(draw, plan, quiet, watchers)
+      : []),
   ];
+  const lastId = plan.steps.reduce((id, step) => (step.kind === 'client' ? Math.max(id, step.id) : id), 0);
+  const steps = drawn.map((step, i) =>
+    step.kind === 'client' ? clientStep(draw, shape, step, lastId + 1 + i) : step,
+  );
   return {
     ...plan,
     shape: {
@@ -62,7 +44,7 @@ export function withWatchers(draw: Draw, plan: Plan): Plan {
       watchers,
       ...(draw.chance(0.7) && { journalKeysMax: draw.between(1, 3), scanKeysMax: draw.between(1, 2) }),
     },
-    steps: steps.toSorted((a, b) => a.atMs - b.atMs),
+    steps: [...plan.steps, ...steps].toSorted((a, b) => a.atMs - b.atMs),
   };
 }
 
@@ -106,28 +88,74 @@ function drawBreaks(draw: Draw, { shape, busyMs }: Plan, watcher: number): Watch
   return [start, ...breaks];
 }
 
+function write(draw: Draw, key: number, atMs: number): Write {
+  return { kind: 'client', key, atMs, verb: draw.chance(0.3) ? 'delete' : 'put' };
+}
+
+/** Writes while a watcher is away, and while it catches up. */
+function writesAround(draw: Draw, plan: Plan, quiet: readonly number[], { atMs, forMs }: WatchStep): Episode {
+  const delaysMs = [draw.share() * Math.min(forMs, 5_000), forMs + draw.scale(0.2, 30) * plan.network.hopMs];
+  return delaysMs
+    .filter((ms) => atMs + ms < plan.busyMs)
+    .map((ms) => write(draw, draw.pick(quiet), atMs + ms));
+}
+
 /**
- * Keeps the writes at `atMs` on their leads. Only repair spreads them, unless the lead loses them first, after
- * a watcher may have seen them.
+ * Writes that stay on their leads. Either watchers cannot read them until repair has spread them, or watchers see
+ * them and a lead then loses them.
  */
-function loneWrites(draw: Draw, shape: Shape, atMs: number, key: number): FaultStep[] {
+function loneWrites(draw: Draw, { shape, busyMs }: Plan, quiet: readonly number[]): Episode {
+  const atMs = (0.3 + 0.6 * draw.share()) * busyMs;
+  const writes = quiet.map((key) => write(draw, key, atMs + 10 * draw.share()));
+  const drop = { kind: 'fault', fault: 'drop', atMs, forMs: 1_500 } as const;
+  if (draw.chance(0.5)) return [...writes, { ...drop, what: 'copies and reads of leads' }];
   const pod = `n${draw.between(1, shape.storage - shape.spares)}`;
   const loss = draw.pick<Fault>([
     { fault: 'wipe', pod, refillMs: 0 },
     { fault: 'wipe', pod, refillMs: 0 },
     { fault: 'restore', pod, ageMs: 400 },
-    { fault: 'rot', pod, key, of: 'rows' },
+    { fault: 'rot', pod, key: draw.pick(quiet), of: 'rows' },
   ]);
+  return [...writes, { ...drop, what: 'copies' }, { kind: 'fault', atMs: atMs + 200, forMs: 500, ...loss }];
+}
+
+/** A write that cannot be read for so long that the first watcher gets a cursor, with which it leaves. */
+function unreadWrites(draw: Draw, { shape, busyMs }: Plan, quiet: readonly number[]): Episode {
+  const atMs = (0.3 + 0.4 * draw.share()) * busyMs;
+  const via = draw.between(0, shape.coordinators - 1);
   return [
-    { kind: 'fault', atMs, forMs: 1_500, fault: 'dropCopies' },
-    ...(draw.chance(0.7) ? [{ kind: 'fault' as const, atMs: atMs + 200, forMs: 500, ...loss }] : []),
+    { kind: 'fault', fault: 'drop', what: 'reads', atMs, forMs: HEARTBEAT_MS + 500 },
+    { kind: 'client', key: draw.pick(quiet), atMs: atMs + 1, verb: 'put' },
+    { kind: 'watch', watcher: 0, verb: 'leave', atMs: atMs + 100, afterEvents: 1, forMs: 10_000, via },
+  ];
+}
+
+/** A delete after all watchers have left. The finale brings them back only once it is reaped. */
+function reapedDelete(
+  draw: Draw,
+  { busyMs }: Plan,
+  quiet: readonly number[],
+  watchers: readonly WatchedKeys[],
+): Episode {
+  const key = draw.pick(quiet);
+  const leave = {
+    kind: 'watch',
+    verb: 'leave',
+    atMs: busyMs,
+    afterEvents: 0,
+    forMs: BUSY_MS_MAX,
+    via: 0,
+  } as const;
+  return [
+    { kind: 'client', key, atMs: 0.95 * busyMs, verb: 'put' },
+    ...watchers.map((_, watcher) => ({ ...leave, watcher })),
+    { kind: 'client', key, atMs: busyMs + 1, verb: 'blindDelete' },
   ];
 }
 
 /** Each quiet key has a client of its own, whose writes supersede one another. */
 function clientStep(draw: Draw, shape: Shape, write: Write, id: number): ClientStep {
   return {
-    kind: 'client',
     ...write,
     id,
     client: shape.clients + write.key - shape.keys,
