@@ -11,6 +11,7 @@ import { addHints } from './commands/hints.ts';
 import { addImport } from './commands/import.ts';
 import { addKubernetes } from './commands/kubernetes.ts';
 import { addLocate } from './commands/locate.ts';
+import { addLock } from './commands/lock.ts';
 import { addLs } from './commands/ls.ts';
 import { addIncrement, addPatch } from './commands/patch.ts';
 import { addPut } from './commands/put.ts';
@@ -55,6 +56,7 @@ export function createProgram(): Command {
     addTake,
     addIncrement,
     addPatch,
+    addLock,
     addLs,
     addStatus,
     addWait,

@@ -5,7 +5,7 @@ import { isRecord } from './option-types.ts';
 import { asCircletError, type CircletError, invalidParameter, withOutcome } from './errors.ts';
 import type { Call, SendOptions } from './transport/call.ts';
 import type { Http } from './transport/http.ts';
-import { bucketPath, keyPath } from './names.ts';
+import { bucketPath, isListed, keyPath } from './names.ts';
 import { queryOf, quorumQuery, withDefaults } from './query.ts';
 import {
   jsonOf,
@@ -295,7 +295,8 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
         r,
         timeout: timeoutMs,
       });
-      return keyPage(await read(`${routeOf(given)}/${bucketPath(bucket)}${query}`, given), values === 'meta');
+      const response = await read(`${routeOf(given)}/${bucketPath(bucket)}${query}`, given);
+      return keyPage(response, values === 'meta', (name) => isListed(name, given));
     },
 
     watch: (bucket, options = {}) =>

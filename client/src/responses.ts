@@ -254,12 +254,12 @@ export function watchEvent(
   return { type, key: json.key, ...embeddedResult(response, json, json.status !== 404) };
 }
 
-export function keyPage(response: TransportResponse, hasSummaries: boolean): KeyPage {
+export function keyPage(response: TransportResponse, hasSummaries: boolean, isListed: (name: string) => boolean): KeyPage {
   const page = jsonOf(response, PAGE) as wire.KeyPage;
-  const objects = page.objects ?? [];
+  const objects = page.objects?.filter(({ key }) => isListed(key)) ?? [];
   return {
-    keys: page.keys ?? objects.map(({ key }) => key),
-    prefixes: page.prefixes ?? [],
+    keys: page.keys?.filter(isListed) ?? objects.map(({ key }) => key),
+    prefixes: page.prefixes?.filter(isListed) ?? [],
     objects: hasSummaries
       ? []
       : objects.map((json) => ({ key: json.key, ...embeddedResult(response, json, true) })),

@@ -27,6 +27,8 @@ const bundle = join(folder, 'scenario.mjs');
 await build({
   input: join(import.meta.dirname, '../testing/scenario.ts'),
   platform: 'browser',
+  // Node 20 cannot parse `await using`.
+  transform: { target: 'es2024' },
   output: { file: bundle },
 });
 
@@ -88,6 +90,7 @@ const expected = (deadCode: 'unreachable' | 'no_response') => ({
   retried: 1,
   aborted: 'aborted',
   atomic: { token: 'bigint', created: [true, false], sum: 3, updated: 6 },
+  handover: [true, false],
   released: 'lock_released',
   lostResponses: { results: [true, true, true, true], stored: [1, 1, 'newer'] },
   dead: { code: deadCode, namesKey: false },

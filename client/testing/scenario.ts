@@ -110,7 +110,13 @@ export async function run({
   }));
 
   const lock = await counters.lock('lock');
+  const waiter = (async () => {
+    await using next = await connect({ url }).atomic(bucket).lock('lock');
+    return next.token > lock.token;
+  })();
+  while (!(await counters.has('.circlet-lock-queue:lock')));
   await lock.release();
+  seen['handover'] = [await waiter, await counters.has('lock')];
   await other.get('k');
   (globalThis as { Bun?: { gc(isFull: boolean): void } }).Bun?.gc(true);
   seen['released'] = (lock.signal.reason as CircletError | undefined)?.code;

@@ -18,7 +18,7 @@ export interface GlobalOptions {
 
 export type { QuorumOptions };
 
-const URL_DEFAULT = 'http://127.0.0.1:8080';
+export const URL_DEFAULT = 'http://127.0.0.1:8080';
 /** The admin listener of the local cluster of "npm start" and "npm run cluster -- up". */
 const ADMIN_URL_DEFAULT = 'http://127.0.0.1:8180';
 const NO_ADMIN =

@@ -5,7 +5,7 @@ import { CircletError, invalidParameter, withOutcome } from '../errors.ts';
 import { listEntries, listKeys } from '../list-keys.ts';
 import { distinct, encodedEntries } from '../many.ts';
 import { checkName, keyPath } from '../names.ts';
-import { beforeWrite, patchBody, type InnerRawClient } from '../raw.ts';
+import { beforeWrite, patchBody } from '../raw.ts';
 import { abortable } from '../transport/abort.ts';
 import { pause, type RetryPolicy } from '../transport/retry.ts';
 import type {
@@ -22,9 +22,8 @@ import type { KeyChange, Mirror, MirrorOptions, WatchOptions } from '../watch/ty
 import { AtomicKey, type Stored, storedOf } from './atomic-key.ts';
 import { backoffMs } from './backoff.ts';
 import { forEachKey } from './each-key.ts';
-import type { Lanes } from './lanes.ts';
 import type { Lease } from './lease.ts';
-import { acquire } from './lock.ts';
+import { acquire, type LockParts } from './lock.ts';
 import type {
   AtomicBucket,
   AtomicBucketOptions,
@@ -42,10 +41,8 @@ import type {
 } from './types.ts';
 
 /** What all atomic buckets of a client share. */
-export interface AtomicParts {
-  readonly raw: InnerRawClient;
+export interface AtomicParts extends LockParts {
   readonly retry: RetryPolicy;
-  readonly lanes: Lanes;
 }
 
 const UPDATE_ATTEMPTS = 100;
@@ -293,7 +290,7 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
   }
 
   lock(key: string, options: LockOptions = {}): Promise<Lease> {
-    return this.#write(key, (target) => acquire(target, this.#client.lanes, this.#withTimeout(options)));
+    return this.#write(key, (target) => acquire(target, this.#client, this.#withTimeout(options)));
   }
 
   async withLock<R>(

@@ -7,22 +7,26 @@ import type { RequestOptions } from '../types.ts';
 import type { AtomicKey } from './atomic-key.ts';
 import type { Lock, Version } from './types.ts';
 
-/** A write that created a lock. */
+/** A write that made a contender the owner of a lock. */
 export interface Claim extends Version {
   readonly value: string;
-  /** The time since the write was first sent. The cluster started its TTL no earlier. */
+  /** At least the time since the write was first sent. The cluster started its TTL no earlier. */
   readonly ageMs: () => number;
 }
 
 interface LeaseOptions extends RequestOptions {
   readonly ttlSeconds: number;
   readonly renew: boolean;
+  /** Deletes the key or hands it over. Returns false if it does not have this ETag. */
+  readonly end: (etag: string, request: SendOptions) => Promise<boolean>;
 }
 
 /** Shares of the TTL. The owner gives up before the end, because the cluster's clocks may disagree. */
 const RENEW_AT = 1 / 3;
 const RETRY_AFTER = 1 / 20;
 const TRUSTED = 0.9;
+/** A lease that will not be renewed must be nearly whole when it begins. */
+const FRESH = 1 / 20;
 
 /** How long a request may take when nothing is left of the lease, or its caller has given up. */
 const GRACE_MS = 1_000;
@@ -32,6 +36,7 @@ const RELEASE_MS_MAX = 10_000;
 /** A lock that is held. Every write names an ETag of the owner's own value, so none can touch another's lock. */
 export class Lease implements Lock {
   readonly token: bigint;
+  declare readonly [Symbol.asyncDispose]: () => Promise<void>;
   readonly #target: AtomicKey;
   readonly #value: string;
   readonly #options: LeaseOptions;
@@ -57,12 +62,16 @@ export class Lease implements Lock {
     this.#options = options;
     this.#ttlMs = options.ttlSeconds * 1_000;
     this.#request = { timeoutMs: options.timeoutMs, traceparent: options.traceparent, isUrgent: true };
+    // Where the runtime lacks the symbol, compilers and polyfills use the registered one.
+    const dispose = Symbol.asyncDispose ?? Symbol.for('Symbol.asyncDispose');
+    Object.defineProperty(this, dispose, { value: () => this.#dispose() });
   }
 
   /** Renews a claim that was slow to arrive. Returns undefined if it has expired. */
   static async begin(target: AtomicKey, claim: Claim, options: LeaseOptions): Promise<Lease | undefined> {
     const lease = new Lease(target, claim, options);
-    if (claim.ageMs() > lease.#ttlMs * RENEW_AT && !(await lease.#extend(options))) return undefined;
+    const isOld = claim.ageMs() > lease.#ttlMs * (options.renew ? RENEW_AT : FRESH);
+    if (isOld && !(await lease.#extend(options))) return undefined;
     if (lease.#leftMs() <= 0) return undefined;
     lease.#schedule();
     return lease;
@@ -98,17 +107,23 @@ export class Lease implements Lock {
       : new CircletError(reason.message, { code: 'lock_lost', cause: outcome.reason });
   }
 
+  /** Ends the block of an `await using` as `withLock` ends, unless the owner has released the lock itself. */
+  async #dispose(): Promise<void> {
+    if (this.#release === undefined) await this.during(() => undefined, undefined);
+    else await this.#release.catch(() => false);
+  }
+
   #releaseOnce(signal: AbortSignal | undefined): Promise<boolean> {
     if (!this.signal.aborted)
       this.#end(new CircletError('The lock was released.', { code: 'lock_released' }));
-    return (this.#release ??= this.#delete(signal).catch((error: unknown) => {
+    return (this.#release ??= this.#giveUp(signal).catch((error: unknown) => {
       this.#release = undefined;
       throw error;
     }));
   }
 
-  /** Gives up when the key expires anyway, or shortly after the caller has. */
-  async #delete(ofCaller: AbortSignal | undefined): Promise<boolean> {
+  /** Stops trying when the key expires anyway, or shortly after the caller's signal. */
+  async #giveUp(ofCaller: AbortSignal | undefined): Promise<boolean> {
     const limitMs = Math.min(RELEASE_MS_MAX, Math.max(GRACE_MS, this.#ttlMs - this.#ageMs()));
     const late = new AbortController();
     let timer: ReturnType<typeof setTimeout> | undefined;
@@ -116,7 +131,7 @@ export class Lease implements Lock {
     const request = { ...this.#request, deadlineMs: this.#options.deadlineMs, signal: late.signal };
     try {
       return await within(limitMs, 'time for a release', request, (bounded) =>
-        this.#whileOwn((etag) => this.#target.delete(etag, bounded), bounded),
+        this.#whileOwn((etag) => this.#options.end(etag, bounded), bounded),
       );
     } finally {
       clearTimeout(timer);

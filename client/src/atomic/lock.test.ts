@@ -4,7 +4,7 @@ import { loseResponse, respond } from '@circlet/cluster/testing/fault-proxy.ts';
 import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { failureOf, newBucket, QUICK_RETRY, range } from '../../testing/helpers.ts';
-import { type ConnectOptions, connect } from '../index.ts';
+import { type ConnectOptions, connect, type Lock } from '../index.ts';
 
 const cluster = await clusterForFile();
 
@@ -131,4 +131,15 @@ it('withLock returns the result of finished work even if the release fails', asy
   const { near, proxy } = await setUp({ retry: false });
   proxy.failNext('DELETE', respond(503));
   expect(await near.withLock('k', () => 'done')).toBe('done');
+});
+
+it('await using releases a lock, and throws lock_lost unless the owner has learnt of the loss from release', async () => {
+  const { near, far } = await setUp();
+  const hold = async (work: (lock: Lock) => Promise<unknown>) => {
+    await using lock = await near.lock('k', { waitMs: 0 });
+    await work(lock);
+  };
+  await hold(() => far.get('k'));
+  expect((await failureOf(hold(() => far.delete('k')))).code).toBe('lock_lost');
+  await hold(async (lock) => expect([await far.delete('k'), await lock.release()]).toEqual([true, false]));
 });

@@ -1,19 +1,38 @@
 import { fromUtf8, toUtf8 } from '../bytes.ts';
-import { CircletError, invalidParameter, withOutcome } from '../errors.ts';
+import { asCircletError, CircletError, invalidParameter, withOutcome } from '../errors.ts';
+import type { InnerRawClient } from '../raw.ts';
+import { abortable } from '../transport/abort.ts';
+import type { SendOptions } from '../transport/call.ts';
 import { within } from '../transport/deadline.ts';
 import { pause } from '../transport/retry.ts';
 import type { RequestOptions } from '../types.ts';
-import { randomName } from '../writes/writers.ts';
-import type { AtomicKey } from './atomic-key.ts';
+import type { AtomicKey, Stored } from './atomic-key.ts';
 import { backoffMs } from './backoff.ts';
+import { handOver, type Owner } from './handover.ts';
 import type { Lanes } from './lanes.ts';
 import { type Claim, Lease, stopwatch } from './lease.ts';
+import { LockQueue } from './lock-queue.ts';
+import { idIn, newId, newValueFor } from './lock-value.ts';
+import type { LockWatch, LockWatches } from './lock-watch.ts';
 import type { LockOptions } from './types.ts';
 
 /**
- * A lock is an atomic key with a TTL. Its value is unique to one attempt at creating it, so after a lost
- * response a read shows whether that attempt holds the lock.
+ * A lock is an atomic key with a TTL, and its value alone says who holds it. A contender creates the key if it can.
+ * Otherwise it takes a place in the queue and watches the key, until an owner hands the lock over or the key is free.
+ * Without a watch, as with a coordinator of an earlier release, it takes no place and polls.
  */
+
+export interface LockParts {
+  readonly raw: InnerRawClient;
+  readonly lanes: Lanes;
+  readonly lockWatches: LockWatches;
+}
+
+interface Terms {
+  readonly ttlSeconds: number;
+  readonly waitMs: number;
+  readonly renew: boolean;
+}
 
 const TTL_SECONDS = 15;
 /** Timers take at most 24 days. */
@@ -23,88 +42,213 @@ const TTL_SECONDS_MAX = 86_400;
 const LAST_REQUEST_MS = 500;
 const LIMIT_MS_MIN = 2_000;
 
-export async function acquire(target: AtomicKey, lanes: Lanes, given: LockOptions): Promise<Lease> {
+/** How long a waiter gives the watch to open before it polls. */
+const OPEN_MS = 500;
+/** How long each waiter has to take a free lock before the next one tries. */
+const TURN_MS = 1_000;
+/** A handover that was decided before a waiter left lands within this time, unless the cluster has a fault. */
+const HANDOVER_MS = 500;
+/** How soon a waiter tries again to get a place. */
+const REJOIN_MS = 2_000;
+
+export async function acquire(target: AtomicKey, parts: LockParts, given: LockOptions): Promise<Lease> {
   const { ttlSeconds = TTL_SECONDS, waitMs = Number.POSITIVE_INFINITY, renew = true, ...request } = given;
   if (!Number.isInteger(ttlSeconds) || ttlSeconds < 1 || ttlSeconds > TTL_SECONDS_MAX)
     throw invalidParameter(`The ttlSeconds of a lock must be a whole number from 1 to ${TTL_SECONDS_MAX}.`);
   const limitMs = Math.max(LIMIT_MS_MIN, waitMs + LAST_REQUEST_MS);
   return await within(limitMs, `waitMs of ${waitMs}`, request, (bounded) =>
-    waitFor(target, lanes, { ttlSeconds, waitMs, renew }, bounded),
+    new Contender(target, parts, { ttlSeconds, waitMs, renew }, bounded).run(),
   );
 }
 
-async function waitFor(
-  target: AtomicKey,
-  lanes: Lanes,
-  {
-    ttlSeconds,
-    waitMs,
-    renew,
-  }: { readonly ttlSeconds: number; readonly waitMs: number; readonly renew: boolean },
-  request: RequestOptions,
-): Promise<Lease> {
-  const waitedMs = stopwatch();
-  /** The values of the attempts that may have created the key, or may still do so. */
-  const inDoubt = new Set<string>();
+/** One call of `lock`. */
+class Contender {
+  readonly #owner: Owner;
+  readonly #lanes: Lanes;
+  readonly #terms: Terms;
+  readonly #request: RequestOptions;
+  readonly #waitedMs = stopwatch();
+  #watch: LockWatch | undefined;
+  /** The state of the key that the last try saw. */
+  #seen: Stored | undefined;
+  /** A write of this call may have made it the owner, or may still do so. */
+  #isInDoubt = false;
+  /** When to take or renew the place in the queue, by `#waitedMs`. It is 0 until the contender has asked for one. */
+  #placeDueMs = 0;
+  #served: readonly string[] | undefined;
+  /** When this waiter first saw the lock free after this owner, by `#waitedMs`. */
+  #free: { readonly after: string | undefined; readonly sinceMs: number } | undefined;
 
-  const create = async (): Promise<Claim | undefined> => {
-    const value = JSON.stringify({ holder: randomName() });
-    const ageMs = stopwatch();
+  constructor(target: AtomicKey, parts: LockParts, terms: Terms, request: RequestOptions) {
+    const queue = new LockQueue(parts.raw, parts.lanes, target);
+    this.#owner = { id: newId(terms.ttlSeconds), target, queue, watches: parts.lockWatches };
+    this.#lanes = parts.lanes;
+    this.#terms = terms;
+    this.#request = request;
+  }
+
+  async run(): Promise<Lease> {
     try {
-      const options = { ...request, ttlSeconds, contentType: 'application/json' };
-      const version = await target.swap(undefined, toUtf8(value), options);
-      return version && { ...version, value, ageMs };
+      return await this.#contend();
     } catch (error) {
-      if (!(error instanceof CircletError) || error.outcome !== 'unknown') throw error;
-      inDoubt.add(value);
-      if (!error.retryable && error.code !== 'precondition_failed') throw error;
-      return await recognise(() => (error.retryable ? Promise.reject(error) : Promise.resolve(undefined)));
+      if (this.#placeDueMs > 0) await this.#leave();
+      throw this.#isInDoubt ? withOutcome(error, 'unknown') : error;
+    } finally {
+      this.#watch?.leave();
     }
-  };
+  }
 
-  /** Reading is cheaper for the cluster than a refused write, so a waiter writes only when the key is free. */
-  const recognise = async (ifFree?: () => Promise<Claim | undefined>): Promise<Claim | undefined> => {
-    const found = await target.read(request);
-    if (found === undefined) return await ifFree?.();
-    const value = fromUtf8(found.value) ?? '';
-    return inDoubt.has(value) ? { ...found, value, ageMs: waitedMs } : undefined;
-  };
-
-  /** Returns the lease, undefined if the lock is held, or an error that may pass. */
-  const tryOnce = async (isFirst: boolean): Promise<Lease | CircletError | undefined> => {
-    try {
-      const claim = await lanes.exclusive(
-        target.path,
-        request.signal,
-        isFirst ? create : () => recognise(create),
-      );
-      if (claim === undefined) return undefined;
-      inDoubt.add(claim.value);
-      return await Lease.begin(target, claim, { ...request, ttlSeconds, renew });
-    } catch (error) {
-      if (error instanceof CircletError && error.retryable) return error;
-      throw error;
-    }
-  };
-
-  try {
+  async #contend(): Promise<Lease> {
+    const { target, watches } = this.#owner;
+    const { waitMs } = this.#terms;
+    const { signal } = this.#request;
+    // A client that has just handed the lock over knows that it is held.
+    const known = watches.find(target);
+    if (known?.status === 'live' && waitMs > 0) [this.#served, known.served] = [known.served, undefined];
+    let result = this.#served ? undefined : await this.#try(() => this.#inTurn(() => this.#create()));
     let wasHeld = false;
-    for (let attempt = 1; ; attempt++) {
-      const result = await tryOnce(attempt === 1);
-      if (result instanceof Lease) return result;
+    for (let attempt = 1; !(result instanceof Lease); attempt++) {
       // A last poll that was cut short says nothing new.
-      wasHeld = result === undefined || (wasHeld && request.signal?.aborted === true);
-      const leftMs = waitMs - waitedMs();
+      wasHeld = result === undefined || (wasHeld && signal?.aborted === true);
+      const leftMs = waitMs - this.#waitedMs();
       if (leftMs <= 0) {
         const message = `A lock in bucket ${JSON.stringify(target.bucket)} was not free within ${waitMs} ms.`;
         throw wasHeld
           ? new CircletError(message, { code: 'lock_held', retryable: true, cause: result })
           : result;
       }
-      const delayMs = Math.min(leftMs, backoffMs(attempt) + (result?.retryAfterMs ?? 0));
-      await pause(delayMs, request.signal);
+      if (result === undefined) await this.#untilNews(attempt, leftMs);
+      else await pause(Math.min(leftMs, backoffMs(attempt) + (result.retryAfterMs ?? 0)), signal);
+      result = await this.#try(() => this.#look());
     }
-  } catch (error) {
-    throw inDoubt.size > 0 ? withOutcome(error, 'unknown') : error;
+    return result;
+  }
+
+  /** Returns the lease, undefined if it is not this contender's turn, or an error that may pass. */
+  async #try(claimOf: () => Promise<Claim | undefined>): Promise<Lease | CircletError | undefined> {
+    try {
+      const claim = await claimOf();
+      if (claim === undefined) return undefined;
+      this.#isInDoubt = true;
+      return await Lease.begin(this.#owner.target, claim, {
+        ...this.#request,
+        ...this.#terms,
+        end: (etag, request) => handOver(this.#owner, etag, request),
+      });
+    } catch (error) {
+      if (error instanceof CircletError && error.retryable) return error;
+      throw error;
+    }
+  }
+
+  async #untilNews(attempt: number, leftMs: number): Promise<void> {
+    const { id, target, watches } = this.#owner;
+    const isFirst = this.#watch === undefined;
+    const watch = (this.#watch ??= watches.enter(target));
+    const until = (holds: () => boolean, ms: number): Promise<void> =>
+      watch.until(holds, Math.min(leftMs, ms), this.#request.signal);
+    if (isFirst) return await until(() => watch.status !== 'opening', OPEN_MS);
+    if (watch.status !== 'live') return await until(() => watch.status === 'live', backoffMs(attempt));
+    const seen = this.#seen;
+    const mayBeTurn = (): boolean => watch.state === undefined || watch.owner === id;
+    // A free lock lasts only while a waiter ahead has its turn, and that one may leave or be dead.
+    const ms = seen === undefined ? backoffMs(attempt) : this.#placeDueMs - this.#waitedMs();
+    const isNews = (): boolean => watch.state !== seen && (seen === undefined || mayBeTurn());
+    await until(() => watch.status !== 'live' || isNews(), ms);
+  }
+
+  /** Reading is cheaper for the cluster than a refused write, so a waiter writes only when the key is free. */
+  async #look(): Promise<Claim | undefined> {
+    const watch = this.#watch;
+    const isLive = (): boolean => watch?.status === 'live';
+    if (isLive() || this.#placeDueMs > 0) await this.#keepPlace();
+    const claimIn = async (state: Stored | undefined): Promise<Claim | undefined> => {
+      this.#seen = state;
+      if (state !== undefined) return this.#claimIn(state);
+      return (await this.#isFirstInLine()) ? await this.#create() : undefined;
+    };
+    if (isLive()) return await claimIn(watch?.state);
+    return await this.#inTurn(async () => await claimIn(await this.#owner.target.read(this.#request)));
+  }
+
+  async #keepPlace(): Promise<void> {
+    const beganMs = this.#waitedMs();
+    if (beganMs < this.#placeDueMs || beganMs >= this.#terms.waitMs) return;
+    const everyMs = (this.#terms.ttlSeconds * 1_000) / 3;
+    const isKept = await this.#owner.queue.keep(this.#owner.id, this.#served ?? [], this.#request);
+    this.#served = undefined;
+    this.#placeDueMs = beganMs + (isKept ? everyMs : Math.min(everyMs, REJOIN_MS));
+  }
+
+  /** A lock is free although clients wait if its owner died, or knew nothing of the queue. */
+  async #isFirstInLine(): Promise<boolean> {
+    if (this.#placeDueMs === 0) return true;
+    const { id, queue } = this.#owner;
+    const after = this.#watch?.owner;
+    if (this.#free === undefined || this.#free.after !== after)
+      this.#free = { after, sinceMs: this.#waitedMs() };
+    const { sinceMs } = this.#free;
+    const { waiting = [] } = (await queue.read(after, this.#request)) ?? {};
+    const at = waiting.findIndex((place) => place.id === id);
+    return this.#waitedMs() - sinceMs >= (at === -1 ? waiting.length : at) * TURN_MS;
+  }
+
+  async #create(): Promise<Claim | undefined> {
+    const { id, target } = this.#owner;
+    const value = newValueFor(id);
+    const ageMs = stopwatch();
+    try {
+      const options = { ...this.#request, ttlSeconds: this.#terms.ttlSeconds, contentType: 'application/json' };
+      const version = await target.swap(undefined, toUtf8(value), options);
+      return version && { ...version, value, ageMs };
+    } catch (error) {
+      if (!(error instanceof CircletError) || error.outcome !== 'unknown') throw error;
+      this.#isInDoubt = true;
+      if (!error.retryable && error.code !== 'precondition_failed') throw error;
+      const found = await target.read(this.#request);
+      if (found === undefined && error.retryable) throw error;
+      return found && this.#claimIn(found);
+    }
+  }
+
+  /** Nobody knew this contender's id before the call began, so no write for it is older. */
+  #claimIn(state: Stored): Claim | undefined {
+    if (idIn(state.value) !== this.#owner.id) return undefined;
+    return { ...state, value: fromUtf8(state.value) ?? '', ageMs: this.#waitedMs };
+  }
+
+  #inTurn<T>(task: () => Promise<T>): Promise<T> {
+    return this.#lanes.exclusive(this.#owner.target.path, this.#request.signal, task);
+  }
+
+  /** Gives up the place, and passes the lock on if it arrives all the same. If this fails, both expire. */
+  async #leave(): Promise<void> {
+    const { id, target, queue, watches } = this.#owner;
+    const { timeoutMs, traceparent } = this.#request;
+    const send = (limitMs: number, step: (request: SendOptions) => Promise<void>) =>
+      within<SendOptions, void>(limitMs, 'time to leave', { timeoutMs, traceparent }, step).catch(asCircletError);
+    const passOn = async (request: SendOptions): Promise<string | undefined> => {
+      const found = await target.read(request);
+      const holder = found && idIn(found.value);
+      if (found !== undefined && holder === id) await handOver(this.#owner, found.etag, request);
+      return holder;
+    };
+    const left = send(2 * LIMIT_MS_MIN, async (request) => {
+      await queue.leave(id, request);
+      await passOn(request);
+    });
+    const watch = watches.enter(target);
+    const finish = async (): Promise<void> => {
+      await left;
+      await watch.until(() => watch.owner === id, HANDOVER_MS, undefined);
+      watch.leave();
+      await send(LIMIT_MS_MIN, async (request) => {
+        const line = await queue.read(await passOn(request), request);
+        if (line !== undefined) await queue.tidy(line, request);
+      });
+    };
+    void finish();
+    // The caller's time is up, so it waits only briefly.
+    await send(LAST_REQUEST_MS, async ({ signal }) => void (await abortable(left, signal)));
   }
 }

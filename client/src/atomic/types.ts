@@ -85,7 +85,13 @@ export interface LockOptions extends RequestOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface Lock {
+/** `AsyncDisposable` if the user's TypeScript settings know it, so that these types need no `lib`. */
+type Disposal = SymbolConstructor extends { readonly asyncDispose: infer Key extends symbol }
+  ? { readonly [_ in Key]: () => Promise<void> }
+  : object;
+
+/** With `await using`, the end of the block releases the lock, and throws `lock_lost` if it may have been lost. */
+export interface Lock extends Disposal {
   /** The fencing token: every later owner of this lock has a higher one. Renewals do not change it. */
   readonly token: bigint;
   /** Aborts with `lock_lost` when the lease may have ended, and with `lock_released` on release. */
@@ -180,7 +186,7 @@ export interface AtomicBucket<T> {
   deleteMany(keys: Iterable<string>, options?: RequestOptions): Promise<void>;
   /** Deletes every key, or those with the prefix, and returns their number. It throws at the first batch in which a key fails. */
   deleteAll(options?: Omit<DeleteAllOptions, keyof QuorumOptions>): Promise<number>;
-  /** Waits until the key is free, and holds it as a lock until `release`. The lock is not reentrant. */
+  /** Waits for its turn, and holds the key as a lock until `release`. The lock is not reentrant. */
   lock(key: string, options?: LockOptions): Promise<Lock>;
   /** Holds the lock while `work` runs. Throws `lock_lost` if the lease may have ended before `work` did. */
   withLock<R>(key: string, work: (lock: Lock) => R | Promise<R>, options?: LockOptions): Promise<R>;

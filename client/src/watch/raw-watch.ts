@@ -1,5 +1,5 @@
 import { asCircletError, type CircletError, invalidParameter } from '../errors.ts';
-import { bucketPath, checkName } from '../names.ts';
+import { bucketPath, checkName, isListed } from '../names.ts';
 import { queryOf } from '../query.ts';
 import { onAbort } from '../transport/abort.ts';
 import type { Coordinator } from '../transport/coordinators.ts';
@@ -47,6 +47,7 @@ export async function* rawWatch(
           if (signal.aborted) return;
           if (openedMs === undefined) coordinator.onResponse();
           openedMs ??= performance.now();
+          if (event.type === 'change' && !isListed(event.key, options)) continue;
           if (event.type === 'reset') cursor = undefined;
           if (event.type === 'cursor') cursor = event.cursor ?? cursor;
           yield event.type === 'cursor' ? { ...event, cursor } : event;

@@ -3,10 +3,11 @@ import { join } from 'node:path';
 import { connect } from '@circlet/client/index.ts';
 import { changeStatus } from '@circlet/cluster/testing/client.ts';
 import { until, untilSucceeds } from '@circlet/cluster/testing/until.ts';
+import { must } from '@circlet/shared/assert.ts';
 import type { BenchCluster } from '../runner/cluster.ts';
 import { nameOf } from '../runner/filled-store.ts';
 import { type Client, expectStatus } from '../runner/load.ts';
-import type { AtomicTarget, Target } from './target.ts';
+import type { AtomicTarget, Target, WatchTarget } from './target.ts';
 
 interface BatchResult {
   readonly status: number;
@@ -59,6 +60,7 @@ export async function circletTarget(name: string, cluster: BenchCluster): Promis
         ),
     },
     atomic: (await hasAtomicKeys(http)) ? atomicTargetOf(http) : undefined,
+    watches: (await hasWatches(cluster)) ? watchTargetOf(cluster) : undefined,
     async wipeNode() {
       await supervisor.kill(WIPED);
       rmSync(join(layout.shape.dataDir, WIPED), { recursive: true });
@@ -130,6 +132,45 @@ function atomicTargetOf(http: Client): AtomicTarget {
       });
       return (JSON.parse(expectStatus(response, 200).body.toString()) as { readonly counter: number })
         .counter;
+    },
+  };
+}
+
+async function hasWatches({ local }: BenchCluster): Promise<boolean> {
+  const response = await fetch(`${local.urls[0]}/v1/watch/kv/bench?key=absent`);
+  await response.body?.cancel();
+  return response.status !== 404;
+}
+
+function watchTargetOf({ local }: BenchCluster): WatchTarget {
+  const clientOf = (client: number) => connect({ url: local.urls[client % local.urls.length] as string });
+  return {
+    async watch(client, key, onValue) {
+      const stop = new AbortController();
+      const synced = Promise.withResolvers<void>();
+      const follow = async () => {
+        const options = { key: nameOf(key), signal: stop.signal };
+        for await (const event of clientOf(client).raw.watch('bench', options)) {
+          if (event.type === 'disconnected') throw event.error;
+          if (event.type === 'synced') synced.resolve();
+          if (event.type === 'change') for (const { value } of event.siblings) onValue(value);
+        }
+      };
+      const ended = follow();
+      await Promise.race([synced.promise, ended]);
+      return () => {
+        stop.abort();
+        return ended;
+      };
+    },
+    async reads() {
+      const response = await fetch(`http://127.0.0.1:${local.layout.coordinators[0]?.metricsPort}/metrics`);
+      const count = /^circlet_watch_read_count_total\S* (\d+)/m.exec(await response.text())?.[1];
+      return Number(must(count, 'the coordinator counts the reads of watches'));
+    },
+    async contender(client) {
+      const locks = clientOf(client).atomic('bench');
+      return (work) => locks.withLock('lock', ({ token }) => work(token));
     },
   };
 }

@@ -1,15 +1,21 @@
+import { once } from 'node:events';
 import { join } from 'node:path';
 import { freePorts } from '@circlet/cluster/free-ports.ts';
 import { untilSucceeds } from '@circlet/cluster/testing/until.ts';
 import { must } from '@circlet/shared/assert.ts';
-import { Client, credentials } from '@grpc/grpc-js';
+import { Client, credentials, type ServiceError, status } from '@grpc/grpc-js';
 import { loadSync, type ServiceDefinition } from '@grpc/proto-loader';
 import { nameOf } from '../runner/filled-store.ts';
 import { Processes } from './processes.ts';
-import { type AtomicTarget, IMPATIENT_MS, type Target, type Writer } from './target.ts';
+import { type AtomicTarget, IMPATIENT_MS, type Target, type WatchTarget, type Writer } from './target.ts';
 
 const PROTO = loadSync(join(import.meta.dirname, 'etcd.proto'), { longs: Number, defaults: true });
-const KV = PROTO['etcdserverpb.KV'] as ServiceDefinition;
+const METHODS: ServiceDefinition = Object.assign(
+  {},
+  ...['KV', 'Watch', 'Lease', 'Lock'].map((service) => PROTO[`etcdserverpb.${service}`]),
+);
+/** It outlasts a phase, so no lease needs a renewal. */
+const LEASE_SECONDS = 600;
 const TARGET_MOD_REVISION = 2;
 /** The default deadline of etcdctl. etcd's client libraries have none. */
 const DEADLINE_MS = 5_000;
@@ -22,6 +28,9 @@ interface Range {
 interface Responses {
   readonly Put: object;
   readonly Range: Range;
+  readonly LeaseGrant: object;
+  readonly Lock: { readonly header: { readonly revision: number }; readonly key: Buffer };
+  readonly Unlock: object;
   readonly Txn: {
     readonly header: { readonly revision: number };
     readonly succeeded: boolean;
@@ -113,6 +122,7 @@ export async function startEtcd(program: string): Promise<Target & AsyncDisposab
     },
     get: (client, key) => getKey(call, client, Buffer.from(nameOf(key))),
     atomic: atomicTargetOf(call),
+    watches: watchTargetOf(stubs, call),
     async wipeNode() {
       const [leader, member] = [await memberIn('leader'), await memberIn('follower')];
       await processes.kill(member.name);
@@ -156,10 +166,10 @@ function send<M extends keyof Responses>(
   request: object,
   deadline = Infinity,
 ): Promise<Responses[M]> {
-  const { path, requestSerialize, responseDeserialize } = must(KV[method], `etcd.proto has ${method}`);
+  const { path, requestSerialize, responseDeserialize } = must(METHODS[method], `etcd.proto has ${method}`);
   return new Promise((resolve, reject) => {
     stub.makeUnaryRequest(
-      path,
+      path.replace('etcdserverpb.Lock', 'v3lockpb.Lock'),
       requestSerialize,
       responseDeserialize,
       request,
@@ -228,6 +238,36 @@ function atomicTargetOf(call: Call): AtomicTarget {
         seen.set(client, { revision, count });
         if (current === undefined) return count;
       }
+    },
+  };
+}
+
+function watchTargetOf(stubs: readonly Client[], call: Call): WatchTarget {
+  const { path, requestSerialize, responseDeserialize } = must(METHODS['Watch'], 'etcd.proto has Watch');
+  let leases = 0;
+  return {
+    async watch(client, key, onValue) {
+      const stub = stubs[client % stubs.length] as Client;
+      const stream = stub.makeBidiStreamRequest<object, object>(path, requestSerialize, responseDeserialize);
+      stream.on('data', ({ events }: { readonly events: readonly { readonly kv: Range['kvs'][0] }[] }) => {
+        for (const { kv } of events) onValue(kv.value);
+      });
+      stream.write({ createRequest: { key: Buffer.from(nameOf(key)) } });
+      await once(stream, 'data');
+      return async () => {
+        stream.cancel();
+        const [error] = (await once(stream, 'error')) as [ServiceError];
+        if (error.code !== status.CANCELLED) throw error;
+      };
+    },
+    async contender(client) {
+      const lease = ++leases;
+      await call(client, 'LeaseGrant', { ttl: LEASE_SECONDS, id: lease });
+      return async (work) => {
+        const { header, key } = await call(client, 'Lock', { name: Buffer.from('lock'), lease });
+        work(BigInt(header.revision));
+        await call(client, 'Unlock', { key });
+      };
     },
   };
 }

@@ -7,7 +7,8 @@ import { inTurn, runRounds, type Samples } from '../runner/rounds.ts';
 import { atomicLoadsOf, atomicWorkloadsOf } from './atomic-workloads.ts';
 import { REBUILD_ROWS, rebuild } from './rebuild.ts';
 import { type StoreOptions, storesOf, withStoreOptions } from './stores.ts';
-import type { Target } from './target.ts';
+import type { Target, WatchTarget } from './target.ts';
+import { watchWorkloadsOf } from './watch-workloads.ts';
 import { loadsOf, type Sizes, smallLoadOf, type Workload, workloadsOf } from './workloads.ts';
 
 type Options = Sizes & StoreOptions & { rounds: number; only?: string[] };
@@ -20,6 +21,7 @@ const STAGES = [
 ];
 const ANY_SIZES: Sizes = { clients: 1, keys: 1, operations: 1, valueBytes: 1 };
 const NAMES = STAGES.flatMap((stage) => stage.workloadsOf(ANY_SIZES).map(({ name }) => name));
+const WATCH_NAMES = watchWorkloadsOf(ANY_SIZES).map(({ name }) => name);
 /** A JVM is warm once its compilers take less than this share of its CPU. */
 const WARM_COMPILER_SHARE = 0.05;
 const WARM_UPS_MAX = 10;
@@ -34,18 +36,26 @@ export const preset = withStoreOptions(new Command('bench'))
   .option('--operations <n>', 'operations per phase; slower workloads run a share', positive, 30_000)
   .option('--value-bytes <n>', 'size of a value', positive, 256)
   .option('--rounds <n>', 'repetitions of the phases', positive, 3)
-  .addOption(new Option('--only <names...>', 'workloads to run').choices([...NAMES, 'rebuild']))
+  .addOption(new Option('--only <names...>', 'workloads to run').choices([...NAMES, ...WATCH_NAMES, 'rebuild']))
   .action(async (options: Options) => {
     const stores = storesOf(options, options.clients, 'load');
     const isChosen = (name: string) => options.only?.includes(name) ?? true;
-    printTable(
-      'Server CPU per operation, latency or rate: the median of the rounds, and the median ratio within a round.\n' +
-        'Trust a difference only if its interval excludes 1.00 with at least 90 % confidence, which takes five rounds.',
-      [
-        ...(NAMES.some(isChosen) ? await measureRequests(stores, isChosen, options) : []),
-        ...(isChosen('rebuild') ? await measureRebuilds(stores, options) : []),
-      ],
-    );
+    const costs = [
+      ...(NAMES.some(isChosen) ? await measureRequests(stores, isChosen, options) : []),
+      ...(isChosen('rebuild') ? await measureRebuilds(stores, options) : []),
+    ];
+    const watches = WATCH_NAMES.some(isChosen) ? await measureWatches(stores, isChosen, options) : [];
+    if (costs.length > 0)
+      printTable(
+        'Server CPU per operation, latency or rate: the median of the rounds, and the median ratio within a round.\n' +
+          'Trust a difference only if its interval excludes 1.00 with at least 90 % confidence, which takes five rounds.',
+        costs,
+      );
+    if (watches.length > 0)
+      printTable(
+        'Watches and locks: the median of the rounds. A time is negative if the event came before the acknowledgement.',
+        watches,
+      );
   });
 
 async function startAll(stores: Stores, running: AsyncDisposableStack): Promise<readonly Target[]> {
@@ -89,6 +99,40 @@ async function measureRebuilds(stores: Stores, options: Options): Promise<readon
     for (const target of inTurn(round, targets)) await rebuild(target, options.keys, figures);
   });
   return REBUILD_ROWS.map((row) => summaryOf(row, targets, samples));
+}
+
+/** Uses new stores, and drops a first round in which Circlet's code is compiled. */
+async function measureWatches(
+  stores: Stores,
+  isChosen: (name: string) => boolean,
+  options: Options,
+): Promise<readonly Row[]> {
+  await using running = new AsyncDisposableStack();
+  const targets = (await startAll(stores, running)).filter(({ watches }) => watches !== undefined);
+  const titles = new Set<string>();
+  const play = async (figures: Samples, round: number) => {
+    print(round < 0 ? 'warming up watches and locks' : `round ${round + 1} of ${options.rounds}`);
+    for (const workload of watchWorkloadsOf(options).filter(({ name }) => isChosen(name)))
+      for (const target of inTurn(round, targets))
+        for (const [title, figure] of Object.entries(await workload.run(target, target.watches as WatchTarget))) {
+          print(`${target.name.padEnd(8)} ${title}: ${figure.toFixed(2)}`);
+          titles.add(title);
+          figures.add(`${target.name} ${title}`, figure);
+        }
+  };
+  const samples = await runRounds(options.rounds, play, 1);
+  return [...titles].map((title) => {
+    const cell = (name: string) =>
+      samples.has(`${name} ${title}`) ? samples.median(`${name} ${title}`).toFixed(2) : '';
+    const isPositive = (name: string) => samples.get(`${name} ${title}`)?.every((figure) => figure > 0);
+    const ratio = (name: string) =>
+      isPositive('circlet') && isPositive(name) ? samples.ratio(`circlet ${title}`, `${name} ${title}`) : '';
+    const peers = targets.slice(1).flatMap(({ name }) => [
+      [name, cell(name)],
+      [`ratio to ${name}`, ratio(name)],
+    ]);
+    return { figure: title, circlet: cell('circlet'), ...Object.fromEntries(peers) };
+  });
 }
 
 /** Runs each workload once, and on a JVM until it is compiled. */

@@ -13,6 +13,8 @@ export interface Target {
   };
   /** Undefined if the store has no linearizable operations. */
   readonly atomic?: AtomicTarget | undefined;
+  /** Undefined if the store has no watches. */
+  readonly watches?: WatchTarget | undefined;
   /** The CPU time of its just-in-time compilers so far, if they take long to finish. */
   readonly compilerCpuUs?: () => number;
   /**
@@ -47,4 +49,14 @@ export interface AtomicTarget {
   get(client: number, key: number): Promise<void>;
   /** Adds 1 to the one counter, and returns its new value. */
   readonly increment?: (client: number) => Promise<number>;
+}
+
+/** Watches, and the lock that is built on them. */
+export interface WatchTarget {
+  /** Opens a stream of its own for a key of `put`. Resolves, once the store has set it up, to a function that ends it. */
+  watch(client: number, key: number, onValue: (value: Uint8Array) => void): Promise<() => Promise<void>>;
+  /** How often the store has read a key so far, if it reads in order to send events. */
+  readonly reads?: () => Promise<number>;
+  /** A client of the one lock. Each call waits for the lock, runs `work` with a token, and releases the lock. */
+  contender(client: number): Promise<(work: (token: bigint) => void) => Promise<void>>;
 }

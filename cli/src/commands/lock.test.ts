@@ -1,0 +1,74 @@
+import { once } from 'node:events';
+import type { Readable } from 'node:stream';
+import { connect } from '@circlet/client/index.ts';
+import { deadUrl, respond } from '@circlet/cluster/testing/fault-proxy.ts';
+import { expect, onTestFinished, test } from 'vitest';
+import { startCli } from '../../testing/cli.ts';
+import { bucket, cluster, proxy, useCluster } from '../../testing/cluster.ts';
+
+await useCluster();
+
+const locks = () => connect({ url: cluster.url }).atomic(bucket);
+
+/** `done` waits for every process that has inherited the output, so it also shows that the command's children have ended. */
+function lock(options: string[], command: string[], stdin = '') {
+  const started = startCli(['lock', bucket, 'k', ...options, '--', ...command], {
+    env: { CIRCLET_URL: cluster.url },
+    stdin,
+  });
+  onTestFinished(() => void started.child.kill('SIGKILL'));
+  return { ...started, running: once(started.child.stdout as Readable, 'data') };
+}
+
+const sh = (script: string) => ['sh', '-c', script];
+
+test('lock passes the token, input and arguments to the command, exits as it did, and releases the lock', async () => {
+  const script = 'echo "$CIRCLET_FENCING_TOKEN $0 $(cat)"; exit 42';
+  const { code, stdout, stderr } = await lock([], [...sh(script), '--url'], 'input').done;
+  const [token = '', ...rest] = stdout.toString().trim().split(' ');
+  expect([code, stderr, rest]).toEqual([42, '', ['--url', 'input']]);
+  await using next = await locks().lock('k', { waitMs: 0 });
+  expect(next.token - BigInt(token)).toBe(2n);
+});
+
+test('lock does not run the command if the lock stays held, and leaves the queue when it is interrupted', async () => {
+  await using _ = await locks().lock('k');
+  const { code, stdout } = await lock(['--wait', '0s'], ['echo', 'ran']).done;
+  expect([code, stdout.length]).toEqual([7, 0]);
+  const { child, done } = lock([], ['echo', 'ran']);
+  const queue = () => locks().get('.circlet-lock-queue:k');
+  await expect.poll(queue).toBeDefined();
+  child.kill('SIGINT');
+  expect([(await done).code, (await done).stdout.length, await queue()]).toEqual([130, 0, undefined]);
+});
+
+test('lock exits with 127 for a missing program, and with 5 if no coordinator listens', async () => {
+  const [missing, unreachable] = await Promise.all([
+    lock([], ['no-such-program']).done,
+    lock(['--url', await deadUrl(), '--wait', '0s'], ['true']).done,
+  ]);
+  expect(missing).toMatchObject({ code: 127, stderr: expect.stringContaining('cannot run no-such-program') });
+  expect([unreachable.code, await locks().has('k')]).toEqual([5, false]);
+});
+
+test.each(['SIGTERM', 'SIGHUP'] as const)('lock forwards %s, and releases the lock afterwards', async (signal) => {
+  const script = `trap 'exit 9' ${signal.slice(3)}; echo ready; while :; do sleep 0.05; done`;
+  const { child, running, done } = lock(['--ttl', '2s'], sh(script));
+  await running;
+  child.kill(signal);
+  expect([(await done).code, await locks().has('k')]).toEqual([9, false]);
+});
+
+test('lock kills a command and its children that ignore SIGTERM when the lease is not renewed', async () => {
+  proxy.fault = ({ headers }) => (headers['if-match'] ? respond(503) : undefined);
+  const script = "trap '' TERM; sleep 100 & echo ready; wait";
+  const { done } = lock(['--ttl', '1s', '--url', proxy.url], sh(script));
+  expect(await done).toMatchObject({ code: 8, stderr: expect.stringMatching(/lost the lock.*ended with 137/) });
+});
+
+test('the command and its children do not outlive a lock command that is killed', async () => {
+  const { child, running, done } = lock([], sh('sleep 100 & sleep 0.1; echo ready; wait'));
+  await running;
+  child.kill('SIGKILL');
+  expect((await done).code).toBeNull();
+});

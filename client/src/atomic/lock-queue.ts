@@ -1,0 +1,141 @@
+import { fromUtf8, parseJson } from '../bytes.ts';
+import { asCircletError, CircletError } from '../errors.ts';
+import { brokenRule, LOCK_QUEUE_PREFIX } from '../names.ts';
+import type { InnerRawClient } from '../raw.ts';
+import { isObject } from '../shape.ts';
+import type { SendOptions } from '../transport/call.ts';
+import { within, withDeadline } from '../transport/deadline.ts';
+import type { Expiry, PatchOperation } from '../types.ts';
+import { AtomicKey } from './atomic-key.ts';
+import type { Lanes } from './lanes.ts';
+import { isId, ttlSecondsOf } from './lock-value.ts';
+
+export interface Place {
+  readonly id: string;
+  /** How long the place lasts unless its waiter renews it. */
+  readonly leftMs: number;
+}
+
+export interface Line {
+  readonly etag: string;
+  /** The live places behind the lock's owner, in order of arrival. */
+  readonly waiting: readonly Place[];
+  /** The ids of all other places. */
+  readonly passed: readonly string[];
+}
+
+/** A lock must not wait for long for a queue whose owners are down. */
+const REQUEST_MS = 2_000;
+/** A PATCH has at most 64 operations. */
+const REMOVALS_MAX = 63;
+/** A smaller correction of the clock does not endanger a place. */
+const SKEW_STEP_MS = 300;
+
+/**
+ * The order of a lock's waiters: an atomic key whose value maps their ids to the times, by the cluster's clock, at
+ * which their places end. A PATCH appends a new member and leaves the others in place, so arrivals never conflict.
+ *
+ * Taking the lock costs no write here: the places up to that of the lock's owner have been served, and a later write
+ * removes them. The queue only decides whose turn it is, so a request that fails here never fails a lock.
+ */
+export class LockQueue {
+  readonly #raw: InnerRawClient;
+  readonly #lanes: Lanes;
+  /** Undefined if the lock's key leaves no room for the prefix. */
+  readonly #key: AtomicKey | undefined;
+  /** How far the cluster's clock is ahead of this machine's. */
+  #skewMs = 0;
+
+  constructor(raw: InnerRawClient, lanes: Lanes, lock: AtomicKey) {
+    const name = LOCK_QUEUE_PREFIX + lock.key;
+    this.#raw = raw;
+    this.#lanes = lanes;
+    this.#key = brokenRule('key', name) ? undefined : new AtomicKey(raw, lock.bucket, name);
+  }
+
+  /** Takes or renews a place for one lease, and removes the served ones. Returns whether it did. */
+  async keep(id: string, served: readonly string[], request: SendOptions): Promise<boolean> {
+    const leaseSeconds = ttlSecondsOf(id);
+    const isKept = await this.#send(request, async (key, bounded) => {
+      const options = { ...bounded, ttlSeconds: 2 * leaseSeconds, keepTtl: true };
+      const set = async (): Promise<number> => {
+        const value = Date.now() + this.#skewMs + leaseSeconds * 1_000;
+        const operations = [...removals(served), { op: 'set', path: [id], value } as const];
+        const expiry = await this.#patch(key, operations, options);
+        this.#setClock(expiry);
+        return expiry.ttlSeconds ?? 0;
+      };
+      const assumedMs = this.#skewMs;
+      const leftSeconds = await set();
+      if (Math.abs(this.#skewMs - assumedMs) > SKEW_STEP_MS) await set();
+      if (leftSeconds <= leaseSeconds) await this.#raw.touch(key.bucket, key.key, options);
+      return true;
+    });
+    return isKept === true;
+  }
+
+  /** Ends a place without removing it, because a waiter that was just handed the lock must find who is behind it. */
+  async leave(id: string, request: SendOptions): Promise<void> {
+    await this.#send(request, (key, bounded) =>
+      this.#patch(key, [{ op: 'set', path: [id], value: 0 }], { ...bounded, ifMatch: '*' }),
+    );
+  }
+
+  /** Undefined if there is no queue, or it cannot be read. */
+  read(owner: string | undefined, request: SendOptions): Promise<Line | undefined> {
+    return this.#send(request, async (key, bounded) => {
+      const found = await key.read(bounded);
+      const json = found && parseJson(fromUtf8(found.value));
+      if (found === undefined || !isObject(json) || !Object.keys(json).every(isId)) return undefined;
+      this.#setClock(found);
+      const nowMs = Date.now() + this.#skewMs;
+      const places = Object.entries(json).map(([id, untilMs]) => ({ id, leftMs: Number(untilMs) - nowMs }));
+      const first = places.findIndex(({ id }) => id === owner) + 1;
+      const waits = ({ leftMs }: Place, at: number): boolean => at >= first && leftMs > 0;
+      const passed = places.filter((place, at) => !waits(place, at)).map(({ id }) => id);
+      return { etag: found.etag, waiting: places.filter(waits), passed };
+    });
+  }
+
+  /** Removes the passed places, or the whole queue if nobody waits. Returns false if somebody has arrived meanwhile. */
+  async tidy({ etag, waiting, passed }: Line, request: SendOptions): Promise<boolean> {
+    const isDone = await this.#send(request, async (key, bounded) => {
+      if (waiting.length === 0) return await key.delete(etag, bounded);
+      if (passed.length > 0) await this.#patch(key, removals(passed), { ...bounded, ifMatch: '*' });
+      return true;
+    });
+    return isDone !== false;
+  }
+
+  /** One at a time, so that a client's waiters arrive in the order of their calls and share one receipt. */
+  #patch(
+    { bucket, key, path }: AtomicKey,
+    operations: readonly PatchOperation[],
+    options: SendOptions & { readonly ifMatch?: string },
+  ): Promise<Expiry> {
+    return this.#lanes.exclusive(path, options.signal, () => this.#raw.patch(bucket, key, operations, options));
+  }
+
+  async #send<T>(
+    request: SendOptions,
+    call: (key: AtomicKey, bounded: SendOptions & { readonly atomic: true }) => Promise<T>,
+  ): Promise<T | undefined> {
+    const key = this.#key;
+    if (key === undefined) return undefined;
+    const limitMs = Math.min(REQUEST_MS, ((request.endsAtMs ?? Infinity) - performance.now()) / 2);
+    const result = await within(limitMs, 'time for the queue', request, (limited) =>
+      withDeadline({ ...limited, atomic: true } as const, (bounded) => call(key, bounded)),
+    ).catch(asCircletError);
+    return result instanceof CircletError ? undefined : result;
+  }
+
+  /** A TTL is rounded up, so a response gives the cluster's time to within a second. */
+  #setClock({ ttlSeconds, expiresAt }: Expiry): void {
+    const leastMs = Date.parse(expiresAt ?? '') - (ttlSeconds ?? Number.NaN) * 1_000 - Date.now();
+    if (!Number.isNaN(leastMs)) this.#skewMs = Math.min(Math.max(0, leastMs), leastMs + 1_000);
+  }
+}
+
+function removals(ids: readonly string[]): PatchOperation[] {
+  return ids.slice(0, REMOVALS_MAX).map((id) => ({ op: 'unset', path: [id] }));
+}
