@@ -93,6 +93,7 @@ const expected = (deadCode: 'unreachable' | 'no_response') => ({
   handover: [true, false],
   released: 'lock_released',
   lostResponses: { results: [true, true, true, true], stored: [1, 1, 'newer'] },
+  watch: { changes: ['Zürich 🏔', 'delete'], mirrored: [['b', 2]], ended: [true, true] },
   dead: { code: deadCode, namesKey: false },
 });
 
