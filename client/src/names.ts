@@ -59,7 +59,17 @@ export const LOCK_QUEUE_PREFIX = '.circlet-lock-queue:';
 /** Listings and watches leave out the queues of locks, unless they ask for them by name. */
 export function isListed(
   name: string,
-  { atomic, key, prefix }: { readonly atomic?: boolean | undefined; readonly key?: string | undefined; readonly prefix?: string | undefined },
+  {
+    atomic,
+    key,
+    prefix,
+  }: {
+    readonly atomic?: boolean | undefined;
+    readonly key?: string | undefined;
+    readonly prefix?: string | undefined;
+  },
 ): boolean {
-  return !atomic || !name.startsWith(LOCK_QUEUE_PREFIX) || (key ?? prefix ?? '').startsWith(LOCK_QUEUE_PREFIX);
+  return (
+    !atomic || !name.startsWith(LOCK_QUEUE_PREFIX) || (key ?? prefix ?? '').startsWith(LOCK_QUEUE_PREFIX)
+  );
 }

@@ -254,7 +254,11 @@ export function watchEvent(
   return { type, key: json.key, ...embeddedResult(response, json, json.status !== 404) };
 }
 
-export function keyPage(response: TransportResponse, hasSummaries: boolean, isListed: (name: string) => boolean): KeyPage {
+export function keyPage(
+  response: TransportResponse,
+  hasSummaries: boolean,
+  isListed: (name: string) => boolean,
+): KeyPage {
   const page = jsonOf(response, PAGE) as wire.KeyPage;
   const objects = page.objects?.filter(({ key }) => isListed(key)) ?? [];
   return {

@@ -104,6 +104,11 @@ export class FaultProxy {
       const options = { hostname, port, path, method, headers, agent: this.#agent };
       http.request(options, resolve).on('error', reject).end(body);
     });
+    // A stream has no end to wait for.
+    if (incoming.headers['content-type']?.startsWith('text/event-stream')) {
+      incoming.destroy();
+      return { status: 501, headers: {}, body: Buffer.from('This proxy forwards no streams.') };
+    }
     const { 'content-length': _length, 'transfer-encoding': _encoding, ...kept } = incoming.headers;
     const reply = { status: incoming.statusCode ?? 0, headers: kept, body: await buffer(incoming) };
     this.forwarded++;

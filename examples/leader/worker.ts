@@ -17,7 +17,9 @@ export async function work(circlet: Circlet, run: (job: Job) => void, signal: Ab
   await using flags = await circlet.bucket<boolean>('flags').mirror({ prefix: 'reports/' });
   while (!signal.aborted) {
     try {
-      await using lock = await circlet.atomic('leaders').lock('reports', { ttlSeconds: LEASE_SECONDS, signal });
+      await using lock = await circlet
+        .atomic('leaders')
+        .lock('reports', { ttlSeconds: LEASE_SECONDS, signal });
       while (!signal.aborted && !lock.signal.aborted) {
         run({ token: lock.token, format: flags.get('reports/pdf') === true ? 'pdf' : 'csv' });
         await setTimeout(JOB_EVERY_MS);

@@ -51,19 +51,25 @@ test('lock exits with 127 for a missing program, and with 5 if no coordinator li
   expect([unreachable.code, await locks().has('k')]).toEqual([5, false]);
 });
 
-test.each(['SIGTERM', 'SIGHUP'] as const)('lock forwards %s, and releases the lock afterwards', async (signal) => {
-  const script = `trap 'exit 9' ${signal.slice(3)}; echo ready; while :; do sleep 0.05; done`;
-  const { child, running, done } = lock(['--ttl', '2s'], sh(script));
-  await running;
-  child.kill(signal);
-  expect([(await done).code, await locks().has('k')]).toEqual([9, false]);
-});
+test.each(['SIGTERM', 'SIGHUP'] as const)(
+  'lock forwards %s, and releases the lock afterwards',
+  async (signal) => {
+    const script = `trap 'exit 9' ${signal.slice(3)}; echo ready; while :; do sleep 0.05; done`;
+    const { child, running, done } = lock(['--ttl', '2s'], sh(script));
+    await running;
+    child.kill(signal);
+    expect([(await done).code, await locks().has('k')]).toEqual([9, false]);
+  },
+);
 
 test('lock kills a command and its children that ignore SIGTERM when the lease is not renewed', async () => {
   proxy.fault = ({ headers }) => (headers['if-match'] ? respond(503) : undefined);
   const script = "trap '' TERM; sleep 100 & echo ready; wait";
   const { done } = lock(['--ttl', '1s', '--url', proxy.url], sh(script));
-  expect(await done).toMatchObject({ code: 8, stderr: expect.stringMatching(/lost the lock.*ended with 137/) });
+  expect(await done).toMatchObject({
+    code: 8,
+    stderr: expect.stringMatching(/lost the lock.*ended with 137/),
+  });
 });
 
 test('the command and its children do not outlive a lock command that is killed', async () => {

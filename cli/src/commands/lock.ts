@@ -46,7 +46,12 @@ export function addLock(program: Command): void {
   });
 }
 
-async function lock(bucket: string, key: string, words: readonly string[], options: Options): Promise<number> {
+async function lock(
+  bucket: string,
+  key: string,
+  words: readonly string[],
+  options: Options,
+): Promise<number> {
   const name = checkedName(bucket, key);
   if (words[0] === '') throw usageFailure('the command is empty. Give a program after --.');
   // This reports an unreadable file now. The client reads it for each request, because a lock can outlast a token.
@@ -78,23 +83,20 @@ async function lock(bucket: string, key: string, words: readonly string[], optio
     if (error.code !== 'lock_lost') throw explain(`lock ${name}`, error);
     const cause = error.cause instanceof CircletError ? ` The last error was: ${reasonOf(error.cause)}.` : '';
     const ending = code === undefined ? 'The command was not run.' : `The command ended with ${code}.`;
-    throw new Failure(`lost the lock ${name}: ${error.message.replace(/^.* is lost: /, '')}${cause} ${ending}`, EXIT.lockLost);
+    throw new Failure(
+      `lost the lock ${name}: ${error.message.replace(/^.* is lost: /, '')}${cause} ${ending}`,
+      EXIT.lockLost,
+    );
   }
 }
 
 async function run(words: readonly string[], { token, signal }: Lock, graceMs: number): Promise<number> {
-  const env = { ...process.env, CIRCLET_FENCING_TOKEN: String(token) };
-  const started = await ProcessGroup.start(words, env).catch((error: NodeJS.ErrnoException) => error);
-  if (started instanceof Error) {
-    sayError(fileFailure(`run ${words[0]}`, started).message);
-    return started.code === 'ENOENT' ? 127 : 126;
-  }
-  using group = started;
-
+  // The handlers come first, because the command may run before `start` returns.
+  let running: ProcessGroup | undefined;
   let wasAskedToEnd = false;
   const forward = (name: NodeJS.Signals): void => {
     wasAskedToEnd ||= /INT|TERM|HUP|QUIT/.test(name);
-    group.signal(name);
+    running?.signal(name);
   };
   const onStop: StopHandler = (exit) => {
     onFirstSignal(onStop);
@@ -104,6 +106,14 @@ async function run(words: readonly string[], { token, signal }: Lock, graceMs: n
   for (const name of FORWARDED) process.on(name, forward);
   // Ctrl-Z would stop the renewals, but not the command.
   process.on('SIGTSTP', () => undefined);
+
+  const env = { ...process.env, CIRCLET_FENCING_TOKEN: String(token) };
+  const started = await ProcessGroup.start(words, env).catch((error: NodeJS.ErrnoException) => error);
+  if (started instanceof Error) {
+    sayError(fileFailure(`run ${words[0]}`, started).message);
+    return started.code === 'ENOENT' ? 127 : 126;
+  }
+  using group = (running = started);
 
   let stopped: Promise<void> | undefined;
   const unsubscribe = onAbort(signal, () => (stopped = group.stop(graceMs)));

@@ -178,8 +178,16 @@ it('a client that knows only the key excludes waiters and is excluded, and its r
 });
 
 it.each<[string, string, Intercept]>([
-  ['the coordinator has no watches', 'k', (_, path) => (path.includes('/watch/') ? problem(404, 'not_found', 'no_route') : undefined)],
-  ['the queue is refused', 'k', (_, path) => (path.includes(QUEUE) ? problem(409, 'history_full') : undefined)],
+  [
+    'the coordinator has no watches',
+    'k',
+    (_, path) => (path.includes('/watch/') ? problem(404, 'not_found', 'no_route') : undefined),
+  ],
+  [
+    'the queue is refused',
+    'k',
+    (_, path) => (path.includes(QUEUE) ? problem(409, 'history_full') : undefined),
+  ],
   ['the key leaves no room for the name of a queue', 'k'.repeat(1024), () => undefined],
 ])('workers take a lock one at a time if %s', async (_why, key, intercept) => {
   const { admin, worker } = setUp();

@@ -113,7 +113,9 @@ export class LockQueue {
     operations: readonly PatchOperation[],
     options: SendOptions & { readonly ifMatch?: string },
   ): Promise<Expiry> {
-    return this.#lanes.exclusive(path, options.signal, () => this.#raw.patch(bucket, key, operations, options));
+    return this.#lanes.exclusive(path, options.signal, () =>
+      this.#raw.patch(bucket, key, operations, options),
+    );
   }
 
   async #send<T>(

@@ -38,7 +38,9 @@ export class LockWatches {
   async #follow(lock: AtomicKey, watch: LockWatch): Promise<void> {
     const { signal } = watch;
     const host: { navigator?: { userAgent?: string } } = globalThis;
-    const streamsMax = /^(?:Mozilla|Cloudflare)/.test(host.navigator?.userAgent ?? '') ? FEW_STREAMS : Infinity;
+    const streamsMax = /^(?:Mozilla|Cloudflare)/.test(host.navigator?.userAgent ?? '')
+      ? FEW_STREAMS
+      : Infinity;
     while (!signal.aborted) {
       // The waiters then poll, and their reads report any error that matters to them.
       if (this.#streams < streamsMax) await this.#stream(lock, watch).catch(asCircletError);

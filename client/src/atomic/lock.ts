@@ -198,7 +198,11 @@ class Contender {
     const value = newValueFor(id);
     const ageMs = stopwatch();
     try {
-      const options = { ...this.#request, ttlSeconds: this.#terms.ttlSeconds, contentType: 'application/json' };
+      const options = {
+        ...this.#request,
+        ttlSeconds: this.#terms.ttlSeconds,
+        contentType: 'application/json',
+      };
       const version = await target.swap(undefined, toUtf8(value), options);
       return version && { ...version, value, ageMs };
     } catch (error) {
@@ -226,7 +230,9 @@ class Contender {
     const { id, target, queue, watches } = this.#owner;
     const { timeoutMs, traceparent } = this.#request;
     const send = (limitMs: number, step: (request: SendOptions) => Promise<void>) =>
-      within<SendOptions, void>(limitMs, 'time to leave', { timeoutMs, traceparent }, step).catch(asCircletError);
+      within<SendOptions, void>(limitMs, 'time to leave', { timeoutMs, traceparent }, step).catch(
+        asCircletError,
+      );
     const passOn = async (request: SendOptions): Promise<string | undefined> => {
       const found = await target.read(request);
       const holder = found && idIn(found.value);

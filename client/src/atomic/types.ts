@@ -1,6 +1,7 @@
 import type { Change, UNCHANGED } from '../change.ts';
 import type { StandardSchema } from '../codec.ts';
 import type { DeleteAllOptions } from '../delete-all.ts';
+import type { Disposal } from '../disposal.ts';
 import type {
   EntryToSet,
   Expiry,
@@ -84,11 +85,6 @@ export interface LockOptions extends RequestOptions {
   /** Ends the wait for the lock, and cuts short the release of `withLock`. It does not end a lock that is held. */
   readonly signal?: AbortSignal | undefined;
 }
-
-/** `AsyncDisposable` if the user's TypeScript settings know it, so that these types need no `lib`. */
-type Disposal = SymbolConstructor extends { readonly asyncDispose: infer Key extends symbol }
-  ? { readonly [_ in Key]: () => Promise<void> }
-  : object;
 
 /** With `await using`, the end of the block releases the lock, and throws `lock_lost` if it may have been lost. */
 export interface Lock extends Disposal {

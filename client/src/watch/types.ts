@@ -1,4 +1,4 @@
-/// <reference lib="esnext.disposable" preserve="true" />
+import type { Disposal } from '../disposal.ts';
 import type { CircletError } from '../errors.ts';
 import type { KeySpaceOptions, ReadResult, RequestOptions, ValueEntry } from '../types.ts';
 
@@ -73,7 +73,7 @@ export interface MirrorOptions<T, E = ValueEntry<T>>
 }
 
 /** A local copy of keys that follows their changes. It has whole keys, with the prefix, in no particular order. */
-export interface Mirror<T> extends ReadonlyMap<string, T>, MirrorStatus, AsyncDisposable {
+export interface Mirror<T> extends ReadonlyMap<string, T>, MirrorStatus, Disposal {
   /** The keys that the map leaves out because `getEntry` would throw, with their errors. */
   readonly errors: ReadonlyMap<string, Error>;
   /** Ends the watch. The map keeps its values until they expire. */

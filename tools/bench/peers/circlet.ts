@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { connect } from '@circlet/client/index.ts';
 import { changeStatus } from '@circlet/cluster/testing/client.ts';
 import { until, untilSucceeds } from '@circlet/cluster/testing/until.ts';
-import { must } from '@circlet/shared/assert.ts';
 import type { BenchCluster } from '../runner/cluster.ts';
 import { nameOf } from '../runner/filled-store.ts';
 import { type Client, expectStatus } from '../runner/load.ts';
@@ -16,6 +15,9 @@ interface BatchResult {
 
 const WIPED = 'storage-2';
 const REFILL_WITHIN_MS = 3_600_000;
+const READ_CALLS = /^circlet_replica_call_duration_count\{.*circlet_call="read".*\} (\d+)$/gm;
+/** A majority of three. A hedge asks one more, and so counts as half a read. */
+const REPLICAS_PER_READ = 2;
 
 const atomicPathOf = (key: number) => `/v1/atomic/bench/${nameOf(key)}`;
 
@@ -165,8 +167,8 @@ function watchTargetOf({ local }: BenchCluster): WatchTarget {
     },
     async reads() {
       const response = await fetch(`http://127.0.0.1:${local.layout.coordinators[0]?.metricsPort}/metrics`);
-      const count = /^circlet_watch_read_count_total\S* (\d+)/m.exec(await response.text())?.[1];
-      return Number(must(count, 'the coordinator counts the reads of watches'));
+      const counts = (await response.text()).matchAll(READ_CALLS);
+      return counts.reduce((sum, [, count]) => sum + Number(count), 0) / REPLICAS_PER_READ;
     },
     async contender(client) {
       const locks = clientOf(client).atomic('bench');

@@ -36,7 +36,9 @@ export const preset = withStoreOptions(new Command('bench'))
   .option('--operations <n>', 'operations per phase; slower workloads run a share', positive, 30_000)
   .option('--value-bytes <n>', 'size of a value', positive, 256)
   .option('--rounds <n>', 'repetitions of the phases', positive, 3)
-  .addOption(new Option('--only <names...>', 'workloads to run').choices([...NAMES, ...WATCH_NAMES, 'rebuild']))
+  .addOption(
+    new Option('--only <names...>', 'workloads to run').choices([...NAMES, ...WATCH_NAMES, 'rebuild']),
+  )
   .action(async (options: Options) => {
     const stores = storesOf(options, options.clients, 'load');
     const isChosen = (name: string) => options.only?.includes(name) ?? true;
@@ -114,7 +116,9 @@ async function measureWatches(
     print(round < 0 ? 'warming up watches and locks' : `round ${round + 1} of ${options.rounds}`);
     for (const workload of watchWorkloadsOf(options).filter(({ name }) => isChosen(name)))
       for (const target of inTurn(round, targets))
-        for (const [title, figure] of Object.entries(await workload.run(target, target.watches as WatchTarget))) {
+        for (const [title, figure] of Object.entries(
+          await workload.run(target, target.watches as WatchTarget),
+        )) {
           print(`${target.name.padEnd(8)} ${title}: ${figure.toFixed(2)}`);
           titles.add(title);
           figures.add(`${target.name} ${title}`, figure);

@@ -37,7 +37,9 @@ export function watchWorkloadsOf(sizes: Sizes): readonly WatchWorkload[] {
 
 /** The watchers of one key. It times a put, and the event of the last of them. */
 async function watched(target: Target, watches: WatchTarget, key: number, clients: readonly number[]) {
-  let expected: { readonly value: Buffer; readonly missing: Set<number>; done(atMs: number): void } | undefined;
+  let expected:
+    | { readonly value: Buffer; readonly missing: Set<number>; done(atMs: number): void }
+    | undefined;
   const stops: (() => Promise<void>)[] = [];
   for (const [watcher, client] of clients.entries()) {
     const onValue = (value: Uint8Array) => {
@@ -94,7 +96,9 @@ async function fanOut(target: Target, watches: WatchTarget, { valueBytes }: Size
 
 /** Each worker releases the lock as soon as it has it, and asks again. A turn counts only if the owner has changed. */
 async function handovers(watches: WatchTarget, clients: number, operations: number) {
-  const workers = await Promise.all(Array.from({ length: clients }, (_, client) => watches.contender(client)));
+  const workers = await Promise.all(
+    Array.from({ length: clients }, (_, client) => watches.contender(client)),
+  );
   let last = { client: -1, token: 0n };
   let [turns, changes] = [0, 0];
   const run = async (client: number) =>
