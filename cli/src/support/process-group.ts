@@ -10,6 +10,10 @@ const POLL_MS = 10;
 /** Kills the group unless it is told otherwise before its input closes, which SIGKILL of this process also causes. */
 const GUARD = 'read -r _ || kill -s KILL -- "-$0"';
 
+function warnUnguarded({ message }: Error): void {
+  say(`warning: the command will keep running if circlet is killed (${message}).`);
+}
+
 /** A command with all its descendants, except those that start a process group of their own. */
 export class ProcessGroup {
   /** The command's exit code as a shell reports it. */
@@ -33,13 +37,11 @@ export class ProcessGroup {
       child.once('exit', (code, signal) => resolve(code ?? 128 + constants.signals[signal ?? 'SIGKILL'])),
     );
     if (!HAS_GROUPS) return;
-    const warn = ({ message }: Error): void =>
-      say(`warning: the command will keep running if circlet is killed (${message}).`);
     this.#guard = spawn('/bin/sh', ['-c', GUARD, String(child.pid)], {
       stdio: ['pipe', 'ignore', 'ignore'],
       detached: true,
-    }).on('error', warn);
-    this.#guard.stdin?.on('error', warn);
+    }).on('error', warnUnguarded);
+    this.#guard.stdin?.on('error', warnUnguarded);
   }
 
   /** Returns whether any process was left to receive the signal. */

@@ -12,7 +12,7 @@ type Intercept = (method: string, path: string) => Response | void | Promise<Res
 
 function setUp() {
   const name = newBucket();
-  const admin = connect({ url: cluster.url }).atomic<unknown>(name);
+  const admin = connect({ url: cluster.url }).atomic(name);
   /** A client of its own, whose requests a test can see, delay or answer. After `die` nothing reaches it or leaves it. */
   const worker = (intercept?: Intercept) => {
     const sent: string[] = [];

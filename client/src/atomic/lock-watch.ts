@@ -76,7 +76,7 @@ export class LockWatch {
   /** Set when this client has just handed the lock over: the places that its next waiter should remove. */
   served: readonly string[] | undefined;
   readonly #closed = new AbortController();
-  readonly signal = this.#closed.signal;
+  readonly signal: AbortSignal = this.#closed.signal;
   readonly #onClose: () => void;
   readonly #listeners = new Set<() => void>();
   #waiters = 0;

@@ -16,8 +16,8 @@ interface BatchResult {
 const WIPED = 'storage-2';
 const REFILL_WITHIN_MS = 3_600_000;
 const READ_CALLS = /^circlet_replica_call_duration_count\{.*circlet_call="read".*\} (\d+)$/gm;
-/** A majority of three. A hedge asks one more, and so counts as half a read. */
-const REPLICAS_PER_READ = 2;
+/** The read that follows a change asks all owners. */
+const REPLICAS_PER_READ = 3;
 
 const atomicPathOf = (key: number) => `/v1/atomic/bench/${nameOf(key)}`;
 
@@ -167,7 +167,7 @@ function watchTargetOf({ local }: BenchCluster): WatchTarget {
     },
     async reads() {
       const response = await fetch(`http://127.0.0.1:${local.layout.coordinators[0]?.metricsPort}/metrics`);
-      const counts = (await response.text()).matchAll(READ_CALLS);
+      const counts = [...(await response.text()).matchAll(READ_CALLS)];
       return counts.reduce((sum, [, count]) => sum + Number(count), 0) / REPLICAS_PER_READ;
     },
     async contender(client) {
