@@ -117,6 +117,24 @@ it('of several dead waiters only one is handed the lock', async () => {
   await watching;
 });
 
+it('waiters that died a lease ago delay nobody', async () => {
+  const { admin, worker, untilPlaces } = setUp();
+  const first = await admin.lock('k');
+  const end = new AbortController();
+  onTestFinished(() => end.abort());
+  const { locks, die } = worker();
+  for (const _ of range(3)) void failureOf(locks.lock('k', { ttlSeconds: 1, signal: end.signal }));
+  await untilPlaces(3);
+  const waiting = worker().locks.lock('k');
+  await untilPlaces(4);
+  die();
+  const ends = async () => Object.values((await admin.get(QUEUE)) ?? {}) as number[];
+  await expect.poll(async () => (await ends()).filter((endMs) => endMs > Date.now())).toHaveLength(1);
+  await first.release();
+  await using lock = await waiting;
+  expect(lock.token - first.token).toBe(1n);
+});
+
 it('a waiter keeps its place for longer than its lease, and then gets a whole lease', async () => {
   const { admin, worker, untilPlaces } = setUp();
   const first = await admin.lock('k');
