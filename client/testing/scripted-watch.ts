@@ -34,12 +34,14 @@ export async function scriptedWatch(...scripts: Script[]): Promise<ScriptedWatch
     if (events.includes(null)) latest?.end();
   };
   const server = createServer((request, response) => {
-    const script = scripts[requests.length] ?? (scripts.at(-1) as Script);
+    const script = scripts[requests.length] ?? scripts.at(-1) ?? [];
     requests.push(request);
     latest = response;
-    if (typeof script === 'number') return void response.writeHead(script).end();
-    response.writeHead(200, { 'content-type': 'text/event-stream' });
-    send(...script);
+    if (typeof script === 'number') response.writeHead(script).end();
+    else {
+      response.writeHead(200, { 'content-type': 'text/event-stream' });
+      send(...script);
+    }
   });
   onTestFinished(() => server.close().closeAllConnections());
   return { url: await listen(server), requests, send, isOpen: () => latest?.closed === false };

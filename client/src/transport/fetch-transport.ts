@@ -85,21 +85,22 @@ async function send(
   }
 }
 
+function failStream(error: unknown): never {
+  throw transportError(error);
+}
+
 async function stream(
   fetcher: Fetch,
   fixed: RequestInit,
   { base, path, headers, signal }: StreamRequest,
 ): Promise<TransportStream> {
-  const fail = (error: unknown): never => {
-    throw transportError(error);
-  };
-  const response = await fetcher(base + path, { ...fixed, headers, signal }).catch(fail);
+  const response = await fetcher(base + path, { ...fixed, headers, signal }).catch(failStream);
   connected.add(base);
   const reader: ReadableStreamDefaultReader<Uint8Array> | undefined = response.body?.getReader();
   return {
     status: response.status,
     headers: Object.fromEntries(response.headers),
-    read: async () => (await reader?.read().catch(fail))?.value,
+    read: async () => (await reader?.read().catch(failStream))?.value,
   };
 }
 

@@ -82,6 +82,10 @@ function headOf(incoming: Http.IncomingMessage): Omit<TransportResponse, 'body'>
   return { status: incoming.statusCode ?? 0, headers: fields as Record<string, string> };
 }
 
+function failRead(error: NodeJS.ErrnoException): never {
+  throw new TransportError(describe(error), true);
+}
+
 function stream(target: Target, { path, headers, signal }: StreamRequest): Promise<TransportStream> {
   return new Promise((resolve, reject) => {
     const outgoing = begin(target, 'GET', path, headers);
@@ -90,10 +94,7 @@ function stream(target: Target, { path, headers, signal }: StreamRequest): Promi
     );
     outgoing.on('response', (incoming) => {
       const chunks: AsyncIterator<Uint8Array, undefined> = incoming[Symbol.asyncIterator]();
-      const fail = (error: NodeJS.ErrnoException): never => {
-        throw new TransportError(describe(error), true);
-      };
-      resolve({ ...headOf(incoming), read: () => chunks.next().then(({ value }) => value, fail) });
+      resolve({ ...headOf(incoming), read: () => chunks.next().then(({ value }) => value, failRead) });
     });
     outgoing.end();
     onAbort(signal, () => outgoing.destroy());

@@ -43,9 +43,11 @@ export async function* watchChanges<T, E>(
       unconfirmed = undefined;
       report({ synced: true });
     } else {
-      const { key, siblings } = event;
-      const version = siblings.map(({ etag, expiresAt }) => `${etag} ${expiresAt}`).join();
-      if (unconfirmed?.delete(key) && !isResumed && versions.get(key) === version) continue;
+      const { key, etag, siblings } = event;
+      // A touch leaves the tag alone, and a result that omits siblings has none.
+      const version = [etag, siblings.length, ...siblings.map(({ expiresAt }) => expiresAt)].join();
+      const isKnown = !isResumed && etag !== undefined && versions.get(key) === version;
+      if (unconfirmed?.delete(key) && isKnown) continue;
       if (siblings.length === 0) versions.delete(key);
       else versions.set(key, version);
       const change = await changeOf<T, E>(key, entryOf(key, event));

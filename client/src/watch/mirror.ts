@@ -63,7 +63,7 @@ class LiveMap<T, E extends ValueEntry<T>> implements Mirror<T> {
       this.#listeners = options;
       onSynced();
     };
-    this.#stopped = this.#follow(watch({ prefix, timeoutMs, traceparent, signal, onStatus })).then(() => {
+    this.#stopped = this.#follow(watch({ prefix, timeoutMs, traceparent, signal, onStatus })).finally(() => {
       for (const unsubscribe of subscriptions) unsubscribe();
       onEnd(this.error ?? abortError(signal));
     });

@@ -15,7 +15,7 @@ import { Live } from './live.tsx';
 import { Name } from './names.tsx';
 import { Replicas, ShortQuorum } from './replicas.tsx';
 import { Siblings } from './siblings.tsx';
-import { deleteKey, isConflict, isSameState, putKey, type Read, readKey } from './store.ts';
+import { deleteKey, isConflict, putKey, type Read, readKey, stateOf } from './store.ts';
 import { useWrite } from './use-write.ts';
 import { Value } from './value.tsx';
 
@@ -46,7 +46,7 @@ export function KeyDetail({ name, onWritten }: KeyDetailProps): VNode {
       .get(name.bucket, name.key, { atomic: name.atomic })
       .catch(() => undefined);
     const { data, error, refresh } = latest.current.load;
-    if (!latest.current.isAtWork && (error || !found || !data || !isSameState(found, data))) refresh();
+    if (!latest.current.isAtWork && (error || !found || !data || stateOf(found) !== stateOf(data))) refresh();
   };
   const heading = useRef<HTMLHeadingElement>(null);
   const focusHeading = (): void => heading.current?.focus();

@@ -111,10 +111,8 @@ export async function readKey(
 }
 
 /** A touch changes the expiry, but not the tag. */
-export function isSameState(a: ReadResult, b: ReadResult): boolean {
-  const stateOf = ({ siblings }: ReadResult): string =>
-    siblings.map(({ etag, expiresAt }) => `${etag} ${expiresAt}`).join();
-  return stateOf(a) === stateOf(b);
+export function stateOf({ siblings }: ReadResult): string {
+  return siblings.map(({ etag, expiresAt }) => `${etag} ${expiresAt}`).join();
 }
 
 export async function putKey(
