@@ -1,6 +1,7 @@
 import type { Change, UNCHANGED } from '../change.ts';
 import type { StandardSchema } from '../codec.ts';
 import type { DeleteAllOptions } from '../delete-all.ts';
+import type { Disposal } from '../disposal.ts';
 import type {
   EntryToSet,
   Expiry,
@@ -85,7 +86,8 @@ export interface LockOptions extends RequestOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface Lock {
+/** With `await using`, the end of the block releases the lock, and throws `lock_lost` if it may have been lost. */
+export interface Lock extends Disposal {
   /** The fencing token: every later owner of this lock has a higher one. Renewals do not change it. */
   readonly token: bigint;
   /** Aborts with `lock_lost` when the lease may have ended, and with `lock_released` on release. */
@@ -180,7 +182,7 @@ export interface AtomicBucket<T> {
   deleteMany(keys: Iterable<string>, options?: RequestOptions): Promise<void>;
   /** Deletes every key, or those with the prefix, and returns their number. It throws at the first batch in which a key fails. */
   deleteAll(options?: Omit<DeleteAllOptions, keyof QuorumOptions>): Promise<number>;
-  /** Waits until the key is free, and holds it as a lock until `release`. The lock is not reentrant. */
+  /** Waits for its turn, and holds the key as a lock until `release`. The lock is not reentrant. */
   lock(key: string, options?: LockOptions): Promise<Lock>;
   /** Holds the lock while `work` runs. Throws `lock_lost` if the lease may have ended before `work` did. */
   withLock<R>(key: string, work: (lock: Lock) => R | Promise<R>, options?: LockOptions): Promise<R>;
