@@ -18,6 +18,8 @@ export type DiskStep = StepOf<'wipe' | 'restore' | 'flipRow' | 'flipLog'>;
 export class DiskFaults {
   /** Pods whose disk was wiped or abandoned. Each rejoins with an empty disk and is refilled. */
   readonly wiped = new Set<string>();
+  /** Pods that were given an older copy of their disk, which they may never notice. */
+  readonly rolledBack = new Set<string>();
   /** Whether a row was corrupted. Its replacement is not authoritative for a while. */
   hasCorruptRow = false;
   /**
@@ -132,6 +134,7 @@ export class DiskFaults {
         });
     };
     watch.withDataLoss(pod, change, fault === 'restore');
+    if (fault === 'restore') this.rolledBack.add(pod);
     if (fault === 'flipLog' && isDone) this.onWalTruncated(pod);
     if (step.fault === 'wipe') {
       const dropRefills = world.tap({ to: pod, kind: 'refillResponse' }, 'drop');

@@ -16,7 +16,7 @@ function sizeOf(root: unknown): number {
   return size;
 }
 
-// @rule 34
+// @rule 34, 37
 describe('the cost of watches', () => {
   it('no changes frame is sent before the first watcher, or after the last has left', () => {
     const story = new WatchStory();

@@ -6,7 +6,7 @@ function reaping(): WatchStory {
   return new WatchStory({ repair, vnodes: 2, skew: () => ({ monoMs: 0, wallMs: 1.8e12 }) });
 }
 
-// @rule 34
+// @rule 34, 36
 describe('a watch that resumes', () => {
   it('restarts of every storage node, the coordinator and the bus cause no reset', () => {
     const story = new WatchStory();

@@ -1,12 +1,13 @@
 import type { WatchChange } from '@circlet/coordinator/core/watch/contract.ts';
 import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { asOf } from '@circlet/shared/causality/expiry.ts';
-import { type KeyState, liveSiblings } from '@circlet/shared/causality/key-state.ts';
+import { emptyState, type KeyState, liveSiblings } from '@circlet/shared/causality/key-state.ts';
 import { expiryOf } from '@circlet/shared/causality/ttl.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { describeRevision } from '../../checks/atomic/history.ts';
 import type { AtomicLedger } from '../../checks/atomic/ledger.ts';
 import { type StoredValue, topValueOf } from '../../checks/atomic/stored.ts';
+import { isCovered } from '../../checks/copies.ts';
 import { valueOf } from '../../scenarios/story.ts';
 import { isInRange, type Watcher } from '../../scenarios/watcher.ts';
 import { calmNodes } from '../must-succeed.ts';
@@ -23,6 +24,7 @@ const NOTHING = 'nothing';
 /** Compares the copies of watchers with the rows of the owners. */
 export class CopyChecks {
   private readonly options: ClientsOptions;
+  private readonly atomicKeys: readonly AtomicLedger[];
   private readonly keys: readonly AnyKey[];
   /** The digest on which the owners of each key agree, and since when. */
   private readonly agreed = new Map<
@@ -32,6 +34,7 @@ export class CopyChecks {
 
   constructor(options: ClientsOptions, atomicKeys: readonly AtomicLedger[]) {
     this.options = options;
+    this.atomicKeys = atomicKeys;
     this.keys = [...options.keys, ...atomicKeys];
   }
 
@@ -44,8 +47,10 @@ export class CopyChecks {
       const stored = isAtomicKey(key)
         ? describeAtomic(topValueOf(state, watch.topologies.newest?.topology.generation ?? '')?.value, atMs)
         : describeState(state, atMs);
-      const copied = describeResult(watcher.copy.get(latin1(key)), atMs);
-      if (copied !== stored) return `has ${copied} for ${name}, whose owners have ${stored}`;
+      const result = watcher.copy.get(latin1(key));
+      const copied = describeResult(result, atMs);
+      if (copied !== stored && !this.isRolledBack(key, result, state))
+        return `has ${copied} for ${name}, whose owners have ${stored}`;
     }
     return undefined;
   }
@@ -58,6 +63,22 @@ export class CopyChecks {
     const settled = this.keys.filter((each) => isInRange(watcher.range, each.key) && this.isSettled(each));
     const difference = this.differenceOf(watcher, settled);
     if (difference !== undefined) this.options.blame('I17', `${name} is called current, but ${difference}`);
+  }
+
+  /** Whether the event shows a write that was lost with a rolled-back disk, whose node cannot know of the loss. */
+  private isRolledBack(
+    key: AnyKey['key'],
+    result: WatchChange['result'] | undefined,
+    stored = emptyState,
+  ): boolean {
+    const { watch, faults } = this.options;
+    if (result?.kind !== 'read')
+      return this.atomicKeys.some((each) => each.key === key && each.excused?.why === 'disk rolled back');
+    const { state } = result.read;
+    return (
+      !isCovered(state, stored) &&
+      [...faults.disks.rolledBack].some((pod) => watch.losses.hadState(pod, key, state))
+    );
   }
 
   private isSettled(each: AnyKey): boolean {
