@@ -102,7 +102,8 @@ it('a mirror equals a strict listing after storage nodes, coordinators and NATS 
 
   for (const { mirror, list } of kinds) {
     const differences = async () => {
-      const listed = new Map(await Array.fromAsync(list()));
+      const listed = new Map<string, number>();
+      for await (const [key, value] of list()) listed.set(key, value);
       return [...new Set([...listed.keys(), ...mirror.keys()])].filter(
         (key) => listed.get(key) !== mirror.get(key),
       );

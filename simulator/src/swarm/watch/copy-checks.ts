@@ -4,6 +4,7 @@ import { asOf } from '@circlet/shared/causality/expiry.ts';
 import { emptyState, type KeyState, liveSiblings } from '@circlet/shared/causality/key-state.ts';
 import { expiryOf } from '@circlet/shared/causality/ttl.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
+import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { describeRevision } from '../../checks/atomic/history.ts';
 import type { AtomicLedger } from '../../checks/atomic/ledger.ts';
 import { type StoredValue, topValueOf } from '../../checks/atomic/stored.ts';
@@ -32,10 +33,30 @@ export class CopyChecks {
     { readonly digest: string | undefined; readonly sinceMs: number }
   >();
 
+  /** The newest topology when each watcher last finished a reset. */
+  private readonly syncedUnder = new Map<Watcher, Ring | undefined>();
+
   constructor(options: ClientsOptions, atomicKeys: readonly AtomicLedger[]) {
     this.options = options;
     this.atomicKeys = atomicKeys;
     this.keys = [...options.keys, ...atomicKeys];
+  }
+
+  onSynced(watcher: Watcher): void {
+    this.syncedUnder.set(watcher, this.options.watch.topologies.newest);
+  }
+
+  /** Describes a replaced disk that caused no reset (rule 36). The copy shows that only if the disk had a write alone. */
+  missedResetOf(watcher: Watcher): string | undefined {
+    const { copies, topologies } = this.options.watch;
+    const owners = this.keys.flatMap(({ key }) =>
+      isInRange(watcher.range, key) ? copies.ownersOf(key) : [],
+    );
+    const synced = this.syncedUnder.get(watcher);
+    const replaced = owners.find(
+      (node) => synced?.member(node)?.disk !== topologies.newest?.member(node)?.disk,
+    );
+    return replaced && `has not been reset for the disk of ${replaced}`;
   }
 
   /** Describes the first key in which the copy differs from the owners, if there is one. */

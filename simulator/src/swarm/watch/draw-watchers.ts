@@ -2,7 +2,7 @@ import { HEARTBEAT_MS } from '@circlet/coordinator/core/watch/contract.ts';
 import type { Draw } from '../draw.ts';
 import type { ClientStep, Fault, FaultStep, Plan, Shape, WatchedKeys, WatchStep } from '../plan.ts';
 
-const WATCHED_SHARE = 0.4;
+const WATCHED_SHARE = 0.3;
 /** Longer runs would consist of heartbeats. */
 const BUSY_MS_MAX = 3_600_000;
 
@@ -154,11 +154,11 @@ function reapedDelete(
 }
 
 /** Each quiet key has a client of its own, whose writes supersede one another. */
-function clientStep(draw: Draw, shape: Shape, write: Write, id: number): ClientStep {
+function clientStep(draw: Draw, shape: Shape, drawn: Write, id: number): ClientStep {
   return {
-    ...write,
+    ...drawn,
     id,
-    client: shape.clients + write.key - shape.keys,
+    client: shape.clients + drawn.key - shape.keys,
     via: draw.between(0, shape.coordinators - 1),
     quorum: { sloppy: true, timeoutMs: 300 },
     session: false,

@@ -68,7 +68,9 @@ export class Watchers {
     const endMs = story.world.nowMs + CATCH_UP_MS_MAX;
     for (const { name, watcher } of this.watchers) {
       const fault = () =>
-        this.copies.differenceOf(watcher) ?? (watcher.isCurrent ? undefined : 'is not current');
+        this.copies.differenceOf(watcher) ??
+        this.copies.missedResetOf(watcher) ??
+        (watcher.isCurrent ? undefined : 'is not current');
       while (fault() !== undefined && story.world.nowMs < endMs) story.world.run(POLL_MS);
       if (fault() !== undefined) blame('I17', `${name} ${fault()}, long after the owners have converged`);
     }
@@ -104,6 +106,7 @@ export class Watchers {
     }
     if (seen.kind !== 'cursor') this.options.narrate(`${name} gets ${describeSeen(seen)}`);
     this.events.check(name, watcher, seen);
+    if (seen.kind === 'synced') this.copies.onSynced(watcher);
     if (seen.kind === 'cursor' && seen.isCurrent) this.copies.checkCurrent(name, watcher);
     if (seen.kind === 'open' || due === undefined || --due.left > 0) return;
     each.due = undefined;
