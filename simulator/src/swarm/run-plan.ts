@@ -6,6 +6,7 @@ import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import { AtomicLedger } from '../checks/atomic/ledger.ts';
 import { Voters } from '../checks/atomic/voters.ts';
 import { BusWatch, REPLIES } from '../checks/bus-watch.ts';
+import { ChangeReports } from '../checks/change-reports.ts';
 import { KeyLedger } from '../checks/key-ledger.ts';
 import { ReplicaWatch } from '../checks/replica-watch.ts';
 import { TRANSFER_KINDS, StateTransfers } from '../checks/state-transfers.ts';
@@ -28,6 +29,7 @@ import type { ClientsOptions, PlanKey } from './operation.ts';
 import type { Outcome } from './outcome.ts';
 import type { Plan } from './plan.ts';
 import { narrateCopies } from './narrate-copies.ts';
+import { Watchers } from './watch/watchers.ts';
 
 export interface RunOptions {
   /** Receives the story of the run: one line per event, in time order. */
@@ -92,6 +94,7 @@ class Run {
   private readonly clients: Clients | undefined;
   private readonly atomicClients: AtomicClients | undefined;
   private readonly atomicKeys: readonly AtomicLedger[];
+  private readonly watchers: Watchers | undefined;
   private readonly faults: Faults | undefined;
   private convergedMs = 0;
   /** Whether every key had a suspect row at some time. */
@@ -170,6 +173,14 @@ class Run {
         voters.toCoordinator(message, frame),
       );
     }
+    if (shape.watchers !== undefined) {
+      const reports = new ChangeReports(
+        watch.copies,
+        (pod) => world.bootOf(pod),
+        (invariant, what) => this.blame(invariant, what),
+      );
+      observe({ kind: ['changes', 'changed'] }, (message, frame) => reports.onMessage(message, frame));
+    }
     this.listen(world, watch, transfers);
     this.keys = Array.from({ length: shape.keys }, (_, i) => {
       const name = `key-${i}`;
@@ -205,7 +216,13 @@ class Run {
     };
     this.clients = new Clients(clientsOptions);
     this.atomicClients = new AtomicClients(clientsOptions, this.atomicKeys);
-    this.play(clientsOptions, this.clients, new AtomicFinale(clientsOptions, this.atomicClients));
+    this.watchers = new Watchers(clientsOptions, this.atomicKeys);
+    this.play(
+      clientsOptions,
+      this.clients,
+      new AtomicFinale(clientsOptions, this.atomicClients),
+      this.watchers,
+    );
     for (const ledger of this.atomicKeys) ledger.check();
   }
 
@@ -253,7 +270,7 @@ class Run {
       violations: this.violations.toSorted((a, b) => a.atMs - b.atMs),
       operations,
       succeeded,
-      answered: { ...clients?.tally.answered, ...atomicClients?.calls.answered },
+      answered: { ...clients?.tally.answered, ...atomicClients?.calls.answered, ...this.watchers?.seen },
       faults: faults?.fired ?? {},
       virtualMs: this.nowMs(),
       convergedMs: this.convergedMs,
@@ -262,7 +279,12 @@ class Run {
     };
   }
 
-  private play({ story, watch, faults }: ClientsOptions, clients: Clients, atomic: AtomicFinale): void {
+  private play(
+    { story, watch, faults }: ClientsOptions,
+    clients: Clients,
+    atomic: AtomicFinale,
+    watchers: Watchers,
+  ): void {
     const { world } = story;
     const startMs = world.nowMs;
     faults.disks.prepare(this.plan, startMs);
@@ -280,6 +302,7 @@ class Run {
         keys: this.keys,
         atomicKeys: this.atomicKeys,
         atomic,
+        watchers,
         repair: this.plan.shape.repair,
         checksQuiescence: this.plan.seed % 3 === 0,
         lateCorruption: lateCorruptionOf(this.plan.seed),
@@ -303,6 +326,7 @@ class Run {
       this.playFrom(first + 1, startMs, world, clients, faults);
       if (step.kind === 'client') clients.act(step);
       else if (step.kind === 'atomic') this.atomicClients?.act(step);
+      else if (step.kind === 'watch') this.watchers?.act(step);
       else faults.act(step, startMs);
     });
   }
