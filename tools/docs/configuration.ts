@@ -30,6 +30,7 @@ const COMMAND_VARIABLES = {
   CIRCLET_ADMIN: 'URL of the admin listener (`--admin`).',
   CIRCLET_TOKEN_FILE: 'File with the bearer token (`--token-file`).',
   CIRCLET_TOKEN: 'The bearer token, if no file is given.',
+  CIRCLET_FENCING_TOKEN: 'Set by `circlet lock` for its command.',
   CIRCLET_DEBUG: '`1` prints the stack trace of an internal error.',
   CIRCLET_NODE: 'The [Node binary](../install.md) that runs the command, or `none` to never switch.',
   CIRCLET_NATS_SERVER: 'The `nats-server` binary for `npm run cluster` and the tests.',
