@@ -6,7 +6,7 @@ import { until, untilSucceeds } from '@circlet/cluster/testing/until.ts';
 import type { BenchCluster } from '../runner/cluster.ts';
 import { nameOf } from '../runner/filled-store.ts';
 import { type Client, expectStatus } from '../runner/load.ts';
-import type { AtomicTarget, Target } from './target.ts';
+import type { AtomicTarget, Target, WatchTarget } from './target.ts';
 
 interface BatchResult {
   readonly status: number;
@@ -15,6 +15,9 @@ interface BatchResult {
 
 const WIPED = 'storage-2';
 const REFILL_WITHIN_MS = 3_600_000;
+const READ_CALLS = /^circlet_replica_call_duration_count\{.*circlet_call="read".*\} (\d+)$/gm;
+/** The read that follows a change asks all owners. */
+const REPLICAS_PER_READ = 3;
 
 const atomicPathOf = (key: number) => `/v1/atomic/bench/${nameOf(key)}`;
 
@@ -59,6 +62,7 @@ export async function circletTarget(name: string, cluster: BenchCluster): Promis
         ),
     },
     atomic: (await hasAtomicKeys(http)) ? atomicTargetOf(http) : undefined,
+    watches: (await hasWatches(cluster)) ? watchTargetOf(cluster) : undefined,
     async wipeNode() {
       await supervisor.kill(WIPED);
       rmSync(join(layout.shape.dataDir, WIPED), { recursive: true });
@@ -130,6 +134,45 @@ function atomicTargetOf(http: Client): AtomicTarget {
       });
       return (JSON.parse(expectStatus(response, 200).body.toString()) as { readonly counter: number })
         .counter;
+    },
+  };
+}
+
+async function hasWatches({ local }: BenchCluster): Promise<boolean> {
+  const response = await fetch(`${local.urls[0]}/v1/watch/kv/bench?key=absent`);
+  await response.body?.cancel();
+  return response.status !== 404;
+}
+
+function watchTargetOf({ local }: BenchCluster): WatchTarget {
+  const clientOf = (client: number) => connect({ url: local.urls[client % local.urls.length] as string });
+  return {
+    async watch(client, key, onValue) {
+      const stop = new AbortController();
+      const synced = Promise.withResolvers<void>();
+      const follow = async () => {
+        const options = { key: nameOf(key), signal: stop.signal };
+        for await (const event of clientOf(client).raw.watch('bench', options)) {
+          if (event.type === 'disconnected') throw event.error;
+          if (event.type === 'synced') synced.resolve();
+          if (event.type === 'change') for (const { value } of event.siblings) onValue(value);
+        }
+      };
+      const ended = follow();
+      await Promise.race([synced.promise, ended]);
+      return () => {
+        stop.abort();
+        return ended;
+      };
+    },
+    async reads() {
+      const response = await fetch(`http://127.0.0.1:${local.layout.coordinators[0]?.metricsPort}/metrics`);
+      const counts = [...(await response.text()).matchAll(READ_CALLS)];
+      return counts.reduce((sum, [, count]) => sum + Number(count), 0) / REPLICAS_PER_READ;
+    },
+    async contender(client) {
+      const locks = clientOf(client).atomic('bench');
+      return (work) => locks.withLock('lock', ({ token }) => work(token));
     },
   };
 }
