@@ -26,7 +26,7 @@ export const watchCursorSchema = z
   .object({
     current: z
       .boolean()
-      .describe('Whether the coordinator is in touch with enough owners, and has nothing left to send.'),
+      .describe('Whether the coordinator is in touch with enough owners, and lags by a few seconds at most.'),
   })
   .meta({ id: 'WatchCursor', description: 'Carries the `id` to resume from, except during a reset.' });
 

@@ -31,7 +31,7 @@ export type RawWatchEvent =
 export interface WatchStatus {
   /** False from the beginning of a reset until all live keys have been reported. */
   readonly synced: boolean;
-  /** The coordinator is in touch with the keys' owners, and has nothing left to send. */
+  /** The coordinator is in touch with the keys' owners, and lags by a few seconds at most. */
   readonly current: boolean;
   /** Resumes after the changes that the loop has handled. There is none during a reset. */
   readonly cursor: string | undefined;

@@ -35,7 +35,7 @@ export interface WatchBatch {
   readonly events: readonly WatchEvent[];
   /** Resumes after these events. Undefined from a `reset` until its `synced`. */
   readonly cursor: string | undefined;
-  /** Enough owners of every vnode were heard lately to see any acknowledged write, and nothing is left to send. */
+  /** Enough owners of every vnode were heard lately to see any acknowledged write, and the stream lags by seconds at most. */
   readonly isCurrent: boolean;
 }
 
@@ -69,6 +69,9 @@ export interface WatchChange {
     /** `revision` is that of the delete or expiry, if the key's row still has it. */
     | { readonly kind: 'absent'; readonly revision: bigint | undefined };
 }
+
+/** A stream is still current while a change waits this long to be reported, or to be read. */
+export const LAG_MS = 2_000;
 
 /** A pull waits at most this long. */
 export const HEARTBEAT_MS = 4_000;

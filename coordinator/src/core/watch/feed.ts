@@ -40,11 +40,12 @@ export class Feed implements Follower {
   readonly unread: UnreadKeys;
   /** The cursor of the streams that have caught up, kept until the feed advances. */
   cursor: string | undefined;
+  /** Whether the event for some key was late when the feed last advanced. */
+  isLate = false;
   private readonly env: FeedEnv;
-  /** For each stream, the value of `joins` since which it has had just the feed's events. */
-  private readonly subscribers = new Map<Subscriber, number>();
-  private joins = 0;
-  private readonly sent = new Map<string, Pick<Reading, 'digest' | 'version'> & { readonly joins: number }>();
+  /** The era in which each stream joined, and the one since which it has had just the feed's events. */
+  private readonly subscribers = new Map<Subscriber, { readonly joined: number; inStep: number }>();
+  private readonly sent = new Map<string, Pick<Reading, 'digest' | 'version'> & { readonly era: number }>();
   /** For the watch of one key: when it must be read again (rule 37). */
   private expiresAtMs = Infinity;
   private timerMs = -Infinity;
@@ -59,9 +60,10 @@ export class Feed implements Follower {
     env.agenda.add(this);
   }
 
-  /** Adds a stream, or notes that one has not had all of the last events. */
+  /** Adds a stream, which must itself fetch all that the owners have reported so far. */
   join(subscriber: Subscriber): void {
-    this.subscribers.set(subscriber, ++this.joins);
+    const joined = ++this.unread.era;
+    this.subscribers.set(subscriber, { joined, inStep: joined });
   }
 
   leave(subscriber: Subscriber): void {
@@ -78,18 +80,22 @@ export class Feed implements Follower {
     if (this.subscribers.size === 0) return;
     this.cursor = undefined;
     this.checkExpiry();
+    this.isLate = this.unread.isLate;
     this.unread.startReads();
     for (const source of this.sources.values()) source.advance(this.unread.hasRoom);
     for (const subscriber of this.subscribers.keys())
       if (!subscriber.isSteady) this.env.agenda.add(subscriber);
   }
 
-  onKeys(node: string, since: ChangePosition, keys: Changed['keys']): void {
+  onKeys(node: string, since: ChangePosition, keys: Changed['keys'], lateMs: number): void {
+    const { unread, env } = this;
     for (const { key, digest } of keys) {
       const name = latin1(key);
       const last = this.sent.get(name);
-      const isKnown = last?.digest === digest && last.joins === this.joins && !this.unread.has(name);
-      if (!isKnown) this.unread.add(name, node, since, digest);
+      const isSent = last?.digest === digest && last.era === unread.era;
+      // A stream's own read may yet end with an older state.
+      if (!isSent || unread.has(name) || env.readQueue.has(name))
+        unread.add(name, node, since, digest, lateMs);
     }
   }
 
@@ -99,21 +105,23 @@ export class Feed implements Follower {
     for (const subscriber of subscribers) subscriber.onFeedLost(reason);
   }
 
-  onReading(reading: Reading): void {
+  onReading(reading: Reading, era: number): void {
     const { name, digest, version } = reading;
     const last = this.sent.get(name);
     this.sent.delete(name);
-    this.sent.set(name, { digest, version, joins: this.joins });
+    this.sent.set(name, { digest, version, era });
     if (this.sent.size > REMEMBERED_MAX) this.sent.delete(this.sent.keys().next().value ?? name);
     this.expiresAtMs = reading.expiresAtMs;
-    for (const [subscriber, joins] of this.subscribers)
-      if (last?.version !== version || last.joins < joins) subscriber.onLive(reading);
+    // A read from before a stream joined may be older than its client's cursor (rule 35).
+    for (const [subscriber, { joined, inStep }] of this.subscribers)
+      if (joined <= era && (last?.version !== version || last.era < inStep)) subscriber.onLive(reading);
   }
 
   /** Notes a read that a stream made for itself. It may show another state than the feed's last event. */
   onOwnReading(subscriber: Subscriber, { name, version, expiresAtMs }: Reading): void {
     const last = this.sent.get(name);
-    if (last !== undefined && last.version !== version) this.join(subscriber);
+    const eras = this.subscribers.get(subscriber);
+    if (eras !== undefined && last !== undefined && last.version !== version) eras.inStep = ++this.unread.era;
     if (this.range.isPrefix || expiresAtMs >= this.expiresAtMs) return;
     this.expiresAtMs = expiresAtMs;
     this.env.agenda.add(this);

@@ -63,6 +63,11 @@ export class ReadQueue implements Task {
     this.agenda.add(this);
   }
 
+  /** Whether any watch is reading the key, or waits to. */
+  has(name: string): boolean {
+    return this.keys.has(name);
+  }
+
   list(caller: PageCaller): void {
     this.pages.add(caller);
     this.agenda.add(this);

@@ -8,7 +8,7 @@ import {
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Step } from '../step.ts';
 import { type Agenda, backoffMs, type Task } from './agenda.ts';
-import type { WatchRange } from './contract.ts';
+import { LAG_MS, type WatchRange } from './contract.ts';
 
 export interface SourceEnv {
   readonly step: Step;
@@ -23,8 +23,8 @@ export interface SourceEnv {
 /** The feed or stream for which a source asks. */
 export interface Follower extends Task {
   readonly range: WatchRange;
-  /** The node has reported keys that were written after `since`. */
-  onKeys(node: string, since: ChangePosition, keys: Changed['keys']): void;
+  /** The node has reported keys that were written after `since`. From `lateMs` on, their events are late. */
+  onKeys(node: string, since: ChangePosition, keys: Changed['keys'], lateMs: number): void;
   onOutdated(reason: 'reaped' | 'disk'): void;
 }
 
@@ -42,6 +42,8 @@ export class Source {
   isCurrent = false;
   private readonly env: SourceEnv;
   private readonly follower: Follower;
+  /** From when on the changes that the node has yet to report are late. Infinite while it reports them at once. */
+  private lateMs = -Infinity;
   private scan: Changes['scan'];
   private pending: { readonly id: number; readonly untilMs: number } | undefined;
   private boot: string | undefined;
@@ -58,6 +60,11 @@ export class Source {
   /** Later replies report every change after this position. A scan has already reported some that precede it. */
   get horizon(): ChangePosition | undefined {
     return this.scan?.began ?? this.position;
+  }
+
+  /** Whether the node was current a moment ago at the latest, and nothing has gone wrong since. */
+  get isHeard(): boolean {
+    return this.env.step.nowMs < this.lateMs;
   }
 
   /** Whether the node is likely to give its first position in a moment. */
@@ -83,7 +90,9 @@ export class Source {
       this.cancel();
       this.failures++;
     }
-    if (isUsable && hasRoom && this.pending === undefined && step.nowMs >= this.retryMs) this.ask();
+    if (this.pending !== undefined) return;
+    if (!hasRoom) this.lateMs = Math.min(this.lateMs, step.nowMs + LAG_MS);
+    else if (isUsable && step.nowMs >= this.retryMs) this.ask();
   }
 
   /** Ignores the reply to the pending request. */
@@ -91,6 +100,7 @@ export class Source {
     if (this.pending !== undefined) this.env.asked.delete(this.pending.id);
     this.pending = undefined;
     this.isCurrent = false;
+    this.lateMs = -Infinity;
   }
 
   /** The request was refused, or the bus may have lost it. */
@@ -101,6 +111,7 @@ export class Source {
 
   onReply(from: FrameHeader, { status, keys, position, scan }: Changed): void {
     const { follower, position: since } = this;
+    const lateMs = Math.min(this.lateMs, this.env.step.nowMs + LAG_MS);
     this.cancel();
     this.env.unanswered.delete(this.node);
     this.env.agenda.add(follower);
@@ -113,7 +124,8 @@ export class Source {
     this.position = position;
     this.scan = scan;
     this.isCurrent = status === 'current';
-    if (since !== undefined) follower.onKeys(this.node, since, keys);
+    this.lateMs = this.isCurrent ? Infinity : lateMs;
+    if (since !== undefined) follower.onKeys(this.node, since, keys, lateMs);
   }
 
   private ask(): void {

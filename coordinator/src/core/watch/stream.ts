@@ -240,7 +240,7 @@ export class Stream implements Subscriber, Follower {
       this.listing = undefined;
     }
     const isHeard = this.isHeard;
-    const isCurrent = isHeard && this.unread.isEmpty && this.feed?.unread.isEmpty === true;
+    const isCurrent = isHeard && this.unread.isEmpty && this.feed?.isLate === false;
     // A read that is under way is no news: its event follows.
     const isNews = this.wasCurrent ? !isHeard : isCurrent;
     if (events.length === 0 && !isNews && env.step.nowMs < pull.untilMs) return;
@@ -256,7 +256,7 @@ export class Stream implements Subscriber, Follower {
   private get isHeard(): boolean {
     const { feed } = this;
     if (feed === undefined || this.listing !== undefined) return false;
-    const isBehind = (node: string) => this.gaps.has(node) || feed.sources.get(node)?.isCurrent !== true;
+    const isBehind = (node: string) => this.gaps.has(node) || feed.sources.get(node)?.isHeard !== true;
     return hasQuorumsWithout(feed.layout, feed.layout.nodes.filter(isBehind));
   }
 
@@ -265,11 +265,12 @@ export class Stream implements Subscriber, Follower {
     const { feed, layout, gaps } = this;
     if (layout === undefined || this.listing !== undefined) return undefined;
     if (feed?.cursor !== undefined && gaps.size === 0) return feed.cursor;
-    const positions = (feed?.layout.nodes ?? [...gaps.keys()].toSorted()).map((node) => {
+    const own = (feed?.layout.nodes ?? [...gaps.keys()].toSorted()).map((node) => {
       const gap = gaps.get(node);
       const position = gap ? (this.unread.heldAt(node) ?? gap.source.position) : feed?.positionOf(node);
       return position ?? ORIGIN;
     });
+    const positions = this.resumed.length > 0 ? this.resumed : own;
     const { owners, disks } = layout;
     const cursor = encodeCursor(this.env.clusterKey, this.range, { owners, disks, positions });
     if (feed !== undefined && gaps.size === 0) feed.cursor = cursor;

@@ -16,6 +16,8 @@ interface Notice {
   /** The node's position before it reported the key. */
   readonly since: ChangePosition;
   readonly digest: string;
+  /** From then on, the key's event is late. */
+  readonly lateMs: number;
 }
 
 /** By node. Undefined stands for a listing or an expiry. */
@@ -42,9 +44,11 @@ const WINDOW_BYTES = 512 * 1024;
 /** The keys that a feed or a stream has yet to read, and the positions that they hold back (rule 35). */
 export class UnreadKeys {
   isClosed = false;
+  /** A feed raises it when a stream joins or departs from its events. A read belongs to the era of its request. */
+  era = 0;
   private readonly env: UnreadEnv;
   private readonly lane: Lane;
-  private readonly owner: Task & { onReading(reading: Reading): void };
+  private readonly owner: Task & { onReading(reading: Reading, era: number): void };
   private readonly entries = new Map<string, Entry>();
   private readonly ready = new Set<Entry>();
   private readonly resting = new Set<Entry>();
@@ -61,6 +65,16 @@ export class UnreadKeys {
     return this.entries.size === 0;
   }
 
+  /** Whether the event for some key is late. */
+  get isLate(): boolean {
+    const { nowMs } = this.env.step;
+    for (const { reading, waiting } of this.entries.values()) {
+      for (const { lateMs } of waiting.values()) if (lateMs <= nowMs) return true;
+      for (const { lateMs } of reading?.values() ?? []) if (lateMs <= nowMs) return true;
+    }
+    return false;
+  }
+
   get hasRoom(): boolean {
     return this.ready.size < KEYS_MAX && this.entries.size < FAILED_KEYS_MAX;
   }
@@ -70,13 +84,13 @@ export class UnreadKeys {
   }
 
   /** Adds a key that a node has reported, or without a node one that must be read in any case. */
-  add(name: string, node?: string, since = ORIGIN, digest = NO_DIGEST): void {
+  add(name: string, node?: string, since = ORIGIN, digest = NO_DIGEST, lateMs = -Infinity): void {
     let entry = this.entries.get(name);
     if (entry === undefined) {
       entry = { name, reading: undefined, waiting: new Map(), failures: 0, retryMs: 0 };
       this.entries.set(name, entry);
     }
-    entry.waiting.set(node, { since: entry.waiting.get(node)?.since ?? since, digest });
+    entry.waiting.set(node, { since, lateMs, ...entry.waiting.get(node), digest });
     this.resting.delete(entry);
     if (entry.reading === undefined) this.ready.add(entry);
   }
@@ -104,6 +118,7 @@ export class UnreadKeys {
     for (const entry of this.ready) {
       if (this.running >= this.window) return;
       const notices = entry.waiting;
+      const { era } = this;
       this.ready.delete(entry);
       this.running++;
       entry.reading = notices;
@@ -116,7 +131,7 @@ export class UnreadKeys {
           this.running--;
           this.env.agenda.add(this.owner);
           if (reading === undefined) this.onFailure(entry, notices);
-          else this.onReading(entry, reading);
+          else this.onReading(entry, reading, era);
         },
       });
     }
@@ -126,13 +141,15 @@ export class UnreadKeys {
     this.isClosed = true;
   }
 
-  private onReading(entry: Entry, reading: Reading): void {
-    this.owner.onReading(reading);
+  private onReading(entry: Entry, reading: Reading, era: number): void {
+    this.owner.onReading(reading, era);
     this.window = Math.max(WINDOW_MIN, Math.min(WINDOW_MAX, this.window + 1, WINDOW_BYTES / reading.bytes));
     entry.reading = undefined;
     entry.failures = 0;
-    // A notice that came during the read needs another one, unless it names the very state that was read.
-    for (const [node, { digest }] of entry.waiting) if (digest === reading.digest) entry.waiting.delete(node);
+    // A notice that came during the read needs another one, unless it names the very state that all streams got.
+    if (era === this.era)
+      for (const [node, { digest }] of entry.waiting)
+        if (digest === reading.digest) entry.waiting.delete(node);
     if (entry.waiting.size > 0) this.ready.add(entry);
     else this.entries.delete(entry.name);
   }

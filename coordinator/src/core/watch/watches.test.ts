@@ -251,6 +251,55 @@ describe('reading the keys that owners report', () => {
     expect(second.take()).toEqual(['reset start', 'k=Y', 'k=X', 'synced', 'k=Y']);
   });
 
+  it("does not skip a notice during a stream's own read, which may still go back", () => {
+    const rig = new Rig();
+    const client = rig.open();
+    for (const node of OWNERS) rig.reply(node, 10);
+    rig.reply('a', 11, { k: Y });
+    rig.read(Y);
+    rig.list(['k']);
+    rig.reply('b', 11, { k: Y });
+    rig.reply('c', 11, { k: Y });
+    rig.read(X);
+    while (rig.reads.length > 0) rig.read(Y);
+    expect(client.take()).toEqual(['reset start', 'k=Y', 'k=X', 'synced', 'k=Y']);
+  });
+
+  it('stays current and advances its cursor on a prefix that always has a read under way', () => {
+    const rig = new Rig();
+    const client = rig.synced();
+    const before = client.batches.length;
+    for (let stamp = 11; stamp <= 100; stamp++) {
+      const rows = { hot: stateWith(sibling(`${stamp}`, 'a')), [`k${stamp}`]: X };
+      for (const node of OWNERS) rig.reply(node, stamp, rows, { status: stamp % 3 ? 'current' : 'more' });
+      rig.wait(100);
+      rig.read(X, 'hot');
+      if (stamp > 11) rig.read(X, `k${stamp - 1}`);
+    }
+    expect(new Set(client.batches.slice(before).map(({ isCurrent }) => isCurrent))).toEqual(new Set([true]));
+    expect(client.stamps).toEqual([99, 99, 99]);
+  });
+
+  it('is not current once the owners have had more to report for seconds', () => {
+    const rig = new Rig();
+    const client = rig.synced();
+    for (let stamp = 11; stamp <= 40; stamp++) {
+      for (const node of OWNERS) rig.reply(node, stamp, {}, { status: 'more' });
+      rig.wait(100);
+    }
+    expect(client.last.isCurrent).toBe(false);
+  });
+
+  it('is current after an outage only when it has sent what changed meanwhile', () => {
+    const rig = new Rig();
+    const client = rig.synced();
+    rig.wait(20_000);
+    for (const node of OWNERS) rig.reply(node, 11, { k: X });
+    expect(client.last.isCurrent).toBe(false);
+    rig.read(X);
+    expect(client.last.isCurrent).toBe(true);
+  });
+
   it('is current while a quorum of owners is heard, and asks a restarted node from its position', () => {
     const rig = new Rig();
     const client = rig.synced();
@@ -301,6 +350,7 @@ describe('cursors', () => {
     const rig = new Rig();
     const client = rig.synced();
     rig.reply('a', 11, { bad: X });
+    rig.wait(3_000);
     rig.read(undefined);
     rig.reply('a', 12, { good: X });
     expect(rig.reads.map(({ key }) => key)).toEqual(['good']);
@@ -332,6 +382,41 @@ describe('cursors', () => {
     expect(second.stamps).toEqual([10, 10, 10]);
     rig.read(X);
     expect([first.take(), second.take(), second.stamps]).toEqual([['k=X'], ['k=X'], [11, 10, 10]]);
+  });
+
+  it('gives a resumed stream no read that began before it, and may be older than its cursor', () => {
+    const rig = new Rig();
+    const other = new Rig();
+    const client = other.synced();
+    for (const node of OWNERS) other.reply(node, 12, { k: Y });
+    other.read(Y);
+    other.wait(4_000);
+    const first = rig.synced();
+    rig.reply('a', 11, { k: X });
+    for (const node of OWNERS) rig.reply(node, 13, { k: Y });
+    const resumed = rig.open(PREFIX, client.last.cursor);
+    rig.read(X);
+    expect([client.stamps, first.take(), resumed.take()]).toEqual([[12, 12, 12], ['k=X'], []]);
+  });
+
+  it('reads again for a stream that joined during a read, even if a later notice names its result', () => {
+    const rig = new Rig();
+    const first = rig.synced();
+    rig.reply('a', 11, { k: X });
+    const second = rig.open();
+    rig.list([]);
+    rig.reply('b', 11, { k: X });
+    while (rig.reads.length > 0) rig.read(X);
+    expect([first.take(), second.take()]).toEqual([['k=X'], ['reset start', 'synced', 'k=X']]);
+  });
+
+  it('keeps the positions of a cursor while the coordinator knows no topology', () => {
+    const { cursor } = new Rig().synced().last;
+    const rig = new Rig();
+    Object.assign(rig.cluster, { ring: undefined });
+    const client = rig.open(PREFIX, cursor);
+    rig.wait(4_000);
+    expect(client.stamps).toEqual([10, 10, 10]);
   });
 
   it('catches up by itself with the keys that a running scan has already reported', () => {
