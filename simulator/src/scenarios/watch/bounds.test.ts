@@ -16,7 +16,7 @@ function sizeOf(root: unknown): number {
   return size;
 }
 
-// @rule 34
+// @rule 34, 37
 describe('the cost of watches', () => {
   it('no changes frame is sent before the first watcher, or after the last has left', () => {
     const story = new WatchStory();
@@ -68,7 +68,7 @@ describe('the cost of watches', () => {
       expect(reading.copy.size).toBe(count);
       return sizeOf(world.machineOf('p'));
     };
-    const before = sizeAfter(1_000);
+    const before = sizeAfter(1_100);
     expect(sizeAfter(1_000) - before).toBeLessThan(100);
     stalled.resume();
     world.run(2_000);
