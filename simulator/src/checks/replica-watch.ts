@@ -107,6 +107,8 @@ export class ReplicaWatch implements WorldWatch {
       if (before?.isSuspect === true) this.corruptRows.checkWaited(pod, name);
       this.corruptRows.clearSuspect(pod, name);
     }
+    if (table === 'rows' && before?.stamp === held.stamp && writesOf(before) !== writesOf(held))
+      this.options.blame('I17', `${pod} changed the siblings of a row and kept its stamp`);
     this.provenance.check(at.key, before?.state, held.state, pod);
     this.atomic.onChanged(
       pod,
@@ -299,6 +301,10 @@ export class ReplicaWatch implements WorldWatch {
     for (const { name, state } of next.topology.members)
       if (state === 'refilling' && last.member(name) === undefined) this.refills.onWiped(name);
   }
+}
+
+function writesOf({ state }: StoredEntry): string {
+  return state.siblings.map(({ writeId }) => writeId).join('');
 }
 
 interface FoundEntry {
