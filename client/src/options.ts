@@ -188,6 +188,10 @@ export function withCheckedOptions<T, Name extends keyof T & string>(
     const method = target[name as Name] as (...args: unknown[]) => Promise<unknown>;
     const isLasting = kind === 'watch' || kind === 'mirror';
     const call = (...args: unknown[]): Promise<unknown> => {
+      if (kind === 'watch' && args.some((arg) => typeof arg === 'function'))
+        throw invalidParameter(
+          'watch() takes no callback. Read its changes with for await, or use mirror({ onChange }).',
+        );
       const check = (): RequestOptions =>
         checkedOptions(`${name}()`, args[position] as RequestOptions, names);
       const given = kind === 'write' || kind === 'long write' ? beforeWrite(check) : check();

@@ -5,6 +5,7 @@ import { deadUrl, respond } from '@circlet/cluster/testing/fault-proxy.ts';
 import { expect, onTestFinished, test } from 'vitest';
 import { startCli } from '../../testing/cli.ts';
 import { bucket, cluster, proxy, useCluster } from '../../testing/cluster.ts';
+import { callCli } from '../../testing/in-process.ts';
 
 await useCluster();
 
@@ -40,6 +41,26 @@ test('lock does not run the command if the lock stays held, and leaves the queue
   await expect.poll(queue).toBeDefined();
   child.kill('SIGINT');
   expect([(await done).code, (await done).stdout.length, await queue()]).toEqual([130, 0, undefined]);
+});
+
+test.each([
+  ['l -- echo hi', 'exactly a bucket and a key'],
+  ['l k x -- true', 'exactly a bucket and a key'],
+  ['l k true', '-- is needed'],
+  ['l k ls -la', '-- is needed'],
+])('"lock %s" exits with 2', async (args, message) => {
+  const result = await callCli(['lock', '--url', cluster.url, ...args.split(' ')]);
+  expect(result).toMatchObject({ code: 2, stderr: expect.stringContaining(message) });
+});
+
+test('lock says that it waits, and that a key without a TTL never frees itself', async () => {
+  await locks().set('k', 'no lock');
+  const { child, done } = lock([], ['true']);
+  let said = '';
+  child.stderr?.on('data', (chunk: Buffer) => (said += chunk.toString()));
+  await expect.poll(() => said).toMatch(/waiting for the lock.*\n.*no TTL/);
+  await locks().delete('k');
+  expect((await done).code).toBe(0);
 });
 
 test('lock exits with 127 for a missing program, and with 5 if no coordinator listens', async () => {

@@ -1,10 +1,11 @@
-import { CircletError, connect, type Lock } from '@circlet/client/index.ts';
+import { asCircletError } from '@circlet/client/errors.ts';
+import { CircletError, connect, type Lock, type RawClient } from '@circlet/client/index.ts';
 import { onAbort } from '@circlet/client/transport/abort.ts';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { formatDuration, parseDuration } from '../output/duration.ts';
 import { EXIT } from '../output/exit-codes.ts';
 import { explain, Failure, fileFailure, reasonOf, usageFailure } from '../output/failure.ts';
-import { sayError } from '../output/terminal.ts';
+import { sayError, sayWarning } from '../output/terminal.ts';
 import { checkedName } from '../support/name-checks.ts';
 import { ProcessGroup } from '../support/process-group.ts';
 import { type GlobalOptions, tokenFrom, URL_DEFAULT } from '../support/settings.ts';
@@ -20,6 +21,10 @@ interface Options extends GlobalOptions {
 const GRACE_SHARE = 1 / 20;
 const GRACE_MS_MAX = 10_000;
 
+const QUIET_MS = 1_000;
+
+const USAGE = 'circlet lock BUCKET KEY -- COMMAND...';
+
 /** SIGINT and SIGTERM come through `onFirstSignal`. */
 const FORWARDED = ['SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2', 'SIGWINCH'] as const;
 
@@ -28,6 +33,7 @@ export function addLock(program: Command): void {
     .command('lock')
     .summary('run a command while holding a lock')
     .usage('[options] <bucket> <key> -- <command...>')
+    .showHelpAfterError(`Usage: ${USAGE} (the -- is needed)`)
     .description(
       'Wait for the lock, run the command with the fencing token in CIRCLET_FENCING_TOKEN, release the lock, and exit as the command did. ' +
         'If the lock is lost, the command and its children get SIGTERM, and SIGKILL before the lease ends.',
@@ -42,8 +48,18 @@ export function addLock(program: Command): void {
     )
     .option('--wait <duration>', 'exit with 7 after this long; 0s tries once (default: no limit)', parseWait);
   command.action(async (bucket: string, key: string, words: string[]) => {
+    checkSeparator(program, words);
     process.exitCode = await lock(bucket, key, words, command.optsWithGlobals<Options>());
   });
+}
+
+/** Commander drops the `--`, so without a key it would take the program for the key, and run the first argument. */
+function checkSeparator(program: Command, words: readonly string[]): void {
+  const { rawArgs } = program as Command & { readonly rawArgs: readonly string[] };
+  const at = rawArgs.indexOf('--');
+  if (at === -1) throw usageFailure(`-- is needed before the command: ${USAGE}`);
+  if (rawArgs.length - at - 1 !== words.length)
+    throw usageFailure(`give exactly a bucket and a key before --: ${USAGE}`);
 }
 
 async function lock(
@@ -62,12 +78,15 @@ async function lock(
   onFirstSignal((exit) => waiting.abort(exit));
   const { signal } = waiting;
   let code: number | undefined;
+  let endNotice: (() => void) | undefined;
   try {
     const locks = client.atomic(bucket);
     // The client would wait through an outage, and so for ever at a wrong URL.
     if (waitMs === undefined) await locks.has(key, { signal });
     const graceMs = Math.min(GRACE_MS_MAX, ttlSeconds * 1_000 * GRACE_SHARE);
+    endNotice = noticeOfWait(client.raw, bucket, key);
     const work = async (held: Lock): Promise<number> => {
+      endNotice?.();
       signal.throwIfAborted();
       return (code = await run(words, held, graceMs));
     };
@@ -87,7 +106,33 @@ async function lock(
       `lost the lock ${name}: ${error.message.replace(/^.* is lost: /, '')}${cause} ${ending}`,
       EXIT.lockLost,
     );
+  } finally {
+    endNotice?.();
   }
+}
+
+/** Says after a moment that the command waits, and whether waiting can help. Returns the function that cancels this. */
+function noticeOfWait(raw: RawClient, bucket: string, key: string): () => void {
+  const name = checkedName(bucket, key);
+  const ended = new AbortController();
+  const { signal } = ended;
+  const tell = async (): Promise<void> => {
+    sayWarning(`waiting for the lock ${name}.`);
+    try {
+      const [held] = (await raw.get(bucket, key, { atomic: true, signal })).siblings;
+      if (held !== undefined && held.ttlSeconds === undefined)
+        sayWarning(
+          `${name} has no TTL, so it never frees itself. The wait lasts until someone deletes the key.`,
+        );
+    } catch (error) {
+      if (!signal.aborted) sayWarning(`cannot read ${name}: ${reasonOf(asCircletError(error))}.`);
+    }
+  };
+  const timer = setTimeout(() => void tell(), QUIET_MS);
+  return () => {
+    clearTimeout(timer);
+    ended.abort();
+  };
 }
 
 async function run(words: readonly string[], { token, signal }: Lock, graceMs: number): Promise<number> {

@@ -69,7 +69,8 @@ async function watch(bucket: string, key: string | undefined, options: Options):
     token,
     retry: false,
   });
-  const range = { key, prefix, atomic, onStatus: statusPrinter(options) };
+  using printer = statusPrinter(options);
+  const range = { ...(key === undefined ? { prefix } : { key }), atomic, onStatus: printer.onStatus };
   for await (const change of watchChanges(raw, bucket, range, async (_, read) => ({ read }))) {
     const read = change.type === 'set' ? change.read : MISSING;
     await writeData(
@@ -78,31 +79,55 @@ async function watch(bucket: string, key: string | undefined, options: Options):
         : textLine(change.key, read),
     );
     if (stdoutIsClosed()) return;
+    printer.onChange();
   }
 }
 
 /** A busy stream is often behind for a moment. A lag that outlasts a heartbeat deserves a warning. */
 const LAG_MS_MAX = 5_000;
 
+/** A start that yields nothing for this long would pass for an empty bucket. */
+const START_MS_MAX = 2_000;
+
+interface StatusPrinter extends Disposable {
+  readonly onStatus: (status: WatchStatus) => void;
+  readonly onChange: () => void;
+}
+
 /** Marks the end of the present values, and says once when the watch loses or regains touch. */
-function statusPrinter({ o }: Options): (status: WatchStatus) => void {
+function statusPrinter({ o }: Options): StatusPrinter {
   let wasEverSynced = false;
   let hasWarned = false;
-  let behindSinceMs: number | undefined;
-  return ({ synced, current, error }) => {
+  let lagTimer: NodeJS.Timeout | undefined;
+  const stopTimer = (): void => {
+    clearTimeout(lagTimer);
+    lagTimer = undefined;
+  };
+  const warn = (message: string): void => {
+    stopTimer();
+    if (!hasWarned) sayWarning(message);
+    hasWarned = true;
+  };
+  const onLag = (): void => warn('the watch is behind, or too few nodes answer. Changes may be late.');
+  const onStatus = ({ synced, current, error }: WatchStatus): void => {
     if (synced && !wasEverSynced) {
       wasEverSynced = true;
+      stopTimer();
       if (o === 'json') void writeData(jsonLine({ event: 'synced' }));
       else if (stderrIsTerminal()) say('Waiting for changes. Ctrl-C ends the watch.');
     }
-    behindSinceMs = current || !synced ? undefined : (behindSinceMs ?? performance.now());
-    const lags = behindSinceMs !== undefined && performance.now() - behindSinceMs > LAG_MS_MAX;
-    if (hasWarned && current) say('The watch is current again.');
-    if (!hasWarned && error !== undefined) sayWarning(`the watch is reconnecting: ${reasonOf(error)}.`);
-    else if (!hasWarned && lags)
-      sayWarning('the watch is behind, or too few nodes answer. Changes may be late.');
-    hasWarned = !current && (hasWarned || lags || error !== undefined);
+    if (error !== undefined) warn(`the watch is reconnecting: ${reasonOf(error)}.`);
+    else if (!current) lagTimer ??= setTimeout(onLag, wasEverSynced ? LAG_MS_MAX : START_MS_MAX);
+    else {
+      stopTimer();
+      if (hasWarned) sayWarning('the watch is current again.');
+      hasWarned = false;
+    }
   };
+  const onChange = (): void => {
+    if (!wasEverSynced) lagTimer?.refresh();
+  };
+  return { onStatus, onChange, [Symbol.dispose]: stopTimer };
 }
 
 function jsonLine(document: object): string {

@@ -1,4 +1,4 @@
-import { abortError } from '../errors.ts';
+import { abortError, CircletError } from '../errors.ts';
 import { abortable, onAbort } from '../transport/abort.ts';
 import { TIMER_MS_MAX, withDeadline } from '../transport/deadline.ts';
 import type { Expiry, ValueEntry } from '../types.ts';
@@ -19,7 +19,7 @@ export async function openMirror<T, E extends ValueEntry<T>>(
   watch: Watch<T, E>,
   options: MirrorOptions<T, E> & Closable,
 ): Promise<Mirror<T>> {
-  let mirror!: Mirror<T>;
+  let mirror!: LiveMap<T, E>;
   const synced = new Promise<void>((resolve, reject) => {
     mirror = new LiveMap(watch, options, resolve, reject);
   });
@@ -27,8 +27,10 @@ export async function openMirror<T, E extends ValueEntry<T>>(
     await withDeadline(options, ({ signal }) => abortable(synced, signal));
     return mirror;
   } catch (error) {
+    const isLate = error instanceof CircletError && error.code === 'deadline_exceeded';
+    const failure = isLate ? LiveMap.explainDelay(mirror, error) : error;
     void mirror.close();
-    throw error;
+    throw failure;
   }
 }
 
@@ -40,10 +42,13 @@ class LiveMap<T, E extends ValueEntry<T>> implements Mirror<T> {
   readonly #staged = new Map<string, readonly [change: KeyChange<T, E>, endsAtMs: number | undefined]>();
   readonly #stop = new AbortController();
   readonly #stopped: Promise<void>;
-  /** Empty until the initial state is complete. */
+  /** Empty until the initial state is complete, or its delay has been reported. */
   #listeners: Pick<MirrorOptions<T, E>, 'onChange' | 'onStatus'> = {};
   #status: MirrorStatus = { current: false, closed: false, error: undefined };
+  #isAccepted = false;
   #isSynced = false;
+  /** Runs until the mirror is current for the first time. */
+  readonly #startTimer: Timer;
   #lagTimer: Timer | undefined;
 
   constructor(
@@ -54,12 +59,19 @@ class LiveMap<T, E extends ValueEntry<T>> implements Mirror<T> {
   ) {
     const { prefix, timeoutMs, traceparent } = options;
     const { signal } = this.#stop;
+    this.#startTimer = setTimeout(() => {
+      this.#listeners = { onChange: this.#listeners.onChange, onStatus: options.onStatus };
+      tell(options.onStatus, this.#status);
+    }, LAG_MS_MAX);
     const subscriptions = [options.signal, options.closed].map((each) =>
       onAbort(each, () => this.#end(undefined, each?.reason)),
     );
     const onStatus = (status: WatchStatus): void => {
+      // The status after the one that ends the initial state says whether the stream is current.
+      const wasSynced = this.#isSynced;
+      this.#isAccepted = true;
       this.#onStatus(status);
-      if (!status.synced) return;
+      if (!wasSynced) return;
       this.#listeners = options;
       onSynced();
     };
@@ -67,6 +79,16 @@ class LiveMap<T, E extends ValueEntry<T>> implements Mirror<T> {
       for (const unsubscribe of subscriptions) unsubscribe();
       onEnd(this.error ?? abortError(signal));
     });
+  }
+
+  /** Adds to the error of a deadline why the mirror lacks its initial state. */
+  static explainDelay<T, E extends ValueEntry<T>>(mirror: LiveMap<T, E>, late: CircletError): CircletError {
+    const cause = mirror.error;
+    const why = mirror.#isAccepted
+      ? 'The watch is behind: too few nodes answer, or the keys take longer to send.'
+      : 'No coordinator has accepted the watch.';
+    const message = `${late.message} ${cause ? `The watch is reconnecting: ${cause.message}` : why}`;
+    return new CircletError(message, { code: late.code, retryable: true, cause });
   }
 
   get current(): boolean {
@@ -128,6 +150,11 @@ class LiveMap<T, E extends ValueEntry<T>> implements Mirror<T> {
     return this.close();
   }
 
+  /** Makes `console.log` print the entries. */
+  [Symbol.for('nodejs.util.inspect.custom')](): Map<string, T> {
+    return new Map(this);
+  }
+
   /** A closed mirror has no timers, which would keep the process alive. */
   #live(): Map<string, T> {
     if (this.closed) for (const key of this.#expiries.keys()) if (!this.has(key)) this.#remove(key);
@@ -156,7 +183,7 @@ class LiveMap<T, E extends ValueEntry<T>> implements Mirror<T> {
       this.#staged.clear();
       for (const [change] of applied) if (!this.closed) tell(this.#listeners.onChange, change);
     }
-    if (current || endsReset || error !== undefined) this.#setStatus({ current: error === undefined, error });
+    if (current || error !== undefined) this.#setStatus({ current, error });
     else if (this.current)
       this.#lagTimer ??= setTimeout(() => this.#setStatus({ current: false }), LAG_MS_MAX);
     else this.#setStatus({ error });
@@ -168,6 +195,7 @@ class LiveMap<T, E extends ValueEntry<T>> implements Mirror<T> {
     clearTimeout(this.#lagTimer);
     this.#lagTimer = undefined;
     this.#status = { ...before, ...news };
+    if (this.current || this.closed) clearTimeout(this.#startTimer);
     if (this.current !== before.current || this.closed) tell(this.#listeners.onStatus, this.#status);
   }
 

@@ -1,4 +1,4 @@
-import { asCircletError, type CircletError, invalidParameter } from '../errors.ts';
+import { asCircletError, CircletError, invalidParameter } from '../errors.ts';
 import { bucketPath, checkName, isListed } from '../names.ts';
 import { queryOf } from '../query.ts';
 import { onAbort } from '../transport/abort.ts';
@@ -73,7 +73,7 @@ export async function* rawWatch(
       const isFinal = lacksRoute
         ? http.order().every((each) => (refusals.get(each) ?? 0) >= refusalsMax)
         : !error.retryable && !(wasOpen && error.code === 'token_failed');
-      if (isFinal) throw error;
+      if (isFinal) throw lacksRoute ? withoutWatches(error) : error;
       const failsOver = openedMs === undefined && untried.length > 0;
       const delayMs = wasOpen
         ? Math.min(error.retryAfterMs ?? 0, RETRY_AFTER_MS_MAX) + http.retry.backoffMs(failures)
@@ -89,7 +89,19 @@ export async function* rawWatch(
   }
 }
 
-function pathOf(bucket: string, { key, prefix, atomic }: RawWatchOptions): (cursor?: string) => string {
+function withoutWatches({ code, status, traceId, problem }: CircletError): CircletError {
+  const detail = 'The coordinator is probably of an earlier release, which has no watches.';
+  const advice = "Otherwise, check that the URL is a coordinator's, without /v1 and with its public port.";
+  const details = { code, status, traceId, problem: problem && { ...problem, detail } };
+  return new CircletError(`${code} (${status}): ${detail} ${advice}`, details);
+}
+
+function pathOf(bucket: string, options: RawWatchOptions): (cursor?: string) => string {
+  const { key, prefix, atomic } = options;
+  if (key === undefined && 'key' in options)
+    throw invalidParameter(
+      'The key of a watch is undefined. To watch more than one key, leave the property out.',
+    );
   if (key !== undefined && prefix !== undefined)
     throw invalidParameter('A watch takes a key or a prefix, not both.');
   if (key !== undefined) checkName('key', key);

@@ -1,3 +1,4 @@
+import { inspect } from 'node:util';
 import { deadUrl } from '@circlet/cluster/testing/fault-proxy.ts';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { all, failureOf, QUICK_RETRY } from '../../testing/helpers.ts';
@@ -89,6 +90,13 @@ describe('the failures of a watch', () => {
     expect(await failureOf(all(client(urls).bucket('b').watch()))).toMatchObject({ status });
   });
 
+  it('a watch that finds no route names an earlier release first', async () => {
+    const changes = client((await scriptedWatch(404)).url)
+      .bucket('b')
+      .watch();
+    expect((await failureOf(changes.next())).message).toMatch(/earlier release.*URL/);
+  });
+
   it('a running watch outlasts a few 404s from a URL that leads to two releases', async () => {
     const { url } = await scriptedWatch([...START, null], 404, 404, [change('a', 2)]);
     expect(await take(client(url).bucket('b').watch(), 2)).toMatchObject([{ value: 1 }, { value: 2 }]);
@@ -130,7 +138,7 @@ describe('a reset', () => {
     server.send(null);
     await expect.poll(() => decoded).toContain(2);
     expect([mirror.current, Object.fromEntries(mirror)]).toEqual([false, { same: 1, new: 1, gone: 1 }]);
-    server.send(SYNCED);
+    server.send(SYNCED, cursor('c2'));
     await expect.poll(() => mirror.current).toBe(true);
     expect(shown).toEqual(['new', 'gone'].map((key) => [key, { same: 1, new: 2 }]));
   });
@@ -145,6 +153,7 @@ describe('a mirror', () => {
       change('a', 1, lasting(5)),
       change('b', 1, lasting(month)),
       SYNCED,
+      cursor('c1'),
     ]);
     fakeTimers();
     const onChange = vi.fn<(change: unknown) => void>();
@@ -181,10 +190,31 @@ describe('a mirror', () => {
     expect(mirror.get('a')).toBe(2);
   });
 
+  it('a new mirror says that it is behind, is current only when its stream is, and prints its entries', async () => {
+    const server = await scriptedWatch([RESET]);
+    fakeTimers();
+    const seen: boolean[] = [];
+    const opening = client(server.url)
+      .bucket('b')
+      .mirror({ onStatus: ({ current }) => seen.push(current) });
+    await vi.waitUntil(() => server.isOpen(), { interval: 1 });
+    vi.advanceTimersByTime(2_000);
+    expect(seen).toEqual([false]);
+    server.send(change('a', 1), SYNCED, cursor('c1', false));
+    const mirror = await opening;
+    expect([mirror.current, inspect(mirror)]).toEqual([false, "Map(1) { 'a' => 1 }"]);
+    server.send(cursor('c2'));
+    await vi.waitUntil(() => mirror.current, { interval: 1 });
+    expect(seen).toEqual([false, true]);
+  });
+
   it('a mirror that does not get its initial state fails with the cause, and hangs up', async () => {
     const server = await scriptedWatch([RESET]);
     const bucket = client(server.url).bucket('b');
-    expect((await failureOf(bucket.mirror({ deadlineMs: 100 }))).code).toBe('deadline_exceeded');
+    expect(await failureOf(bucket.mirror({ deadlineMs: 500 }))).toMatchObject({
+      code: 'deadline_exceeded',
+      message: expect.stringContaining('too few nodes answer'),
+    });
     await expect.poll(() => server.isOpen()).toBe(false);
     expect((await failureOf(bucket.mirror({ signal: AbortSignal.abort() }))).code).toBe('aborted');
     expect(

@@ -4,7 +4,8 @@ import type { KeySpaceOptions, ReadResult, RequestOptions, ValueEntry } from '..
 
 /** Without `key` and `prefix`, a watch covers the whole bucket. */
 export interface WatchRange extends Pick<RequestOptions, 'traceparent'> {
-  readonly key?: string | undefined;
+  /** `undefined` is refused, so that a missing name does not widen the watch to other keys. */
+  readonly key?: string;
   readonly prefix?: string | undefined;
   /** Resumes an earlier watch of the same keys, instead of beginning with their present state. */
   readonly cursor?: string | undefined;
@@ -68,7 +69,7 @@ export interface MirrorOptions<T, E = ValueEntry<T>>
   readonly deadlineMs?: number | undefined;
   /** Runs after the mirror has applied a change or an expiry, but not for the initial state. */
   readonly onChange?: ((change: KeyChange<T, E>) => void) | undefined;
-  /** Runs when `current` or `closed` changes. */
+  /** Runs when `current` or `closed` changes, and if a new mirror is not current after two seconds, even before it resolves. */
   readonly onStatus?: ((status: MirrorStatus) => void) | undefined;
 }
 

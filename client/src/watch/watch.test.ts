@@ -55,3 +55,20 @@ it('a watch refuses a key together with a prefix', async () => {
   const changes = circlet.bucket('b').watch({ key: 'a', prefix: 'a' });
   expect((await failureOf(changes.next())).message).toContain('not both');
 });
+
+it.each(['bucket', 'atomic'] as const)(
+  'the watch of %s refuses an undefined key, a callback and a bad cursor',
+  async (kind) => {
+    const handle = kind === 'atomic' ? circlet.atomic('b') : circlet.bucket('b');
+    const refusal = async (...args: unknown[]) =>
+      (await failureOf((async () => await handle.watch(...(args as [])).next())())).message;
+    expect(await refusal({ key: undefined })).toContain('is undefined');
+    expect(await refusal({ key: 'k' }, () => undefined)).toContain('for await');
+    expect(await refusal({ cursor: '!' })).toContain('The cursor must be');
+  },
+);
+
+it('a coordinator points to the query if the path of a watch has a key', async () => {
+  const response = await fetch(`${cluster.url}/v1/watch/kv/f/a`);
+  expect([response.status, await response.text()]).toEqual([400, expect.stringContaining('?key=')]);
+});

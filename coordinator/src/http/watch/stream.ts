@@ -145,7 +145,13 @@ const FAILED = problemOf({ code: 'internal', outcome: undefined }, 'get');
 
 function parseTarget(request: HttpRequest, route: WatchRoute): WatchTarget {
   const isAtomic = route === 'watchAtomic';
-  const bucket = bucketInPath(request.path, isAtomic ? WATCH_ATOMIC_PREFIX : WATCH_OBJECTS_PREFIX);
+  const base = isAtomic ? WATCH_ATOMIC_PREFIX : WATCH_OBJECTS_PREFIX;
+  if (/^[^/]+\/./.test(request.path.slice(base.length)))
+    throw invalidParameter(
+      'key',
+      `A watch takes its key in the query, not in the path: ${base}BUCKET?key=KEY.`,
+    );
+  const bucket = bucketInPath(request.path, base);
   const params = watchParams(request.query);
   const isPrefix = params.key === undefined;
   if (!isPrefix && params.prefix !== undefined)
@@ -155,8 +161,14 @@ function parseTarget(request: HttpRequest, route: WatchRoute): WatchTarget {
   if (!isPrefix) keyOfText(bucket, Buffer.from(name).toString());
   const stored = isAtomic ? atomicBucketOf(Buffer.from(bucket)) : Buffer.from(bucket);
   // An EventSource reconnects to the URL that it began with, so the header is the newer of the two.
-  const cursor = request.header('last-event-id') || params.cursor || undefined;
+  const header = request.header('last-event-id');
+  const cursor = header || params.cursor || undefined;
   if (cursor !== undefined && !isCursor(cursor))
-    throw invalidParameter('cursor', 'Last-Event-ID and cursor must be the id of an event of a watch.');
+    throw invalidParameter(
+      'cursor',
+      header
+        ? 'Last-Event-ID must be the id of an event of a watch.'
+        : 'The cursor must be one that a watch has reported, unchanged.',
+    );
   return { bucket, key: fullKey(stored, name), isPrefix, cursor };
 }
