@@ -1,5 +1,5 @@
 import type { Context } from '@circlet/shared/causality/context.ts';
-import type { KeyState, WriteId } from '@circlet/shared/causality/key-state.ts';
+import type { KeyState, Sibling, WriteId } from '@circlet/shared/causality/key-state.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 
 /** The quorum parameters of a client request, already validated by the HTTP layer. */
@@ -104,6 +104,11 @@ export interface ReadResult {
   readonly context: Context;
   /** The time against which expiry is judged, in milliseconds since 1970. */
   readonly atMs: number;
+  /**
+   * Each attempt at a write has its own timestamp, and a merge keeps the earliest. Until the replicas agree, another
+   * read can still find one of these later ones.
+   */
+  readonly laterCopies?: readonly Sibling[] | undefined;
 }
 
 /**

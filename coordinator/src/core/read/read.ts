@@ -530,7 +530,7 @@ export class ReadOperation implements Operation {
     const context = issuedIn(contextOf(state, this.replies.singleAttempt), epoch, generation);
     this.options.done(env, {
       kind: 'read',
-      read: { state, context, atMs: this.options.atMs },
+      read: { state, context, atMs: this.options.atMs, laterCopies: this.replies.laterCopies(state) },
       isDegraded,
       agreed: isAtomicKey(this.options.key) ? this.replies.stateOfOwners(this.options.quorum.r) : undefined,
     });

@@ -1,4 +1,11 @@
-import { emptyState, type KeyState, merge, type WriteId } from '@circlet/shared/causality/key-state.ts';
+import {
+  findWrite,
+  type Sibling,
+  emptyState,
+  type KeyState,
+  merge,
+  type WriteId,
+} from '@circlet/shared/causality/key-state.ts';
 import { assemble } from '@circlet/shared/causality/parts.ts';
 import { type SingleAttemptMask, idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 import { type ReadReply, NO_DIGEST } from '@circlet/shared/protocol/replica.ts';
@@ -238,6 +245,18 @@ export class Replies {
     for (const { reply } of this.contacts)
       if (carriesState(reply)) merged = this.mergeWith(merged, reply.state);
     return merged ?? emptyState;
+  }
+
+  /** Returns the replicas' copies of a write whose timestamp is later than the one that the merge kept. */
+  laterCopies(merged: KeyState): readonly Sibling[] | undefined {
+    let later: Sibling[] | undefined;
+    for (const { reply } of this.contacts) {
+      if (!carriesState(reply) || reply.state === merged) continue;
+      for (const copy of reply.state.siblings)
+        if (copy.writtenAtMs > (findWrite(merged, copy.writeId) ?? copy).writtenAtMs)
+          (later ??= []).push(copy);
+    }
+    return later;
   }
 
   /**

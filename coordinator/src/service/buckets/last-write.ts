@@ -22,10 +22,14 @@ export function lastWritten(etagKey: SipKey, siblings: readonly Sibling[]): Sibl
  * replace, so that it wins whatever the clocks say. The TTL shrinks by as much as the timestamp moves, to no
  * less than one second.
  */
-export function laterThan({ state }: ReadResult, write: NewWrite, context: Context | undefined): NewWrite {
+export function laterThan(
+  { state, laterCopies = [] }: ReadResult,
+  write: NewWrite,
+  context: Context | undefined,
+): NewWrite {
   const survives = ({ writeId, dots }: Sibling): boolean =>
     writeId !== write.writeId && (context === undefined || !dots.some((dot) => hasDot(context.history, dot)));
-  const aheadMs = latestOf(state.siblings.filter(survives)) + 1 - write.writtenAtMs;
+  const aheadMs = latestOf([...state.siblings, ...laterCopies].filter(survives)) + 1 - write.writtenAtMs;
   if (aheadMs <= 0) return write;
   const writtenAtMs = write.writtenAtMs + aheadMs;
   return { ...write, writtenAtMs, ttlSeconds: ttlFrom(writtenAtMs, write) };

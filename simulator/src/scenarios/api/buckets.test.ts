@@ -3,7 +3,7 @@
 // expiry.
 
 import { fullKey } from '@circlet/shared/ring/key.ts';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { SimulatedHttp } from '../simulated-http.ts';
 import { Story } from '../story.ts';
 
@@ -111,6 +111,26 @@ describe('reading and changing bucket properties (rule 23)', () => {
 });
 
 // @rule 23
+it('a last-write-wins put outranks every attempt at a retried write, also one that a fast clock has stamped', async () => {
+  const { story, world, p, q, fallbacks, applyProperties, put } = cluster(9);
+  const { owners, lead: B } = story.preferences(CLIENTS_KEY);
+  const [A = '', C = ''] = owners.filter((owner) => owner !== B);
+  await applyProperties({ reconcile: 'lww' });
+  const retried = { 'idempotency-key': '1' };
+  world.partition(['p', A], [B, C, ...fallbacks]);
+  world.run(3_000);
+  expect((await put(p, 'retried', retried, '?w=1')).status).toBe(204);
+  world.partition('q', A);
+  const aheadMs = story.wallMs + 400;
+  const clock = vi.spyOn(story, 'wallMs', 'get').mockReturnValue(aheadMs);
+  expect((await put(q, 'retried', retried)).status).toBe(204);
+  clock.mockRestore();
+  world.heal();
+  expect((await put(q, 'later', { 'idempotency-key': '2' }, '?r=all&w=all')).status).toBe(204);
+  const times = story.stateAt(B, 'rows', CLIENTS_KEY)?.siblings.map(({ writtenAtMs }) => writtenAtMs) ?? [];
+  expect(Math.max(...times)).toBe(aheadMs + 1);
+});
+
 describe('a last-write-wins key whose last write was a delete', () => {
   // @rule 7
   it('one owner with a winning tombstone is not enough for a 404 or for If-None-Match to pass', async () => {
