@@ -38,7 +38,7 @@ describe.skipIf(NO_CHROMIUM)('the traces page', () => {
     await page.getByText('This key has no value.').waitFor();
     await page.goto(`${url}/console/traces?q=carts`);
     await page.getByLabel('Include the console').check();
-    await page.getByRole('rowheader', { name: 'GET /v1/kv/{bucket}/{key}' }).waitFor();
+    await page.getByRole('rowheader', { name: 'GET /v1/kv/{bucket}/{key}' }).first().waitFor();
     await page.getByLabel('Include the console').uncheck();
     await expect
       .poll(() => page.getByRole('rowheader').allTextContents(), PATIENCE)
