@@ -182,8 +182,11 @@ export class Finale {
       blame('I3', 'owners differ after the repair of a corrupt row, despite anti-entropy');
     if (reapEveryMs !== undefined) this.checkReaped(reapEveryMs);
     // Rows are pruned one by one after a round, and a Merkle tree that was not saved is rebuilt from them.
-    if (this.poll(() => areEqual() && this.roots().every((roots) => !roots.includes(undefined)), roundsMs))
-      this.compareRoots();
+    const isReady = () => areEqual() && this.roots().every((roots) => !roots.includes(undefined));
+    // A tree already has a write that is being committed, such as a watcher's read of an expired atomic key.
+    if (this.poll(isReady, roundsMs) && this.roots().some((roots) => new Set(roots).size > 1))
+      story.world.run(POLL_MS);
+    if (this.poll(isReady, roundsMs)) this.compareRoots();
     else blame('I3', 'owners did not become equal with all Merkle trees built, despite anti-entropy');
     // This takes as long as a whole run, so only one seed in three does it.
     if (this.options.checksQuiescence) this.checkQuiescence(exchangesMs, bytesMs);
