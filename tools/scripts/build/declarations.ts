@@ -68,7 +68,7 @@ function emit(entries: readonly string[], outDir: string): void {
     },
   };
   writeFileSync(join(outDir, 'tsconfig.json'), JSON.stringify(project));
-  execFileSync(process.execPath, [join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', outDir], {
-    stdio: ['ignore', 2, 2],
-  });
+  // With threads, tsc may first reach a file of the client through an adapter's import of the package, and not emit it.
+  const args = [join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', outDir, '--singleThreaded'];
+  execFileSync(process.execPath, args, { stdio: ['ignore', 2, 2] });
 }
