@@ -1,8 +1,9 @@
 import { NODE_NAME } from '@circlet/shared/causality/dot.ts';
 import { CHANGED_MAX } from '@circlet/shared/protocol/change.ts';
+import { REPLICAS_MAX } from '@circlet/shared/protocol/limits.ts';
 import { WEIGHT_MAX } from '@circlet/shared/ring/topology.ts';
 import * as z from 'zod';
-import { liveness } from './cluster.ts';
+import { liveness, replicasChangeSchema } from './cluster.ts';
 
 /** The JSON of `/v1/changes` on the admin listener. */
 const name = z.string().regex(NODE_NAME);
@@ -25,6 +26,7 @@ export const changeSchema = z.discriminatedUnion('verb', [
     names: names.length(1),
     weight: z.int().min(1).max(WEIGHT_MAX),
   }),
+  z.strictObject({ verb: z.literal('replicas'), replicas: z.int().min(1).max(REPLICAS_MAX) }),
   z.strictObject({ verb: z.literal('cancel') }),
 ]);
 
@@ -35,6 +37,15 @@ const transferSchema = z.object({
   vnodes: z.int(),
   /** An estimate. Null if no source has reported its size. */
   bytes: z.int().nullable(),
+});
+
+/** Estimates of the size of a member's data. Null if a member has not reported its size. */
+const diskSchema = z.object({
+  node: z.string(),
+  bytes: z.int().nullable(),
+  /** The most that it holds during the change. */
+  peakBytes: z.int().nullable(),
+  afterBytes: z.int().nullable(),
 });
 
 export const planSchema = z.object({
@@ -51,6 +62,9 @@ export const planSchema = z.object({
   waitsFor: z.array(z.string()),
   /** What an operator may not expect of the result, in sentences. Absent if there is nothing. */
   warnings: z.array(z.string()).optional(),
+  /** These two are present only for a change of N. */
+  replicasChange: replicasChangeSchema.optional(),
+  disk: z.array(diskSchema).optional(),
 });
 
 export const progressSchema = z.object({
@@ -63,6 +77,7 @@ export const moveSchema = z
   .object({
     epoch: z.int(),
     phase: z.enum(['filling', 'switching', 'refilling']).nullable(),
+    replicasChange: replicasChangeSchema.optional(),
     /** Members that are not alive. No change can finish without them. */
     waitsFor: z.array(z.string()),
     /** Receivers with a full disk, which make no progress until space is freed. */
@@ -82,6 +97,7 @@ export const moveSchema = z
   })
   .meta({ id: 'Change' });
 
+export type DiskStats = z.infer<typeof diskSchema>;
 export type TransferStats = z.infer<typeof transferSchema>;
 
 export type ChangeRequest = z.infer<typeof changeSchema>;

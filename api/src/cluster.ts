@@ -1,6 +1,10 @@
 import * as z from 'zod';
 import { OUTAGE_REASONS } from './codes.ts';
 
+export const replicasChangeSchema = z
+  .object({ from: z.int(), to: z.int() })
+  .describe('The old and the new N, while it changes. A write then needs its quorum under both.');
+
 /**
  * The JSON of `/v1/cluster` and the routes below it. A value that the coordinator does not know is null, not
  * zero.
@@ -13,6 +17,7 @@ export const clusterSchema = z
     epoch: z.int(),
     partitions: z.int(),
     replicas: z.int(),
+    replicasChange: replicasChangeSchema.optional(),
     limits: z.object({ valueBytes: z.int(), keyBytes: z.int(), bucketBytes: z.int() }),
     nodes: z
       .object({ up: z.int(), down: z.int(), joining: z.int(), leaving: z.int() })
@@ -23,7 +28,7 @@ export const clusterSchema = z
       lastAt: z.iso.datetime().nullable().describe('When the last reap round that removed data ended.'),
       waitsFor: z
         .enum(['nothing', 'change'])
-        .describe('`change`: no reap round starts while members or their weights are changing.'),
+        .describe('`change`: no reap round starts while members, their weights or N are changing.'),
     }),
     outage: z
       .object({ reason: z.enum(OUTAGE_REASONS), detail: z.string() })

@@ -298,6 +298,8 @@ export interface ClusterInfo {
   readonly epoch: number;
   readonly partitions: number;
   readonly replicas: number;
+  /** The old and the new number of replicas, while it changes. */
+  readonly replicasChange?: { readonly from: number; readonly to: number } | undefined;
   readonly limits: { readonly valueBytes: number; readonly keyBytes: number; readonly bucketBytes: number };
   readonly nodes: {
     readonly up: number;

@@ -139,7 +139,7 @@ async function start(
     addRoutes: (app) => options.addRoutes?.(app, pod, replicas),
   });
   onStop(() => api.close(DRAIN_MS));
-  const admin = await serveAdmin({ ...listener, port: adminPort });
+  const admin = await serveAdmin({ ...listener, port: adminPort, buckets: api.buckets });
   onStop(() => admin.close(DRAIN_MS));
   await until('the coordinator to be ready', () => {
     const report = api.health.ready();

@@ -120,6 +120,7 @@ async function main(): Promise<void> {
       ? undefined
       : await serveAdmin({
           pod,
+          buckets: api.buckets,
           ...adminAt,
           log,
           authenticator: auth?.authenticator,

@@ -18,6 +18,7 @@ import type {
   HintDiscardResponse,
   BackupsResponse,
   HintDiscardRequest,
+  ReleaseResponse,
   UsageRequest,
   UsageResponse,
 } from './core/admin/operator-requests.ts';
@@ -33,6 +34,7 @@ import {
   type HintDiscardEvent,
   type ListBackupsEvent,
   type StreamEvent,
+  type ReleaseEvent,
   type UsageEvent,
 } from './core/coordinator.ts';
 import type { OperationReport, OperationEvent } from './core/rpc/report.ts';
@@ -78,6 +80,7 @@ function isOtherResponse(response: Exclude<CoordinatorResponse, OperationEvent>)
     response.kind === 'changeStatus' ||
     response.kind === 'discard' ||
     response.kind === 'backups' ||
+    response.kind === 'release' ||
     response.kind === 'usage' ||
     response.kind === 'noResponse'
   );
@@ -140,6 +143,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
           event.kind === 'watchPull' ||
           event.kind === 'change' ||
           event.kind === 'discard' ||
+          event.kind === 'release' ||
           event.kind === 'usage'
         )
           this.settle(event.request.id, FAILED);
@@ -250,6 +254,10 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
     return this.submitOther<BackupsResponse>({ kind: 'listBackups', request: { id: ++this.lastId, node } });
   }
 
+  release(node: string): Promise<ReleaseResponse> {
+    return this.submitOther<ReleaseResponse>({ kind: 'release', request: { id: ++this.lastId, node } });
+  }
+
   stop(): void {
     this.host.stop();
     this.traces?.discarded();
@@ -315,6 +323,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
       | ChangeEvent
       | HintDiscardEvent
       | ListBackupsEvent
+      | ReleaseEvent
       | UsageEvent
       | Extract<StreamEvent, { readonly kind: 'watchPull' }>,
   ): Promise<A> {

@@ -4,6 +4,7 @@ import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { Authenticator } from './auth/authenticator.ts';
 import type { Reconcilers } from './service/buckets/reconcile.ts';
 import { DEFAULT_HTTP_LIMITS } from './service/limits.ts';
+import type { BucketReader } from './service/buckets/buckets.ts';
 import { createAdminApp } from './http/admin-app.ts';
 import { createApp } from './http/app.ts';
 import { type ConsoleOptions, mountConsole } from './http/console/console.ts';
@@ -40,6 +41,7 @@ export interface ApiOptions {
 export interface Api {
   readonly port: number;
   readonly health: Health;
+  readonly buckets: BucketReader;
   /**
    * Reports not ready at once, and from then on closes each connection after its next response. After `delayMs` it
    * stops accepting connections, closes the idle ones, ends all watches, and gives requests `graceMs` to finish.
@@ -105,6 +107,7 @@ export async function serveApi({
   return {
     port: server.port,
     health: new Health(pod.cluster, draining),
+    buckets: app.buckets,
     close: async (graceMs, delayMs = 0) => {
       isDraining = true;
       if (delayMs > 0) await sleep(delayMs);
@@ -129,18 +132,17 @@ export interface Admin {
 /** Serves the admin API (topology changes, hints and backups) on its own port. */
 export async function serveAdmin({
   pod,
+  buckets,
   host,
   port,
   log,
   authenticator,
   tls,
   allowedHosts = [],
-}: Pick<
-  ApiOptions,
-  'pod' | 'host' | 'port' | 'log' | 'authenticator' | 'tls' | 'allowedHosts'
->): Promise<Admin> {
+}: Pick<ApiOptions, 'pod' | 'host' | 'port' | 'log' | 'authenticator' | 'tls' | 'allowedHosts'> &
+  Pick<Api, 'buckets'>): Promise<Admin> {
   let isDraining = false;
-  const app = createAdminApp({ port: pod, draining: () => isDraining, log, authenticator });
+  const app = createAdminApp({ port: pod, buckets, draining: () => isDraining, log, authenticator });
   const bounds = { connectionsMax: ADMIN_CONNECTIONS_MAX };
   const server = await serveHttp(app, {
     host,

@@ -6,11 +6,13 @@ import type {
   HintDiscardResponse,
   BackupsResponse,
   HintDiscardRequest,
+  ReleaseResponse,
 } from '../src/core/admin/operator-requests.ts';
 import { type AdminAppOptions, createAdminApp } from '../src/http/admin-app.ts';
 import { inProcess } from './in-process.ts';
 import { CLUSTER_KEY, MemoryCluster } from './memory-port.ts';
 import type { App } from '../src/http/mount.ts';
+import type { BucketEntry } from '../src/service/buckets/registry.ts';
 import type { AdminPort } from '../src/service/port.ts';
 
 /** The admin app over a fake port, whose responses the test scripts. */
@@ -23,6 +25,9 @@ export class AdminTest implements AdminPort {
   readonly backedUp: string[] = [];
   /** What each node responds when it is asked for cluster backups. */
   readonly backupLists = new Map<string, BackupsResponse>();
+  /** What each node responds when it is asked about its release. By default, all is up to date. */
+  readonly releases = new Map<string, ReleaseResponse>();
+  readonly buckets: BucketEntry[] = [];
   readonly log: LogEvent[] = [];
   readonly options: AdminAppOptions;
   readonly app: App;
@@ -35,6 +40,7 @@ export class AdminTest implements AdminPort {
   constructor() {
     this.options = {
       port: this,
+      buckets: { readAll: () => Promise.resolve(this.buckets) },
       draining: () => false,
       log: (event) => void this.log.push(event),
     };
@@ -64,6 +70,10 @@ export class AdminTest implements AdminPort {
 
   listBackups(node: string): Promise<BackupsResponse> {
     return Promise.resolve(this.backupLists.get(node) ?? { kind: 'noResponse', why: 'silent' });
+  }
+
+  release(node: string): Promise<ReleaseResponse> {
+    return Promise.resolve(this.releases.get(node) ?? { kind: 'release', earlierCoordinators: [] });
   }
 
   setTopology(topology: Topology): void {

@@ -407,6 +407,18 @@ export function kindsOf(any: Ingredients): Kinds {
       weight: fc.nat({ max: 255 }),
       commits: fc.option(digest, { nil: undefined }),
     }),
+    replicasRequest: fc.record({
+      kind: fc.constant('replicasRequest'),
+      id,
+      replicas: fc.nat({ max: 255 }),
+      commits: fc.option(digest, { nil: undefined }),
+    }),
+    releaseRequest: fc.record({ kind: fc.constant('releaseRequest'), id }),
+    releaseResponse: fc.record({
+      kind: fc.constant('releaseResponse'),
+      id,
+      earlierCoordinators: fc.array(any.name, { maxLength: 3 }),
+    }),
     changeResponse: fc.record({
       kind: fc.constant('changeResponse'),
       id,

@@ -64,7 +64,11 @@ export function topologyWarnings(
   const overruled = (name: keyof Options, actual: string | number, why: string) => {
     if (options[name] !== actual) ignored.push(...ignoredOf(given, [name], why));
   };
-  overruled('replicas', replicas, `the cluster was founded with --replicas ${replicas}, and keeps that`);
+  overruled(
+    'replicas',
+    replicas,
+    `the cluster has N=${replicas}: change it with "circlet cluster plan replicas"`,
+  );
   overruled(
     'vnodes',
     owners.length,

@@ -19,7 +19,12 @@ export interface Quorum {
   /** Whether a fallback counts in place of an unreachable owner. */
   readonly sloppy: boolean;
   readonly timeoutMs: number;
+  /** The counts that were given as a share of N. They follow N if it changes during the request (rule 38). */
+  readonly shares?: Shares | undefined;
 }
+
+export type Share = 'quorum' | 'all';
+export type Shares = Readonly<Partial<Record<'r' | 'w' | 'pr' | 'pw', Share | undefined>>>;
 
 /** The fields of a write that are fixed before its first attempt (rule 1). */
 export interface NewWrite {

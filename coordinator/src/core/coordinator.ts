@@ -57,6 +57,12 @@ export interface ListBackupsEvent {
   readonly request: { readonly id: number; readonly node: string };
 }
 
+/** Before a change of N, the coordinator asks a member about its release. */
+export interface ReleaseEvent {
+  readonly kind: 'release';
+  readonly request: { readonly id: number; readonly node: string };
+}
+
 /** A client asks what the buckets hold. */
 export interface UsageEvent {
   readonly kind: 'usage';
@@ -84,6 +90,7 @@ export type ApiEvent =
   | HintDiscardEvent
   | BackupEvent
   | ListBackupsEvent
+  | ReleaseEvent
   | UsageEvent;
 export type CoordinatorEvent = HostEvent<CoordinatorTimer> | ApiEvent;
 
@@ -179,6 +186,12 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           id,
         }));
         break;
+      case 'release':
+        this.nodeRequests.begin(event.request.id, event.request.node, (id) => ({
+          kind: 'releaseRequest',
+          id,
+        }));
+        break;
       case 'usage': {
         const { id, node, after } = event.request;
         this.usageRequests.begin(id, node, (messageId) => ({ kind: 'usageRequest', id: messageId, after }));
@@ -248,6 +261,11 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         case 'backupListResponse': {
           const { id, ...fields } = message;
           this.nodeRequests.onResponse(from.name, id, { ...fields, kind: 'backups' });
+          break;
+        }
+        case 'releaseResponse': {
+          const { id, earlierCoordinators } = message;
+          this.nodeRequests.onResponse(from.name, id, { kind: 'release', earlierCoordinators });
           break;
         }
         case 'usageResponse': {

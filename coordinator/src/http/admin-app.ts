@@ -4,6 +4,7 @@ import { BackupRequests } from './admin/backups.ts';
 import { CHANGE_BYTES_MAX, ChangeRequests } from './admin/changes.ts';
 import { HintRequests } from './admin/hints.ts';
 import { type App, mount } from './mount.ts';
+import type { BucketReader } from '../service/buckets/buckets.ts';
 import type { AdminPort } from '../service/port.ts';
 import { ProblemReporter } from './problem-reporter.ts';
 import { Admission } from '../core/admission/admission.ts';
@@ -11,6 +12,7 @@ import { ADMIN_ROUTES } from './routes.ts';
 
 export interface AdminAppOptions {
   readonly port: AdminPort;
+  readonly buckets: BucketReader;
   readonly draining: () => boolean;
   readonly log: (event: LogEvent) => void;
   /** If undefined, requests need no credentials and have all rights. */
@@ -19,7 +21,7 @@ export interface AdminAppOptions {
 
 /** Builds the admin API. It has its own listener, so that it can be kept out of reach of ordinary clients. */
 export function createAdminApp(options: AdminAppOptions): App {
-  const changes = new ChangeRequests(options.port);
+  const changes = new ChangeRequests(options.port, options.buckets);
   const hints = new HintRequests(options.port);
   const backups = new BackupRequests(options.port);
   return mount({

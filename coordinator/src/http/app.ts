@@ -4,9 +4,9 @@ import type { Tracer } from '@circlet/otel/traces/tracing.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
-import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
+import { REPLICAS_MAX, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { Authenticator } from '../auth/authenticator.ts';
-import { Buckets } from '../service/buckets/buckets.ts';
+import { type BucketReader, Buckets } from '../service/buckets/buckets.ts';
 import { NO_RECONCILERS, type Reconcilers } from '../service/buckets/reconcile.ts';
 import { UsageReader } from '../service/buckets/usage.ts';
 import { WallClock } from '../service/buckets/wall-clock.ts';
@@ -90,16 +90,17 @@ export interface AppOptions {
  *
  * For an atomic key, atomic/atomic.ts and service/atomic-requests.ts take the two middle places.
  */
-export function createApp(options: AppOptions): App {
+export function createApp(options: AppOptions): App & { readonly buckets: BucketReader } {
   const reporter = new ProblemReporter(options);
   const limits = { ...DEFAULT_HTTP_LIMITS, ...options.limits };
   assert(limits.valueBytes <= VALUE_BYTES_MAX, 'a value fits a frame');
   const { corsOrigins = [] } = options;
   const admission = options.admission ?? new Admission();
   const recent = new RecentRequests(options.wallClockMs);
-  return mount({
+  const { handlers, buckets } = handlersOf({ ...options, admission, recent }, limits, reporter);
+  const app = mount({
     routes: ROUTES,
-    handlers: handlersOf({ ...options, admission, recent }, limits, reporter),
+    handlers,
     admission,
     reporter,
     draining: options.draining,
@@ -109,13 +110,14 @@ export function createApp(options: AppOptions): App {
     cors: corsOrigins.length === 0 ? undefined : new Cors(corsOrigins),
     observer: options.metrics && metricsObserver(options.metrics, recent, options.monotonicMs),
   });
+  return Object.assign(app, { buckets });
 }
 
 function handlersOf(
   options: AppOptions & { readonly admission: Admission; readonly recent: RecentRequests },
   limits: HttpLimits,
   reporter: ProblemReporter,
-): Record<RouteId, Handler> {
+): { readonly handlers: Record<RouteId, Handler>; readonly buckets: BucketReader } {
   const { port, clusterKey, randomBytes } = options;
   const replicas = () => port.cluster.replicas;
   const clock = new WallClock({ ...options, view: port.cluster });
@@ -138,7 +140,12 @@ function handlersOf(
     reconcilers,
     nowMs: () => clock.nowMs,
   });
-  const properties = new BucketPropertiesHandler({ buckets, reconcilers, limits, replicas });
+  const properties = new BucketPropertiesHandler({
+    buckets,
+    reconcilers,
+    limits,
+    replicas: () => Math.min(replicas(), port.cluster.ring?.resize?.replicas ?? REPLICAS_MAX),
+  });
   const objects = new ObjectHandler({ requests, buckets, clock, limits, replicas, randomBytes });
   const batch = new BatchHandler({
     requests,
@@ -182,7 +189,7 @@ function handlersOf(
   const changes = new ChangeEvents({ requests, atomicRequests, buckets });
   const blocked = new BlockedStreams(limits, () => watches.isClosing);
   const streams = new StreamHandler({ watches, changes, metrics, reporter, blocked });
-  return {
+  const handlers: Record<RouteId, Handler> = {
     getObject: get,
     listKeys: get,
     headObject: getObject,
@@ -216,6 +223,7 @@ function handlersOf(
     openapi: async () =>
       (openapi ??= new (await import('./openapi/openapi.ts')).OpenApi(port.cluster)).document(),
   };
+  return { handlers, buckets };
 }
 
 /** One pattern matches both routes. A path with a key reads it, and a path without one lists the bucket. */

@@ -8,10 +8,12 @@ import { findWrite, liveSiblings, type Sibling } from '@circlet/shared/causality
 import type { WriteId } from '@circlet/shared/causality/write-id.ts';
 import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
+import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
 import { contextOfLosers, lastWritten, laterThan } from './buckets/last-write.ts';
 import type { Reconcile, Resolution } from './buckets/reconcile.ts';
 import type { OperationReport } from '../core/rpc/report.ts';
-import { type Condition, overloaded, type Quorum, type ReadResult } from '../core/client.ts';
+import { type Condition, overloaded, type Quorum, type ReadResult, type Shares } from '../core/client.ts';
+import { fromOwners } from '../core/request/quorum.ts';
 import type { ClientResponse } from '../core/responses.ts';
 import { etagOf } from '../core/request/etag.ts';
 import { asWriteFailure } from '../core/request/requests.ts';
@@ -365,8 +367,10 @@ export class ObjectRequests {
     const readMs = this.options.monotonicMs();
     const timeoutMs = Math.max(TIMEOUT_MS_MIN, Math.floor(quorum.timeoutMs / 2));
     // Read a majority even if the bucket's R is lower, but degrade to the reachable replicas.
-    const r = Math.max(quorum.r, Math.floor(this.options.port.cluster.replicas / 2) + 1);
-    const readQuorum = { ...quorum, timeoutMs, r, rIsExplicit: false, pr: 0, sloppy: true };
+    const majority = majorityOf(this.options.port.cluster.replicas);
+    const r = Math.max(quorum.r, majority);
+    const shares: Shares = { r: quorum.r > majority ? quorum.shares?.r : 'quorum' };
+    const readQuorum = { ...quorum, timeoutMs, r, rIsExplicit: false, pr: 0, sloppy: true, shares };
     const found = await this.submit(
       { kind: 'get', key, quorum: readQuorum, atMs: write.writtenAtMs, atLeast: undefined },
       objectWrite,
@@ -559,7 +563,7 @@ function isNotFound(result: ObjectResult): boolean {
 function quorumToConfirmAbsence(quorum: Quorum, { state, atMs }: ReadResult): Quorum | undefined {
   const isConfirmedByOwners = quorum.rIsExplicit && quorum.pr >= quorum.r;
   if (isConfirmedByOwners || liveSiblings(asOf(state, atMs)).length === 0) return undefined;
-  return { ...quorum, rIsExplicit: true, pr: Math.max(quorum.pr, quorum.r) };
+  return fromOwners(quorum);
 }
 
 /** Returns when the last of some values expires, or undefined if one never does. */

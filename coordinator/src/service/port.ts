@@ -10,6 +10,7 @@ import type {
   HintDiscardResponse,
   BackupsResponse,
   HintDiscardRequest,
+  ReleaseResponse,
   UsageRequest,
   UsageResponse,
 } from '../core/admin/operator-requests.ts';
@@ -59,6 +60,8 @@ export interface AdminPort {
   backUp(node: string): void;
   /** Asks a storage node which cluster backups it can see. Always resolves. */
   listBackups(node: string): Promise<BackupsResponse>;
+  /** Asks a storage node whether it and its coordinators can follow a change of N. Always resolves. */
+  release(node: string): Promise<ReleaseResponse>;
   readonly cluster: ClusterView;
 }
 

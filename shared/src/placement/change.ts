@@ -1,5 +1,5 @@
 import { assert, must, unreachable } from '../assert.ts';
-import { NODES_MAX } from '../protocol/limits.ts';
+import { NODES_MAX, REPLICAS_MAX } from '../protocol/limits.ts';
 import { planPlacement } from './planner.ts';
 import {
   validateTopology,
@@ -9,6 +9,7 @@ import {
   type Topology,
   WEIGHT_MAX,
 } from '../ring/topology.ts';
+import { resizingWave, switchSides } from './resize.ts';
 import { heirsOf, nextWave } from './waves.ts';
 
 /**
@@ -27,6 +28,7 @@ export type Change =
   | { readonly kind: 'leave'; readonly names: readonly string[] }
   | { readonly kind: 'replace'; readonly name: string; readonly by: Candidate; readonly isDead: boolean }
   | { readonly kind: 'weight'; readonly name: string; readonly weight: number }
+  | { readonly kind: 'replicas'; readonly replicas: number }
   | { readonly kind: 'zones'; readonly members: readonly Pick<Member, 'name' | 'zone'>[] };
 
 /** A node that is not a member, on a disk that no member has. */
@@ -61,6 +63,8 @@ export function beginChange(topology: Topology, change: Change): Topology {
       return beginReplace(topology, change);
     case 'weight':
       return beginReweight(topology, change);
+    case 'replicas':
+      return beginResize(topology, change.replicas);
     case 'zones':
       return beginRezone(topology, change);
     default:
@@ -72,6 +76,8 @@ export function beginChange(topology: Topology, change: Change): Topology {
 export function switchReads(topology: Topology): Topology {
   const { move, owners } = topology;
   assert(move?.phase === 'filling', 'reads switch only from the filling phase');
+  if (move.resize !== undefined)
+    return { ...successorOf(topology), ...switchSides(topology, move, move.resize) };
   const pairs = move.transitionReplicas.map((replicas, vnode) =>
     replicas.map((transition, slot) => ({ owner: owners[vnode]?.[slot] ?? NO_NODE, transition })),
   );
@@ -100,7 +106,9 @@ export function finishChange(topology: Topology): Topology {
   if (move.later.length === 0) return withoutMembers(topology, (member) => member.state === 'leaving');
   // A node that joined in an earlier wave stays a member even if the rest is cancelled.
   const weights = members.map(({ weight }, i) => move.weights[i] || weight);
-  return beginWave(topology, move.later, weights);
+  // The slots that a lower N removed go with this wave.
+  const heirs = move.later.map((row) => row.slice(0, topology.owners[0]?.length));
+  return beginWave(topology, heirs, weights);
 }
 
 /** Returns whether this member handed over all its data and left in the step from `before` to `after`. */
@@ -353,6 +361,27 @@ function beginReweight(topology: Topology, { name, weight }: Change & { readonly
     .find((owner) => !after.has(owner));
   if (idle !== undefined) refuse(`${idle} would own nothing any more: give it more weight, or have it leave`);
   return beginMove(topology, members, next);
+}
+
+function beginResize(topology: Topology, replicas: number): Topology {
+  const { members, epoch } = topology;
+  if (!Number.isInteger(replicas) || replicas < 1 || replicas > REPLICAS_MAX)
+    refuse(`the number of replicas is a whole number of 1 to ${REPLICAS_MAX}`);
+  if (replicas === topology.replicas) refuse(`the number of replicas is ${replicas} already`);
+  if (replicas > members.length)
+    refuse(
+      `${replicas} replicas need ${replicas} storage nodes, and the cluster has ${members.length}: add nodes first`,
+    );
+  const next = planOwners({ ...topology, replicas }, members);
+  const after = namesOf(topology).map((names, vnode) =>
+    next(names, vnode).map((name) => indexOf(members, name)),
+  );
+  const weights = members.map(({ weight }) => weight);
+  const wave = resizingWave(topology, replicas, after);
+  return validated({
+    ...successorOf(topology),
+    move: { phase: 'filling', since: epoch + 1, weights, ...wave },
+  });
 }
 
 /** Moves members to the zones that they now report. */

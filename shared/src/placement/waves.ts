@@ -41,13 +41,13 @@ export function nextWave(
  * from the same zone where possible, so owners that span N zones before and after the change also do between
  * waves.
  */
-export function heirsOf(
-  before: readonly string[],
-  after: readonly string[],
-  zoneOf: (name: string) => string,
-): readonly (string | undefined)[] {
+export function heirsOf<Node>(
+  before: readonly Node[],
+  after: readonly Node[],
+  zoneOf: (node: Node) => string,
+): readonly (Node | undefined)[] {
   const newcomers = after.filter((name) => !before.includes(name));
-  const sameZone = new Map<string, string>();
+  const sameZone = new Map<Node, Node>();
   for (const name of before) {
     if (after.includes(name)) continue;
     const at = newcomers.findIndex((newcomer) => zoneOf(newcomer) === zoneOf(name));

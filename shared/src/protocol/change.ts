@@ -9,8 +9,11 @@ import { DOCUMENT_BYTES_MAX } from './paxos.ts';
  *     node -> member         candidate       I have an empty disk and am in no topology
  *     node -> member         volunteer       the same, but join me without an operator; from a member: my zone changed
  *     coordinator -> member  changeRequest   plan this change, or commit it if the plan is still the same
+ *     coordinator -> member  replicasRequest the same for a change of N
  *     member -> coordinator  changeResponse  the topology that would begin it
  *     member -> member       moved           whether I am ready for the next phase of the move
+ *     coordinator -> member  releaseRequest  can you, and the coordinators that use you, follow a change of N?
+ *     member -> coordinator  releaseResponse I can, and these coordinators cannot
  */
 export const candidate = struct({ disk: diskId, zone: zoneName, weight: u8 });
 
@@ -28,6 +31,8 @@ export const changeRequest = struct({
   commits: optional(topologyDigest),
 });
 
+export const replicasRequest = struct({ id: varint, replicas: u8, commits: optional(topologyDigest) });
+
 export const changeResponse = struct({
   id: varint,
   /**
@@ -42,6 +47,11 @@ export const changeResponse = struct({
   /** Why the change is refused, worded for an operator. */
   reason: ascii(200, /^[ -~]*$/),
 });
+
+/** A member of an earlier release does not respond. */
+export const releaseRequest = struct({ id: varint });
+
+export const releaseResponse = struct({ id: varint, earlierCoordinators: list(nodeName, CHANGED_MAX) });
 
 /** The sender's progress in the move of the topology that its frame names. */
 export const moved = struct({
@@ -60,5 +70,6 @@ export const filling = struct({
 
 export type Candidate = Infer<typeof candidate>;
 export type ChangeRequestMessage = Infer<typeof changeRequest>;
+export type ReplicasRequestMessage = Infer<typeof replicasRequest>;
 export type ChangeResponse = Infer<typeof changeResponse>;
 export type Filling = Infer<typeof filling>;

@@ -17,6 +17,9 @@ export const heartbeat = struct({
   sentMs: varint,
 });
 
+/** The `id` of a coordinator's heartbeats. Releases that cannot follow a change of N send 0. */
+export const COORDINATOR_HEARTBEAT_ID = 1;
+
 export const liveness = word('alive', 'suspect', 'down');
 
 /** The hints that a node holds for one target. */

@@ -20,7 +20,15 @@ import {
 } from './paxos.ts';
 import { propose, proposeReply, proposeTtl, vote, voteReply } from './atomic.ts';
 import { backupHold, backupListRequest, backupListResponse, backupRequest } from './backup.ts';
-import { candidate, changeRequest, changeResponse, moved } from './change.ts';
+import {
+  candidate,
+  changeRequest,
+  changeResponse,
+  moved,
+  releaseRequest,
+  releaseResponse,
+  replicasRequest,
+} from './change.ts';
 import { changed, changes } from './changes.ts';
 import { foundingRequest, foundingResponse, topologyRequest, topologyResponse } from './cluster.ts';
 import { heartbeat, heartbeatAck, rerouted } from './heartbeat.ts';
@@ -111,6 +119,9 @@ const schemas = {
   liveKeys: [90, liveKeys],
   changes: [91, changes],
   changed: [92, changed],
+  replicasRequest: [93, replicasRequest],
+  releaseRequest: [94, releaseRequest],
+  releaseResponse: [95, releaseResponse],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;

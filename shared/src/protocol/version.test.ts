@@ -286,6 +286,9 @@ describe('message tags', () => {
       '90 liveKeys',
       '91 changes',
       '92 changed',
+      '93 replicasRequest',
+      '94 releaseRequest',
+      '95 releaseResponse',
     ]);
   });
 });

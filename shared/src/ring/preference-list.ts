@@ -16,6 +16,8 @@ export interface PreferenceList {
   /** For each slot, the node that also takes its writes while it moves. Empty when nothing moves. */
   readonly transitionReplicas: readonly (string | undefined)[];
   readonly fallbacks: readonly string[];
+  /** While N changes: the other N, and its slots as a bit mask. A write needs a quorum of those too (rule 38). */
+  readonly resize?: { readonly replicas: number; readonly slots: number } | undefined;
 }
 
 /** The preference lists of one ring, built on demand and cached. */
@@ -40,6 +42,7 @@ export class PreferenceLists {
 
   private build(vnode: number): PreferenceList {
     const { ring } = this;
+    const { resize } = ring;
     const writeReplicas = ring.writeReplicas(vnode);
     const fallbacks = ring.topology.members
       // A joining member takes no hints: they would be lost if the join were cancelled.
@@ -56,6 +59,7 @@ export class PreferenceLists {
       lead: must(this.leads[vnode], 'a vnode has a lead'),
       transitionReplicas: ring.transitionReplicas(vnode),
       fallbacks: fallbacks.map(({ name }) => name),
+      resize: resize && { replicas: resize.replicas, slots: must(resize.slots[vnode], 'a vnode has slots') },
     };
   }
 }

@@ -14,5 +14,5 @@ export function tooFewMembers(members: number, replicas: number): string | undef
       ? `the default quorum of ${quorum} cannot be met, so every write without a smaller w fails`
       : `each key has only ${members} copies, and w=all fails`;
   const has = members === 1 ? '1 storage node' : `${members} storage nodes`;
-  return `The cluster has ${has} for ${replicas} replicas: ${effect}. Add storage nodes, or found a new cluster with --replicas ${members}.`;
+  return `The cluster has ${has} for ${replicas} replicas: ${effect}. Add storage nodes, or lower N with "circlet cluster plan replicas ${members}".`;
 }

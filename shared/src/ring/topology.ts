@@ -71,6 +71,18 @@ const moveFields = struct({
 });
 
 /**
+ * Makes a wave change N (rule 38). The owners and `replicas` are what reads use. This describes the other side of the
+ * change: the new N while `filling`, and the old N while `switching`. A write needs its quorum on both sides.
+ *
+ * It is encoded after the document, and only during that wave. Earlier releases can read every other topology.
+ */
+const resizeFields = struct({
+  replicas: u8,
+  /** For each vnode, the slots of the other side, one bit each. */
+  slots: list(u8, VNODES_MAX),
+});
+
+/**
  * A reap round that begins with this epoch. Every member reports its state at that point to this node and
  * boot (rule 8).
  */
@@ -119,19 +131,25 @@ const document = struct({
 });
 
 export type Member = Infer<typeof member>;
-export type Topology = Infer<typeof document>;
+export type Resize = Infer<typeof resizeFields>;
+export type Move = Infer<typeof moveFields> & { readonly resize?: Resize };
+export type Topology = Omit<Infer<typeof document>, 'move'> & { readonly move: Move | undefined };
 export const topologyLayout = document.layout;
 
 export function encodeTopology(topology: Topology): Uint8Array {
   const writer = new Writer(4096);
   document.write(writer, topology);
+  if (topology.move?.resize !== undefined) resizeFields.write(writer, topology.move.resize);
   return writer.finish();
 }
 
 /** Throws {@link DecodeError} on anything that is not a well-formed topology. */
 export function decodeTopology(bytes: Uint8Array): Topology {
   const reader = new Reader(bytes);
-  const topology = document.read(reader);
+  const fields = document.read(reader);
+  const { move } = fields;
+  const isResizing = move !== undefined && reader.left > 0;
+  const topology = isResizing ? { ...fields, move: { ...move, resize: resizeFields.read(reader) } } : fields;
   reader.finish();
   const error = validateTopology(topology);
   if (error !== undefined) throw new DecodeError(`topology: ${error}`);
@@ -151,6 +169,7 @@ export function validateTopology(topology: Topology): string | undefined {
   return (
     validateOwners(topology) ??
     validateMove(topology) ??
+    validateResize(topology) ??
     validateReaping(topology) ??
     validateLosses(topology)
   );
@@ -177,7 +196,7 @@ function validateOwners({ members, owners, replicas, move }: Topology): string |
 
 function validateMove({ epoch, members, owners, replicas, move }: Topology): string | undefined {
   if (move === undefined) return undefined;
-  const { phase, since, transitionReplicas, later, weights } = move;
+  const { phase, since, transitionReplicas, later, weights, resize } = move;
   if (since < 1 || since > epoch) return "the move's start epoch is out of range";
   if (weights.length !== members.length || weights.some((weight) => weight > WEIGHT_MAX))
     return 'the move lacks a weight for some member';
@@ -187,8 +206,8 @@ function validateMove({ epoch, members, owners, replicas, move }: Topology): str
     return 'transition replicas are not listed for every vnode';
   const slots = transitionReplicas[0]?.length ?? 0;
   const owned = owners[0]?.length ?? 0;
-  // Slots are only ever added: the owners of a removed slot would have no successor.
-  if (slots < owned || slots > replicas || transitionReplicas.some((row) => row.length !== slots))
+  const most = Math.max(replicas, resize?.replicas ?? 0);
+  if (slots < owned || slots > most || transitionReplicas.some((row) => row.length !== slots))
     return 'wrong number of transition replicas';
   if (later.length !== 0 && (later.length !== owners.length || later.some((row) => row.length !== slots)))
     return 'wrong number of owners for later waves';
@@ -201,9 +220,41 @@ function validateMove({ epoch, members, owners, replicas, move }: Topology): str
     if (new Set([...moving, ...(owners[vnode] ?? [])]).size !== moving.length + owned)
       return 'a node has two slots of a vnode';
   }
-  // An added slot has no owner until its transition replica becomes one.
-  const areFilled = phase === 'filling' && !transitionReplicas.some((row) => row.includes(NO_NODE, owned));
+  // A slot that is being added or removed has only a transition replica.
+  const mayBeUnowned = phase === 'filling' || resize !== undefined;
+  const areFilled = mayBeUnowned && !transitionReplicas.some((row) => row.includes(NO_NODE, owned));
   return slots > owned && !areFilled ? 'a slot without an owner' : undefined;
+}
+
+function validateResize({ members, owners, replicas, move }: Topology): string | undefined {
+  if (move?.resize === undefined) return undefined;
+  const { resize, transitionReplicas } = move;
+  if (resize.replicas < 1 || resize.replicas > REPLICAS_MAX || resize.replicas === replicas)
+    return 'the other number of replicas is out of range';
+  const owned = owners[0]?.length ?? 0;
+  if (transitionReplicas.some((row) => row.slice(0, owned).some((index) => index !== NO_NODE)))
+    return 'a slot moves while the number of replicas changes';
+  const all = transitionReplicas[0]?.length ?? 0;
+  const wanted = Math.min(resize.replicas, members.length);
+  const isSound = (slots: number) => slots < 2 ** all && slotsIn(slots).length === wanted;
+  const areSound = resize.slots.length === owners.length && resize.slots.every(isSound);
+  return areSound && all === Math.max(owned, wanted)
+    ? undefined
+    : 'wrong slots for the other number of replicas';
+}
+
+/** Returns the slots whose bits are set. */
+export function slotsIn(mask: number): readonly number[] {
+  return SLOTS.filter((slot) => (mask & (1 << slot)) !== 0);
+}
+
+const SLOTS = Array.from({ length: REPLICAS_MAX }, (_, slot) => slot);
+
+/** Returns the old and the new N while a wave changes it. */
+export function replicasChangeOf({ replicas, move }: Topology): { from: number; to: number } | undefined {
+  if (move?.resize === undefined) return undefined;
+  const other = move.resize.replicas;
+  return move.phase === 'filling' ? { from: replicas, to: other } : { from: other, to: replicas };
 }
 
 function validateReaping({ epoch, members, owners, move, reaping: round, reaped: rounds }: Topology) {
@@ -290,6 +341,30 @@ export class Ring {
     return this.topology.move !== undefined;
   }
 
+  /** Defined while a wave changes N. */
+  get resize(): Resize | undefined {
+    return this.topology.move?.resize;
+  }
+
+  /** Returns whether N is being lowered, and this node will still own the vnode afterwards. */
+  outlastsShrinking(vnode: number, name: string): boolean {
+    const change = replicasChangeOf(this.topology);
+    if (change === undefined || change.to > change.from || !this.isOwner(vnode, name)) return false;
+    const kept = this.resize?.slots[vnode] ?? 0;
+    return this.topology.move?.phase === 'switching' || (kept & (1 << this.slotOf(vnode, name))) !== 0;
+  }
+
+  /**
+   * Returns the nodes that will drop rows of the vnode when this phase ends, and that this owner must have fetched
+   * from by then.
+   */
+  previousOwners(vnode: number, name: string): readonly string[] {
+    if (this.topology.move?.phase !== 'switching' || !this.isOwner(vnode, name)) return [];
+    const others = this.transitionReplicas(vnode);
+    const previous = this.resize === undefined ? [others[this.slotOf(vnode, name)]] : others;
+    return previous.filter((each) => each !== undefined);
+  }
+
   /** Returns the nodes that serve reads, in slot order. */
   owners(vnode: number): readonly string[] {
     const indices = this.topology.owners[vnode];
@@ -299,7 +374,7 @@ export class Ring {
 
   /**
    * Returns, by slot, the node that also takes its writes while it moves. Longer than the owners while a slot
-   * is added.
+   * is added or removed.
    */
   transitionReplicas(vnode: number): readonly (string | undefined)[] {
     const indices = this.topology.move?.transitionReplicas[vnode] ?? [];
@@ -326,7 +401,7 @@ export class Ring {
     return i !== undefined && this.topology.owners[vnode]?.includes(i) === true;
   }
 
-  /** The number of slots of every vnode, including any that are being added. */
+  /** The number of slots of every vnode, including any that are being added or removed. */
   get slots(): number {
     return this.topology.move?.transitionReplicas[0]?.length ?? this.topology.owners[0]?.length ?? 0;
   }

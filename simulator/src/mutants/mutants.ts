@@ -816,7 +816,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'hints-of-new-owners-ignored',
     breaks: 'rule 10: a move ends while a new owner also holds a hint, so two copies are on one disk',
     file: HINT_LEDGER,
-    from: 'return this.tally.slotIds.some(isSecondCopy);',
+    from: 'return this.tally.addresses.some(isSecondCopy);',
     to: 'return isSecondCopy === undefined;',
     killedBy: {
       file: 'simulator/src/scenarios/reconfiguration/hints-of-new-owners.test.ts',

@@ -1,6 +1,7 @@
 import { hasLeft } from '@circlet/shared/placement/change.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
+import type { Filling } from '@circlet/shared/protocol/change.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import type { UsagePage } from '@circlet/shared/protocol/usage.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
@@ -231,6 +232,13 @@ export class Components {
     return (isAuthoritative && ring && this.antiEntropy.usage?.page(after, ring, name)) || UNKNOWN_USAGE;
   }
 
+  /** The progress of this node's part in a move or refill. A vnode to verify counts like one to fetch. */
+  private get filling(): Filling {
+    const { left, total, bytes } = this.refillClient.progress;
+    const { unverifiedVnodes, vnodesToVerify } = this.antiEntropy;
+    return { left: left + unverifiedVnodes, total: total + vnodesToVerify, bytes };
+  }
+
   get report(): NodeReport {
     const { store, step, options } = this;
     return {
@@ -243,7 +251,7 @@ export class Components {
       bytes: store.bytes(),
       hintsHeld: this.handoff.held(step),
       members: this.gossip.members,
-      filling: this.refillClient.progress,
+      filling: this.filling,
       backup: options.backups?.state ?? NO_BACKUPS,
       reaping: this.reaper.readiness(this.reapCondition),
     };

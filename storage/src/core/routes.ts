@@ -7,7 +7,7 @@ import type { Components } from './components.ts';
 import { log, send, type Step } from './effects.ts';
 import type { HintMessage } from './hints/hint-exchange.ts';
 import type { ReapMessage } from './reaping/reaper.ts';
-import type { Announcement } from './reconfiguration/change-planner.ts';
+import type { Announcement, PlanRequest } from './reconfiguration/change-planner.ts';
 import { UNKNOWN_USAGE } from './usage/usage.ts';
 
 /** How a storage node handles one kind of message. */
@@ -84,6 +84,12 @@ const announcement: Route<Announcement> = {
   handle: (node, step, from, message) => node.planner.onAnnouncement(from.name, message, step.now.monoMs),
 };
 
+const change: Route<PlanRequest> = {
+  from: 'coordinator',
+  requires: [sameTopology, noSplitBrain],
+  handle: (node, step, from, message) => node.reconfiguration?.onChangeRequest(step, from, message),
+};
+
 /** A Paxos message names the topology that it is about, because its sender may have moved on since. */
 const paxos: Route<PaxosMessage> = {
   from: 'storage',
@@ -142,7 +148,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     requires: [],
     isUncounted: true,
     handle: (node, step, from, { id, sentMs }) => {
-      if (from.role === 'coordinator') node.coordinators.onHeartbeat(from.name, step.now.monoMs);
+      if (from.role === 'coordinator') node.coordinators.onHeartbeat(from.name, id, step.now.monoMs);
       step.effects.push(send(addressOf(from), { kind: 'heartbeatAck', id, sentMs, ...node.report }));
       const keys = node.antiEntropy.usage?.liveKeys;
       if (from.role === 'coordinator' && keys !== undefined)
@@ -242,10 +248,16 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   reapReport: reaping,
 
   // Operators' commands, which coordinators forward.
-  changeRequest: {
+  changeRequest: change,
+  replicasRequest: change,
+  releaseRequest: {
     from: 'coordinator',
-    requires: [sameTopology, noSplitBrain],
-    handle: (node, step, from, message) => node.reconfiguration?.onChangeRequest(step, from, message),
+    requires: [],
+    isUncounted: true,
+    handle: (node, step, from, { id }) => {
+      const earlierCoordinators = node.coordinators.ofEarlierRelease;
+      step.effects.push(send(addressOf(from), { kind: 'releaseResponse', id, earlierCoordinators }));
+    },
   },
   discardRequest: {
     from: 'coordinator',
@@ -296,6 +308,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   rerouted: undefined,
   majorityLost: undefined,
   changeResponse: undefined,
+  releaseResponse: undefined,
   discardResponse: undefined,
   backupListResponse: undefined,
   usageResponse: undefined,

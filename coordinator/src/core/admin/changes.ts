@@ -97,9 +97,12 @@ export class TopologyChanges {
       pending.tried.add(next);
       pending.awaited.add(next);
       const { change, commits } = pending.request;
+      const id = pending.messageId;
       step.send(
         { role: 'storage', name: next },
-        { kind: 'changeRequest', id: pending.messageId, ...change, commits },
+        change.verb === 'replicas'
+          ? { kind: 'replicasRequest', id, replicas: change.replicas, commits }
+          : { kind: 'changeRequest', id, ...change, commits },
       );
     }
     step.wake(Math.min(MEMBER_TIMEOUT_MS, leftMs), { kind: 'change', number: ++this.timer });

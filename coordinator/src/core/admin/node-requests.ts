@@ -18,7 +18,7 @@ const OPERATOR_LIMITS: Limits = { pendingMax: 16, timeoutMs: 5_000 };
 /** All nodes are asked at once. One of an earlier release never responds, and every response waits that long. */
 export const USAGE_LIMITS: Limits = { pendingMax: NODES_MAX, timeoutMs: 1_500 };
 
-/** Forwards requests that one storage node answers: hint discards, lists of backups, and counts of keys. */
+/** Forwards requests that one storage node answers: about hints, backups, its release, or counts of keys. */
 export class NodeRequests {
   private readonly step: Step;
   private readonly clusterState: Pick<ClusterState, 'ring' | 'isUsable'>;

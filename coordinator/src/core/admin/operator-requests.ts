@@ -4,8 +4,10 @@ import type { Topology, TopologyDigest } from '@circlet/shared/ring/topology.ts'
 import type { DiscardResponse } from '@circlet/shared/protocol/hint-discard.ts';
 import type { UsagePage } from '@circlet/shared/protocol/usage.ts';
 
-/** A change of the member set, as an operator requests it. */
-export type TopologyChange = Pick<ChangeRequestMessage, 'verb' | 'names' | 'weight'>;
+/** A change of the member set or of N, as an operator requests it. */
+export type TopologyChange =
+  | Pick<ChangeRequestMessage, 'verb' | 'names' | 'weight'>
+  | { readonly verb: 'replicas'; readonly replicas: number };
 
 export interface TopologyChangeRequest {
   readonly id: number;
@@ -62,4 +64,9 @@ export interface UsageRequest {
 
 export type UsageResponse = ({ readonly kind: 'usage' } & UsagePage) | NoResponse;
 
-export type NodeResponse = HintDiscardResponse | BackupsResponse | UsageResponse;
+/** A member that responds can follow a change of N. It names the coordinators that cannot. */
+export type ReleaseResponse =
+  | { readonly kind: 'release'; readonly earlierCoordinators: readonly string[] }
+  | NoResponse;
+
+export type NodeResponse = HintDiscardResponse | BackupsResponse | UsageResponse | ReleaseResponse;

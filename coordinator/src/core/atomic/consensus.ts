@@ -4,7 +4,7 @@ import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { type Position, prefixOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import { type Failure, type Outcome, overloaded, type Quorum } from '../client.ts';
-import { writeVerdict } from '../request/quorum.ts';
+import { quorumFor } from '../request/quorum.ts';
 import type { Command, Operation, OperationEnv, Reply, RequestFailure } from '../rpc/operation.ts';
 import { ReconnectWait, replicasOf } from '../rpc/reconnect-wait.ts';
 import { nodeTimeoutMs } from '../write/node-timeout.ts';
@@ -60,6 +60,8 @@ export class ConsensusOperation implements Operation {
   allowance: number | undefined;
   private phase: 'deciding' | 'answered' | 'over' = 'deciding';
   private readonly options: ConsensusOptions;
+  /** A majority of the current N. */
+  private quorum: Quorum;
   private readonly proposals = new Proposals();
   private readonly reconnect = new ReconnectWait();
   private preferences: PreferenceList = NO_PREFERENCES;
@@ -78,10 +80,12 @@ export class ConsensusOperation implements Operation {
     this.id = options.id;
     this.tracedFor = options.tracedFor;
     this.options = options;
+    this.quorum = options.quorum;
   }
 
   begin(env: OperationEnv): void {
     this.preferences = env.preferences(vnodeOf(this.options.position, env.ring.vnodes));
+    this.quorum = quorumFor(this.options.quorum, env.ring.topology.replicas);
     this.reconnect.reset(env);
     this.propose(env);
   }
@@ -188,7 +192,8 @@ export class ConsensusOperation implements Operation {
     promised?: { readonly lead: string; readonly bid: Bid | undefined },
   ): void {
     if (this.phase === 'over') return;
-    const { command, quorum, deadlineMs } = this.options;
+    const { quorum } = this;
+    const { command, deadlineMs } = this.options;
     this.votes = undefined;
     this.retryAtMs = undefined;
     if (this.awaitsMemory || env.nowMs >= deadlineMs) {
@@ -200,7 +205,7 @@ export class ConsensusOperation implements Operation {
     const isStable = unavailable.length === 0 && this.preferences.transitionReplicas.length === 0;
     const mayReachMajority = isStable
       ? this.preferences.owners.length >= quorum.w
-      : writeVerdict(quorum, votersOf(env, this.preferences).tally()).kind !== 'impossible';
+      : votersOf(env, this.preferences).verdict(quorum).kind !== 'impossible';
     if (lead === undefined || !mayReachMajority) {
       if (env.awaitsMembers || this.awaitsReplicas(env)) this.retryAfter(env, MEMBER_WAIT_MS);
       else if (mayReachMajority && this.proposals.isAnyLate) env.wake(this, deadlineMs);
@@ -334,7 +339,7 @@ export class ConsensusOperation implements Operation {
 
   private evaluate(env: OperationEnv, votes: Votes): void {
     if (this.phase === 'deciding') {
-      const { kind } = writeVerdict(this.options.quorum, votes.tally());
+      const { kind } = votes.voters.verdict(this.quorum);
       if (kind === 'impossible' && this.awaitsReplicas(env)) this.retryAfter(env, MEMBER_WAIT_MS);
       else if (kind === 'impossible') this.failForQuorum(env, 'quorum_unavailable');
       if (kind !== 'met') return;
@@ -385,8 +390,10 @@ export class ConsensusOperation implements Operation {
 
   /** Reports the slots that have voted, or before a vote those that could. */
   private failForQuorum(env: OperationEnv, code: 'quorum_unavailable' | 'timeout'): void {
-    const need = this.options.quorum.w;
-    const slots = this.votes?.tally().owners ?? votersOf(env, this.preferences).tally().ownersOpen;
+    const voters = this.votes?.voters ?? votersOf(env, this.preferences);
+    const { quorum, tally } = voters.decisiveSide(this.quorum);
+    const need = quorum.w;
+    const slots = this.votes === undefined ? tally.ownersOpen : tally.owners;
     this.fail(env, { code, need, got: Math.min(slots, need - 1), from: 'owners', outcome: this.outcome });
   }
 

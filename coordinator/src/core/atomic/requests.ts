@@ -5,6 +5,7 @@ import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { GetRequest, Outcome, Quorum } from '../client.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
+import { majorityOfOwners } from '../request/quorum.ts';
 import type { Requests } from '../request/requests.ts';
 import type { Operations } from '../rpc/operations.ts';
 import type { Step } from '../step.ts';
@@ -59,8 +60,7 @@ export class ConsensusRequests {
   }
 
   private quorumFor({ timeoutMs }: AtomicRequest): Quorum {
-    const w = Math.floor((this.clusterState.ring?.topology.replicas ?? DEFAULT_REPLICAS) / 2) + 1;
-    return { r: w, rIsExplicit: true, w, pr: w, pw: w, sloppy: false, timeoutMs };
+    return majorityOfOwners(this.clusterState.ring?.topology.replicas ?? DEFAULT_REPLICAS, timeoutMs);
   }
 
   private run(request: AtomicRequest, quorum: Quorum, done: Done): void {
@@ -70,10 +70,14 @@ export class ConsensusRequests {
     else this.runConsensus(request, quorum, deadlineMs, done);
   }
 
-  /** A read asks only the owners, but a moving slot has voted only when both of its nodes have (rule 28). */
+  /**
+   * A read asks only a majority of the owners. That is too few if a slot moves, which has voted only when both of its
+   * nodes have (rule 28), or if N changes (rule 38).
+   */
   private isMoving({ key }: AtomicRequest): boolean {
     const { ring } = this.operations;
     if (!ring.isMoving) return false;
+    if (ring.resize !== undefined) return true;
     const { transitionReplicas } = this.operations.preferences(vnodeOf(positionOf(key), ring.vnodes));
     return transitionReplicas.some((name) => name !== undefined);
   }

@@ -1,7 +1,6 @@
 import type { ProposeReply, VoteReply } from '@circlet/shared/protocol/atomic.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
-import type { Tally } from '../request/quorum.ts';
 import type { Operation, OperationEnv } from '../rpc/operation.ts';
 import { Placement, type Target } from '../write/placement.ts';
 
@@ -34,12 +33,12 @@ interface VoteRequest {
 export class Votes {
   readonly lead: string;
   readonly proposed: ProposeReply;
+  readonly voters: Placement;
   /** When the open requests were last sent. */
   sentMs = 0;
   private readonly operation: Operation;
   private readonly key: FullKey;
   private readonly deadlineMs: number;
-  private readonly voters: Placement;
   private readonly requests: VoteRequest[] = [];
 
   constructor(
@@ -68,10 +67,6 @@ export class Votes {
   /** Whether a vote waits for the lead to merge the voter's state. */
   get awaitsLead(): boolean {
     return this.requests.some(({ node, voter }) => node === this.lead && voter.status === 'open');
-  }
-
-  tally(): Tally {
-    return this.voters.tally();
   }
 
   /** The lead's reply is its own vote: it committed the state with its ballot on top. */

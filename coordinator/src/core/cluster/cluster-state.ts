@@ -2,6 +2,7 @@ import { must } from '@circlet/shared/assert.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { EVERY_STORAGE } from '@circlet/shared/host/machine.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
+import { COORDINATOR_HEARTBEAT_ID } from '@circlet/shared/protocol/heartbeat.ts';
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { TopologySightings } from '@circlet/shared/ring/topology-sightings.ts';
@@ -157,7 +158,10 @@ export class ClusterState {
     view.heartbeatSentMs = step.nowMs;
     // A node gets reads only after it has acknowledged a heartbeat, so it knows the allowance by then.
     step.send({ role: 'storage', name }, { kind: 'allowance', readId: undefined, bytes: this.smallBytesMax });
-    step.send({ role: 'storage', name }, { kind: 'heartbeat', id: 0, sentMs: Math.floor(step.nowMs) });
+    step.send(
+      { role: 'storage', name },
+      { kind: 'heartbeat', id: COORDINATOR_HEARTBEAT_ID, sentMs: Math.floor(step.nowMs) },
+    );
   }
 
   private settle(): void {

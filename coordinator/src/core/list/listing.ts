@@ -4,6 +4,7 @@ import { isGone, type ListedName } from '@circlet/shared/protocol/listing.ts';
 import type { OperationEnv, Operation, OutgoingRequest, Reply, RequestFailure } from '../rpc/operation.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Operations } from '../rpc/operations.ts';
+import { countFor } from '../request/quorum.ts';
 import { ReconnectWait } from '../rpc/reconnect-wait.ts';
 import type { Step } from '../step.ts';
 import type { ListRequest, ListResponse, ListedKey } from './page.ts';
@@ -47,6 +48,8 @@ export class ListOperation implements Operation {
   private readonly order: ListOrder;
   private readonly deadlineMs: number;
   private readonly done: (response: ListResponse) => void;
+  /** The owners to query for each vnode, under the current N. */
+  private r = 0;
   private sources: Source[] = [];
   /** The owners already tried for each vnode. None is tried twice. */
   private tried = new Map<number, Set<string>>();
@@ -69,12 +72,13 @@ export class ListOperation implements Operation {
   }
 
   begin(env: OperationEnv): void {
+    this.r = countFor(this.request.r, this.request.rShare, env.ring.topology.replicas);
     this.reconnect.reset(env);
     if (!this.isIncomplete) this.missing.clear();
     this.sources = [];
     this.tried = new Map();
     const all = Array.from({ length: env.ring.vnodes }, (_, vnode) => vnode);
-    for (let i = 0; i < this.request.r; i++) this.cover(env, all);
+    for (let i = 0; i < this.r; i++) this.cover(env, all);
     env.wake(this, Math.min(this.deadlineMs, env.nowMs + this.nodeTimeoutMs));
     this.advance(env);
   }
@@ -183,7 +187,7 @@ export class ListOperation implements Operation {
   }
 
   private isShort(vnode: number): boolean {
-    return this.sources.filter(({ vnodes }) => vnodes.has(vnode)).length < this.request.r;
+    return this.sources.filter(({ vnodes }) => vnodes.has(vnode)).length < this.r;
   }
 
   /** Drops a source. Other owners continue from the page's position. */
@@ -285,7 +289,7 @@ export class ListOperation implements Operation {
 
   /** Whether R owners report this same state. Fewer could all have missed a delete. */
   private doOwnersAgree(entries: readonly ListedName[], digest: string): boolean {
-    return entries.length >= this.request.r && entries.every((name) => name.digest === digest);
+    return entries.length >= this.r && entries.every((name) => name.digest === digest);
   }
 
   private requestKeys(env: OperationEnv, source: Source): void {

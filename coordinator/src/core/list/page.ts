@@ -1,4 +1,5 @@
 import type { ListRange } from '@circlet/shared/protocol/list-order.ts';
+import type { Share } from '../client.ts';
 
 /** A request for one page of full keys. Of each folder, the page has only the first key that may be live. */
 export interface ListRequest extends ListRange {
@@ -6,6 +7,8 @@ export interface ListRequest extends ListRange {
   readonly limit: number;
   /** How many owners of each key to query: 1..N. */
   readonly r: number;
+  /** Set if `r` was given as a share of N, which it then follows. */
+  readonly rShare?: Share | undefined;
   /** The time against which expiry is judged, in milliseconds since 1970. */
   readonly atMs: number;
   readonly timeoutMs: number;

@@ -8,7 +8,7 @@ import { type Failure, overloaded, type Quorum, type ReadResult } from '../clien
 import type { OperationEnv, Operation, Reply, RequestFailure } from '../rpc/operation.ts';
 import { ReconnectWait } from '../rpc/reconnect-wait.ts';
 import { issuedIn } from '../request/issued-context.ts';
-import { readVerdict, type Shortfall } from '../request/quorum.ts';
+import { quorumFor, readVerdict, type Shortfall } from '../request/quorum.ts';
 import { readRepair, planRepair } from './read-repair.ts';
 import { type Contact, Replies, settle } from './replies.ts';
 import { NO_SPARES, planRead } from './read-plan.ts';
@@ -78,7 +78,9 @@ export class ReadOperation implements Operation {
   readonly allowance: number | undefined;
   /** The size of the largest state that a replica has sent. */
   stateBytes = 0;
-  private readonly options: ReadOptions;
+  /** Its quorum is that of the current N. */
+  private options: ReadOptions;
+  private readonly requested: Quorum;
   private readonly replies = new Replies();
   private readonly reconnect = new ReconnectWait();
   private fallbacks: readonly string[] = [];
@@ -102,6 +104,7 @@ export class ReadOperation implements Operation {
     this.tracedFor = options.tracedFor;
     this.allowance = options.allowance;
     this.options = options;
+    this.requested = options.quorum;
   }
 
   /** Whether some usable owner has not been queried. */
@@ -110,7 +113,9 @@ export class ReadOperation implements Operation {
   }
 
   begin(env: OperationEnv): void {
-    const { key, quorum, queriesAll, notifier, deadlineMs } = this.options;
+    const quorum = quorumFor(this.requested, env.ring.topology.replicas);
+    if (quorum !== this.options.quorum) this.options = { ...this.options, quorum };
+    const { key, queriesAll, notifier, deadlineMs } = this.options;
     const preferences = env.preferences(vnodeOf(positionOf(key), env.ring.vnodes));
     const { owners, transitionReplicas, fallbacks } = preferences;
     this.reconnect.reset(env);

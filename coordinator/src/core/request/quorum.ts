@@ -1,4 +1,5 @@
-import type { Quorum } from '../client.ts';
+import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
+import type { Quorum, Share, Shares } from '../client.ts';
 
 /** Whether a quorum is met. This file only counts; the read and write operations decide what to respond. */
 export type Verdict =
@@ -23,6 +24,38 @@ export interface Tally {
 
 const MET: Verdict = { kind: 'met' };
 const PENDING: Verdict = { kind: 'pending' };
+
+/** Returns a count under another N. A plain number stays, but never exceeds N. */
+export function countFor(count: number, share: Share | undefined, replicas: number): number {
+  if (share === undefined) return Math.min(count, replicas);
+  return share === 'all' ? replicas : majorityOf(replicas);
+}
+
+/** Returns what the quorum means under this N. Usually that is the same object. */
+export function quorumFor(quorum: Quorum, replicas: number): Quorum {
+  const { shares } = quorum;
+  const r = countFor(quorum.r, shares?.r, replicas);
+  const w = countFor(quorum.w, shares?.w, replicas);
+  const pr = countFor(quorum.pr, shares?.pr, replicas);
+  const pw = countFor(quorum.pw, shares?.pw, replicas);
+  const isSame = r === quorum.r && w === quorum.w && pr === quorum.pr && pw === quorum.pw;
+  return isSame ? quorum : { ...quorum, r, w, pr, pw };
+}
+
+/** Returns the quorum that counts a majority of the owners and nothing else. */
+export function majorityOfOwners(replicas: number, timeoutMs: number): Quorum {
+  const w = majorityOf(replicas);
+  return { r: w, rIsExplicit: true, w, pr: w, pw: w, sloppy: false, timeoutMs, shares: MAJORITIES };
+}
+
+const MAJORITIES: Shares = { r: 'quorum', w: 'quorum', pr: 'quorum', pw: 'quorum' };
+
+/** Returns the quorum in which all R replies must come from owners. */
+export function fromOwners(quorum: Quorum): Quorum {
+  const { r, pr, shares } = quorum;
+  const share = pr > r ? shares?.pr : pr < r || shares?.r === 'all' ? shares?.r : (shares?.pr ?? shares?.r);
+  return { ...quorum, rIsExplicit: true, pr: Math.max(pr, r), shares: { ...shares, pr: share } };
+}
 
 export function writeVerdict({ w, pw, sloppy }: Quorum, tally: Tally): Verdict {
   return verdict(w, pw, sloppy, tally);

@@ -22,6 +22,7 @@ import type { Operation } from '../rpc/operation.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Operations } from '../rpc/operations.ts';
 import { checkCondition } from './precondition.ts';
+import { fromOwners } from './quorum.ts';
 import { ReadOperation, type ReadOperationResult } from '../read/read.ts';
 import type { Step } from '../step.ts';
 import { WriteOperation, type WriteOperationResult } from '../write/write.ts';
@@ -165,9 +166,7 @@ export class Requests {
     const { quorum } = request;
     // A delete without context must replace what R owners hold. Otherwise it could be acknowledged and leave
     // the value in place.
-    const readQuorum = isBlindDelete(request)
-      ? { ...quorum, rIsExplicit: true, pr: Math.max(quorum.pr, quorum.r) }
-      : quorum;
+    const readQuorum = isBlindDelete(request) ? fromOwners(quorum) : quorum;
     this.readFirst(request, readQuorum, deadlineMs, (read) => this.writeOver(read, request, deadlineMs));
   }
 

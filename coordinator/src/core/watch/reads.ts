@@ -7,6 +7,8 @@ import type { ListResponse } from '../list/page.ts';
 import type { Requests } from '../request/requests.ts';
 import type { Operations } from '../rpc/operations.ts';
 import type { Step } from '../step.ts';
+import type { Quorum } from '../client.ts';
+import { majorityOfOwners } from '../request/quorum.ts';
 import { quorumOf } from './layout.ts';
 import { atomicReadingOf, type Reading, readingOf } from './reading.ts';
 
@@ -78,8 +80,7 @@ export class QuorumReads implements Reads {
       });
       return;
     }
-    const r = quorumOf(operations.ring);
-    const quorum = { r, rIsExplicit: true, w: r, pr: r, pw: r, sloppy: false, timeoutMs: TIMEOUT_MS };
+    const { quorum } = this;
     const request = { kind: 'get' as const, id, key, quorum, atMs, atLeast: undefined, notifier };
     requests.read(request, undefined, step.nowMs + TIMEOUT_MS, (result) => {
       requests.close(id);
@@ -94,8 +95,15 @@ export class QuorumReads implements Reads {
       return;
     }
     const id = step.nextId();
-    const r = quorumOf(operations.ring);
-    const request = { id, from, end, limit: PAGE_KEYS, r, atMs, timeoutMs: TIMEOUT_MS };
+    const { r, shares } = this.quorum;
+    const request = { id, from, end, limit: PAGE_KEYS, r, rShare: shares?.r, atMs, timeoutMs: TIMEOUT_MS };
     operations.begin(new ListOperation(id, request, step.nowMs + TIMEOUT_MS, done));
+  }
+
+  private get quorum(): Quorum {
+    const { ring } = this.operations;
+    const majority = majorityOfOwners(ring.topology.replicas, TIMEOUT_MS);
+    const r = quorumOf(ring);
+    return r === majority.r ? majority : { ...majority, r, w: r, pr: r, pw: r, shares: undefined };
   }
 }

@@ -1,4 +1,5 @@
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
+import { slotsIn } from '@circlet/shared/ring/topology.ts';
 import type { Tally } from '../request/quorum.ts';
 
 /**
@@ -26,27 +27,37 @@ export interface Copy {
   status: 'idle' | 'open' | 'acked' | 'failed';
 }
 
-type Nodes = Pick<PreferenceList, 'owners' | 'transitionReplicas'>;
+type Nodes = Pick<PreferenceList, 'owners' | 'transitionReplicas' | 'resize'>;
 
 /** Counts the slots that have acknowledged the write and the slots that still can. */
 export function tallyOf(copies: readonly Copy[], nodes: Nodes): Tally {
   const tally = { owners: 0, others: 0, ownersOpen: 0, othersOpen: 0 };
-  for (let slot = 0; slot < nodes.owners.length; slot++) {
-    const status = slotStatus(slot, copies, nodes.transitionReplicas[slot] !== undefined);
-    if (status === 'owners') tally.owners++;
-    else if (status === 'ownersOpen') tally.ownersOpen++;
-    else if (status === 'others') tally.others++;
-    else if (status === 'othersOpen') tally.othersOpen++;
-  }
+  for (let slot = 0; slot < nodes.owners.length; slot++)
+    count(tally, slotStatus(slot, copies, nodes.transitionReplicas[slot] !== undefined));
   return tally;
 }
 
+/** Counts the slots of the other N, while N changes. No slot moves then, so each has one node. */
+export function tallyOfSlots(copies: readonly Copy[], { owners }: Nodes, slots: number): Tally {
+  const tally = { owners: 0, others: 0, ownersOpen: 0, othersOpen: 0 };
+  for (const slot of slotsIn(slots))
+    count(tally, bestOf(slot, slot < owners.length ? 'owner' : 'transition', copies));
+  return tally;
+}
+
+function count(tally: Record<SlotStatus, number>, status: SlotStatus | undefined): void {
+  if (status === 'owners') tally.owners++;
+  else if (status === 'ownersOpen') tally.ownersOpen++;
+  else if (status === 'others') tally.others++;
+  else if (status === 'othersOpen') tally.othersOpen++;
+}
+
 /**
- * Whether a slot counts towards W. A slot that is being added is not read yet, so its copy would not overlap
- * any read quorum.
+ * Whether a slot counts towards W. A slot that a join adds is not read yet, so its copy would not overlap any read
+ * quorum. A slot that a change of N adds or removes counts for the larger N.
  */
-export function isCounted(slot: number, { owners }: Nodes): boolean {
-  return slot < owners.length;
+export function isCounted(slot: number, { owners, resize }: Nodes): boolean {
+  return slot < owners.length || resize !== undefined;
 }
 
 /** The field of the tally that a slot counts in. */

@@ -1,7 +1,8 @@
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
-import { type Copy, isCounted, tallyOf } from './copies.ts';
+import { type Copy, isCounted, tallyOf, tallyOfSlots } from './copies.ts';
 import type { OperationEnv } from '../rpc/operation.ts';
-import type { Tally } from '../request/quorum.ts';
+import type { Quorum } from '../client.ts';
+import { quorumFor, type Tally, type Verdict, writeVerdict } from '../request/quorum.ts';
 
 /** A node that should receive a copy, and the progress of that copy. */
 export interface Target extends Copy {
@@ -57,8 +58,28 @@ export class Placement {
     return this.add(env, next, slot, role, true);
   }
 
-  tally(): Tally {
-    return tallyOf(this.targets, this.preferences);
+  /** `quorum` is that of the current N. While N changes, it must be met under the other N too (rule 38). */
+  verdict(quorum: Quorum): Verdict {
+    if (this.preferences.resize === undefined)
+      return writeVerdict(quorum, tallyOf(this.targets, this.preferences));
+    const decisive = this.decisiveSide(quorum);
+    return writeVerdict(decisive.quorum, decisive.tally);
+  }
+
+  /** Returns the quorum and the count that decide the write: while N changes, those that are further from success. */
+  decisiveSide(quorum: Quorum): { readonly quorum: Quorum; readonly tally: Tally } {
+    const { targets, preferences } = this;
+    const { resize } = preferences;
+    const current = { quorum, tally: tallyOf(targets, preferences) };
+    if (resize === undefined) return current;
+    const other = {
+      quorum: quorumFor(quorum, resize.replicas),
+      tally: tallyOfSlots(targets, preferences, resize.slots),
+    };
+    const isOtherDecisive =
+      writeVerdict(quorum, current.tally).kind === 'met' ||
+      writeVerdict(other.quorum, other.tally).kind === 'impossible';
+    return isOtherDecisive ? other : current;
   }
 
   /** Whether every copy and hint that counts has been acknowledged or has failed. */

@@ -25,7 +25,7 @@ import { ReconnectWait, replicasOf } from '../rpc/reconnect-wait.ts';
 import { MintedWrite } from './minted.ts';
 import { nodeTimeoutMs } from './node-timeout.ts';
 import { Placement, hintSlotsOf, NO_REQUESTS, type Target } from './placement.ts';
-import { type Shortfall, shortfall, writeVerdict } from '../request/quorum.ts';
+import { quorumFor, type Shortfall, shortfall } from '../request/quorum.ts';
 import type { NodeView } from '../cluster/node-view.ts';
 import { pickFastest } from '../cluster/snitch.ts';
 
@@ -88,6 +88,8 @@ export class WriteOperation implements Operation {
   readonly tracedFor: number | undefined;
   private phase: Phase = 'leading';
   private readonly options: WriteOptions;
+  /** The request's quorum under the current N. */
+  private quorum: Quorum;
   private readonly placement = new Placement();
   private readonly reconnect = new ReconnectWait();
   private attempts: Attempt[] = [];
@@ -110,6 +112,7 @@ export class WriteOperation implements Operation {
     this.id = options.id;
     this.tracedFor = options.tracedFor;
     this.options = options;
+    this.quorum = options.quorum;
     this.minted = new MintedWrite(options.write, options.context, options.found);
   }
 
@@ -134,9 +137,10 @@ export class WriteOperation implements Operation {
     const vnode = vnodeOf(positionOf(this.options.key), env.ring.vnodes);
     const preferences = env.preferences(vnode);
     this.placement.preferences = preferences;
+    this.quorum = quorumFor(this.options.quorum, env.ring.topology.replicas);
     this.addTargets(env, preferences.owners, 'owner');
     this.addTargets(env, preferences.transitionReplicas, 'transition');
-    const verdict = writeVerdict(this.options.quorum, this.placement.tally());
+    const verdict = this.placement.verdict(this.quorum);
     this.reconnect.reset(env);
     if (verdict.kind === 'impossible' && (env.awaitsMembers || this.awaitsReplicas(env))) {
       this.phase = 'waiting';
@@ -517,7 +521,7 @@ export class WriteOperation implements Operation {
    */
   private evaluate(env: OperationEnv): void {
     if (this.phase === 'replicating') {
-      const verdict = writeVerdict(this.options.quorum, this.placement.tally());
+      const verdict = this.placement.verdict(this.quorum);
       if (verdict.kind === 'met') {
         this.succeed(env);
       } else if (verdict.kind === 'impossible' && !this.awaitsReplicas(env) && !this.mayGetLateReply()) {
@@ -578,7 +582,8 @@ export class WriteOperation implements Operation {
   }
 
   private reachable(from: Shortfall['from']): Shortfall {
-    return shortfall(this.options.quorum, this.placement.tally(), this.attempts.length > 0, from);
+    const { quorum, tally } = this.placement.decisiveSide(this.quorum);
+    return shortfall(quorum, tally, this.attempts.length > 0, from);
   }
 
   private fail(env: OperationEnv, failure: Failure): void {

@@ -2,7 +2,7 @@ import { unevenZones } from '@circlet/api/zones.ts';
 import { changeSchema, type ChangePlan, type ChangeProgress } from '@circlet/api/changes.ts';
 import { assert, unreachable } from '@circlet/shared/assert.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
-import type { Topology, TopologyDigest } from '@circlet/shared/ring/topology.ts';
+import { replicasChangeOf, type Topology, type TopologyDigest } from '@circlet/shared/ring/topology.ts';
 import type { TopologyChange, TopologyChangeResponse } from '../../core/admin/operator-requests.ts';
 import type { HttpRequest } from '../request.ts';
 import { ringOf } from '../cluster/cluster.ts';
@@ -12,27 +12,33 @@ import { NOT_READY, type Problem, invalidParameter } from '../../service/problem
 import type { HandlerResult } from '../problem-response.ts';
 import { uncachedReply, type Reply } from '../reply.ts';
 import { changeStatus, membersNotAlive } from '../cluster/change-status.ts';
-import { transferStats } from '../cluster/transfer-stats.ts';
+import { diskStats, transferStats } from '../cluster/transfer-stats.ts';
+import type { BucketReader } from '../../service/buckets/buckets.ts';
+import { type Checked, checkReplicas } from './replicas-checks.ts';
 
 export const CHANGE_BYTES_MAX = 64 * 1024;
 const DIGEST_PREFIX = '/v1/changes/';
 const CANCEL: TopologyChange = { verb: 'cancel', names: [], weight: 0 };
 
 /**
- * Handles `/v1/changes`: changes of the members and their weights. An operator first plans a change, then
+ * Handles `/v1/changes`: changes of the members, their weights, and N. An operator first plans a change, then
  * commits the plan's digest. The digest identifies the topology that would start the change, so a plan that
  * has become outdated is refused.
  */
 export class ChangeRequests {
   private readonly port: AdminPort;
+  private readonly buckets: BucketReader;
 
-  constructor(port: AdminPort) {
+  constructor(port: AdminPort, buckets: BucketReader) {
+    this.buckets = buckets;
     this.port = port;
   }
 
   async plan(request: HttpRequest): Promise<HandlerResult> {
     const { change } = await parseChange(request);
-    return this.respond(await this.port.change(change, undefined), undefined);
+    const checked = await this.check(change);
+    if ('refusal' in checked) return { problem: refused(checked.refusal), headers: {} };
+    return this.respond(await this.port.change(change, undefined), undefined, checked.warnings);
   }
 
   async commit(request: HttpRequest): Promise<HandlerResult> {
@@ -46,7 +52,18 @@ export class ChangeRequests {
       const lost = planned.document === undefined ? [] : this.givenUp(planned.document);
       if (lost.length > 0) return { problem: hintLossProblem(lost), headers: {} };
     }
+    const checked = await this.check(change);
+    if ('refusal' in checked) return { problem: refused(checked.refusal), headers: {} };
     return this.respond(await this.port.change(change, digest), digest);
+  }
+
+  /** It comes before the request to a member, because one of an earlier release would not respond to that. */
+  private async check(change: TopologyChange): Promise<Checked> {
+    const { ring } = this.port.cluster;
+    // In the other cases the member refuses the change, or reports that it was already committed.
+    const mayBegin =
+      change.verb === 'replicas' && ring?.isMoving === false && ring.topology.replicas !== change.replicas;
+    return mayBegin ? await checkReplicas(this.port, this.buckets, change.replicas) : { warnings: [] };
   }
 
   /** Plans and commits in one request, because a cancellation needs no preview. */
@@ -84,7 +101,11 @@ export class ChangeRequests {
       .filter(({ keys }) => keys !== 0);
   }
 
-  private respond(response: TopologyChangeResponse, planDigest: TopologyDigest | undefined): HandlerResult {
+  private respond(
+    response: TopologyChangeResponse,
+    planDigest: TopologyDigest | undefined,
+    checkWarnings: readonly string[] = [],
+  ): HandlerResult {
     if (response.kind === 'noResponse')
       return { problem: noResponseProblem(response.why, planDigest !== undefined), headers: {} };
     const { status, document, epoch, reason } = response;
@@ -94,7 +115,9 @@ export class ChangeRequests {
       case 'planned':
         assert(document !== undefined, 'a plan has a document');
         const ring = ringOf(this.port.cluster);
-        const uneven = unevenZones(document.members, document.replicas);
+        const replicasChange = replicasChangeOf(document);
+        const uneven = unevenZones(document.members, replicasChange?.to ?? document.replicas);
+        const warnings = uneven === undefined ? checkWarnings : [...checkWarnings, uneven];
         return uncachedReply(200, {
           status,
           digest: hexOf(response.digest),
@@ -108,7 +131,8 @@ export class ChangeRequests {
             ring,
             document.members.filter(({ name }) => ring.member(name) !== undefined),
           ),
-          ...(uneven !== undefined && { warnings: [uneven] }),
+          ...(warnings.length > 0 && { warnings: [...warnings] }),
+          ...(replicasChange !== undefined && { replicasChange, disk: diskStats(document, this.bytesOf) }),
         } satisfies ChangePlan);
       case 'proposed':
         return uncachedReply(202, {
@@ -133,13 +157,14 @@ async function parseChange(
   checkOrigin(request);
   const parsed = changeSchema.safeParse(await jsonBody(request, CHANGE_BYTES_MAX));
   if (parsed.success) {
+    if (parsed.data.verb === 'replicas') return { change: parsed.data, losesData: false };
     const { loseData = false, ...change } = { loseData: undefined, ...parsed.data };
     return { change: { names: [], weight: 0, ...change }, losesData: loseData };
   }
   const [field] = parsed.error.issues[0]?.path ?? [];
   throw invalidParameter(
-    field === 'names' || field === 'weight' || field === 'verb' ? field : 'body',
-    'A change is {"verb": "join" | "leave", "names": [1 to 32 different names]}, {"verb": "replace", "names": [old, new], "loseData": true?}, {"verb": "weight", "names": [name], "weight": 1 to 64} or {"verb": "cancel"}. Other fields are not allowed.',
+    field === 'names' || field === 'weight' || field === 'replicas' || field === 'verb' ? field : 'body',
+    'A change is {"verb": "join" | "leave", "names": [1 to 32 different names]}, {"verb": "replace", "names": [old, new], "loseData": true?}, {"verb": "weight", "names": [name], "weight": 1 to 64}, {"verb": "replicas", "replicas": 1 to 7} or {"verb": "cancel"}. Other fields are not allowed.',
   );
 }
 

@@ -1,5 +1,5 @@
 import type { ChangeStatus } from '@circlet/api/changes.ts';
-import { NO_NODE, type Ring, type Topology } from '@circlet/shared/ring/topology.ts';
+import { NO_NODE, replicasChangeOf, type Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { ClusterView } from '../../service/port.ts';
 import { livenessOf } from './node-stats.ts';
 import { transferStats } from './transfer-stats.ts';
@@ -10,10 +10,16 @@ export function changeStatus(cluster: ClusterView, ring: Ring): ChangeStatus {
   const isRefilling = members.some(({ state }) => state === 'refilling');
   const phase = move?.phase ?? (isRefilling ? 'refilling' : null);
   const transfers = transferStats(ring.topology, (name) => cluster.node(name).lastReport?.bytes);
-  const receivers = [...new Set(transfers.map(({ to }) => to))];
+  const replicasChange = replicasChangeOf(ring.topology);
+  // Under a lower N, the remaining owners receive no new vnode, but they fetch what they have missed.
+  const remaining = members
+    .map(({ name }) => name)
+    .filter((name) => ring.topology.owners.some((_, vnode) => ring.outlastsShrinking(vnode, name)));
+  const receivers = [...new Set([...transfers.map(({ to }) => to), ...remaining])];
   return {
     epoch,
     phase,
+    replicasChange,
     waitsFor: membersNotAlive(cluster, ring, members),
     full: receivers.filter((name) => cluster.node(name).lastReport?.writable === false),
     transfers,

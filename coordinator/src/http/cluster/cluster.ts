@@ -1,7 +1,7 @@
 import type { ClusterSummary, KeyLocation, NodeList, RingLayout } from '@circlet/api/cluster.ts';
 import { BUCKET_BYTES_MAX, KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { positionHex, positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import type { Ring } from '@circlet/shared/ring/topology.ts';
+import { replicasChangeOf, type Ring } from '@circlet/shared/ring/topology.ts';
 import type { HttpRequest } from '../request.ts';
 import { isoTimeOf } from '../parse/http-date.ts';
 import { atomicKeyOf, bucketOf, keyInPath } from '../parse/key-path.ts';
@@ -38,6 +38,7 @@ export class ClusterHandler {
       epoch,
       partitions: ring.vnodes,
       replicas,
+      replicasChange: replicasChangeOf(ring.topology),
       limits: { valueBytes: this.valueBytesMax, keyBytes: KEY_BYTES_MAX, bucketBytes: BUCKET_BYTES_MAX },
       nodes: {
         up,

@@ -1,5 +1,5 @@
-import type { TransferStats } from '@circlet/api/changes.ts';
-import { transfersOf } from '@circlet/shared/placement/change.ts';
+import type { DiskStats, TransferStats } from '@circlet/api/changes.ts';
+import { finishChange, switchReads, transfersOf } from '@circlet/shared/placement/change.ts';
 import { NO_NODE, type Topology } from '@circlet/shared/ring/topology.ts';
 
 /**
@@ -25,6 +25,36 @@ export function transferStats(
   return [...pairs]
     .toSorted(([a], [b]) => (a < b ? -1 : 1))
     .map(([, { bytes, ...pair }]) => ({ ...pair, bytes: bytes === null ? null : Math.round(bytes) }));
+}
+
+/** Estimates the size of each member's data before, during and after the move that `topology` begins. */
+export function diskStats(topology: Topology, bytesOf: (name: string) => number | undefined): DiskStats[] {
+  const before = namesOf(topology);
+  const vnodeBytes = bytesOfVnodes(before, bytesOf);
+  const sizes = before.map((names) =>
+    names.map((name) => vnodeBytes.get(name)).find((bytes) => bytes !== undefined),
+  );
+  let end = topology;
+  while (end.move !== undefined) end = finishChange(switchReads(end));
+  const after = namesOf(end);
+  return topology.members.map(({ name: node }) => {
+    const bytes = bytesOf(node);
+    if (bytes === undefined || sizes.includes(undefined))
+      return { node, bytes: null, peakBytes: null, afterBytes: null };
+    const isNew = (vnode: number) =>
+      after[vnode]?.includes(node) === true && before[vnode]?.includes(node) !== true;
+    const added = sizes.reduce((sum: number, size = 0, vnode) => (isNew(vnode) ? sum + size : sum), 0);
+    const given = before.filter(
+      (names, vnode) => names.includes(node) && after[vnode]?.includes(node) !== true,
+    );
+    const dropped = given.length * (vnodeBytes.get(node) ?? 0);
+    return {
+      node,
+      bytes,
+      peakBytes: Math.round(bytes + added),
+      afterBytes: Math.round(bytes + added - dropped),
+    };
+  });
 }
 
 interface VnodeCopy {

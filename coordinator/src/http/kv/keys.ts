@@ -178,7 +178,7 @@ class Page {
     const timeoutMs = Math.max(TIMEOUT_MS_MIN, Math.floor(this.leftMs / 2));
     const atMs = nowMs();
     if (atMs === undefined) throw new Refused(port.cluster.ring === undefined ? NOT_READY : CLOCK_UNKNOWN);
-    const listing = await port.list({ ...range, r: quorum.r, atMs, timeoutMs });
+    const listing = await port.list({ ...range, r: quorum.r, rShare: quorum.shares?.r, atMs, timeoutMs });
     if (listing.kind === 'noResponse') throw new Refused(LISTING_PROBLEMS[listing.why]);
     for (const vnode of listing.missing) this.missing.add(vnode);
     this.next = listing.next;

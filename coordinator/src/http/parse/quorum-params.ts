@@ -7,7 +7,8 @@ import {
   TIMEOUT_MS_MIN,
 } from '@circlet/shared/protocol/limits.ts';
 import type * as z from 'zod';
-import type { Quorum } from '../../core/client.ts';
+import type { Quorum, Share } from '../../core/client.ts';
+import { countFor } from '../../core/request/quorum.ts';
 import { parseQuery } from './query.ts';
 import { invalidParameter } from '../../service/problems.ts';
 import { type QuorumDefaults, NO_QUORUM_DEFAULTS } from '../../service/buckets/quorum-defaults.ts';
@@ -182,20 +183,17 @@ function quorumOf({ r, w, pr, pw, timeout, sloppy }: Parsed, replicas: number): 
     pw: pw === undefined ? 0 : countOf(pw, replicas),
     sloppy: sloppy !== 'false',
     timeoutMs: timeout ?? TIMEOUT_MS_DEFAULT,
+    shares: { r: shareOf(r ?? 'quorum'), w: shareOf(w ?? 'quorum'), pr: shareOf(pr), pw: shareOf(pw) },
   };
 }
 
+function shareOf(text: string | undefined): Share | undefined {
+  return text === 'quorum' || text === 'all' ? text : undefined;
+}
+
+/** A query's numbers are at most N. A bucket's can be higher, if it was set at the moment that N was lowered. */
 function countOf(text: string, replicas: number): number {
-  switch (text) {
-    case 'quorum':
-      return Math.floor(replicas / 2) + 1;
-    case 'all':
-      return replicas;
-    case 'one':
-      return 1;
-    default:
-      return Number(text);
-  }
+  return countFor(text === 'one' ? 1 : Number(text), shareOf(text), replicas);
 }
 
 type QueryRules = ReturnType<typeof querySchemas> & { readonly defaults: ObjectParams };

@@ -49,6 +49,8 @@ const RETRY_MS = 250;
 /** The timeout of a refresh, which requests may be waiting for. */
 const READ_TIMEOUT_MS = 250;
 
+export type BucketReader = Pick<Buckets, 'readAll'>;
+
 type Change = (stored: BucketEntry['properties']) => BucketEntry['properties'];
 
 export interface BucketsOptions extends StoredRegistryOptions {

@@ -2,6 +2,7 @@ import { fullKey } from '@circlet/shared/ring/key.ts';
 import type { Quorum } from '../../core/client.ts';
 import { SIBLINGS_RESPONSE_BYTES_MAX } from '../limits.ts';
 import { encodeBody, NO_META } from '../../core/request/body.ts';
+import { majorityOfOwners } from '../../core/request/quorum.ts';
 import type { ObjectRequests, ClientContext } from '../object-requests.ts';
 import { type Problem, Refused } from '../problems.ts';
 import {
@@ -88,17 +89,9 @@ export class StoredRegistry {
 
   /** A majority read counts only owners, because a fallback's hint can be older than what every owner has. */
   private quorum(timeoutMs: number, needsMajority: boolean): Quorum {
-    const majority = Math.floor(this.options.replicas() / 2) + 1;
-    const owners = needsMajority ? majority : 0;
-    return {
-      r: majority,
-      rIsExplicit: needsMajority,
-      w: majority,
-      pr: owners,
-      pw: owners,
-      sloppy: true,
-      timeoutMs,
-    };
+    const majority = { ...majorityOfOwners(this.options.replicas(), timeoutMs), sloppy: true };
+    if (needsMajority) return majority;
+    return { ...majority, rIsExplicit: false, pr: 0, pw: 0, shares: { r: 'quorum', w: 'quorum' } };
   }
 }
 

@@ -53,6 +53,8 @@ interface TopologyState {
   /** Kept here because it shares the build of the trees, and relies on the scrub. */
   readonly usage: Usage;
   readonly scrub: Scrub;
+  /** An extra pass of the scrub, before a lower N takes effect. */
+  readonly verifier: Scrub | undefined;
   readonly exchange: MerkleExchange;
 }
 
@@ -120,7 +122,10 @@ export class AntiEntropy {
       (prefix, nowMs) => this.onCorruptRow(prefix, nowMs),
     );
     const usage = Usage.adopt(before?.usage, store, trees, ring, wallMs);
-    this.state = { ring, trees, usage, scrub, exchange };
+    const isKept = ring.topology.owners.some((_, vnode) => ring.outlastsShrinking(vnode, name));
+    const mustVerify = isKept && ring.topology.move?.phase === 'filling';
+    const verifier = mustVerify ? new Scrub(store, trees, ring.vnodes, () => false) : undefined;
+    this.state = { ring, trees, usage, scrub, verifier, exchange };
     return trees;
   }
 
@@ -142,10 +147,27 @@ export class AntiEntropy {
     const { repair, name } = this.options;
     const ring = this.state?.ring;
     if (repair === undefined || ring?.topology.move?.phase !== 'switching') return false;
-    return this.repairs.awaitsPreviousOwner((prefix) => {
-      const { vnode } = rangeOf(prefix, 0, ring.vnodes);
-      return ring.isOwner(vnode, name) ? ring.transitionReplicas(vnode)[ring.slotOf(vnode, name)] : undefined;
-    });
+    return this.repairs.awaitsPreviousOwner((prefix) =>
+      ring.previousOwners(rangeOf(prefix, 0, ring.vnodes).vnode, name),
+    );
+  }
+
+  get vnodesToVerify(): number {
+    return this.state?.verifier === undefined ? 0 : this.state.ring.vnodes;
+  }
+
+  get unverifiedVnodes(): number {
+    return this.state?.verifier?.unverifiedVnodes ?? 0;
+  }
+
+  /**
+   * Reads the next rows before other owners drop their copies (rule 38). A fetch compares Merkle trees, in which a row
+   * that has silently gone bad still looks intact.
+   */
+  verify(step: Step, { rows }: StepSize): Work | undefined {
+    const { state } = this;
+    if (state?.verifier === undefined || this.unverifiedVnodes === 0) return undefined;
+    return this.scrub(step, state, state.verifier, rows);
   }
 
   /** The number of rows with something to reap, as far as the scrub has seen. */
@@ -198,7 +220,7 @@ export class AntiEntropy {
       this.nextRoundMs = Math.max(this.nextRoundMs + repair.everyMs, monoMs);
       this.beginRound(step, state, isAlive);
     }
-    this.scrub(step, state, repair);
+    this.scrub(step, state, state.scrub, repair.scrubRowsPerSecond);
     this.requestRepairs(step, state);
     this.scheduleSlice(step, state);
   }
@@ -320,17 +342,18 @@ export class AntiEntropy {
 
   // ---- corrupt rows ----
 
-  private scrub(step: Step, { scrub, usage }: TopologyState, { scrubRowsPerSecond }: RepairOptions): void {
+  private scrub(step: Step, { usage }: TopologyState, scrub: Scrub, rows: number): Work {
     const { monoMs } = step.now;
-    const { suspects, vanished, unindexed } = scrub.runSlice(scrubRowsPerSecond, step.now);
+    const { suspects, vanished, unindexed, read } = scrub.runSlice(rows, step.now);
     for (const prefix of suspects) this.onCorruptRow(prefix, monoMs);
     if (vanished > 0) step.effects.push(log('alarm', 'rows_vanished', { leaves: vanished }));
     if (vanished > 0) usage.discard(monoMs);
     // A scan for changes has passed over such rows.
     if (vanished > 0 || unindexed.length > 0) this.replicas.changes.outdateAll();
-    if (unindexed.length === 0 || this.options.store.readOnly) return;
+    if (unindexed.length === 0 || this.options.store.readOnly) return read;
     step.effects.push(log('alarm', 'names_damaged', { names: unindexed.length }));
     for (const at of unindexed) this.options.store.reindex(at);
+    return read;
   }
 
   private requestRepairs(step: Step, { ring }: TopologyState): void {

@@ -1,3 +1,5 @@
+import { CHANGED_MAX } from '@circlet/shared/protocol/change.ts';
+import { COORDINATOR_HEARTBEAT_ID } from '@circlet/shared/protocol/heartbeat.ts';
 import { send, type Step } from '../effects.ts';
 
 /**
@@ -11,20 +13,26 @@ const KNOWN_MS = 10_000;
  * route changes.
  */
 export class Coordinators {
-  /** The time of each coordinator's last heartbeat, by name, oldest first. */
-  private readonly lastHeartbeatMs = new Map<string, number>();
+  /** Each coordinator's last heartbeat, by name, oldest first. */
+  private readonly lastHeartbeats = new Map<string, { readonly id: number; readonly atMs: number }>();
 
-  onHeartbeat(name: string, nowMs: number): void {
-    this.lastHeartbeatMs.delete(name);
-    this.lastHeartbeatMs.set(name, nowMs);
-    for (const [oldest, ms] of this.lastHeartbeatMs) {
-      if (nowMs - ms < KNOWN_MS) break;
-      this.lastHeartbeatMs.delete(oldest);
+  onHeartbeat(name: string, id: number, nowMs: number): void {
+    this.lastHeartbeats.delete(name);
+    this.lastHeartbeats.set(name, { id, atMs: nowMs });
+    for (const [oldest, { atMs }] of this.lastHeartbeats) {
+      if (nowMs - atMs < KNOWN_MS) break;
+      this.lastHeartbeats.delete(oldest);
     }
   }
 
+  /** The coordinators whose release cannot follow a change of N. */
+  get ofEarlierRelease(): readonly string[] {
+    const earlier = [...this.lastHeartbeats].filter(([, { id }]) => id < COORDINATOR_HEARTBEAT_ID);
+    return earlier.slice(0, CHANGED_MAX).map(([name]) => name);
+  }
+
   announceReroute({ effects }: Step): void {
-    for (const name of this.lastHeartbeatMs.keys())
+    for (const name of this.lastHeartbeats.keys())
       effects.push(send({ role: 'coordinator', name }, { kind: 'rerouted' }));
   }
 }

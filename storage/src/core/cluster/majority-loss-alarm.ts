@@ -110,6 +110,11 @@ export function lostMajorities(
       .owners(vnode)
       .map((owner, slot) => [owner, formerOwners[slot]].filter((name) => name !== undefined))
       .filter((owners) => owners.every((name) => lacking.has(name)));
+    // While N switches, every operation is on a majority of the old N as well.
+    const old = move?.phase === 'switching' ? move.resize : undefined;
+    const oldOwners = ring.writeReplicas(vnode).slice(0, old?.replicas);
+    if (old !== undefined && oldOwners.filter((name) => lacking.has(name)).length <= old.replicas / 2)
+      continue;
     if (slots.length > replicas / 2) lost.set(vnode, slots.flat());
   }
   return lost;

@@ -3,9 +3,16 @@ import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, prefixOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { HintPage } from '@circlet/shared/protocol/hint.ts';
-import { REPLICAS_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
-import { type TallyEntry, HintTally, type HintBacklog, type SlotId } from './hint-tally.ts';
+import {
+  addressOfHint,
+  type HintAddress,
+  type HintBacklog,
+  HintTally,
+  partsOfAddress,
+  type TallyEntry,
+} from './hint-tally.ts';
+import { HintTargets } from './hint-targets.ts';
 import type { StoredRow } from '../replica/replica.ts';
 import { decodeRow, encodeRow, type Row } from '../store/row.ts';
 import { paginate, partsOfRow } from '../transfer/state-parts.ts';
@@ -35,8 +42,7 @@ export interface HintObserver {
 export class HintLedger {
   private readonly store: Store;
   private ring: Ring;
-  /** The nodes of each slot, indexed by {@link SlotId}. */
-  private nodes: readonly (readonly string[])[];
+  private nodes: HintTargets;
   private readonly tally = new HintTally();
   /** The position of the background scan. */
   private cursor: Locator | undefined;
@@ -49,7 +55,7 @@ export class HintLedger {
   constructor(store: Store, ring: Ring) {
     this.store = store;
     this.ring = ring;
-    this.nodes = nodesOf(ring);
+    this.nodes = new HintTargets(ring);
     this.recount();
   }
 
@@ -60,10 +66,10 @@ export class HintLedger {
   adopt(ring: Ring): void {
     const isOfSameCluster = ring.topology.generation === this.ring.topology.generation;
     this.ring = ring;
-    this.nodes = nodesOf(ring);
+    this.nodes = new HintTargets(ring);
     this.cursor = undefined;
     // Vnode numbers and epochs are comparable only within one cluster generation.
-    if (isOfSameCluster) this.tally.reassign(this.nodes);
+    if (isOfSameCluster) this.tally.reassign(this.nodes.of);
     else this.recount();
   }
 
@@ -80,17 +86,21 @@ export class HintLedger {
    * Returns whether hints held here must delay the next phase of a move. Before reads switch, those are hints
    * for transition replicas. Afterwards they are hints for other slots of a vnode in which this node has
    * taken over a slot: once the old owner drops its row, two of the write's copies would be on this one disk.
+   * A change of N waits for every hint.
    */
   blocksMove(self: string): boolean {
     const { ring } = this;
     const { members, move } = ring.topology;
     if (move === undefined) return false;
-    const isSecondCopy = (slotId: SlotId) => {
-      const [vnode, slot] = [Math.floor(slotId / REPLICAS_MAX), slotId % REPLICAS_MAX];
+    if (move.resize !== undefined) return this.held > 0;
+    const isSecondCopy = (address: HintAddress) => {
+      const { vnode, slots } = partsOfAddress(address);
       const own = ring.slotOf(vnode, self);
-      return slot !== own && ring.isOwner(vnode, self) && ring.transitionReplicas(vnode)[own] !== undefined;
+      return (
+        slots !== 1 << own && ring.isOwner(vnode, self) && ring.transitionReplicas(vnode)[own] !== undefined
+      );
     };
-    if (move.phase === 'switching') return this.tally.slotIds.some(isSecondCopy);
+    if (move.phase === 'switching') return this.tally.addresses.some(isSecondCopy);
     const transitionMembers = new Set(move.transitionReplicas.flat());
     return members.some(({ name }, i) => transitionMembers.has(i) && this.countFor(name) > 0);
   }
@@ -210,8 +220,7 @@ export class HintLedger {
 
   /**
    * Scans the next few hundred hints. A complete pass refreshes the age of the oldest hint. The scan deletes
-   * corrupt hints, and hints whose only target is a slot that was to be added and never was. Returns the
-   * number of corrupt hints found since the last call.
+   * corrupt hints, and any that has no target. Returns the number of corrupt hints found since the last call.
    */
   scanSlice(): number {
     const limits = { entries: SLICE_ROWS, bytes: SLICE_BYTES };
@@ -270,20 +279,15 @@ export class HintLedger {
   }
 
   /** Returns the nodes of the hint's target slots that have not acknowledged it. */
-  private targetsOf(key: FullKey, row: Row, slotIds = this.slotIdsOf(key, row)): readonly string[] {
-    const names = slotIds.flatMap((slotId) => this.nodes[slotId] ?? NO_NODE);
+  private targetsOf(key: FullKey, row: Row, address = this.addressOf(key, row)): readonly string[] {
+    const names = this.nodes.of(address);
     const covered = this.coveredNow(row);
     if (covered.length === 0) return names;
     return names.filter((name) => !covered.includes(this.ring.member(name)?.disk ?? ''));
   }
 
-  /** Returns the hint's target slots. */
-  private slotIdsOf(key: FullKey, { hintSlots }: Row): readonly SlotId[] {
-    const first = this.vnode(key) * REPLICAS_MAX;
-    const slotIds: SlotId[] = [];
-    for (let slot = 0; slot < REPLICAS_MAX; slot++)
-      if ((hintSlots & (1 << slot)) !== 0) slotIds.push(first + slot);
-    return slotIds;
+  private addressOf(key: FullKey, { hintSlots }: Row): HintAddress {
+    return addressOfHint(this.vnode(key), hintSlots);
   }
 
   /** Removes the slots whose nodes have all acknowledged the hint, and those nodes' disks from `covered`. */
@@ -294,18 +298,14 @@ export class HintLedger {
       (slots, name) => slots | (1 << ring.slotOf(vnode, name)),
       0,
     );
-    const hasRemainingSlot = (name: string) => (remainingSlots & (1 << ring.slotOf(vnode, name))) !== 0;
-    const disks = ring
-      .writeReplicas(vnode)
-      .filter(hasRemainingSlot)
-      .map((name) => ring.member(name)?.disk);
+    const disks = this.nodes.of(addressOfHint(vnode, remainingSlots)).map((name) => ring.member(name)?.disk);
     return { ...row, hintSlots: remainingSlots, covered: row.covered.filter((disk) => disks.includes(disk)) };
   }
 
   private tallyEntry(key: FullKey, row: Row): TallyEntry {
-    const slotIds = this.slotIdsOf(key, row);
-    const targets = this.targetsOf(key, row, slotIds);
-    return { slotIds, targets, bytes: bytesOf(key, row), hintedAtMs: row.hintedAtMs };
+    const address = this.addressOf(key, row);
+    const targets = this.targetsOf(key, row, address);
+    return { address, targets, bytes: bytesOf(key, row), hintedAtMs: row.hintedAtMs };
   }
 
   private vnode(key: FullKey): number {
@@ -318,17 +318,6 @@ export interface Discarded {
   readonly bytes: number;
   /** Where to continue; undefined at the end of the table. */
   readonly reached: Locator | undefined;
-}
-
-/** Returns the nodes of each slot, indexed by {@link SlotId}. A moving slot has two. */
-function nodesOf(ring: Ring): readonly (readonly string[])[] {
-  return ring.topology.owners.flatMap((_, vnode) => {
-    const owners = ring.owners(vnode);
-    const transitionReplicas = ring.transitionReplicas(vnode);
-    return Array.from({ length: REPLICAS_MAX }, (__, slot) =>
-      [owners[slot], transitionReplicas[slot]].filter((name) => name !== undefined),
-    );
-  });
 }
 
 function bytesOf(key: FullKey, { state }: Row): number {

@@ -7,14 +7,21 @@ export interface HintBacklog {
   readonly oldestAtMs: number;
 }
 
-/** Identifies a slot across the ring: `vnode * REPLICAS_MAX + slot`. */
-export type SlotId = number;
+/** A hint's vnode and target slots, as one number. All hints with one address go to the same nodes. */
+export type HintAddress = number;
+
+export function addressOfHint(vnode: number, slots: number): HintAddress {
+  return vnode * 256 + slots;
+}
+
+export function partsOfAddress(address: HintAddress): { readonly vnode: number; readonly slots: number } {
+  return { vnode: Math.floor(address / 256), slots: address % 256 };
+}
 
 /** One hint's contribution to the totals. */
 export interface TallyEntry {
-  /** The hint's target slots. */
-  readonly slotIds: readonly SlotId[];
-  /** The nodes of those slots that have not acknowledged the hint. */
+  readonly address: HintAddress;
+  /** The nodes of that address that have not acknowledged the hint. */
   readonly targets: readonly string[];
   readonly bytes: number;
   readonly hintedAtMs: number;
@@ -22,12 +29,12 @@ export interface TallyEntry {
 
 /**
  * The totals of a ledger's hints, counted from the rows once and then updated with each change. They are kept
- * per slot as well as per target, so the totals for new owners are known without reading any hint.
+ * per address as well as per target, so the totals for new owners are known without reading any hint.
  */
 export class HintTally {
   /** The size of all hints, each counted once however many targets it has. */
   bytes = 0;
-  private readonly bySlot = new Sums<SlotId>();
+  private readonly byAddress = new Sums<HintAddress>();
   private readonly byTarget = new Sums<string>();
 
   /** The backlog of each target, in name order. */
@@ -41,21 +48,21 @@ export class HintTally {
     return this.byTarget.all.get(target)?.keys ?? 0;
   }
 
-  /** The slots that have hints. */
-  get slotIds(): readonly SlotId[] {
-    return [...this.bySlot.all.keys()];
+  /** The addresses that have hints. */
+  get addresses(): readonly HintAddress[] {
+    return [...this.byAddress.all.keys()];
   }
 
-  add({ slotIds, targets, bytes, hintedAtMs }: TallyEntry): void {
+  add({ address, targets, bytes, hintedAtMs }: TallyEntry): void {
     this.bytes += bytes;
     const one = { keys: 1, bytes, oldestAtMs: hintedAtMs };
-    for (const slotId of slotIds) this.bySlot.add(slotId, one);
+    this.byAddress.add(address, one);
     for (const target of targets) this.byTarget.add(target, one);
   }
 
-  remove({ slotIds, targets, bytes }: TallyEntry): void {
+  remove({ address, targets, bytes }: TallyEntry): void {
     this.bytes -= bytes;
-    for (const slotId of slotIds) this.bySlot.remove(slotId, bytes);
+    this.byAddress.remove(address, bytes);
     for (const target of targets) this.byTarget.remove(target, bytes);
   }
 
@@ -63,28 +70,28 @@ export class HintTally {
    * Recomputes the per-target totals for a new topology, in which no node has acknowledged anything. The scan
    * starts over.
    */
-  reassign(nodes: readonly (readonly string[])[]): void {
+  reassign(nodesOf: (address: HintAddress) => readonly string[]): void {
     this.byTarget.clear();
-    this.bySlot.oldestInScan.clear();
-    for (const [slotId, sum] of this.bySlot.all)
-      for (const target of nodes[slotId] ?? []) this.byTarget.add(target, sum);
+    this.byAddress.oldestInScan.clear();
+    for (const [address, sum] of this.byAddress.all)
+      for (const target of nodesOf(address)) this.byTarget.add(target, sum);
   }
 
   /** Records the age of a hint that the current scan visited, or that was written during the scan. */
-  noteAge({ slotIds, targets, hintedAtMs }: TallyEntry): void {
-    for (const slotId of slotIds) this.bySlot.noteAge(slotId, hintedAtMs);
+  noteAge({ address, targets, hintedAtMs }: TallyEntry): void {
+    this.byAddress.noteAge(address, hintedAtMs);
     for (const target of targets) this.byTarget.noteAge(target, hintedAtMs);
   }
 
   /** Ends a complete scan: the oldest times that it saw replace the previous ones. */
   endScan(): void {
-    this.bySlot.endScan();
+    this.byAddress.endScan();
     this.byTarget.endScan();
   }
 
   clear(): void {
     this.bytes = 0;
-    this.bySlot.clear();
+    this.byAddress.clear();
     this.byTarget.clear();
   }
 }

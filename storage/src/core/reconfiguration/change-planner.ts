@@ -1,7 +1,11 @@
 import { unreachable } from '@circlet/shared/assert.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { Liveness } from '@circlet/shared/swim/member.ts';
-import type { ChangeRequestMessage, ChangeResponse } from '@circlet/shared/protocol/change.ts';
+import type {
+  ChangeRequestMessage,
+  ChangeResponse,
+  ReplicasRequestMessage,
+} from '@circlet/shared/protocol/change.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { NODES_MAX } from '@circlet/shared/protocol/limits.ts';
 import {
@@ -14,6 +18,7 @@ import {
 import { NO_TOPOLOGY, Ring, type Topology, type TopologyDigest } from '@circlet/shared/ring/topology.ts';
 
 export type Announcement = MessageOf<'candidate'> | MessageOf<'volunteer'>;
+export type PlanRequest = MessageOf<'changeRequest'> | MessageOf<'replicasRequest'>;
 
 /**
  * Plans topology changes: those that an operator requests, and automatic joins and zone corrections. A node
@@ -90,7 +95,7 @@ export class ChangePlanner {
 
   /** Returns the response to an operator's request, and the topology to propose, if any. */
   planRequested(
-    request: ChangeRequestMessage,
+    request: ChangeRequestMessage | ReplicasRequestMessage,
     nowMs: number,
     status: StatusOf,
     isProposing: boolean,
@@ -118,7 +123,13 @@ export class ChangePlanner {
     }
   }
 
-  private plan(topology: Topology, request: ChangeRequestMessage, nowMs: number, status: StatusOf): Topology {
+  private plan(
+    topology: Topology,
+    request: ChangeRequestMessage | ReplicasRequestMessage,
+    nowMs: number,
+    status: StatusOf,
+  ): Topology {
+    if ('replicas' in request) return beginChange(topology, { kind: 'replicas', replicas: request.replicas });
     const { verb, names, weight } = request;
     switch (verb) {
       case 'cancel':

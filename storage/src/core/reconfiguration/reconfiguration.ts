@@ -1,6 +1,5 @@
 import { beginChange, ChangeRefused, markRefilled, withDisk } from '@circlet/shared/placement/change.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
-import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Member, Ring, Topology } from '@circlet/shared/ring/topology.ts';
 import type { AntiEntropy } from '../anti-entropy/anti-entropy.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
@@ -14,7 +13,7 @@ import { RestoredRows } from '../refill/restored-rows.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import type { Store } from '../store/store.ts';
 import type { Job, Pacer, WorkKind } from '../transfer/pacer.ts';
-import type { ChangePlanner } from './change-planner.ts';
+import type { ChangePlanner, PlanRequest } from './change-planner.ts';
 import type { JoinAnnouncer } from './join-announcer.ts';
 import { MoveProgress } from './move-progress.ts';
 import type { TopologyProposer } from './topology-proposer.ts';
@@ -70,7 +69,7 @@ export class Reconfiguration {
 
   /** Runs once a second. */
   tick(step: Step): Topology | undefined {
-    const { gossip, planner, proposer, announcer, refillClient } = this.node;
+    const { gossip, planner, proposer, announcer, refillClient, antiEntropy } = this.node;
     const { ring, self } = this;
     // Sample these first, so that work in this tick is reported in the next.
     const isBlocked = this.isMoveBlocked;
@@ -78,6 +77,8 @@ export class Reconfiguration {
     if (this.hasOutdatedRows) return proposer.tick(step);
     if (!this.ownHints.isScanned)
       this.repeat(step, 'own hints', 'hint', (later, size) => this.ownHints.runSlice(later, size));
+    if (antiEntropy.unverifiedVnodes > 0)
+      this.repeat(step, 'verify', 'verify', (later, size) => antiEntropy.verify(later, size));
     refillClient.tick(step, ring, this.trees, (name) => gossip.status(name) === 'alive');
 
     const isFilled = refillClient.isDone && this.cleanup.allowsRefillToEnd;
@@ -114,7 +115,7 @@ export class Reconfiguration {
   }
 
   /** Plans or commits a change that an operator requested through a coordinator. */
-  onChangeRequest(step: Step, from: FrameHeader, request: MessageOf<'changeRequest'>): Topology | undefined {
+  onChangeRequest(step: Step, from: FrameHeader, request: PlanRequest): Topology | undefined {
     const { planner, proposer, gossip } = this.node;
     const plan = planner.planRequested(request, step.now.monoMs, gossip.confirmedStatus, proposer.isBusy);
     step.effects.push(send(addressOf(from), { kind: 'changeResponse', id: request.id, ...plan.response }));
@@ -138,11 +139,12 @@ export class Reconfiguration {
     return proposer.propose(step, beginChange(this.ring.topology, { kind: 'leave', names: [name] }));
   }
 
-  /** Whether the next phase of a move must wait for hints held here, or for the repair of a corrupt row. */
+  /** Whether the next phase of a move must wait for hints held here, or for rows to be verified or repaired. */
   private get isMoveBlocked(): boolean {
     const { hints, self } = this;
     const wouldStrandHints = self.state === 'leaving' && hints.held > 0;
-    return hints.blocksMove(self.name) || wouldStrandHints || this.node.antiEntropy.needsPreviousOwner;
+    const { needsPreviousOwner, unverifiedVnodes } = this.node.antiEntropy;
+    return hints.blocksMove(self.name) || wouldStrandHints || needsPreviousOwner || unverifiedVnodes > 0;
   }
 
   /**

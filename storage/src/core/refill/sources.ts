@@ -13,6 +13,7 @@ export interface Source {
  *     or its last commits   them (rule 13), and any transition replica, which may have the only copy left
  *     it is to own a slot   the slot's owner first, then the others, for rows that the owner lost unnoticed
  *     it now owns a slot    the previous owner once more, which is about to drop writes that only it received
+ *     N is being lowered    every other replica, in both phases: a smaller quorum must find every write (rule 38)
  */
 export function sourcesOf(ring: Ring, name: string, fromAll: boolean): readonly Source[] {
   const hasLost = fromAll || isRefilling(ring, name);
@@ -28,14 +29,15 @@ function replicasToFetchFrom(ring: Ring, vnode: number, name: string, hasLost: b
   const owners = ring.owners(vnode);
   const slot = ring.slotOf(vnode, name);
   if (slot < 0) return [];
-  if (hasLost) return ring.writeReplicas(vnode).filter((replica) => replica !== name);
+  const others = ring.writeReplicas(vnode).filter((replica) => replica !== name);
+  if (hasLost) return others;
   // Skip a refilling owner: its old rows come from the others, and both nodes of its slot received the later
   // writes.
   const isIntact = (owner: string | undefined): owner is string =>
     owner !== undefined && !isRefilling(ring, owner);
+  if (ring.outlastsShrinking(vnode, name)) return others.filter(isIntact);
+  if (owners[slot] === name) return ring.previousOwners(vnode, name).filter(isIntact);
   const phase = ring.topology.move?.phase;
-  if (owners[slot] === name)
-    return [phase === 'switching' ? ring.transitionReplicas(vnode)[slot] : undefined].filter(isIntact);
   return phase === 'filling' ? [owners[slot], ...owners.toSpliced(slot, 1)].filter(isIntact) : [];
 }
 

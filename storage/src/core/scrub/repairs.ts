@@ -25,12 +25,11 @@ export class Repairs {
     return this.repairs.size;
   }
 
-  /** Returns whether a repair still awaits a response from the previous owner of its position. */
-  awaitsPreviousOwner(previousOwnerOf: (prefix: number) => string | undefined): boolean {
+  /** Returns whether a repair still awaits a response from a previous owner of its position. */
+  awaitsPreviousOwner(previousOwnersOf: (prefix: number) => readonly string[]): boolean {
     if (this.repairs.size >= REPAIRS_MAX) return true;
     return [...this.repairs].some(([prefix, { id, isMissing, waiting }]) => {
-      const previous = isMissing ? previousOwnerOf(prefix) : undefined;
-      return previous !== undefined && (id === 0 || waiting.has(previous));
+      return isMissing && previousOwnersOf(prefix).some((previous) => id === 0 || waiting.has(previous));
     });
   }
 

@@ -6,7 +6,8 @@ import type { Now } from '@circlet/shared/host/machine.ts';
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { isPrunable } from '@circlet/shared/causality/prune.ts';
 import { decodeRow, stateOf } from '../store/row.ts';
-import type { Entry, Locator, Store } from '../store/store.ts';
+import { type Entry, type Locator, type Store, valueBytes } from '../store/store.ts';
+import type { StepSize } from '../transfer/pacer.ts';
 import { hashOf, type Trees } from '../anti-entropy/trees.ts';
 
 export interface ScrubFindings {
@@ -16,6 +17,7 @@ export interface ScrubFindings {
   readonly vanished: number;
   /** Rows that are missing from the key index, so that listings would omit them. */
   readonly unindexed: readonly Locator[];
+  readonly read: StepSize;
 }
 
 /** The combined hash of the rows of a leaf that were read so far. */
@@ -44,6 +46,7 @@ export class Scrub {
   /** The sum of that leaf up to the cursor. */
   private partialSum: Sum = NO_ROWS;
   private passBeganMs = Number.NEGATIVE_INFINITY;
+  private hasFinishedPass = false;
   /** Rows with something to reap, in the last complete pass and in the current one. */
   private reapableLastPass = 0;
   private reapableThisPass = 0;
@@ -65,6 +68,11 @@ export class Scrub {
     return Math.max(this.reapableLastPass, this.reapableThisPass);
   }
 
+  /** The vnodes that the first pass has yet to finish. */
+  get unverifiedVnodes(): number {
+    return this.hasFinishedPass ? 0 : this.vnodes - Math.floor(this.next / LEAVES);
+  }
+
   /**
    * Verifies the next rows, and recomputes leaves that are wrong. Does nothing if the last pass began
    * recently.
@@ -78,6 +86,7 @@ export class Scrub {
     const { entries, isAll } = this.store.scanWithin('rows', this.cursor, { entries: limit, bytes });
     this.reapableThisPass += entries.filter((entry) => this.isReapable(entry, wallMs)).length;
     if (isAll) {
+      this.hasFinishedPass = true;
       this.reapableLastPass = this.reapableThisPass;
       this.reapableThisPass = 0;
     }
@@ -96,6 +105,7 @@ export class Scrub {
       suspects: entries.filter(isSuspect).map(({ at }) => at.prefix),
       vanished,
       unindexed: unindexed.map(({ at }) => at),
+      read: { rows: entries.length, bytes: valueBytes(entries) },
     };
   }
 
@@ -175,5 +185,10 @@ const PASS_MS_MIN = 60_000;
  */
 const SLICE_BYTES_MIN = 1024 * 1024;
 const BYTES_PER_ROW = 2 * 1024;
-const NOTHING_FOUND: ScrubFindings = { suspects: [], vanished: 0, unindexed: [] };
+const NOTHING_FOUND: ScrubFindings = {
+  suspects: [],
+  vanished: 0,
+  unindexed: [],
+  read: { rows: 0, bytes: 0 },
+};
 const NO_ROWS: Sum = { hash: EMPTY_HASH, hasCorrupt: false };

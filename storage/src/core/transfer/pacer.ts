@@ -20,6 +20,7 @@ export type Job = (step: Step, size: StepSize) => Work | undefined;
 const KINDS = {
   build: { isWriting: false, isTransfer: false },
   scan: { isWriting: false, isTransfer: false },
+  verify: { isWriting: false, isTransfer: false },
   list: { isWriting: false, isTransfer: true },
   serve: { isWriting: false, isTransfer: true },
   merge: { isWriting: true, isTransfer: true },
