@@ -167,7 +167,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '7601d8b22f24e954eb5b3c33774f926b2d9f7ec72da385d5e6f5a8dbe9950d8d',
+      '57e2a277c6586be08953a255afd18406d9f9fe938e59d116efba2ddd44f69025',
     );
   });
 

@@ -147,13 +147,14 @@ describe('reads with too few replies', () => {
   });
 
   it('a read fails as soon as the last node that could reply sends a late refusal', () => {
-    const read = allTimedOut({ r: 5, rIsExplicit: true });
+    const read = allTimedOut({ r: 3, rIsExplicit: true });
     const { env, operation } = read;
-    for (const node of ['a', 'b', 'c', 'd']) env.replyToRead(operation, node, X);
+    for (const node of ['c', 'd']) env.refuse(operation, node, 'read', 'not_ready');
+    for (const node of ['a', 'b']) env.replyToRead(operation, node, X);
     for (const _ of [1, 2]) env.replyToRead(operation, 'b', X);
     expect(answers(read)).toEqual([]);
     env.refuse(operation, 'e', 'read', 'not_ready');
-    expect(failures(read)).toMatchObject([{ code: 'quorum_unavailable', need: 5, got: 4 }]);
+    expect(failures(read)).toMatchObject([{ code: 'quorum_unavailable', need: 3, got: 2 }]);
   });
 
   it('a read does not wait for late replies that could not meet the quorum anyway', () => {

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Quorum } from '../client.ts';
-import { readVerdict, type Tally, writeVerdict } from './quorum.ts';
+import { fromOwners, quorumFor, readVerdict, type Tally, writeVerdict } from './quorum.ts';
 
 const quorum = (fields: Partial<Quorum>): Quorum => ({
   r: 2,
@@ -19,6 +19,21 @@ function tally(text: string): Tally {
   const [owners = 0, others = 0, ownersOpen = 0, othersOpen = 0] = text.split(' ').map(Number);
   return { owners, others, ownersOpen, othersOpen };
 }
+
+describe('quorums under another N', () => {
+  const given = quorum({ r: 2, w: 3, pr: 2, pw: 0, shares: { r: 'quorum', w: 'all' } });
+
+  // @rule 38
+  it('quorum and all follow N, and a number stays unless it exceeds N', () => {
+    expect(quorumFor(given, 3)).toBe(given);
+    expect(quorumFor(given, 5)).toMatchObject({ r: 3, w: 5, pr: 2, pw: 0 });
+    expect(quorumFor(given, 1)).toMatchObject({ r: 1, w: 1, pr: 1, pw: 0 });
+  });
+
+  it('a read that needs R owners still does so under another N', () => {
+    expect(quorumFor(fromOwners(given), 5)).toMatchObject({ r: 3, pr: 3 });
+  });
+});
 
 describe('write quorums', () => {
   it.each([

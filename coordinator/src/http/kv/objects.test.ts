@@ -789,6 +789,7 @@ describe('quorum parameters', () => {
     expect(test.port.submitted[0]?.quorum).toEqual({
       r: 3,
       rIsExplicit: true,
+      shares: { w: 'quorum' },
       w: 2,
       pr: 2,
       pw: 0,

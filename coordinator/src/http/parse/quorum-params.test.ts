@@ -32,6 +32,7 @@ describe('quorum parameters', () => {
       pw: 0,
       sloppy: true,
       timeoutMs: 5000,
+      shares: { r: 'quorum', w: 'quorum' },
     });
     expect(quorum('', 5)).toMatchObject({ r: 3, w: 3 });
     expect(quorum('', 4)).toMatchObject({ r: 3, w: 3 });
@@ -47,6 +48,7 @@ describe('quorum parameters', () => {
       pw: 3,
       sloppy: false,
       timeoutMs: 250,
+      shares: { pw: 'all' },
     });
     expect(quorum('r=quorum', 5)).toMatchObject({ r: 3, rIsExplicit: true });
     expect(quorum('r=%32')).toMatchObject({ r: 2 });
@@ -55,9 +57,13 @@ describe('quorum parameters', () => {
     expect(quorum('timeout=60000')).toMatchObject({ timeoutMs: 60_000 });
   });
 
+  it("a bucket's number above N counts as N", () => {
+    expect(objectParams('', 2, { w: '3' }).quorum.w).toBe(2);
+  });
+
   it('an empty query and the explicit defaults give the same quorum', () => {
     const { rIsExplicit: _, ...spelt } = quorum('r=quorum&w=quorum&timeout=5000&sloppy=true');
-    expect(spelt).toEqual({ r: 2, w: 2, pr: 0, pw: 0, sloppy: true, timeoutMs: 5000 });
+    expect({ ...spelt, rIsExplicit: false }).toEqual(quorum(''));
     expect(quorum('&')).toEqual(quorum(''));
   });
 

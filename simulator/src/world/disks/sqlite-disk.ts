@@ -210,7 +210,7 @@ export class SqliteDisk implements Disk {
     const old = this.path('');
     this.generation++;
     this.copyFiles(this.path(''), old);
-    killed.close();
+    killed.kill();
     rmSync(old, { recursive: true });
   }
 
@@ -266,6 +266,17 @@ export class SqliteDisk implements Disk {
 /** A store that tracks whether it has been closed. */
 class OpenStore extends SqliteStore {
   isOpen = true;
+  private isKilled = false;
+
+  /** Releases the file without the work of a clean stop, which would fail on a corrupt key index. */
+  kill(): void {
+    this.isKilled = true;
+    this.close();
+  }
+
+  override finishNames(progress?: (changes: number) => void): void {
+    if (!this.isKilled) super.finishNames(progress);
+  }
 
   override close(): void {
     // The world may close the store of a process that was already killed.

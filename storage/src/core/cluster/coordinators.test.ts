@@ -18,3 +18,12 @@ it('a rerouted storage node notifies each coordinator seen in the last ten secon
     })),
   );
 });
+
+it('a coordinator counts as an earlier release until it is upgraded or has been silent for ten seconds', () => {
+  const coordinators = new Coordinators();
+  for (const name of ['upgraded', 'gone', 'earlier']) coordinators.onHeartbeat(name, 0, 0);
+  coordinators.onHeartbeat('upgraded', 1, 1_000);
+  expect(coordinators.ofEarlierRelease).toEqual(['gone', 'earlier']);
+  coordinators.onHeartbeat('earlier', 0, 10_000);
+  expect(coordinators.ofEarlierRelease).toEqual(['earlier']);
+});

@@ -43,6 +43,14 @@ it('two lost disks affect only the vnodes that both nodes own', () => {
   expect([...lostMajorities(ring, 'e', []).keys()]).toEqual(shared);
 });
 
+it('while N switches from 3 to 1, a vnode is lost only with a majority of its old owners too', () => {
+  const switching = switchReads(beginChange(oneVnode(3), { kind: 'replicas', replicas: 1 }));
+  const replicas = new Ring(switching, DIGEST_KEY).writeReplicas(0);
+  const lost = (disks: number) =>
+    lostMajorities(ringWithLostDisks(switching, replicas.slice(0, disks)), 'a', []);
+  expect([lost(1).size, lost(2).size]).toEqual([0, 1]);
+});
+
 it('a moving slot is lost with its owner while filling, and only with both of its nodes while switching', () => {
   const by = { name: 'p', disk: diskOf('p'), zone: 'z', weight: 1 };
   const filling = beginChange(oneVnode(3), { kind: 'replace', name: 'a', by, isDead: false });

@@ -430,12 +430,35 @@ describe('hints for a moving slot (rule 10)', () => {
     expect([...countsOf(holder), holder.ledger.held]).toEqual([0, 1, 1]);
   });
 
-  it('a hint for a slot that was to be added, and never was, is deleted', () => {
+  // @rule 38
+  it('a hint for a slot that no longer exists is deleted only when all owners have it', () => {
     const holder = new Holder();
-    holder.take(key, 0b1000);
+    const { digest } = holder.take(key, 0b11000);
     inTransaction(holder.store, () => holder.ledger.scanSlice());
+    for (const owner of ownersOf(RING, key)) {
+      expect(holder.ledger.countFor(owner)).toBe(1);
+      holder.acknowledge(owner, key, digest);
+      expect(holder.ledger.countFor(owner)).toBe(0);
+    }
     expect(holder.ledger.held).toBe(0);
   });
+
+  it.each([1, 5])(
+    'while N goes from 3 to %i, a hint goes once to every replica and delays the change',
+    (replicas) => {
+      const holder = new Holder();
+      const { digest } = holder.take(key, 0b110);
+      const ring = ringIn(beginChange(RING.topology, { kind: 'replicas', replicas }));
+      holder.adopt(ring);
+      const targets = replicas === 5 ? ['a', 'b', 'c', 'd', 'e'] : ownersOf(RING, key).toSorted();
+      for (const [i, target] of targets.entries()) {
+        expect(holder.backlogs).toEqual(targets.slice(i).map((name) => ({ target: name, keys: 1 })));
+        expect(holder.ledger.blocksMove('f')).toBe(true);
+        holder.acknowledge(target, key, digest);
+      }
+      expect([holder.backlogs, holder.ledger.blocksMove('f')]).toEqual([[], false]);
+    },
+  );
 
   it('a target that comes back with another disk must acknowledge a hint again', () => {
     const holder = new Holder(undefined, ringIn(FILLING));

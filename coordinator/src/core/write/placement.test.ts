@@ -1,0 +1,56 @@
+import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
+import { expect, it } from 'vitest';
+import { ScriptedEnv } from '../../../testing/scripted-env.ts';
+import { majorityOfOwners } from '../request/quorum.ts';
+import { Placement } from './placement.ts';
+
+const NONE = undefined;
+const LISTS = {
+  'filling 1 to 3': {
+    owners: ['a'],
+    transitionReplicas: [NONE, 'b', 'c'],
+    resize: { replicas: 3, slots: 0b111 },
+  },
+  'switching 1 to 3': {
+    owners: ['a', 'b', 'c'],
+    transitionReplicas: [],
+    resize: { replicas: 1, slots: 0b001 },
+  },
+  'filling 3 to 1 on c': {
+    owners: ['a', 'b', 'c'],
+    transitionReplicas: [],
+    resize: { replicas: 1, slots: 0b100 },
+  },
+} satisfies Record<string, Partial<PreferenceList>>;
+
+// @rule 38
+it.each([
+  ['filling 1 to 3', 'a', '', { kind: 'pending' }],
+  ['filling 1 to 3', 'bc', '', { kind: 'pending' }],
+  ['filling 1 to 3', 'ac', 'b', { kind: 'met' }],
+  ['filling 1 to 3', '', 'bc', { kind: 'impossible', need: 2 }],
+  ['switching 1 to 3', 'bc', '', { kind: 'pending' }],
+  ['switching 1 to 3', 'bc', 'a', { kind: 'impossible', need: 1 }],
+  ['filling 3 to 1 on c', 'ab', '', { kind: 'pending' }],
+  ['filling 3 to 1 on c', 'c', '', { kind: 'pending' }],
+  ['filling 3 to 1 on c', 'bc', '', { kind: 'met' }],
+] as const)(
+  'while %s, a majority write that "%s" acknowledged and "%s" failed is %j',
+  (phase, acked, failed, verdict) => {
+    const placement = new Placement();
+    const { owners } = LISTS[phase];
+    placement.preferences = { ...LISTS[phase], lead: 'a', fallbacks: [] };
+    for (const [slot, node] of ['a', 'b', 'c'].entries()) {
+      const target = placement.add(
+        new ScriptedEnv(),
+        node,
+        slot,
+        owners.includes(node) ? 'owner' : 'transition',
+        false,
+      );
+      if (acked.includes(node)) target.status = 'acked';
+      if (failed.includes(node)) target.status = 'failed';
+    }
+    expect(placement.verdict(majorityOfOwners(owners.length, 1_000))).toMatchObject(verdict);
+  },
+);

@@ -1,0 +1,83 @@
+import { moveSchema, planSchema } from '@circlet/api/changes.ts';
+import { beginChange } from '@circlet/shared/placement/change.ts';
+import type { Topology } from '@circlet/shared/ring/topology.ts';
+import { expect, it } from 'vitest';
+import { AdminTest, changeResponse } from '../../../testing/admin-app.ts';
+import { nodeReport, TOPOLOGY } from '../../../testing/memory-port.ts';
+
+/** Four active members, each owning 6 of 8 vnodes, with three replicas. */
+const STABLE: Topology = {
+  ...TOPOLOGY,
+  members: TOPOLOGY.members.map((member) => ({ ...member, state: 'active' as const })),
+};
+const COMMIT = `/v1/changes/${'0'.repeat(32)}`;
+const changeTo = (replicas: number) => beginChange(STABLE, { kind: 'replicas', replicas });
+
+function cluster(properties: Record<string, unknown> = {}): AdminTest {
+  const test = new AdminTest();
+  test.setTopology(STABLE);
+  for (const { name } of STABLE.members)
+    test.cluster.status.set(name, { reachable: true, lastReport: nodeReport({ bytes: 6_000 }) });
+  test.buckets.push({ bucket: 'carts', version: 1, changedAtMs: 0, properties });
+  return test;
+}
+
+async function plan(test: AdminTest, replicas: number) {
+  test.changeResponses.push(changeResponse('planned', { document: changeTo(replicas) }));
+  const response = await test.send('POST', '/v1/changes', { verb: 'replicas', replicas });
+  return planSchema.strict().parse(await response.json());
+}
+
+it.each([
+  [4, { bytes: 6_000, peakBytes: 8_000, afterBytes: 8_000 }],
+  [2, { bytes: 6_000, peakBytes: 6_000, afterBytes: 4_000 }],
+])('the plan for %i replicas estimates the disk of every member', async (to, sizes) => {
+  const { replicasChange, disk } = await plan(cluster({ w: 'all' }), to);
+  expect(replicasChange).toEqual({ from: 3, to });
+  expect(disk).toEqual(STABLE.members.map(({ name }) => ({ node: name, ...sizes })));
+});
+
+it("a plan warns of a bucket's number that is no longer a majority under the new N", async () => {
+  const { warnings } = await plan(cluster({ r: 1, pw: 2 }), 4);
+  expect(warnings).toEqual([expect.stringContaining('can miss writes: "carts" (pw=2).')]);
+});
+
+const obstacles: [string, (test: AdminTest) => unknown][] = [
+  [
+    'these buckets need more replicas than 2: "big" (w=3)',
+    (test) => test.buckets.push({ bucket: 'big', version: 1, changedAtMs: 0, properties: { r: 2, w: 3 } }),
+  ],
+  [
+    'these members run an earlier release, or did not respond: node-2.',
+    (test) => test.releases.set('node-2', { kind: 'noResponse', why: 'silent' }),
+  ],
+  [
+    'these coordinators run an earlier release: old-0.',
+    (test) => test.releases.set('node-3', { kind: 'release', earlierCoordinators: ['old-0'] }),
+  ],
+  [
+    'every member must be up, and these are not: node-1',
+    (test) => test.cluster.status.set('node-1', { reachable: false, lastReport: undefined }),
+  ],
+];
+
+it.each(obstacles)('a change of N is neither planned nor committed if %s', async (reason, arrange) => {
+  const test = cluster();
+  arrange(test);
+  for (const path of ['/v1/changes', COMMIT]) {
+    const response = await test.send('POST', path, { verb: 'replicas', replicas: 2 });
+    expect(await response.json()).toMatchObject({
+      code: 'change_refused',
+      detail: expect.stringContaining(reason),
+    });
+  }
+  expect(test.changeRequests).toEqual([]);
+});
+
+it('the status of a lower N shows the progress of the remaining owners, although nothing is transferred', async () => {
+  const test = cluster();
+  test.setTopology(changeTo(2));
+  const status = moveSchema.parse(await (await test.send('GET', '/v1/changes')).json());
+  expect(status).toMatchObject({ phase: 'filling', replicasChange: { from: 3, to: 2 }, transfers: [] });
+  expect(status.nodes).toHaveLength(4);
+});
