@@ -112,7 +112,13 @@ class SqliteEngine implements Engine {
   close(): void {
     for (const timer of this.intervals) clearInterval(timer);
     clearTimeout(this.counting);
-    this.store.close();
+    try {
+      this.store.close();
+    } catch (error) {
+      // Finishing the key index can be the first work to meet a corrupt page.
+      this.onFatalError(error);
+      throw error;
+    }
   }
 
   private probeSpace(): void {

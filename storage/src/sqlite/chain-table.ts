@@ -3,7 +3,7 @@ import { RING_END, type Table } from '../core/store/store.ts';
 import { type Chain, decodeChain, NO_CHAIN } from './chain.ts';
 import { StoreDamaged } from './errors.ts';
 import { BtreeOrderCheck } from './integrity/btree-order-check.ts';
-import { RowScanner } from './row-scanner.ts';
+import { BLOB_OR_NULL, RowScanner } from './row-scanner.ts';
 
 /** Returns whether to continue. A corrupt row may hold something other than a blob. */
 export type VisitRow = (prefix: number, blob: unknown) => boolean;
@@ -29,7 +29,7 @@ export class ChainTable {
     this.name = name;
     this.isKnownEmpty = isKnownEmpty;
     this.orderCheck = new BtreeOrderCheck(database, name);
-    this.statementRead = prepareQuery(database, `SELECT d FROM ${name} WHERE h = ?`);
+    this.statementRead = prepareQuery(database, `SELECT ${BLOB_OR_NULL} FROM ${name} WHERE h = ?`);
     // SQLite takes the length of a blob from the record header, without reading its overflow pages.
     this.statementReadWithin = prepareQuery(
       database,

@@ -59,6 +59,9 @@ export class KeyIndex {
     this.keyCount = keyCount;
     this.sizes = sizes;
     this.load();
+    // A corrupt column name must fail here, where it quarantines the store, and not in a later request.
+    database.prepare('SELECT key, h FROM names');
+    if (this.hasRuns) database.prepare('SELECT run, key, h, sign FROM name_runs');
   }
 
   /** Finds the runs. Call it after a rollback. */
@@ -83,9 +86,10 @@ export class KeyIndex {
     const range = 'key >= ?1 AND key < ?2';
     // A removal repeats a name that is found anyway. To leave it out, SQLite would read a run of them to its end.
     const ofRuns = runs.map(
-      (_, i) => `SELECT key, h FROM name_runs WHERE run = ?${i + 3} AND ${range} AND sign != 0`,
+      (_, i) => `SELECT key, h + 0.0 FROM name_runs WHERE run = ?${i + 3} AND ${range} AND sign != 0`,
     );
-    const parts = [`SELECT key, h FROM names WHERE ${range}`, ...ofRuns];
+    // Read the prefix as a float: the binding would throw on a corrupt one beyond the safe integer range.
+    const parts = [`SELECT key, h + 0.0 FROM names WHERE ${range}`, ...ofRuns];
     // SQLite merges the parts as it goes, in either direction, and so reads little more than it returns.
     const query = `${parts.join(' UNION ALL ')} ORDER BY key ${reverse ? 'DESC' : 'ASC'}`;
     const found: Locator[] = [];

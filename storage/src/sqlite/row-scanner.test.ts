@@ -2,7 +2,7 @@ import { DatabaseSync } from 'node:sqlite';
 import { expect, it } from 'vitest';
 import { RowScanner } from './row-scanner.ts';
 
-function tableOf(blobs: readonly (Uint8Array | string | number)[]): DatabaseSync {
+function tableOf(blobs: readonly (Uint8Array | string | bigint)[]): DatabaseSync {
   const database = new DatabaseSync(':memory:');
   database.exec('CREATE TABLE rows (h INTEGER PRIMARY KEY, d BLOB NOT NULL)');
   const insert = database.prepare('INSERT INTO rows VALUES (?, ?)');
@@ -13,12 +13,12 @@ function tableOf(blobs: readonly (Uint8Array | string | number)[]): DatabaseSync
 const everyByte = (length: number, first: number) => Uint8Array.from({ length }, (_, i) => first + i);
 
 it.each([1, 16, 50, 2 ** 31])(
-  'a scan that expects %d rows yields small, large, empty and non-blob rows unchanged and in order',
+  'a scan that expects %d rows yields small, large and empty blobs unchanged and in order, and null for anything else',
   (expected) => {
-    const odd = [everyByte(2_049, 0), new Uint8Array(0), 'tëxt', 7];
+    const odd = [everyByte(2_049, 0), new Uint8Array(0), 'tëxt', 2n ** 62n];
     const blobs = Array.from({ length: 300 }, (_, i) => odd[(i + 9) % 20] ?? everyByte(1 + (i % 40), i));
     const scanner = new RowScanner(tableOf(blobs), 'rows', () => undefined);
-    const rows = blobs.map((blob, i) => [i * 2 ** 40, blob]);
+    const rows = blobs.map((blob, i) => [i * 2 ** 40, blob instanceof Uint8Array ? blob : null]);
     expect([...scanner.scan(0, 290 * 2 ** 40, expected)]).toEqual(rows.slice(1, 290));
   },
 );

@@ -4,6 +4,9 @@ import type { Table } from '../core/store/store.ts';
 /** A corrupt row may hold something other than a blob. */
 export type ScannedRow = readonly [prefix: number, blob: unknown];
 
+/** Selects the blob. The binding would throw on a corrupt one that has become a large integer. */
+export const BLOB_OR_NULL = "CASE WHEN typeof(d) = 'blob' THEN d END";
+
 /**
  * Reads a range of a table lazily, so that a caller that stops early reads few more rows. The binding allocates
  * a buffer for each blob, which costs four times as much as reading a small row. SQLite therefore concatenates
@@ -19,7 +22,7 @@ export class RowScanner {
     // Search for the very key whose surroundings were checked. A search for the next can take another path.
     const range = `FROM ${table} WHERE h > ? AND h < ? ORDER BY h`;
     // Read the key as a float: the binding would throw on a corrupt key beyond the safe integer range.
-    this.singly = database.prepare(`SELECT h + 0.0, d ${range}`);
+    this.singly = database.prepare(`SELECT h + 0.0, ${BLOB_OR_NULL} ${range}`);
     // With a bare `LIMIT ?`, SQLite would replan the query on every call.
     this.batch = database.prepare(
       `SELECT '[' || group_concat(h || ',' || ifnull(length(small), ${LEFT_OUT})) || ']',

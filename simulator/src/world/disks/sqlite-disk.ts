@@ -280,8 +280,9 @@ class OpenStore extends SqliteStore {
 
   override close(): void {
     // The world may close the store of a process that was already killed.
-    if (this.isOpen) super.close();
+    if (!this.isOpen) return;
     this.isOpen = false;
+    super.close();
   }
 }
 

@@ -137,7 +137,12 @@ export class StoragePod extends Pod {
   /** Closes the store. The exit that follows reopens it for inspection. */
   protected override shutDown(): void {
     this.host?.stop();
-    this.store.close();
+    try {
+      this.store.close();
+    } catch (error) {
+      if (!isFatalStoreError(error)) throw error;
+      this.disk.recordFailure?.(error);
+    }
   }
 
   protected override onExit(): void {
