@@ -5,6 +5,7 @@ import type { SipKey } from '../hash/siphash.ts';
 import { EVERY_STORAGE, type Role } from '../host/machine.ts';
 import type { Identity } from '../host/outbox.ts';
 import { FrameBuilder, readHeader } from '../protocol/frame.ts';
+import { scoutName } from '../protocol/heartbeat.ts';
 import type { Message } from '../protocol/message.ts';
 import { subjectOf, undeliveredPrefix } from '../protocol/subjects.ts';
 import { NO_TOPOLOGY } from '../ring/topology.ts';
@@ -27,7 +28,7 @@ export class RollCall {
   private frames = 0;
 
   constructor(cluster: string, clusterKey: SipKey, role: Role) {
-    this.identity = identityOf(cluster, clusterKey, role, `scout-${randomBytes(8).toString('hex')}`);
+    this.identity = identityOf(cluster, clusterKey, role, scoutName(randomBytes(8)));
   }
 
   /** Without `names`, asks every node that has a topology. Returns undefined if the server did not respond. */

@@ -1,4 +1,5 @@
 import { nodeName } from '../causality/dot.ts';
+import { toHex } from '../codec/bytes.ts';
 import { ascii, bool, type Infer, list, optional, struct, varint, word } from '../codec/schema.ts';
 import { backupState } from './backup.ts';
 import { filling } from './change.ts';
@@ -19,6 +20,10 @@ export const heartbeat = struct({
 
 /** The `id` of a coordinator's heartbeats. Releases that cannot follow a change of N send 0. */
 export const COORDINATOR_HEARTBEAT_ID = 1;
+
+/** The name under which a process's scout sends heartbeats, with the role of that process. */
+export const scoutName = (eightBytes: Uint8Array): string => `scout-${toHex(eightBytes)}`;
+export const isScout = (name: string): boolean => /^scout-[0-9a-f]{16}$/.test(name);
 
 export const liveness = word('alive', 'suspect', 'down');
 

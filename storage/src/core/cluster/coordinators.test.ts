@@ -1,3 +1,4 @@
+import { scoutName } from '@circlet/shared/protocol/heartbeat.ts';
 import { expect, it } from 'vitest';
 import { Coordinators } from './coordinators.ts';
 import type { Step } from '../effects.ts';
@@ -21,7 +22,8 @@ it('a rerouted storage node notifies each coordinator seen in the last ten secon
 
 it('a coordinator counts as an earlier release until it is upgraded or has been silent for ten seconds', () => {
   const coordinators = new Coordinators();
-  for (const name of ['upgraded', 'gone', 'earlier']) coordinators.onHeartbeat(name, 0, 0);
+  for (const name of ['upgraded', 'gone', scoutName(new Uint8Array(8)), 'earlier'])
+    coordinators.onHeartbeat(name, 0, 0);
   coordinators.onHeartbeat('upgraded', 1, 1_000);
   expect(coordinators.ofEarlierRelease).toEqual(['gone', 'earlier']);
   coordinators.onHeartbeat('earlier', 0, 10_000);

@@ -1,5 +1,5 @@
 import { CHANGED_MAX } from '@circlet/shared/protocol/change.ts';
-import { COORDINATOR_HEARTBEAT_ID } from '@circlet/shared/protocol/heartbeat.ts';
+import { COORDINATOR_HEARTBEAT_ID, isScout } from '@circlet/shared/protocol/heartbeat.ts';
 import { send, type Step } from '../effects.ts';
 
 /**
@@ -17,6 +17,7 @@ export class Coordinators {
   private readonly lastHeartbeats = new Map<string, { readonly id: number; readonly atMs: number }>();
 
   onHeartbeat(name: string, id: number, nowMs: number): void {
+    if (isScout(name)) return;
     this.lastHeartbeats.delete(name);
     this.lastHeartbeats.set(name, { id, atMs: nowMs });
     for (const [oldest, { atMs }] of this.lastHeartbeats) {
