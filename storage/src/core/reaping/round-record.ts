@@ -31,7 +31,10 @@ export class RoundRecord {
   check(before: Ring | undefined, ring: Ring): void {
     if (!this.isMemberOf(ring)) return;
     const known = lastRound(this.store);
-    if (this.isMemberOf(before) && ring.topology.replicas > 1) {
+    const { replicas, move } = ring.topology;
+    // While N falls to 1, the former owners still supply the remaining one (rule 38).
+    const hasOtherCopies = replicas > 1 || (move?.phase === 'switching' && move.resize !== undefined);
+    if (this.isMemberOf(before) && hasOtherCopies) {
       if (ring.lastReapEpoch > known)
         throw new StoreOutdated(
           'the store is an older copy of itself: it lacks deletions that the cluster has since reaped',
