@@ -1,7 +1,7 @@
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import { expect, it } from 'vitest';
 import { ScriptedEnv } from '../../../testing/scripted-env.ts';
-import { majorityOfOwners } from '../request/quorum.ts';
+import { majorityOfOwners, quorumFor } from '../request/quorum.ts';
 import { Placement } from './placement.ts';
 
 const NONE = undefined;
@@ -54,3 +54,23 @@ it.each([
     expect(placement.verdict(majorityOfOwners(owners.length, 1_000))).toMatchObject(verdict);
   },
 );
+
+// @rule 38
+it('a write with w=2 that restarts while N falls to 1 still needs two of the old owners', () => {
+  const placement = new Placement();
+  const resize = { replicas: 3, slots: 0b111 };
+  placement.preferences = {
+    owners: ['a'],
+    transitionReplicas: [NONE, 'b', 'c'],
+    resize,
+    lead: 'a',
+    fallbacks: [],
+  };
+  const requested = { ...majorityOfOwners(3, 1_000), shares: undefined };
+  const verdict = () => placement.verdict(quorumFor(requested, 1), requested).kind;
+  placement.add(new ScriptedEnv(), 'a', 0, 'owner', false).status = 'acked';
+  const former = placement.add(new ScriptedEnv(), 'b', 1, 'transition', false);
+  expect(verdict()).toBe('pending');
+  former.status = 'acked';
+  expect(verdict()).toBe('met');
+});

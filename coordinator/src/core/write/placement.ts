@@ -58,22 +58,25 @@ export class Placement {
     return this.add(env, next, slot, role, true);
   }
 
-  /** `quorum` is that of the current N. While N changes, it must be met under the other N too (rule 38). */
-  verdict(quorum: Quorum): Verdict {
+  /**
+   * `quorum` is what `requested` means under the current N. While N changes, the request's quorum must be met under
+   * the other N too (rule 38).
+   */
+  verdict(quorum: Quorum, requested = quorum): Verdict {
     if (this.preferences.resize === undefined)
       return writeVerdict(quorum, tallyOf(this.targets, this.preferences));
-    const decisive = this.decisiveSide(quorum);
+    const decisive = this.decisiveSide(quorum, requested);
     return writeVerdict(decisive.quorum, decisive.tally);
   }
 
   /** Returns the quorum and the count that decide the write: while N changes, those that are further from success. */
-  decisiveSide(quorum: Quorum): { readonly quorum: Quorum; readonly tally: Tally } {
+  decisiveSide(quorum: Quorum, requested = quorum): { readonly quorum: Quorum; readonly tally: Tally } {
     const { targets, preferences } = this;
     const { resize } = preferences;
     const current = { quorum, tally: tallyOf(targets, preferences) };
     if (resize === undefined) return current;
     const other = {
-      quorum: quorumFor(quorum, resize.replicas),
+      quorum: quorumFor(requested, resize.replicas),
       tally: tallyOfSlots(targets, preferences, resize.slots),
     };
     const isOtherDecisive =

@@ -140,7 +140,7 @@ export class WriteOperation implements Operation {
     this.quorum = quorumFor(this.options.quorum, env.ring.topology.replicas);
     this.addTargets(env, preferences.owners, 'owner');
     this.addTargets(env, preferences.transitionReplicas, 'transition');
-    const verdict = this.placement.verdict(this.quorum);
+    const verdict = this.placement.verdict(this.quorum, this.options.quorum);
     this.reconnect.reset(env);
     if (verdict.kind === 'impossible' && (env.awaitsMembers || this.awaitsReplicas(env))) {
       this.phase = 'waiting';
@@ -521,7 +521,7 @@ export class WriteOperation implements Operation {
    */
   private evaluate(env: OperationEnv): void {
     if (this.phase === 'replicating') {
-      const verdict = this.placement.verdict(this.quorum);
+      const verdict = this.placement.verdict(this.quorum, this.options.quorum);
       if (verdict.kind === 'met') {
         this.succeed(env);
       } else if (verdict.kind === 'impossible' && !this.awaitsReplicas(env) && !this.mayGetLateReply()) {
@@ -582,7 +582,7 @@ export class WriteOperation implements Operation {
   }
 
   private reachable(from: Shortfall['from']): Shortfall {
-    const { quorum, tally } = this.placement.decisiveSide(this.quorum);
+    const { quorum, tally } = this.placement.decisiveSide(this.quorum, this.options.quorum);
     return shortfall(quorum, tally, this.attempts.length > 0, from);
   }
 
