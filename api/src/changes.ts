@@ -46,6 +46,8 @@ const diskSchema = z.object({
   /** The most that it holds during the change. */
   peakBytes: z.int().nullable(),
   afterBytes: z.int().nullable(),
+  /** The free space on its volume now. Absent if it keeps its data in memory. */
+  freeBytes: z.int().optional(),
 });
 
 export const planSchema = z.object({

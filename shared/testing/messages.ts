@@ -418,6 +418,7 @@ export function kindsOf(any: Ingredients): Kinds {
       kind: fc.constant('releaseResponse'),
       id,
       earlierCoordinators: fc.array(any.name, { maxLength: 3 }),
+      freeBytes: fc.option(any.number, { nil: undefined }),
     }),
     changeResponse: fc.record({
       kind: fc.constant('changeResponse'),

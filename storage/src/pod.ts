@@ -119,6 +119,7 @@ export class StoragePod {
         foundEmpty: options.foundEmpty,
         peerWaitMs,
         version,
+        freeBytes: () => engine.availableBytes(),
       });
     };
     try {

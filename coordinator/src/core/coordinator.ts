@@ -264,8 +264,8 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           break;
         }
         case 'releaseResponse': {
-          const { id, earlierCoordinators } = message;
-          this.nodeRequests.onResponse(from.name, id, { kind: 'release', earlierCoordinators });
+          const { id, ...fields } = message;
+          this.nodeRequests.onResponse(from.name, id, { ...fields, kind: 'release' });
           break;
         }
         case 'usageResponse': {

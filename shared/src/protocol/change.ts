@@ -13,7 +13,7 @@ import { DOCUMENT_BYTES_MAX } from './paxos.ts';
  *     member -> coordinator  changeResponse  the topology that would begin it
  *     member -> member       moved           whether I am ready for the next phase of the move
  *     coordinator -> member  releaseRequest  can you, and the coordinators that use you, follow a change of N?
- *     member -> coordinator  releaseResponse I can, and these coordinators cannot
+ *     member -> coordinator  releaseResponse I can, and have this much room; these coordinators cannot
  */
 export const candidate = struct({ disk: diskId, zone: zoneName, weight: u8 });
 
@@ -51,7 +51,12 @@ export const changeResponse = struct({
 /** A member of an earlier release does not respond. */
 export const releaseRequest = struct({ id: varint });
 
-export const releaseResponse = struct({ id: varint, earlierCoordinators: list(nodeName, CHANGED_MAX) });
+export const releaseResponse = struct({
+  id: varint,
+  earlierCoordinators: list(nodeName, CHANGED_MAX),
+  /** The free space on the member's volume. Absent if it keeps its data in memory. */
+  freeBytes: optional(varint),
+});
 
 /** The sender's progress in the move of the topology that its frame names. */
 export const moved = struct({

@@ -167,7 +167,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '57e2a277c6586be08953a255afd18406d9f9fe938e59d116efba2ddd44f69025',
+      '57d4be53e4fd987faa15bc6d9b5799fc6ccfd52897f6240a91717b31e036e9f1',
     );
   });
 

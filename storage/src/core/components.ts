@@ -45,6 +45,8 @@ export interface NodeOptions
   /** Seeds all random choices of the node. */
   readonly seed: number;
   readonly version: string;
+  /** Returns the free space on the store's volume, if it has one. */
+  readonly freeBytes?: () => number | undefined;
   /** How long the node waits to hear from a peer before it becomes ready anyway; see {@link Readiness}. */
   readonly peerWaitMs?: number | undefined;
 }

@@ -256,7 +256,10 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     isUncounted: true,
     handle: (node, step, from, { id }) => {
       const earlierCoordinators = node.coordinators.ofEarlierRelease;
-      step.effects.push(send(addressOf(from), { kind: 'releaseResponse', id, earlierCoordinators }));
+      const freeBytes = node.options.freeBytes?.();
+      step.effects.push(
+        send(addressOf(from), { kind: 'releaseResponse', id, earlierCoordinators, freeBytes }),
+      );
     },
   },
   discardRequest: {

@@ -66,7 +66,11 @@ export type UsageResponse = ({ readonly kind: 'usage' } & UsagePage) | NoRespons
 
 /** A member that responds can follow a change of N. It names the coordinators that cannot. */
 export type ReleaseResponse =
-  | { readonly kind: 'release'; readonly earlierCoordinators: readonly string[] }
+  | {
+      readonly kind: 'release';
+      readonly earlierCoordinators: readonly string[];
+      readonly freeBytes?: number | undefined;
+    }
   | NoResponse;
 
 export type NodeResponse = HintDiscardResponse | BackupsResponse | UsageResponse | ReleaseResponse;

@@ -14,7 +14,7 @@ import { uncachedReply, type Reply } from '../reply.ts';
 import { changeStatus, membersNotAlive } from '../cluster/change-status.ts';
 import { diskStats, transferStats } from '../cluster/transfer-stats.ts';
 import type { BucketReader } from '../../service/buckets/buckets.ts';
-import { type Checked, checkReplicas } from './replicas-checks.ts';
+import { type Checked, checkReplicas, checkRoom, type Passed } from './replicas-checks.ts';
 
 export const CHANGE_BYTES_MAX = 64 * 1024;
 const DIGEST_PREFIX = '/v1/changes/';
@@ -38,7 +38,7 @@ export class ChangeRequests {
     const { change } = await parseChange(request);
     const checked = await this.check(change);
     if ('refusal' in checked) return { problem: refused(checked.refusal), headers: {} };
-    return this.respond(await this.port.change(change, undefined), undefined, checked.warnings);
+    return this.respond(await this.port.change(change, undefined), undefined, checked);
   }
 
   async commit(request: HttpRequest): Promise<HandlerResult> {
@@ -104,7 +104,7 @@ export class ChangeRequests {
   private respond(
     response: TopologyChangeResponse,
     planDigest: TopologyDigest | undefined,
-    checkWarnings: readonly string[] = [],
+    checked: Passed = { warnings: [] },
   ): HandlerResult {
     if (response.kind === 'noResponse')
       return { problem: noResponseProblem(response.why, planDigest !== undefined), headers: {} };
@@ -117,7 +117,15 @@ export class ChangeRequests {
         const ring = ringOf(this.port.cluster);
         const replicasChange = replicasChangeOf(document);
         const uneven = unevenZones(document.members, replicasChange?.to ?? document.replicas);
-        const warnings = uneven === undefined ? checkWarnings : [...checkWarnings, uneven];
+        const disk =
+          replicasChange &&
+          diskStats(document, this.bytesOf).map((each) => ({
+            ...each,
+            freeBytes: checked.freeBytes?.get(each.node),
+          }));
+        const room = checkRoom(disk ?? []);
+        if ('refusal' in room) return { problem: refused(room.refusal), headers: {} };
+        const warnings = [...room.warnings, ...checked.warnings, ...(uneven === undefined ? [] : [uneven])];
         return uncachedReply(200, {
           status,
           digest: hexOf(response.digest),
@@ -131,8 +139,8 @@ export class ChangeRequests {
             ring,
             document.members.filter(({ name }) => ring.member(name) !== undefined),
           ),
-          ...(warnings.length > 0 && { warnings: [...warnings] }),
-          ...(replicasChange !== undefined && { replicasChange, disk: diskStats(document, this.bytesOf) }),
+          ...(warnings.length > 0 && { warnings }),
+          ...(replicasChange !== undefined && { replicasChange, disk }),
         } satisfies ChangePlan);
       case 'proposed':
         return uncachedReply(202, {

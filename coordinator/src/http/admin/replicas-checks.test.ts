@@ -37,9 +37,41 @@ it.each([
   expect(disk).toEqual(STABLE.members.map(({ name }) => ({ node: name, ...sizes })));
 });
 
-it("a plan warns of a bucket's number that is no longer a majority under the new N", async () => {
-  const { warnings } = await plan(cluster({ r: 1, pw: 2 }), 4);
-  expect(warnings).toEqual([expect.stringContaining('can miss writes: "carts" (pw=2).')]);
+it.each([
+  [{ r: 1, w: 3 }, true],
+  [{ pr: 2, pw: 2 }, true],
+  [{ r: 'one', w: 'all' }, false],
+  [{ w: 2 }, false],
+  [{ r: 1, w: 1 }, false],
+])(
+  'whether the plan for 4 replicas warns that reads of a bucket with %j can miss writes is %s',
+  async (properties, warns) => {
+    const { warnings = [] } = await plan(cluster(properties), 4);
+    expect(warnings).toEqual(warns ? [expect.stringContaining('no longer overlap: "carts".')] : []);
+  },
+);
+
+function withFreeBytes(freeBytes: number): AdminTest {
+  const test = cluster();
+  test.releases.set('node-2', { kind: 'release', earlierCoordinators: [], freeBytes });
+  return test;
+}
+
+it("a plan warns if the new replicas take more than half of a member's free space", async () => {
+  const { warnings, disk } = await plan(withFreeBytes(3_999), 4);
+  expect(disk?.map(({ freeBytes }) => freeBytes)).toEqual([undefined, 3_999, undefined, undefined]);
+  expect(warnings).toEqual([expect.stringContaining('half of the free space of node-2')]);
+  expect((await plan(withFreeBytes(4_000), 4)).warnings).toBeUndefined();
+});
+
+it('a plan is refused if the new replicas do not fit on a member', async () => {
+  const test = withFreeBytes(1_999);
+  test.changeResponses.push(changeResponse('planned', { document: changeTo(4) }));
+  const response = await test.send('POST', '/v1/changes', { verb: 'replicas', replicas: 4 });
+  expect(await response.json()).toMatchObject({
+    code: 'change_refused',
+    detail: expect.stringContaining('lack the space for their new replicas: node-2 (needs'),
+  });
 });
 
 const obstacles: [string, (test: AdminTest) => unknown][] = [

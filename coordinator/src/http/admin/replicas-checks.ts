@@ -1,17 +1,22 @@
+import type { DiskStats } from '@circlet/api/changes.ts';
 import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { BucketReader } from '../../service/buckets/buckets.ts';
 import type { AdminPort } from '../../service/port.ts';
 import { ringOf } from '../cluster/cluster.ts';
 import { membersNotAlive } from '../cluster/change-status.ts';
+import { countOf } from '../parse/quorum-params.ts';
 
-export type Checked = { readonly refusal: string } | { readonly warnings: readonly string[] };
+type Refusal = { readonly refusal: string };
+type FreeBytes = ReadonlyMap<string, number | undefined>;
+export type Passed = { readonly warnings: readonly string[]; readonly freeBytes?: FreeBytes };
+export type Checked = Refusal | Passed;
 
 /** Checks what the member that plans a change of N cannot know: the releases, and the buckets' quorums. */
 export async function checkReplicas(port: AdminPort, buckets: BucketReader, to: number): Promise<Checked> {
   const ring = ringOf(port.cluster);
-  const refusal = await releaseRefusal(port, ring);
-  if (refusal !== undefined) return { refusal };
+  const asked = await askMembers(port, ring);
+  if (typeof asked === 'string') return { refusal: asked };
   const { members, replicas: from } = ring.topology;
   // Such a cluster can neither read nor store properties.
   const entries = members.length < majorityOf(from) ? [] : await buckets.readAll();
@@ -28,41 +33,96 @@ export async function checkReplicas(port: AdminPort, buckets: BucketReader, to: 
     return {
       refusal: `these buckets need more replicas than ${to}: ${listed(tooHigh)}. Lower their quorums, or set them to quorum or all`,
     };
-  const outgrown = numbers
-    .filter(({ count }) => count >= majorityOf(from) && count < majorityOf(to))
-    .map(({ text }) => text);
+  const outgrown = entries
+    .filter(({ properties }) =>
+      PAIRS.some((pair) => overlap(pair, properties, from) && !overlap(pair, properties, to)),
+    )
+    .map(({ bucket }) => JSON.stringify(bucket));
   const warnings = [];
   if (outgrown.length > 0)
     warnings.push(
-      `These buckets' quorums will no longer be a majority, so their reads can miss writes: ${listed(outgrown)}. Set them to quorum first.`,
+      `Reads can miss writes in these buckets, because their read and write quorums will no longer overlap: ${listed(outgrown)}. Replace their numbers with quorum or all first.`,
     );
   if (to === 1) warnings.push('With one replica, a lost disk loses its keys.');
   if (to <= 2 && from > 2)
     warnings.push(`With N=${to}, an atomic key is unavailable whenever one of its nodes is down.`);
-  return { warnings };
+  return { warnings, freeBytes: asked };
 }
 
-/** A process of an earlier release cannot decode the topologies that change N, and would stop serving. */
-async function releaseRefusal(port: AdminPort, ring: Ring): Promise<string | undefined> {
+/** Whether every read of the bucket reaches a replica that acknowledged the last write. */
+function overlap(
+  { names, absent }: (typeof PAIRS)[number],
+  properties: Readonly<Record<string, unknown>>,
+  replicas: number,
+): boolean {
+  const counts = names.map((name) =>
+    countOf(String((properties[name] ?? absent) as string | number), replicas),
+  );
+  return counts.reduce((sum, count) => sum + count) > replicas;
+}
+
+const PAIRS = [
+  { names: ['r', 'w'], absent: 'quorum' },
+  { names: ['pr', 'pw'], absent: 0 },
+] as const;
+
+/**
+ * Refuses a change that would fill a volume. A higher N can fill all of them at once, and members with full disks
+ * cannot vote for a cancellation.
+ */
+export function checkRoom(disk: readonly DiskStats[]): Checked {
+  const needs = disk.flatMap(({ node, bytes, peakBytes, freeBytes }) => {
+    if (bytes === null || peakBytes === null || freeBytes === undefined) return [];
+    const need = peakBytes - bytes;
+    return [
+      { need, freeBytes, text: `${node} (needs ${mebibytes(need)}, has ${mebibytes(freeBytes)} free)` },
+    ];
+  });
+  const above = (share: number) =>
+    needs.filter(({ need, freeBytes }) => need > share * freeBytes).map(({ text }) => text);
+  const [full, tight] = [above(1), above(TIGHT_SHARE)];
+  if (full.length > 0)
+    return {
+      refusal: `these members lack the space for their new replicas: ${listed(full)}. Grow their volumes, or join more nodes first`,
+    };
+  if (tight.length === 0) return { warnings: [] };
+  return {
+    warnings: [
+      `The new replicas take more than half of the free space of ${listed(tight)}. If a majority of the disks fill, the change can neither finish nor be cancelled until you grow them.`,
+    ],
+  };
+}
+
+const TIGHT_SHARE = 0.5;
+const mebibytes = (bytes: number): string =>
+  `${(bytes / 2 ** 20).toLocaleString('en-US', { maximumFractionDigits: 1 })} MiB`;
+
+/**
+ * Returns the members' free space, or the reason for a refusal. A process of an earlier release cannot decode the
+ * topologies that change N, and would stop serving.
+ */
+async function askMembers(port: AdminPort, ring: Ring): Promise<FreeBytes | string> {
   const { members } = ring.topology;
   const down = membersNotAlive(port.cluster, ring, members);
   if (down.length > 0) return `every member must be up, and these are not: ${listed(down)}`;
   const earlierMembers = [];
+  const freeBytes = new Map<string, number | undefined>();
   const earlierCoordinators = new Set<string>();
   for (let first = 0; first < members.length; first += AT_ONCE) {
     const names = members.slice(first, first + AT_ONCE).map(({ name }) => name);
     const responses = await Promise.all(names.map(async (name) => ({ name, ...(await port.release(name)) })));
     for (const response of responses) {
-      if (response.kind === 'release')
+      if (response.kind === 'release') {
+        freeBytes.set(response.name, response.freeBytes);
         for (const name of response.earlierCoordinators) earlierCoordinators.add(name);
-      else if (response.why === 'silent') earlierMembers.push(response.name);
+      } else if (response.why === 'silent') earlierMembers.push(response.name);
       else return `${response.name} could not be asked for its release: try again in a few seconds`;
     }
     // Each such member costs a timeout.
     if (earlierMembers.length > 0)
       return `these members run an earlier release, or did not respond: ${listed(earlierMembers)}. Upgrade them first`;
   }
-  if (earlierCoordinators.size === 0) return undefined;
+  if (earlierCoordinators.size === 0) return freeBytes;
   return `these coordinators run an earlier release: ${listed([...earlierCoordinators].toSorted())}. Upgrade them first`;
 }
 

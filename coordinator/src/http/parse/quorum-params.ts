@@ -192,7 +192,7 @@ function shareOf(text: string | undefined): Share | undefined {
 }
 
 /** A query's numbers are at most N. A bucket's can be higher, if it was set at the moment that N was lowered. */
-function countOf(text: string, replicas: number): number {
+export function countOf(text: string, replicas: number): number {
   return countFor(text === 'one' ? 1 : Number(text), shareOf(text), replicas);
 }
 
