@@ -61,6 +61,7 @@ const TREES = 'storage/src/core/anti-entropy/trees.ts';
 const COMPONENTS = 'storage/src/core/components.ts';
 const HINT_EXCHANGE = 'storage/src/core/hints/hint-exchange.ts';
 const HINT_LEDGER = 'storage/src/core/hints/hint-ledger.ts';
+const HINT_TARGETS = 'storage/src/core/hints/hint-targets.ts';
 const OWN_HINTS = 'storage/src/core/hints/own-hints.ts';
 const TOPOLOGY_PAXOS = 'storage/src/core/paxos/topology-paxos.ts';
 const COMPARISON = 'storage/src/core/reaping/comparison.ts';
@@ -431,8 +432,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'counted-by-node',
     breaks: 'I6: an owner and its fallback count as two copies',
     file: COPIES,
-    from: 'return tally;',
-    to: "for (const { isHint, status } of copies) if (isHint && status === 'acked') tally.others++;\n  return tally;",
+    from: 'nodes.transitionReplicas[slot] !== undefined));',
+    to: "nodes.transitionReplicas[slot] !== undefined));\n  for (const { isHint, status } of copies) if (isHint && status === 'acked') tally.others++;",
   },
   {
     name: 'sent-is-acked',
@@ -660,8 +661,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'no-scrub',
     breaks: 'I14: a corrupt row that no client reads is never repaired',
     file: ANTI_ENTROPY,
-    from: 'const { suspects, vanished, unindexed } = scrub.runSlice(scrubRowsPerSecond, step.now);',
-    to: 'const [suspects, vanished, unindexed] = [[] as number[], 0, [] as never[]];',
+    from: 'this.scrub(step, state, state.scrub, repair.scrubRowsPerSecond);',
+    to: '',
     // Otherwise anti-entropy would find the corrupt row when it rehashes its leaf.
     and: {
       file: ANTI_ENTROPY,
@@ -695,8 +696,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'refilled-by-one',
     breaks: 'rule 13: a refill copies from only one other owner',
     file: SOURCES,
-    from: 'return ring.writeReplicas(vnode).filter((replica) => replica !== name);',
-    to: 'return ring.writeReplicas(vnode).filter((replica) => replica !== name).slice(0, 1);',
+    from: 'if (hasLost) return others;',
+    to: 'if (hasLost) return others.slice(0, 1);',
   },
   {
     name: 'refill-skips-a-stretch',
@@ -801,7 +802,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'hint-goes-with-one-half',
     breaks: 'rule 6: a hint for a moving slot is deleted when only one of its two nodes has it',
-    file: HINT_LEDGER,
+    file: HINT_TARGETS,
     from: '[owners[slot], transitionReplicas[slot]].filter',
     to: '[owners[slot]].filter',
   },
