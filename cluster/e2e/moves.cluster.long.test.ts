@@ -2,8 +2,9 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { must } from '@circlet/shared/assert.ts';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { change } from '../testing/changes.ts';
 import { circlet, circletOutput } from '../testing/circlet.ts';
-import { changeStatus, clientAt, nodes, putValues, textAt } from '../testing/client.ts';
+import { clientAt, nodes, putValues, textAt } from '../testing/client.ts';
 import { Load } from '../testing/load.ts';
 import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
@@ -14,13 +15,11 @@ const ERRORS_SHARE_MAX = 0.01;
 
 let cluster: LocalCluster;
 let url: string;
-let admin: string;
 let load: Load;
 
 beforeAll(async () => {
   cluster = await startLocalCluster({ storage: 3, coordinators: 2, vnodes: 64 });
   url = cluster.urls[0] ?? '';
-  admin = `http://127.0.0.1:${must(cluster.layout.coordinators[0], 'there is one').adminPort}`;
   await untilSucceeds('all three serve', () => clientAt(url).put('up', 'k', 'v', { w: 3 }));
   await putValues(url, KEYS);
   load = new Load(cluster.urls);
@@ -29,40 +28,6 @@ afterAll(async () => {
   await load?.stop();
   await cluster?.down();
 });
-
-interface Planned {
-  readonly status: string;
-  readonly digest: string;
-}
-
-async function post(path: string, body: unknown): Promise<Planned> {
-  const headers = { 'content-type': 'application/json' };
-  // The coordinator waits up to ten seconds for a member.
-  const response = await clientAt(admin).request({
-    method: 'POST',
-    path,
-    headers,
-    body: JSON.stringify(body),
-    timeoutMs: 25_000,
-  });
-  return JSON.parse(Buffer.from(response.body).toString()) as Planned;
-}
-
-/** Plans and commits a change, runs `meanwhile` as soon as it has begun, and waits until it is complete. */
-async function change(request: object, meanwhile: () => Promise<void> = async () => {}): Promise<void> {
-  let planned: Planned | undefined;
-  await until('the change can be planned', async () => {
-    planned = await post('/v1/changes', request);
-    return true;
-  });
-  const { digest } = must(planned, 'the change was planned');
-  await until(
-    'the change is chosen',
-    async () => (await post(`/v1/changes/${digest}`, request)).status === 'chosen',
-  );
-  await meanwhile();
-  await until('the change is complete', async () => (await changeStatus(admin)).phase === null, 120_000);
-}
 
 async function members(): Promise<readonly string[]> {
   return (await nodes(url)).map(({ name }) => name);
@@ -91,7 +56,7 @@ function expectFewFailures(failedBefore: number, sentBefore: number): void {
 it('two pods join under load while a member is killed and restarted: nothing is lost and under 1 % of requests fail', async () => {
   const before = [load.failed.length, load.sent] as const;
   for (const name of ['n4', 'n5']) await cluster.supervisor.addStorage(name);
-  await change({ verb: 'join', names: ['n4', 'n5'] }, async () => {
+  await change(cluster, { verb: 'join', names: ['n4', 'n5'] }, async () => {
     await cluster.supervisor.kill('storage-1');
     await cluster.supervisor.start('storage-1');
   });
@@ -127,7 +92,7 @@ it('a member leaves and hands over its data although NATS and a coordinator are 
   const pid = cluster.supervisor.pidOf('storage-0');
   const store = join(must(cluster.layout.storage[0], 'there are three').dataDir, 'store.sqlite');
   expect(existsSync(store)).toBe(true);
-  await change({ verb: 'leave', names: ['storage-0'] }, async () => {
+  await change(cluster, { verb: 'leave', names: ['storage-0'] }, async () => {
     for (const name of ['nats-0', 'coordinator-1']) await cluster.supervisor.kill(name);
     for (const name of ['nats-0', 'coordinator-1']) await cluster.supervisor.start(name);
   });
@@ -144,7 +109,7 @@ it('a permanently dead pod is replaced by an empty one, which is refilled from t
   await until('the pod is reported down', async () => {
     return (await nodes(url)).some(({ name, status }) => name === 'storage-2' && status === 'down');
   });
-  await change({ verb: 'replace', names: ['storage-2', 'n6'] });
+  await change(cluster, { verb: 'replace', names: ['storage-2', 'n6'] });
   await until('the new pod is one of three members', async () => {
     const now = await members();
     return now.join() === 'n4,n6,storage-1';
@@ -158,11 +123,11 @@ it('a permanently dead pod is replaced by an empty one, which is refilled from t
 
 it('two of five pods leave at once under load: nothing is lost and under 1 % of requests fail', async () => {
   for (const name of ['n7', 'n8']) await cluster.supervisor.addStorage(name);
-  await change({ verb: 'join', names: ['n7', 'n8'] });
+  await change(cluster, { verb: 'join', names: ['n7', 'n8'] });
   const before = [load.failed.length, load.sent] as const;
   const names = ['n4', 'storage-1'];
   const pids = names.map((name) => cluster.pid(name));
-  await change({ verb: 'leave', names });
+  await change(cluster, { verb: 'leave', names });
   await until('both pods have exited', () =>
     Promise.resolve(!cluster.pids().some((pid) => pids.includes(pid))),
   );

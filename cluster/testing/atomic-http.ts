@@ -15,6 +15,8 @@ export interface AtomicReply {
   readonly etag: string | null;
   /** 0 if the response has none. */
   readonly revision: bigint;
+  /** Only the response to a DELETE has it. */
+  readonly existed?: boolean;
 }
 
 const ATTEMPT_MS = 2_000;
@@ -29,6 +31,7 @@ export async function send(url: string, call: AtomicCall, signal?: AbortSignal):
     text: await response.text(),
     etag: response.headers.get('etag'),
     revision: BigInt(response.headers.get('circlet-revision') ?? 0),
+    ...(method === 'DELETE' && { existed: response.headers.get('circlet-existed') === 'true' }),
   };
 }
 

@@ -72,7 +72,7 @@ export async function changeStatus(adminUrl: string | undefined): Promise<Change
 
 const numbers = (from: number, to: number): number[] => Array.from({ length: to - from }, (_, i) => from + i);
 
-/** Writes `value <i>` to key `k<i>` of bucket b with w=3, for i from `from` up to `count`. */
+/** Writes `value <i>` to key `k<i>` of bucket b with w=all, for i from `from` up to `count`. */
 export async function putValues(url: string, count: number, from = 0): Promise<void> {
   const puts = numbers(from, count).map((i) => ({
     op: 'put' as const,
@@ -80,7 +80,7 @@ export async function putValues(url: string, count: number, from = 0): Promise<v
     key: `k${i}`,
     value: `value ${i}`,
   }));
-  for (const result of await clientAt(url).batch(puts, { w: 3 }))
+  for (const result of await clientAt(url).batch(puts, { w: 'all' }))
     if (result instanceof CircletError) throw result;
 }
 

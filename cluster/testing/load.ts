@@ -14,6 +14,7 @@ const WORKERS = 6;
  * bus.
  */
 export class Load {
+  readonly keys = WORKERS;
   sent = 0;
   readonly failed: string[] = [];
   private readonly staleReads: string[] = [];
@@ -34,13 +35,13 @@ export class Load {
   }
 
   /**
-   * Throws if a read was ever stale, or if reading all three owners returns less than a counter's last
+   * Throws if a read was ever stale, or if reading all owners returns less than a counter's last
    * acknowledged value.
    */
   async check(): Promise<void> {
     if (this.staleReads.length > 0) throw new Error(this.staleReads.join(', '));
     for (const [key, last] of this.acknowledged) {
-      const read = await clientAt(this.urls[0]).get('load', key, { r: 3, pr: 3 });
+      const read = await clientAt(this.urls[0]).get('load', key, { r: 'all', pr: 'all' });
       if (read.siblings.length === 0 || highestIn(read) < last)
         throw new Error(`${key} was at ${last}, and is read as [${textsOf(read).join(', ')}]`);
     }
@@ -50,14 +51,17 @@ export class Load {
     let session: string | undefined;
     for (let n = 0; !this.isOver; n++) {
       const client = clientAt(this.urls[n % this.urls.length]);
-      const before = await this.counted('GET', client.get('load', key, { sloppy, r: 2, context: session }));
+      const before = await this.counted(
+        'GET',
+        client.get('load', key, { sloppy, r: 'quorum', context: session }),
+      );
       if (before === undefined) continue;
       const current = highestIn(before);
       const last = this.acknowledged.get(key) ?? 0;
       if (current < last) this.staleReads.push(`${key} from ${last} to ${current}`);
       const put = await this.counted(
         'PUT',
-        client.put('load', key, `${current + 1}`, { sloppy, w: 2, context: before.context }),
+        client.put('load', key, `${current + 1}`, { sloppy, w: 'quorum', context: before.context }),
       );
       if (put === undefined) continue;
       this.acknowledged.set(key, current + 1);
