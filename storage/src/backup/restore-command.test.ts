@@ -35,14 +35,23 @@ function place(commit: string, folder: string, fields = {}): string {
 
 async function run(name: string, ...args: string[]) {
   const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  const warn = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   const dataDir = join(root, `data-${++runs}`);
-  const said = await restore([...args, '--name', name, '--secrets-file', secrets, '--data-dir', dataDir])
-    .then(() => write.mock.calls.join(''))
-    .finally(() => write.mockRestore());
+  const [said, warned] = await restore([
+    ...args,
+    '--name',
+    name,
+    '--secrets-file',
+    secrets,
+    '--data-dir',
+    dataDir,
+  ])
+    .then(() => [write, warn].map(({ mock }) => mock.calls.join('')))
+    .finally(() => vi.restoreAllMocks());
   const path = join(dataDir, STORE_FILE);
   const store = existsSync(path) ? new SqliteStore({ path, cacheKiB: 1024 }) : undefined;
   onTestFinished(() => store?.close());
-  return { said, store, keys: store?.count('rows') };
+  return { said, warned, store, keys: store?.count('rows') };
 }
 
 it.each([
@@ -88,6 +97,17 @@ it('the founders divide the keys of a cluster backup among them, and other nodes
   expect(shares.reduce((sum, keys) => sum + keys)).toBe(2 * 5);
   expect((await run('w', ...args, '--if-any')).store).toBeUndefined();
   await expect(run('w', ...args)).rejects.toThrow('w is not among the --initial-members');
+});
+
+it("a founder warns if its --replicas differs from the backup's N, and a node that can only rejoin does not", async () => {
+  for (const node of ['a', 'b']) place('3fdbc69', `${node}-${NAME}`, { partOf });
+  const warning = async (backup: string, founders: string, replicas: string) =>
+    (await run('a', join(backups, backup), '--initial-members', founders, '--replicas', replicas)).warned;
+  for (const backup of [NAME, `a-${NAME}`]) {
+    expect(await warning(backup, 'a,b', '2')).toMatch(/made with N=1, but .* gets N=2 from --replicas/);
+    expect(await warning(backup, 'a,b', '1')).toBe('');
+  }
+  expect(await warning(`a-${NAME}`, 'b', '2')).toBe('');
 });
 
 it('backups of single nodes restore a cluster together', async () => {

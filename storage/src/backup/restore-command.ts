@@ -117,6 +117,7 @@ async function restoreNode(backup: NodeBackup, options: Options, isOnlyToRejoin 
   say(
     `restored ${keys} keys from ${locationOf(backup)} (begun ${begun}${origin}) to ${options.dataDir}: start the node, and the other replicas will send it newer data`,
   );
+  if (!isOnlyToRejoin && foundersOf(options).includes(options.name)) warnOfOtherReplicas([backup], options);
 }
 
 /** Every founder reads all parts, so each has its keys before the cluster serves, and all refuse a damaged part alike. */
@@ -132,6 +133,16 @@ async function restoreShare(parts: readonly NodeBackup[], options: Options): Pro
   const keys = await fill(parts, options, { includes });
   say(
     `restored ${keys} keys from the backups of ${parts.length} nodes to ${dataDir}: restore the other initial members, and start all with the same --initial-members, --vnodes and --replicas`,
+  );
+  warnOfOtherReplicas(parts, options);
+}
+
+/** A change of N leaves the nodes' settings behind. Only the parts of a cluster backup record N. */
+function warnOfOtherReplicas(parts: readonly NodeBackup[], { replicas }: Options): void {
+  const before = parts.map(({ manifest }) => manifest.partOf?.replicas).find((n) => n !== undefined);
+  if (before === undefined || before === replicas) return;
+  process.stderr.write(
+    `warning: the backup was made with N=${before}, but a cluster that is founded on it gets N=${replicas} from --replicas. It keeps all keys, and "circlet cluster plan replicas ${before}" changes N back\n`,
   );
 }
 

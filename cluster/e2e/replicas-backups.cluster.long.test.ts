@@ -1,0 +1,120 @@
+// @rule 38
+import { readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { connect } from '@circlet/client/index.ts';
+import { must } from '@circlet/shared/assert.ts';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { planLayout } from '../src/layout.ts';
+import { findNatsServer } from '../src/nats-server.ts';
+import { Supervisor } from '../src/supervisor.ts';
+import { change } from '../testing/changes.ts';
+import { circlet, circletOutput } from '../testing/circlet.ts';
+import { clientAt, nodes, putValues, textAt } from '../testing/client.ts';
+import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
+import { until, untilSucceeds } from '../testing/until.ts';
+
+const KEYS = 500;
+const NAMES = Array.from({ length: 5 }, (_, i) => `storage-${i}`);
+
+let cluster: LocalCluster;
+let url: string;
+/** The time of a cluster backup with N=3, and an export from that time. */
+let time: string;
+let backedUp: string;
+
+const inData = (...path: readonly string[]) => join(cluster.layout.shape.dataDir, ...path);
+const exported = (...flags: readonly string[]) => circletOutput(cluster, 'export', 'b', ...flags);
+const untilHealthy = () => circletOutput(cluster, 'wait', '--members', '5');
+const replicasNow = async () => (await clientAt(url).cluster()).replicas;
+
+async function overwrite(key: string, value: string | undefined): Promise<void> {
+  const client = clientAt(url);
+  const { context } = await client.get('b', key);
+  await (value === undefined
+    ? client.delete('b', key, { context })
+    : client.put('b', key, value, { context }));
+}
+
+/** Stops all processes, runs `meanwhile`, and starts them with this `--replicas`. */
+async function restartWith(replicas: number, meanwhile = async () => {}): Promise<void> {
+  await cluster.supervisor.down();
+  const layout = await planLayout({ ...cluster.layout.shape, replicas });
+  const supervisor = new Supervisor(layout, must(findNatsServer(), 'nats-server'));
+  cluster = { ...cluster, layout, supervisor };
+  await meanwhile();
+  await supervisor.up();
+}
+
+async function restore(name: string, backup: string): Promise<void> {
+  rmSync(inData(name), { recursive: true });
+  await cluster.supervisor.restore(name, inData('backups', backup));
+}
+
+beforeAll(async () => {
+  cluster = await startLocalCluster({ storage: 5, replicas: 3, vnodes: 64 });
+  url = must(cluster.urls[0], 'a coordinator');
+  await untilHealthy();
+  await putValues(url, KEYS);
+  await overwrite('k0', undefined);
+  await connect({ url }).atomic('b').increment('count', 7);
+  backedUp = await exported();
+  expect(backedUp.trim().split('\n')).toHaveLength(KEYS);
+  const args = ['backup', '--all', '--require-complete'];
+  time = (await circlet<{ backups: [{ name: string }] }>(cluster, ...args)).backups[0].name;
+}, 120_000);
+afterAll(async () => {
+  await cluster.supervisor.down();
+  await cluster.down();
+});
+
+it.each([5, 2])(
+  'a node rejoins from a backup with N=3 after a change to N=%i, and undoes no write or delete',
+  async (replicas) => {
+    await change(cluster, { verb: 'replicas', replicas });
+    for (let i = 0; i < 20; i++) await overwrite(`k${50 * replicas + i}`, i % 2 === 0 ? 'newer' : undefined);
+    await connect({ url }).atomic('b').increment('count', 1);
+    const expected = await exported();
+    await cluster.supervisor.kill('storage-1');
+    await restore('storage-1', `storage-1-${time}`);
+    await cluster.supervisor.start('storage-1');
+    await untilHealthy();
+    // This comes before the export, which could repair a missing row. The one more is the atomic key.
+    const rows = async () => (await nodes(url)).reduce((sum, { keys }) => sum + (keys ?? 0), 0);
+    await expect.poll(rows, { timeout: 60_000 }).toBe(replicas * (KEYS + 1));
+    expect(await exported('--r', 'all')).toBe(expected);
+  },
+  180_000,
+);
+
+it('after a change of N, founders restart with the old --replicas and warn, or with the new one', async () => {
+  await change(cluster, { verb: 'replicas', replicas: 4 });
+  const expected = await exported();
+  const warnings = () =>
+    readFileSync(inData('logs/storage-0.log'), 'utf8').split('the cluster has N=4').length - 1;
+  for (const setting of [3, 4]) {
+    await restartWith(setting);
+    await untilHealthy();
+    expect([await replicasNow(), warnings()]).toEqual([4, 1]);
+    expect(await exported()).toBe(expected);
+  }
+}, 180_000);
+
+it.each([
+  [1, 'the cluster backup'],
+  [5, 'the cluster backup'],
+  [1, 'its own part'],
+  [5, 'its own part'],
+])(
+  'a backup with N=3 founds a cluster with N=%i that hides no key, if each node restores %s',
+  async (replicas, what) => {
+    await restartWith(replicas, async () => {
+      for (const name of NAMES) await restore(name, what === 'its own part' ? `${name}-${time}` : time);
+    });
+    // Reads may fail until the nodes have compared their data, but the first that succeed must have every key.
+    let first = '';
+    await until('the bucket is exported', async () => (first = await exported()) !== undefined, 60_000);
+    expect(first).toBe(backedUp);
+    expect(await replicasNow()).toBe(replicas);
+  },
+  180_000,
+);
