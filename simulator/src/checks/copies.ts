@@ -5,7 +5,7 @@ import { decodeRow, stampOf, stateOf } from '@circlet/storage/core/store/row.ts'
 import type { Table } from '@circlet/storage/core/store/store.ts';
 import { Bits } from './bits.ts';
 import type { KeyLedger, WriteRecord } from './key-ledger.ts';
-import { isReplicaOf, Topologies } from './topologies.ts';
+import { isReplicaOf, targetSlotsOf, Topologies } from './topologies.ts';
 import type { WatchOptions } from './watch-options.ts';
 
 /** A row or hint as it is stored on a disk. */
@@ -69,15 +69,19 @@ export class Copies {
     const owners = this.ownersOf(key);
     const slots = owners.map(() => ledger?.reaped.copy() ?? new Bits());
     if (ledger === undefined) return slots;
+    const { newest } = this.topologies;
     const name = latin1(key);
     for (const [pod, { rows, hints }] of this.memberDisks()) {
       const row = rows.get(name);
       const slot = owners.indexOf(pod);
       if (row !== undefined && slot >= 0) slots[slot]?.addAll(closureOf(ledger, row.state));
       const hint = hints.get(name);
-      if (hint === undefined) continue;
+      if (hint === undefined || newest === undefined) continue;
+      // A wave that is still filling can be cancelled, and then a hint is for its own slots again.
+      const mayBeCancelled = newest.topology.move?.phase === 'filling' && hint.hintSlots < 2 ** newest.slots;
+      const targets = mayBeCancelled ? hint.hintSlots : targetSlotsOf(newest, hint.hintSlots);
       slots.forEach((bits, i) => {
-        if ((hint.hintSlots & (1 << i)) !== 0) bits.addAll(closureOf(ledger, hint.state));
+        if ((targets & (1 << i)) !== 0) bits.addAll(closureOf(ledger, hint.state));
       });
     }
     return slots;

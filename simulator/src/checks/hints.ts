@@ -1,7 +1,7 @@
 import { fromLatin1, latin1 } from '@circlet/shared/codec/bytes.ts';
 import { type Copies, type StoredEntry, isCovered } from './copies.ts';
 import type { Losses } from './losses.ts';
-import { slotsOf } from './topologies.ts';
+import { slotsOf, targetSlotsOf } from './topologies.ts';
 import type { WatchOptions } from './watch-options.ts';
 
 /**
@@ -35,17 +35,19 @@ export class Hints {
 
   onChanged(pod: string, key: Uint8Array, before: StoredEntry | undefined, after: StoredEntry): void {
     if (hasNewTarget(before, after)) this.targetAddedMs.set(`${pod}/${latin1(key)}`, this.options.nowMs());
-    if (before !== undefined) this.checkDelivered(pod, key, before, before.hintSlots & ~after.hintSlots);
+    if (before !== undefined) this.checkDelivered(pod, key, before, after.hintSlots);
   }
 
   onDeleted(pod: string, key: Uint8Array, before: StoredEntry | undefined): void {
-    if (before !== undefined) this.checkDelivered(pod, key, before, before.hintSlots);
+    if (before !== undefined) this.checkDelivered(pod, key, before, 0);
   }
 
-  /** Checks that the nodes of these slots have all writes of a hint that is no longer held for them. */
-  private checkDelivered(pod: string, key: Uint8Array, hint: StoredEntry, slots: number): void {
+  /** Checks that the nodes for which a hint is no longer held have all of its writes. */
+  private checkDelivered(pod: string, key: Uint8Array, hint: StoredEntry, slotsLeft: number): void {
     const ring = this.copies.topologies.of(pod);
-    if (slots === 0 || ring === undefined) return;
+    if (ring === undefined) return;
+    const slots = targetSlotsOf(ring, hint.hintSlots) & ~targetSlotsOf(ring, slotsLeft);
+    if (slots === 0) return;
     slotsOf(ring, key).forEach(({ owner, transitionReplica }, slot) => {
       if ((slots & (1 << slot)) === 0) return;
       for (const node of [owner, transitionReplica]) {

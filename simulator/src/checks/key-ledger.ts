@@ -9,6 +9,12 @@ import type { Invariant } from './violation.ts';
 
 export type WriteOutcome = 'pending' | 'ok' | 'none' | 'unknown';
 
+/** The least numbers of owners and of slots that have a write. */
+export interface Guarantee {
+  readonly owners: number;
+  readonly copies: number;
+}
+
 export interface WriteRecord {
   /** The write's position among the key's writes, and its bit in a `Bits`. */
   readonly index: number;
@@ -43,6 +49,8 @@ export interface WriteRecord {
   copies: number;
   /** The number of copies that the acknowledgement promised. */
   promised: number;
+  /** While N changes: what the acknowledgement guarantees under the N that reads do not use. */
+  otherSide: Guarantee;
   /**
    * Copies and owners lost since the last attempt began. They are deducted from what its acknowledgement
    * promises.
@@ -180,6 +188,7 @@ export class KeyLedger {
       okOwners: 0,
       copies: 0,
       promised: 0,
+      otherSide: NO_GUARANTEE,
       lostSince: { copies: 0, owners: 0 },
       deadlineMs,
       isLost: false,
@@ -237,6 +246,7 @@ export class KeyLedger {
     atMs: number,
     owners = 0,
     copies = 0,
+    otherSide = NO_GUARANTEE,
   ): void {
     const { lostSince } = record;
     const remaining = copies - lostSince.copies;
@@ -249,12 +259,17 @@ export class KeyLedger {
       }
       record.okMs = atMs;
       record.okOwners = record.copies = record.promised = 0;
+      record.otherSide = NO_GUARANTEE;
     }
     if (outcome === 'ok') {
       // An acknowledged retry promises again the copies that were lost since the previous acknowledgement.
       record.copies = Math.max(record.copies, remaining);
       record.promised = Math.max(record.promised, remaining);
       record.okOwners = Math.max(record.okOwners, owners - lostSince.owners);
+      record.otherSide = {
+        owners: Math.max(record.otherSide.owners, otherSide.owners - lostSince.owners),
+        copies: Math.max(record.otherSide.copies, otherSide.copies - lostSince.copies, 1),
+      };
       this.require(record);
     }
     if (ORDER.indexOf(outcome) > ORDER.indexOf(record.outcome)) record.outcome = outcome;
@@ -319,13 +334,30 @@ export class KeyLedger {
 
   // ---- reads ----
 
-  /** Returns the guarantees for a get that is sent now and must reach this many owners. */
-  claim(atLeast: HeldContext | undefined, owners: number | undefined, replicas: number): ReadClaim {
+  /**
+   * Returns the guarantees for a get that is sent now and must reach this many owners. While N changes it may run under
+   * either N, so it must also overlap a write on the `otherSide`.
+   */
+  claim(
+    atLeast: HeldContext | undefined,
+    owners: number | undefined,
+    replicas: number,
+    otherSide?: { readonly owners: number; readonly replicas: number },
+  ): ReadClaim {
     const reaped = this.reaped.copy();
     if (owners === undefined) return { atLeast, required: undefined, dead: undefined, reaped };
     if (this.isStale) this.rebuild();
     const required = new Bits();
     const dead = new Bits();
+    if (otherSide !== undefined) {
+      for (const write of this.writes) {
+        if (write.outcome !== 'ok' || write.okOwners + owners <= replicas) continue;
+        if (write.otherSide.owners + otherSide.owners <= otherSide.replicas) continue;
+        required.add(write.index);
+        dead.addAll(write.certain);
+      }
+      return { atLeast, required, dead, reaped };
+    }
     for (let ownerCount = replicas - owners + 1; ownerCount < this.requiredByOwners.length; ownerCount++) {
       required.addAll(this.requiredByOwners[ownerCount] ?? new Bits());
       dead.addAll(this.deadByOwners[ownerCount] ?? new Bits());
@@ -558,6 +590,7 @@ function inherit({ supersedes }: WriteRecord, seen: WriteRecord): void {
   if (supersedes.has(seen.index)) supersedes.addAll(seen.supersedes);
 }
 
+const NO_GUARANTEE: Guarantee = { owners: 0, copies: 0 };
 const ORDER: readonly WriteOutcome[] = ['pending', 'none', 'unknown', 'ok'];
 
 function shortId(id: WriteId): string {

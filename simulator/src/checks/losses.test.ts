@@ -16,6 +16,7 @@ import { StateTransfers } from './state-transfers.ts';
 
 const KEY = keyNamed('k');
 const NAME = latin1(KEY);
+const TWO_COPIES = { r: 2, rIsExplicit: false, w: 2, pr: 0, pw: 0, sloppy: true, timeoutMs: 1_000 };
 const WRITE = 'w'.repeat(16);
 
 /**
@@ -87,7 +88,7 @@ function written(...pods: readonly string[]) {
     acknowledge: (isKnownToC: boolean) => {
       const ring = must(copies.topologies.newest, 'the cluster is founded');
       if (isKnownToC) copies.topologies.recorded('c', encodeTopology(finishChange(switchReads(filling))));
-      new Placement(copies, losses, options).checkAcknowledged(KEY, record, { any: 2, owners: 0 }, 0, [ring]);
+      new Placement(copies, losses, options).checkAcknowledged(KEY, record, TWO_COPIES, 0, [ring]);
     },
     lose: (pod: string) => losses.loseDisk(pod, () => void copies.diskOf(pod).rows.delete(NAME), false),
   };

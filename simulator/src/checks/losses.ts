@@ -61,8 +61,12 @@ export class Losses {
    * flight.
    */
   hasRecentLoss(owner: string, key: Uint8Array): boolean {
-    const lossesMs = [this.diskLossMs.get(owner), this.rowLossMs.get(`${owner}/${latin1(key)}`)];
-    return lossesMs.some((ms) => ms !== undefined && ms > this.options.nowMs() - LATE_MS);
+    return this.hasLostSince(owner, key, this.options.nowMs() - LATE_MS);
+  }
+
+  hasLostSince(pod: string, key: Uint8Array, sinceMs: number): boolean {
+    const lossesMs = [this.diskLossMs.get(pod), this.rowLossMs.get(`${pod}/${latin1(key)}`)];
+    return lossesMs.some((ms) => ms !== undefined && ms >= sinceMs);
   }
 
   /**
@@ -186,13 +190,14 @@ export class Losses {
     key: Uint8Array,
     pod: string,
     staysAuthoritative: boolean,
-  ): { omitted: Bits; returnedBy: Bits[] } {
+  ): { forgotten: Bits; omitted: Bits; returnedBy: Bits[] } {
     const owners = this.copies.ownersOf(key);
     const returned = (owner: string) => closureOf(ledger, this.copies.rowOf(owner, key)?.state ?? emptyState);
     const lost = this.lostRows.get(`${pod}/${latin1(key)}`) ?? emptyState;
-    const isAuthoritative = staysAuthoritative && owners.includes(pod);
+    const forgotten = staysAuthoritative ? closureOf(ledger, lost).removeAll(returned(pod)) : new Bits();
     return {
-      omitted: isAuthoritative ? closureOf(ledger, lost).removeAll(returned(pod)) : new Bits(),
+      forgotten,
+      omitted: owners.includes(pod) ? forgotten : new Bits(),
       // During a move, the current owners are not the ones that will be read.
       returnedBy: this.copies.topologies.newest?.isMoving ? [] : owners.map(returned),
     };
@@ -210,7 +215,7 @@ export class Losses {
     const remainingCopies = this.copyCounter(ledger, key, after, (node) => this.hasRecentLoss(node, key));
     const isFilling = this.copies.topologies.newest?.topology.move?.phase === 'filling';
     const completeCopies = this.copyCounter(ledger, key, after, () => isFilling);
-    const { omitted, returnedBy } = this.readResults(ledger, key, pod, staysAuthoritative);
+    const { forgotten, omitted, returnedBy } = this.readResults(ledger, key, pod, staysAuthoritative);
     for (const record of ledger.writes) {
       const had = copiesOf(before, record);
       const has = remainingCopies(record);
@@ -221,6 +226,9 @@ export class Losses {
           `${record.name} has ${slots} copies, but ${record.copies} were acknowledged`,
         );
       }
+      const { otherSide } = record;
+      if (forgotten.has(record.index))
+        record.otherSide = { ...otherSide, owners: Math.max(0, otherSide.owners - 1) };
       const isOmitted = omitted.has(record.index);
       if (has === had && !isOmitted) continue;
       record.lostSince.copies += had - has;

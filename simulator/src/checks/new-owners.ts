@@ -30,12 +30,16 @@ export class NewOwners {
     if (after.isMoving && !before.isMoving) this.movesSinceMs = nowMs();
     for (const { name, disk } of after.topology.members)
       if (before.member(name)?.disk !== disk) this.diskAddedMs.set(name, nowMs());
+    // A smaller quorum must find every write, so each remaining owner counts as new (rule 38).
+    const isLowered = after.topology.replicas < before.topology.replicas;
     for (const key of keys()) {
       const previousReaders = readersOf(before, key);
       for (const reader of readersOf(after, key)) {
-        if (previousReaders.includes(reader)) continue;
+        if (previousReaders.includes(reader) && !isLowered) continue;
         const sinceMs = Math.max(this.movesSinceMs, this.diskAddedMs.get(reader) ?? 0);
-        const silent = previousReaders.find((owner) => !transfers.hasSent(owner, reader, key, sinceMs));
+        const silent = previousReaders.find(
+          (owner) => owner !== reader && !transfers.hasSent(owner, reader, key, sinceMs),
+        );
         if (silent !== undefined)
           blame(`${reader} serves reads without having received the state of ${silent}`);
       }

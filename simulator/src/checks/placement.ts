@@ -1,10 +1,12 @@
+import type { Quorum } from '@circlet/coordinator/core/client.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { Bits } from './bits.ts';
 import { closureOf, type Copies, countOf, type StoredEntry } from './copies.ts';
 import type { WriteRecord } from './key-ledger.ts';
 import type { Losses } from './losses.ts';
-import { isReplicaOf, type SlotNodes, slotsOf } from './topologies.ts';
+import { needOf } from './resizes.ts';
+import { isReplicaOf, type Side, sidesOf, type SlotNodes, slotsOf, targetSlotsOf } from './topologies.ts';
 import type { WatchOptions } from './watch-options.ts';
 
 /**
@@ -25,6 +27,7 @@ export class Placement {
   /**
    * Checks an acknowledged write that was sent at `sentMs`: W distinct disks have it, each for a different
    * slot, and PW of them are owners. A moving slot counts when both of its nodes have the write (rule 10).
+   * While N changes, that holds under each N (rule 38).
    *
    * `rings` are the coordinator's rings at the request and at the response. They can differ because a move
    * may begin between the write and the read that returns its value.
@@ -32,7 +35,7 @@ export class Placement {
   checkAcknowledged(
     key: Uint8Array,
     record: WriteRecord,
-    need: { readonly any: number; readonly owners: number },
+    quorum: Quorum,
     sentMs: number,
     rings: readonly Ring[],
   ): void {
@@ -48,25 +51,31 @@ export class Placement {
       [...this.copies.disks].flatMap(([pod, { hints }]) => {
         if (ring.member(pod) === undefined) return [];
         const hint = hints.get(name);
-        const isHeld = hint !== undefined && (hint.hintSlots & (1 << slot)) !== 0;
+        const isHeld =
+          hint !== undefined &&
+          (targetSlotsOf(this.copies.topologies.of(pod) ?? ring, hint.hintSlots) & (1 << slot)) !== 0;
         return isHeld && closureOf(ledger, hint.state).has(record.index) ? [pod] : [];
       });
-    const counts = [...rings, ...this.afterMove(key, rings)].map((ring) => {
-      const slots = slotsOf(ring, key)
-        .map((each, slot) => ({ ...each, slot }))
-        .filter(({ owner }) => owner !== undefined);
-      const byOwners = slots.filter((each) => nodesOf(each).every(has));
+    const shortfallOf = (ring: Ring, { replicas, slots }: Side) => {
+      const byOwners = slots.filter(({ nodes }) => nodes.every(has));
       const others = slots
         .filter((each) => !byOwners.includes(each))
         .map(({ slot }) => holdersFor(ring, slot));
-      return { owners: byOwners.length, any: byOwners.length + distinct(others, byOwners.flatMap(nodesOf)) };
-    });
-    const { blame } = this.options;
-    const any = Math.max(...counts.map((each) => each.any));
-    const owners = Math.max(...counts.map((each) => each.owners));
-    if (any < need.any) blame('I6', `${record.name} was acknowledged with ${any} of ${need.any} copies`);
-    if (owners < need.owners)
-      blame('I6', `${record.name} was acknowledged by ${owners} of ${need.owners} owners`);
+      const copies =
+        byOwners.length +
+        distinct(
+          others,
+          byOwners.flatMap(({ nodes }) => nodes),
+        );
+      const need = needOf(quorum, replicas);
+      if (copies < need.copies) return [`with ${copies} of ${need.copies} copies`];
+      return byOwners.length < need.owners ? [`by ${byOwners.length} of ${need.owners} owners`] : [];
+    };
+    const shortfalls = [...rings, ...this.afterMove(key, rings)].map((ring) =>
+      sidesOf(ring, key).flatMap((side) => shortfallOf(ring, side)),
+    );
+    if (shortfalls.every((each) => each.length > 0))
+      this.options.blame('I6', `${record.name} was acknowledged ${shortfalls[0]?.[0]}`);
   }
 
   /**

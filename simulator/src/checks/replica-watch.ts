@@ -20,6 +20,7 @@ import { OutdatedDisks } from './outdated-disks.ts';
 import { Placement } from './placement.ts';
 import { ReapRounds } from './reap-rounds.ts';
 import { Refills } from './refills.ts';
+import { Resizes } from './resizes.ts';
 import { isReplicaOf, type Topologies } from './topologies.ts';
 import type { WatchOptions } from './watch-options.ts';
 
@@ -34,6 +35,7 @@ export class ReplicaWatch implements WorldWatch {
   readonly losses: Losses;
   readonly corruptRows: CorruptRows;
   readonly refills: Refills;
+  readonly resizes: Resizes;
   readonly hints: Hints;
   readonly outdated: OutdatedDisks;
   readonly placement: Placement;
@@ -69,14 +71,12 @@ export class ReplicaWatch implements WorldWatch {
     );
     this.reapRounds = new ReapRounds(this.copies, this.corruptRows, this.losses, options);
     this.atomic = new AtomicRows(this.copies, this.losses, options);
-    this.excuses = new Excuses(
-      this.copies,
-      options.atomicKeys ?? [],
-      (pod, key) =>
-        this.corruptRows.isSuspectSince(pod, key, options.nowMs()) ||
-        this.refills.isRefilling(pod) ||
-        this.stores.get(pod)?.mayHaveLostCommits === true,
-    );
+    const isUnrepaired = (pod: string, key: Uint8Array) =>
+      this.corruptRows.isSuspectSince(pod, key, options.nowMs()) ||
+      this.refills.isRefilling(pod) ||
+      this.stores.get(pod)?.mayHaveLostCommits === true;
+    this.excuses = new Excuses(this.copies, options.atomicKeys ?? [], isUnrepaired);
+    this.resizes = new Resizes(this.copies, this.losses, options, isUnrepaired);
     this.provenance = new Provenance(options);
     this.epochs = new Epochs(options);
     this.newOwners = new NewOwners({ ...options, blame: (what) => options.blame('I10', what) });
@@ -284,6 +284,7 @@ export class ReplicaWatch implements WorldWatch {
     const { newest } = this.topologies;
     if (last !== undefined && newest?.topology.epoch === last.topology.epoch + 1) {
       this.losses.loseReplaced(last, newest, copies);
+      this.resizes.onNextTopology(last, newest);
       this.excuses.onNextTopology(last, newest);
       this.atomic.onNextTopology(last, newest);
       this.awaitRefills(last, newest);

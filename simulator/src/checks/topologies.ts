@@ -1,7 +1,7 @@
 import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import { decodeTopology, type Member, Ring } from '@circlet/shared/ring/topology.ts';
+import { decodeTopology, type Member, Ring, slotsIn } from '@circlet/shared/ring/topology.ts';
 
 /**
  * The nodes of one slot: the owner, which serves reads, and the transition replica, which also takes writes
@@ -78,6 +78,31 @@ export function slotsOf(ring: Ring, key: Uint8Array): readonly SlotNodes[] {
   for (let slot = 0; slot < ring.slots; slot++)
     slots.push({ owner: owners[slot], transitionReplica: transitionReplicas[slot] });
   return slots;
+}
+
+/** The slots among which a quorum of one N counts. */
+export interface Side {
+  readonly replicas: number;
+  readonly slots: readonly { readonly slot: number; readonly nodes: readonly string[] }[];
+}
+
+/** Returns the side that reads use and, while N changes, the other one (rule 38). */
+export function sidesOf(ring: Ring, key: Uint8Array): readonly Side[] {
+  const all = slotsOf(ring, key).map(({ owner, transitionReplica }, slot) => ({
+    slot,
+    nodes: [owner, transitionReplica].filter((node) => node !== undefined),
+  }));
+  const read = { replicas: ring.topology.replicas, slots: all.slice(0, ownersIn(ring, key).length) };
+  const { resize } = ring;
+  if (resize === undefined) return [read];
+  const others = slotsIn(resize.slots[vnodeOf(positionOf(key), ring.vnodes)] ?? 0);
+  return [read, { replicas: resize.replicas, slots: all.filter(({ slot }) => others.includes(slot)) }];
+}
+
+/** Returns the slots that a hint must reach: all of them while N changes, or if one of its own is gone (rule 38). */
+export function targetSlotsOf(ring: Ring, hintSlots: number): number {
+  const all = 2 ** ring.slots - 1;
+  return hintSlots > all || (hintSlots !== 0 && ring.resize !== undefined) ? all : hintSlots;
 }
 
 export function isReplicaOf(ring: Ring, key: Uint8Array, pod: string): boolean {

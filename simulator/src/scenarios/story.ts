@@ -27,7 +27,7 @@ import { World } from '../world/world.ts';
 import type { WorldOptions } from '../world/world-options.ts';
 
 /** The options of a client request. The quorum defaults are those of the HTTP layer. */
-export interface RequestOptions extends Partial<Omit<Quorum, 'rIsExplicit'>> {
+export interface RequestOptions extends Partial<Omit<Quorum, 'rIsExplicit' | 'shares'>> {
   readonly key?: FullKey;
   readonly context?: Context;
   readonly condition?: Condition;
@@ -60,8 +60,6 @@ export class Story {
   readonly key: FullKey;
   readonly owners: readonly string[];
   readonly fallbacks: readonly string[];
-  /** The replication factor N, even if there are fewer members. */
-  private readonly replicas: number;
   private readonly ring: Ring;
   private readonly lists: PreferenceLists;
   /** The write id issuers, by coordinator and boot. */
@@ -69,7 +67,6 @@ export class Story {
 
   constructor(options: WorldOptions, name = 'key') {
     this.world = new World(options);
-    this.replicas = options.replicas ?? 3;
     this.ring = must(this.world.coordinator('p').ring, 'coordinator p has a topology');
     this.lists = new PreferenceLists(this.ring);
     this.key = keyNamed(name);
@@ -122,7 +119,7 @@ export class Story {
 
   get(via: string, options: RequestOptions = {}): ClientCall {
     const { key = this.key, context, onResponse } = options;
-    const quorum = this.quorum(options);
+    const quorum = this.quorum(via, options);
     return this.world.submit(
       via,
       { kind: 'get', key, quorum, atMs: this.wallMs, atLeast: context },
@@ -137,7 +134,7 @@ export class Story {
     const expiresAtMs = ttlSeconds === 0 ? Number.POSITIVE_INFINITY : atMs + 1000 * ttlSeconds;
     return this.world.submit(
       via,
-      { kind: 'touch', key, quorum: this.quorum(options), atMs, expiresAtMs },
+      { kind: 'touch', key, quorum: this.quorum(via, options), atMs, expiresAtMs },
       onResponse,
     );
   }
@@ -291,7 +288,7 @@ export class Story {
       check: crc32(body),
       body,
     };
-    const quorum = this.quorum(options);
+    const quorum = this.quorum(via, options);
     return this.world.submit(
       via,
       { kind: 'write', key, quorum, write, context, condition, returnValue },
@@ -327,8 +324,9 @@ export class Story {
     return hash('key', latin1(key), idempotencyKey, String(deleted)) + content;
   }
 
-  private quorum(options: RequestOptions): Quorum {
-    const majority = Math.floor(this.replicas / 2) + 1;
+  private quorum(via: string, options: RequestOptions): Quorum {
+    const ring = this.world.isRunning(via) ? this.world.coordinator(via).ring : undefined;
+    const majority = Math.floor((ring ?? this.ring).topology.replicas / 2) + 1;
     return {
       r: options.r ?? majority,
       rIsExplicit: options.r !== undefined,
@@ -337,6 +335,10 @@ export class Story {
       pw: options.pw ?? 0,
       sloppy: options.sloppy ?? true,
       timeoutMs: options.timeoutMs ?? TIMEOUT_MS_DEFAULT,
+      shares: {
+        r: options.r === undefined ? 'quorum' : undefined,
+        w: options.w === undefined ? 'quorum' : undefined,
+      },
     };
   }
 }

@@ -32,7 +32,10 @@ export class DiskFaults {
   private readonly watch: ReplicaWatch;
   private readonly narrate: (line: string) => void;
   private readonly older = new Map<FaultStep, { readonly disk: Disk; readonly epoch: number }>();
-  private readonly backups = new Map<FaultStep, readonly Uint8Array[]>();
+  private readonly backups = new Map<
+    FaultStep,
+    { readonly pieces: readonly Uint8Array[]; readonly epoch: number }
+  >();
 
   constructor(world: World, watch: ReplicaWatch, narrate: (line: string) => void) {
     this.world = world;
@@ -49,15 +52,14 @@ export class DiskFaults {
         world.time.at(startMs + Math.max(0, step.atMs - ageMs), make);
       if (step.fault === 'restore')
         before(step.ageMs, () => {
-          const epoch = this.watch.topologies.of(step.pod)?.topology.epoch ?? 0;
-          this.older.set(step, { disk: world.cloneDisk(step.pod), epoch });
+          this.older.set(step, { disk: world.cloneDisk(step.pod), epoch: this.epochOf(step.pod) });
         });
       if (step.fault === 'wipe' && step.backupAgeMs !== undefined)
         before(step.backupAgeMs, () => {
           // A node refuses to back up restored rows that it has not checked yet, because the backup would
           // misstate their age.
           if (!RestoredRows.areIn(world.store(step.pod), true))
-            this.backups.set(step, world.takeBackup(step.pod));
+            this.backups.set(step, { pieces: world.takeBackup(step.pod), epoch: this.epochOf(step.pod) });
         });
     }
   }
@@ -87,7 +89,7 @@ export class DiskFaults {
    */
   private get wouldUndoDeletes(): boolean {
     const { newest } = this.watch.topologies;
-    return newest !== undefined && newest.topology.replicas === 1 && newest.fence > 0;
+    return (newest?.topology.replicas === 1 || newest?.resize?.replicas === 1) && newest.fence > 0;
   }
 
   /**
@@ -120,7 +122,7 @@ export class DiskFaults {
     const { world, watch } = this;
     const { pod, fault } = step;
     const older = this.older.get(step);
-    const backup = this.wouldUndoDeletes ? undefined : this.backups.get(step);
+    const backup = this.backupFor(step);
     if (fault === 'flipLog' && this.wouldUndoDeletes) return false;
     const random = world.random.next;
     let isDone = true;
@@ -144,6 +146,22 @@ export class DiskFaults {
     }
     if (fault === 'flipRow' && isDone) this.hasCorruptRow = true;
     return isDone;
+  }
+
+  /**
+   * Returns the step's backup, unless it would undo deletes. A node also keeps a backup's rows if their vnode has lost
+   * its last copy since, as it can have under an earlier N of 1.
+   */
+  private backupFor(step: DiskStep): readonly Uint8Array[] | undefined {
+    const backup = this.backups.get(step);
+    const { newest } = this.watch.topologies;
+    if (backup === undefined || newest === undefined || this.wouldUndoDeletes) return undefined;
+    const isKept = newest.fence > 0 && newest.topology.lost.some((epoch) => epoch > backup.epoch);
+    return isKept ? undefined : backup.pieces;
+  }
+
+  private epochOf(pod: string): number {
+    return this.watch.topologies.of(pod)?.topology.epoch ?? 0;
   }
 
   /** Records that the pod's disk is empty from now on. */

@@ -4,8 +4,8 @@ import { DAY_MS } from '../world/world.ts';
 import type { Draw } from './draw.ts';
 import type { Fault, FaultStep, Network, Shape } from './plan.ts';
 
-/** The other two are drawn together with the operations that they disturb. */
-type FaultName = Exclude<Fault['fault'], 'scramble' | 'drop'>;
+/** `scramble` and `drop` are drawn with the operations that they disturb, and `resize` in `draw-resizes.ts`. */
+type FaultName = Exclude<Fault['fault'], 'scramble' | 'drop' | 'resize'>;
 
 /** For each fault: its highest rate, its longest duration, and the probability that a seed includes it. */
 const FAULTS: Record<FaultName, { perMinute: number; forMs: number; has: number }> = {

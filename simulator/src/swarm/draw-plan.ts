@@ -2,6 +2,7 @@ import { DAY_MS } from '../world/world.ts';
 import { drawAtomic, withTouchedKey } from './atomic/draw-atomic.ts';
 import { Draw } from './draw.ts';
 import { avoidSparesOnly, crashesInSync, oldBackups, strandedHints, themeAt } from './draw-faults.ts';
+import { changesReplicas, drawFoundingReplicas, drawResizes } from './draw-resizes.ts';
 import type { BucketWorkload, ClientStep, FaultStep, Network, Plan, Shape, Verb } from './plan.ts';
 import { withWatchers } from './watch/draw-watchers.ts';
 
@@ -18,11 +19,13 @@ export function drawUnwatchedPlan(seed: number): Plan {
   const draw = new Draw(seed ^ 0x5eed);
   // Separate generators keep each part of a plan independent of how many draws the others take.
   const theme = themeAt(new Draw(seed ^ 0xdecaf).share());
-  const shape = {
+  const drawn = {
     ...drawShape(draw),
     hintBytesMax: drawHintBytes(new Draw(seed ^ 0xb17e5)),
     ...theme.shape?.(draw),
   };
+  const resizing = changesReplicas(seed) ? new Draw(seed ^ 0x4e512e) : undefined;
+  const shape = resizing ? { ...drawn, replicas: drawFoundingReplicas(resizing, drawn) } : drawn;
   const workload = { ...drawWorkload(draw, shape), ...theme.pace?.(draw) };
   const faults = avoidSparesOnly(theme.faults(draw, shape, workload.busyMs), shape);
   const clients = drawClients(draw, shape, workload);
@@ -39,7 +42,8 @@ export function drawUnwatchedPlan(seed: number): Plan {
   const slowDisks = disks.chance(0.25) && { syncMs: disks.pick([2, 5, 10]) };
   const runs = new Draw(seed ^ 0x10c5).chance(0.4) && { mergesNames: true };
   const crashes = slowDisks ? crashesInSync(disks, shape, workload.busyMs) : [];
-  const allFaults = [...faults, ...replays, ...stranded, ...backups, ...crashes];
+  const resizes = resizing ? drawResizes(resizing, shape, workload.busyMs) : [];
+  const allFaults = [...faults, ...replays, ...stranded, ...backups, ...crashes, ...resizes];
   const untouched = drawAtomic(new Draw(seed ^ 0xa703c), shape, workload.busyMs, allFaults);
   const atomic = withTouchedKey(new Draw(seed ^ 0xa70e1), shape, workload.busyMs, untouched);
   const steps = [...operations, ...allFaults, ...(atomic?.steps ?? [])].toSorted((a, b) => a.atMs - b.atMs);

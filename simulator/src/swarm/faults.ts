@@ -54,11 +54,12 @@ export class Faults {
     const endMs = Math.min(step.atMs + step.forMs, this.plan.busyMs);
     this.narrate(`${describeFault(step)}, for ${((endMs - step.atMs) / 1000).toFixed(1)} s`);
     const end = this.begin(step);
-    const isDeath = step.fault === 'crash' || step.fault === 'stop';
-    this.recordActivity(isDeath ? 0 : 1);
+    // The checks see for themselves when a change of N is in progress.
+    const isCalm = step.fault === 'crash' || step.fault === 'stop' || step.fault === 'resize';
+    this.recordActivity(isCalm ? 0 : 1);
     this.world.time.at(startMs + endMs, () => {
       end();
-      this.recordActivity(isDeath ? 0 : -1, step.fault === 'slow' ? step.turnMs : 0);
+      this.recordActivity(isCalm ? 0 : -1, step.fault === 'slow' ? step.turnMs : 0);
     });
   }
 
@@ -155,6 +156,8 @@ export class Faults {
       case 'change':
         this.change(step);
         return nothing;
+      case 'resize':
+        return this.resize(step);
       case 'drain':
         return this.drain(step, step.pod);
       case 'clockStep':
@@ -339,6 +342,25 @@ export class Faults {
     });
   }
 
+  private resize(step: FaultStep & { readonly fault: 'resize' }): () => void {
+    const { world } = this;
+    const { pod, replicas } = step;
+    const waves = this.watch.resizes.begun;
+    let isOver = false;
+    const attempt = () => {
+      if (isOver || this.watch.resizes.begun > waves) return;
+      world.operator.sendChange(pod, { replicas, commits: undefined }, ({ status, digest }) => {
+        if (status === 'planned') world.operator.sendChange(pod, { replicas, commits: digest }, nothing);
+      });
+      world.time.after(RESIZE_RETRY_MS, attempt);
+    };
+    attempt();
+    return () => {
+      isOver = true;
+      if (this.watch.resizes.begun > waves) this.count(step);
+    };
+  }
+
   // ---- overlapping faults ----
 
   /**
@@ -366,7 +388,7 @@ export class Faults {
   /** Counts a fault as having taken effect, unless it hit a spare. */
   private count(step: FaultStep): void {
     const { fault } = step;
-    if (fault !== 'change' && 'pod' in step && this.isSpare(step.pod)) return;
+    if (fault !== 'change' && fault !== 'resize' && 'pod' in step && this.isSpare(step.pod)) return;
     this.fired[fault] = (this.fired[fault] ?? 0) + 1;
   }
 
@@ -384,6 +406,7 @@ export class Faults {
 /** The time after which heartbeats and connections have recovered from a fault. */
 const CALM_MS = 6_000;
 const RESTART_MS = 1_000;
+const RESIZE_RETRY_MS = 2_000;
 const nothing = () => undefined;
 
 export function describeFault(step: FaultStep): string {

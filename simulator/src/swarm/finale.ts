@@ -172,7 +172,7 @@ export class Finale {
       blame('I3', `owners still differ ${roundsMs} ms after all faults, despite anti-entropy`);
     const equalMs = story.world.nowMs;
     // A single replica has no peer to be repaired from.
-    if (this.options.keys.some(({ owners }) => owners === 1)) return equalMs;
+    if (keys.some(({ key }) => this.owners(key).length === 1)) return equalMs;
     const isRepaired = () =>
       keys.every(({ key }) => this.authoritative(key).length === this.owners(key).length);
     const repairMs =

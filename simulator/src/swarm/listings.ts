@@ -29,11 +29,11 @@ export class Listings {
 
   begin(operation: Operation): void {
     const { step, ended } = operation;
-    const { story, keys, plan } = this.options;
+    const { story, keys, watch } = this.options;
     const via = this.calls.coordinator(step, 0);
     const { timeoutMs } = step.quorum;
-    const r = Math.floor(plan.shape.replicas / 2) + 1;
-    const quorum = { sloppy: false, r, timeoutMs };
+    const r = Math.floor((watch.topologies.newest?.topology.replicas ?? 1) / 2) + 1;
+    const quorum = { sloppy: false, timeoutMs };
     const claims = keys.map((key) =>
       this.checks.claimsFor({ ...operation, key, step: { ...step, quorum } }, undefined),
     );
@@ -59,6 +59,7 @@ export class Listings {
       reverse: step.id % 7 < 3,
       limit: 1 + (step.id % (2 * keys.length)),
       r,
+      rShare: 'quorum' as const,
       timeoutMs,
     };
     story.world.list(via, { ...request, atMs: story.wallMs }, (response) =>

@@ -1,6 +1,7 @@
 import { isTruncated } from '@circlet/shared/causality/context.ts';
 import type { ClientCall } from '../world/call.ts';
 import type { ReplicaWatch } from '../checks/replica-watch.ts';
+import { countsOf } from '../checks/resizes.ts';
 import type { Story } from '../scenarios/story.ts';
 import type { PlanKey } from './operation.ts';
 import type { Faults } from './faults.ts';
@@ -37,11 +38,13 @@ export function mustSucceed(input: {
   const owners = watch.copies.ownersOf(key.key).filter(isUp).length;
   const nodes = members.filter(isUp).length;
   const { request } = call;
-  const { r, w, pr, pw, sloppy } = request.quorum;
+  const { sloppy } = request.quorum;
+  const replicas = watch.copies.ownersOf(key.key).length;
+  const { r, w, pr, pw } = countsOf(request.quorum, replicas);
   const canRead = owners >= Math.max(r, pr);
   // A session may have seen a write that is only on an owner that is down.
   if (request.kind === 'get')
-    return canRead && (request.atLeast === undefined || (owners === key.owners && isQuiet(input)));
+    return canRead && (request.atLeast === undefined || (owners === replicas && isQuiet(input)));
   const canWrite = sloppy ? nodes >= w && owners >= pw : owners >= Math.max(w, pw);
   if (request.kind === 'touch') return canRead && canWrite;
   const readsFirst =
@@ -49,7 +52,7 @@ export function mustSucceed(input: {
   // The writes to be superseded may be on an owner that is down, or lost with a disk.
   const mayNeedRead = readsFirst || (request.context !== undefined && isTruncated(request.context));
   if (mayNeedRead && call.response?.kind === 'failed' && call.response.failure.code === 'stale_replicas')
-    return canWrite && owners === key.owners && isQuiet(input);
+    return canWrite && owners === replicas && isQuiet(input);
   return canWrite && (!readsFirst || canRead);
 }
 

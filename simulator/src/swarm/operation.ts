@@ -12,8 +12,6 @@ export interface PlanKey {
   readonly name: string;
   readonly key: FullKey;
   readonly ledger: KeyLedger;
-  /** N, or the number of members if that is smaller. */
-  readonly owners: number;
 }
 
 /** A simulated client, with the context that it holds for each key. */

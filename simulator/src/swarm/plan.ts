@@ -37,7 +37,7 @@ export interface Shape {
   readonly spares: number;
   readonly coordinators: number;
   readonly zones: number;
-  /** The replication factor N. */
+  /** The replication factor N at founding. */
   readonly replicas: number;
   readonly vnodes: number;
   readonly keys: number;
@@ -319,6 +319,8 @@ export type Fault =
       /** The node that gets the request. */
       readonly pod: string;
     }
+  /** Asks `pod` to change N, again and again until the change is chosen or the fault ends. */
+  | { readonly fault: 'resize'; readonly replicas: number; readonly pod: string }
   /** Drains the pod. If it has not left when the fault ends, it is restarted, which cancels the drain. */
   | { readonly fault: 'drain'; readonly pod: string }
   /** Steps the pod's wall clock. */

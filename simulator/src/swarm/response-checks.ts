@@ -5,6 +5,7 @@ import { liveSiblings, type Sibling } from '@circlet/shared/causality/key-state.
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
 import type { ClientCall } from '../world/call.ts';
 import type { HeldContext, ReadClaim, WriteRecord } from '../checks/key-ledger.ts';
+import { countsOf } from '../checks/resizes.ts';
 import { ownersIn } from '../checks/topologies.ts';
 import { valueOf } from '../scenarios/story.ts';
 import type { ClientsOptions, Operation, PlanKey } from './operation.ts';
@@ -42,10 +43,18 @@ export class ResponseChecks {
   /** Returns the guarantees for a request that is sent now. */
   claimsFor({ key, step }: Operation, atLeast: HeldContext | undefined): Claims {
     const { sloppy, r, pr } = step.quorum;
-    const majority = Math.floor(this.options.plan.shape.replicas / 2) + 1;
-    const minOwners = Math.max(r ?? majority, pr ?? 0);
-    const absent = key.ledger.claim(atLeast, minOwners, key.owners);
-    return { absent, shown: sloppy ? key.ledger.claim(atLeast, pr, key.owners) : absent };
+    const { topology, resize } = must(this.options.watch.topologies.newest, 'the cluster has a topology');
+    const claim = (ownersUnder: (replicas: number) => number) => {
+      const sideOf = (replicas: number) => ({ replicas, owners: Math.min(ownersUnder(replicas), replicas) });
+      const { owners, replicas } = sideOf(topology.replicas);
+      return key.ledger.claim(atLeast, owners, replicas, resize && sideOf(resize.replicas));
+    };
+    const absent = claim((replicas) => Math.max(r ?? Math.floor(replicas / 2) + 1, pr ?? 0));
+    if (!sloppy) return { absent, shown: absent };
+    return {
+      absent,
+      shown: pr === undefined ? key.ledger.claim(atLeast, pr, topology.replicas) : claim(() => pr),
+    };
   }
 
   /** Checks the result of a read. Returns the context for the client to hold. */
@@ -95,16 +104,15 @@ export class ResponseChecks {
     const { watch, transfers } = this.options;
     const reading = response?.kind === 'read' ? response.read : undefined;
     const hasValue = reading !== undefined && liveSiblings(asOf(reading.state, reading.atMs)).length > 0;
-    const { r, pr } = request.quorum;
+    // Use the coordinator's topology, which may not be the newest.
+    const used = must(ring, 'the coordinator has a topology');
+    const { r, pr } = countsOf(request.quorum, used.topology.replicas);
     const mayDegrade = hasValue && sloppy && step.quorum.r === undefined;
     if (mayDegrade && pr === 0) return;
     const hasReplied = (owner: string) =>
       transfers.hasSentAuthoritative(owner, coordinator, key.key, sentMs) &&
       !watch.corruptRows.isSuspectSince(owner, key.key, sentMs);
-    // Use the coordinator's topology, which may not be the newest.
-    const authoritative = ownersIn(must(ring, 'the coordinator has a topology'), key.key).filter(
-      hasReplied,
-    ).length;
+    const authoritative = ownersIn(used, key.key).filter(hasReplied).length;
     if (authoritative < pr)
       this.options.blame(
         'I6',

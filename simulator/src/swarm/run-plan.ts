@@ -192,7 +192,7 @@ class Run {
       );
       keyAt.set(locate(key).prefix, key);
       ledgers.set(latin1(key), ledger);
-      return { name, key, ledger, owners: watch.copies.ownersOf(key).length };
+      return { name, key, ledger };
     });
     for (const { key } of this.atomicKeys) keyAt.set(locate(key).prefix, key);
     const narrate = (line: string) => this.narrate(line);
@@ -309,8 +309,9 @@ class Run {
         blame: (invariant, what) => this.blame(invariant, what),
       });
       this.convergedMs = finale.play();
+      const hadOneReplica = this.plan.shape.replicas === 1 || watch.resizes.hadOneReplica;
       for (const { pod, notice, atMs } of world.alarms) {
-        if (isExpected(notice.event, faults.disks, this.plan.shape)) continue;
+        if (isExpected(notice.event, faults.disks, hadOneReplica)) continue;
         this.add({ invariant: 'sound', atMs, what: `alarm at ${pod}: ${JSON.stringify(notice)}` });
       }
     } catch (error) {
@@ -368,7 +369,7 @@ function lateCorruptionOf(seed: number): FinaleOptions['lateCorruption'] {
 }
 
 /** Returns whether an injected fault explains the alarm. */
-function isExpected(alarm: string, disks: DiskFaults, { replicas }: Plan['shape']): boolean {
+function isExpected(alarm: string, disks: DiskFaults, hadOneReplica: boolean): boolean {
   const { hasCorruptRow, hasCorruptHint, hasTruncatedWal, wiped } = disks;
   if (alarm === 'log_cut_short') return hasTruncatedWal;
   if (alarm === 'row_suspect') return hasCorruptRow || hasCorruptHint;
@@ -376,8 +377,8 @@ function isExpected(alarm: string, disks: DiskFaults, { replicas }: Plan['shape'
   if (alarm === 'row_lost') return hasCorruptRow;
   if (alarm === 'disk_not_in_topology') return wiped.size > 0;
   // Disks are lost one at a time and refilled in between, so only a single replica can lose all copies.
-  if (alarm === 'all_copies_lost') return wiped.size > 0 && replicas === 1;
+  if (alarm === 'all_copies_lost') return wiped.size > 0 && hadOneReplica;
   // A WAL, however, can be truncated at any time.
-  if (alarm === 'majority_lost') return hasTruncatedWal || (wiped.size > 0 && replicas === 1);
+  if (alarm === 'majority_lost') return hasTruncatedWal || (wiped.size > 0 && hadOneReplica);
   return alarm === 'clock_jump';
 }

@@ -7,6 +7,7 @@ import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import { TTL_SECONDS_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { WriteRecord } from '../checks/key-ledger.ts';
+import { countsOf } from '../checks/resizes.ts';
 import type { ClientCall } from '../world/call.ts';
 import type { Calls } from './calls.ts';
 import { describeOptions } from './describe.ts';
@@ -88,7 +89,7 @@ export class Touches {
 
   /** Checks a get against the touches that followed one another and were all acknowledged before it. */
   checkRead({ key, step }: Operation, call: ClientCall, { state }: ReadResult): void {
-    if (!this.isStrict(call, key, 'r') || this.options.watch.losses.hasAny) return;
+    if (!this.isStrict(call, 'r') || this.options.watch.losses.hasAny) return;
     for (const sibling of liveSiblings(state)) {
       const record = key.ledger.find(sibling.writeId);
       const touches = this.touches.filter(({ values }) => record !== undefined && values.has(record));
@@ -106,7 +107,7 @@ export class Touches {
   private onAcknowledged(touch: Touch, call: ClientCall, { state, atMs }: ReadResult): void {
     const { key, name } = touch;
     touch.tookMs = call.request.quorum.timeoutMs;
-    if (this.isStrict(call, key, 'r') && this.isStrict(call, key, 'w'))
+    if (this.isStrict(call, 'r') && this.isStrict(call, 'w'))
       touch.settledMs = this.options.story.world.nowMs;
     for (const sibling of liveSiblings(asOf(state, atMs))) {
       const record = key.ledger.find(sibling.writeId);
@@ -116,9 +117,9 @@ export class Touches {
     }
   }
 
-  private isStrict({ request: { quorum } }: ClientCall, { owners }: PlanKey, size: 'r' | 'w'): boolean {
-    const { replicas } = this.options.plan.shape;
-    return !quorum.sloppy && owners === replicas && 2 * quorum[size] > replicas;
+  private isStrict({ request: { quorum }, ring }: ClientCall, size: 'r' | 'w'): boolean {
+    const counts = [ring?.topology.replicas, ring?.resize?.replicas].filter((n) => n !== undefined);
+    return !quorum.sloppy && counts.every((n) => 2 * countsOf(quorum, n)[size] > n);
   }
 
   /** Learns which values a touch has found from the states that its coordinator sends. */

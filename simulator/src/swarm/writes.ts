@@ -211,13 +211,14 @@ export class Writes {
     const { key, record } = write;
     if (write.attempt === 0) this.checks.checkCondition(write);
     const { watch } = this.options;
-    const { w, pw, sloppy } = call.request.quorum;
-    const owners = sloppy ? pw : Math.max(w, pw);
-    const any = Math.max(w, pw);
-    key.ledger.conclude(record, 'ok', atMs, owners, any);
+    const { quorum } = call.request;
     const now = must(call.ring, 'the coordinator has a topology');
     const rings = write.ring === undefined || write.ring === now ? [now] : [write.ring, now];
-    watch.placement.checkAcknowledged(key.key, record, { any, owners }, call.sentMs, rings);
+    const { topology, resize } = must(watch.topologies.newest, 'the cluster has a topology');
+    const under = (replicas: number) => watch.resizes.guaranteeOf(quorum, rings, replicas);
+    const { owners, copies } = under(topology.replicas);
+    key.ledger.conclude(record, 'ok', atMs, owners, copies, resize && under(resize.replicas));
+    watch.placement.checkAcknowledged(key.key, record, quorum, call.sentMs, rings);
   }
 }
 

@@ -1,9 +1,11 @@
 import { must } from '@circlet/shared/assert.ts';
-import type { ChangeRequestMessage } from '@circlet/shared/protocol/change.ts';
+import type { ChangeRequestMessage, ReplicasRequestMessage } from '@circlet/shared/protocol/change.ts';
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Match, Tap, TapAction } from './tap.ts';
 
 type ChangeResponseMessage = MessageOf<'changeResponse'>;
+type Change = Omit<ChangeRequestMessage, 'id' | 'commits'> | Pick<ReplicasRequestMessage, 'replicas'>;
+type ChangeRequest = Change & Pick<ChangeRequestMessage, 'commits'>;
 
 const RESPONSE_MS_MAX = 5_000;
 const RETRY_MS = 200;
@@ -36,10 +38,19 @@ export class Operator {
     node: string,
     change: Pick<ChangeRequestMessage, 'verb' | 'names'> & { readonly weight?: number },
   ): string | undefined {
-    const planned = this.awaitChangeResponse(node, { weight: 0, ...change, commits: undefined });
+    return this.planAndCommit(node, { weight: 0, ...change });
+  }
+
+  /** Changes N in the same way. */
+  resize(node: string, replicas: number): string | undefined {
+    return this.planAndCommit(node, { replicas });
+  }
+
+  private planAndCommit(node: string, change: Change): string | undefined {
+    const planned = this.awaitChangeResponse(node, { ...change, commits: undefined });
     if (planned.status !== 'planned') return planned.reason;
     for (;;) {
-      const response = this.awaitChangeResponse(node, { weight: 0, ...change, commits: planned.digest });
+      const response = this.awaitChangeResponse(node, { ...change, commits: planned.digest });
       if (response.status === 'chosen') return undefined;
       if (response.status === 'refused') return response.reason;
       this.world.run(RETRY_MS);
@@ -49,16 +60,16 @@ export class Operator {
   /** Sends a change request without waiting. `onResponse` is never called if the node is down. */
   sendChange(
     node: string,
-    request: Omit<ChangeRequestMessage, 'id'>,
+    request: ChangeRequest,
     onResponse: (response: ChangeResponseMessage) => void,
   ): void {
-    this.send(node, { kind: 'changeRequest', id: ++this.lastId, ...request }, 'changeResponse', onResponse);
+    const id = ++this.lastId;
+    if ('replicas' in request)
+      this.send(node, { kind: 'replicasRequest', id, ...request }, 'changeResponse', onResponse);
+    else this.send(node, { kind: 'changeRequest', id, ...request }, 'changeResponse', onResponse);
   }
 
-  private awaitChangeResponse(
-    node: string,
-    request: Omit<ChangeRequestMessage, 'id'>,
-  ): ChangeResponseMessage {
+  private awaitChangeResponse(node: string, request: ChangeRequest): ChangeResponseMessage {
     return this.awaitResponse(node, (onResponse) => this.sendChange(node, request, onResponse));
   }
 
@@ -74,7 +85,7 @@ export class Operator {
 
   private send<K extends 'changeResponse' | 'discardResponse'>(
     node: string,
-    request: MessageOf<'changeRequest'> | MessageOf<'discardRequest'>,
+    request: MessageOf<'changeRequest'> | MessageOf<'replicasRequest'> | MessageOf<'discardRequest'>,
     kind: K,
     onResponse: (response: MessageOf<K>) => void,
   ): void {

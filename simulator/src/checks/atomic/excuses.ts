@@ -1,7 +1,7 @@
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
-import type { Ring } from '@circlet/shared/ring/topology.ts';
+import { replicasChangeOf, type Ring } from '@circlet/shared/ring/topology.ts';
 import { type Copies, isCovered } from '../copies.ts';
-import { slotsOf } from '../topologies.ts';
+import { type Side, sidesOf, slotsOf } from '../topologies.ts';
 import type { AtomicLedger } from './ledger.ts';
 
 /**
@@ -32,7 +32,7 @@ export class Excuses {
       if (!slots.flat().includes(pod)) return;
       if (!isRolledBack) this.onLost(ledger, newest, pod, lost);
       // The pod goes on voting, so a majority that lacks its former votes can now form.
-      else if (isMajority(newest, slots, (node) => !this.has(node, ledger.key, lost)))
+      else if (isMajority(newest, ledger.key, (node) => !this.has(node, ledger.key, lost)))
         ledger.excuse('disk rolled back');
     });
   }
@@ -44,7 +44,7 @@ export class Excuses {
     for (const ledger of this.ledgers) {
       const slots = nodesBySlot(last, ledger.key);
       // Replaced members that still run can go on choosing values under the old topology.
-      if (isMajority(last, slots, isReplaced)) ledger.excuse('majority replaced');
+      if (isMajority(last, ledger.key, isReplaced)) ledger.excuse('majority replaced');
       for (const pod of slots.flat().filter(isReplaced)) {
         const lost = this.copies.rowOf(pod, ledger.key)?.state;
         if (lost !== undefined) this.onLost(ledger, last, pod, lost);
@@ -60,9 +60,20 @@ export class Excuses {
     // and the previous owner drops its row.
     const isSwitching = ring.topology.move?.phase === 'switching';
     const remaining = slots.filter(([owner]) => !isSwitching || owner !== pod).flat();
-    if (remaining.some((node) => node !== pod && this.has(node, key, lost))) return;
-    if (isMajority(ring, slots, (node) => node === pod || this.isUnrepaired(node, key)))
-      ledger.excuse('majority lost');
+    const change = replicasChangeOf(ring.topology);
+    for (const side of sidesOf(ring, key)) {
+      // For the same reason, the owners that remain when N falls cannot rely on the others.
+      const isRemaining = change !== undefined && change.to < change.from && side.replicas === change.to;
+      const sources = isRemaining
+        ? side.slots.flatMap(({ nodes }) => nodes)
+        : change === undefined
+          ? remaining
+          : slots.flat();
+      if (isRemaining && !sources.includes(pod)) continue;
+      if (sources.some((node) => node !== pod && this.has(node, key, lost))) continue;
+      if (isMajorityOf(side, (node) => node === pod || this.isUnrepaired(node, key)))
+        ledger.excuse('majority lost');
+    }
   }
 
   private has(pod: string, key: Uint8Array, state: KeyState): boolean {
@@ -78,14 +89,11 @@ export function nodesBySlot(ring: Ring, key: Uint8Array): readonly (readonly str
     .filter((nodes) => nodes.length > 0);
 }
 
-export function majorityOf({ topology }: Ring): number {
-  return Math.floor(topology.replicas / 2) + 1;
+/** While N changes, a majority under either N is one. */
+function isMajority(ring: Ring, key: Uint8Array, counts: (node: string) => boolean): boolean {
+  return sidesOf(ring, key).some((side) => isMajorityOf(side, counts));
 }
 
-function isMajority(
-  ring: Ring,
-  slots: readonly (readonly string[])[],
-  counts: (node: string) => boolean,
-): boolean {
-  return slots.filter((nodes) => nodes.some(counts)).length >= majorityOf(ring);
+function isMajorityOf({ replicas, slots }: Side, counts: (node: string) => boolean): boolean {
+  return 2 * slots.filter(({ nodes }) => nodes.some(counts)).length > replicas;
 }

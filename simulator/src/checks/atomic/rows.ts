@@ -7,7 +7,8 @@ import type { Table } from '@circlet/storage/core/store/store.ts';
 import type { Copies } from '../copies.ts';
 import type { Losses } from '../losses.ts';
 import type { WatchOptions } from '../watch-options.ts';
-import { majorityOf, nodesBySlot } from './excuses.ts';
+import { sidesOf } from '../topologies.ts';
+import { nodesBySlot } from './excuses.ts';
 import { type Answer, describeRevision, type Operation, REVISIONS_PER_EPOCH } from './history.ts';
 import type { AtomicLedger } from './ledger.ts';
 import { compareVotes, type StoredVote, topValueOf, voteOf } from './stored.ts';
@@ -115,13 +116,17 @@ export class AtomicRows {
     const wasClaimed = (node: string) =>
       (this.keys.get(latin1(ledger.key))?.claimedMs.get(node) ?? sentMs) < sentMs &&
       this.isClaimed(this.copies.rowOf(node, ledger.key)?.state);
-    const safe = slots.filter((nodes, slot) => tops[slot]?.every(isSafe) && !nodes.some(wasClaimed)).length;
-    if (safe < majorityOf(ring))
+    for (const side of sidesOf(ring, ledger.key)) {
+      const safe = side.slots.filter(
+        ({ nodes, slot }) => tops[slot]?.every(isSafe) && !nodes.some(wasClaimed),
+      ).length;
+      if (2 * safe > side.replicas) continue;
       this.options.blame(
         'I16',
         `${ledger.name}: ${name} was answered with ${describeRevision(answer.revision)}, which only ${safe} of ` +
-          `${slots.length} slots would keep`,
+          `${side.slots.length} slots would keep`,
       );
+    }
   }
 
   private isClaimed(state: KeyState | undefined): boolean {

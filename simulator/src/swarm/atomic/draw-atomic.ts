@@ -34,7 +34,16 @@ const TOUCHED: readonly AtomicVerb[] = [
 ];
 
 /** The faults that change who may vote. Bursts gather around them. */
-const TURNING_POINTS: ReadonlySet<FaultStep['fault']> = new Set(['wipe', 'change', 'flipLog', 'drain']);
+const TURNING_POINTS: ReadonlySet<FaultStep['fault']> = new Set([
+  'wipe',
+  'change',
+  'resize',
+  'flipLog',
+  'drain',
+]);
+
+/** About how long a change of N takes if nothing delays it. */
+const WAVE_MS = 3_000;
 
 /** Longer than any fault of a seed with reap rounds delays a retry. */
 const SHORT_RECEIPT_MS = 90_000;
@@ -78,11 +87,12 @@ export function drawAtomic(
     const key = anyKey();
     const forMs = draw.scale(1_000, 5_000);
     const turn = turningPoints.length > 0 && draw.chance(0.7) ? draw.pick(turningPoints) : undefined;
-    const aimMs = turn === undefined ? draw.share() * busyMs : turn.atMs + draw.share() * turn.forMs;
+    const turnMs = turn?.fault === 'resize' ? WAVE_MS : (turn?.forMs ?? busyMs);
+    const aimMs = (turn?.atMs ?? 0) + draw.share() * turnMs;
     const atMs = Math.max(0, Math.min(aimMs, busyMs - forMs));
     const within = () => atMs + draw.share() * forMs;
     // A move of so few keys takes only moments, unless it waits for a node.
-    for (let count = turn?.fault === 'change' ? 10 : 0; count > 0; count--)
+    for (let count = turn?.fault === 'change' || turn?.fault === 'resize' ? 10 : 0; count > 0; count--)
       steps.push(drawStep(draw, workload, anyKey(), Math.min(aimMs + draw.scale(60, 2_000), busyMs)));
     for (let count = draw.between(15, 40); count > 0; count--)
       steps.push(drawStep(draw, workload, key, within()));
