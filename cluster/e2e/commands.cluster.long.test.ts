@@ -199,9 +199,7 @@ it('"cluster up" names the settings that it ignores, and warns of a cluster too 
   expect(await upWith('--replicas', '1')).toContain(`--replicas 1 is ignored: the cluster in ${data} has 3`);
   expect(JSON.parse(readFileSync(join(data, 'cluster.json'), 'utf8'))).toMatchObject({ replicas: 3 });
   const log = (pod: string) => readFileSync(join(data, `logs/${pod}.log`), 'utf8');
-  expect(log('storage-0')).toMatch(
-    /"setting":"CIRCLET_REPLICAS".*founded with --replicas 3.*setting_ignored/,
-  );
+  expect(log('storage-0')).toMatch(/"setting":"CIRCLET_REPLICAS".*the cluster has N=3.*setting_ignored/);
   expect(log('storage-0')).toContain('too_few_members');
   for (const pod of ['storage-0', 'coordinator-0'])
     expect(log(pod)).toMatch(/"setting":"CIRCLET_REPLICA".*setting_ignored/);

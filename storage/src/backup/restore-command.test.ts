@@ -84,7 +84,7 @@ it.each([
   'with --if-any and the founders %s, the own part of a backup of a and b is only to rejoin: %s',
   async (founders, is) => {
     place('3fdbc69', `a-${NAME}`, { partOf });
-    const { store } = await run('a', backups, '--if-any', '--initial-members', founders);
+    const { store } = await run('a', backups, '--if-any', '--initial-members', founders, '--replicas', '1');
     expect(store?.readMeta(ONLY_TO_REJOIN) !== undefined).toBe(is);
   },
 );
@@ -99,16 +99,23 @@ it('the founders divide the keys of a cluster backup among them, and other nodes
   await expect(run('w', ...args)).rejects.toThrow('w is not among the --initial-members');
 });
 
-it("a founder warns if its --replicas differs from the backup's N, and a node that can only rejoin does not", async () => {
-  for (const node of ['a', 'b']) place('3fdbc69', `${node}-${NAME}`, { partOf });
-  const warning = async (backup: string, founders: string, replicas: string) =>
-    (await run('a', join(backups, backup), '--initial-members', founders, '--replicas', replicas)).warned;
-  for (const backup of [NAME, `a-${NAME}`]) {
-    expect(await warning(backup, 'a,b', '2')).toMatch(/made with N=1, but .* gets N=2 from --replicas/);
-    expect(await warning(backup, 'a,b', '1')).toBe('');
-  }
-  expect(await warning(`a-${NAME}`, 'b', '2')).toBe('');
-});
+it.each([
+  [NAME, 'a,b,c', 1, /^$/, false],
+  [NAME, 'a,b,c', 2, /made with N=1, and --replicas is 2. A cluster .* has all its keys, and N=2/, false],
+  [`a-${NAME}`, 'a,b,c', 1, /^$/, false],
+  [`a-${NAME}`, 'a,b,c', 2, /made with N=1, and --replicas is 2. The node can rejoin/, true],
+  [`a-${NAME}`, 'a,b', 2, /has all its keys, and N=2/, false],
+  [`a-${NAME}`, 'b', 2, /^$/, false],
+])(
+  'restoring %s, made with N=1, for the founders %s and N=%i warns with %s, and is only to rejoin: %s',
+  async (backup, founders, replicas, warning, isOnlyToRejoin) => {
+    for (const node of ['a', 'b']) place('3fdbc69', `${node}-${NAME}`, { partOf });
+    const args = ['--initial-members', founders, '--replicas', `${replicas}`];
+    const { warned, store } = await run('a', join(backups, backup), ...args);
+    expect(warned).toMatch(warning);
+    expect(store?.readMeta(ONLY_TO_REJOIN) !== undefined).toBe(isOnlyToRejoin);
+  },
+);
 
 it('backups of single nodes restore a cluster together', async () => {
   const paths = [place('47e5820', `a-${NAME}`), place('3fdbc69', `b-${NAME}`)];

@@ -111,13 +111,20 @@ async function restoreNewest(catalog: Catalog, options: Options, ifAny: boolean)
 }
 
 async function restoreNode(backup: NodeBackup, options: Options, isOnlyToRejoin = false): Promise<void> {
-  const keys = await fill([backup], options, { isOnlyToRejoin });
+  const founders = foundersOf(options);
+  const before = otherReplicasOf([backup], options);
+  // With another N, keys have other owners. They would report them as not found until the rows arrived as hints.
+  const wouldHideKeys = before !== undefined && options.replicas < founders.length;
+  const keys = await fill([backup], options, { isOnlyToRejoin: isOnlyToRejoin || wouldHideKeys });
   const { begun, node } = backup.manifest;
   const origin = node === options.name ? '' : ` on ${node}`;
   say(
     `restored ${keys} keys from ${locationOf(backup)} (begun ${begun}${origin}) to ${options.dataDir}: start the node, and the other replicas will send it newer data`,
   );
-  if (!isOnlyToRejoin && foundersOf(options).includes(options.name)) warnOfOtherReplicas([backup], options);
+  if (before === undefined || isOnlyToRejoin || !founders.includes(options.name)) return;
+  const cannotFound =
+    'The node can rejoin a running cluster. To found one, restore the whole cluster backup instead.';
+  warnOfReplicas(before, options, wouldHideKeys ? cannotFound : foundsOtherReplicas(before, options));
 }
 
 /** Every founder reads all parts, so each has its keys before the cluster serves, and all refuse a damaged part alike. */
@@ -134,17 +141,27 @@ async function restoreShare(parts: readonly NodeBackup[], options: Options): Pro
   say(
     `restored ${keys} keys from the backups of ${parts.length} nodes to ${dataDir}: restore the other initial members, and start all with the same --initial-members, --vnodes and --replicas`,
   );
-  warnOfOtherReplicas(parts, options);
+  const before = otherReplicasOf(parts, options);
+  if (before !== undefined) warnOfReplicas(before, options, foundsOtherReplicas(before, options));
 }
 
-/** A change of N leaves the nodes' settings behind. Only the parts of a cluster backup record N. */
-function warnOfOtherReplicas(parts: readonly NodeBackup[], { replicas }: Options): void {
-  const before = parts.map(({ manifest }) => manifest.partOf?.replicas).find((n) => n !== undefined);
-  if (before === undefined || before === replicas) return;
+/**
+ * Returns the N of the backups if it differs from the setting, which a change of N leaves behind. Only the parts of a
+ * cluster backup record it.
+ */
+function otherReplicasOf(parts: readonly NodeBackup[], { replicas }: Options): number | undefined {
+  const recorded = parts.map(({ manifest }) => manifest.partOf?.replicas).find((n) => n !== undefined);
+  return recorded === replicas ? undefined : recorded;
+}
+
+function warnOfReplicas(before: number, { replicas }: Options, effect: string): void {
   process.stderr.write(
-    `warning: the backup was made with N=${before}, but a cluster that is founded on it gets N=${replicas} from --replicas. It keeps all keys, and "circlet cluster plan replicas ${before}" changes N back\n`,
+    `warning: the backup was made with N=${before}, and --replicas is ${replicas}. ${effect}\n`,
   );
 }
+
+const foundsOtherReplicas = (before: number, { replicas }: Options): string =>
+  `A cluster that is founded on it has all its keys, and N=${replicas}: "circlet cluster plan replicas ${before}" changes that.`;
 
 async function fill(
   parts: readonly NodeBackup[],

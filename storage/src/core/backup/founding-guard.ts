@@ -22,7 +22,7 @@ export function obstacleToFounding(
 ): string | undefined {
   const restored = roster.filter((disk) => disk.startsWith(RESTORED_DISK)).length;
   if (store.readMeta(ONLY_TO_REJOIN) !== undefined)
-    return `this node was restored from its own backup, but the founders alone lack the keys of other nodes: empty all disks, and ${RESTORE}`;
+    return `this node was restored from its own backup, but the founders alone lack the keys of other nodes, or --replicas differs from the backup's N: empty all disks, and ${RESTORE}`;
   if (restored < roster.length && originOf(store)?.incarnation === BEFORE_ALL_ROUNDS.incarnation)
     return 'this node has its share of a cluster backup, but another founder has not: empty its disk, and restore it too';
   if (restored > 0 || backups === undefined || foundEmpty === true || backups.hasEarlierData === false)
