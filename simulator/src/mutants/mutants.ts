@@ -74,6 +74,7 @@ const RANGE_CLEANUP = 'storage/src/core/refill/range-cleanup.ts';
 const REFILL_SERVER = 'storage/src/core/refill/refill-server.ts';
 const REFILL = 'storage/src/core/refill/refill.ts';
 const CLUSTER_BACKUPS = 'simulator/src/scenarios/recovery/cluster-backups.test.ts';
+const REPLICAS_SCENARIOS = 'simulator/src/scenarios/reconfiguration/replicas.test.ts';
 const RESTORED_ROWS = 'storage/src/core/refill/restored-rows.ts';
 const SOURCES = 'storage/src/core/refill/sources.ts';
 const THROTTLED_SCAN = 'storage/src/core/refill/throttled-scan.ts';
@@ -87,6 +88,161 @@ const REPAIRS = 'storage/src/core/scrub/repairs.ts';
 const POSITIONS = 'storage/src/core/transfer/positions.ts';
 
 export const MUTANTS: readonly Mutant[] = [
+  // ---- changes of N ----
+  {
+    name: 'old-quorum-only',
+    breaks: 'rule 38: while N rises, a write needs its quorum only under the old N',
+    file: PLACEMENT,
+    from: 'return isOtherDecisive ? other : current;',
+    to: 'return other.quorum.w < quorum.w ? other : current;',
+    killedBy: {
+      file: REPLICAS_SCENARIOS,
+      title: 'a write fails on a majority of only the old N',
+    },
+  },
+  {
+    name: 'new-quorum-only',
+    breaks: 'rule 38: while N rises, a write needs its quorum only under the new N',
+    file: PLACEMENT,
+    from: 'return isOtherDecisive ? other : current;',
+    to: 'return other.quorum.w > quorum.w ? other : current;',
+    killedBy: {
+      file: REPLICAS_SCENARIOS,
+      title: 'a write fails on a majority of only the new N',
+    },
+  },
+  {
+    name: 'no-fetch-on-growing',
+    breaks: 'rule 38: the owners that a higher N adds start empty',
+    file: SOURCES,
+    from: "return phase === 'filling' ?",
+    to: "return phase === 'filling' && ring.resize === undefined ?",
+    killedBy: {
+      file: REPLICAS_SCENARIOS,
+      title: 'N goes from 1 to 3, 5, 3 and 1 with all keys and deletes, and only owners keep rows',
+    },
+  },
+  {
+    name: 'no-fetch-on-shrinking',
+    breaks: 'rule 38: the owners that remain under a lower N fetch nothing',
+    file: SOURCES,
+    from: 'return others.filter(isIntact);',
+    to: 'return [];',
+    killedBy: {
+      file: REPLICAS_SCENARIOS,
+      title: 'when N falls to 1, the remaining owner gets the writes that only one other owner has',
+    },
+  },
+  {
+    name: 'one-source-on-shrinking',
+    breaks: 'rule 38: the owners that remain under a lower N fetch from only one other replica',
+    file: SOURCES,
+    from: 'return others.filter(isIntact);',
+    to: 'return others.filter(isIntact).slice(0, 1);',
+    killedBy: {
+      file: REPLICAS_SCENARIOS,
+      title: 'when N falls to 1, the remaining owner gets the writes that only one other owner has',
+    },
+  },
+  {
+    name: 'resize-without-all-members',
+    breaks: 'rule 38: a change of N goes on without a member that is down',
+    file: MOVE_PROGRESS,
+    from: 'const isReady = (each: string) =>',
+    to: "const isReady = (each: string) =>\n      (ring.resize !== undefined && status(each) === 'down') ||",
+    killedBy: {
+      file: REPLICAS_SCENARIOS,
+      title: 'a change of N waits for a member that is down, even if no node needs its rows',
+    },
+  },
+  {
+    name: 'quorum-not-recomputed',
+    breaks: 'rule 38: a write keeps the W of the N under which it began',
+    file: WRITE,
+    from: 'this.quorum = quorumFor(this.options.quorum, env.ring.topology.replicas);',
+    to: '',
+    killedBy: {
+      file: REPLICAS_SCENARIOS,
+      title: 'a write that began under N=1 needs two copies once N is 3',
+    },
+  },
+  {
+    name: 'majority-not-recomputed',
+    breaks: 'rule 38: an atomic write keeps the majority of the N under which it began',
+    file: CONSENSUS,
+    from: 'this.quorum = quorumFor(this.options.quorum, env.ring.topology.replicas);',
+    to: '',
+    killedBy: {
+      file: REPLICAS_SCENARIOS,
+      title: 'an atomic write that began under N=1 needs two votes once N is 3',
+    },
+  },
+  {
+    name: 'read-quorum-not-recomputed',
+    breaks: 'rule 38: a read keeps the R of the N under which it began',
+    file: READ,
+    from: 'quorumFor(this.requested, env.ring.topology.replicas)',
+    to: 'this.requested',
+    killedBy: {
+      file: REPLICAS_SCENARIOS,
+      title: 'a read that began under N=1 needs two replies once N is 3',
+    },
+  },
+  {
+    name: 'quick-read-in-resize',
+    breaks: 'rule 38: while N changes, an atomic get trusts a majority of one side',
+    file: ATOMIC_REQUESTS,
+    from: 'if (ring.resize !== undefined) return true;',
+    to: 'if (ring.resize !== undefined) return false;',
+    killedBy: {
+      file: REPLICAS_SCENARIOS,
+      title: 'an atomic get does not show a value that only a majority of the old N has',
+    },
+  },
+  {
+    name: 'hint-for-lost-slot-dropped',
+    breaks: 'rule 38: a hint for a slot that no longer exists reaches no owner',
+    file: HINT_TARGETS,
+    from: 'ring.resize !== undefined || slots >= 2 ** ring.slots',
+    to: 'ring.resize !== undefined',
+    killedBy: {
+      file: REPLICAS_SCENARIOS,
+      title: 'a hint for a slot that a cancelled change of N removed reaches the remaining owners',
+    },
+  },
+  {
+    name: 'hint-for-one-slot-in-resize',
+    breaks: 'rule 38: while N changes, a hint reaches only the node of its own slot',
+    file: HINT_TARGETS,
+    from: 'ring.resize !== undefined || slots >= 2 ** ring.slots',
+    to: 'slots >= 2 ** ring.slots',
+    killedBy: {
+      file: REPLICAS_SCENARIOS,
+      title: 'N falls only after a hint for a departing slot has reached the remaining owners',
+    },
+  },
+  {
+    name: 'resize-ignores-hints',
+    breaks: 'rule 38: a change of N does not wait for hints',
+    file: HINT_LEDGER,
+    from: 'if (move.resize !== undefined) return this.held > 0;',
+    to: 'if (move.resize !== undefined) return false;',
+    killedBy: {
+      file: REPLICAS_SCENARIOS,
+      title: 'N falls only after a hint for a departing slot has reached the remaining owners',
+    },
+  },
+  {
+    name: 'no-verify-on-shrinking',
+    breaks: 'rule 38: the other copies are dropped while the remaining one is silently corrupt',
+    file: ANTI_ENTROPY,
+    from: 'const verifier = mustVerify ?',
+    to: 'const verifier = mustVerify && false ?',
+    killedBy: {
+      file: REPLICAS_SCENARIOS,
+      title: 'a corrupt row on the remaining owner is repaired before the last other copy is dropped',
+    },
+  },
   // ---- flow control ----
   {
     name: 'grants-give-no-credit',

@@ -35,26 +35,15 @@ const RESULT_MS_MAX = 120_000;
 /** The time in which coordinators notice that a node is gone or back. */
 const DETECTION_MS = 4_000;
 
-/**
- * The fixture of the scenarios about one atomic key. A is the lead that coordinators prefer, and B and C are
- * the other owners, in the order in which they take over.
- */
-export class AtomicStory {
+/** A small cluster, and the requests for one of its atomic keys. */
+export class AtomicCalls {
   readonly story: Story;
   readonly world: World;
   key: FullKey = atomicKeyNamed('key');
-  readonly A: string;
-  readonly B: string;
-  readonly C: string;
 
   constructor(options: Partial<WorldOptions> = {}) {
     this.story = new Story({ seed: 1, storage: 3, coordinators: 3, ...options });
     this.world = this.story.world;
-    const { lead, owners } = this.story.preferences(this.key);
-    const [B, C] = owners.filter((owner) => owner !== lead);
-    this.A = lead;
-    this.B = must(B, 'a second owner');
-    this.C = must(C, 'a third owner');
   }
 
   /** Sends a write, or a get if there is no command. The result appears in the call as the world runs. */
@@ -114,6 +103,25 @@ export class AtomicStory {
     const result = this.run(via, command, { timeoutMs: 100, ...options });
     lost.stop();
     return result;
+  }
+}
+
+/**
+ * The fixture of the scenarios about one atomic key. A is the lead that coordinators prefer, and B and C are
+ * the other owners, in the order in which they take over.
+ */
+export class AtomicStory extends AtomicCalls {
+  readonly A: string;
+  readonly B: string;
+  readonly C: string;
+
+  constructor(options: Partial<WorldOptions> = {}) {
+    super(options);
+    const { lead, owners } = this.story.preferences(this.key);
+    const [B, C] = owners.filter((owner) => owner !== lead);
+    this.A = lead;
+    this.B = must(B, 'a second owner');
+    this.C = must(C, 'a third owner');
   }
 }
 
