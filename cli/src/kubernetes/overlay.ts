@@ -47,8 +47,9 @@ configMapGenerator:
   - name: circlet
     behavior: merge
     literals:
-      # These two cannot change after the first apply. Allow ten vnodes for each storage pod that you may ever have.
+      # This cannot change after the first apply. Allow ten vnodes for each storage pod that you may ever have.
       - CIRCLET_VNODES=256
+      # N of a new or restored cluster. Update it after "circlet cluster plan replicas" has changed N.
       - CIRCLET_REPLICAS=3`,
     ingress.kind === 'gateway' && `  - name: circlet-ca\n    files: [secrets/ca.crt]\n${KEEPS_NAME}`,
     secretGenerator(choices),

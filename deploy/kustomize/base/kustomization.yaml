@@ -17,7 +17,8 @@ resources:
   - nats/disruption-budget.yaml
   - nats/service-account.yaml
 configMapGenerator:
-  # Settings shared by all pods. The first three cannot change after the cluster is founded.
+  # Settings shared by all pods. The first two cannot change after the cluster is founded. The third is N at
+  # founding: "circlet cluster plan replicas" changes it later (docs/operations/kubernetes.md).
   - name: circlet
     literals:
       - CIRCLET_CLUSTER=circlet

@@ -13,7 +13,7 @@ export interface Changes {
   readonly tag?: string;
   /** Variables of the storage container. */
   readonly env?: Readonly<Record<string, string>>;
-  /** Settings in the ConfigMap `circlet`. */
+  /** Settings in the ConfigMap `circlet`. Each replaces one of the same name. */
   readonly literals?: readonly string[];
   readonly components?: readonly string[];
   readonly patches?: readonly { readonly kind: string; readonly name: string; readonly patch: object }[];
@@ -58,7 +58,9 @@ export function edit(changes: Changes): void {
   const overlay: Document = parseDocument(readFileSync(ORIGINAL, 'utf8'));
   overlay.setIn(['replicas', 0, 'count'], size);
   for (const image of [0, 1]) overlay.setIn(['images', image, 'newTag'], tag);
-  for (const literal of literals) overlay.addIn(['configMapGenerator', 0, 'literals'], literal);
+  const path = ['configMapGenerator', 0, 'literals'];
+  const settings = [...((overlay.getIn(path) as YAMLSeq).toJSON() as string[]), ...literals];
+  overlay.setIn(path, [...new Map(settings.map((each) => [each.split('=')[0], each])).values()]);
   // The last component, "https", patches the others.
   const listed = overlay.get('components') as YAMLSeq;
   listed.items.splice(-1, 0, ...components.map((name) => `upstream/kustomize/components/${name}`));

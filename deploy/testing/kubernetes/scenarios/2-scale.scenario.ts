@@ -1,22 +1,49 @@
 import { expect, it } from 'vitest';
-import { expectNoFailureDuring } from '../load.ts';
-import { apply, deploy, expectHealthy } from '../overlay.ts';
+import { expectNoFailureDuring, fill } from '../load.ts';
+import { apply, circlet, connected, deploy, expectHealthy } from '../overlay.ts';
 import { keepDown, logged } from '../pods.ts';
+import { commands } from '../shell.ts';
+
+/** Returns why the pods that a scale to three removes say that they have not left yet. */
+const drainingLogs = async () =>
+  JSON.stringify(await Promise.all([3, 4, 5].map((i) => logged(`storage-${i}`, 'draining'))));
+
+async function changeReplicas(n: number): Promise<void> {
+  const { digest } = JSON.parse(await circlet(`cluster plan replicas ${n} -o json`));
+  await connected(commands('plan replicas', { 'replicas 5': `replicas ${n}`, DIGEST: digest }));
+}
+
+const replicasNow = async () => JSON.parse(await circlet('status -o json')).cluster.replicas;
 
 it('scaling down waits for a pod that is down, and scaling up and down fails no request', async () => {
   await deploy({ size: 6 });
   await expectNoFailureDuring(async () => {
     const release = await keepDown('storage-0');
     await apply({ size: 3 });
-    await expect
-      .poll(async () =>
-        JSON.stringify(await Promise.all([3, 4, 5].map((i) => logged(`storage-${i}`, 'draining')))),
-      )
-      .toContain('waits for storage-0');
+    await expect.poll(drainingLogs).toContain('waits for storage-0');
     await release();
     await expectHealthy(3);
     // These pods find the volumes that they left.
     await apply({ size: 6 });
     await expectHealthy(6);
+  });
+});
+
+// @rule 38
+it('N goes from 3 to 5 and back without a failed request, and pods that are scaled away wait for it', async () => {
+  await deploy({ size: 6 });
+  await fill();
+  await expectNoFailureDuring(async () => {
+    await changeReplicas(5);
+    const literals = ['CIRCLET_REPLICAS=5'];
+    await apply({ size: 6, literals });
+    await expectHealthy(6);
+    expect(await replicasNow()).toBe(5);
+
+    await apply({ size: 3, literals });
+    await expect.poll(drainingLogs).toContain('would be left for 5 copies');
+    await changeReplicas(3);
+    await expectHealthy(3);
+    expect(await replicasNow()).toBe(3);
   });
 });
