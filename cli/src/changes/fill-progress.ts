@@ -1,6 +1,6 @@
 import type { ChangeStatus } from '@circlet/api/changes.ts';
 import { formatDuration } from '../output/duration.ts';
-import { formatBytes, formatCount } from '../output/human.ts';
+import { formatBytes, formatCount, formatReplicasChange } from '../output/human.ts';
 import { type Column, formatTable } from '../output/table.ts';
 
 type Receiver = ChangeStatus['nodes'][number];
@@ -56,9 +56,13 @@ export class FillProgress {
 }
 
 export function fillTable(move: ChangeStatus, fills: readonly Fill[]): string {
-  const { epoch, phase } = move;
+  const heading = [`epoch ${move.epoch}`, move.phase ?? 'no move', ...replicasOf(move)].join('  ');
   const below = remarksOn(move).map((line) => `${line}\n`);
-  return `epoch ${epoch}  ${phase ?? 'no move'}\n${formatTable(COLUMNS, fills)}${below.join('')}`;
+  return `${heading}\n${formatTable(COLUMNS, fills)}${below.join('')}`;
+}
+
+function replicasOf({ replicasChange }: ChangeStatus): string[] {
+  return replicasChange === undefined ? [] : [formatReplicasChange(replicasChange)];
 }
 
 /** Explains why the counters have stalled, or why they will start again from zero. */
@@ -87,7 +91,7 @@ export function fillLines(move: ChangeStatus, fills: readonly Fill[]): string[] 
       `ETA ${etaOf(fill)}`,
     ].join('  '),
   );
-  return [...lines, ...remarksOn(move)];
+  return [...replicasOf(move), ...lines, ...remarksOn(move)];
 }
 
 const COLUMNS: readonly Column<Fill>[] = [

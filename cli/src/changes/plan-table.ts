@@ -1,6 +1,6 @@
-import type { ChangeRequest, ChangePlan, TransferStats } from '@circlet/api/changes.ts';
+import type { ChangeRequest, ChangePlan, DiskStats, TransferStats } from '@circlet/api/changes.ts';
 import { formatDuration } from '../output/duration.ts';
-import { formatBytes, formatCount, plural, printable } from '../output/human.ts';
+import { formatBytes, formatCount, formatReplicasChange, plural, printable } from '../output/human.ts';
 import { type Column, formatTable } from '../output/table.ts';
 
 /** Formats the plan of a topology change, with an estimate of its duration. */
@@ -27,8 +27,11 @@ export function secondsOf(transfer: TransferStats): number | undefined {
 
 /**
  * Estimates the duration of the change. Nodes fetch in parallel, so the one with the most data determines it.
+ * A lower N has no estimate, because it waits for a scrub.
  */
-export function secondsOfAll(transfers: readonly TransferStats[]): number | undefined {
+export function secondsOfAll(plan: ChangePlan): number | undefined {
+  const { transfers } = plan;
+  if (lowersReplicas(plan)) return undefined;
   if (transfers.length === 0) return 0;
   const received = new Map<string, number>();
   for (const transfer of transfers) {
@@ -41,9 +44,26 @@ export function secondsOfAll(transfers: readonly TransferStats[]): number | unde
 
 export function planText(plan: ChangePlan): string {
   const warnings = (plan.warnings ?? []).map((warning) => `${printable(warning)}\n`);
-  return [movesText(plan), ...plan.givenUp.map(lossText), ...plan.waitsFor.map(waitText), ...warnings].join(
-    '',
-  );
+  return [
+    replicasText(plan),
+    movesText(plan),
+    plan.disk === undefined ? '' : `\n${formatTable(DISK_COLUMNS, plan.disk)}`,
+    ...plan.givenUp.map(lossText),
+    ...plan.waitsFor.map(waitText),
+    ...warnings,
+  ].join('');
+}
+
+function lowersReplicas({ replicasChange }: ChangePlan): boolean {
+  return replicasChange !== undefined && replicasChange.to < replicasChange.from;
+}
+
+function replicasText(plan: ChangePlan): string {
+  if (plan.replicasChange === undefined) return '';
+  const work = lowersReplicas(plan)
+    ? 'the remaining owners verify their stores and fetch what they lack, then the others drop their copies'
+    : 'the new owners fetch their copies while the cluster serves';
+  return `${formatReplicasChange(plan.replicasChange)}: ${work}\n`;
 }
 
 /** Warns that a leaving node deletes its store. The plan is the operator's last chance to learn that. */
@@ -66,28 +86,35 @@ function waitText(node: string): string {
   return `${printable(node)} is down or not ready: the change will begin and then wait for it.\n`;
 }
 
-function movesText({ epoch, transfers }: ChangePlan): string {
+function movesText(plan: ChangePlan): string {
+  const { epoch, transfers } = plan;
   if (transfers.length === 0) return `epoch ${epoch} would begin the change: nothing moves\n`;
   const vnodes = transfers.reduce((sum, each) => sum + each.vnodes, 0);
   const bytes = transfers.reduce((sum, each) => sum + (each.bytes ?? 0), 0);
-  const seconds = secondsOfAll(transfers);
+  const seconds = secondsOfAll(plan);
   const facts = [
     `epoch ${epoch} would begin the change: ${plural(vnodes, 'vnode')}`,
-    `${seconds === undefined ? 'at least' : 'about'} ${formatBytes(bytes)}`,
+    `${transfers.some((each) => each.bytes === null) ? 'at least' : 'about'} ${formatBytes(bytes)}`,
     seconds === undefined ? 'for an unknown time' : `in about ${formatDuration(seconds * 1_000)}`,
   ];
   return `${facts.join(', ')}\n${formatTable(COLUMNS, transfers)}`;
 }
 
+const sizeOf = (bytes: number | null): string => (bytes === null ? '-' : formatBytes(bytes));
+
+const DISK_COLUMNS: readonly Column<DiskStats>[] = [
+  { title: 'NODE', value: ({ node }) => node },
+  { title: 'DISK NOW', value: ({ bytes }) => sizeOf(bytes), align: 'right' },
+  { title: 'PEAK', value: ({ peakBytes }) => sizeOf(peakBytes), align: 'right' },
+  { title: 'AFTER', value: ({ afterBytes }) => sizeOf(afterBytes), align: 'right' },
+  { title: 'FREE NOW', value: ({ freeBytes }) => sizeOf(freeBytes ?? null), align: 'right' },
+];
+
 const COLUMNS: readonly Column<TransferStats>[] = [
   { title: 'FROM', value: ({ from }) => from ?? '-' },
   { title: 'TO', value: ({ to }) => to },
   { title: 'VNODES', value: ({ vnodes }) => formatCount(vnodes), align: 'right' },
-  {
-    title: 'BYTES',
-    value: ({ bytes }) => (bytes === null ? '-' : formatBytes(bytes)),
-    align: 'right',
-  },
+  { title: 'BYTES', value: ({ bytes }) => sizeOf(bytes), align: 'right' },
   {
     title: 'SECONDS',
     value: (transfer) => {

@@ -78,10 +78,12 @@ export function fitToRows(lines: readonly string[], rows: number): readonly stri
   return [...shown, `... and ${plural(lines.length - shown.length, 'more line')}: "| cat" shows all`];
 }
 
-function documentOf({ epoch, phase, waitsFor, full, later }: ChangeStatus, fills: readonly Fill[]): unknown {
+function documentOf(move: ChangeStatus, fills: readonly Fill[]): unknown {
+  const { epoch, phase, replicasChange, waitsFor, full, later } = move;
   return {
     epoch,
     phase,
+    replicasChange,
     waitsFor,
     full,
     later,

@@ -5,6 +5,7 @@ import { describe, expect, test, vi } from 'vitest';
 import { type CliResult, jsonOf } from '../../testing/cli.ts';
 import { cluster, problem, proxy, useCluster } from '../../testing/cluster.ts';
 import { callCli } from '../../testing/in-process.ts';
+import { fillTable } from '../changes/fill-progress.ts';
 import { EXIT } from '../output/exit-codes.ts';
 
 await useCluster('adminUrl', await embeddedClusterForFile({ spares: 1 }));
@@ -136,9 +137,15 @@ describe('cluster plan', () => {
   test.each([
     [
       ['explode', 'n4'],
-      /'explode' is invalid for argument 'change'\. Allowed choices are join, leave, replace, weight\./,
+      /'explode' is invalid for argument 'change'\. Allowed choices are join, leave, replace, weight, replicas\./,
     ],
-    [['join'], /missing required argument 'names'/],
+    [['join'], /join takes the names of the nodes/],
+    [['replicas'], /replicas takes the new N, a whole number from 1 to 7/],
+    [['replicas', '0'], /replicas takes the new N/],
+    [['replicas', '8'], /replicas takes the new N/],
+    [['replicas', '-1'], /replicas takes the new N/],
+    [['replicas', '2.5'], /replicas takes the new N/],
+    [['replicas', '3', '5'], /replicas takes the new N/],
     [['join', 'N4'], /"N4" is not a valid node name: use lower-case letters, digits and dashes\./],
     [['join', 'n4', 'n4'], /"n4" is named twice: name each node once\./],
     [['replace', 'n4'], /replace takes two names/],
@@ -156,6 +163,82 @@ describe('cluster plan', () => {
       expect(result.stderr.trim().split('\n')).toHaveLength(1);
     }
     expect(proxy.seen).toEqual([]);
+  });
+});
+
+// @rule 38
+describe('a change of N', () => {
+  const RAISING: ChangePlan = {
+    ...PLAN,
+    transfers: [{ from: null, to: 'n1', vnodes: 256, bytes: 80 * MIB }],
+    replicasChange: { from: 1, to: 2 },
+    disk: [
+      { node: 'n0', bytes: null, peakBytes: null, afterBytes: null },
+      { node: 'n1', bytes: MIB, peakBytes: 81 * MIB, afterBytes: 80 * MIB, freeBytes: 900 * MIB },
+    ],
+    warnings: ['Mind the quorums.'],
+  };
+
+  test("plan replicas shows both N, the transfers, each member's disk and the warnings", async () => {
+    proxy.fault = () => fakeResponse(200, RAISING);
+    expect((await run('plan', 'replicas', '2')).stdout.toString().split('\n')).toEqual([
+      'N 1 to 2: the new owners fetch their copies while the cluster serves',
+      'epoch 8 would begin the change: 256 vnodes, about 80.0 MiB, in about 18s',
+      'FROM  TO  VNODES     BYTES  SECONDS',
+      '-     n1     256  80.0 MiB       15',
+      '',
+      'NODE  DISK NOW      PEAK     AFTER   FREE NOW',
+      'n0           -         -         -          -',
+      'n1     1.0 MiB  81.0 MiB  80.0 MiB  900.0 MiB',
+      'Mind the quorums.',
+      '',
+      'Commit it with:',
+      `  circlet cluster commit ${DIGEST} replicas 2`,
+      '',
+    ]);
+    expect(proxy.calls()).toEqual([['POST /v1/changes', { verb: 'replicas', replicas: 2 }]]);
+    const { replicasChange, disk, warnings } = RAISING;
+    const asJson = jsonOf(await run('plan', 'replicas', '2', '-o', 'json'));
+    expect(asJson).toMatchObject({ replicasChange, disk, warnings });
+  });
+
+  test('the plan of a lower N describes its work and gives no duration, although nothing moves', async () => {
+    expect((await run('plan', 'replicas', '2')).stdout.toString()).toMatch(
+      /^N 3 to 2: the remaining owners verify their stores.*\n.*nothing moves\n/,
+    );
+    expect(jsonOf(await run('plan', 'replicas', '2', '-o', 'json'))).toMatchObject({ seconds: null });
+  });
+
+  test('plan replicas does not count a node that waits to join, and says to join it first', async () => {
+    expect(await run('plan', 'replicas', '4')).toMatchObject({
+      code: EXIT.failure,
+      stderr: expect.stringMatching(
+        /the cluster has 3: add nodes first, then raise N.*cluster plan join NAME"\)/,
+      ),
+    });
+  });
+
+  test('plan and commit say that a coordinator that does not know the verb must be upgraded', async () => {
+    proxy.fault = () => problem('invalid_parameter', { reason: 'verb' });
+    for (const command of [['plan'], ['commit', DIGEST]])
+      expect(await run(...command, 'replicas', '2')).toMatchObject({
+        code: EXIT.failure,
+        stderr: expect.stringMatching(/the coordinator runs an earlier release.*Upgrade every/),
+      });
+  });
+
+  test('watch shows the old and the new N', async () => {
+    const still = { epoch: 9, phase: null, waitsFor: [], full: [], transfers: [], later: 0, nodes: [] };
+    const replicasChange = { from: 3, to: 5 };
+    const moving: ChangeStatus = { ...still, phase: 'filling', replicasChange };
+    const watch = async (...args: string[]) => {
+      proxy.next(fakeResponse(200, moving), fakeResponse(200, still));
+      const [first = ''] = (await run('watch', '--every', '50ms', ...args)).stdout.toString().split('\n');
+      return first;
+    };
+    expect(await watch()).toBe('N 3 to 5');
+    expect(JSON.parse(await watch('-o', 'json'))).toMatchObject({ replicasChange });
+    expect(fillTable(moving, [])).toMatch(/^epoch 9 {2}filling {2}N 3 to 5\n/);
   });
 });
 

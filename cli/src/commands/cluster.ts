@@ -20,9 +20,9 @@ interface Options extends AdminOptions {
 export function addCluster(program: Command): void {
   const cluster = program
     .command('cluster')
-    .summary('add, remove, replace or reweight storage nodes')
+    .summary('add, remove, replace or reweight storage nodes, or change N')
     .description(
-      'Add, remove, replace or reweight storage nodes: plan previews a change, ' +
+      'Add, remove, replace or reweight storage nodes, or change the number of replicas (N): plan previews a change, ' +
         'commit applies it, watch shows its progress, and cancel rolls it back.',
     );
   addAdminOption(cluster);
@@ -38,7 +38,7 @@ function addPlan(cluster: Command): void {
     .summary('show what a change would move')
     .description(
       'Show what a change would move, and the command that commits it. To join, or to replace a member, ' +
-        'a node must be running with an empty disk.',
+        'a node must be running with an empty disk. N cannot exceed the number of members, so join nodes before you raise it.',
     );
   addChange(command);
   command.action(async (verb: Verb, words: string[]) => {
@@ -100,7 +100,7 @@ function addCancel(cluster: Command): void {
     .summary('roll back a change in progress')
     .description(
       'Roll back a change while nodes are still copying data. Once reads have switched to the new owners, the change runs to its end, ' +
-        'and only another change can undo it.',
+        'and only another change can undo it. Completed waves stay in place, including one that changed N.',
     );
   command.action(async () => {
     const options = command.optsWithGlobals<Options>();
@@ -115,7 +115,7 @@ function addCancel(cluster: Command): void {
 function addChange(command: Command): void {
   command
     .addArgument(new Argument('<change>', 'the kind of change').choices(VERBS))
-    .argument('<names...>', 'join and leave: NAME...; replace: OLD NEW; weight: NAME=N');
+    .argument('[args...]', 'join and leave: NAME...; replace: OLD NEW; weight: NAME=N; replicas: N');
 }
 
 async function commitUntilChosen(
@@ -158,18 +158,18 @@ function commitCommand(
   );
 }
 
-function documentOf(
-  { digest, epoch, transfers, givenUp, waitsFor, warnings }: ChangePlan,
-  commit: string,
-): unknown {
+function documentOf(plan: ChangePlan, commit: string): unknown {
+  const { digest, epoch, transfers, givenUp, waitsFor, warnings, replicasChange, disk } = plan;
   return {
     digest,
     epoch,
     transfers: transfers.map((transfer) => ({ ...transfer, seconds: secondsOf(transfer) ?? null })),
-    seconds: secondsOfAll(transfers) ?? null,
+    seconds: secondsOfAll(plan) ?? null,
     givenUp,
     waitsFor,
     warnings,
+    replicasChange,
+    disk,
     commit,
   };
 }

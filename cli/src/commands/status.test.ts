@@ -73,6 +73,16 @@ test('status prints a header and a line for each node', async () => {
   });
 });
 
+// @rule 38
+test('status shows the old and the new N while N changes', async () => {
+  const replicasChange = { from: 3, to: 5 };
+  show([node('a', 'z')], { replicasChange });
+  expect((await run('status')).stdout.toString()).toMatch(/^cluster local {2}epoch 1 {2}N 3 to 5 {2}256 /);
+  expect(jsonOf(await run('status', '-o', 'json'))).toMatchObject({
+    cluster: { replicas: 3, replicasChange },
+  });
+});
+
 test('status shows weights if a node has a non-default one', async () => {
   show([node('a', 'z', { weight: 2 }), node('b', 'z', { weight: 1 })]);
   const { stdout } = await run('status');

@@ -5,7 +5,7 @@ import { statusOf } from '../support/client-results.ts';
 import { formatDuration } from '../output/duration.ts';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { explaining } from '../output/failure.ts';
-import { formatBytes, formatCount, plural, printable } from '../output/human.ts';
+import { formatBytes, formatCount, formatReplicasChange, plural, printable } from '../output/human.ts';
 import { type GlobalOptions, clientFrom } from '../support/settings.ts';
 import { type Column, formatTable } from '../output/table.ts';
 import { paint, sayWarning, writeData, writeJson } from '../output/terminal.ts';
@@ -102,7 +102,9 @@ function headerOf(cluster: ClusterInfo, nodes: number): string {
   const facts = [
     `cluster ${printable(cluster.clusterId)}`,
     `epoch ${cluster.epoch}`,
-    `N=${cluster.replicas}`,
+    cluster.replicasChange === undefined
+      ? `N=${cluster.replicas}`
+      : formatReplicasChange(cluster.replicasChange),
     plural(cluster.partitions, 'partition'),
     plural(nodes, 'node'),
   ];
@@ -152,6 +154,7 @@ function documentOf(cluster: ClusterInfo, nodes: readonly NodeInfo[]): unknown {
       clusterId: cluster.clusterId,
       epoch: cluster.epoch,
       replicas: cluster.replicas,
+      replicasChange: cluster.replicasChange,
       partitions: cluster.partitions,
       reaping: cluster.reaping,
       outage: cluster.outage ?? null,

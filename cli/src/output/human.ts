@@ -61,3 +61,7 @@ export function printableJson(json: string): string {
       : char.replace(/[^]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`),
   );
 }
+
+export function formatReplicasChange({ from, to }: { readonly from: number; readonly to: number }): string {
+  return `N ${from} to ${to}`;
+}

@@ -25,18 +25,30 @@ export type DiscardPreview = HintDiscardStatus & { readonly oldestAgeMs: number 
 const TIMEOUT_MS = 23_000;
 
 const TRANSFERS: Shape = [{ 'from?': 'string', to: 'string', vnodes: 'number', 'bytes?': 'number' }];
+const REPLICAS_CHANGE: Shape = { from: 'number', to: 'number' };
 const PLAN: Shape = {
   digest: 'string',
   epoch: 'number',
   transfers: TRANSFERS,
   givenUp: [{ node: 'string' }],
   'warnings?': ['string'],
+  'replicasChange?': REPLICAS_CHANGE,
+  'disk?': [
+    {
+      node: 'string',
+      'bytes?': 'number',
+      'peakBytes?': 'number',
+      'afterBytes?': 'number',
+      'freeBytes?': 'number',
+    },
+  ],
   waitsFor: ['string'],
 };
 const PROGRESS: Shape = { status: 'string', digest: 'string', 'epoch?': 'number' };
 const MOVE: Shape = {
   epoch: 'number',
   waitsFor: ['string'],
+  'replicasChange?': REPLICAS_CHANGE,
   full: ['string'],
   later: 'number',
   nodes: [{ name: 'string' }],

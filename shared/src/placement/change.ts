@@ -370,7 +370,7 @@ function beginResize(topology: Topology, replicas: number): Topology {
   if (replicas === topology.replicas) refuse(`the number of replicas is ${replicas} already`);
   if (replicas > members.length)
     refuse(
-      `${replicas} replicas need ${replicas} storage nodes, and the cluster has ${members.length}: add nodes first`,
+      `${replicas} replicas need ${replicas} storage nodes, and the cluster has ${members.length}: add nodes first, then raise N. A new node counts once it has joined ("circlet cluster plan join NAME")`,
     );
   const next = planOwners({ ...topology, replicas }, members);
   const after = namesOf(topology).map((names, vnode) =>

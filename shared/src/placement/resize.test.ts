@@ -91,7 +91,10 @@ it.each([
   [0, 'the number of replicas is a whole number of 1 to 7'],
   [8, 'the number of replicas is a whole number of 1 to 7'],
   [3, 'the number of replicas is 3 already'],
-  [5, '5 replicas need 5 storage nodes, and the cluster has 4: add nodes first'],
+  [
+    5,
+    '5 replicas need 5 storage nodes, and the cluster has 4: add nodes first, then raise N. A new node counts once it has joined ("circlet cluster plan join NAME")',
+  ],
 ])('four members with N=3 refuse a change to %i replicas', (replicas, reason) => {
   expect(() => beginChange(clusterOf(4), to(replicas))).toThrow(reason);
 });
