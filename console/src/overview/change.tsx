@@ -20,9 +20,9 @@ const PHASES = {
 
 /** Shows the running move or refill, if there is one. */
 export function ChangeCard({ change }: { readonly change: ChangeStatus }): VNode | null {
-  const { phase, waitsFor, full, later, nodes } = change;
+  const { phase, replicasChange, waitsFor, full, later, nodes } = change;
   if (phase === null) return null;
-  const [title, hint] = PHASES[phase];
+  const [title, hint] = replicasChange === undefined ? PHASES[phase] : resizing(replicasChange, phase);
   return (
     <Card title={title} hint={hint}>
       {waitsFor.length > 0 && (
@@ -41,6 +41,21 @@ export function ChangeCard({ change }: { readonly change: ChangeStatus }): VNode
       {later > 0 && <p class="muted">Later waves move another {plural(later, 'vnode')}.</p>}
     </Card>
   );
+}
+
+function resizing(
+  { from, to }: NonNullable<ChangeStatus['replicasChange']>,
+  phase: keyof typeof PHASES,
+): readonly [title: string, hint: string] {
+  const work =
+    to < from
+      ? 'The remaining owners verify their stores and fetch what they lack. The others then drop their copies.'
+      : 'The new owners fetch their copies.';
+  const reads = phase === 'filling' ? from : to;
+  return [
+    `N is changing from ${from} to ${to}`,
+    `${work} Reads use N=${reads}, and writes need a quorum under both.`,
+  ];
 }
 
 interface ReceiverProps {

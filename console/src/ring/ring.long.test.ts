@@ -155,4 +155,23 @@ describe.skipIf(NO_CHROMIUM)("the console's ring", () => {
       .poll(async () => (await rowsOf(page, 'Shares of the nodes'))[5]?.slice(0, 3), PATIENCE)
       .toEqual(['storage-5', '16.7%', '128']);
   });
+
+  // @rule 38
+  it('a change of N shows while it runs, and the ring has the new number of owners afterwards', async () => {
+    const change = { verb: 'replicas', replicas: 5 };
+    const page = await open(RING);
+    await page.getByText('3 owners each').waitFor();
+    const { digest } = await planOnCluster(change);
+    await expect
+      .poll(async () => (await postToAdmin(`/v1/changes/${digest}`, change)).status, PATIENCE)
+      .toBe(200);
+    await cluster.stopReplica('storage-1');
+    const notice = page.getByRole('region', { name: 'N is changing from 3 to 5' });
+    await notice.getByText('It waits for storage-1.').waitFor();
+    await expectToFit(page, 'ring-replicas');
+
+    await cluster.startReplica('storage-1');
+    await notice.waitFor({ state: 'detached' });
+    await page.getByText('5 owners each').waitFor();
+  });
 });
