@@ -2,7 +2,7 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from '@circlet/client/index.ts';
-import { must } from '@circlet/shared/assert.ts';
+import { assert, must } from '@circlet/shared/assert.ts';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { planLayout } from '../src/layout.ts';
 import { findNatsServer } from '../src/nats-server.ts';
@@ -73,7 +73,7 @@ beforeAll(async () => {
   await overwrite('k0', undefined);
   await connect({ url }).atomic('b').increment('count', 7);
   backedUp = await exported();
-  expect(backedUp.trim().split('\n')).toHaveLength(KEYS);
+  assert(backedUp.trim().split('\n').length === KEYS, 'the export has all keys');
   const args = ['backup', '--all', '--require-complete'];
   time = (await circlet<{ backups: [{ name: string }] }>(cluster, ...args)).backups[0].name;
 }, 120_000);

@@ -1,5 +1,4 @@
 import type { ChangeRequest } from '@circlet/api/changes.ts';
-import { REPLICAS_MAX } from '@circlet/shared/protocol/limits.ts';
 import { usageFailure } from '../output/failure.ts';
 
 /**
@@ -12,6 +11,7 @@ export type Verb = (typeof VERBS)[number];
 const NAME = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/;
 const NAMES_MAX = 32;
 const WEIGHT_MAX = 64;
+const REPLICAS_MAX = 7;
 
 export function changeFrom(verb: Verb, words: readonly string[]): ChangeRequest {
   if (verb === 'weight') return weightFrom(words);

@@ -15,6 +15,8 @@ const WAVE_MS_MAX = 120_000;
 const SETTLE_MS = 5_000;
 const NAMES = Array.from({ length: 12 }, (_, i) => `k${i}`);
 
+const distinct = (read: (name: string) => unknown): unknown[] => [...new Set(NAMES.map(read))];
+
 /** The fixture of the scenarios that change N. `key` is atomic, and `story.key` is an ordinary key. */
 export class ResizeStory extends AtomicCalls {
   get topology(): Topology {
@@ -82,7 +84,6 @@ export class ResizeStory extends AtomicCalls {
   /** Returns the distinct results of strict reads of the keys of `writeAll`. */
   readAll(): { readonly live: unknown[]; readonly deleted: unknown[]; readonly atomic: unknown[] } {
     const { story } = this;
-    const distinct = (read: (name: string) => unknown) => [...new Set(NAMES.map(read))];
     const get = (name: string) =>
       story.found(story.get('q', { key: keyNamed(name), ...STRICT })).values.join();
     return {
