@@ -85,7 +85,7 @@ export const foundingOptions = {
     max: REPLICAS_MAX,
     fallback: 3,
     scope: 'cluster',
-    help: 'Replicas of each key (N). It is fixed at founding.',
+    help: 'Replicas of each key (N) in a new or restored cluster. "circlet cluster plan replicas" changes N later.',
   }),
 } as const;
 
