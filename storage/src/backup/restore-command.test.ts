@@ -81,10 +81,10 @@ it.each([
   ['a', true],
   ['a=z1,b', false],
 ])(
-  'with --if-any and the founders %s, the own part of a backup of a and b is only to rejoin: %s',
+  'with the founders %s, the own part of a backup of a and b is only to rejoin: %s',
   async (founders, is) => {
     place('3fdbc69', `a-${NAME}`, { partOf });
-    const { store } = await run('a', backups, '--if-any', '--initial-members', founders, '--replicas', '1');
+    const { store } = await run('a', backups, '--initial-members', founders, '--replicas', '1');
     expect(store?.readMeta(ONLY_TO_REJOIN) !== undefined).toBe(is);
   },
 );

@@ -94,11 +94,17 @@ async function restoreNewest(catalog: Catalog, options: Options, ifAny: boolean)
   // The node was no member then, and could not join with rows in its store.
   if (ifAny && last !== undefined && newest.folder < `${name}-${last.name}`)
     return skip(`the cluster backup ${last.name} is newer than every backup of ${name}`);
-  // If all nodes come here with nobody watching, the founders must not start a cluster on their share of the keys.
-  const members =
-    newest.manifest.partOf?.nodes ??
-    all.map(({ manifest }) => manifest.node).filter((node) => !names.includes(leftMarkerOf(node)));
-  await restoreNode(newest, options, ifAny && members.some((node) => !foundersOf(options).includes(node)));
+  // If all nodes come here, the founders must not start a cluster on their share of the keys. For a backup that a node
+  // made alone the members are a guess, which may overrule only a restore that nobody watches.
+  const guessed = all
+    .map(({ manifest }) => manifest.node)
+    .filter((node) => !names.includes(leftMarkerOf(node)));
+  const members = newest.manifest.partOf?.nodes ?? (ifAny ? guessed : []);
+  await restoreNode(
+    newest,
+    options,
+    members.some((node) => !foundersOf(options).includes(node)),
+  );
   // A node that restarted empty backs up its empty store too.
   const { disk, rows } = newest.manifest;
   const larger = backupsOf(name, all).findLast(
@@ -139,7 +145,7 @@ async function restoreShare(parts: readonly NodeBackup[], options: Options): Pro
   const includes = ({ prefix }: Locator): boolean => isOwned[rangeOf(prefix, 0, vnodes).vnode] === true;
   const keys = await fill(parts, options, { includes });
   say(
-    `restored ${keys} keys from the backups of ${parts.length} nodes to ${dataDir}: restore the other initial members, and start all with the same --initial-members, --vnodes and --replicas`,
+    `restored ${keys} keys from the backups of ${parts.length === 1 ? '1 node' : `${parts.length} nodes`} to ${dataDir}: restore the other initial members, and start all with the same --initial-members, --vnodes and --replicas`,
   );
   const before = otherReplicasOf(parts, options);
   if (before !== undefined) warnOfReplicas(before, options, foundsOtherReplicas(before, options));
