@@ -82,7 +82,7 @@ function Receiver({ node: { name, left, of, bytes }, change }: ReceiverProps): V
       <span>
         {isFetched ? 'Fetched' : fetched}{' '}
         <span class="muted">
-          · {plural(vnodes, 'vnode')} from {sources}
+          · {vnodes === 0 ? 'checks the vnodes that it keeps' : `${plural(vnodes, 'vnode')} from ${sources}`}
         </span>
       </span>
     </div>

@@ -14,7 +14,12 @@ export interface Finding {
 const OLD_HINT_MS = 3_600_000;
 
 /** Says whether the cluster is serving. It needs only the summary, which every token may read. */
-export function verdictOf({ outage, nodes: { up, down }, replicas }: ClusterSummary): Finding {
+export function verdictOf({
+  outage,
+  nodes: { up, down },
+  replicas,
+  replicasChange,
+}: ClusterSummary): Finding {
   if (outage !== undefined)
     return {
       tone: 'bad',
@@ -25,7 +30,8 @@ export function verdictOf({ outage, nodes: { up, down }, replicas }: ClusterSumm
     const detail = `Every node is up. Each key is stored on ${plural(Math.min(replicas, up), 'node')}.`;
     return { tone: 'good', title: 'Serving', detail };
   }
-  const hasQuorums = replicas - down > replicas / 2;
+  const least = replicasChange === undefined ? replicas : Math.min(replicasChange.from, replicasChange.to);
+  const hasQuorums = least - down > least / 2;
   return {
     tone: 'warn',
     title: `Serving, with ${down} of ${up + down} nodes unavailable`,
