@@ -47,7 +47,10 @@ export function shapeWarnings(
   const actual = { replicas, vnodes, zones: new Set(members.map(({ zone }) => zone)).size };
   for (const flag of ['replicas', 'vnodes', 'zones'] as const) {
     if (!isGiven(flag) || shape[flag] === actual[flag]) continue;
-    const advice = flag === 'replicas' ? ' Use "circlet cluster plan replicas".' : '';
+    const advice =
+      flag === 'replicas'
+        ? ` Pass --replicas ${replicas}, or change N with "circlet cluster plan replicas".`
+        : '';
     warnings.push(
       `--${flag} ${shape[flag]} is ignored: the cluster in ${shape.dataDir} has ${actual[flag]}, and a restart does not change that.${advice}`,
     );

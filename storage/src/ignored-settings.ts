@@ -67,7 +67,7 @@ export function topologyWarnings(
   overruled(
     'replicas',
     replicas,
-    `the cluster has N=${replicas}: change it with "circlet cluster plan replicas"`,
+    `the cluster has N=${replicas}: set this to match, because a restored cluster takes its N from here. Only "circlet cluster plan replicas" changes N`,
   );
   overruled(
     'vnodes',

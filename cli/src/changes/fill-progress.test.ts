@@ -55,3 +55,9 @@ test('the move table shows the awaited nodes, the full disks and the remaining v
     ].join('\n'),
   );
 });
+
+test('a node that went down before the move began shows no progress instead of 100%', () => {
+  const nodes = [{ name: 'n4', status: 'down' as const, left: 0, of: 0, bytes: 0 }];
+  const status = { ...move(0, 0, ['n4']), nodes };
+  expect(fillTable(status, new FillProgress().at(0, status))).toMatch(/^n4 +down +- +- +- +- +-$/m);
+});

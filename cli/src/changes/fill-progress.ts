@@ -28,7 +28,10 @@ export class FillProgress {
   readonly #samples = new Map<string, Sample[]>();
 
   at(nowMs: number, { nodes, waitsFor }: ChangeStatus): Fill[] {
-    return nodes.map((node) => {
+    return nodes.map((reported) => {
+      // A node that went down before the move began last reported nothing to do.
+      const isOutdated = reported.status === 'down' && reported.of === 0;
+      const node = isOutdated ? { ...reported, left: null, of: null, bytes: null } : reported;
       const speed = this.#speed(nowMs, node);
       // There is no estimate while the move waits for a node.
       return { ...node, ...speed, etaMs: waitsFor.length === 0 ? speed.etaMs : undefined };
@@ -66,8 +69,10 @@ function replicasOf({ replicasChange }: ChangeStatus): string[] {
 }
 
 /** Explains why the counters have stalled, or why they will start again from zero. */
-function remarksOn({ phase, waitsFor, full, later }: ChangeStatus): string[] {
+function remarksOn({ phase, replicasChange, waitsFor, full, later }: ChangeStatus): string[] {
   const remarks: string[] = [];
+  if (phase === 'filling' && replicasChange !== undefined && replicasChange.to < replicasChange.from)
+    remarks.push('the counts include vnodes to verify, which move no bytes');
   const orCancel = phase === 'filling' ? ', or cancel the change' : '';
   if (waitsFor.length > 0)
     remarks.push(`waiting for ${waitsFor.join(', ')}: start or replace the nodes that are down${orCancel}`);

@@ -62,7 +62,7 @@ function replicasText(plan: ChangePlan): string {
   if (plan.replicasChange === undefined) return '';
   const work = lowersReplicas(plan)
     ? 'the remaining owners verify their stores and fetch what they lack, then the others drop their copies'
-    : 'the new owners fetch their copies while the cluster serves';
+    : 'the new owners fetch their copies from all present owners';
   return `${formatReplicasChange(plan.replicasChange)}: ${work}\n`;
 }
 
@@ -88,7 +88,8 @@ function waitText(node: string): string {
 
 function movesText(plan: ChangePlan): string {
   const { epoch, transfers } = plan;
-  if (transfers.length === 0) return `epoch ${epoch} would begin the change: nothing moves\n`;
+  if (transfers.length === 0)
+    return `epoch ${epoch} would begin the change: ${lowersReplicas(plan) ? 'no vnode gets a new owner' : 'nothing moves'}\n`;
   const vnodes = transfers.reduce((sum, each) => sum + each.vnodes, 0);
   const bytes = transfers.reduce((sum, each) => sum + (each.bytes ?? 0), 0);
   const seconds = secondsOfAll(plan);

@@ -182,7 +182,7 @@ describe('a change of N', () => {
   test("plan replicas shows both N, the transfers, each member's disk and the warnings", async () => {
     proxy.fault = () => fakeResponse(200, RAISING);
     expect((await run('plan', 'replicas', '2')).stdout.toString().split('\n')).toEqual([
-      'N 1 to 2: the new owners fetch their copies while the cluster serves',
+      'N 1 to 2: the new owners fetch their copies from all present owners',
       'epoch 8 would begin the change: 256 vnodes, about 80.0 MiB, in about 18s',
       'FROM  TO  VNODES     BYTES  SECONDS',
       '-     n1     256  80.0 MiB       15',
@@ -204,7 +204,7 @@ describe('a change of N', () => {
 
   test('the plan of a lower N describes its work and gives no duration, although nothing moves', async () => {
     expect((await run('plan', 'replicas', '2')).stdout.toString()).toMatch(
-      /^N 3 to 2: the remaining owners verify their stores.*\n.*nothing moves\n/,
+      /^N 3 to 2: the remaining owners verify their stores.*\n.*no vnode gets a new owner\n/,
     );
     expect(jsonOf(await run('plan', 'replicas', '2', '-o', 'json'))).toMatchObject({ seconds: null });
   });

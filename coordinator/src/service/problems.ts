@@ -95,11 +95,12 @@ function describeFailure(failure: Failure): Problem {
     case 'quorum_unavailable':
     case 'timeout': {
       const { code, need, got, from, outcome } = failure;
-      const replicas = from === 'owners' ? 'owners of this key' : 'replicas';
+      const [s, were] = need === 1 ? ['', 'was'] : ['s', 'were'];
+      const replicas = from === 'owners' ? `owner${s} of this key` : `replica${s}`;
       const shortfall =
         code === 'timeout'
           ? `${need} ${replicas} had to respond within the timeout, but ${got} did.`
-          : `${need} ${replicas} were needed, but ${got} could be reached.`;
+          : `${need} ${replicas} ${were} needed, but ${got} could be reached.`;
       return {
         code,
         detail: `${shortfall} ${adviceFor(outcome)}`,

@@ -78,7 +78,7 @@ describe('a cluster with fewer members than replicas', () => {
 
   it('no member may leave an undersized cluster', () => {
     expect(reasonOf(() => beginChange(clusterOf(2), { kind: 'leave', names: ['a'] }))).toBe(
-      '1 member would be left for 2 copies of each key: add other nodes first',
+      '1 member would be left for 2 copies of each key: add other nodes first, or lower N',
     );
   });
 });
@@ -263,7 +263,7 @@ describe('refused changes', () => {
       'too many members leave',
       four,
       leave('a', 'b'),
-      '2 members would be left for 3 copies of each key: add other nodes first',
+      '2 members would be left for 3 copies of each key: add other nodes first, or lower N',
     ],
     [
       'all members leave',

@@ -266,7 +266,7 @@ function beginLeave(topology: Topology, names: readonly string[]): Topology {
   const copies = topology.owners[0]?.length ?? 0;
   if (rest < copies)
     refuse(
-      `${rest === 1 ? '1 member' : `${rest === 0 ? 'no' : rest} members`} would be left for ${copies === 1 ? '1 copy' : `${copies} copies`} of each key: add other nodes first`,
+      `${rest === 1 ? '1 member' : `${rest === 0 ? 'no' : rest} members`} would be left for ${copies === 1 ? '1 copy' : `${copies} copies`} of each key: add other nodes first${rest > 0 ? ', or lower N' : ''}`,
     );
   return beginMove(topology, members, planOwners(topology, members));
 }

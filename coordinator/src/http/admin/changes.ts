@@ -115,8 +115,9 @@ export class ChangeRequests {
       case 'planned':
         assert(document !== undefined, 'a plan has a document');
         const ring = ringOf(this.port.cluster);
-        const replicasChange = replicasChangeOf(document);
-        const uneven = unevenZones(document.members, replicasChange?.to ?? document.replicas);
+        // A replacement during a change of N is not itself one.
+        const replicasChange = ring.resize === undefined ? replicasChangeOf(document) : undefined;
+        const uneven = unevenZones(document.members, replicasChangeOf(document)?.to ?? document.replicas);
         const disk =
           replicasChange &&
           diskStats(document, this.bytesOf).map((each) => ({

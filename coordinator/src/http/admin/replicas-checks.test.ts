@@ -113,3 +113,12 @@ it('the status of a lower N shows the progress of the remaining owners, although
   expect(status).toMatchObject({ phase: 'filling', replicasChange: { from: 3, to: 2 }, transfers: [] });
   expect(status.nodes).toHaveLength(4);
 });
+
+it('the plan of a replacement during a change of N is not shown as one, and estimates no disk', async () => {
+  const test = cluster();
+  test.setTopology(changeTo(4));
+  test.changeResponses.push(changeResponse('planned', { document: changeTo(4) }));
+  const response = await test.send('POST', '/v1/changes', { verb: 'replace', names: ['node-1', 'new'] });
+  const { replicasChange, disk } = planSchema.parse(await response.json());
+  expect([replicasChange, disk]).toEqual([undefined, undefined]);
+});

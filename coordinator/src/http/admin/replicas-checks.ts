@@ -45,7 +45,7 @@ export async function checkReplicas(port: AdminPort, buckets: BucketReader, to: 
     );
   if (to === 1) warnings.push('With one replica, a lost disk loses its keys.');
   if (to <= 2 && from > 2)
-    warnings.push(`With N=${to}, an atomic key is unavailable whenever one of its nodes is down.`);
+    warnings.push(`With N=${to}, an atomic key is unavailable whenever an owner is down.`);
   return { warnings, freeBytes: asked };
 }
 

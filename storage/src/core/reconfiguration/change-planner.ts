@@ -115,7 +115,10 @@ export class ChangePlanner {
       const { digest, bytes } = new Ring(topology, this.clusterKey);
       if (commits === undefined)
         return { response: { ...responseOf('planned'), digest, document: bytes }, proposal: undefined };
-      if (commits !== digest) return refusal('the cluster has changed since this was planned: plan it again');
+      if (commits !== digest)
+        return refusal(
+          'the cluster has changed since this was planned, or the digest is of another change: plan it again',
+        );
       return { response: { ...responseOf('proposed'), digest }, proposal: topology };
     } catch (error) {
       if (!(error instanceof ChangeRefused)) throw error;
