@@ -108,8 +108,8 @@ export class AtomicCalls {
       return;
     }
     const isUp = calmNodes(this.options, ledger.key, sentMs);
-    const owners = isUp === undefined ? 0 : watch.copies.ownersOf(ledger.key).filter(isUp).length;
-    if (isUp?.(via) === true && 2 * owners > plan.shape.replicas && timeoutMs >= ENOUGH_MS)
+    const owners = watch.copies.ownersOf(ledger.key);
+    if (isUp?.(via) === true && 2 * owners.filter(isUp).length > owners.length && timeoutMs >= ENOUGH_MS)
       blame('liveness', `${what} in a calm cluster`);
   }
 }
