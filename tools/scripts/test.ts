@@ -28,7 +28,14 @@ async function allPass(): Promise<boolean> {
 /** `npm test` tries only some cases of the randomised tests (shared/testing/cases.ts). */
 async function allCasesPass(): Promise<boolean> {
   process.env['CIRCLET_ALL_CASES'] = '1';
-  return await passes(['core', 'unit'], undefined, ['shared/src', 'storage/src', 'simulator/src']);
+  const havePassed = await passes(['core', 'unit'], undefined, [
+    'shared/src',
+    'storage/src',
+    'simulator/src',
+  ]);
+  // The processes that later tests start would warn of an unknown setting.
+  delete process.env['CIRCLET_ALL_CASES'];
+  return havePassed;
 }
 
 /** Tests with real processes that mostly wait run concurrently with others, and their output is printed last. */
