@@ -22,20 +22,16 @@ async function allPass(): Promise<boolean> {
   if (runsDefault && !(await passBeside(['core', 'unit'], 'cluster'))) return false;
   if (!runsLong) return true;
   if (filters.length === 0 && !(await allCasesPass())) return false;
-  return (await passes(['long'])) && (!hasNats || (await passBeside(['cluster-long'], 'waiting')));
+  if (!(await passes(['long']))) return false;
+  // Real processes would warn of it as an unknown setting.
+  delete process.env['CIRCLET_ALL_CASES'];
+  return !hasNats || (await passBeside(['cluster-long'], 'waiting'));
 }
 
 /** `npm test` tries only some cases of the randomised tests (shared/testing/cases.ts). */
 async function allCasesPass(): Promise<boolean> {
   process.env['CIRCLET_ALL_CASES'] = '1';
-  const havePassed = await passes(['core', 'unit'], undefined, [
-    'shared/src',
-    'storage/src',
-    'simulator/src',
-  ]);
-  // The processes that later tests start would warn of an unknown setting.
-  delete process.env['CIRCLET_ALL_CASES'];
-  return havePassed;
+  return await passes(['core', 'unit'], undefined, ['shared/src', 'storage/src', 'simulator/src']);
 }
 
 /** Tests with real processes that mostly wait run concurrently with others, and their output is printed last. */
