@@ -9,6 +9,7 @@ import schemathesis
 
 NUMBERS_MAX = {"Circlet-TTL": 316_224_000, "Circlet-Sequence": 2**48 - 1}
 PATCH_DEPTH_MAX = 8
+VALUE_PATHS = ("/v1/kv/{bucket}/{key}", "/v1/atomic/{bucket}/{key}")
 WAIT_SECONDS_MAX = 60
 
 
@@ -23,15 +24,19 @@ threading.excepthook = end_run
 
 @schemathesis.hook
 def before_call(context, case, kwargs):
-    # A value is any bytes under any type, but Schemathesis crashes on a response that is not the YAML it claims.
-    if "yaml" in (case.media_type or "") or "yml" in (case.media_type or ""):
-        case.headers["Content-Type"] = "application/octet-stream"
     # A valid wait would hold a worker for up to a minute. An invalid one must still be refused.
     wait = str((case.query or {}).get("wait", "")).strip("[]'")
     if re.fullmatch("[0-9]{1,2}", wait) and int(wait) <= WAIT_SECONDS_MAX:
         case.query["wait"] = 0
     if case.meta is not None and case.meta.generation.mode.is_positive:
         make_valid(case)
+
+
+@schemathesis.hook
+def after_call(context, case, response):
+    # A value is any bytes under any type, but Schemathesis would parse one whose type is JSON or YAML.
+    if response.status_code == 200 and case.path in VALUE_PATHS and case.method != "PATCH":
+        response.headers["content-type"] = ["application/octet-stream"]
 
 
 def make_valid(case):
@@ -46,15 +51,17 @@ def make_valid(case):
     case.query.pop("cursor", None)
     # The schema limits the characters of a name, and the server its bytes.
     for names in (case.path_parameters, case.query):
-        for name in names.keys() & {"bucket", "key", "prefix"}:
+        for name in names.keys() & {"bucket", "key", "prefix", "start", "end", "delimiter"}:
             text = unquote(names[name])
             if not text.isascii() and len(text.encode()) > 127:
                 names[name] = "shorter"
+    if "start" in case.query and "end" in case.query:
+        case.query["start"], case.query["end"] = sorted([case.query["start"], case.query["end"]])
     if case.query.get("atomic") == "1" and len(case.path_parameters["bucket"]) > 127:
         case.path_parameters["bucket"] = "shorter"
     for name, most in NUMBERS_MAX.items():
-        if name in headers and int(headers[name]) > most:
-            headers[name] = str(most)
+        if name in headers:
+            headers[name] = re.sub("[0-9]+", lambda number: str(min(int(number[0]), most)), str(headers[name]))
     if "If-Match" in headers and case.method not in ("GET", "HEAD"):
         headers.pop("If-None-Match", None)
     # These writes of ordinary keys need a context for their Idempotency-Key.
@@ -62,13 +69,15 @@ def make_valid(case):
         headers.get("If-Match") == "*" or (case.method == "DELETE" and "If-Match" not in headers)
     ):
         headers.pop("Idempotency-Key", None)
+    if case.path.startswith("/v1/atomic/") and case.method == "DELETE" and case.query.get("returnvalue") == "1":
+        headers.pop("Idempotency-Key", None)
     if "Idempotency-Key" not in headers:
         headers.pop("Circlet-Sequence", None)
         headers.pop("Circlet-Retry", None)
     # The cluster has no reconciler modules.
-    if case.path == "/v1/buckets/{bucket}" and case.method == "PUT" and "reconcile" in case.body:
+    if case.path == "/v1/buckets/{bucket}" and case.method in ("PUT", "PATCH") and "reconcile" in case.body:
         case.body["reconcile"] = "lww"
-    for operation in case.body["operations"] if case.method == "PATCH" else []:
+    for operation in case.body["operations"] if case.method == "PATCH" and case.path.startswith("/v1/atomic/") else []:
         if "min" in operation and "max" in operation:
             operation["min"], operation["max"] = sorted([operation["min"], operation["max"]])
         if operation["op"] == "set" and len(operation["path"]) + depth_of(operation["value"]) > PATCH_DEPTH_MAX:
