@@ -20,7 +20,8 @@ it('a storage node with 1,000,000 keys of 256 B stays under 400 MB, a coordinato
   await cluster.copyToKeys(KEYS, value, 1);
   // Each read finds the row on one owner and repairs the other two. Every second operation then overwrites it.
   const run = async (client: number, n: number) => {
-    const key = randomInt(KEYS);
+    // Each client has its own keys, because concurrent writes of one key would leave siblings.
+    const key = randomInt(KEYS / CLIENTS) * CLIENTS + client;
     const { body, headers } = await cluster.get(client, key, '?r=all');
     if (!body.equals(value)) throw new Error(`key ${key} has another value`);
     if (n % 2 === 0) return;
