@@ -1052,6 +1052,10 @@ export const MUTANTS: readonly Mutant[] = [
     file: REAPER,
     from: 'if (topology.members.some(({ name }) => !this.reports.has(name))) return undefined;',
     to: '',
+    killedBy: {
+      file: 'simulator/src/scenarios/reaping/reap-rounds.long.test.ts',
+      title: 'a reap round that has begun removes nothing until every member has reported',
+    },
   },
   {
     name: 'reaped-while-written',

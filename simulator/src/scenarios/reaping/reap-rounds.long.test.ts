@@ -210,6 +210,20 @@ describe('reap rounds (rule 8)', () => {
     expect(rows(story)).toEqual([0, 0, 0, 0]);
   });
 
+  it('a reap round that has begun removes nothing until every member has reported', () => {
+    const story = reapingCluster(3);
+    const { world } = story;
+    putAndDelete(story);
+    // The first member by name runs the round, so the last one has to send it a report.
+    const silence = world.tap({ from: world.storage.at(-1), kind: 'reapReport' }, 'drop');
+    expect(world.until(() => world.newest?.reaping !== undefined, ROUND_MS)).toBeDefined();
+    world.run(ROUND_MS);
+    expect(world.newest?.reaped).toBeUndefined();
+    silence.stop();
+    world.run(3 * ROUND_MS);
+    expect(rows(story)).toEqual([0, 0, 0, 0]);
+  });
+
   it('a corrupt hint does not block the reaping of its key forever', () => {
     const story = reapingCluster(3);
     const { world, A, D } = story;
