@@ -1147,6 +1147,10 @@ export const MUTANTS: readonly Mutant[] = [
     file: EXPIRY,
     from: ' + (isShortened ? 1 : 0);',
     to: ';',
+    killedBy: {
+      file: 'shared/src/causality/expiry.test.ts',
+      title: 'a touch wins over the expiry that it saw, whether it extends, shortens or removes it',
+    },
   },
   {
     name: 'touch-not-replicated',
@@ -1182,6 +1186,11 @@ export const MUTANTS: readonly Mutant[] = [
     file: OWN_HINTS,
     from: "(vnode) => ring.slotOf(vnode, name) >= 0, 'hints'",
     to: "(vnode) => vnode < 0, 'hints'",
+    killedBy: {
+      file: 'simulator/src/scenarios/quorums/holders-that-become-owners.test.ts',
+      title:
+        "a read finds a write that exists only in a hint after the hint's holder has become an owner of the key (rule 7)",
+    },
   },
   {
     name: 'backup-brings-back',
