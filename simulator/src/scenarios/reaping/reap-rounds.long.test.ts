@@ -214,8 +214,8 @@ describe('reap rounds (rule 8)', () => {
     const story = reapingCluster(3);
     const { world } = story;
     putAndDelete(story);
-    // The first member by name runs the round, so the last one has to send it a report.
-    const silence = world.tap({ from: world.storage.at(-1), kind: 'reapReport' }, 'drop');
+    // n1 is first by name, so it runs the round and the others report to it.
+    const silence = world.tap({ from: 'n4', kind: 'reapReport' }, 'drop');
     expect(world.until(() => world.newest?.reaping !== undefined, ROUND_MS)).toBeDefined();
     world.run(ROUND_MS);
     expect(world.newest?.reaped).toBeUndefined();
