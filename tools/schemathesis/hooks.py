@@ -69,6 +69,7 @@ def make_valid(case):
         headers.get("If-Match") == "*" or (case.method == "DELETE" and "If-Match" not in headers)
     ):
         headers.pop("Idempotency-Key", None)
+    # A deleted value cannot be returned to a retry, so the server refuses an Idempotency-Key here.
     if case.path.startswith("/v1/atomic/") and case.method == "DELETE" and case.query.get("returnvalue") == "1":
         headers.pop("Idempotency-Key", None)
     if "Idempotency-Key" not in headers:
@@ -77,7 +78,12 @@ def make_valid(case):
     # The cluster has no reconciler modules.
     if case.path == "/v1/buckets/{bucket}" and case.method in ("PUT", "PATCH") and "reconcile" in case.body:
         case.body["reconcile"] = "lww"
-    for operation in case.body["operations"] if case.method == "PATCH" and case.path.startswith("/v1/atomic/") else []:
+    if case.path.startswith("/v1/atomic/") and case.method == "PATCH":
+        make_operations_valid(case.body["operations"])
+
+
+def make_operations_valid(operations):
+    for operation in operations:
         if "min" in operation and "max" in operation:
             operation["min"], operation["max"] = sorted([operation["min"], operation["max"]])
         if operation["op"] == "set" and len(operation["path"]) + depth_of(operation["value"]) > PATCH_DEPTH_MAX:

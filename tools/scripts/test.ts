@@ -21,17 +21,16 @@ process.exitCode = (await allPass()) ? 0 : 1;
 async function allPass(): Promise<boolean> {
   if (runsDefault && !(await passBeside(['core', 'unit'], 'cluster'))) return false;
   if (!runsLong) return true;
-  if (filters.length === 0 && !(await allCasesPass())) return false;
+  if (filters.length === 0) {
+    // `npm test` tries only some cases of the randomised tests (shared/testing/cases.ts).
+    process.env['CIRCLET_ALL_CASES'] = '1';
+    const randomised = ['shared/src', 'storage/src', 'simulator/src'];
+    if (!(await passes(['core', 'unit'], undefined, randomised))) return false;
+  }
   if (!(await passes(['long']))) return false;
-  // Real processes would warn of it as an unknown setting.
+  // Real processes would warn about this variable as an unknown setting.
   delete process.env['CIRCLET_ALL_CASES'];
   return !hasNats || (await passBeside(['cluster-long'], 'waiting'));
-}
-
-/** `npm test` tries only some cases of the randomised tests (shared/testing/cases.ts). */
-async function allCasesPass(): Promise<boolean> {
-  process.env['CIRCLET_ALL_CASES'] = '1';
-  return await passes(['core', 'unit'], undefined, ['shared/src', 'storage/src', 'simulator/src']);
 }
 
 /** Tests with real processes that mostly wait run concurrently with others, and their output is printed last. */

@@ -214,11 +214,13 @@ describe('reap rounds (rule 8)', () => {
     const story = reapingCluster(3);
     const { world } = story;
     putAndDelete(story);
+    const before = rows(story);
     // n1 is first by name, so it runs the round and the others report to it.
     const silence = world.tap({ from: 'n4', kind: 'reapReport' }, 'drop');
     expect(world.until(() => world.newest?.reaping !== undefined, ROUND_MS)).toBeDefined();
     world.run(ROUND_MS);
     expect(world.newest?.reaped).toBeUndefined();
+    expect(rows(story)).toEqual(before);
     silence.stop();
     world.run(3 * ROUND_MS);
     expect(rows(story)).toEqual([0, 0, 0, 0]);
