@@ -27,6 +27,8 @@ const clusterBackupSchema = z.object({
   name: z.string(),
   /** It holds every write that was acknowledged before it began. */
   complete: z.boolean(),
+  /** Present if it was made without the `missing` nodes, and can be restored: it lacks only writes that they alone had. */
+  degraded: z.literal(true).optional(),
   nodes: z.int(),
   /** The nodes whose parts are absent or unfinished. */
   missing: z.array(z.string()),

@@ -1,6 +1,7 @@
-import { existsSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { OptionError, readOptions } from '@circlet/shared/config/options.ts';
+import { DEPARTED_FILE } from './departure.ts';
 import { restoreOptions } from './options.ts';
 import { STORE_FILE } from './sqlite/store-file.ts';
 
@@ -13,6 +14,12 @@ const PROGRESS_EVERY_MS = 5_000;
 export async function downgrade(args: readonly string[]): Promise<void> {
   const { dataDir } = readOptions({ dataDir: restoreOptions.dataDir }, args, process.env);
   const path = join(dataDir, STORE_FILE);
+  // An init container also runs on a new volume, and on that of a node that has left.
+  if (
+    existsSync(dataDir) &&
+    readdirSync(dataDir).every((name) => ['lost+found', DEPARTED_FILE].includes(name))
+  )
+    return void process.stdout.write(`${dataDir} has no store to convert\n`);
   if (!existsSync(path))
     throw new OptionError(`${dataDir} has no store.sqlite: name the directory of one storage node`);
   // Imported lazily because it loads node:sqlite, which the memory engine does not need.

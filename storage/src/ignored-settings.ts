@@ -9,7 +9,7 @@ import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { Environment, Given, OptionValues } from '@circlet/shared/config/options.ts';
 import { tooFewMembers } from '@circlet/shared/ring/too-few-members.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
-import { storageOptions } from './options.ts';
+import { restoreOnlyOptions, storageOptions } from './options.ts';
 
 type Options = OptionValues<typeof storageOptions>;
 type GivenOptions = Given<typeof storageOptions>;
@@ -19,7 +19,7 @@ const SHARED_WITH_COORDINATORS = ['oidcIssuer', 'oidcAudience', 'oidcRolesClaim'
 
 /** Returns the settings that are evidently without effect from the options alone. */
 export function ignoredAtStart(options: Options, given: GivenOptions, env: Environment): readonly Ignored[] {
-  const known = [...Object.keys(storageOptions), ...SHARED_WITH_COORDINATORS];
+  const known = [...Object.keys({ ...storageOptions, ...restoreOnlyOptions }), ...SHARED_WITH_COORDINATORS];
   const ignored = [
     ...unknownVariables(env, known, 'a storage node has no such setting: see --help'),
     ...ignoredNatsOptions(options, given),
@@ -67,7 +67,7 @@ export function topologyWarnings(
   overruled(
     'replicas',
     replicas,
-    `the cluster has N=${replicas}: set this to match, because a restored cluster takes its N from here. Only "circlet cluster plan replicas" changes N`,
+    `the cluster has N=${replicas}: remove this setting, or a restored cluster takes its N from here. Only "circlet cluster plan replicas" changes N`,
   );
   overruled(
     'vnodes',

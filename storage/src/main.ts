@@ -11,10 +11,12 @@ import { type HealthReport, OK, serveHealth } from '@circlet/otel/health-server.
 import { sendLastSpans } from '@circlet/otel/traces/tracing.ts';
 import { createLogger, writeLog } from '@circlet/otel/log.ts';
 import { Telemetry } from '@circlet/otel/metrics/telemetry.ts';
-import { BackupUnusable, leftMarkerOf } from './backup/manifest.ts';
+import { BackupUnusable } from './backup/manifest.ts';
+import { leftMarkerOf } from './backup/names.ts';
 import { openRepository } from './backup/repository/open.ts';
 import { restore, RESTORE_HELP } from './backup/restore-command.ts';
 import { chosenEngine } from './chosen-engine.ts';
+import { foundingOf } from './core/backup/backups.ts';
 import { depart, DEPARTED_FILE, hasDeparted } from './departure.ts';
 import { downgrade, DOWNGRADE_HELP } from './downgrade-command.ts';
 import { tuneHeap } from './heap.ts';
@@ -91,6 +93,7 @@ async function main(): Promise<void> {
     cluster: options.cluster,
     secrets,
     founding,
+    isReplicasGiven: given.get('replicas') !== undefined,
     founders: founders?.members.map(({ name }) => name),
     engine,
     hintKeysMax: options.hintKeysMax,
@@ -154,9 +157,13 @@ async function main(): Promise<void> {
     pod.stop();
     // The other nodes now hold its data, and it can only rejoin with an empty disk.
     if (hasLeft && hasDisk) depart(options.dataDir);
-    if (hasLeft)
+    if (hasLeft && pod.topology !== undefined)
       await repository
-        ?.write(leftMarkerOf(options.name), [], AbortSignal.timeout(LEFT_MARKER_MS))
+        ?.write(
+          leftMarkerOf(options.name, foundingOf(pod.topology.generation)),
+          [],
+          AbortSignal.timeout(LEFT_MARKER_MS),
+        )
         .catch((error: unknown) =>
           log({ level: 'alarm', event: 'backup_failed', fields: { reason: String(error) } }),
         );

@@ -7,6 +7,7 @@ import {
 } from '@circlet/shared/config/cluster-options.ts';
 import { flag, integer, text } from '@circlet/shared/config/options.ts';
 import { WEIGHT_MAX, ZONE } from '@circlet/shared/ring/topology.ts';
+import { CLUSTER_BACKUP_NAME } from './backup/names.ts';
 
 export const DATA_DIR_HELP =
   'Data directory, for this node only. It is created if missing, and must survive restarts.';
@@ -99,7 +100,7 @@ export const storageOptions = {
     min: 1,
     max: 10_000,
     fallback: 7,
-    help: "Number of this node's backups to keep. Older ones are deleted when a new one is complete.",
+    help: 'Number of complete cluster backups to keep. Degraded and failed backups never displace them.',
   }),
   foundEmpty: flag({
     help: 'Found an empty cluster even if there are backups of an earlier one. Without it, founders that have all lost their disks wait for a restore.',
@@ -114,11 +115,27 @@ export const storageOptions = {
   }),
 } as const;
 
+export const restoreOnlyOptions = {
+  newSecrets: flag({ help: 'Accept a named backup that was made with another cluster name or cluster key.' }),
+  despiteBackup: text({
+    pattern: CLUSTER_BACKUP_NAME,
+    expected: 'the time in the name of a backup, such as 2026-12-17T060000Z',
+    fallback: '',
+    help: 'With --if-any, restore although another founding of this cluster has made later backups, up to this one.',
+  }),
+  mergeForeign: flag({
+    help: "Merge the rows into a cluster of another founding, where the backup's writes and deletes then replace values. Without it, the node drops such rows.",
+  }),
+} as const;
+
 /** The options of the `restore` command. */
 export const restoreOptions = {
   name: podName,
   cluster: clusterOptions.cluster,
   secretsFile: clusterOptions.secretsFile,
   dataDir: text({ help: DATA_DIR_HELP }),
+  backupDir: storageOptions.backupDir,
+  backupUrl: storageOptions.backupUrl,
   ...foundingOptions,
+  ...restoreOnlyOptions,
 } as const;

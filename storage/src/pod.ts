@@ -18,6 +18,7 @@ import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import { clusterMarkOf } from './backup/manifest.ts';
 import { PodBackups, type PodBackupsOptions } from './backup/pod-backups.ts';
 import type { RepairOptions } from './core/anti-entropy/anti-entropy.ts';
+import { RESTORED_REPLICAS } from './core/backup/restored-store.ts';
 import type { StorageEvent, StorageTimer } from './core/effects.ts';
 import { StorageNode } from './core/node.ts';
 import { Overtaking } from './core/replica/overtaking.ts';
@@ -32,6 +33,8 @@ export interface StoragePodOptions {
   readonly cluster: string;
   readonly secrets: Secrets;
   readonly founding: FoundingConfig | undefined;
+  /** The N in `founding` is the operator's choice, and overrules that of a restored backup. */
+  readonly isReplicasGiven?: boolean;
   /** The names of the initial members, also for a node that is not one of them. */
   readonly founders?: readonly string[] | undefined;
   readonly engine: OpenEngine;
@@ -101,6 +104,7 @@ export class StoragePod {
     };
     const build = (boot: string) => {
       const { founding, hintKeysMax, hintBytesMax, joins, repair, peerWaitMs, version } = options;
+      const restored = options.isReplicasGiven === true ? undefined : store.readMeta(RESTORED_REPLICAS)?.[0];
       const seed = randomInt(2 ** 32);
       return new StorageNode({
         name,
@@ -109,7 +113,7 @@ export class StoragePod {
         clusterKey,
         store,
         seed,
-        founding,
+        founding: founding && { ...founding, replicas: restored ?? founding.replicas },
         founders: options.founders,
         hintKeysMax,
         hintBytesMax,
@@ -199,7 +203,13 @@ export class StoragePod {
   get metrics(): readonly MetricSample[] {
     const { report, topology, stats } = this.node;
     return [
-      ...nodeMetrics({ report, topology, stats, diskAvailable: this.engine.availableBytes() }),
+      ...nodeMetrics({
+        report,
+        topology,
+        stats,
+        backups: this.backups?.last,
+        diskAvailable: this.engine.availableBytes(),
+      }),
       { name: 'circlet.commit.duration', value: this.commits.durations },
       { name: 'circlet.commit.events', value: this.commits.events },
       busMetric(this.readiness.checks['bus'] === true, this.transport.fault),

@@ -1,4 +1,5 @@
 import { type BackupState, NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
+import type { Topology } from '@circlet/shared/ring/topology.ts';
 import type { BackupGroup, Backups } from '../src/core/backup/backups.ts';
 import { hasReapedSince, piecesOf } from '../src/core/backup/pieces.ts';
 import type { Store, Table } from '../src/core/store/store.ts';
@@ -13,6 +14,9 @@ export interface MadeBackup {
 export class SteppedBackups implements Backups {
   state: BackupState = { ...NO_BACKUPS, status: 'none' };
   schedule: Backups['schedule'] = 'later';
+  last: Backups['last'];
+  /** The topology of the last tick. */
+  topology: Topology | undefined;
   nextStampMs = 0;
   copying: Table | undefined;
   hasEarlierData: boolean | undefined = false;
@@ -25,7 +29,11 @@ export class SteppedBackups implements Backups {
     this.store = store;
   }
 
-  begin(epoch: number, group?: BackupGroup): void {
+  tick(topology: Topology): void {
+    this.topology = topology;
+  }
+
+  begin({ epoch }: Topology, group?: BackupGroup): void {
     const [reader, pieces] = [piecesOf(this.store), [] as Uint8Array[]];
     this.state = { ...this.state, status: 'running' };
     this.schedule = 'later';

@@ -1,5 +1,7 @@
 import type { Backup } from '@circlet/api/backups.ts';
+import { CircletError } from '@circlet/client/index.ts';
 import { pause } from '@circlet/client/transport/retry.ts';
+import { reasonOf } from '../output/failure.ts';
 
 /** The admin calls that `makeBackups` needs. */
 export interface BackupPort {
@@ -8,7 +10,11 @@ export interface BackupPort {
 }
 
 /** A backup's final state. `lost`: its node disappeared or restarted. `ignored`: the node never started it. */
-export type BackupResult = Backup & { readonly outcome: 'done' | 'failed' | 'lost' | 'ignored' };
+export type BackupResult = Backup &
+  (
+    | { readonly outcome: 'done' | 'failed' | 'lost' | 'ignored' }
+    | { readonly outcome: 'refused'; readonly refusal: string }
+  );
 
 const POLL_MS = 500;
 /**
@@ -25,8 +31,14 @@ export async function makeBackups(
   const before = new Map((await port.backups()).map((backup) => [backup.name, backup]));
   // Nodes wait only a moment for each other, and one that is down must not keep the others from their backups.
   const starts = await Promise.allSettled(names.map((name) => port.backUp(name)));
-  for (const start of starts) if (start.status === 'rejected') throw start.reason;
   const ended = new Map<string, BackupResult>();
+  const isAnyStarted = starts.some(({ status }) => status === 'fulfilled');
+  for (const [i, start] of starts.entries()) {
+    if (start.status === 'fulfilled') continue;
+    const state = before.get(names[i] ?? '');
+    if (!isAnyStarted || state === undefined || !(start.reason instanceof CircletError)) throw start.reason;
+    ended.set(state.name, { ...state, outcome: 'refused', refusal: reasonOf(start.reason) });
+  }
   const started = new Set<string>();
   const lastReportMs = new Map(names.map((name) => [name, performance.now()]));
   for (;;) {
@@ -47,7 +59,7 @@ export async function makeBackups(
   }
 }
 
-function outcomeOf({ status }: Backup, isSilent: boolean): BackupResult['outcome'] | undefined {
+function outcomeOf({ status }: Backup, isSilent: boolean): 'done' | 'failed' | 'lost' | undefined {
   if (status === 'done' || status === 'failed') return status;
   return status === 'none' || isSilent ? 'lost' : undefined;
 }

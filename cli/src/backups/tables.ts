@@ -19,6 +19,29 @@ export const CLUSTER_COLUMNS: readonly Column<ClusterBackup>[] = [
   { title: 'SIZE', value: ({ bytes }) => formatBytes(bytes), align: 'right' },
   {
     title: 'STATUS',
-    value: ({ complete, missing }) => (complete ? 'complete' : `lacks ${missing.join(', ')}`),
+    value: ({ complete, degraded, missing }) =>
+      complete ? 'complete' : `${degraded === true ? 'degraded: without' : 'lacks'} ${missing.join(', ')}`,
   },
+];
+
+/** Who made a backup that was found in a location. */
+export interface Maker {
+  readonly cluster: string;
+  /** The short id, or null if the backup names none. */
+  readonly founding: string | null;
+}
+
+export interface SingleBackup extends Maker {
+  readonly name: string;
+  readonly bytes: number;
+}
+
+export const SINGLE_COLUMNS: readonly Column<SingleBackup>[] = [
+  { title: 'BACKUP OF ONE NODE', value: ({ name }) => name },
+  { title: 'SIZE', value: ({ bytes }) => formatBytes(bytes), align: 'right' },
+];
+
+export const MAKER_COLUMNS: readonly Column<Maker>[] = [
+  { title: 'CLUSTER', value: ({ cluster }) => cluster },
+  { title: 'FOUNDING', value: ({ founding }) => founding ?? '-' },
 ];

@@ -1,10 +1,11 @@
 import { existsSync } from 'node:fs';
 import type { Backup, ClusterBackup } from '@circlet/api/backups.ts';
 import { CircletError } from '@circlet/client/index.ts';
+import { degradedGuarantee } from '@circlet/shared/protocol/backup.ts';
 import type { Command } from 'commander';
 import { AdminClient, type AdminOptions } from '../support/admin.ts';
 import { type BackupResult, makeBackups } from '../backups/make.ts';
-import { CLUSTER_COLUMNS, NODE_COLUMNS } from '../backups/tables.ts';
+import { CLUSTER_COLUMNS, MAKER_COLUMNS, NODE_COLUMNS, SINGLE_COLUMNS } from '../backups/tables.ts';
 import { explainingAdminErrors } from '../changes/explain.ts';
 import { EXIT } from '../output/exit-codes.ts';
 import { Failure, reasonOf, usageFailure } from '../output/failure.ts';
@@ -29,7 +30,7 @@ export function addBackup(program: Command): void {
     .usage('[options] [names...]\n       circlet backup verify BACKUP')
     .description(
       "Without arguments, show each node's latest backup and the cluster backups. With --all, back up the cluster under one " +
-        'name, and wait. With names, back up those nodes.\n\n' +
+        'name, and wait. If a node is down, the others make a degraded backup, and the exit code is 1. With names, back up those nodes.\n\n' +
         '"verify" reads a backup through, without a cluster. BACKUP is the --backup-dir or --backup-url of the nodes, followed ' +
         'by a name, such as s3://bucket/prefix/2026-12-17T060000Z.',
     )
@@ -38,7 +39,7 @@ export function addBackup(program: Command): void {
     .option('--require-complete', 'with --all, fail unless the result is a complete cluster backup')
     .option(
       '--from <location>',
-      'list the cluster backups in a directory or at an s3:// URL, without a cluster',
+      'list the backups of all clusters in a directory or at an s3:// URL, without a cluster',
     );
   addAdminOption(command);
   command.action(async (names: string[]) => {
@@ -62,18 +63,35 @@ export function addBackup(program: Command): void {
 async function listAt(location: string, names: readonly string[], options: Options): Promise<void> {
   if (names.length > 0 || options.all === true)
     throw usageFailure('--from only lists backups. Give it alone.');
-  const backups = await (await import('../backups/offline/inspect.ts')).listAt(location);
-  if (options.o === 'json') await writeJson({ backups });
-  else if (backups.length === 0) say('There are only backups of single nodes.');
-  else await writeData(formatTable(CLUSTER_COLUMNS, backups));
+  const stored = await (await import('../backups/offline/inspect.ts')).listAt(location);
+  if (options.o === 'json') return await writeJson(stored);
+  const { backups, singleBackups } = stored;
+  const foundings = new Set([...backups, ...singleBackups].map(({ founding }) => founding)).size;
+  const makers = foundings > 1 ? MAKER_COLUMNS : [];
+  const tables = [
+    backups.length > 0 && formatTable([...CLUSTER_COLUMNS, ...makers], backups),
+    singleBackups.length > 0 && formatTable([...SINGLE_COLUMNS, ...makers], singleBackups),
+  ];
+  await writeData(tables.filter(Boolean).join('\n'));
+  explainDegraded(backups);
+  if (foundings > 1)
+    say(
+      `These are the backups of ${foundings} foundings. Each restore founds a new cluster, and so does a drill.`,
+    );
+}
+
+function explainDegraded(backups: readonly ClusterBackup[]): void {
+  const last = backups.findLast(({ degraded }) => degraded === true);
+  if (last !== undefined)
+    say(printable(`${last.name} is degraded, and can be restored. ${degradedGuarantee(last.missing)}`));
 }
 
 async function verify(location: string, { o }: Options): Promise<void> {
   const verified = await (await import('../backups/offline/inspect.ts')).verify(location);
-  const { kind, nodes, rows, bytes } = verified;
+  const { kind, degraded, nodes, rows, bytes } = verified;
   const what =
     kind === 'cluster'
-      ? `a complete backup of ${plural(nodes.length, 'node')}`
+      ? `a ${degraded === true ? 'degraded' : 'complete'} backup of ${plural(nodes.length, 'node')}`
       : `a backup of ${nodes[0]} alone`;
   if (o === 'json') await writeJson(verified);
   else
@@ -99,7 +117,7 @@ async function make(client: AdminClient, options: Options, names: readonly strin
     }),
   );
   const isNew = ({ name }: ClusterBackup): boolean =>
-    before?.some((each) => each.name === name && each.complete) === false;
+    before?.some((each) => each.name === name && (each.complete || each.degraded === true)) === false;
   const made = isAll ? (await clusterBackups(client, sayWarning))?.slice(-1).filter(isNew) : undefined;
   await show(options, ended, made);
   const unsuccessful = ended.filter(({ outcome }) => outcome !== 'done');
@@ -132,7 +150,9 @@ async function explainingBackup<T>(work: Promise<T>): Promise<T> {
   return await explainingAdminErrors('back up', work);
 }
 
-function failureText({ name, outcome, reason }: BackupResult): string {
+function failureText(result: BackupResult): string {
+  const { name, outcome, reason } = result;
+  if (outcome === 'refused') return `cannot back up ${name}: ${result.refusal}.`;
   if (outcome === 'failed') return `the backup of ${name} failed: ${reason ?? 'its log says why'}.`;
   return outcome === 'lost'
     ? `${name} stopped or restarted before its backup was complete: back it up again.`
@@ -153,4 +173,5 @@ async function show(
   await writeData(formatTable(NODE_COLUMNS, states));
   if (backups !== undefined && backups.length > 0)
     await writeData(`\n${formatTable(CLUSTER_COLUMNS, backups)}`);
+  explainDegraded(backups ?? []);
 }

@@ -259,8 +259,12 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           break;
         }
         case 'backupListResponse': {
-          const { id, ...fields } = message;
-          this.nodeRequests.onResponse(from.name, id, { ...fields, kind: 'backups' });
+          const backups = message.backups.map((each) => ({ isDegraded: false, ...each }));
+          this.nodeRequests.onResponse(from.name, message.id, {
+            kind: 'backups',
+            backups,
+            reason: message.reason,
+          });
           break;
         }
         case 'releaseResponse': {

@@ -197,6 +197,21 @@ export const INSTRUMENTS = {
     worry: 'It is within the last day: atomic keys may have gone back to earlier values.',
     of: 'storage nodes',
   },
+  'circlet.backup.complete.time': {
+    kind: 'gauge',
+    unit: 's',
+    description:
+      'Unix time at which the last complete backup of this cluster began, or 0. Only nodes with a backup location have it.',
+    worry: 'Its age, `time()` minus the highest value, exceeds 1.5 intervals.',
+    of: 'storage nodes',
+  },
+  'circlet.backup.interval': {
+    kind: 'gauge',
+    unit: 's',
+    description: 'The expected time between backups: `--backup-every-hours`, or a day if that is 0.',
+    worry: 'It is longer than the span of writes that you can afford to lose.',
+    of: 'storage nodes',
+  },
   'circlet.reap.row.count': {
     kind: 'gauge',
     unit: '{row}',

@@ -85,7 +85,7 @@ export const foundingOptions = {
     max: REPLICAS_MAX,
     fallback: 3,
     scope: 'cluster',
-    help: 'Replicas of each key (N) in a new or restored cluster. "circlet cluster plan replicas" changes N later.',
+    help: 'Replicas of each key (N) in a new cluster. A restored cluster has the N of its backup, unless this is set. "circlet cluster plan replicas" changes N later.',
   }),
 } as const;
 

@@ -57,20 +57,29 @@ export const backupHold = struct({
 
 export const CLUSTER_BACKUPS_LISTED_MAX = 100;
 
-const clusterBackup = struct({
+const summary = {
   name: ascii(32, /^[0-9TZ-]*$/),
   nodes: varint,
   /** The members whose parts are absent or unfinished. The backup is complete if there are none. */
   missing: list(nodeName, NODES_MAX),
   bytes: varint,
-});
+};
+
+/** A degraded backup has all the parts that were planned, and lacks only those of members that took no part. */
+const clusterBackup = struct({ ...summary, isDegraded: bool });
 
 export type ClusterBackupSummary = Infer<typeof clusterBackup>;
+
+/** Says what a degraded backup holds, in words for an operator. */
+export function degradedGuarantee(absent: readonly string[]): string {
+  const names = absent.join(', ');
+  return `It has every write that was acknowledged with w=${absent.length + 1} or more before it began, and lacks only writes that no node but ${names} had.`;
+}
 
 /** Asks a storage node which cluster backups it can see, on an operator's behalf. */
 export const backupListRequest = struct({ id: varint });
 
-export const backupListResponse = struct({
+export const clusterBackups = struct({
   id: varint,
   /** The newest ones, oldest first. */
   backups: list(clusterBackup, CLUSTER_BACKUPS_LISTED_MAX),
@@ -78,4 +87,22 @@ export const backupListResponse = struct({
   reason,
 });
 
-export type BackupListResponse = Infer<typeof backupListResponse>;
+export type ClusterBackups = Infer<typeof clusterBackups>;
+
+/** Follows `clusterBackups`, for a coordinator of an earlier release. A node of such a release sends only this. */
+export const backupListResponse = struct({
+  id: varint,
+  backups: list(struct(summary), CLUSTER_BACKUPS_LISTED_MAX),
+  reason,
+});
+
+/** Follows each heartbeat ack of a member that has a backup location. */
+export const lastBackups = struct({
+  /** When the newest complete and the newest degraded backup of its founding began, or 0 if there is none. */
+  completeMs: varint,
+  degradedMs: varint,
+  /** The expected time between backups. */
+  everyMs: varint,
+});
+
+export type LastBackups = Infer<typeof lastBackups>;

@@ -13,7 +13,7 @@ import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { restoredDiskId } from '@circlet/shared/ring/founding.ts';
 import { encodeTopology, RESTORED_DISK } from '@circlet/shared/ring/topology.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
-import { afterAll, afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterAll, afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { fill, keysOf, putRow, rowsOf, stateWith } from '../../testing/rows.ts';
 import { locate } from '../core/hints/hint-ledger.ts';
 import { DIGEST_KEY } from '../../testing/one-key.ts';
@@ -23,11 +23,11 @@ import { works } from '../../testing/sqlite/programs.ts';
 import { corruptMarkerPathOf } from '../sqlite/integrity/quarantine.ts';
 import { SqliteStore } from '../sqlite/sqlite-store.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
-import type { BackupGroup } from '../core/backup/backups.ts';
-import { backupsOf, Catalog, worthListing } from './catalog.ts';
+import { type BackupGroup, foundingOf } from '../core/backup/backups.ts';
+import { Catalog, worthListing } from './catalog.ts';
 import { BackupUnusable, type Manifest, MANIFEST_FILE, ROWS_FILE } from './manifest.ts';
 import { PodBackups, type PodBackupsOptions } from './pod-backups.ts';
-import { findBackup } from './read-backup.ts';
+import { findBackup } from './find-backup.ts';
 import { Directory } from './repository/directory.ts';
 import { removeBlankStore, restoreBackup } from './restore-backup.ts';
 
@@ -49,6 +49,8 @@ afterAll(() => {
 });
 
 const KEYS = keysOf(2_000);
+const at = (epoch: number) => ({ ...topologyOf(['a']), epoch });
+const FOUNDING = foundingOf(at(1).generation);
 let runs = 0;
 let base: string;
 let store: SqliteStore;
@@ -73,7 +75,7 @@ function backups({
   directory = join(base, 'backups'),
   ...options
 }: Partial<PodBackupsOptions> & { directory?: string } = {}): PodBackups {
-  return new PodBackups({
+  const pod = new PodBackups({
     repository: new Directory(directory),
     onListed: () => undefined,
     keep: 2,
@@ -83,15 +85,20 @@ function backups({
     log: (entry) => logged.push(entry),
     ...options,
   });
+  const ticks = setInterval(() => pod.tick(at(1)), 5);
+  onTestFinished(() => clearInterval(ticks));
+  return pod;
 }
 
 const catalog = () => new Catalog(new Directory(join(base, 'backups')));
 
 const backupsOfA = async () =>
-  backupsOf('a', await catalog().all()).map(({ folder, manifest }) => ({
-    path: join(base, 'backups', folder),
-    manifest,
-  }));
+  (await catalog().list()).backups
+    .filter(({ node }) => node === 'a')
+    .map(({ folder, manifest }) => ({
+      path: join(base, 'backups', folder),
+      manifest,
+    }));
 
 const waitForEnd = async (podBackups: PodBackups) =>
   await vi.waitUntil(() => podBackups.state.status !== 'running', { timeout: 10_000, interval: 5 });
@@ -99,7 +106,7 @@ const waitForEnd = async (podBackups: PodBackups) =>
 async function makeBackup(
   podBackups = backups(),
 ): Promise<{ readonly path: string; readonly manifest: Manifest }> {
-  podBackups.begin(7);
+  podBackups.begin(at(7));
   await waitForEnd(podBackups);
   expect(podBackups.state).toMatchObject({ status: 'done', reason: '' });
   const found = (await backupsOfA()).at(-1);
@@ -107,10 +114,10 @@ async function makeBackup(
   return found;
 }
 
-async function restore(from: string, dataDir = join(base, 'new'), clusterMark = 'ab') {
+async function restore(from: string, dataDir = join(base, 'new')) {
   const found = await findBackup(from);
   if (found.kind === 'repository') throw new Error(`${from} is no backup`);
-  return await restoreBackup({ parts: found.parts, dataDir, clusterMark, clusterKey: DIGEST_KEY });
+  return await restoreBackup({ parts: found.parts, dataDir, clusterKey: DIGEST_KEY });
 }
 
 describe('restoring a backup', () => {
@@ -155,7 +162,7 @@ describe('restoring a backup', () => {
 
   it('a backup taken during writes holds every row that existed when it began', async () => {
     const pod = backups();
-    pod.begin(1);
+    pod.begin(at(1));
     let written = 0;
     await vi.waitUntil(
       () => {
@@ -226,11 +233,8 @@ describe('restoring a backup', () => {
     await expect(restore(path)).rejects.toThrow('is not a complete backup');
   });
 
-  it('a backup of another cluster, of a later format, or with an invalid manifest is refused', async () => {
+  it('a backup of a later format or with an invalid manifest is refused', async () => {
     const { path, manifest } = await makeBackup();
-    await expect(restore(path, join(base, 'new'), 'cd')).rejects.toThrow(
-      'a backup of another cluster ("test")',
-    );
     const writeManifest = (content: unknown) =>
       writeFileSync(join(path, MANIFEST_FILE), JSON.stringify(content));
     writeManifest({ ...manifest, format: 3 });
@@ -282,16 +286,15 @@ describe('restoring a backup', () => {
 describe('scheduling and retention of backups', () => {
   it('retention keeps the newest backups and leaves other nodes’ backups alone', async () => {
     const directory = join(base, 'backups');
-    const others = ['a-b-2026-12-17T060000Z', 'notes'];
+    const others = ['a-b-2026-12-17T060000Z', 'notes', '.a-2026-12-16T060000Z.part'];
     for (const other of others) mkdirSync(join(directory, other), { recursive: true });
-    mkdirSync(join(directory, '.a-2026-12-16T060000Z.part'));
     vi.useFakeTimers({ toFake: ['Date'] });
     const pod = backups();
     for (let day = 1; day <= 4; day++) {
       vi.setSystemTime(new Date(`2026-12-0${day}T06:00:00Z`));
       await makeBackup(pod);
     }
-    await vi.waitUntil(() => readdirSync(directory).length === 4, { timeout: 5_000, interval: 5 });
+    await vi.waitUntil(() => readdirSync(directory).length === 5, { timeout: 5_000, interval: 5 });
     expect(readdirSync(directory).toSorted()).toEqual(
       ['a-2026-12-03T060000Z', 'a-2026-12-04T060000Z', ...others].toSorted(),
     );
@@ -302,7 +305,7 @@ describe('scheduling and retention of backups', () => {
     vi.setSystemTime(new Date('2026-12-17T06:00:00Z'));
     const pod = backups({ keep: 3 });
     for (const epoch of [1, 2, 3]) {
-      pod.begin(epoch);
+      pod.begin(at(epoch));
       await waitForEnd(pod);
     }
     const found = await backupsOfA();
@@ -316,7 +319,8 @@ describe('scheduling and retention of backups', () => {
     const everyMs = 3_600_000;
     const first = backups({ everyMs });
     await vi.waitUntil(() => first.schedule === 'due', { timeout: 5_000, interval: 5 });
-    await makeBackup(first);
+    first.begin(at(1), { id: '1', stampMs: Date.now(), nodes: ['a'], generation: FOUNDING, replicas: 1 });
+    await vi.waitUntil(() => first.last?.completeMs, { timeout: 5_000, interval: 5 });
     const next = backups({ everyMs });
     await vi.waitUntil(() => next.state.lastCompleteMs > 0, { timeout: 5_000, interval: 5 });
     expect([first.schedule, next.schedule]).toEqual(['later', 'later']);
@@ -334,7 +338,7 @@ describe('scheduling and retention of backups', () => {
       const pod = backups({ store: another, keep: 1 });
       for (const hour of [1, 2]) {
         vi.setSystemTime(new Date(`2026-12-0${disk}T0${hour}:00:00Z`));
-        pod.begin(1);
+        pod.begin(at(1));
         await waitForEnd(pod);
       }
       another.close();
@@ -342,21 +346,6 @@ describe('scheduling and retention of backups', () => {
     const left = ['a-2026-12-04T020000Z', 'a-2026-12-05T020000Z'];
     await vi.waitUntil(() => readdirSync(directory).length === left.length, { timeout: 5_000, interval: 5 });
     expect(readdirSync(directory).toSorted()).toEqual(left);
-  });
-
-  it('a restore picks the newest backup, and does not fall back to an older one if it is unreadable', async () => {
-    expect(await catalog().newestOf('a')).toBeUndefined();
-    vi.useFakeTimers({ toFake: ['Date'] });
-    await makeBackup();
-    vi.setSystemTime(Date.now() + 5_000);
-    const { path, manifest } = await makeBackup();
-    // A killed node has left a later backup unfinished.
-    for (const day of [1, 2]) mkdirSync(join(base, 'backups', `a-2999-01-0${day}T000000Z`));
-    writeFileSync(join(base, 'backups', 'a-2999-01-01T000000Z', ROWS_FILE), '');
-    writeFileSync(join(base, 'backups', '.a-2999-01-01T000000Z.part'), '');
-    expect(await catalog().newestOf('a')).toMatchObject({ manifest });
-    writeFileSync(join(path, MANIFEST_FILE), JSON.stringify({ format: 1 }));
-    await expect(catalog().newestOf('a')).rejects.toThrow('restore it with the version that made it');
   });
 
   it('backups continue after the clock is set back, and retention keeps the one made last', async () => {
@@ -368,7 +357,7 @@ describe('scheduling and retention of backups', () => {
     const next = backups({ everyMs, keep: 1 });
     await vi.waitUntil(() => next.schedule === 'due', { timeout: 5_000, interval: 5 });
     const { manifest } = await makeBackup(next);
-    expect([manifest.begun.slice(0, 10), next.schedule]).toEqual(['2026-12-17', 'later']);
+    expect([manifest.begun.slice(0, 10), next.schedule]).toEqual(['2026-12-17', 'soon']);
     await vi.waitUntil(() => readdirSync(join(base, 'backups')).length === 1, {
       timeout: 5_000,
       interval: 5,
@@ -378,7 +367,7 @@ describe('scheduling and retention of backups', () => {
 
   it('a backup interrupted by a stop leaves nothing behind, and the next one completes', async () => {
     const pod = backups();
-    pod.begin(1);
+    pod.begin(at(1));
     await vi.waitUntil(() => pod.state.copied > 0, { timeout: 5_000, interval: 1 });
     pod.stop();
     await vi.waitUntil(() => readdirSync(join(base, 'backups')).length === 0, {
@@ -396,12 +385,12 @@ describe('scheduling and retention of backups', () => {
       for (const key of keysOf(6_000)) putRow(store, key, stateWith(4));
       store.commit();
       const pod = backups({ directory: small });
-      pod.begin(1);
+      pod.begin(at(1));
       await waitForEnd(pod);
       expect(pod.state).toMatchObject({ status: 'failed', lastCompleteMs: 0 });
       expect(pod.state.reason).toContain('ENOSPC');
       expect(logged).toMatchObject([{ level: 'alarm', event: 'backup_failed' }]);
-      expect(readdirSync(small)).toEqual([]);
+      await expect.poll(() => readdirSync(small)).toEqual([]);
     },
   );
 
@@ -417,7 +406,7 @@ describe('scheduling and retention of backups', () => {
   it('a backup to an impossible directory fails without affecting the pod', async () => {
     const directory = join(base, 'data', STORE_FILE, 'no');
     const pod = backups({ directory });
-    pod.begin(1);
+    pod.begin(at(1));
     await waitForEnd(pod);
     expect(pod.state).toMatchObject({ status: 'failed' });
     expect(existsSync(directory)).toBe(false);
@@ -430,18 +419,18 @@ describe('cluster backups', () => {
     id: `id-${day}`,
     stampMs: Date.parse(`2026-12-${day}T06:00:00Z`),
     nodes: ['a', 'b'],
-    generation: '01',
+    generation: FOUNDING,
     replicas: 1,
     ...fields,
   });
   const podOf = (node: string, options = {}) =>
     backups({ origin: { cluster: 'test', clusterMark: 'ab', node }, ...options });
   async function makePart(pod: PodBackups, group: BackupGroup | undefined): Promise<void> {
-    pod.begin(7, group);
+    pod.begin(at(7), group);
     await waitForEnd(pod);
   }
   const listed = async () =>
-    worthListing(await catalog().all()).map(({ name, missing }) => [name, ...missing]);
+    worthListing((await catalog().list()).backups).map(({ name, missing }) => [name, ...missing]);
 
   it('a cluster backup is refused until all its parts exist, and then restores the keys of all', async () => {
     const location = join(base, 'backups', NAME);
@@ -485,7 +474,7 @@ describe('cluster backups', () => {
 
   it('a backup during which a reap round ended is no part of a cluster backup', async () => {
     const pod = podOf('a');
-    pod.begin(7, groupAt(17, { nodes: ['a'] }));
+    pod.begin(at(7), groupAt(17, { nodes: ['a'] }));
     const topology = { ...topologyOf(['a']), epoch: 9 };
     const reaped = { atMs: 0, expiredMs: 0, epochs: topology.owners.map(() => 7) };
     store.begin();
@@ -498,27 +487,13 @@ describe('cluster backups', () => {
   it('a backup that is stuck lets its node delete again, and is then no part of a cluster backup', async () => {
     vi.useFakeTimers({ toFake: ['performance'] });
     const pod = podOf('a');
-    pod.begin(7, groupAt(17, { nodes: ['a'] }));
+    pod.begin(at(7), groupAt(17, { nodes: ['a'] }));
     expect(pod.copying).toBe('hints');
-    vi.advanceTimersByTime(301_000);
+    vi.advanceTimersByTime(601_000);
     expect(pod.copying).toBeUndefined();
     vi.useRealTimers();
     await waitForEnd(pod);
     expect([pod.state.status, await listed()]).toEqual(['done', []]);
-  });
-
-  it('retention keeps the last complete cluster backup while a node is down, and that of an earlier cluster', async () => {
-    const [a, b] = [podOf('a', { keep: 1 }), podOf('b', { keep: 1 })];
-    for (const [day, generation] of [
-      [17, '01'],
-      [18, '02'],
-      [19, '02'],
-    ] as const)
-      for (const pod of [a, b]) await makePart(pod, groupAt(day, { generation }));
-    for (const day of [20, 21]) await makePart(a, groupAt(day, { generation: '02' }));
-    await expect
-      .poll(async () => (await backupsOfA()).map(({ manifest }) => manifest.partOf?.name.slice(8, 10)))
-      .toEqual(['17', '19', '21']);
   });
 
   it('a node finds the data of an earlier cluster of its name, even with another secret', async () => {

@@ -1,15 +1,20 @@
 import { text } from 'node:stream/consumers';
 import { NODE_NAME } from '@circlet/shared/causality/dot.ts';
 import type { Identity } from '@circlet/shared/host/outbox.ts';
+import { REPLICAS_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { BackupGroup } from '../core/backup/backups.ts';
+import { CLUSTER_BACKUP_NAME } from './names.ts';
 import { NoSuchFile, type Repository } from './repository/repository.ts';
 
 /** The content of `backup.json`. It is written last, so a folder without it is not a backup. */
 export interface Manifest {
   readonly format: typeof FORMAT;
   readonly cluster: string;
-  /** Identifies the cluster and its secret. States from another cluster would look corrupt here. */
+  /** Identifies the cluster's name and key, which a cluster that is restored from this one may share. */
   readonly clusterMark: string;
+  /** The topology's generation in hex, and its N. Earlier releases record them only in `partOf`. */
+  readonly founding?: string;
+  readonly replicas?: number;
   readonly node: string;
   readonly disk: string;
   readonly epoch: number;
@@ -38,16 +43,6 @@ export const HEADER_BYTES = 8;
 export const MANIFEST_FILE = 'backup.json';
 export const ROWS_FILE = 'rows';
 
-/** The time in the name of a backup. It is the whole name of a cluster backup. */
-export const STAMP = String.raw`\d{4}-\d\d-\d\dT\d{6}Z`;
-export const CLUSTER_BACKUP_NAME = new RegExp(`^${STAMP}$`);
-
-/**
- * The marker, next to its backups, of a node that has left the cluster. It stops `restore --if-any`, because the node
- * can only rejoin with an empty store. The node removes it when it runs again.
- */
-export const leftMarkerOf = (node: string): string => `${node}.has-left`;
-
 /** Returns the cluster mark as the manifest stores it. */
 export function clusterMarkOf({ clusterMark }: Identity): string {
   return Buffer.from(clusterMark, 'latin1').toString('hex');
@@ -57,6 +52,8 @@ export function clusterMarkOf({ clusterMark }: Identity): string {
 export class BackupUnusable extends Error {
   override name = 'BackupUnusable';
 }
+
+export class NoManifest extends BackupUnusable {}
 
 const STRING_FIELDS = ['cluster', 'clusterMark', 'node', 'disk', 'begun', 'done'];
 const COUNT_FIELDS = ['epoch', 'rows', 'hints', 'damaged', 'bytes'];
@@ -71,7 +68,8 @@ export async function readManifest(repository: Repository, folder: string): Prom
   } catch (error) {
     if (!(error instanceof NoSuchFile || error instanceof SyntaxError)) throw error;
     const location = repository.locationOf(folder);
-    throw new BackupUnusable(`${location} is not a complete backup (${error.message}): use another one`);
+    const Unusable = error instanceof NoSuchFile ? NoManifest : BackupUnusable;
+    throw new Unusable(`${location} is not a complete backup (${error.message}): use another one`);
   }
   if (typeof parsed['format'] === 'number' && parsed['format'] !== FORMAT)
     throw new BackupUnusable(
@@ -81,18 +79,25 @@ export async function readManifest(repository: Repository, folder: string): Prom
     parsed['format'] === FORMAT &&
     STRING_FIELDS.every((name) => typeof parsed[name] === 'string') &&
     COUNT_FIELDS.every((name) => Number.isSafeInteger(parsed[name]) && (parsed[name] as number) >= 0) &&
+    Date.parse(parsed['begun'] as string) >= 0 &&
+    ['undefined', 'string'].includes(typeof parsed['founding']) &&
+    (parsed['replicas'] === undefined || isReplicas(parsed['replicas'])) &&
     (parsed['partOf'] === undefined || isGroup({ ...parsed['partOf'] }));
   if (!isValid) throw new BackupUnusable(`${path} is damaged: use another backup`);
   return parsed as unknown as Manifest;
 }
 
-function isGroup({ id, name, generation, nodes, replicas }: Record<string, unknown>): boolean {
+const isReplicas = (n: unknown): boolean =>
+  Number.isInteger(n) && Number(n) >= 1 && Number(n) <= REPLICAS_MAX;
+
+function isGroup({ id, name, generation, nodes, absent, replicas }: Record<string, unknown>): boolean {
   return (
     typeof id === 'string' &&
     typeof generation === 'string' &&
     typeof name === 'string' &&
     CLUSTER_BACKUP_NAME.test(name) &&
-    Number.isSafeInteger(replicas) &&
+    isReplicas(replicas) &&
+    (absent === undefined || Array.isArray(absent)) &&
     Array.isArray(nodes) &&
     nodes.length > 0 &&
     nodes.every((node) => typeof node === 'string' && NODE_NAME.test(node))

@@ -1,15 +1,19 @@
 import type { Address, LogEvent } from '@circlet/shared/host/machine.ts';
 import {
-  type BackupListResponse,
   type BackupState,
   CLUSTER_BACKUPS_LISTED_MAX,
+  type ClusterBackups,
+  type LastBackups,
   NO_BACKUPS,
 } from '@circlet/shared/protocol/backup.ts';
-import type { BackupGroup, Backups } from '../core/backup/backups.ts';
+import type { Topology } from '@circlet/shared/ring/topology.ts';
+import { type BackupGroup, type Backups, foundingOf } from '../core/backup/backups.ts';
 import { hasReapedSince } from '../core/backup/pieces.ts';
 import type { Store, Table } from '../core/store/store.ts';
-import { backupsOf, Catalog, stampOf, worthListing } from './catalog.ts';
-import { leftMarkerOf, type Manifest } from './manifest.ts';
+import { Catalog, isComplete } from './catalog.ts';
+import { Housekeeper, messageOf } from './housekeeper.ts';
+import { BackupUnusable, type Manifest } from './manifest.ts';
+import { stampOf, timeOf } from './names.ts';
 import type { Repository } from './repository/repository.ts';
 import { writeBackup } from './write-backup.ts';
 
@@ -22,15 +26,17 @@ export interface PodBackupsOptions {
   readonly store: Store;
   readonly origin: Pick<Manifest, 'cluster' | 'clusterMark' | 'node'>;
   readonly log: (entry: LogEvent) => void;
-  readonly onListed: (to: Address, response: BackupListResponse) => void;
+  readonly onListed: (to: Address, response: ClusterBackups) => void;
 }
 
 /** The delay before retrying a failed backup. */
 const RETRY_MS = 5 * 60_000;
 /** A backup that is stuck for this long stops being part of a cluster backup, so that the node can delete again. */
-const STUCK_MS = 5 * 60_000;
+const STUCK_MS = 10 * 60_000;
 /** The delay before looking again at a repository that could not be read. Founders wait for it. */
 const INSPECT_AGAIN_MS = 5_000;
+/** The interval that is expected of an outside schedule, such as the CronJob's. */
+const DAILY_MS = 86_400_000;
 const REASON_MAX = 200;
 
 /**
@@ -39,39 +45,51 @@ const REASON_MAX = 200;
 export class PodBackups implements Backups {
   hasEarlierData: boolean | undefined;
   private readonly options: PodBackupsOptions;
-  private readonly catalog: Catalog;
   private readonly closing = new AbortController();
   private current: BackupState = { ...NO_BACKUPS, status: 'none' };
-  /** No backup is due until the age of the last one is known. */
-  private isLastBackupKnown = false;
+  /** Defined once the node is a member, and so knows its founding. */
+  private housekeeper: Housekeeper | undefined;
   private earliestStampMs = 0;
   /** Defined while the node keeps its data for a cluster backup. */
   private hold: { readonly table: Table; readonly sinceMs: number } | undefined;
 
   constructor(options: PodBackupsOptions) {
     this.options = options;
-    this.catalog = new Catalog(options.repository);
     void this.inspect();
   }
 
   get state(): BackupState {
-    return this.current;
+    const last = this.housekeeper?.own?.lastOfNode;
+    if (last === undefined || this.current.lastCompleteMs > 0) return this.current;
+    return { ...this.current, lastCompleteMs: Date.parse(last.manifest.begun) };
+  }
+
+  get last(): LastBackups | undefined {
+    const backups = this.housekeeper?.own?.ofCluster;
+    return (
+      backups && {
+        completeMs: backups.findLast(isComplete)?.begunMs ?? 0,
+        degradedMs: backups.findLast(({ isDegraded }) => isDegraded)?.begunMs ?? 0,
+        everyMs: this.options.everyMs || DAILY_MS,
+      }
+    );
   }
 
   get schedule(): Backups['schedule'] {
-    const { status, lastCompleteMs, startedMs } = this.current;
+    const { status, lastCompleteMs, startedMs } = this.state;
     const { everyMs } = this.options;
-    if (everyMs === 0 || !this.isLastBackupKnown || status === 'running') return 'later';
+    const { last } = this;
+    if (everyMs === 0 || last === undefined || status === 'running') return 'later';
     const nowMs = Date.now();
     // A time in the future was left by a clock that was ahead, and is ignored.
     const isOver = (sinceMs: number, ms: number) => nowMs - sinceMs >= ms || nowMs < sinceMs;
     if (status === 'failed' && !isOver(startedMs, RETRY_MS)) return 'later';
     if (isOver(lastCompleteMs, everyMs)) return status === 'failed' ? 'retry' : 'due';
-    return isOver(lastCompleteMs, everyMs / 2) ? 'soon' : 'later';
+    return isOver(last.completeMs, everyMs / 2) ? 'soon' : 'later';
   }
 
   get nextStampMs(): number {
-    return Math.max(Date.now(), this.earliestStampMs);
+    return this.stampMsFrom(Date.now());
   }
 
   get copying(): Table | undefined {
@@ -79,21 +97,27 @@ export class PodBackups implements Backups {
     return this.hold?.table;
   }
 
-  begin(epoch: number, group?: BackupGroup): void {
+  tick(topology: Topology): void {
+    this.housekeeperOf(topology).tick();
+  }
+
+  begin(topology: Topology, group?: BackupGroup): void {
     if (this.current.status === 'running') return;
     const begun = new Date();
     const { store } = this.options;
     const total = store.count('rows') + store.count('hints');
     this.update({ status: 'running', startedMs: begun.getTime(), copied: 0, total, reason: '' });
     this.hold = group && { table: 'hints', sinceMs: performance.now() };
-    void this.run(begun, epoch, group);
+    void this.run(begun, topology, group);
   }
 
   list(to: Address, id: number): void {
     const { onListed } = this.options;
-    void this.catalog.all().then(
-      (all) =>
-        onListed(to, { id, backups: worthListing(all).slice(-CLUSTER_BACKUPS_LISTED_MAX), reason: '' }),
+    const listing =
+      this.housekeeper?.list() ?? Promise.reject(new Error('it has not joined the cluster yet'));
+    void listing.then(
+      ({ ofCluster }) =>
+        onListed(to, { id, backups: ofCluster.slice(-CLUSTER_BACKUPS_LISTED_MAX), reason: '' }),
       (error: unknown) => onListed(to, { id, backups: [], reason: reasonOf(error) }),
     );
   }
@@ -103,20 +127,28 @@ export class PodBackups implements Backups {
     this.closing.abort();
   }
 
-  /** Finds the last backup, and reports at once a repository in which the next one would fail. The node serves anyway. */
+  /** A disk that has been a member stays with its founding. */
+  private housekeeperOf({ generation }: Topology): Housekeeper {
+    const { options } = this;
+    this.housekeeper ??= new Housekeeper({
+      ...options,
+      node: options.origin.node,
+      founding: foundingOf(generation),
+    });
+    return this.housekeeper;
+  }
+
+  /** Retention relies on names sorting in creation order, even within a second or after the clock has been set back. */
+  private stampMsFrom(wantedMs: number): number {
+    const last = this.housekeeper?.own?.lastOfNode;
+    return Math.max(wantedMs, this.earliestStampMs, last === undefined ? 0 : timeOf(last.stamp) + 1_000);
+  }
+
+  /** Looks for earlier data, and reports at once a repository in which a backup would fail. The node serves anyway. */
   private async inspect(): Promise<void> {
-    const { repository, origin } = this.options;
-    const { node, cluster } = origin;
     try {
-      const all = await this.catalog.all();
-      this.hasEarlierData = all.some(({ manifest }) => manifest.cluster === cluster && manifest.rows > 0);
-      const last = backupsOf(node, all).at(-1);
-      if (last !== undefined && this.current.lastCompleteMs === 0)
-        this.update({ lastCompleteMs: Date.parse(last.manifest.begun) });
-      this.earliestStampMs = Math.max(this.earliestStampMs, await this.catalog.nextStampMs(node));
-      // Only an attempt shows whether writing works: permission bits do not decide on NFS or a read-only mount.
-      await repository.write(`.${node}.probe`, []);
-      for (const path of [`.${node}.probe`, leftMarkerOf(node)]) await repository.remove(path);
+      this.hasEarlierData = await this.findEarlierData();
+      await this.probe();
       if (this.current.startedMs === 0) this.update({ status: 'none', reason: '' });
     } catch (error) {
       if (this.closing.signal.aborted) return;
@@ -127,41 +159,75 @@ export class PodBackups implements Backups {
         this.hasEarlierData ??= false;
       if (this.hasEarlierData === undefined) setTimeout(() => void this.inspect(), INSPECT_AGAIN_MS).unref();
     }
-    this.isLastBackupKnown = true;
   }
 
-  /** Writes a backup and deletes old ones. Never rejects: failures are logged and shown in `state`. */
-  private async run(begun: Date, epoch: number, group: BackupGroup | undefined): Promise<void> {
-    const { keep, origin, log } = this.options;
-    let manifest: Manifest;
+  private async findEarlierData(): Promise<boolean> {
+    const { repository, origin, store } = this.options;
+    // Only a founder asks, and a store that has had a topology founds nothing.
+    if (store.readMeta('topology') !== undefined) return false;
+    const { backups, unreadable } = await new Catalog(repository).list();
+    if (backups.some(({ manifest }) => manifest.cluster === origin.cluster && manifest.rows > 0)) return true;
+    const refused = unreadable.find(({ error }) => !(error instanceof BackupUnusable));
+    if (refused !== undefined) throw refused.error;
+    return false;
+  }
+
+  /** Only an attempt shows whether writing works: permission bits do not decide on NFS or a read-only mount. */
+  private async probe(): Promise<void> {
+    const { repository, origin, store, log } = this.options;
+    const path = `.${origin.node}.${store.disk.slice(-8)}.probe`;
+    // A locked bucket still has the file from the last start, and refuses to replace it.
+    if (!(await repository.list('')).includes(path)) await repository.write(path, []);
+    await repository.remove(path).catch((error: unknown) =>
+      log({
+        level: 'warn',
+        event: 'backup_cleanup_failed',
+        fields: { count: 1, reason: messageOf(error) },
+      }),
+    );
+  }
+
+  /** Never rejects: failures are logged and shown in `state`. */
+  private async run(begun: Date, topology: Topology, group: BackupGroup | undefined): Promise<void> {
+    const housekeeper = this.housekeeperOf(topology);
+    const { signal } = this.closing;
+    const stampMs = this.stampMsFrom(group?.stampMs ?? begun.getTime());
+    this.earliestStampMs = stampMs + 1_000;
     try {
-      manifest = await this.write(begun, epoch, group);
+      const manifest = await housekeeper.folders.create(stampMs, signal, (folder) =>
+        this.write(folder, begun, topology, group),
+      );
+      const { rows, hints, bytes, damaged, partOf } = manifest;
+      this.update({ status: 'done', lastCompleteMs: begun.getTime() });
+      const fields = {
+        rows,
+        hints,
+        bytes,
+        damaged,
+        ...(partOf && { clusterBackup: partOf.name }),
+        ...(partOf?.absent && { without: partOf.absent.join(',') }),
+      };
+      this.options.log({ level: 'info', event: 'backup_done', fields });
     } catch (error) {
       this.hold = undefined;
-      // If this fails too, the next backup tries it again and reports the failure.
-      await Promise.allSettled([this.catalog.deleteUnfinished(origin.node)]);
-      if (!this.closing.signal.aborted) this.onFailure(error);
-      return;
+      if (!signal.aborted) this.onFailure(error);
     }
-    const { rows, hints, bytes, damaged, partOf } = manifest;
-    this.update({ status: 'done', lastCompleteMs: begun.getTime() });
-    const fields = { rows, hints, bytes, damaged, ...(partOf && { clusterBackup: partOf.name }) };
-    log({ level: 'info', event: 'backup_done', fields });
-    // The next backup may start meanwhile, and this one stays `done` even if deleting an older one fails.
-    await this.catalog.deleteOld(origin.node, keep).catch((error: unknown) => this.raiseAlarm(error));
+    housekeeper.onBackupEnded(this.current.status === 'done');
   }
 
-  private async write(begun: Date, epoch: number, group: BackupGroup | undefined): Promise<Manifest> {
+  private async write(
+    folder: string,
+    begun: Date,
+    topology: Topology,
+    group: BackupGroup | undefined,
+  ): Promise<Manifest> {
     const { repository, store, origin } = this.options;
-    const { node } = origin;
-    await this.catalog.deleteUnfinished(node);
-    const stampMs = Math.max(group?.stampMs ?? begun.getTime(), await this.catalog.nextStampMs(node));
-    this.earliestStampMs = stampMs + 1_000;
+    const { epoch, replicas, generation } = topology;
     return await writeBackup({
       store,
       repository,
-      folder: `${node}-${stampOf(stampMs)}`,
-      origin: { ...origin, epoch },
+      folder,
+      origin: { ...origin, founding: foundingOf(generation), replicas, epoch },
       begun,
       progress: (table, copied) => {
         this.update({ copied });
@@ -180,10 +246,6 @@ export class PodBackups implements Backups {
 
   private onFailure(error: unknown): void {
     this.update({ status: 'failed', reason: reasonOf(error) });
-    this.raiseAlarm(error);
-  }
-
-  private raiseAlarm(error: unknown): void {
     this.options.log({ level: 'alarm', event: 'backup_failed', fields: { reason: messageOf(error) } });
   }
 
@@ -191,8 +253,6 @@ export class PodBackups implements Backups {
     this.current = { ...this.current, ...changed };
   }
 }
-
-const messageOf = (error: unknown): string => (error instanceof Error ? error.message : String(error));
 
 /** The form that the bus carries. */
 const reasonOf = (error: unknown): string =>

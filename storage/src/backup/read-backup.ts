@@ -1,61 +1,42 @@
-import { basename, dirname } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
+import { foundingOf } from '../core/backup/backups.ts';
 import { type DecodedPiece, decodePiece } from '../core/backup/pieces.ts';
-import { Catalog, clusterBackupsIn, type NodeBackup } from './catalog.ts';
-import {
-  BackupUnusable,
-  CLUSTER_BACKUP_NAME,
-  HEADER_BYTES,
-  MANIFEST_FILE,
-  readManifest,
-  ROWS_FILE,
-} from './manifest.ts';
-import { isUrl, openRepository } from './repository/open.ts';
-import { NoSuchFile } from './repository/repository.ts';
+import { BackupUnusable, HEADER_BYTES, type Manifest, readManifest, ROWS_FILE } from './manifest.ts';
+import { NoSuchFile, type Repository } from './repository/repository.ts';
 
-/** What a path or URL that an operator gave stands for. */
-export type Found =
-  | { readonly kind: 'node'; readonly parts: readonly [NodeBackup] }
-  | { readonly kind: 'cluster'; readonly parts: readonly NodeBackup[] }
-  /** The location is no backup, but may hold some. */
-  | { readonly kind: 'repository'; readonly catalog: Catalog };
+/** One node's backup: a folder such as `storage-0-2026-12-17T060000Z`. */
+export interface NodeBackup {
+  readonly repository: Repository;
+  readonly folder: string;
+  readonly manifest: Manifest;
+  /** The founding that made it. A backup that names none belongs to no cluster. */
+  readonly founding: string | undefined;
+}
 
-/** A cluster backup lacks parts and there are newer ones, as after retention has deleted it. */
-export class BackupOutlived extends BackupUnusable {}
+/** Throws {@link BackupUnusable}. */
+export async function openBackup(repository: Repository, folder: string): Promise<NodeBackup> {
+  const manifest = await readManifest(repository, folder);
+  const backup = { repository, folder, manifest, founding: manifest.founding ?? manifest.partOf?.generation };
+  return { ...backup, founding: backup.founding ?? (await foundingInRows(backup)) };
+}
 
-/**
- * Resolves `LOCATION`, `LOCATION/NODE-TIME` or `LOCATION/TIME`, the last of which is a cluster backup. Throws
- * {@link BackupUnusable} if it names a backup that is absent or incomplete.
- */
-export async function findBackup(given: string): Promise<Found> {
-  const location = given.replace(/(?<=[^/:])\/+$/, '');
-  const repository = await openRepository(location);
-  const names = await repository.list('');
-  if (names.includes(MANIFEST_FILE) || names.includes(ROWS_FILE))
-    return {
-      kind: 'node',
-      parts: [{ repository, folder: '', manifest: await readManifest(repository, '') }],
-    };
-  const name = basename(location);
-  if (names.length > 0 || !CLUSTER_BACKUP_NAME.test(name))
-    return { kind: 'repository', catalog: new Catalog(repository) };
-  const parent = isUrl(location) ? location.slice(0, -name.length - 1) : dirname(location);
-  const all = clusterBackupsIn(await new Catalog(await openRepository(parent)).all());
-  const [backup] = all
-    .filter((each) => each.name === name)
-    .toSorted((a, b) => a.missing.length - b.missing.length);
-  if (backup?.missing.length === 0) return { kind: 'cluster', parts: backup.parts };
-  const complete = all.filter(({ missing }) => missing.length === 0).map((each) => each.name);
-  const fault =
-    backup === undefined
-      ? `${parent} has no cluster backup named ${name}`
-      : `the cluster backup ${location} is incomplete, because it has no usable part of ${backup.missing.join(', ')}`;
-  const isOutlived =
-    (backup?.parts.length ?? 0) < (backup?.nodes ?? 1) && complete.some((each) => each > name);
-  throw new (isOutlived ? BackupOutlived : BackupUnusable)(
-    `${fault}; ${complete.length === 0 ? 'this machine sees no complete backup there' : `the complete ones are ${complete.slice(-7).join(', ')}`}`,
-  );
+/** Every release has written the generation into the first piece. */
+async function foundingInRows(backup: NodeBackup): Promise<string | undefined> {
+  try {
+    for await (const encoded of piecesIn(backup)) {
+      const { origin } = decodePiece(encoded);
+      return origin && foundingOf(origin.incarnation);
+    }
+    return undefined;
+  } catch (error) {
+    throw asUnusable(backup, error);
+  }
+}
+
+function asUnusable(backup: NodeBackup, error: unknown): unknown {
+  if (!(error instanceof DecodeError || error instanceof NoSuchFile)) return error;
+  return new BackupUnusable(`${locationOf(backup)} is damaged (${error.message}): use another backup`);
 }
 
 export const bytesIn = (parts: readonly NodeBackup[]): number =>
@@ -83,8 +64,7 @@ export async function readBackups(
       if (entries !== part.manifest.rows + part.manifest.hints)
         throw new DecodeError('its row count differs from the manifest');
     } catch (error) {
-      if (!(error instanceof DecodeError || error instanceof NoSuchFile)) throw error;
-      throw new BackupUnusable(`${locationOf(part)} is damaged (${error.message}): use another backup`);
+      throw asUnusable(part, error);
     }
   }
 }

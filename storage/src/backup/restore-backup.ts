@@ -3,7 +3,15 @@ import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { epochBeyond, FIRST_EPOCH_MAX, restoredDiskId } from '@circlet/shared/ring/founding.ts';
-import { BEFORE_ALL_ROUNDS, ONLY_TO_REJOIN, putPiece, setOrigin } from '../core/backup/pieces.ts';
+import { putPiece } from '../core/backup/pieces.ts';
+import {
+  BEFORE_ALL_ROUNDS,
+  MERGE_FOREIGN,
+  ONLY_TO_REJOIN,
+  originOf,
+  RESTORED_REPLICAS,
+  setOrigin,
+} from '../core/backup/restored-store.ts';
 import { isEmpty } from '../core/reconfiguration/join-announcer.ts';
 import type { Locator } from '../core/store/store.ts';
 import { asStoreError, isDiskFull } from '../sqlite/errors.ts';
@@ -14,9 +22,8 @@ import { SqliteStore } from '../sqlite/sqlite-store.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
 import { lockPathOf, StoreLock } from '../sqlite/store-lock.ts';
 import { syncDirectory } from '../sync-directory.ts';
-import type { NodeBackup } from './catalog.ts';
 import { BackupUnusable } from './manifest.ts';
-import { bytesIn, locationOf, readBackups } from './read-backup.ts';
+import { bytesIn, locationOf, type NodeBackup, readBackups } from './read-backup.ts';
 
 export interface FillOptions {
   readonly parts: readonly NodeBackup[];
@@ -25,6 +32,10 @@ export interface FillOptions {
   readonly includes?: ((at: Locator) => boolean) | undefined;
   /** See {@link ONLY_TO_REJOIN}. */
   readonly isOnlyToRejoin?: boolean;
+  /** See {@link MERGE_FOREIGN}. */
+  readonly mergeForeign?: boolean;
+  /** See {@link RESTORED_REPLICAS}. */
+  readonly replicas?: number;
   readonly progress?: (bytesRead: number) => void;
 }
 
@@ -37,11 +48,11 @@ export interface FillOptions {
  */
 export interface RestoreOptions extends FillOptions {
   readonly dataDir: string;
-  readonly clusterMark: string;
 }
 
 const CACHE_KIB = 64 * 1024;
 const PIECES_PER_COMMIT = 32;
+const PROGRESS_EVERY_MS = 5_000;
 
 /**
  * Restores backups, holding the store lock against nodes and other restores, and returns the number of keys. On
@@ -58,16 +69,11 @@ export async function restoreBackup(options: RestoreOptions): Promise<number> {
 }
 
 async function restoreLocked(options: RestoreOptions): Promise<number> {
-  const { parts, dataDir, clusterMark } = options;
+  const { parts, dataDir } = options;
   const path = join(dataDir, STORE_FILE);
   const found = [path, `${path}-wal`].find((each) => existsSync(each));
   if (found !== undefined)
     throw new BackupUnusable(`a store already exists (${found}): restore to an empty data directory`);
-  const foreign = parts.find(({ manifest }) => manifest.clusterMark !== clusterMark);
-  if (foreign !== undefined)
-    throw new BackupUnusable(
-      `${locationOf(foreign)} is a backup of another cluster ("${foreign.manifest.cluster}"), or of one with another cluster key: use its name and secrets file`,
-    );
   const unfinished = `${path}.restoring`;
   const remove = () => {
     removeStore(unfinished);
@@ -77,7 +83,7 @@ async function restoreLocked(options: RestoreOptions): Promise<number> {
   remove();
   let keys: number;
   try {
-    const store = await filledStore(unfinished, options);
+    const store = await filledStore(unfinished, { progress: progressOnStderr(parts), ...options });
     keys = store.count('rows');
     store.close();
     // If the WAL remains after closing, there was no space to checkpoint it.
@@ -92,6 +98,18 @@ async function restoreLocked(options: RestoreOptions): Promise<number> {
   remove();
   syncDirectory(dataDir);
   return keys;
+}
+
+const mib = (count: number): number => Math.round(count / 2 ** 20);
+
+function progressOnStderr(parts: readonly NodeBackup[]): (bytesRead: number) => void {
+  const total = bytesIn(parts);
+  let shownMs = performance.now();
+  return (bytes) => {
+    if (performance.now() - shownMs < PROGRESS_EVERY_MS) return;
+    shownMs = performance.now();
+    process.stderr.write(`read ${mib(bytes)} of ${mib(total)} MiB (${Math.floor((100 * bytes) / total)}%)\n`);
+  };
 }
 
 /** Creates a store at `path` with the merged rows of the backups. The caller closes it. */
@@ -114,7 +132,11 @@ export async function filledStore(path: string, options: FillOptions): Promise<S
       store.commit();
       store.begin();
     });
-    if (includes !== undefined) setOrigin(store, BEFORE_ALL_ROUNDS);
+    const origin = originOf(store);
+    if (origin !== undefined && includes !== undefined)
+      setOrigin(store, { ...origin, epoch: BEFORE_ALL_ROUNDS });
+    if (options.replicas !== undefined) store.writeMeta(RESTORED_REPLICAS, Uint8Array.of(options.replicas));
+    if (options.mergeForeign === true) store.writeMeta(MERGE_FOREIGN, Uint8Array.of(1));
     if (options.isOnlyToRejoin === true) store.writeMeta(ONLY_TO_REJOIN, Uint8Array.of(1));
     store.commit();
     return store;

@@ -4,7 +4,7 @@ import { identityOf } from '@circlet/shared/adapters/identity.ts';
 import { newSecrets, readSecrets } from '@circlet/shared/adapters/secrets.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { ONLY_TO_REJOIN } from '../core/backup/pieces.ts';
+import { MERGE_FOREIGN, ONLY_TO_REJOIN, originOf, RESTORED_REPLICAS } from '../core/backup/restored-store.ts';
 import { SqliteStore } from '../sqlite/sqlite-store.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
 import { clusterMarkOf, MANIFEST_FILE } from './manifest.ts';
@@ -62,8 +62,8 @@ it.each([
 });
 
 it('a restore of the newest backup points to one of an earlier disk that has more keys', async () => {
-  const larger = place('3fdbc69', 'a-2026-12-16T060000Z');
-  place('47e5820', `a-${NAME}`);
+  const larger = place('3fdbc69', 'a-2026-12-16T060000Z', { founding: '01' });
+  place('47e5820', `a-${NAME}`, { founding: '01' });
   expect(await run('a', backups)).toMatchObject({
     keys: 1,
     said: expect.stringContaining(`${larger} is from an earlier disk and has 5 keys`),
@@ -117,8 +117,13 @@ it.each([
   },
 );
 
-it('backups of single nodes restore a cluster together', async () => {
+it('backups of single nodes restore a cluster together, unless their rows show different foundings', async () => {
   const paths = [place('47e5820', `a-${NAME}`), place('3fdbc69', `b-${NAME}`)];
+  await expect(run('x', ...paths, '--initial-members', 'x')).rejects.toThrow('is from another founding');
+  const { keys, store } = await run('x', ...paths, '--initial-members', 'x', '--merge-foreign');
+  expect([keys, store?.readMeta(MERGE_FOREIGN)?.[0]]).toEqual([5, 1]);
+  await expect(run('x', ...paths, '--merge-foreign', '--if-any')).rejects.toThrow('exclude each other');
+  paths[0] = place('3fdbc69', `c-${NAME}`);
   expect(await run('x', ...paths, '--initial-members', 'x')).toMatchObject({ keys: 5 });
   await expect(run('x', ...paths, backups, '--initial-members', 'x')).rejects.toThrow(
     `${backups} is not a backup`,
@@ -145,4 +150,50 @@ it('with --if-any, backups and settings from before a cluster was restored leave
   await expect(run('a', join(backups, '2026-12-26T060000Z'), ...args)).rejects.toThrow(
     'has no cluster backup named',
   );
+});
+
+it('a restore takes N from the backup unless --replicas is given, and remembers the founding of its rows', async () => {
+  for (const node of ['a', 'b']) place('3fdbc69', `${node}-${NAME}`, { partOf });
+  const args = [join(backups, NAME), '--initial-members', 'a,b,c'];
+  const [taken, told] = [await run('a', ...args), await run('a', ...args, '--replicas', '3')];
+  expect([taken, told].map(({ store }) => store?.readMeta(RESTORED_REPLICAS)?.[0])).toEqual([1, 3]);
+  expect([taken.warned, told.keys]).toEqual(['', 5]);
+  expect(taken.keys).toBeLessThan(5);
+  const [share, own] = [taken, await run('a', backups)].map(({ store }) => store && originOf(store));
+  expect(share).toEqual({ incarnation: own?.incarnation, epoch: 0 });
+});
+
+it('a backup with other secrets is restored only by its name and with --new-secrets', async () => {
+  const path = place('3fdbc69', `a-${NAME}`, { clusterMark: 'ff' });
+  for (const args of [[path], [backups, '--new-secrets']])
+    await expect(run('a', ...args)).rejects.toThrow(/another cluster .* add --new-secrets/);
+  expect((await run('a', backups, '--if-any', '--new-secrets')).store).toBeUndefined();
+  expect(await run('a', path, '--new-secrets')).toMatchObject({ keys: 5 });
+});
+
+it('if the newest backup is unreadable, only an unattended restore takes an older one, and only to rejoin', async () => {
+  place('3fdbc69', 'a-2026-12-16T060000Z');
+  place('3fdbc69', `a-${NAME}`, { format: 3 });
+  await expect(run('a', backups)).rejects.toThrow('restore it with the version that made it');
+  const { keys, store } = await run('a', backups, '--if-any', '--initial-members', 'a');
+  expect([keys, store?.readMeta(ONLY_TO_REJOIN)?.[0]]).toEqual([5, 1]);
+});
+
+it('an unattended restore finds in the node’s own location that a backup from elsewhere was restored before', async () => {
+  const later = '2026-12-25T060000Z';
+  place('3fdbc69', `a-${NAME}`, { partOf: { ...partOf, nodes: ['a'] } });
+  const args = [
+    join(backups, NAME),
+    '--if-any',
+    '--initial-members',
+    'a',
+    '--backup-dir',
+    (backups += '-own'),
+  ];
+  place('3fdbc69', `a-${later}`);
+  expect(await run('a', ...args)).toMatchObject({
+    store: undefined,
+    said: expect.stringContaining(`CIRCLET_DESPITE_BACKUP=${later}`),
+  });
+  expect(await run('a', ...args, '--despite-backup', later)).toMatchObject({ keys: 5 });
 });

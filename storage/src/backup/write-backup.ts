@@ -2,7 +2,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
 import { piecesOf } from '../core/backup/pieces.ts';
 import type { Store, Table } from '../core/store/store.ts';
-import { unfinishedMarkerOf } from './catalog.ts';
 import { FORMAT, HEADER_BYTES, type Manifest, MANIFEST_FILE, ROWS_FILE } from './manifest.ts';
 import type { Repository } from './repository/repository.ts';
 
@@ -10,14 +9,12 @@ import type { Repository } from './repository/repository.ts';
  * A backup is written while the node keeps serving. Rows are read on the serving thread, one piece at a time, using
  * at most a tenth of its time. SQLite's own backup holds the connection while it writes, and would block every
  * request on a slow volume.
- *
- *     write the marker  -->  write the rows  -->  write the manifest  -->  delete the marker
  */
 export interface BackupOptions {
   readonly store: Store;
   readonly repository: Repository;
   readonly folder: string;
-  readonly origin: Pick<Manifest, 'cluster' | 'clusterMark' | 'node' | 'epoch'>;
+  readonly origin: Pick<Manifest, 'cluster' | 'clusterMark' | 'founding' | 'replicas' | 'node' | 'epoch'>;
   readonly begun: Date;
   /** Called for each piece, with its table and the number of rows and hints read so far. */
   readonly progress: (table: Table, entries: number) => void;
@@ -52,15 +49,12 @@ export async function writeBackup(options: BackupOptions): Promise<Manifest> {
     partOf = options.onAllRead();
   }
 
-  const marker = unfinishedMarkerOf(folder);
-  await repository.write(marker, [], signal);
   await repository.write(`${folder}/${ROWS_FILE}`, rows(), signal);
   const times = { begun: begun.toISOString(), done: new Date().toISOString() };
   const manifest: Manifest = { format: FORMAT, ...origin, disk: store.disk, ...times, ...copied, partOf };
   await repository.write(`${folder}/${MANIFEST_FILE}`, [
     Buffer.from(`${JSON.stringify(manifest, null, 2)}\n`),
   ]);
-  await repository.remove(marker);
   return manifest;
 }
 

@@ -1,7 +1,7 @@
 import type { HostEffect, HostEvent } from '@circlet/shared/host/host.ts';
 import type { Address, LogEvent, Now } from '@circlet/shared/host/machine.ts';
 import type { SwimTimer } from '@circlet/shared/swim/contract.ts';
-import type { BackupListResponse } from '@circlet/shared/protocol/backup.ts';
+import type { ClusterBackups } from '@circlet/shared/protocol/backup.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 
 export type StorageTimer =
@@ -19,7 +19,7 @@ export type StorageEvent =
   /** Asks the node to leave the cluster permanently; see `reconfiguration/drain.ts`. */
   | { readonly kind: 'drain' }
   /** The result of `Backups.list`. */
-  | { readonly kind: 'backupsListed'; readonly to: Address; readonly response: BackupListResponse };
+  | { readonly kind: 'backupsListed'; readonly to: Address; readonly response: ClusterBackups };
 export type StorageEffect = HostEffect<StorageTimer, never>;
 
 /** The handling of one event: the time at which it arrived, and the effects produced so far. */

@@ -2,6 +2,7 @@ import type { MetricSample } from '@circlet/otel/metrics/instruments.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import type { Obstacle } from '@circlet/shared/protocol/reaping.ts';
 import type { Member, Topology } from '@circlet/shared/ring/topology.ts';
+import type { LastBackups } from '@circlet/shared/protocol/backup.ts';
 import type { NodeReport } from '../core/components.ts';
 import type { NodeStats } from '../core/node.ts';
 
@@ -12,6 +13,8 @@ export interface NodeMetricsInput {
   readonly stats: NodeStats;
   /** Undefined with an engine that uses no disk. */
   readonly diskAvailable: number | undefined;
+  /** Undefined if the node makes no backups. */
+  readonly backups?: LastBackups | undefined;
 }
 
 export function nodeMetrics({
@@ -19,6 +22,7 @@ export function nodeMetrics({
   topology,
   stats,
   diskAvailable,
+  backups,
 }: NodeMetricsInput): readonly MetricSample[] {
   const { hintsHeld, filling, reaping } = report;
   return [
@@ -47,6 +51,12 @@ export function nodeMetrics({
     ...(diskAvailable === undefined
       ? []
       : [{ name: 'circlet.disk.available' as const, value: diskAvailable }]),
+    ...(backups === undefined
+      ? []
+      : [
+          { name: 'circlet.backup.complete.time' as const, value: backups.completeMs / 1000 },
+          { name: 'circlet.backup.interval' as const, value: backups.everyMs / 1000 },
+        ]),
     ...(topology === undefined ? [] : clusterMetrics(topology, report)),
   ];
 }

@@ -1,35 +1,73 @@
 import type { ClusterBackup } from '@circlet/api/backups.ts';
-import { type NodeBackup, worthListing } from '@circlet/storage/backup/catalog.ts';
-import { bytesIn, findBackup, type Found, readBackups } from '@circlet/storage/backup/read-backup.ts';
+import { degradedGuarantee } from '@circlet/shared/protocol/backup.ts';
+import { clusterBackupsIn, isRestorable, worthListing } from '@circlet/storage/backup/catalog.ts';
+import {
+  findBackup,
+  findNamedBackup,
+  type Found,
+  uniqueNameOf,
+} from '@circlet/storage/backup/find-backup.ts';
+import { shortIdOf } from '@circlet/storage/backup/names.ts';
+import { bytesIn, type NodeBackup, readBackups } from '@circlet/storage/backup/read-backup.ts';
 import { decodeRow, stateOf } from '@circlet/storage/core/store/row.ts';
 import { EXIT } from '../../output/exit-codes.ts';
 import { Failure, usageFailure } from '../../output/failure.ts';
 import { formatBytes, printable } from '../../output/human.ts';
 import { showLine } from '../../output/progress-display.ts';
+import { sayWarning } from '../../output/terminal.ts';
+import type { Maker, SingleBackup } from '../tables.ts';
 
 /** Lists and verifies backups where they are stored, without a cluster. */
 
-export async function listAt(location: string): Promise<readonly ClusterBackup[]> {
+export interface Stored {
+  readonly backups: readonly (ClusterBackup & Maker)[];
+  /** The backups of nodes that are no part of a cluster backup that can be restored. */
+  readonly singleBackups: readonly SingleBackup[];
+}
+
+export async function listAt(location: string): Promise<Stored> {
   const found = await explained(findBackup(location));
   if (found.kind !== 'repository')
     throw usageFailure(`${printable(location)} is one backup. Give the directory or URL that holds it.`);
-  const all = await explained(found.catalog.all());
+  const { backups: all, unreadable } = await explained(found.catalog.list());
+  for (const { error } of unreadable) sayWarning(`a backup is left out: ${printable(error.message)}.`);
   if (all.length === 0) throw new Failure(`${printable(location)} holds no backups.`, EXIT.failure);
-  return worthListing(all).map(({ name, nodes, missing, bytes }) => {
-    return { name, complete: missing.length === 0, nodes, missing: [...missing], bytes };
-  });
+  const groups = clusterBackupsIn(all);
+  const parts = new Set(groups.filter(isRestorable).flatMap((each) => each.parts));
+  return {
+    backups: worthListing(all).map((each) => ({
+      name: uniqueNameOf(each, groups),
+      complete: each.missing.length === 0,
+      ...(each.isDegraded && { degraded: true as const }),
+      nodes: each.nodes,
+      missing: [...each.missing],
+      bytes: each.bytes,
+      cluster: each.cluster,
+      founding: shortIdOf(each.founding),
+    })),
+    singleBackups: all
+      .filter((each) => !parts.has(each))
+      .map(({ folder, founding, manifest: { bytes, cluster } }) => ({
+        name: folder,
+        bytes,
+        cluster,
+        founding: founding === undefined ? null : shortIdOf(founding),
+      })),
+  };
 }
 
 export interface Verified {
   readonly kind: 'node' | 'cluster';
   readonly nodes: readonly string[];
+  readonly degraded?: true;
   /** Each replica of a key counts. */
   readonly rows: number;
   readonly bytes: number;
 }
 
 export async function verify(location: string): Promise<Verified> {
-  const { kind, parts } = await backupAt(location);
+  const backup = await backupAt(location);
+  const { kind, parts } = backup;
   let rows = 0;
   await withProgress(parts, (progress) =>
     readBackups(parts, ({ entries }, bytesRead) => {
@@ -38,18 +76,21 @@ export async function verify(location: string): Promise<Verified> {
       progress(bytesRead);
     }),
   );
-  return { kind, nodes: parts.map(({ manifest }) => manifest.node), rows, bytes: bytesIn(parts) };
+  const nodes = parts.map(({ manifest }) => manifest.node);
+  return {
+    kind,
+    nodes,
+    ...(backup.kind === 'cluster' && backup.isDegraded && { degraded: true }),
+    rows,
+    bytes: bytesIn(parts),
+  };
 }
 
 export async function backupAt(location: string): Promise<Exclude<Found, { kind: 'repository' }>> {
-  const found = await explained(findBackup(location));
-  if (found.kind !== 'repository') return found;
-  const all = await explained(found.catalog.all());
-  const newest =
-    worthListing(all).findLast(({ missing }) => missing.length === 0)?.name ?? all.at(-1)?.folder;
-  const advice =
-    newest === undefined ? '' : `. Name one in it, such as ${found.catalog.repository.locationOf(newest)}`;
-  throw new Failure(printable(`${location} is not a backup${advice}.`), EXIT.failure);
+  const found = await explained(findNamedBackup(location));
+  if (found.kind === 'cluster' && found.isDegraded)
+    sayWarning(`the backup is degraded. ${degradedGuarantee(found.missing)}`);
+  return found;
 }
 
 export async function withProgress<T>(

@@ -1,4 +1,4 @@
-import type { BackupListResponse } from '@circlet/shared/protocol/backup.ts';
+import type { ClusterBackups } from '@circlet/shared/protocol/backup.ts';
 import type { ChangeRequestMessage, ChangeResponse } from '@circlet/shared/protocol/change.ts';
 import type { Topology, TopologyDigest } from '@circlet/shared/ring/topology.ts';
 import type { DiscardResponse } from '@circlet/shared/protocol/hint-discard.ts';
@@ -52,7 +52,7 @@ export interface HintDiscardRequest {
 
 export type HintDiscardResponse = ({ readonly kind: 'discard' } & Omit<DiscardResponse, 'id'>) | NoResponse;
 
-export type BackupsResponse = ({ readonly kind: 'backups' } & Omit<BackupListResponse, 'id'>) | NoResponse;
+export type BackupsResponse = ({ readonly kind: 'backups' } & Omit<ClusterBackups, 'id'>) | NoResponse;
 
 /** A request for a page of one node's counts by bucket. */
 export interface UsageRequest {

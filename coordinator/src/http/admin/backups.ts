@@ -40,10 +40,11 @@ export class BackupRequests {
     for (const { name } of candidates.toReversed().slice(0, 2)) {
       const response = await this.port.listBackups(name);
       if (response.kind === 'backups' && response.reason === '') {
-        const backups = response.backups.map((each) => ({
+        const backups = response.backups.map(({ isDegraded, ...each }) => ({
           ...each,
           missing: [...each.missing],
           complete: each.missing.length === 0,
+          ...(isDegraded && { degraded: true as const }),
         }));
         return uncachedReply(200, { backups } satisfies ClusterBackupList);
       }

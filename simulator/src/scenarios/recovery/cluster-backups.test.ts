@@ -6,7 +6,12 @@ import type { Context } from '@circlet/shared/causality/context.ts';
 import { liveSiblings } from '@circlet/shared/causality/key-state.ts';
 import { epochBeyond, FIRST_EPOCH_MAX, restoredDiskId } from '@circlet/shared/ring/founding.ts';
 import { seeds } from '@circlet/shared/testing/cases.ts';
-import { BEFORE_ALL_ROUNDS, ONLY_TO_REJOIN, setOrigin } from '@circlet/storage/core/backup/pieces.ts';
+import {
+  BEFORE_ALL_ROUNDS,
+  ONLY_TO_REJOIN,
+  originOf,
+  setOrigin,
+} from '@circlet/storage/core/backup/restored-store.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import { decodeRow, stateOf } from '@circlet/storage/core/store/row.ts';
 import type { Store } from '@circlet/storage/core/store/store.ts';
@@ -50,13 +55,13 @@ class BackupStory extends Story {
     for (const node of nodes) this.of(node).finish();
   }
 
-  /** The parts of the newest cluster backup, if it is complete. */
+  /** The parts of the newest cluster backup, if all that were planned exist. */
   get parts(): readonly MadeBackup[] | undefined {
     const group = this.world.storage.map((node) => this.of(node).made.at(-1)?.group).find(Boolean);
     const parts = group?.nodes.flatMap((node) =>
       this.of(node).made.filter((each) => each.group?.id === group.id),
     );
-    return parts?.length === group?.nodes.length ? parts : undefined;
+    return (parts?.length ?? 0) + (group?.absent?.length ?? 0) === group?.nodes.length ? parts : undefined;
   }
 
   /** Returns a function that gives the values of a key in the newest cluster backup. */
@@ -87,6 +92,9 @@ class BackupStory extends Story {
     return () => offers.stop();
   }
 }
+
+const markAsShare = (store: Store) =>
+  setOrigin(store, { ...must(originOf(store), 'an origin'), epoch: BEFORE_ALL_ROUNDS });
 
 const areActive = ({ world }: Story) => world.storage.every((id) => world.memberState(id) === 'active');
 
@@ -249,17 +257,47 @@ describe('a cluster backup', () => {
     expect(keys.flatMap((key) => story.found(story.get('p', { key, r: 3 })).values)).toEqual([]);
   });
 
-  it('while a member is down, the others make backups that are no cluster backup, and hold nothing for them', () => {
-    const story = new BackupStory({ seed: 5, storage: 3 });
+  it('while a member is down, the others make a degraded backup, which holds a hint that is delivered meanwhile', () => {
+    const story = new BackupStory({ seed: 5 });
     const { world, A, B, C } = story;
+    const deliver = story.writeToFallbacks('X');
     world.crash(C);
-    story.request([A, B], 4_000);
-    expect([story.of(A).state.status, story.of(A).copying]).toEqual(['running', undefined]);
+    story.request([A, B, ...story.fallbacks], 4_000);
     story.finish([A, B]);
-    expect([A, B].flatMap((node) => story.of(node).made.map(({ group }) => group))).toEqual([
-      undefined,
-      undefined,
-    ]);
+    deliver();
+    world.run(5_000);
+    story.finish();
+    expect([story.parts?.[0]?.group?.absent, story.restored()()]).toEqual([[C], ['X']]);
+    expect(story.of(A).topology).toEqual(world.newest);
+  });
+
+  it.each([
+    ['most members are', 3, ['n1']],
+    ['every owner of a key is', 1, ['n1', 'n2']],
+  ])('while %s absent, the others back up alone, and hold nothing', (_, replicas, nodes) => {
+    const story = new BackupStory({ seed: 5, storage: 3, replicas });
+    story.request(nodes, 4_000);
+    expect([story.of('n1').state.status, story.of('n1').copying]).toEqual(['running', undefined]);
+    story.finish();
+    expect(story.of('n1').made).toMatchObject([{ group: undefined }]);
+  });
+
+  it('a node that has given up on a cluster backup does not tell a peer that it holds', () => {
+    const story = new BackupStory({ seed: 5, storage: 3, replicas: 1 });
+    const announced = story.world.tap(
+      {
+        from: 'n2',
+        to: 'n1',
+        kind: 'backupHold',
+        where: (each) => each.kind === 'backupHold' && each.inReplyTo === undefined,
+      },
+      'watch',
+    );
+    story.request(['n1', 'n2'], 4_000);
+    const replies = story.world.tap({ from: 'n1', kind: 'backupHold' }, 'watch');
+    announced.replay();
+    story.world.run(200);
+    expect([announced.seen > 0, replies.seen]).toEqual([true, 0]);
   });
 
   it('two cluster backups in quick succession are both complete, and take the latest time that a node asks for', () => {
@@ -333,7 +371,7 @@ function backUpUnderFaults(seed: number): boolean {
     world.run(below(1_500));
   }
   story.finish();
-  if (story.parts === undefined) return false;
+  if (story.parts?.length !== world.storage.length) return false;
   const valuesOf = story.restored();
   for (const [i, { value }] of written) expect(valuesOf(keyNamed(`k${i}`)), `seed ${seed}`).toContain(value);
   return true;
@@ -395,7 +433,7 @@ describe('founding a cluster beside backups', () => {
 
   it.each([
     ['only to rejoin', (store: Store) => store.writeMeta(ONLY_TO_REJOIN, Uint8Array.of(1))],
-    ['with its share of a cluster backup', (store: Store) => setOrigin(store, BEFORE_ALL_ROUNDS)],
+    ['with its share of a cluster backup', markAsShare],
   ])('a founder that was restored %s founds no cluster with empty ones', (_, mark) => {
     const { world, pieces, start } = afterTotalLoss(3);
     const disk = restoreOnto(memoryDisk(restoredId('c'.repeat(32))), pieces, world.clusterKey);
@@ -429,7 +467,7 @@ describe('founding a cluster beside backups', () => {
     const disk = restoreOnto(memoryDisk(restoredId('b'.repeat(32))), world.takeBackup(A), world.clusterKey);
     const store = disk.open();
     store.begin();
-    setOrigin(store, BEFORE_ALL_ROUNDS);
+    markAsShare(store);
     store.commit();
     story.written(story.remove('p', { context, w: 3 }));
     expect(world.until(() => story.owners.every((node) => !story.row(node)), 400_000)).toBeDefined();

@@ -1,11 +1,22 @@
 import { Directory } from './directory.ts';
 import type { Repository } from './repository.ts';
 
-export const isUrl = (location: string): boolean => /^[a-z][a-z\d+.-]*:\/\//i.test(location);
+const isUrl = (location: string): boolean => /^[a-z][a-z\d+.-]*:\/\//i.test(location);
 
 /** Opens a directory or an `s3://` URL. Only the latter loads the S3 library. */
-export async function openRepository(location: string): Promise<Repository> {
+export async function openRepository(location: string, env = process.env): Promise<Repository> {
   if (!isUrl(location)) return new Directory(location);
   const { openS3 } = await import('./s3.ts');
-  return openS3(location, process.env);
+  return openS3(location, env);
+}
+
+/** Opens what a restore reads. If any `RESTORE_AWS_*` variable is set, those replace all `AWS_*` variables. */
+export async function openSource(location: string): Promise<Repository> {
+  const variables = Object.entries(process.env);
+  if (!variables.some(([name, value]) => name.startsWith('RESTORE_AWS_') && value !== ''))
+    return await openRepository(location);
+  const renamed = variables
+    .filter(([name]) => !name.startsWith('AWS_'))
+    .map(([name, value]) => [name.replace(/^RESTORE_AWS_/, 'AWS_'), value] as const);
+  return await openRepository(location, Object.fromEntries(renamed));
 }

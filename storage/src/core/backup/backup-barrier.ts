@@ -4,7 +4,7 @@ import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Ring, Topology } from '@circlet/shared/ring/topology.ts';
 import { type Step, toPeer } from '../effects.ts';
-import type { BackupGroup, Backups } from './backups.ts';
+import { type BackupGroup, type Backups, foundingOf } from './backups.ts';
 
 /** What the barrier needs to know of its node. */
 export interface BarrierNode {
@@ -37,17 +37,18 @@ interface Attempt {
   isWaiting: boolean;
 }
 
-/** How long a node waits for one more member, before it makes a backup alone. */
+/** How long a node waits for one more member, before it goes on without the others. */
 const WAIT_MS = 2_500;
 
 /**
  * Makes backups that all members start at about the same time into a cluster backup (rule 32).
  *
  *     idle --requested, due or invited--> holding --every member is holding--> copying its part, and holding
- *                                                 --a member stays silent----> copying alone
+ *                                                 --a member stays silent----> the same, for a degraded backup
+ *                                                 --too many stay silent-----> copying alone
  *
  * A node that is holding deletes no hint and no row that it has not copied, and starts no reap round. No node
- * copies until all are holding, so data cannot escape by moving to a node that has already copied its key.
+ * copies until all that take part are holding, so data cannot escape by moving to a node that has already copied its key.
  */
 export class BackupBarrier {
   private readonly node: BarrierNode;
@@ -69,13 +70,15 @@ export class BackupBarrier {
   /** Runs once a second. */
   tick(step: Step): void {
     const { attempt } = this;
+    const { name, ring, isMember, options } = this.node;
+    if (ring !== undefined && isMember) options.backups?.tick(ring.topology);
     if (attempt?.isWaiting !== true) {
-      const schedule = this.node.options.backups?.schedule;
-      const isJoining = this.node.ring?.member(this.node.name)?.state === 'joining';
+      const schedule = options.backups?.schedule;
+      const isJoining = ring?.member(name)?.state === 'joining';
       // A node whose backups keep failing must not make the others back up again and again.
       if ((schedule === 'due' || schedule === 'retry') && !isJoining) this.begin(step, schedule === 'due');
     } else if (step.now.monoMs - attempt.lastHeardMs < WAIT_MS) this.announce(step, attempt);
-    else this.copy(attempt, undefined);
+    else this.copy(attempt, isEnough(attempt) ? this.groupOf(attempt) : undefined);
   }
 
   /** Starts a backup, unless the disk is being refilled: a backup of it would displace a complete one. */
@@ -86,7 +89,7 @@ export class BackupBarrier {
     if (ring === undefined || !isMember || !readiness.ready || ring.member(name)?.state === 'refilling')
       return;
     const { topology } = ring;
-    if (replicas.mayHaveLostCommits) return backups.begin(topology.epoch);
+    if (replicas.mayHaveLostCommits) return backups.begin(topology);
     const own = { boot, serial: (this.attempt?.own.serial ?? 0) + 1, stampMs: backups.nextStampMs };
     const holds = new Map([[name, own]]);
     this.attempt = { own, topology, isInvitation, holds, lastHeardMs: step.now.monoMs, isWaiting: true };
@@ -118,26 +121,41 @@ export class BackupBarrier {
   }
 
   private copyIfAllHold(attempt: Attempt): void {
+    if (attempt.isWaiting && absentOf(attempt).length === 0) this.copy(attempt, this.groupOf(attempt));
+  }
+
+  private groupOf(attempt: Attempt): BackupGroup {
     const { members, replicas, generation } = attempt.topology;
     const holds = members.flatMap(({ name }) => attempt.holds.get(name) ?? []);
-    if (!attempt.isWaiting || holds.length < members.length) return;
+    const absent = absentOf(attempt);
     const writer = new Writer();
     for (const { boot, serial } of holds) writer.latin1(`${boot}/${serial}/`);
-    this.copy(attempt, {
+    return {
       id: toHex(siphash(this.node.options.clusterKey, writer.finish())),
       stampMs: Math.max(...holds.map(({ stampMs }) => stampMs)),
       nodes: members.map(({ name }) => name),
-      generation: toHex(Uint8Array.from(generation, (char) => char.charCodeAt(0))),
+      ...(absent.length > 0 && { absent }),
+      generation: foundingOf(generation),
       replicas,
-    });
+    };
   }
 
   private copy(attempt: Attempt, group: BackupGroup | undefined): void {
     attempt.isWaiting = false;
     // A node that has given up holds nothing, and must not tell a late peer otherwise.
     if (group === undefined) attempt.holds.clear();
-    this.node.options.backups?.begin(attempt.topology.epoch, group);
+    this.node.options.backups?.begin(attempt.topology, group);
   }
+}
+
+function absentOf({ topology, holds }: Attempt): readonly string[] {
+  return topology.members.map(({ name }) => name).filter((name) => !holds.has(name));
+}
+
+/** A degraded backup takes at least half of the members, and among them an owner of every vnode. */
+function isEnough({ topology: { members, owners }, holds }: Attempt): boolean {
+  const isHolding = members.map(({ name }) => holds.has(name));
+  return 2 * holds.size >= members.length && owners.every((row) => row.some((index) => isHolding[index]));
 }
 
 function holdMessage({ own, topology, isInvitation }: Attempt): MessageOf<'backupHold'> {

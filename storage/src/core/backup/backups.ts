@@ -1,5 +1,7 @@
+import { toHex } from '@circlet/shared/codec/bytes.ts';
 import type { Address } from '@circlet/shared/host/machine.ts';
-import type { BackupState } from '@circlet/shared/protocol/backup.ts';
+import type { BackupState, LastBackups } from '@circlet/shared/protocol/backup.ts';
+import type { Topology } from '@circlet/shared/ring/topology.ts';
 import type { Table } from '../store/store.ts';
 
 /**
@@ -8,9 +10,11 @@ import type { Table } from '../store/store.ts';
  */
 export interface Backups {
   readonly state: BackupState;
+  /** The newest cluster backups of this founding. Undefined until the host has looked. */
+  readonly last: LastBackups | undefined;
   /**
-   * `due`: the last backup has reached the maximum age. `retry`: it has, and an attempt has failed since. `soon`: it
-   * has reached half that age, so the node joins a peer's scheduled backup.
+   * `due`: the last backup has reached the maximum age. `retry`: it has, and an attempt has failed since. `soon`: the
+   * last complete cluster backup has reached half that age, so the node joins a peer's scheduled backup.
    */
   readonly schedule: 'due' | 'retry' | 'soon' | 'later';
   /** The earliest time that the name of the next backup may have. */
@@ -19,20 +23,30 @@ export interface Backups {
   readonly copying: Table | undefined;
   /** Whether there are backups with data of a cluster of this name. Undefined until the host has looked. */
   readonly hasEarlierData: boolean | undefined;
+  /** Runs once a second while the node is a member. */
+  tick(topology: Topology): void;
   /** Starts a backup, unless one is already running. */
-  begin(epoch: number, group?: BackupGroup): void;
+  begin(topology: Topology, group?: BackupGroup): void;
   /** Looks for cluster backups, and ends in the event `backupsListed`. */
   list(to: Address, id: number): void;
 }
 
-/** The backups of all members that together are a cluster backup (rule 32). */
+/** Returns a topology's generation as backups record it: the id of one founding of a cluster. */
+export function foundingOf(generation: string): string {
+  return toHex(Uint8Array.from(generation, (char) => char.charCodeAt(0)));
+}
+
+/** The backups of the members that together are a cluster backup (rule 32). */
 export interface BackupGroup {
   /** Differs between any two groups. Nodes with the same id agree on the other fields. */
   readonly id: string;
   /** The time in its name. */
   readonly stampMs: number;
+  /** All members. */
   readonly nodes: readonly string[];
-  /** That of the topology, in hex. */
+  /** In a degraded backup, the members that take no part. */
+  readonly absent?: readonly string[];
+  /** See {@link foundingOf}. */
   readonly generation: string;
   /** N. */
   readonly replicas: number;

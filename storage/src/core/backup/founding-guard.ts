@@ -2,7 +2,7 @@ import type { Roster } from '@circlet/shared/ring/founding.ts';
 import { RESTORED_DISK } from '@circlet/shared/ring/topology.ts';
 import type { Store } from '../store/store.ts';
 import type { Backups } from './backups.ts';
-import { BEFORE_ALL_ROUNDS, ONLY_TO_REJOIN, originOf } from './pieces.ts';
+import { BEFORE_ALL_ROUNDS, ONLY_TO_REJOIN, originOf } from './restored-store.ts';
 
 export interface FoundingGuard {
   readonly store: Store;
@@ -22,13 +22,13 @@ export function obstacleToFounding(
 ): string | undefined {
   const restored = roster.filter((disk) => disk.startsWith(RESTORED_DISK)).length;
   if (store.readMeta(ONLY_TO_REJOIN) !== undefined)
-    return `this node was restored from its own backup, but the founders alone lack the keys of other nodes, or --replicas differs from the backup's N: empty all disks, and ${RESTORE}`;
-  if (restored < roster.length && originOf(store)?.incarnation === BEFORE_ALL_ROUNDS.incarnation)
+    return `this node was restored from its own backup, but the founders alone lack the keys of other nodes, --replicas differs from the backup's N, or the location has backups that are unreadable or of another founding: empty all disks, and ${RESTORE}`;
+  if (restored < roster.length && originOf(store)?.epoch === BEFORE_ALL_ROUNDS)
     return 'this node has its share of a cluster backup, but another founder has not: empty its disk, and restore it too';
   if (restored > 0 || backups === undefined || foundEmpty === true || backups.hasEarlierData === false)
     return undefined;
   return backups.hasEarlierData === true
-    ? `every founder has an empty disk, but there are backups of this cluster: ${RESTORE}, or ${OVERRIDE}`
+    ? `every founder has an empty disk, but the backup location has data of a cluster of this name: ${RESTORE}, with --new-secrets if its secrets are lost, or ${OVERRIDE}. If a restore has run, its output says why it took nothing`
     : `every founder has an empty disk, and this node cannot read its backup location yet (see backup_failed): mend that, or ${OVERRIDE}`;
 }
 

@@ -1,6 +1,6 @@
 import { emptyState, idsOf, isEmptyState, merge } from '@circlet/shared/causality/key-state.ts';
 import { DecodeError, Reader, Writer } from '@circlet/shared/codec/bytes.ts';
-import { bytes, id, type Infer, list, optional, struct, varint, word } from '@circlet/shared/codec/schema.ts';
+import { bytes, type Infer, list, optional, struct, varint, word } from '@circlet/shared/codec/schema.ts';
 import { type SipKey, sipKey } from '@circlet/shared/hash/siphash.ts';
 import { FULL_KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { decodeTopology, Ring } from '@circlet/shared/ring/topology.ts';
@@ -10,6 +10,7 @@ import { NO_HINT_FIELDS } from '../replica/replica.ts';
 import { decodeRow, encodeRow, type Row, stateFields, stateOf } from '../store/row.ts';
 import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 import type { Locator, Store, Table } from '../store/store.ts';
+import { type BackupOrigin, backupOrigin, setOrigin } from './restored-store.ts';
 
 /**
  * A backup holds every row and hint of one store, in pieces of a few hundred kilobytes. Each piece is read in
@@ -34,18 +35,11 @@ const PIECE = { entries: 256, bytes: 256 * 1024 };
 const ROW_BYTES_MAX = 2 ** 31;
 
 const backupEntry = struct({ prefix: varint, key: bytes(FULL_KEY_BYTES_MAX), value: bytes(ROW_BYTES_MAX) });
-/**
- * The cluster generation and epoch when the backup began. They show which reap rounds the rows already
- * reflect.
- */
-const origin = struct({ incarnation: id(16), epoch: varint });
 const piece = struct({
-  origin: optional(origin),
+  origin: optional(backupOrigin),
   table: word('rows', 'hints'),
   entries: list(backupEntry, PIECE.entries),
 });
-
-export type BackupOrigin = Infer<typeof origin>;
 
 export function* piecesOf(store: Store): Generator<Piece, void> {
   let from = currentOrigin(store);
@@ -116,6 +110,8 @@ export function hasReapedSince(store: Store, epoch: number): boolean {
   return document !== undefined && decodeTopology(document).reaped?.epochs.some((at) => at >= epoch) === true;
 }
 
+export { originOf } from './restored-store.ts';
+
 export type DecodedPiece = Infer<typeof piece>;
 
 /** Throws {@link DecodeError} on data that neither this version nor an earlier one writes. */
@@ -152,29 +148,6 @@ export function putPiece(
     if (!isVacant) store.put('rows', at, encodeRow({ ...next, ...NO_LOCAL_STATE }));
   }
 }
-
-export function setOrigin(store: Store, from: BackupOrigin): void {
-  const writer = new Writer();
-  origin.write(writer, from);
-  store.writeMeta(ORIGIN, writer.finish());
-}
-
-/**
- * The origin of a store that was filled from several backups in order to found a cluster. If it replaces a disk of a
- * running cluster instead, its rows count as older than every reap round.
- */
-export const BEFORE_ALL_ROUNDS: BackupOrigin = { incarnation: '\0'.repeat(16), epoch: 0 };
-
-/** Returns the origin of the backup from which this store was restored, if any. */
-export function originOf(store: Store): BackupOrigin | undefined {
-  const record = store.readMeta(ORIGIN);
-  return record && origin.read(new Reader(record));
-}
-
-const ORIGIN = 'origin';
-
-/** The meta record of a restored store that may replace a member's disk, but not found a cluster. */
-export const ONLY_TO_REJOIN = 'only_to_rejoin';
 
 /**
  * Merges a restored entry into the row that is already there, if the key is in several backups, or in one

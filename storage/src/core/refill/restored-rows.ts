@@ -1,6 +1,6 @@
 import { RESTORED_DISK, type Ring } from '@circlet/shared/ring/topology.ts';
 import { prefixesOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
-import { BEFORE_ALL_ROUNDS, originOf } from '../backup/pieces.ts';
+import { BEFORE_ALL_ROUNDS, originOf } from '../backup/restored-store.ts';
 import type { Step } from '../effects.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { justBefore, type Store } from '../store/store.ts';
@@ -105,8 +105,9 @@ export class RestoredRows {
   private outdatedVnodes(): readonly number[] {
     const { ring, store } = this;
     const origin = originOf(store);
-    const comparable = [ring.topology.generation, BEFORE_ALL_ROUNDS.incarnation];
-    if (origin === undefined || !comparable.includes(origin.incarnation)) return [];
+    if (origin === undefined) return [];
+    // Another founding counted its own epochs. Its rows are here only at a founding, or on the operator's request.
+    if (origin.incarnation !== ring.topology.generation && origin.epoch !== BEFORE_ALL_ROUNDS) return [];
     return Array.from({ length: ring.vnodes }, (_, vnode) => vnode).filter(
       (vnode) =>
         origin.epoch < ring.reapEpochOf(vnode) && ring.lostIn(vnode) <= origin.epoch && this.hasRowsOf(vnode),

@@ -1,0 +1,153 @@
+import { degradedGuarantee } from '@circlet/shared/protocol/backup.ts';
+import { Catalog, clusterBackupsIn, isComplete, type ListedBackup } from './catalog.ts';
+import { findBackup, type Found, type OpenLocation } from './find-backup.ts';
+import { BackupUnusable } from './manifest.ts';
+import { leftMarkerOf, parseClusterBackupPath } from './names.ts';
+import { locationOf, type NodeBackup } from './read-backup.ts';
+import type { Repository } from './repository/repository.ts';
+
+/** What `restore` was asked to do. Its help explains the options. */
+export interface RestoreRequest {
+  readonly paths: readonly [string, ...string[]];
+  readonly open: OpenLocation;
+  /** Where this node writes its backups, if it makes any. */
+  readonly ownLocation: Repository | undefined;
+  readonly name: string;
+  readonly clusterMark: string;
+  readonly founders: readonly string[];
+  readonly ifAny: boolean;
+  readonly newSecrets: boolean;
+  readonly mergeForeign: boolean;
+  readonly despiteBackup: string;
+}
+
+export type RestorePlan =
+  | { readonly kind: 'skip'; readonly why: string }
+  | {
+      readonly kind: 'node';
+      readonly parts: readonly [NodeBackup];
+      /** The store may replace a member's disk, but not found a cluster. */
+      readonly isOnlyToRejoin: boolean;
+      readonly notes: readonly string[];
+    }
+  | { readonly kind: 'cluster'; readonly parts: readonly NodeBackup[]; readonly notes: readonly string[] };
+
+const skip = (why: string): RestorePlan => ({ kind: 'skip', why });
+
+/** Decides which backups a restore takes. It only reads, and throws {@link BackupUnusable}. */
+export async function planRestore(request: RestoreRequest): Promise<RestorePlan> {
+  const { paths, open } = request;
+  const later = await laterBackups(request);
+  let found: readonly Found[];
+  try {
+    found = await Promise.all(paths.map((path) => findBackup(path, open)));
+  } catch (error) {
+    // A setting that was left behind after a restore must not keep a node with a lost disk from its refill.
+    if (later.length > 0 && error instanceof Error) return skip(error.message);
+    throw error;
+  }
+  const only = found.length === 1 ? found[0] : undefined;
+  if (only?.kind === 'repository') return await planNewest(only.catalog, request);
+  const parts = found.flatMap<NodeBackup>((each, i) => {
+    if (each.kind === 'repository') throw new BackupUnusable(`${paths[i]} is not a backup`);
+    return each.parts;
+  });
+  // Nor must it take a cluster that loses all its disks back to the day of its last restore.
+  const successor = later.findLast(({ founding }) => founding !== parts[0]?.founding);
+  if (successor !== undefined)
+    return skip(
+      `${paths[0]} may have been restored already, because another founding of this cluster made ${locationOf(successor)} since. Name a later backup, or set CIRCLET_DESPITE_BACKUP=${successor.stamp} to restore this one regardless`,
+    );
+  checkOrigins(parts, request);
+  if (only?.kind === 'node') return { ...only, isOnlyToRejoin: false, notes: [] };
+  const notes =
+    only?.isDegraded === true ? [`the backup is degraded. ${degradedGuarantee(only.missing)}`] : [];
+  return { kind: 'cluster', parts, notes };
+}
+
+/** For an unattended restore of a cluster backup, returns the later backups with this node's cluster name and key. */
+async function laterBackups(request: RestoreRequest): Promise<readonly ListedBackup[]> {
+  const { paths, ifAny, ownLocation, open, clusterMark, despiteBackup } = request;
+  const named = parseClusterBackupPath(paths[0]);
+  if (!ifAny || named === undefined) return [];
+  const { backups } = await new Catalog(ownLocation ?? (await open(named.location))).list(named.stamp);
+  return backups.filter(
+    ({ stamp, manifest }) =>
+      stamp > named.stamp && stamp > despiteBackup && manifest.clusterMark === clusterMark,
+  );
+}
+
+function checkOrigins(
+  parts: readonly NodeBackup[],
+  { clusterMark, newSecrets, mergeForeign }: RestoreRequest,
+): void {
+  const otherKey = parts.find(({ manifest }) => manifest.clusterMark !== clusterMark);
+  if (otherKey !== undefined && !newSecrets) throw otherClusterError(otherKey);
+  const otherFounding = parts.find(({ founding }) => founding !== parts[0]?.founding);
+  if (otherFounding !== undefined && !mergeForeign)
+    throw new BackupUnusable(
+      `${locationOf(otherFounding)} is from another founding than the first backup, so the writes and deletes of one cluster would replace values of the other: leave it out, or add --merge-foreign`,
+    );
+}
+
+function otherClusterError(backup: NodeBackup): BackupUnusable {
+  return new BackupUnusable(
+    `${locationOf(backup)} is a backup of another cluster ("${backup.manifest.cluster}"), or of one with another cluster key: use its name and secrets file, or name a backup and add --new-secrets (CIRCLET_NEW_SECRETS=true)`,
+  );
+}
+
+/**
+ * Chooses the node's newest backup. An empty disk does not show which founding is alive, so the node checks that
+ * when it meets its cluster (`core/backup/foreign-rows.ts`), and founds no cluster on a guess.
+ */
+async function planNewest(catalog: Catalog, request: RestoreRequest): Promise<RestorePlan> {
+  const { name, clusterMark, founders, ifAny } = request;
+  const { repository } = catalog;
+  const { names, backups, unreadable } = await catalog.list();
+  const ofCluster = backups.filter(({ manifest }) => manifest.clusterMark === clusterMark);
+  const newest = ofCluster.findLast(({ node }) => node === name);
+  const newer = unreadable.find(({ node, stamp }) => node === name && stamp >= (newest?.stamp ?? ''));
+  if (newer !== undefined && (!ifAny || newest === undefined)) throw newer.error;
+  if (newest === undefined) {
+    const noBackup = `${repository.locationOf('')} has no complete backup of ${name}`;
+    if (ifAny) return skip(noBackup);
+    const other = backups.findLast(({ node }) => node === name);
+    if (other !== undefined) throw otherClusterError(other);
+    throw new BackupUnusable(`${noBackup}: to restore another node's backup, give its full path`);
+  }
+  const { manifest } = newest;
+  const ofFounding = ofCluster.filter(({ founding }) => founding === newest.founding);
+  // The markers of earlier releases name no founding, and count only beside the backups of such a release.
+  const hasLeft = (node: string): boolean =>
+    [newest.founding, manifest.founding].some((founding) => names.includes(leftMarkerOf(node, founding)));
+  if (ifAny && hasLeft(name)) return skip(`${name} has left the cluster`);
+  const last = clusterBackupsIn(ofFounding).findLast(isComplete);
+  // The node was no member then, and could not join with rows in its store.
+  if (ifAny && last !== undefined && newest.stamp < last.name)
+    return skip(`the cluster backup ${last.name} is newer than every backup of ${name}`);
+
+  const notes: string[] = [];
+  if (ofFounding.length < ofCluster.length)
+    notes.push(
+      'the location has backups of several foundings, so the node keeps these keys only if the running cluster made this backup. To found a cluster, name a cluster backup',
+    );
+  if (newer !== undefined)
+    notes.push(
+      `a newer backup is unreadable, so the node can only rejoin a running cluster: ${newer.error.message}`,
+    );
+  const isGuess = notes.length > 0;
+  // If all nodes come here, the founders must not start a cluster on their share of the keys. For a backup that a node
+  // made alone the members are a guess, which may overrule only a restore that nobody watches.
+  const guessed = ifAny ? ofFounding.map(({ node }) => node).filter((node) => !hasLeft(node)) : [];
+  const lacksKeys = (manifest.partOf?.nodes ?? guessed).some((node) => !founders.includes(node));
+  // A node that restarted empty backs up its empty store too.
+  const larger = ofFounding.findLast(
+    (each) =>
+      each.node === name && each.manifest.disk !== manifest.disk && each.manifest.rows > manifest.rows,
+  );
+  if (larger !== undefined)
+    notes.push(
+      `${locationOf(larger)} is from an earlier disk and has ${larger.manifest.rows} keys: if all replicas were lost with that disk, empty the data directory and restore that backup instead`,
+    );
+  return { kind: 'node', parts: [newest], isOnlyToRejoin: isGuess || lacksKeys, notes };
+}
