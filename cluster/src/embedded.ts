@@ -194,7 +194,7 @@ async function enginesIn(dataDir: string | undefined): Promise<(name: string) =>
   return (name) => sqliteEngine({ dataDir: join(dataDir, name), cacheKiB: 32 * 1024 });
 }
 
-function secretsIn(dataDir: string | undefined): Secrets {
+export function secretsIn(dataDir: string | undefined): Secrets {
   if (dataDir === undefined) return parseSecrets(newSecrets(), 'new secrets');
   mkdirSync(dataDir, { recursive: true });
   const path = join(dataDir, 'secrets');

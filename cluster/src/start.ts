@@ -24,6 +24,12 @@ const program = new Command('circlet dev')
   .description('Run a Circlet cluster in this process: three storage nodes and a coordinator')
   .option('--data <dir>', 'directory for the data', '.circlet')
   .addOption(new Option('--memory', 'keep the data in memory and write nothing to disk').conflicts('data'))
+  .addOption(
+    new Option(
+      '--restore <backup>',
+      'start with the data of a backup, which is only read; needs a new --data',
+    ).conflicts('memory'),
+  )
   .option('--port <n>', 'port of the HTTP API on 127.0.0.1', wholeNumber(0, 65_535), 8080)
   .option('--reconcilers <dir>', 'modules that merge concurrent values (docs/concepts/reconciliation.md)')
   .option('--traces', 'trace every request, and show the last ones in the console')
@@ -47,6 +53,7 @@ const program = new Command('circlet dev')
 interface StartOptions {
   readonly data: string;
   readonly memory?: true;
+  readonly restore?: string;
   readonly port: number;
   readonly logLevel: string;
   readonly reconcilers?: string;
@@ -57,9 +64,8 @@ interface StartOptions {
 }
 
 async function main(): Promise<void> {
-  const { data, memory, port, logLevel, reconcilers, traces, corsOrigins, allowedHosts, jaegerUrl } = program
-    .parse()
-    .opts<StartOptions>();
+  const { data, memory, restore, port, logLevel, reconcilers, traces, corsOrigins, allowedHosts, jaegerUrl } =
+    program.parse().opts<StartOptions>();
   const dataDir = memory ? undefined : resolve(data);
   if (port !== 0 && !(await isFree(port))) {
     throw new Error(`port ${port} on 127.0.0.1 is in use: stop what uses it, or choose another with --port`);
@@ -80,6 +86,8 @@ async function main(): Promise<void> {
     why,
   ))
     writeLog(logger, ignoredLogEvent(ignored));
+  const drill = restore === undefined ? undefined : await import('./drill.ts');
+  if (restore !== undefined) await drill?.restoreInto(resolve(data), restore);
   // Tracing starts before the pods, which check only once whether it is enabled.
   const traced = traces && (await (await import('./local-traces.ts')).startLocalTraces());
   const starting = startEmbedded({
@@ -104,6 +112,7 @@ async function main(): Promise<void> {
     await (await starting).stop();
     await sendLastSpans(LAST_SPANS_MS);
   }, STOP_WITHIN_MS);
+  await drill?.untilRefilled((await starting).url);
   process.stdout.write(banner(await starting, dataDir, traced !== undefined));
 }
 
