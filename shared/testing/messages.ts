@@ -105,6 +105,10 @@ export function kindsOf(any: Ingredients): Kinds {
   const choice = { epoch: any.number, topology: digest };
   const ballot = fc.record({ round: fc.integer({ min: 1, max: 2 ** 32 }), node: any.name });
   const accepted = fc.option(fc.record({ ballot, document: any.document }), { nil: undefined });
+  const mark = fc.option(
+    fc.record({ series: any.number, boot: fc.stringMatching(/^[A-Za-z0-9_-]{11}$/), count: any.number }),
+    { nil: undefined },
+  );
   const instance = fc.record(choice);
   const keyRange = { vnode: any.number, first: any.number, end: any.number };
   const reapReady = {
@@ -356,6 +360,17 @@ export function kindsOf(any: Ingredients): Kinds {
     }),
     oversize: fc.record({ kind: fc.constant('oversize'), id, bytes: any.number }),
     rerouted: fc.record({ kind: fc.constant('rerouted') }),
+    diskMark: fc.record({
+      kind: fc.constant('diskMark'),
+      disk: fc.stringMatching(/^[0-9a-f]{32}$/),
+      mark,
+      checked: mark,
+    }),
+    diskMarkAck: fc.record({
+      kind: fc.constant('diskMarkAck'),
+      mark,
+      down: fc.array(any.name, { maxLength: 4 }),
+    }),
     walTruncated: fc.record({ kind: fc.constant('walTruncated') }),
     majorityLost: fc.record({
       kind: fc.constant('majorityLost'),

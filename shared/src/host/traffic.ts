@@ -91,6 +91,8 @@ const NAMES: Readonly<Record<MessageKind, TrafficName>> = {
   backupHold: 'operators',
   backupListRequest: 'operators',
   backupListResponse: 'operators',
+  diskMark: 'membership',
+  diskMarkAck: 'membership',
   walTruncated: 'membership',
   majorityLost: 'membership',
   usageRequest: 'operators',

@@ -31,6 +31,7 @@ import {
 } from './change.ts';
 import { changed, changes } from './changes.ts';
 import { foundingRequest, foundingResponse, topologyRequest, topologyResponse } from './cluster.ts';
+import { diskMark, diskMarkAck } from './disk-mark.ts';
 import { heartbeat, heartbeatAck, rerouted } from './heartbeat.ts';
 import { hintAck, hintOffer, hintPage, hintPull, hintRefused } from './hint.ts';
 import { browse, list, listReply } from './listing.ts';
@@ -122,6 +123,8 @@ const schemas = {
   replicasRequest: [93, replicasRequest],
   releaseRequest: [94, releaseRequest],
   releaseResponse: [95, releaseResponse],
+  diskMark: [96, diskMark],
+  diskMarkAck: [97, diskMarkAck],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;

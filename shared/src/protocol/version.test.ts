@@ -167,7 +167,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '57d4be53e4fd987faa15bc6d9b5799fc6ccfd52897f6240a91717b31e036e9f1',
+      '9d3da9ac920d626eeaa9b3d4a16664355eaf3fd01dae0306feb59448f0fe46c7',
     );
   });
 
@@ -289,6 +289,8 @@ describe('message tags', () => {
       '93 replicasRequest',
       '94 releaseRequest',
       '95 releaseResponse',
+      '96 diskMark',
+      '97 diskMarkAck',
     ]);
   });
 });

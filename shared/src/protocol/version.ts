@@ -14,6 +14,7 @@
  * Messages added within version 6, which a peer may not know: traced, volunteer, sequencePassed, reapBusy,
  * allowance, oversize, rerouted, propose, proposeReply, vote, voteReply, walTruncated, majorityLost,
  * backupHold, backupListRequest, backupListResponse, pushRequest, pushGrant, refillLeaves, proposeTtl, browse,
- * usageRequest, usageResponse, liveKeys, changes, changed, replicasRequest, releaseRequest, releaseResponse.
+ * usageRequest, usageResponse, liveKeys, changes, changed, replicasRequest, releaseRequest, releaseResponse,
+ * diskMark, diskMarkAck.
  */
 export const PROTOCOL_VERSION = 6;

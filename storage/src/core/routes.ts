@@ -217,6 +217,8 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     requires: [peer, member, noSplitBrain, rowsAreCurrent],
     handle: (node, step, from, message) => node.refillClient.onResponse(step, from, message),
   },
+  diskMark: undefined,
+  diskMarkAck: undefined,
   walTruncated: {
     from: 'storage',
     requires: [peer, member, senderIsMember],
