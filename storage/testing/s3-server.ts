@@ -9,7 +9,8 @@ import { until } from '@circlet/cluster/testing/until.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { atExit } from '@circlet/shared/testing/at-exit.ts';
 import { findProgram } from '../../tools/scripts/ensure-programs.ts';
-import { clientOf } from '../src/backup/repository/s3-client.ts';
+import { connectionOf } from '../src/backup/repository/s3-client.ts';
+import type { Clock } from '../src/backup/repository/s3-requests.ts';
 
 /** SeaweedFS. Without it, tests that need an S3 server are skipped. */
 export const WEED = findProgram('weed');
@@ -22,6 +23,12 @@ export interface S3Server {
   /** Returns the keys of the unfinished multipart uploads under a prefix, sorted. */
   uploads(prefix: string): Promise<readonly string[]>;
   readonly stop: () => Promise<void>;
+}
+
+/** Only pauses take time on this clock, each at least `pauseMsMin`, and they end at once. */
+export function virtualClock(pauseMsMin = 0): Clock {
+  let nowMs = 0;
+  return { now: () => nowMs, pause: async (ms) => void (nowMs += Math.max(ms, pauseMsMin)) };
 }
 
 const Bucket = 'backups';
@@ -65,7 +72,7 @@ export async function startS3Server(): Promise<S3Server> {
     AWS_ACCESS_KEY_ID: KEYS.accessKey,
     AWS_SECRET_ACCESS_KEY: KEYS.secretKey,
   };
-  const client = clientOf(env, 30_000);
+  const { client } = connectionOf(env, 30_000);
   const stop = async (): Promise<void> => {
     cancel();
     client.destroy();

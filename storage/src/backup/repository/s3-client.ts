@@ -2,41 +2,144 @@ import { once } from 'node:events';
 import { S3Client } from '@aws-sdk/client-s3';
 import { fromHttp } from '@aws-sdk/credential-provider-http';
 import { fromTokenFile } from '@aws-sdk/credential-provider-web-identity';
-import { codeOf, Failure, isTransient } from './s3-requests.ts';
+import { agentOptionsOf, proxyVariableIn, TlsAgent } from './s3-network.ts';
+import {
+  type Attempted,
+  codeOf,
+  Failure,
+  isTransient,
+  isUnreached,
+  statusOf,
+  whyUnreached,
+} from './s3-requests.ts';
 
 type Provider = ReturnType<typeof fromHttp>;
 
+export interface Connection {
+  readonly client: S3Client;
+  /** Bears a longer silence, because some stores send nothing while they join the parts of an upload. */
+  readonly patientClient: S3Client;
+  readonly hasAnswered: () => boolean;
+}
+
+const PATIENCE_FACTOR = 4;
+const REGION = /^[a-z\d]+(-[a-z\d]+)*$/i;
+
+/** The requests that have another name in a policy. */
+const ACTIONS: Readonly<Record<string, string>> = {
+  CompleteMultipartUpload: 'PutObject',
+  CreateMultipartUpload: 'PutObject',
+  HeadObject: 'GetObject',
+  ListMultipartUploads: 'ListBucketMultipartUploads',
+  ListObjectsV2: 'ListBucket',
+  ListParts: 'ListMultipartUploadParts',
+  UploadPart: 'PutObject',
+};
+
+/** The environments whose store has answered. One restore opens several locations in the same store. */
+const answered = new WeakSet<NodeJS.ProcessEnv>();
+
 /** Configures the SDK from the standard AWS variables. It fails at once if they hold no credentials. */
-export function clientOf(env: NodeJS.ProcessEnv, idleMs: number): S3Client {
+export function connectionOf(env: NodeJS.ProcessEnv, idleMs: number): Connection {
   // The SDK would warn users of Node 20 about its future releases, although Circlet bundles this one.
   process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true';
   const settings = settingsOf('S3', env, idleMs);
-  return new S3Client({
-    ...settings,
-    credentials: credentialsOf(env, idleMs),
-    forcePathStyle: 'endpoint' in settings,
-    // Many stores reject the SDK's own checksums. Uploads carry Content-MD5, which all of them check.
-    requestChecksumCalculation: 'WHEN_REQUIRED',
-    responseChecksumValidation: 'WHEN_REQUIRED',
-    // With `Expect`, the SDK opens a connection for each part, and waits 6 s for proxies that ignore it.
-    expectContinueHeader: false,
-  });
+  const credentials = credentialsOf(env, idleMs);
+  const bucket = { region: settings.region };
+  const clientWith = (socketTimeout: number): S3Client => {
+    const client = new S3Client({
+      ...settings,
+      requestHandler: { ...settings.requestHandler, socketTimeout },
+      region: async () => bucket.region,
+      credentials,
+      forcePathStyle: 'endpoint' in settings,
+      // Many stores reject the SDK's own checksums. Uploads carry Content-MD5, which all of them check.
+      requestChecksumCalculation: 'WHEN_REQUIRED',
+      responseChecksumValidation: 'WHEN_REQUIRED',
+      // With `Expect`, the SDK opens a connection for each part, and waits 6 s for proxies that ignore it.
+      expectContinueHeader: false,
+    });
+    followRegion(client, bucket);
+    observe(client, env);
+    return client;
+  };
+  return {
+    client: clientWith(idleMs),
+    patientClient: clientWith(PATIENCE_FACTOR * idleMs),
+    hasAnswered: () => answered.has(env),
+  };
+}
+
+/** The SDK's `followRegionRedirects` forgets the region after each request, so it would send every part twice. */
+function followRegion(client: S3Client, bucket: { region: string }): void {
+  client.middlewareStack.add(
+    (next) => async (args) => {
+      const tried = bucket.region;
+      try {
+        return await next(args);
+      } catch (error) {
+        const { $response, Region } = error as {
+          $response?: { headers?: Record<string, string> };
+          Region?: string;
+        };
+        const named = $response?.headers?.['x-amz-bucket-region'] ?? Region ?? tried;
+        if (![301, 307, 400].includes(statusOf(error)) || named === tried || !REGION.test(named)) throw error;
+        bucket.region = named;
+        return await next(args);
+      }
+    },
+    { step: 'initialize' },
+  );
+}
+
+/** Notes that the store has answered, and adds to each error what was attempted. */
+function observe(client: S3Client, env: NodeJS.ProcessEnv): void {
+  client.middlewareStack.add(
+    (next, { commandName = '' }) =>
+      async (args) => {
+        try {
+          const result = await next(args);
+          answered.add(env);
+          return result;
+        } catch (error) {
+          // An error page without a code may come from a proxy.
+          if (!isUnreached(error) && !codeOf(error).startsWith('HTTP ')) answered.add(env);
+          const name = commandName.replace(/Command$/, '');
+          throw Object.assign(error as Error, routeTo(args.request as URL, env), {
+            action: `s3:${ACTIONS[name] ?? name}`,
+          });
+        }
+      },
+    { step: 'build' },
+  );
+}
+
+function routeTo({ protocol, hostname, port }: URL, env: NodeJS.ProcessEnv): Attempted {
+  const isTls = protocol === 'https:';
+  return { peer: `${hostname}:${port || (isTls ? 443 : 80)}`, proxy: proxyVariableIn(env, isTls) };
 }
 
 function settingsOf(service: 'S3' | 'STS', env: NodeJS.ProcessEnv, idleMs: number) {
-  const region = env['AWS_REGION'] || env['AWS_DEFAULT_REGION'] || 'us-east-1';
-  if (!/^[a-z\d]+(-[a-z\d]+)*$/i.test(region))
-    throw new Error('AWS_REGION must be the name of a region, such as eu-west-1');
+  const region = env['AWS_REGION']?.trim() || env['AWS_DEFAULT_REGION']?.trim() || 'us-east-1';
+  if (!REGION.test(region)) throw new Error('AWS_REGION must be the name of a region, such as eu-west-1');
   const variable = [`AWS_ENDPOINT_URL_${service}`, 'AWS_ENDPOINT_URL'].find((name) => env[name]);
+  const endpoint = variable && endpointIn(env, variable);
+  // The agent's timeout closes a connection on which a proxy never opens the tunnel.
+  const agent = { ...agentOptionsOf(env, !endpoint?.startsWith('http:')), timeout: idleMs };
   return {
     region,
-    ...(variable === undefined ? {} : { endpoint: endpointIn(env, variable) }),
+    ...(endpoint === undefined ? {} : { endpoint }),
     ignoreConfiguredEndpointUrls: true,
     // The mode `auto`, which a variable or a profile can choose, queries the instance metadata service.
     defaultsMode: 'standard',
     // Requests repeats what fails, including failures that the SDK does not see.
     maxAttempts: 1,
-    requestHandler: { connectionTimeout: Math.min(idleMs, 10_000), socketTimeout: idleMs },
+    requestHandler: {
+      connectionTimeout: Math.min(idleMs, 10_000),
+      socketTimeout: idleMs,
+      httpAgent: agent,
+      httpsAgent: new TlsAgent({ ...agent, keepAlive: true, maxSockets: 50 }),
+    },
   } as const;
 }
 
@@ -57,13 +160,15 @@ function credentialsOf(env: NodeJS.ProcessEnv, idleMs: number): Provider {
   }
   const identity = pairIn(env, 'AWS_WEB_IDENTITY_TOKEN_FILE', 'AWS_ROLE_ARN');
   if (identity !== undefined) {
+    const clientConfig = settingsOf('STS', env, idleMs);
     const provider = fromTokenFile({
       webIdentityTokenFile: identity[0],
       roleArn: identity[1],
       roleSessionName: env['AWS_ROLE_SESSION_NAME'] || 'circlet',
-      clientConfig: settingsOf('STS', env, idleMs),
+      clientConfig,
     });
-    return guarded('AWS_WEB_IDENTITY_TOKEN_FILE', provider, idleMs);
+    const sts = new URL(clientConfig.endpoint ?? `https://sts.${clientConfig.region}.amazonaws.com`);
+    return guarded('AWS_WEB_IDENTITY_TOKEN_FILE', provider, routeTo(sts, env), idleMs);
   }
   const agent = 'AWS_CONTAINER_CREDENTIALS_FULL_URI';
   if (env[agent]) {
@@ -76,7 +181,8 @@ function credentialsOf(env: NodeJS.ProcessEnv, idleMs: number): Provider {
       maxRetries: 0,
       timeout: idleMs,
     });
-    return guarded(agent, provider, idleMs);
+    // The agent runs on the pod's machine, so no proxy applies.
+    return guarded(agent, provider, routeTo(new URL(env[agent]), {}), idleMs);
   }
   throw new Error(
     'S3 needs credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give the pod a web identity or an EKS Pod Identity',
@@ -92,7 +198,7 @@ function pairIn(env: NodeJS.ProcessEnv, first: string, second: string): [string,
 }
 
 /** Bounds the time that a provider takes, and keeps its failures from being blamed on the store. */
-function guarded(variable: string, provider: Provider, limitMs: number): Provider {
+function guarded(variable: string, provider: Provider, route: Attempted, limitMs: number): Provider {
   return async () => {
     const limit = AbortSignal.timeout(limitMs);
     try {
@@ -103,6 +209,8 @@ function guarded(variable: string, provider: Provider, limitMs: number): Provide
       const code = codeOf(error);
       if (code === 'ENOENT' || code === 'EACCES')
         throw new Failure(`the token file of the pod's identity is unreadable (${code})`);
+      if (isUnreached(error))
+        throw new Failure(`no credentials: ${whyUnreached(error, route)}`, isTransient(error));
       throw new Failure(`${variable} gave no credentials (${code})`, isTransient(error));
     }
   };

@@ -10,7 +10,8 @@ import {
   type S3Client,
   UploadPartCommand,
 } from '@aws-sdk/client-s3';
-import { codeOf, Failure, type Requests } from './s3-requests.ts';
+import type { Connection } from './s3-client.ts';
+import { codeOf, Failure, isTransient, type Requests, statusOf } from './s3-requests.ts';
 
 const MAX_PARTS = 10_000;
 const SMALL_FILE_BYTES = 2 ** 16;
@@ -55,6 +56,7 @@ export async function* partsOf(
 /** Stores the parts of one object: a single part with one request, and several as a multipart upload. */
 export class Upload {
   readonly #client: S3Client;
+  readonly #patientClient: S3Client;
   readonly #requests: Requests;
   readonly #object: { readonly Bucket: string; readonly Key: string };
   readonly #options: { readonly abortSignal?: AbortSignal };
@@ -64,8 +66,15 @@ export class Upload {
   #bytes = 0;
   #id: string | undefined;
 
-  constructor(client: S3Client, requests: Requests, Bucket: string, Key: string, signal?: AbortSignal) {
+  constructor(
+    { client, patientClient }: Connection,
+    requests: Requests,
+    Bucket: string,
+    Key: string,
+    signal?: AbortSignal,
+  ) {
     this.#client = client;
+    this.#patientClient = patientClient;
     this.#requests = requests;
     this.#object = { Bucket, Key };
     this.#options = signal === undefined ? {} : { abortSignal: signal };
@@ -73,8 +82,8 @@ export class Upload {
 
   async add({ isLast, ...content }: Part): Promise<void> {
     if (isLast && this.#id === undefined) {
-      const input = { ...this.#object, ...content };
-      await this.#store(() => this.#client.send(unhashed(new PutObjectCommand(input)), this.#options));
+      const input = { ...this.#object, ...content, Metadata: { upload: this.#mark } };
+      await this.#publish(() => this.#client.send(unhashed(new PutObjectCommand(input)), this.#options));
       return;
     }
     if (this.#parts.length === MAX_PARTS)
@@ -82,10 +91,10 @@ export class Upload {
     this.#id ??= await this.#create();
     const PartNumber = this.#parts.length + 1;
     const input = { ...this.#object, ...content, UploadId: this.#id, PartNumber };
-    const ETag = await this.#store(() =>
+    const { ETag } = await this.#send(() =>
       this.#client.send(unhashed(new UploadPartCommand(input)), this.#options),
     );
-    this.#parts.push({ PartNumber, ETag });
+    this.#parts.push({ PartNumber, ETag: acknowledged(ETag) });
     this.#bytes += content.Body.length;
     if (isLast) await this.#complete();
   }
@@ -104,8 +113,22 @@ export class Upload {
     return acknowledged(UploadId);
   }
 
-  async #store(attempt: () => Promise<{ ETag?: string | undefined }>): Promise<string> {
-    return acknowledged((await this.#send(attempt)).ETag);
+  /**
+   * Sends the request that makes the object appear. If an attempt succeeded and its response was lost, the store may
+   * refuse the next one, because the upload is gone or a retention lock protects the object.
+   */
+  async #publish(attempt: () => Promise<{ ETag?: string | undefined }>): Promise<void> {
+    let attempts = 0;
+    await this.#send(async () => {
+      attempts++;
+      try {
+        acknowledged((await attempt()).ETag);
+      } catch (error) {
+        const isRefused = !isTransient(error) || statusOf(error) === 409;
+        const mayBeStored = (attempts > 1 && isRefused) || codeOf(error) === 'NoSuchUpload';
+        if (!mayBeStored || !(await this.#isStored())) throw error;
+      }
+    });
   }
 
   async #complete(): Promise<void> {
@@ -113,12 +136,12 @@ export class Upload {
     if ((await this.#send(() => this.#storedBytes())) !== this.#bytes)
       throw new Failure('the store lost a part of the upload');
     const input = { ...this.#object, UploadId: this.#id, MultipartUpload: { Parts: this.#parts } };
-    try {
-      await this.#store(() => this.#client.send(new CompleteMultipartUploadCommand(input), this.#options));
-    } catch (error) {
-      // An attempt whose response was lost may have completed the upload.
-      if (codeOf(error) !== 'NoSuchUpload' || !(await this.#isStored())) throw error;
-    }
+    await this.#publish(async () => {
+      const result = await this.#patientClient.send(new CompleteMultipartUploadCommand(input), this.#options);
+      // The SDK overlooks an error in the body of a 200 if white space follows it.
+      if (result.ETag === undefined) throw new Failure('the store did not complete the upload', true);
+      return result;
+    });
   }
 
   async #storedBytes(): Promise<number> {
@@ -134,12 +157,11 @@ export class Upload {
 
   async #isStored(): Promise<boolean> {
     try {
-      const head = await this.#send(() =>
-        this.#client.send(new HeadObjectCommand(this.#object), this.#options),
-      );
+      const head = await this.#client.send(new HeadObjectCommand(this.#object), this.#options);
       return head.Metadata?.['upload'] === this.#mark;
     } catch (error) {
-      if (codeOf(error) === 'NotFound') return false;
+      // The caller reports the refusal of the write, which says more.
+      if (!isTransient(error)) return false;
       throw error;
     }
   }

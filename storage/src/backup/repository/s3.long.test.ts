@@ -12,7 +12,7 @@ import {
 } from '@circlet/cluster/testing/fault-proxy.ts';
 import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { describeRepository } from '../../../testing/repository-contract.ts';
-import { type S3Server, startS3Server, WEED } from '../../../testing/s3-server.ts';
+import { type S3Server, startS3Server, virtualClock, WEED } from '../../../testing/s3-server.ts';
 import { openS3 } from './s3.ts';
 
 const partBytes = 5 * 2 ** 20;
@@ -49,7 +49,7 @@ describe.skipIf(WEED === undefined)('with SeaweedFS', () => {
     return {
       proxy,
       direct,
-      repository: openS3(url, env, { partBytes, idleMs, pausesMs: [1, 1] }),
+      repository: openS3(url, env, { partBytes, idleMs, clock: virtualClock(200_000) }),
       failOnce: (matches: (request: SeenRequest) => boolean, fault: Fault) => {
         const faults = [fault];
         proxy.fault = (request) => (matches(request) ? faults.shift() : undefined);

@@ -5,10 +5,11 @@ import { buffer } from 'node:stream/consumers';
 import { inspect } from 'node:util';
 import { deadUrl, type Fault, FaultProxy, respond, silence } from '@circlet/cluster/testing/fault-proxy.ts';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { virtualClock } from '../../../testing/s3-server.ts';
 import { openS3 } from './s3.ts';
 
 const KEYS = { AWS_ACCESS_KEY_ID: 'key', AWS_SECRET_ACCESS_KEY: 'secret' };
-const QUICK = { pausesMs: [1] };
+const QUICK = { clock: virtualClock(400_000) };
 const EMPTY = respond(200, '<ListBucketResult><IsTruncated>false</IsTruncated></ListBucketResult>');
 const HOUR_MS = 3_600_000;
 
@@ -47,6 +48,9 @@ test.each([
   [{ AWS_ACCESS_KEY_ID: 'key' }, 'AWS_ACCESS_KEY_ID is set, but AWS_SECRET_ACCESS_KEY is not'],
   [{ AWS_ROLE_ARN: 'role' }, 'AWS_ROLE_ARN is set, but AWS_WEB_IDENTITY_TOKEN_FILE is not'],
   [{ ...KEYS, AWS_ENDPOINT_URL_S3: '127.0.0.1:9000' }, 'AWS_ENDPOINT_URL_S3 must be an http:// or https://'],
+  [{ ...KEYS, HTTP_PROXY: 'socks5://127.0.0.1:1' }, 'HTTP_PROXY must be an http:// or https:// URL'],
+  [{ ...KEYS, http_proxy: 'http://me:a/b@127.0.0.1:1' }, /^http_proxy must be [^@]*$/],
+  [{ ...KEYS, http_proxy: 'http://me:5%@127.0.0.1:1' }, /^http_proxy must be [^@]*$/],
   [{ ...KEYS, AWS_REGION: 'eu west' }, 'AWS_REGION must be the name of a region'],
 ])('S3 does not open with the variables %j', async (variables, message) => {
   const env = { AWS_ENDPOINT_URL: await deadUrl(), ...variables };
@@ -59,11 +63,12 @@ test.each(['', '..', 'a/', '/a'])('removing the path "%s" from S3 is refused', a
 });
 
 test.each([
-  ['the store did not answer in time (TimeoutError)', silence],
-  ['the store refused the request (HTTP 502)', respond(502, 'Bad gateway')],
+  ['no answer from HOST (TimeoutError); check the endpoint, and any firewall or network policy', silence],
+  ['HOST is unavailable (HTTP 502)', respond(502, 'Bad gateway')],
   ['the endpoint does not answer as an S3 store does', respond(200, '<html><p>Welcome</p></html>')],
-])('every S3 operation can report that %s', async (reason, answer) => {
+])('every S3 operation can report that %s', async (text, answer) => {
   const env = { ...KEYS, AWS_ENDPOINT_URL: (await answering(answer)).url };
+  const reason = text.replace('HOST', new URL(env.AWS_ENDPOINT_URL).host);
   const repository = openS3('s3://bucket', env, { ...QUICK, idleMs: answer === silence ? 50 : 30_000 });
   await expect(repository.list('a')).rejects.toThrow(`cannot list s3://bucket/a: ${reason}`);
   await expect(repository.write('a', [])).rejects.toThrow(`cannot write s3://bucket/a: ${reason}`);
@@ -78,7 +83,7 @@ test('a listing fails if the S3 store stalls in the middle of its response', asy
     { ...KEYS, AWS_ENDPOINT_URL: store.url },
     { ...QUICK, idleMs: 50 },
   );
-  await expect(repository.list('')).rejects.toThrow('the store did not answer in time');
+  await expect(repository.list('')).rejects.toThrow('(TimeoutError)');
 });
 
 test('a write to S3 counts the parts on every page of their listing', async () => {
@@ -112,7 +117,7 @@ test('a removal from S3 aborts the uploads on every page of their listing', asyn
 test('the error for an unreachable S3 store is short and ASCII, whatever the path', async () => {
   const repository = openS3('s3://bucket', { ...KEYS, AWS_ENDPOINT_URL: await deadUrl() }, QUICK);
   await expect(repository.list('é'.repeat(300))).rejects.toThrow(
-    /^[ -~]{1,140}: the connection to the store failed \(ECONNREFUSED\)$/,
+    /^(?=[ -~]{1,200}$).*: no answer from 127.0.0.1:\d+ \(ECONNREFUSED\); check .* policy$/,
   );
 });
 

@@ -1,4 +1,5 @@
 import type { Readable } from 'node:stream';
+import { setTimeout as sleep } from 'node:timers/promises';
 import {
   AbortMultipartUploadCommand,
   DeleteObjectCommand,
@@ -10,8 +11,8 @@ import {
   type S3Client,
 } from '@aws-sdk/client-s3';
 import { NoSuchFile, type Repository } from './repository.ts';
-import { clientOf } from './s3-client.ts';
-import { codeOf, explained, Failure, Requests } from './s3-requests.ts';
+import { type Connection, connectionOf } from './s3-client.ts';
+import { type Clock, codeOf, explained, Failure, Requests, statusOf } from './s3-requests.ts';
 import { acknowledged, partsOf, Upload } from './s3-upload.ts';
 
 export interface S3Limits {
@@ -19,11 +20,15 @@ export interface S3Limits {
   readonly partBytes: number;
   /** An attempt fails when its connection has carried nothing for this long. */
   readonly idleMs: number;
-  /** The pause before each further attempt of a request. */
-  readonly pausesMs: readonly number[];
+  /** Times the attempts of a request. */
+  readonly clock: Clock;
 }
 
-const LIMITS: S3Limits = { partBytes: 64 * 2 ** 20, idleMs: 30_000, pausesMs: [500, 1000, 2000, 4000, 8000] };
+const LIMITS: S3Limits = {
+  partBytes: 64 * 2 ** 20,
+  idleMs: 30_000,
+  clock: { now: () => performance.now(), pause: (ms, signal) => sleep(ms, undefined, { signal }) },
+};
 const PARALLEL_DELETES = 8;
 const CHANGED = 'the file was replaced or deleted during the download';
 
@@ -47,6 +52,7 @@ class S3Repository implements Repository {
   readonly #bucket: string;
   /** Empty, or ends with a slash. */
   readonly #root: string;
+  readonly #connection: Connection;
   readonly #client: S3Client;
   readonly #requests: Requests;
   readonly #partBytes: number;
@@ -54,8 +60,9 @@ class S3Repository implements Repository {
   constructor(bucket: string, prefix: string, env: NodeJS.ProcessEnv, limits: S3Limits) {
     this.#bucket = bucket;
     this.#root = prefix === '' ? '' : `${prefix}/`;
-    this.#client = clientOf(env, limits.idleMs);
-    this.#requests = new Requests(limits.pausesMs);
+    this.#connection = connectionOf(env, limits.idleMs);
+    this.#client = this.#connection.client;
+    this.#requests = new Requests(limits.clock, this.#connection.hasAnswered);
     this.#partBytes = limits.partBytes;
   }
 
@@ -84,12 +91,12 @@ class S3Repository implements Repository {
     for await (const chunk of this.#download(path)) yield chunk;
   }
 
-  /** A slow consumer lets the connection time out too. That costs only a new request, since progress resets the count. */
+  /** A slow consumer lets the connection time out too. That costs only a new request, since progress renews the patience. */
   async *#download(path: string): AsyncIterable<Uint8Array> {
     const Key = this.#keyOf('read', path);
     let first: { readonly etag: string; readonly bytes: number | undefined } | undefined;
     let offset = 0;
-    let failures = 0;
+    let backOff = this.#requests.begin();
     while (offset !== first?.bytes) {
       let body: Readable | undefined;
       try {
@@ -102,7 +109,7 @@ class S3Repository implements Repository {
           throw new Failure('the connection broke, and the store cannot resume a download');
         for await (const chunk of body as AsyncIterable<Buffer>) {
           offset += chunk.length;
-          failures = 0;
+          backOff = this.#requests.begin();
           yield chunk;
         }
         if (first.bytes === undefined) return;
@@ -112,7 +119,7 @@ class S3Repository implements Repository {
         if (code === 'NoSuchKey' && first === undefined)
           throw new NoSuchFile(`${this.locationOf(path)} does not exist`);
         const cause = code === 'NoSuchKey' || code === 'InvalidRange' ? new Failure(CHANGED) : error;
-        await this.#requests.backOff(cause, failures++).catch((last: unknown) => {
+        await backOff(cause).catch((last: unknown) => {
           throw explained('read', this.locationOf(path), last);
         });
       } finally {
@@ -126,7 +133,13 @@ class S3Repository implements Repository {
     chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
     signal?: AbortSignal,
   ): Promise<void> {
-    const upload = new Upload(this.#client, this.#requests, this.#bucket, this.#keyOf('write', path), signal);
+    const upload = new Upload(
+      this.#connection,
+      this.#requests,
+      this.#bucket,
+      this.#keyOf('write', path),
+      signal,
+    );
     try {
       for await (const part of partsOf(chunks, this.#partBytes, signal)) {
         await upload.add(part).catch((error: unknown) => {
@@ -144,7 +157,6 @@ class S3Repository implements Repository {
   async remove(path: string): Promise<void> {
     const key = this.#keyOf('remove', path);
     try {
-      await this.#abortUploads(key);
       const folders = new Set<string>();
       // One request for each object, because Google Cloud Storage lacks DeleteObjects.
       for await (const { Contents = [] } of this.#pages(`${key}/`)) {
@@ -159,6 +171,7 @@ class S3Repository implements Repository {
       // SeaweedFS has real folders, and lists them for a while after they become empty.
       for (const folder of [...folders].toSorted().toReversed()) await this.#delete(folder);
       await this.#delete(key);
+      await this.#abortUploads(key);
     } catch (error) {
       throw explained('remove', this.locationOf(path), error);
     }
@@ -186,7 +199,13 @@ class S3Repository implements Repository {
     let markers: Pick<ListMultipartUploadsRequest, 'KeyMarker' | 'UploadIdMarker'> = {};
     for (;;) {
       const input = { Bucket, Prefix: key, ...markers };
-      const page = await this.#requests.send(() => this.#client.send(new ListMultipartUploadsCommand(input)));
+      const page = await this.#requests
+        .send(() => this.#client.send(new ListMultipartUploadsCommand(input)))
+        .catch((error: unknown) => {
+          // The right to list uploads is optional. Without it, the bucket's lifecycle rule frees them.
+          if (![403, 501].includes(statusOf(error))) throw error;
+        });
+      if (page === undefined) return;
       for (const { Key, UploadId } of page.Uploads ?? []) {
         if (!`${Key}/`.startsWith(`${key}/`)) continue;
         await this.#unlessGone(() =>
