@@ -252,7 +252,10 @@ test('import --if-absent either skips a key or stores all its siblings', async (
 });
 
 test('a file that an earlier release exported is imported completely', async () => {
-  expect(await run('import', bucket, EARLIER_EXPORT)).toMatchObject({ code: 0, stderr: '' });
+  expect(await run('import', bucket, EARLIER_EXPORT)).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('the TTL of 1 value began again'),
+  });
   const siblings = async (key: string) => (await client.get(bucket, key)).siblings;
   expect(await siblings('bin')).toMatchObject([
     { contentType: 'image/png', value: Uint8Array.of(137, 80, 78, 71, 0, 255) },
@@ -319,6 +322,7 @@ test.each([
   [{ ...text, value: undefined, valueBase64: 'a!b' }, 'not base64'],
   [{ ...text, meta: { 'a b': 'c' } }, '"meta" is not'],
   [{ ...text, ttlSeconds: 0 }, '"ttlSeconds" is not'],
+  [{ ...text, expiresAt: '2026-12-17T06:00:00' }, '"expiresAt" is not'],
   [{ ...text, note: 1 }, 'field "note"'],
   [{ id: 1 }, 'give --key'],
 ])('the line %j of an export fails alone, and the import says why', async (line, why) => {

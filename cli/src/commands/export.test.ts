@@ -29,7 +29,13 @@ test('export writes a line for each key, with its type, metadata and TTL', async
   const lines = (await run()).stdout.toString().trimEnd().split('\n');
   expect(lines.map((line): unknown => JSON.parse(line))).toEqual([
     { key: 'a', contentType: 'application/json', meta: { by: 'me' }, value: { n: 1 } },
-    { key: 'b', ttlSeconds: expect.closeTo(3600, -2), contentType: 'text/plain', value: 'text' },
+    {
+      key: 'b',
+      ttlSeconds: expect.closeTo(3600, -2),
+      expiresAt: expect.any(String),
+      contentType: 'text/plain',
+      value: 'text',
+    },
     { key: 'c', contentType: 'image/x', valueBase64: 'cmF3' },
   ]);
 });

@@ -1,4 +1,4 @@
-import type { KeyPage, RawClient } from '@circlet/client/index.ts';
+import type { KeyPage, RawClient, Sibling } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { atomicExportLine, exportLine, inBucket, propertiesLine } from '../output/export-format.ts';
@@ -31,12 +31,16 @@ interface Source {
     isAtomic: boolean,
     write: (objects: readonly KeyedObject[]) => Promise<void>,
   ): Promise<number>;
+  /** The number of values that were left out because they have expired since the backup. */
+  expired?(): number;
 }
 
 interface Options extends PagesOptions {
   readonly all?: boolean;
   readonly file?: string;
   readonly fromBackup?: string;
+  readonly asOfBackup?: boolean;
+  readonly expiresAt: boolean;
 }
 
 export function addExport(program: Command): void {
@@ -45,7 +49,7 @@ export function addExport(program: Command): void {
     .summary('write a bucket, or all of them, to a file')
     .description(
       'Write all keys of a bucket as NDJSON, to stdout or a file: one line for each key, with its value, content type, ' +
-        'metadata, remaining TTL and siblings. "circlet import BUCKET FILE" stores exactly that again. ' +
+        'metadata, expiry and siblings. "circlet import BUCKET FILE" stores exactly that again, unless it has expired. ' +
         'The atomic keys follow the ordinary ones; an import gives them new revisions.',
     )
     .argument('[bucket]')
@@ -55,6 +59,8 @@ export function addExport(program: Command): void {
       '--from-backup <backup>',
       'read the keys from a backup, without a cluster (see "circlet backup --help")',
     )
+    .option('--as-of-backup', 'with --from-backup, include the values that have expired since')
+    .option('--no-expires-at', 'write only the time left, for the importer of an earlier release')
     .option('--atomic', 'export only the atomic keys')
     .option('--no-atomic', 'export only the ordinary keys');
   addPagesOptions(command, 'quorum');
@@ -64,6 +70,8 @@ export function addExport(program: Command): void {
       throw usageFailure("missing required argument 'bucket'. Give a bucket, or --all.");
     if (bucket !== undefined && options.all === true)
       throw usageFailure('--all takes no bucket. To write to a file, give --file.');
+    if (options.asOfBackup === true && options.fromBackup === undefined)
+      throw usageFailure('--as-of-backup needs --from-backup.');
     if (bucket !== undefined) checkedBucket(bucket);
     const source =
       options.fromBackup === undefined
@@ -95,12 +103,13 @@ function clusterSource(options: Options): Source {
 async function backupSource(
   location: string,
   only: string | undefined,
-  { prefix = '' }: Options,
+  { prefix = '', asOfBackup = false }: Options,
 ): Promise<Source> {
   const { openBuckets } = await import('../backups/offline/bucket.ts');
-  const backup = await openBuckets(location, only, prefix);
+  const backup = await openBuckets(location, only, prefix, asOfBackup);
   return {
     catalog: async () => backup.catalog(),
+    expired: () => backup.expired(),
     async keys(bucket, isAtomic, write) {
       for (const object of backup.objects(bucket, isAtomic)) {
         if (stdoutIsClosed()) break;
@@ -132,17 +141,23 @@ async function exportAll(source: Source, catalog: Catalog, options: Options): Pr
     await write(options.all === true ? lines.map((line) => inBucket(bucket, line)) : lines);
     settled += lines.length;
   };
+  const dated = (sibling: Sibling): Sibling => ({
+    ...sibling,
+    expiresAt: options.expiresAt ? expiryOf(sibling) : undefined,
+  });
   const writeOrdinary = async (bucket: string, objects: readonly KeyedObject[]): Promise<void> => {
     await writeKeys(
       bucket,
-      objects.map((object) => exportLine(object.key, object)),
+      objects.map(({ key, siblings, omitted }) =>
+        exportLine(key, { siblings: siblings.map(dated), omitted }),
+      ),
     );
     concurrent += objects.filter(({ siblings }) => siblings.length > 1).length;
     partial += objects.filter(({ omitted }) => omitted > 0).length;
   };
   const writeAtomic = async (bucket: string, objects: readonly KeyedObject[]): Promise<void> => {
     const lines = objects.flatMap(({ key, siblings, revision }) =>
-      siblings.map((only) => atomicExportLine(key, only, revision)),
+      siblings.map((only) => atomicExportLine(key, dated(only), revision)),
     );
     await writeKeys(bucket, lines);
     atomicKeys += lines.length;
@@ -195,11 +210,22 @@ async function exportAll(source: Source, catalog: Catalog, options: Options): Pr
     say(
       `exported ${plural(settled, 'key')}${atomicKeys > 0 ? ` (${formatCount(atomicKeys)} atomic)` : ''}${scope}`,
     );
-  if (settled === 0 && options.all !== true && options.fromBackup !== undefined)
+  const expired = source.expired?.() ?? 0;
+  if (expired > 0)
+    sayWarning(
+      `left out ${plural(expired, 'value that has', 'values that have')} expired since the backup, which knows of no later renewal. To recover such values, export with --as-of-backup and import with --restart-ttls.`,
+    );
+  else if (settled === 0 && options.all !== true && options.fromBackup !== undefined)
     sayWarning('the backup has no such keys: check the name of the bucket, and the prefix.');
   if (concurrent > 0)
     sayWarning(`${plural(concurrent, 'key')} had several concurrent values: they are under "siblings"`);
   return code;
+}
+
+/** The server of an earlier release reports only the time left. */
+function expiryOf({ ttlSeconds, expiresAt }: Sibling): string | undefined {
+  if (ttlSeconds === undefined) return undefined;
+  return expiresAt ?? new Date(Date.now() + ttlSeconds * 1000).toISOString();
 }
 
 const WITHOUT_ATOMIC = 'To export only the ordinary keys, give --no-atomic.';

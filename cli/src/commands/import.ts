@@ -46,6 +46,7 @@ interface Options extends GlobalOptions, QuorumOptions, InputOptions, AtomicOpti
   readonly batch?: number;
   readonly ifAbsent?: boolean;
   readonly replace?: boolean;
+  readonly restartTtls?: boolean;
   readonly errors?: string;
   readonly skip: number;
   readonly retryFor: number;
@@ -87,6 +88,7 @@ export function addImport(program: Command): void {
     .addOption(number('--batch <n>', 'records per request', 2, BATCH_OPERATIONS_MAX))
     .option('--replace', 'replace what a key holds instead of adding a sibling; also restores deleted keys')
     .option('--if-absent', 'skip keys that already have another value, and count them')
+    .option('--restart-ttls', 'count the TTLs of an export from now; also stores values that have expired')
     .option('--errors <file>', 'write the failed records to a file, as NDJSON')
     .addOption(
       number(
@@ -223,12 +225,21 @@ function importerFor(bucket: string, options: Options, errorsFile: ErrorsFile | 
     isBatched,
     quorum: callOptionsFrom(options),
   });
-  const warnings = new Warnings({ client, destinations, tally, isAdding: mode === 'add', isValueAlone });
+  const { restartTtls = false } = options;
+  const warnings = new Warnings({
+    client,
+    destinations,
+    tally,
+    isAdding: mode === 'add',
+    isValueAlone,
+    restartTtls,
+  });
   const importer = new Importer({
     bucket,
     skip: options.skip,
     concurrency: options.concurrency ?? (isBatched ? BATCH_CONCURRENCY_DEFAULT : CONCURRENCY_DEFAULT),
     batch: options.batch ?? 1,
+    restartTtls,
     inOrder: mode === 'replace',
     retryForMs: options.retryFor,
     send: destinations.send,

@@ -71,7 +71,10 @@ export class AtomicSender {
       if ((written.revision ?? 0n) < (record.atomic?.revision ?? 0n)) this.loweredRevisions++;
       return 'stored';
     }
-    if (written.code !== 'precondition_failed') return written;
+    // An earlier attempt of this run was carried out, when the value had more time left.
+    const isRepeat = written.code === 'idempotency_mismatch';
+    if (isRepeat && mode === 'replace') return 'stored';
+    if (!isRepeat && written.code !== 'precondition_failed') return written;
     if (await this.#holds(record, put)) return 'unchanged';
     return mode === 'ifAbsent' ? 'present' : exists();
   }

@@ -3,6 +3,7 @@ import { CircletError } from '@circlet/client/index.ts';
 import { codeOf } from '../support/client-results.ts';
 import { isInterruption, withRetry } from '../support/with-retry.ts';
 import { Batches, operationBytes, OPERATIONS_BYTES_MAX } from './batches.ts';
+import { unexpired } from './expiry.ts';
 import { RepeatCounter, idempotencyKey, identityOf, keyDigest } from './idempotency.ts';
 import { type AnyRecord, type ImportRecord, putsOf } from './read/record.ts';
 import type { Item, Send, SendResult } from './sender.ts';
@@ -19,6 +20,8 @@ export interface ImportOptions {
   readonly batch: number;
   /** Send the records of one key sequentially, in input order. */
   readonly inOrder?: boolean;
+  /** Count each exported TTL from now, even if the value has expired. */
+  readonly restartTtls?: boolean;
   readonly retryForMs: number;
   readonly send: Send;
   readonly tally: Tally;
@@ -199,8 +202,9 @@ export class Importer {
    * Sends the items once. Settles those with a final result, and returns the rest with their retryable
    * errors.
    */
-  async #attempt(items: readonly Item[]): Promise<Pending[]> {
-    const { tally, send } = this.#options;
+  async #attempt(unit: readonly Item[]): Promise<Pending[]> {
+    const { tally, send, restartTtls } = this.#options;
+    const items = restartTtls === true ? unit : this.#withoutExpired(unit);
     const startedMs = performance.now();
     const results = await resultsOf(send, items);
     const retryable: Pending[] = [];
@@ -232,6 +236,20 @@ export class Importer {
       tally.recordSuccess(this.#lastSuccessMs - startedMs);
     }
     return retryable;
+  }
+
+  /** Counts the values that have expired, and settles the records that have no others. */
+  #withoutExpired(items: readonly Item[]): Item[] {
+    const { tally } = this.#options;
+    const nowMs = Date.now();
+    return items.flatMap((item) => {
+      const rest = unexpired(item, nowMs);
+      tally.expiredValues += item.idempotencyKeys.length - (rest?.idempotencyKeys.length ?? 0);
+      if (rest !== undefined) return [rest];
+      tally.expired++;
+      this.#unsettled.delete(item.record.number);
+      return [];
+    });
   }
 
   #fail(record: ImportRecord, error: CircletError): void {

@@ -9,7 +9,7 @@ import { withOutcome } from '@circlet/client/errors.ts';
 import { SIBLING_ROUNDS_MAX } from '../support/client-results.ts';
 import { replacingKey } from './idempotency.ts';
 import { BatchReader } from './reads.ts';
-import { type ImportRecord, type Put, putsOf } from './read/record.ts';
+import { hasExpiry, type ImportRecord, type Put, putsOf } from './read/record.ts';
 import { expires, hidesSiblings, holdsAll, type TargetBucket } from './target.ts';
 import { orError, type Write, BatchWriter, type Written } from './writes.ts';
 
@@ -150,6 +150,22 @@ export class Sender {
       if (isOpen(write.job))
         await this.#put([mode === 'ifAbsent' && i === 0 ? { ...write, ifAbsent: true } : write]);
     }
+    for (const job of jobs) if (job.result === 'present' && hasExpiry(job.record)) await this.#resume(job);
+  }
+
+  /** With a TTL that has shrunk, the condition does fail on an earlier attempt. This stores what that one left undone. */
+  async #resume(job: Job): Promise<void> {
+    const { record } = job;
+    const { siblings = [] } = (await this.#readIfAllowed(job)) ?? {};
+    const puts = putsOf(record);
+    const held = siblings.filter(({ deleted }) => !deleted).length;
+    if (held === 0 || held > puts.length || !holdsAll(siblings, puts.slice(0, held))) return;
+    if (siblings.length >= puts.length + (record.exported?.deletes ?? 0)) {
+      if (held === puts.length) job.result = 'unchanged';
+      return;
+    }
+    delete job.result;
+    for (const write of writesOf(job).slice(held)) if (isOpen(job)) await this.#put([write]);
   }
 
   async #put(writes: readonly JobWrite[]): Promise<void> {
@@ -200,12 +216,18 @@ export class Sender {
     }
   }
 
+  async #readIfAllowed({ record }: Job): Promise<ReadResult | undefined> {
+    const found = this.#mayRead ? await orError(this.#reads.get(record.key)) : undefined;
+    if (!(found instanceof CircletError)) return found;
+    if (found.status !== 403) throw withOutcome(found, 'unknown');
+    this.#mayRead = false;
+    return undefined;
+  }
+
   async #readBack(job: Job, bucket: BucketProperties, startedMs: number): Promise<void> {
-    const found = this.#mayRead ? await orError(this.#reads.get(job.record.key)) : undefined;
-    if (found instanceof CircletError && found.status !== 403) throw withOutcome(found, 'unknown');
-    if (found === undefined || found instanceof CircletError) {
-      this.#mayRead = false;
-      job.result = job.isRepeat === true ? superseded() : 'unchecked';
+    const found = await this.#readIfAllowed(job);
+    if (found === undefined) {
+      job.result = job.isRepeat === true && !hasExpiry(job.record) ? superseded() : 'unchecked';
       return;
     }
     // A value with a short TTL may have expired since this very attempt stored it.
@@ -263,7 +285,7 @@ function withReplacingKey(write: Write): Write {
   return { ...write, idempotencyKey: replacingKey(write.idempotencyKey, write.context ?? '') };
 }
 
-/** The idempotency key was used by a write that has been replaced since, or by one with another context. */
+/** The idempotency key was used by a write that has been replaced since, or by one with another context or TTL. */
 function isSpent(written: Written | undefined): boolean {
   return written instanceof CircletError
     ? written.code === 'idempotency_mismatch'

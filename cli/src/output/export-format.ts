@@ -48,8 +48,9 @@ export function onOneLine(json: string): string {
   return json.trim().replaceAll(/[\r\n][ \t\r\n]*/g, '');
 }
 
-function ttlField({ ttlSeconds }: Sibling): string {
-  return ttlSeconds === undefined ? '' : `"ttlSeconds":${ttlSeconds},`;
+function ttlField({ ttlSeconds, expiresAt }: Sibling): string {
+  if (ttlSeconds === undefined) return '';
+  return `"ttlSeconds":${ttlSeconds},${expiresAt === undefined ? '' : `"expiresAt":${JSON.stringify(expiresAt)},`}`;
 }
 
 function contentFields({ contentType, meta, deleted, value }: Sibling): string {

@@ -3,7 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
 import type { KeyPage, Sibling as ClientSibling } from '@circlet/client/index.ts';
-import { type Body, decodeBody } from '@circlet/coordinator/core/request/body.ts';
+import { isListed } from '@circlet/client/names.ts';
+import { decodeBody } from '@circlet/coordinator/core/request/body.ts';
 import {
   decodeRegistry,
   EMPTY_REGISTRY,
@@ -13,11 +14,12 @@ import {
   type Registry,
 } from '@circlet/coordinator/service/buckets/registry.ts';
 import { REGISTRY_KEY } from '@circlet/coordinator/service/buckets/stored-registry.ts';
+import type { Part } from '@circlet/coordinator/service/part.ts';
 import { partOf } from '@circlet/coordinator/service/representation.ts';
 import { atomicKey, isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { hasExpired, registerOf, valueOf } from '@circlet/shared/atomic/register.ts';
 import { revisionNumber } from '@circlet/shared/atomic/revision.ts';
-import { asOf, isExpired } from '@circlet/shared/causality/expiry.ts';
+import { asOf, isExpired, secondsLeft } from '@circlet/shared/causality/expiry.ts';
 import { emptyState, type KeyState, liveSiblings } from '@circlet/shared/causality/key-state.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import { keyAfter, prefixEnd } from '@circlet/shared/protocol/listing.ts';
@@ -26,16 +28,22 @@ import { filledStore } from '@circlet/storage/backup/restore-backup.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import { decodeRow, stateOf } from '@circlet/storage/core/store/row.ts';
 import type { Locator, Store } from '@circlet/storage/core/store/store.ts';
+import { isOutOfSpace } from '@circlet/storage/sqlite/disk-space.ts';
+import { EXIT } from '../../output/exit-codes.ts';
+import { Failure, fileFailure } from '../../output/failure.ts';
 import { sayWarning } from '../../output/terminal.ts';
 import type { Catalog } from '../../support/catalog.ts';
 import { backupAt, withProgress } from './inspect.ts';
 
 type KeyedObject = Pick<KeyPage['objects'][number], 'key' | 'siblings' | 'omitted' | 'revision'>;
+type Shown = Pick<KeyedObject, 'siblings' | 'revision'>;
 
 export interface BackedUpBuckets {
   catalog(): Catalog;
-  /** Returns the keys of one kind as a read would show them now, in the order of a listing. */
+  /** Returns the keys of one kind as a read would show them, in the order of a listing. */
   objects(bucket: string, isAtomic: boolean): Iterable<KeyedObject>;
+  /** Counts the values that `objects` has left out although they were live when the backup began. */
+  expired(): number;
 }
 
 /**
@@ -46,6 +54,7 @@ export async function openBuckets(
   location: string,
   only: string | undefined,
   prefix: string,
+  isAsOfBackup: boolean,
 ): Promise<BackedUpBuckets> {
   const { kind, parts } = await backupAt(location);
   if (kind === 'node')
@@ -58,17 +67,22 @@ export async function openBuckets(
   const includes = ({ key }: Locator): boolean =>
     wanted?.some((start) => Buffer.compare(key.subarray(0, start.length), start) === 0) ?? true;
 
-  const folder = mkdtempSync(join(tmpdir(), 'circlet-export-'));
+  const folder = scratchFolder();
   // The store lasts as long as the command, however that ends.
   process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
   // Nothing compares this store's digests, so it needs no secret.
   const clusterKey = sipKey(new Uint8Array(16));
   const store = await withProgress(parts, (progress) =>
-    filledStore(join(folder, 'store'), { parts, clusterKey, includes, progress }),
+    filledStore(join(folder, 'store'), { parts, clusterKey, includes, progress }).catch((error: unknown) => {
+      throw isScratchFault(error) ? scratchFailure(error) : error;
+    }),
   );
   const generation = Buffer.from(parts[0]?.manifest.partOf?.generation ?? '', 'hex').toString('latin1');
   const registry = registryIn(store);
+  const begunMs = Math.min(...parts.map(({ manifest }) => Date.parse(manifest.begun)));
+  let expired = 0;
   return {
+    expired: () => expired,
     catalog: () => ({
       withData: bucketsIn(store),
       withProperties: [...registry.values()]
@@ -78,13 +92,43 @@ export async function openBuckets(
     *objects(bucket, isAtomic) {
       const isLww = registry.get(bucket)?.properties['reconcile'] === LAST_WRITE_WINS;
       for (const at of keysFrom(store, startOf(bucket, isAtomic))) {
+        const key = Buffer.from(splitKey(at.key).key).toString();
+        if (!isListed(key, { atomic: isAtomic, prefix })) continue;
         const state = stateAt(store, at);
-        const shown = isAtomic ? atomicValueOf(state, generation) : { siblings: siblingsOf(state, isLww) };
-        if (shown.siblings.some(({ deleted }) => !deleted))
-          yield { key: Buffer.from(splitKey(at.key).key).toString(), omitted: 0, ...shown };
+        const shownAt = (atMs: number): Shown =>
+          isAtomic ? atomicValueOf(state, generation, atMs) : { siblings: siblingsOf(state, isLww, atMs) };
+        const backedUp = shownAt(begunMs);
+        const shown = isAsOfBackup ? backedUp : shownAt(Math.max(begunMs, Date.now()));
+        expired += valuesIn(backedUp) - valuesIn(shown);
+        if (valuesIn(shown) > 0) yield { key, omitted: 0, ...shown };
       }
     },
   };
+}
+
+function valuesIn({ siblings }: Shown): number {
+  return siblings.filter(({ deleted }) => !deleted).length;
+}
+
+function scratchFolder(): string {
+  try {
+    return mkdtempSync(join(tmpdir(), 'circlet-export-'));
+  } catch (error) {
+    throw scratchFailure(error);
+  }
+}
+
+/** Only SQLite's errors have an `errcode`, and reading a backup uses neither SQLite nor space. */
+function isScratchFault(error: unknown): boolean {
+  return error instanceof Error && ('errcode' in error || isOutOfSpace(error) || isScratchFault(error.cause));
+}
+
+function scratchFailure(error: unknown): Failure {
+  const { message } = fileFailure(`write the export's temporary store in ${tmpdir()}`, error);
+  return new Failure(
+    `${message} Set TMPDIR to a writable directory with room for three times the exported data.`,
+    EXIT.failure,
+  );
 }
 
 /** Jumps from the first key of each bucket to the next bucket. */
@@ -124,30 +168,42 @@ function registryIn(store: Store): Registry {
 }
 
 /** In an `lww` bucket, writes of the same millisecond all stay, because only the cluster's secret decides between them. */
-function siblingsOf(state: KeyState, isLww: boolean): readonly ClientSibling[] {
-  const nowMs = Date.now();
+function siblingsOf(state: KeyState, isLww: boolean, nowMs: number): readonly ClientSibling[] {
   const { siblings } = asOf(state, nowMs);
   const latestMs = Math.max(...siblings.map(({ writtenAtMs }) => writtenAtMs));
   return siblings
     .filter((sibling) => !isExpired(sibling, nowMs) && (!isLww || sibling.writtenAtMs === latestMs))
     .map((sibling) => partOf(sibling, '', nowMs))
-    .map((part) => clientSibling(part, part.deleted, part.ttlSeconds));
+    .map((part) => clientSibling(part, nowMs));
 }
 
-function atomicValueOf(state: KeyState, generation: string): Pick<KeyedObject, 'siblings' | 'revision'> {
-  const nowMs = Date.now();
+function atomicValueOf(state: KeyState, generation: string, nowMs: number): Shown {
   const value = valueOf(registerOf(state, generation));
   const { content } = value;
   if (content === undefined || hasExpired(value, nowMs)) return { siblings: [] };
-  const ttlSeconds = content.expiresAtMs && Math.ceil((content.expiresAtMs - nowMs) / 1000);
   return {
-    siblings: [clientSibling(decodeBody(content.body), false, ttlSeconds)],
+    siblings: [clientSibling({ ...content, ...decodeBody(content.body), deleted: false }, nowMs)],
     revision: revisionNumber(value.revision),
   };
 }
 
-function clientSibling(body: Body, deleted: boolean, ttlSeconds: number | undefined): ClientSibling {
-  const { contentType, value } = body;
-  const meta = Object.fromEntries(body.meta);
-  return { contentType, value, meta, deleted, ttlSeconds, etag: undefined, lastModified: undefined };
+function clientSibling(part: Omit<Part, 'etag'>, nowMs: number): ClientSibling {
+  const { contentType, value, deleted, writtenAtMs, expiresAtMs } = part;
+  const meta = Object.fromEntries(part.meta);
+  // A value that was written during the backup has no more time left than its TTL.
+  const ttlSeconds = secondsLeft(
+    expiresAtMs,
+    writtenAtMs < (expiresAtMs ?? 0) ? Math.max(nowMs, writtenAtMs) : nowMs,
+  );
+  const expiresAt = expiresAtMs === undefined ? undefined : new Date(expiresAtMs).toISOString();
+  return {
+    contentType,
+    value,
+    meta,
+    deleted,
+    ttlSeconds,
+    expiresAt,
+    etag: undefined,
+    lastModified: undefined,
+  };
 }

@@ -24,7 +24,7 @@ export interface PropertiesLine {
   readonly properties: Fields;
 }
 
-const VALUE_FIELDS = ['contentType', 'meta', 'ttlSeconds', 'value', 'valueText', 'valueBase64'];
+const VALUE_FIELDS = ['contentType', 'meta', 'ttlSeconds', 'expiresAt', 'value', 'valueText', 'valueBase64'];
 const SINGLE_FIELDS = ['bucket', 'key', ...VALUE_FIELDS];
 const ATOMIC_FIELDS = ['bucket', 'atomicKey', 'revision', ...VALUE_FIELDS];
 const SIBLINGS_FIELDS = ['bucket', 'key', 'siblings'];
@@ -152,7 +152,7 @@ const HEADER_TEXT = /^(?![ \t])[\t\x20-\x7e\x80-\xff]*(?<![ \t])$/;
 
 /** The server would refuse a value beyond its limits too, but as an invalid parameter, which ends the whole import. */
 function putOf(fields: Fields, text: string): Put {
-  const { contentType, meta = {}, ttlSeconds } = fields;
+  const { contentType, meta = {}, ttlSeconds, expiresAt } = fields;
   if (!isHeaderText(contentType) || contentType === '' || contentType.length > CONTENT_TYPE_BYTES_MAX)
     throw new Malformed(`"contentType" is not 1 to ${CONTENT_TYPE_BYTES_MAX} characters that fit a header`);
   if (!isMeta(meta))
@@ -161,7 +161,21 @@ function putOf(fields: Fields, text: string): Put {
     throw new Malformed('"ttlSeconds" is not a whole number above 0');
   // 0 overrides the bucket's default. A clock that runs behind can report more time left than a put may ask for.
   const ttl = Math.min(Number(ttlSeconds ?? 0), TTL_SECONDS_MAX);
-  return { value: bytesOf(fields, text, contentType), contentType, meta, ttlSeconds: ttl };
+  return {
+    value: bytesOf(fields, text, contentType),
+    contentType,
+    meta,
+    ttlSeconds: ttl,
+    expiresAtMs: instantOf(expiresAt),
+  };
+}
+
+function instantOf(expiresAt: unknown): number | undefined {
+  if (expiresAt === undefined) return undefined;
+  const hasZone = typeof expiresAt === 'string' && /^[\d-]{10}T[\d:.]+(Z|[+-]\d\d:\d\d)$/.test(expiresAt);
+  const atMs = hasZone ? Date.parse(expiresAt) : Number.NaN;
+  if (Number.isNaN(atMs)) throw new Malformed('"expiresAt" is not a time such as 2026-12-17T06:00:00Z');
+  return atMs;
 }
 
 function isHeaderText(text: unknown): text is string {

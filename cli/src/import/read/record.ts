@@ -27,6 +27,8 @@ export interface Put {
   readonly meta?: Readonly<Record<string, string>>;
   /** 0 for no expiry. Undefined uses the bucket's TTL. */
   readonly ttlSeconds?: number;
+  /** When an exported value expires. */
+  readonly expiresAtMs?: number | undefined;
 }
 
 export function putsOf(record: ImportRecord): readonly Put[] {
@@ -36,6 +38,11 @@ export function putsOf(record: ImportRecord): readonly Put[] {
 /** Returns whether the record is a key that was exported with several siblings. */
 export function hasSiblings({ exported }: ImportRecord): boolean {
   return exported !== undefined && exported.puts.length + exported.deletes > 1;
+}
+
+/** Such a record's TTL shrinks between attempts, so the cluster takes a repeat for a reuse of its idempotency key. */
+export function hasExpiry({ exported }: ImportRecord): boolean {
+  return exported?.puts.some(({ expiresAtMs }) => expiresAtMs !== undefined) ?? false;
 }
 
 /** Makes a record that of an atomic key, as `--atomic` does. */

@@ -17,6 +17,8 @@ export interface Report {
   readonly unchanged: number;
   /** Keys that `--if-absent` skipped. Null without that option, because nothing was checked. */
   readonly alreadyThere: number | null;
+  readonly expired: number;
+  readonly expiredValues: number;
   readonly failed: number;
   readonly skipped: number;
   readonly unsettled: number;
@@ -56,6 +58,8 @@ export function reportOf(facts: {
     stored: tally.stored,
     unchanged: tally.unchanged,
     alreadyThere: facts.ifAbsent ? tally.present : null,
+    expired: tally.expired,
+    expiredValues: tally.expiredValues,
     failed: tally.failed,
     skipped: tally.skipped,
     unsettled: facts.unsettled,
@@ -88,6 +92,7 @@ export function formatReport(report: Report, mode: Mode = {}): string {
     ['already there', alreadyThere(report, mode)],
     ['failed', formatCount(report.failed) + listed(report.failures)],
   ];
+  if (report.expired > 0) rows.push(['expired', `${formatCount(report.expired)} left out`]);
   if (report.skipped > 0) rows.push(['skipped', formatCount(report.skipped)]);
   if (report.unsettled > 0)
     rows.push([

@@ -14,6 +14,10 @@ export class Tally {
   unchecked = 0;
   /** Records that `--if-absent` skipped because their key had a value from another write. */
   present = 0;
+  /** Records that were left out because all their values had expired. */
+  expired = 0;
+  /** Their values, and the expired siblings of other records. */
+  expiredValues = 0;
   failed = 0;
   /** Failed records whose error may pass, so that another run can store them as they are. */
   retryable = 0;
@@ -34,7 +38,7 @@ export class Tally {
   readonly latency = createHistogram({ highest: 10 * 60_000_000, figures: 3 });
 
   get settled(): number {
-    return this.skipped + this.stored + this.present + this.failed;
+    return this.skipped + this.stored + this.present + this.expired + this.failed;
   }
 
   recordSuccess(latencyMs: number): void {

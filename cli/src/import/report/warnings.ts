@@ -3,7 +3,7 @@ import { reasonOf } from '../../output/failure.ts';
 import { formatCount, plural } from '../../output/human.ts';
 import type { Destination, Destinations } from '../destinations.ts';
 import { lostWithValueAlone } from '../read/export-line.ts';
-import { type AnyRecord, hasSiblings, type ImportRecord } from '../read/record.ts';
+import { type AnyRecord, hasSiblings, type ImportRecord, putsOf } from '../read/record.ts';
 import { Sample } from '../read/sample.ts';
 import type { Tally } from './tally.ts';
 import { hidesSiblings } from '../target.ts';
@@ -16,6 +16,7 @@ export interface WarningsOptions {
   readonly isAdding: boolean;
   /** `--key key --value value`, which is how earlier releases read an export. */
   readonly isValueAlone: boolean;
+  readonly restartTtls: boolean;
 }
 
 /** Finds what an import did that its user may not expect, though every record was stored. */
@@ -24,6 +25,7 @@ export class Warnings {
   readonly #sample = new Sample();
   readonly #lost = new Map<string, number>();
   readonly #withSiblings = new Map<Destination, number>();
+  #withTtlAlone = 0;
 
   constructor(options: WarningsOptions) {
     this.#options = options;
@@ -34,6 +36,8 @@ export class Warnings {
     if (this.#options.isAdding && record.atomic === undefined) this.#sample.add(destination.bucket, record);
     if (hasSiblings(record))
       this.#withSiblings.set(destination, (this.#withSiblings.get(destination) ?? 0) + 1);
+    for (const { ttlSeconds = 0, expiresAtMs } of putsOf(record))
+      if (ttlSeconds > 0 && expiresAtMs === undefined) this.#withTtlAlone++;
     this.#countLost(record);
   }
 
@@ -49,7 +53,7 @@ export class Warnings {
 
   /** Only an import that has finished spends a request on reading a sample of its keys. */
   async all(isFinished: boolean, hasProperties: boolean): Promise<string[]> {
-    const { tally } = this.#options;
+    const { tally, restartTtls } = this.#options;
     const destinations = this.#options.destinations.all;
     const buckets = destinations.length > 1 ? 'their buckets' : destinations[0]?.bucket;
     const loweredRevisions = destinations.reduce((sum, { atomic }) => sum + atomic.loweredRevisions, 0);
@@ -69,6 +73,11 @@ export class Warnings {
         `--skip skipped all ${plural(tally.read, 'record')}, so nothing was imported.`,
       lost.length > 0 &&
         `this is an export, and --key key --value value drops its ${lost.join(', ')}. Leave out both options to import all of it.`,
+      tally.expiredValues > 0 &&
+        `left out ${plural(tally.expiredValues, 'value that has', 'values that have')} expired. --restart-ttls stores every value with the time that it had left in the export.`,
+      this.#withTtlAlone > 0 &&
+        !restartTtls &&
+        `the TTL of ${plural(this.#withTtlAlone, 'value')} began again, because the export has no "expiresAt". A value that has expired since the export is valid again.`,
       ...hidden,
       isFinished && (await this.#newSiblings()),
       tally.unchecked > 0 &&
