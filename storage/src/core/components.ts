@@ -10,8 +10,10 @@ import { BackupBarrier } from './backup/backup-barrier.ts';
 import { ChangeFeed, type ChangeFeedOptions } from './changes/change-feed.ts';
 import { Bootstrap, type BootstrapOptions } from './cluster/bootstrap.ts';
 import { Coordinators } from './cluster/coordinators.ts';
+import { DiskMarks } from './cluster/disk-marks.ts';
 import { Gossip } from './cluster/gossip.ts';
 import { MajorityLossAlarm } from './cluster/majority-loss-alarm.ts';
+import { MarkWait } from './cluster/mark-wait.ts';
 import { Readiness } from './cluster/readiness.ts';
 import { SplitBrainGuard } from './cluster/split-brain-guard.ts';
 import { TopologyExchange } from './cluster/topology-exchange.ts';
@@ -47,7 +49,7 @@ export interface NodeOptions
   readonly version: string;
   /** Returns the free space on the store's volume, if it has one. */
   readonly freeBytes?: () => number | undefined;
-  /** How long the node waits to hear from a peer before it becomes ready anyway; see {@link Readiness}. */
+  /** How long the node waits to hear from its peers before it becomes ready anyway; see {@link Readiness}. */
   readonly peerWaitMs?: number | undefined;
 }
 
@@ -69,6 +71,8 @@ export class Components {
   readonly replicas: Replicas;
   readonly changes: ChangeFeed;
   readonly majorityLoss: MajorityLossAlarm;
+  readonly markWait: MarkWait;
+  readonly diskMarks: DiskMarks;
   readonly requests: ReplicaRequests;
   readonly handoff: HintExchange;
   readonly hintDiscard: HintDiscard;
@@ -100,10 +104,14 @@ export class Components {
     const discardRandom = new Prng(seed ^ 0x1055).next;
     const changeRandom = new Prng(seed ^ 0x5ccede).next;
 
-    this.gossip = new Gossip(name, random, (peer) => this.handoff.offer(step, peer));
+    this.gossip = new Gossip(name, random, (peer) => {
+      this.diskMarks.onPeerAlive(step, peer);
+      this.handoff.offer(step, peer);
+    });
     this.bootstrap = new Bootstrap(options);
     this.splitBrain = new SplitBrainGuard(name);
-    this.readiness = new Readiness(step, name, this.splitBrain, options.peerWaitMs);
+    this.markWait = new MarkWait(options.peerWaitMs);
+    this.readiness = new Readiness(step, name, this.splitBrain, this.markWait, options.peerWaitMs);
     const isBlank = () => !this.isMember && (isEmpty(store) || RestoredRows.areIn(store, false));
     this.topologies = new TopologyExchange(options, this.splitBrain, isBlank, this.readiness, (topology) => {
       // A full disk cannot store the topology. Peers send it again later.
@@ -117,6 +125,7 @@ export class Components {
     const pruner = (this.pruner = new Pruner(store, options.receiptMs));
     const replicas = (this.replicas = new Replicas(options, pruner, this.changes));
     this.majorityLoss = new MajorityLossAlarm(name, store, replicas);
+    this.diskMarks = new DiskMarks(options, replicas, this.gossip, this.markWait);
     this.handoff = new HintExchange(store, replicas, Math.floor(random() * 2 ** 40));
     this.hintDiscard = new HintDiscard(store, Math.floor(discardRandom() * 2 ** 40));
     this.requests = new ReplicaRequests(options, replicas, this.handoff, this.topologies, this.readiness);
@@ -198,6 +207,7 @@ export class Components {
     this.readiness.setOpen(!this.hasOutdatedRows);
     this.splitBrain.adopt(ring, isMember, step);
     this.topologies.adopt(ring, isMember);
+    this.diskMarks.adopt(ring, isMember);
 
     // The host stamps all later frames with this epoch, so it precedes everything that gossip and readiness send.
     step.effects.push({ kind: 'epoch', epoch, topology: ring.digest });
@@ -214,6 +224,11 @@ export class Components {
       members.map((member) => member.name).filter((each) => each !== name || isMember),
     );
     this.readiness.adopt(ring, isMember);
+    this.pollMarks();
+  }
+
+  pollMarks(): void {
+    if (this.readiness.isConnected) this.diskMarks.poll(this.step);
   }
 
   startDrain(): void {

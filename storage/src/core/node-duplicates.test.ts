@@ -80,7 +80,7 @@ class HostedPod {
       },
     });
     must(this.listener, 'the host listens').connected(true);
-    this.pass(3000);
+    this.pass(6000);
   }
 
   /** Builds a frame from a coordinator to this boot. Delivering the same frame again is a duplicate. */

@@ -334,7 +334,7 @@ describe('two processes under one name', () => {
     const net = readyNet(TOPOLOGY);
     net.fromCoordinator(net.pod('a'), HEARTBEAT);
     net.handle(net.pod('a'), { kind: 'bus', up: true });
-    start(net, 'a');
+    net.start('a', { store: net.pod('a').store });
     net.run(3000);
     expect(net.logs.filter(({ level }) => level === 'alarm')).toEqual([]);
     expect(isReady(net.pod('a'))).toBe(true);

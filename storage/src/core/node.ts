@@ -53,7 +53,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
   }
 
   handle(event: StorageEvent, now: Now): readonly StorageEffect[] {
-    const { gossip, antiEntropy, readiness, coordinators } = this.components;
+    const { gossip, antiEntropy, readiness, coordinators, diskMarks, markWait } = this.components;
     this.now = now;
     this.effects = [];
     if (event.kind !== 'message') this.countedEvents++;
@@ -71,11 +71,14 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
         if (event.to.role !== 'storage') break;
         gossip.unreachable(this, event.to.name);
         antiEntropy.onUnreachable(event.to.name);
+        markWait.settle(event.to.name);
+        readiness.logIfChanged();
         break;
       case 'bus':
         readiness.bus(event.up);
         this.pollFounders();
         readiness.probeSelf();
+        this.components.pollMarks();
         break;
       case 'rerouted':
         coordinators.announceReroute(this);
@@ -87,6 +90,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
         this.effects.push(send(event.to, { kind: 'backupListResponse', ...event.response }));
         break;
       case 'stop':
+        diskMarks.flush(this);
         antiEntropy.save();
         break;
     }
@@ -129,8 +133,9 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
   }
 
   private start(): void {
-    const { store, replicas, bootstrap, reaper, options } = this.components;
-    if (replicas.mayHaveLostCommits) this.effects.push(log('alarm', 'log_cut_short'));
+    const { store, diskMarks, bootstrap, reaper, options } = this.components;
+    if (store.mayHaveLostCommits) this.effects.push(log('alarm', 'log_cut_short'));
+    diskMarks.start(this);
     const stored = store.readMeta('topology');
     if (stored === undefined) {
       this.effects.push({ kind: 'epoch', epoch: 0, topology: NO_TOPOLOGY });
@@ -138,7 +143,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
       this.effects.push(after(FOUNDING_RETRY_MS, { kind: 'founding' }));
     } else {
       const ring = new Ring(decodeTopology(stored), options.clusterKey);
-      if (replicas.mayHaveLostCommits) reaper.checkAfterWalLoss(ring);
+      if (store.mayHaveLostCommits) reaper.checkAfterWalLoss(ring);
       this.components.activate(ring, 'stored');
     }
     this.effects.push(after(TICK_MS, { kind: 'tick' }));
@@ -180,6 +185,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
         this.effects.push(after(FOUNDING_RETRY_MS, { kind: 'founding' }));
         break;
       case 'readiness':
+        this.components.pollMarks();
         readiness.check();
         break;
       case 'tick':
@@ -212,6 +218,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
     this.components.changes.tick(this);
     if (!splitBrain.isConflicted) this.tickTopology();
     backupBarrier.tick(this);
+    this.components.diskMarks.flush(this);
   }
 
   /** Each stage can adopt a topology, so the next must read `ring` and `reconfiguration` again. */

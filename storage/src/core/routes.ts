@@ -3,6 +3,7 @@ import type { Message, MessageKind, MessageOf, ReplicaRequest } from '@circlet/s
 import type { PaxosMessage } from '@circlet/shared/protocol/paxos.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
 import type { AntiEntropyMessage } from './anti-entropy/anti-entropy.ts';
+import { MARK_HEARTBEAT_ID } from './cluster/disk-marks.ts';
 import type { Components } from './components.ts';
 import { log, send, type Step } from './effects.ts';
 import type { HintMessage } from './hints/hint-exchange.ts';
@@ -37,7 +38,7 @@ const ready: Precondition = (node) => node.readiness.ready;
 const member: Precondition = (node) => node.isMember;
 const senderIsMember: Precondition = (node, _step, from) => node.ring?.member(from.name) !== undefined;
 const rowsAreCurrent: Precondition = (node) => !node.hasOutdatedRows;
-/** A grant counts the bytes that one boot has pushed, and means nothing to the next. */
+/** A grant counts the bytes that one boot has pushed, and a mark is of the disk that one boot has named. */
 const forThisBoot: Precondition = (node, _step, from) => from.toBoot === node.options.boot;
 /** A hint that a cluster backup has not copied yet stays, and is delivered again later (rule 32). */
 const mayDeleteHints: Precondition = (node) => !node.backupBarrier.isHoldingHints;
@@ -161,7 +162,12 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   heartbeatAck: {
     from: 'storage',
     requires: [],
-    handle: (node, step, from) => {
+    handle: (node, step, from, { id }) => {
+      if (id === MARK_HEARTBEAT_ID && forThisBoot(node, step, from)) {
+        node.markWait.settle(from.name);
+        node.readiness.logIfChanged();
+        return;
+      }
       node.drain.onHeartbeatAck(from.name, from.topology, node.ring);
       if (checkOwnName(node, step, from) && from.boot === node.options.boot)
         node.readiness.onSelfHeartbeatAck();
@@ -217,8 +223,19 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     requires: [peer, member, noSplitBrain, rowsAreCurrent],
     handle: (node, step, from, message) => node.refillClient.onResponse(step, from, message),
   },
-  diskMark: undefined,
-  diskMarkAck: undefined,
+  diskMark: {
+    from: 'storage',
+    requires: [otherNode],
+    handle: (node, step, from, message) => node.diskMarks.onMark(step, from, message),
+  },
+  diskMarkAck: {
+    from: 'storage',
+    requires: [otherNode, forThisBoot, member, senderIsMember],
+    handle: (node, step, from, message) => {
+      node.diskMarks.onAck(step, from, message);
+      node.readiness.logIfChanged();
+    },
+  },
   walTruncated: {
     from: 'storage',
     requires: [peer, member, senderIsMember],

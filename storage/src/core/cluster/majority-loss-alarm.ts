@@ -16,7 +16,7 @@ const RECORD = 'majority_loss';
  * A replaced, quarantined or restored disk is `refilling` in the topology, and each new topology restarts the
  * fetch, so every member sees those losses overlap. A truncated WAL is in no topology. Its node announces it,
  * and a node that is fetching remembers the announcement until it is done, because it may have fetched from the
- * sender before the sender recovered.
+ * sender before the sender recovered. A disk that was found to be an older copy counts as a truncated WAL.
  */
 export class MajorityLossAlarm {
   private readonly name: string;

@@ -1,5 +1,6 @@
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { after, log, send, type Step } from '../effects.ts';
+import type { MarkWait } from './mark-wait.ts';
 import type { SplitBrainGuard } from './split-brain-guard.ts';
 
 const PROBE_RETRY_MS = 100;
@@ -11,6 +12,8 @@ const PEER_WAIT_MS = 2_000;
  * ({@link SplitBrainGuard}), and be reachable through the bus.
  *
  *    connected --own heartbeat came back through the bus--> self-reachable --message from a peer, or 2 s passed--> reachable
+ *
+ * A starting node also waits for its peers to tell it whether its disk is an older copy ({@link MarkWait}).
  */
 export class Readiness {
   isConnected = false;
@@ -18,6 +21,7 @@ export class Readiness {
   private readonly step: Step;
   private readonly self: string;
   private readonly guard: SplitBrainGuard;
+  private readonly markWait: MarkWait;
   private readonly peerWaitMs: number;
   private ring: Ring | undefined;
   private isMember = false;
@@ -27,11 +31,18 @@ export class Readiness {
   private isOpen = true;
   private wasReady = false;
 
-  constructor(step: Step, self: string, guard: SplitBrainGuard, peerWaitMs = PEER_WAIT_MS) {
+  constructor(
+    step: Step,
+    self: string,
+    guard: SplitBrainGuard,
+    markWait: MarkWait,
+    peerWaitMs = PEER_WAIT_MS,
+  ) {
     this.peerWaitMs = peerWaitMs;
     this.step = step;
     this.self = self;
     this.guard = guard;
+    this.markWait = markWait;
   }
 
   get ready(): boolean {
@@ -60,7 +71,7 @@ export class Readiness {
   }
 
   private get isReachable(): boolean {
-    if (this.selfAckMs === undefined) return false;
+    if (this.selfAckMs === undefined || (this.isMember && !this.markWait.isOver)) return false;
     const isAlone = this.ring?.topology.members.length === 1;
     return isAlone || this.hasPeerMessage || this.step.now.monoMs - this.selfAckMs >= this.peerWaitMs;
   }

@@ -175,7 +175,7 @@ export class Replicas {
     return since?.monoMs;
   }
 
-  /** Records that the commits lost with the WAL have been recovered from peers. */
+  /** Records that the commits lost with the WAL, or with an older copy of the disk, have been recovered from peers. */
   markRecovered(): void {
     this.mutations++;
     // After this commit, only the record of the stamps shows that positions from before the loss are outdated.

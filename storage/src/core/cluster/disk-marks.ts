@@ -1,0 +1,177 @@
+import type { Mark } from '@circlet/shared/protocol/disk-mark.ts';
+import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
+import type { MessageOf } from '@circlet/shared/protocol/message.ts';
+import type { Ring } from '@circlet/shared/ring/topology.ts';
+import { log, send, type Step, toPeer } from '../effects.ts';
+import type { Replicas } from '../replica/replicas.ts';
+import type { Store } from '../store/store.ts';
+import {
+  afterLoss,
+  isSameMark,
+  lacks,
+  type PeerMark,
+  readHistory,
+  supersedes,
+  withNextMark,
+  writeHistory,
+} from './disk-history.ts';
+import type { Gossip } from './gossip.ts';
+import type { MarkWait } from './mark-wait.ts';
+
+/** The `id` of the heartbeat that follows a `diskMark`. A peer that answers only this is of a release without marks. */
+export const MARK_HEARTBEAT_ID = 2;
+
+interface DiskMarksOptions {
+  readonly name: string;
+  readonly boot: string;
+  readonly store: Store;
+}
+
+/**
+ * Detects that this node's disk is an older copy of itself, such as a volume snapshot (rule 39).
+ *
+ * After each second in which it has written, a node commits a new mark and sends it to the other members, which
+ * keep it. The host sends nothing before the sync, so a disk that lacks a mark which a peer has kept has lost
+ * commits. Its node then recovers as it does from a truncated WAL.
+ */
+export class DiskMarks {
+  private readonly options: DiskMarksOptions;
+  private readonly replicas: Replicas;
+  private readonly gossip: Gossip;
+  private readonly wait: MarkWait;
+  private readonly peerMarks: Map<string, PeerMark>;
+  /** The mark of this disk that each peer has last reported, and the boot of the peer that did. */
+  private readonly reports = new Map<string, { readonly boot: string; readonly mark: Mark | undefined }>();
+  private own: readonly Mark[];
+  private isOlderCopy: boolean;
+  /** The mark to send. One of an earlier boot may never have been synced, so it is not sent. */
+  private committed: Mark | undefined;
+  /** `replicas.mutations` at the last mark. Every boot writes one, for the last writes of the boot before. */
+  private markedMutations: number | undefined;
+  private isSaved = true;
+  /** Undefined while this node is not a member. */
+  private ring: Ring | undefined;
+
+  constructor(options: DiskMarksOptions, replicas: Replicas, gossip: Gossip, wait: MarkWait) {
+    this.options = options;
+    this.replicas = replicas;
+    this.gossip = gossip;
+    this.wait = wait;
+    const { own, isOlderCopy, peers } = readHistory(options.store);
+    this.own = own;
+    this.isOlderCopy = isOlderCopy;
+    this.peerMarks = new Map(peers.map((each) => [each.name, each]));
+  }
+
+  /** Resumes a recovery that an earlier boot has not finished. */
+  start(step: Step): void {
+    if (!this.isOlderCopy) return;
+    this.replicas.mayHaveLostCommits = true;
+    step.effects.push(log('alarm', 'disk_rolled_back'));
+  }
+
+  adopt(ring: Ring, isMember: boolean): void {
+    this.ring = isMember ? ring : undefined;
+    for (const { name, disk } of this.peerMarks.values())
+      if (ring.member(name)?.disk !== disk) this.peerMarks.delete(name);
+    if (isMember) this.wait.expect(this.peers);
+  }
+
+  /** Asks the peers for which a starting node still waits. */
+  poll(step: Step): void {
+    const sentMs = Math.floor(step.now.monoMs);
+    for (const peer of this.downPeers) this.wait.settle(peer);
+    for (const peer of this.wait.nextRound(step.now.monoMs)) {
+      this.offer(step, peer);
+      step.effects.push(toPeer(peer, { kind: 'heartbeat', id: MARK_HEARTBEAT_ID, sentMs }));
+    }
+  }
+
+  /** Runs once a second, and at a clean stop. In an idle cluster it neither writes nor sends. */
+  flush(step: Step): void {
+    const { replicas, options, peers } = this;
+    if (this.isOlderCopy && !replicas.mayHaveLostCommits) {
+      this.isOlderCopy = false;
+      this.isSaved = false;
+    }
+    // Without a peer that keeps marks, one would only cost a sync.
+    if (this.reports.size > 0 && replicas.mutations !== this.markedMutations) {
+      this.markedMutations = replicas.mutations;
+      this.own = withNextMark(this.own, options.boot);
+      this.isSaved = false;
+    }
+    this.save();
+    for (const peer of peers) if (this.gossip.isAlive(peer) && !this.isInformed(peer)) this.offer(step, peer);
+  }
+
+  /** Answers whatever the sender's topology is, because an older copy may have an older one. */
+  onMark(step: Step, from: FrameHeader, { disk, mark, checked }: MessageOf<'diskMark'>): void {
+    const { name } = from;
+    const isMemberDisk = this.ring?.member(name)?.disk === disk;
+    const held = this.peerMarks.get(name)?.mark;
+    if (isMemberDisk && mark !== undefined && (held === undefined || supersedes(mark, held, checked))) {
+      this.peerMarks.set(name, { name, disk, mark });
+      this.isSaved = false;
+    }
+    const kept = isMemberDisk ? this.peerMarks.get(name)?.mark : undefined;
+    step.effects.push(send(addressOf(from), { kind: 'diskMarkAck', mark: kept, down: this.downPeers }));
+    // A peer that has restarted may not have saved the last mark of this disk.
+    if (this.reports.get(name)?.boot !== from.boot) this.reports.delete(name);
+  }
+
+  /** Asks a peer that has come back at once, because this node may be serving without its report. */
+  onPeerAlive(step: Step, peer: string): void {
+    if (this.ring !== undefined && !this.reports.has(peer)) this.offer(step, peer);
+  }
+
+  onAck(step: Step, { name, boot }: FrameHeader, { mark, down }: MessageOf<'diskMarkAck'>): void {
+    if (mark !== undefined && lacks(this.own, mark)) this.onLoss(step, name, mark);
+    this.reports.set(name, { boot, mark });
+    this.wait.settle(name, down);
+  }
+
+  private onLoss(step: Step, peer: string, lost: Mark): void {
+    const { replicas } = this;
+    // A recovery in progress began in this boot, after the loss, and so covers it.
+    if (!replicas.mayHaveLostCommits) {
+      step.effects.push(log('alarm', 'disk_rolled_back', { peer }));
+      this.isOlderCopy = true;
+      replicas.mayHaveLostCommits = true;
+      replicas.changes.outdateAll();
+    }
+    this.own = afterLoss(this.own, lost, this.options.boot);
+    // The peers must keep their evidence until a full disk has room to record the loss.
+    this.committed = undefined;
+    this.isSaved = false;
+    this.save();
+  }
+
+  private save(): void {
+    const { store, boot } = this.options;
+    if (this.isSaved || store.readOnly) return;
+    const { own, isOlderCopy } = this;
+    writeHistory(store, { own, isOlderCopy, peers: [...this.peerMarks.values()] });
+    this.isSaved = true;
+    this.committed = own.findLast((mark) => mark.boot === boot);
+  }
+
+  private offer(step: Step, peer: string): void {
+    const { disk } = this.options.store;
+    const checked = this.reports.get(peer)?.mark;
+    step.effects.push(toPeer(peer, { kind: 'diskMark', disk, mark: this.committed, checked }));
+  }
+
+  private isInformed(peer: string): boolean {
+    const report = this.reports.get(peer);
+    return report !== undefined && (this.committed === undefined || isSameMark(this.committed, report.mark));
+  }
+
+  private get downPeers(): readonly string[] {
+    return this.peers.filter((peer) => this.gossip.status(peer) === 'down');
+  }
+
+  private get peers(): readonly string[] {
+    const names = this.ring?.topology.members.map(({ name }) => name) ?? [];
+    return names.filter((name) => name !== this.options.name);
+  }
+}
