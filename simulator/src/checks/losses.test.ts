@@ -80,7 +80,10 @@ function written(...pods: readonly string[]) {
     clock,
     /** Removes a row without any fault that would explain it. */
     vanish: (pod: string) => copies.diskOf(pod).rows.delete(NAME),
-    putBack: (pod: string) => losses.loseDisk(pod, () => void copies.diskOf(pod).rows.delete(NAME), true),
+    putBack: (pod: string) => {
+      losses.loseDisk(pod, () => void copies.diskOf(pod).rows.delete(NAME));
+      losses.onServedUnaware(pod);
+    },
     /**
      * Acknowledges the write at a coordinator that still has the founding topology. `isKnownToC`: c knows
      * that its slot has moved to d.
@@ -90,7 +93,7 @@ function written(...pods: readonly string[]) {
       if (isKnownToC) copies.topologies.recorded('c', encodeTopology(finishChange(switchReads(filling))));
       new Placement(copies, losses, options).checkAcknowledged(KEY, record, TWO_COPIES, 0, [ring]);
     },
-    lose: (pod: string) => losses.loseDisk(pod, () => void copies.diskOf(pod).rows.delete(NAME), false),
+    lose: (pod: string) => losses.loseDisk(pod, () => void copies.diskOf(pod).rows.delete(NAME)),
   };
 }
 

@@ -81,18 +81,26 @@ export class Losses {
   }
 
   /** Runs `injectFault`, which may destroy anything on the pod's disk, and accounts for the loss. */
-  loseDisk(pod: string, injectFault: () => void, staysAuthoritative: boolean): void {
+  loseDisk(pod: string, injectFault: () => void): void {
     this.diskLossMs.set(pod, this.options.nowMs());
-    this.lose(pod, this.options.keys(), injectFault, staysAuthoritative);
+    this.lose(pod, this.options.keys(), injectFault);
+  }
+
+  /** Stops counting a rolled-back pod as an owner of the writes that it has forgotten and still lacks. */
+  onServedUnaware(pod: string): void {
+    for (const key of this.options.keys()) {
+      const ledger = this.options.ledgerOf(key);
+      if (ledger !== undefined) this.weaken(ledger, this.copies.spreadOf(key), key, pod, true);
+    }
   }
 
   loseRow(pod: string, key: Uint8Array, injectFault: () => void): void {
     this.rowLossMs.set(`${pod}/${latin1(key)}`, this.options.nowMs());
-    this.lose(pod, [key], injectFault, false);
+    this.lose(pod, [key], injectFault);
   }
 
   loseHint(pod: string, key: Uint8Array, injectFault: () => void): void {
-    this.lose(pod, [key], injectFault, false);
+    this.lose(pod, [key], injectFault);
   }
 
   /**
@@ -130,12 +138,7 @@ export class Losses {
     }
   }
 
-  private lose(
-    pod: string,
-    keys: readonly Uint8Array[],
-    injectFault: () => void,
-    staysAuthoritative: boolean,
-  ): void {
+  private lose(pod: string, keys: readonly Uint8Array[], injectFault: () => void): void {
     const before = keys.map((key) => this.copies.spreadOf(key));
     for (const key of keys) {
       const row = this.copies.rowOf(pod, key);
@@ -151,8 +154,7 @@ export class Losses {
     keys.forEach((key, i) => {
       this.keyLossMs.set(latin1(key), nowMs);
       const ledger = this.options.ledgerOf(key);
-      if (ledger !== undefined)
-        this.weaken(ledger, must(before[i], 'each key'), key, pod, staysAuthoritative);
+      if (ledger !== undefined) this.weaken(ledger, must(before[i], 'each key'), key, pod, false);
     });
   }
 
@@ -182,7 +184,7 @@ export class Losses {
 
   /**
    * Returns the writes that the pod had but now omits from read quorums, and the writes that each owner
-   * returns. A rolled-back disk is unaware of its loss and replies from its row alone, whatever hints wait
+   * returns. A node that is unaware of a rollback replies from its row alone, whatever hints wait
    * for it. A node that knows of its loss does not count towards quorums.
    */
   private readResults(

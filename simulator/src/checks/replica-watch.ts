@@ -5,6 +5,7 @@ import { RESTORED_DISK, type Ring } from '@circlet/shared/ring/topology.ts';
 import { originOf } from '@circlet/storage/core/backup/pieces.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import type { Locator, Store, Table } from '@circlet/storage/core/store/store.ts';
+import { isRecovering } from '../world/disk.ts';
 import type { WorldWatch } from '../world/world-options.ts';
 import { Excuses } from './atomic/excuses.ts';
 import { AtomicRows } from './atomic/rows.ts';
@@ -74,7 +75,7 @@ export class ReplicaWatch implements WorldWatch {
     const isUnrepaired = (pod: string, key: Uint8Array) =>
       this.corruptRows.isSuspectSince(pod, key, options.nowMs()) ||
       this.refills.isRefilling(pod) ||
-      this.stores.get(pod)?.mayHaveLostCommits === true;
+      this.isRecovering(pod);
     this.excuses = new Excuses(this.copies, options.atomicKeys ?? [], isUnrepaired);
     this.resizes = new Resizes(this.copies, this.losses, options, isUnrepaired);
     this.provenance = new Provenance(options);
@@ -128,6 +129,11 @@ export class ReplicaWatch implements WorldWatch {
       if (before.isSuspect && !held.isSuspect) this.corruptRows.checkRepaired(pod, at.key, held.state);
     }
     if (table === 'hints') this.hints.onChanged(pod, at.key, before, held);
+  }
+
+  private isRecovering(pod: string): boolean {
+    const store = this.stores.get(pod);
+    return store !== undefined && isRecovering(store);
   }
 
   private isRestoring(pod: string): boolean {
@@ -254,10 +260,16 @@ export class ReplicaWatch implements WorldWatch {
    * Runs `injectFault`, which may destroy anything on the pod's disk, and lowers the required copies of the
    * affected writes.
    */
-  withDataLoss(pod: string, injectFault: () => void, staysAuthoritative: boolean): void {
+  withDataLoss(pod: string, injectFault: () => void, isRolledBack: boolean): void {
     this.corruptRows.forget(pod);
-    const lose = () => this.losses.loseDisk(pod, injectFault, staysAuthoritative);
-    this.excuses.during(pod, lose, staysAuthoritative);
+    const lose = () => this.losses.loseDisk(pod, injectFault);
+    this.excuses.during(pod, lose, isRolledBack);
+  }
+
+  /** Records that a pod counts towards a quorum without having noticed that its disk is an older copy. */
+  onServedUnaware(pod: string): void {
+    this.losses.onServedUnaware(pod);
+    this.excuses.onServedUnaware(pod);
   }
 
   /** Records that an entry of a running pod became corrupt. */
@@ -272,6 +284,7 @@ export class ReplicaWatch implements WorldWatch {
 
   logged(pod: string, { event, fields }: LogEvent): void {
     if (event === 'topology_adopted') this.epochs.onAdopted(pod, Number(fields?.['epoch']));
+    if (event === 'recalled' || event === 'refilled') this.excuses.onRecovered(pod);
     if (event === 'refilled') this.refills.onRefilled(pod);
   }
 

@@ -41,6 +41,9 @@ const PLACEMENT = 'coordinator/src/core/write/placement.ts';
 const WRITE = 'coordinator/src/core/write/write.ts';
 const WATCH_FEED = 'coordinator/src/core/watch/feed.ts';
 const WATCH_LAYOUT = 'coordinator/src/core/watch/layout.ts';
+const DISK_HISTORY = 'storage/src/core/cluster/disk-history.ts';
+const DISK_MARKS = 'storage/src/core/cluster/disk-marks.ts';
+const OLDER_DISKS = 'simulator/src/scenarios/recovery/older-disks.test.ts';
 const CHANGE_FEED = 'storage/src/core/changes/change-feed.ts';
 const BUCKETS = 'coordinator/src/service/buckets/buckets.ts';
 const LAST_WRITE = 'coordinator/src/service/buckets/last-write.ts';
@@ -1630,5 +1633,101 @@ export const MUTANTS: readonly Mutant[] = [
       to: `const known = this.stamps.isKnown(since) ? since : { life: 0, stamp: 0 };
     this.serve(step, { ...request, since: known, scan, mayHold });`,
     },
+  },
+  {
+    name: 'rollback-unnoticed',
+    breaks: 'rule 39: a node ignores a mark that its disk lacks',
+    file: DISK_MARKS,
+    from: 'mark !== undefined && lacks(this.own, mark)',
+    to: 'false',
+  },
+  {
+    name: 'rollback-one-mark-per-boot',
+    breaks: 'rule 39: later writes of a boot get no mark',
+    file: DISK_MARKS,
+    from: 'replicas.mutations !== this.markedMutations',
+    to: 'this.markedMutations === undefined',
+    killedBy: { file: OLDER_DISKS, title: 'a rolled-back node grants no held lock again, and recovers it' },
+  },
+  {
+    name: 'rollback-first-answer',
+    breaks: 'rule 39: a starting node waits for one peer only',
+    file: 'storage/src/core/cluster/mark-wait.ts',
+    from: 'this.pending?.size === 0',
+    to: '(this.pending?.size ?? 2) <= 1',
+    killedBy: {
+      file: OLDER_DISKS,
+      title: 'a rolled-back node waits for the only peer that knows, which stalls for four seconds',
+    },
+  },
+  {
+    name: 'rollback-evidence-replaced',
+    breaks: 'rule 39: a peer replaces a mark that its node has not checked',
+    file: DISK_HISTORY,
+    from: ': isSameMark(held, checked)',
+    to: ': true',
+    killedBy: {
+      file: OLDER_DISKS,
+      title:
+        'a rollback is noticed late, although the node has written and restarted while the peer that knows was down',
+    },
+  },
+  {
+    name: 'rollback-overtaken',
+    breaks: 'rule 39: a copy catches up with the marks of a boot that it has lost',
+    file: DISK_HISTORY,
+    from: ' && a.boot === b.boot',
+    to: '',
+    killedBy: {
+      file: OLDER_DISKS,
+      title:
+        'a rollback to an earlier boot is noticed, although the copy has since written more marks than were lost',
+    },
+  },
+  {
+    name: 'rollback-forgotten-at-restart',
+    breaks: 'rule 39: a restart ends the recovery',
+    file: DISK_MARKS,
+    from: 'this.isOlderCopy = true;',
+    to: '',
+    killedBy: { file: OLDER_DISKS, title: 'a restart does not end the recovery from a rollback' },
+  },
+  {
+    name: 'rollback-unsaved-mark-sent',
+    breaks: 'rule 39: a node sends a mark that its full disk has not stored',
+    file: DISK_MARKS,
+    from: 'mark: this.committed, checked',
+    to: 'mark: this.own.at(-1), checked',
+    killedBy: { file: OLDER_DISKS, title: 'a mark that a full disk has not stored is sent to no peer' },
+  },
+  {
+    name: 'rollback-mark-not-resent',
+    breaks: 'rule 39: a restarted peer is taken to have saved its marks',
+    file: DISK_MARKS,
+    from: 'this.reports.get(name)?.boot !== from.boot',
+    to: 'false',
+    killedBy: {
+      file: OLDER_DISKS,
+      title: 'a peer that crashed before it saved a mark is sent the mark again',
+    },
+  },
+  {
+    name: 'rollback-recovered-twice',
+    breaks: 'rule 39: a late report of a recovered loss starts another recovery',
+    file: DISK_HISTORY,
+    from: 'known.series < (own[0]?.series ?? 0)',
+    to: 'false',
+    killedBy: {
+      file: OLDER_DISKS,
+      title: 'a peer that reports a rollback after the recovery starts no second one',
+    },
+  },
+  {
+    name: 'rollback-keeps-watches',
+    breaks: 'rule 39: positions from before a rollback stay valid',
+    file: DISK_MARKS,
+    from: 'replicas.changes.outdateAll();',
+    to: '',
+    killedBy: { file: OLDER_DISKS, title: 'a watcher drops a write that only the rolled-back disk had' },
   },
 ];

@@ -235,6 +235,14 @@ export class Story {
     this.world.run(2 * (TIMEOUT_MS_MAX + CLOCK_ERROR_MS));
   }
 
+  /** Runs until every node that has noticed a loss of data counts for reads again. */
+  untilRecovered(): void {
+    const { world } = this;
+    const isRecovering = (node: string) => world.isRunning(node) && world.node(node).isRefilling;
+    if (world.until(() => !world.storage.some(isRecovering), 3 * TIMEOUT_MS_MAX) === undefined)
+      throw new Error('a node has not recovered');
+  }
+
   /** Counts the hint rows on all disks. */
   hints(): number {
     return this.world.storage.reduce((sum, node) => sum + this.world.store(node).count('hints'), 0);

@@ -2,14 +2,15 @@ import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import { RestoredRows } from '@circlet/storage/core/refill/restored-rows.ts';
-import { isVote } from '../checks/atomic/voters.ts';
+import { isAuthoritative } from '../checks/atomic/voters.ts';
 import type { ReplicaWatch } from '../checks/replica-watch.ts';
-import type { Disk } from '../world/disk.ts';
+import { type Disk, isRecovering } from '../world/disk.ts';
 import { atomicKeyNamed } from '../scenarios/atomic-calls.ts';
 import { keyNamed } from '../scenarios/story.ts';
 import type { Frame } from '../world/tap.ts';
 import type { World } from '../world/world.ts';
 import type { FaultStep, Plan } from './plan.ts';
+import { Rollbacks } from './rollbacks.ts';
 
 type StepOf<Name> = FaultStep & { readonly fault: Name };
 export type DiskStep = StepOf<'wipe' | 'restore' | 'flipRow' | 'flipLog'>;
@@ -18,8 +19,7 @@ export type DiskStep = StepOf<'wipe' | 'restore' | 'flipRow' | 'flipLog'>;
 export class DiskFaults {
   /** Pods whose disk was wiped or abandoned. Each rejoins with an empty disk and is refilled. */
   readonly wiped = new Set<string>();
-  /** Pods that were given an older copy of their disk, which they may never notice. */
-  readonly rolledBack = new Set<string>();
+  readonly rollbacks: Rollbacks;
   /** Whether a row was corrupted. Its replacement is not authoritative for a while. */
   hasCorruptRow = false;
   /**
@@ -41,6 +41,7 @@ export class DiskFaults {
     this.world = world;
     this.watch = watch;
     this.narrate = narrate;
+    this.rollbacks = new Rollbacks(world, watch);
   }
 
   /** Schedules the snapshots and backups that later steps will restore. */
@@ -112,7 +113,7 @@ export class DiskFaults {
       ({ name, disk, state }) =>
         state !== 'refilling' &&
         this.world.store(name).disk === disk &&
-        !this.world.store(name).mayHaveLostCommits &&
+        !isRecovering(this.world.store(name)) &&
         !this.watch.outdated.mayBeOutdated(name),
     );
   }
@@ -136,7 +137,7 @@ export class DiskFaults {
         });
     };
     watch.withDataLoss(pod, change, fault === 'restore');
-    if (fault === 'restore') this.rolledBack.add(pod);
+    if (fault === 'restore') this.rollbacks.onRolledBack(pod);
     if (fault === 'flipLog' && isDone) this.onWalTruncated(pod);
     if (step.fault === 'wipe') {
       const dropRefills = world.tap({ to: pod, kind: 'refillResponse' }, 'drop');
@@ -224,11 +225,6 @@ export class DiskFaults {
       this.hasCorruptRow = true;
     }
   }
-}
-
-function isAuthoritative(message: Message): boolean {
-  if (message.kind !== 'readReply') return isVote(message);
-  return message.role === 'owner' && message.content !== 'suspect';
 }
 
 const MEMBERS_MIN = 3;

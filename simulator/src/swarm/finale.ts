@@ -12,6 +12,7 @@ import type { ReplicaWatch } from '../checks/replica-watch.ts';
 import { miscountOf } from '../checks/usage.ts';
 import type { Invariant } from '../checks/violation.ts';
 import { type Story, valueOf } from '../scenarios/story.ts';
+import { isRecovering } from '../world/disk.ts';
 import type { AtomicFinale } from './atomic/finale.ts';
 import type { Clients } from './clients.ts';
 import type { Faults } from './faults.ts';
@@ -269,9 +270,14 @@ export class Finale {
       );
     if (!this.poll(() => waiting() === undefined, REFILL_MS_MAX))
       blame('liveness', `${waiting()} is not refilled, long after all faults`);
-    const lacking = () => this.members.find((pod) => story.world.store(pod).mayHaveLostCommits);
+    const { rollbacks } = faults.disks;
+    // A peer may have a mark that it had not saved at the rollback, so any rollback may still be noticed.
+    this.poll(() => rollbacks.unnoticed.length === 0, SERVING_MS_MAX);
+    if (rollbacks.overdue !== undefined)
+      blame('I14', `${rollbacks.overdue} has not noticed that its disk is an older copy`);
+    const lacking = () => this.members.find((pod) => isRecovering(story.world.store(pod)));
     if (!this.poll(() => lacking() === undefined, IN_FLIGHT_MS_MAX + REFILL_MS_MAX))
-      blame('liveness', `${lacking()} is not authoritative again, long after its WAL was truncated`);
+      blame('liveness', `${lacking()} is not authoritative again, long after it lost commits`);
   }
 
   /** Waits until every move has ended, every member has the newest topology, and only owners have rows. */

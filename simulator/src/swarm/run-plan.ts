@@ -311,7 +311,7 @@ class Run {
       this.convergedMs = finale.play();
       const hadOneReplica = this.plan.shape.replicas === 1 || watch.resizes.hadOneReplica;
       for (const { pod, notice, atMs } of world.alarms) {
-        if (isExpected(notice.event, faults.disks, hadOneReplica)) continue;
+        if (isExpected(pod, notice.event, faults.disks, hadOneReplica)) continue;
         this.add({ invariant: 'sound', atMs, what: `alarm at ${pod}: ${JSON.stringify(notice)}` });
       }
     } catch (error) {
@@ -369,8 +369,9 @@ function lateCorruptionOf(seed: number): FinaleOptions['lateCorruption'] {
 }
 
 /** Returns whether an injected fault explains the alarm. */
-function isExpected(alarm: string, disks: DiskFaults, hadOneReplica: boolean): boolean {
-  const { hasCorruptRow, hasCorruptHint, hasTruncatedWal, wiped } = disks;
+function isExpected(pod: string, alarm: string, disks: DiskFaults, hadOneReplica: boolean): boolean {
+  const { hasCorruptRow, hasCorruptHint, hasTruncatedWal, wiped, rollbacks } = disks;
+  if (alarm === 'disk_rolled_back') return rollbacks.pods.has(pod);
   if (alarm === 'log_cut_short') return hasTruncatedWal;
   if (alarm === 'row_suspect') return hasCorruptRow || hasCorruptHint;
   if (alarm === 'hint_lost') return hasCorruptHint;
@@ -378,7 +379,8 @@ function isExpected(alarm: string, disks: DiskFaults, hadOneReplica: boolean): b
   if (alarm === 'disk_not_in_topology') return wiped.size > 0;
   // Disks are lost one at a time and refilled in between, so only a single replica can lose all copies.
   if (alarm === 'all_copies_lost') return wiped.size > 0 && hadOneReplica;
-  // A WAL, however, can be truncated at any time.
-  if (alarm === 'majority_lost') return hasTruncatedWal || (wiped.size > 0 && hadOneReplica);
+  // A WAL, however, can be truncated at any time, and a disk rolled back.
+  if (alarm === 'majority_lost')
+    return hasTruncatedWal || rollbacks.pods.size > 0 || (wiped.size > 0 && hadOneReplica);
   return alarm === 'clock_jump';
 }

@@ -1,6 +1,7 @@
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { RESTORED_DISK } from '@circlet/shared/ring/topology.ts';
 import { decodePiece, piecesOf, putPiece } from '@circlet/storage/core/backup/pieces.ts';
+import { HISTORY_RECORD, readHistory } from '@circlet/storage/core/cluster/disk-history.ts';
 import { MemoryStore } from '@circlet/storage/core/store/memory-store.ts';
 import type { Store, UnsyncedCommit } from '@circlet/storage/core/store/store.ts';
 import { isCorruption } from '@circlet/storage/sqlite/errors.ts';
@@ -43,7 +44,12 @@ export const memoryDisk: NewDisk = (diskId) => {
   };
 };
 
-const META = ['topology', 'signature', 'sorted', 'last-reap', 'folded'];
+/** Returns whether the store records a truncated WAL or a rollback from which its node has not recovered yet. */
+export function isRecovering(store: Store): boolean {
+  return store.mayHaveLostCommits || readHistory(store).isOlderCopy;
+}
+
+const META = ['topology', 'signature', 'sorted', 'last-reap', 'folded', HISTORY_RECORD];
 
 /** Copies a store's current contents to a disk with the same id, like a cloned volume. */
 export function copyOf(store: Store, onto: NewDisk): Disk {

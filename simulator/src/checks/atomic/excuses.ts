@@ -13,6 +13,8 @@ export class Excuses {
   private readonly ledgers: readonly AtomicLedger[];
   /** Whether a node has lost its row of the key and has not recovered it yet. */
   private readonly isUnrepaired: (pod: string, key: Uint8Array) => boolean;
+  /** The rows that pods have lost in a rollback, until they recover. */
+  private forgotten: { readonly pod: string; readonly ledger: AtomicLedger; readonly lost: KeyState }[] = [];
 
   constructor(copies: Copies, ledgers: readonly AtomicLedger[], isUnrepaired: Excuses['isUnrepaired']) {
     this.copies = copies;
@@ -20,7 +22,7 @@ export class Excuses {
     this.isUnrepaired = isUnrepaired;
   }
 
-  /** Runs a fault that may destroy rows of the pod. A pod that `isRolledBack` does not notice its loss. */
+  /** Runs a fault that may destroy rows of the pod. A pod that `isRolledBack` may not notice its loss. */
   during(pod: string, injectFault: () => void, isRolledBack: boolean): void {
     const rows = this.ledgers.map(({ key }) => this.copies.rowOf(pod, key)?.state);
     injectFault();
@@ -30,11 +32,28 @@ export class Excuses {
       if (newest === undefined || lost === undefined || this.has(pod, ledger.key, lost)) return;
       const slots = nodesBySlot(newest, ledger.key);
       if (!slots.flat().includes(pod)) return;
-      if (!isRolledBack) this.onLost(ledger, newest, pod, lost);
-      // The pod goes on voting, so a majority that lacks its former votes can now form.
-      else if (isMajority(newest, ledger.key, (node) => !this.has(node, ledger.key, lost)))
-        ledger.excuse('disk rolled back');
+      this.onLost(ledger, newest, pod, lost);
+      if (isRolledBack) this.forgotten.push({ pod, ledger, lost });
     });
+  }
+
+  /** The pod votes without having noticed its rollback, so a majority that lacks its former votes can now form. */
+  onServedUnaware(pod: string): void {
+    const { newest } = this.copies.topologies;
+    for (const { ledger, lost } of this.forgotten.filter((each) => each.pod === pod)) {
+      if (newest !== undefined && isMajority(newest, ledger.key, (node) => !this.has(node, ledger.key, lost)))
+        ledger.excuse('disk rolled back');
+    }
+  }
+
+  onRecovered(pod: string): void {
+    this.forgotten = this.forgotten.filter((each) => each.pod !== pod);
+  }
+
+  private hasForgotten(pod: string, ledger: AtomicLedger): boolean {
+    return this.forgotten.some(
+      (each) => each.pod === pod && each.ledger === ledger && !this.has(pod, ledger.key, each.lost),
+    );
   }
 
   /** Treats the disk of a member that is replaced as dead as lost. */
@@ -71,7 +90,12 @@ export class Excuses {
           : slots.flat();
       if (isRemaining && !sources.includes(pod)) continue;
       if (sources.some((node) => node !== pod && this.has(node, key, lost))) continue;
-      if (isMajorityOf(side, (node) => node === pod || this.isUnrepaired(node, key)))
+      if (
+        isMajorityOf(
+          side,
+          (node) => node === pod || this.isUnrepaired(node, key) || this.hasForgotten(node, ledger),
+        )
+      )
         ledger.excuse('majority lost');
     }
   }

@@ -61,3 +61,9 @@ export class Voters {
 export function isVote(message: Message): boolean {
   return message.kind === 'proposeReply' || (message.kind === 'voteReply' && message.verdict === 'granted');
 }
+
+/** Returns whether a reply counts towards a majority or a read quorum. */
+export function isAuthoritative(message: Message): boolean {
+  if (message.kind !== 'readReply') return isVote(message);
+  return message.role === 'owner' && message.content !== 'suspect';
+}

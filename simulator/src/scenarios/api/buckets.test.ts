@@ -82,7 +82,7 @@ describe('reading and changing bucket properties (rule 23)', () => {
     world.run(1_000);
     world.partition(['q', A, ...fallbacks], ['p', B, C]);
     world.restart(B);
-    world.run(5_000);
+    world.run(7_000);
     expect(await set(p, { reconcile: 'siblings' })).toBe(200);
     for (let i = 0; i < 50; i++) {
       await q.request(PATH);
@@ -157,7 +157,7 @@ describe('a last-write-wins key whose last write was a delete', () => {
     await deleteOneOfTwo();
     world.partition(['p', A, ...fallbacks], ['q', B, C]);
     world.restart(B);
-    world.run(5_000);
+    world.run(7_000);
     expect((await put(q, 'new', {}, '?sloppy=false')).status).toBe(204);
     expect((await p.request(`${PATH}?r=2`)).status).toBeGreaterThanOrEqual(503);
   });

@@ -42,6 +42,7 @@ describe('counting acknowledgements towards W', () => {
     world.restart(A);
     world.run(5_000);
     story.untilDrained();
+    story.untilRecovered();
     expect(story.found(story.get('q', { r: 3 })).values).toEqual(expect.arrayContaining(acked));
     expect(world.alarms.map(({ notice }) => notice.event)).not.toContain('dot_issued_twice');
   });

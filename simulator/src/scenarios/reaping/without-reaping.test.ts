@@ -31,6 +31,7 @@ describe('tombstones without reap rounds (design principle 6)', () => {
     world.replaceDisk(A, yesterday);
     aYearPasses(story);
     expect(story.holds(A)).toEqual(['X']);
+    story.untilRecovered();
     expect(story.found(story.get('p', { r: 3 })).values).toEqual([]);
     story.settle();
     for (const node of owners) expect(story.stateAt(node)?.siblings).toMatchObject([{ deleted: true }]);
@@ -69,6 +70,7 @@ describe('tombstones without reap rounds (design principle 6)', () => {
     world.replaceDisk(B, yesterday);
     world.restart(B);
     world.run(3_000);
+    story.untilRecovered();
     expect(story.found(story.get('q', { r: 3 })).values).toEqual(['Y']);
     story.settle();
     expect(story.ownersAgree()).toBe(true);

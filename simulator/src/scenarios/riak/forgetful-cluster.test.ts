@@ -54,6 +54,11 @@ class ForgetfulCluster {
   constructor(seed: number) {
     this.story = new Story({ seed, storage: 4, coordinators: 3, vnodes: 8 });
     const { world } = this.story;
+    // The nodes must not learn of their rollbacks, or they would stop serving reads.
+    world.tap(
+      { kind: 'diskMark', where: (message) => 'mark' in message && message.mark !== undefined },
+      'drop',
+    );
     world.tap({ where: (message) => this.record(...statesIn(message)) }, 'watch');
     for (const node of world.storage) this.backups.push({ node, disk: world.cloneDisk(node) });
   }

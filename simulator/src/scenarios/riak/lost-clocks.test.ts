@@ -147,6 +147,7 @@ describe('a tombstone that only one node still has', () => {
       story.world.restart(keeper);
       story.world.run(4_000);
       story.untilDrained();
+      story.untilRecovered();
       for (let i = 0; i < 5; i++) {
         expect(story.found(story.get(i % 2 === 0 ? 'p' : 'q', { r: 3 })).values).toEqual(['jon']);
         story.settle();

@@ -86,20 +86,20 @@ export class CopyChecks {
     if (difference !== undefined) this.options.blame('I17', `${name} is called current, but ${difference}`);
   }
 
-  /** Whether the event shows a write that was lost with a rolled-back disk, whose node cannot know of the loss. */
+  /** Whether the event shows a write that was lost with a rolled-back disk, whose node has not noticed that. */
   private isRolledBack(
     key: AnyKey['key'],
     result: WatchChange['result'] | undefined,
     stored = emptyState,
   ): boolean {
     const { watch, faults } = this.options;
+    const { unnoticed } = faults.disks.rollbacks;
     if (result?.kind !== 'read')
-      return this.atomicKeys.some((each) => each.key === key && each.excused?.why === 'disk rolled back');
+      return (
+        unnoticed.length > 0 && this.atomicKeys.some((each) => each.key === key && each.excused !== undefined)
+      );
     const { state } = result.read;
-    return (
-      !isCovered(state, stored) &&
-      [...faults.disks.rolledBack].some((pod) => watch.losses.hadState(pod, key, state))
-    );
+    return !isCovered(state, stored) && unnoticed.some((pod) => watch.losses.hadState(pod, key, state));
   }
 
   private isSettled(each: AnyKey): boolean {
