@@ -299,8 +299,8 @@ it.each(['was rolled back', 'had its WAL truncated'])(
     expect(world.until(() => reports.seen > 0, 10_000)).toBeDefined();
     world.run(1);
     world.crash('n2');
-    // Flip a bit five WAL frames from the end, which loses the delete and keeps the put.
-    if (older === undefined) world.changeDisk('n2', (disk) => void disk.flipWalBit?.(() => 0.6));
+    // Flip a bit seven WAL frames from the end, which loses the delete and keeps the put.
+    if (older === undefined) world.changeDisk('n2', (disk) => void disk.flipWalBit?.(() => 0.8));
     else world.replaceDisk('n2', older);
     world.start('n2');
     world.run(500);

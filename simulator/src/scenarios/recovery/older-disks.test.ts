@@ -178,7 +178,7 @@ describe('a node on an older copy of its disk', () => {
     const { world, A, B, C } = story;
     const watcher = story.watch('p');
     const snapshot = world.cloneDisk(A);
-    const unsent = world.tap({ to: [B, C], kind: 'merge' }, 'drop');
+    world.tap({ to: [B, C], kind: 'merge' }, 'drop');
     world.partition('q', [B, C]);
     world.run(4_000);
     story.written(story.put('q', 'lost', { w: 1 }));
@@ -188,7 +188,6 @@ describe('a node on an older copy of its disk', () => {
     world.replaceDisk(A, snapshot);
     world.start(A);
     world.run(RECOVERY_MS);
-    unsent.stop();
     expect(story.copyOf(watcher)).toEqual({});
   });
 

@@ -40,6 +40,8 @@ describe('the cost of watches', () => {
     const story = new WatchStory();
     const { world } = story;
     const range = { key: story.key, isPrefix: false };
+    // A read that overtook the write's replication would ask the differing owners a second time.
+    world.bus.hopMs = () => 0.25;
     const watchers = Array.from({ length: 1_000 }, () => new Watcher(story, range).connect('p'));
     world.run(1_000);
     const readsOf = (act: () => void) => {

@@ -44,7 +44,7 @@ export function lacks(own: readonly Mark[], known: Mark): boolean {
 /** Adds a mark. A boot never continues the series of another, so a copy cannot catch up with what it has lost. */
 export function withNextMark(own: readonly Mark[], boot: string): readonly Mark[] {
   const last = own.at(-1);
-  if (last?.boot === boot) return own.with(-1, { ...last, count: last.count + 1 });
+  if (last?.boot === boot) return [...own.slice(0, -1), { ...last, count: last.count + 1 }];
   return [...own.slice(1 - SERIES_MAX), firstMarkAfter(last?.series ?? 0, boot)];
 }
 
