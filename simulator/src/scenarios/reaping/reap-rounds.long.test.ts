@@ -305,26 +305,29 @@ describe('reap rounds (rule 8)', () => {
   });
 
   it('a write in flight across a reap round is reconfirmed by its lead, so its stale copy resurrects nothing', () => {
-    const story = reapingCluster(5);
-    const { world, A, B, C } = story;
-    world.run(ROUND_MS / 2 - 25_000);
-    // B learns that X is single-attempt. p freezes with its copy for C undelivered, and thaws after X is
-    // deleted and pruned.
-    const late = world.tap({ from: 'p', to: C, kind: 'merge' }, 'drop');
-    const put = story.put('p', 'X', { w: 3, timeoutMs: 60_000 });
-    world.run(1_000);
-    world.freeze('p');
-    late.stop();
-    const { context, values } = story.found(story.get('q', { r: 3 }));
-    expect(values).toEqual(['X']);
-    story.written(story.remove('q', { context, w: 3 }));
-    expect(world.until(() => world.newest?.reaped !== undefined, 50_000)).toBeDefined();
-    world.run(1_000);
-    for (const owner of [A, B, C]) expect(story.stateAt(owner)?.history.actors).toHaveLength(1);
-    world.thaw('p');
-    story.response(put);
-    world.run(5_000);
-    expect(story.found(story.get('q', { r: 3 })).values).toEqual([]);
+    // Whether p would send its stale copy depends on the bus's random delays.
+    for (let seed = 1; seed <= 8; seed++) {
+      const story = reapingCluster(seed);
+      const { world, A, B, C } = story;
+      world.run(ROUND_MS / 2 - 25_000);
+      // B learns that X is single-attempt. p freezes with its copy for C undelivered, and thaws after X is
+      // deleted and pruned.
+      const late = world.tap({ from: 'p', to: C, kind: 'merge' }, 'drop');
+      const put = story.put('p', 'X', { w: 3, timeoutMs: 60_000 });
+      world.run(1_000);
+      world.freeze('p');
+      late.stop();
+      const { context, values } = story.found(story.get('q', { r: 3 }));
+      expect(values).toEqual(['X']);
+      story.written(story.remove('q', { context, w: 3 }));
+      expect(world.until(() => world.newest?.reaped !== undefined, 50_000)).toBeDefined();
+      world.run(1_000);
+      for (const owner of [A, B, C]) expect(story.stateAt(owner)?.history.actors).toHaveLength(1);
+      world.thaw('p');
+      story.response(put);
+      world.run(5_000);
+      expect(story.found(story.get('q', { r: 3 })).values).toEqual([]);
+    }
   });
 
   describe('an owner that has not heard of a reap round yet', () => {
