@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { must } from '@circlet/shared/assert.ts';
 import { HTTPRoute } from '@kubernetes-models/gateway-api/gateway.networking.k8s.io/v1';
-import { describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { renderGenerated } from '../testing/generated-overlay.ts';
 import { containersOf, type Manifest, manifestsIn, workloadsOf } from '../testing/manifests.ts';
 import { render } from './render.ts';
@@ -22,6 +22,11 @@ const adding = (component: string) => (directory: string) => {
   const file = join(directory, 'kustomization.yaml');
   const line = `  - upstream/kustomize/components/${component}\n`;
   writeFileSync(file, readFileSync(file, 'utf8').replace('  # Add further components', `${line}$&`));
+};
+
+const addSetting = (directory: string, setting: string) => {
+  const file = join(directory, 'kustomization.yaml');
+  writeFileSync(file, readFileSync(file, 'utf8').replace('    literals:\n', `$&      - ${setting}\n`));
 };
 
 /** Returns the Secrets that pods or an Ingress use, but that neither kustomize nor cert-manager creates. */
@@ -58,17 +63,15 @@ describe.runIf(hasKubectl)('an overlay of "circlet kubernetes init"', () => {
     const manifests = manifestsIn(
       renderGenerated('--registry none', (directory) => {
         for (const component of components.split(' ')) adding(component)(directory);
-        const file = join(directory, 'kustomization.yaml');
-        writeFileSync(
-          file,
-          readFileSync(file, 'utf8').replace('    literals:\n', `$&      - ${name}=mine\n`),
-        );
+        addSetting(directory, `${name}=mine`);
       }),
     );
     const values = workloadsOf(manifests)
       .flatMap(({ pod }) => containersOf(pod))
       .flatMap(({ envFrom = [] }) => {
-        const maps = envFrom.map(({ configMapRef }) => named(manifests, 'ConfigMap', configMapRef?.name));
+        const maps = envFrom.flatMap(({ configMapRef }) =>
+          configMapRef ? named(manifests, 'ConfigMap', configMapRef.name) : [],
+        );
         return maps.findLast(({ data }) => data?.[name] !== undefined)?.data?.[name] ?? [];
       });
     expect(new Set(values)).toEqual(new Set(['mine']));
@@ -153,6 +156,88 @@ describe.runIf(hasKubectl)('an overlay of "circlet kubernetes init"', () => {
     expect(workloads.flatMap(({ pod }) => pod.containers[0]?.env ?? [])).toContainEqual({
       name: 'CIRCLET_JAEGER_URL',
       value: 'http://localhost:16686',
+    });
+  });
+});
+
+/** Returns the container "restore" of a rendered overlay, with the variables that it gets. */
+function restoreIn(text: string) {
+  const manifests = manifestsIn(text);
+  const { pod } = must(workloadsOf([named(manifests, 'StatefulSet', 'storage')])[0], 'the storage pod');
+  const restore = must(pod.initContainers?.[0], 'the init container');
+  const env: Record<string, string | undefined> = {};
+  for (const { configMapRef, secretRef, prefix = '' } of restore.envFrom ?? []) {
+    const source = manifests.find(({ metadata }) => metadata.name === (configMapRef ?? secretRef)?.name);
+    for (const [name, value] of Object.entries(source?.data ?? {}))
+      env[prefix + name] = secretRef ? atob(value) : value;
+  }
+  for (const { name, value } of restore.env ?? []) env[name] = value;
+  return { manifests, pod, restore, env };
+}
+
+describe.runIf(hasKubectl)('the restore of a generated overlay', () => {
+  const TIME = '2026-12-17T060000Z';
+  const BACKUP = `s3://backups/shop/${TIME}`;
+  afterEach(() => void vi.unstubAllEnvs());
+
+  function drill(backup: string, variables: Readonly<Record<string, string>> = {}) {
+    for (const name of Object.keys(process.env)) if (name.startsWith('AWS_')) vi.stubEnv(name, undefined);
+    for (const [name, value] of Object.entries(variables)) vi.stubEnv(name, value);
+    return restoreIn(renderGenerated(`--registry none --namespace drill --restore ${backup}`));
+  }
+
+  it.each([
+    [`RESTORE_BACKUP=${TIME}`, '$(BACKUPS)'],
+    [`RESTORE_FROM=${BACKUP}`, BACKUP],
+  ])('with %s reads from %s', (setting, source) => {
+    const { restore, env } = restoreIn(
+      renderGenerated('--registry none', (directory) => {
+        for (const component of ['backup-s3', 'restore']) adding(component)(directory);
+        addSetting(directory, setting);
+      }),
+    );
+    expect(restore.args).toEqual(['restore', `${source}/$(RESTORE_BACKUP)`, '--if-any']);
+    expect(env['BACKUPS']).toBe('$(CIRCLET_BACKUP_URL)');
+    expect(env).not.toHaveProperty('CIRCLET_NEW_SECRETS');
+  });
+
+  it("with --restore fills every pod with the caller's keys, CA and port, takes the backup's N, and backs nothing up", () => {
+    const { manifests, pod, restore, env } = drill(BACKUP, {
+      AWS_ACCESS_KEY_ID: 'reader',
+      AWS_SECRET_ACCESS_KEY: 'a/b+c=',
+      AWS_ENDPOINT_URL: 'https://localhost:9000',
+      AWS_CA_BUNDLE: import.meta.filename,
+    });
+    expect(restore.args?.[1]).toBe(`${BACKUP}/$(RESTORE_BACKUP)`);
+    expect(env).toMatchObject({
+      RESTORE_BACKUP: '',
+      RESTORE_AWS_SECRET_ACCESS_KEY: 'a/b+c=',
+      RESTORE_AWS_CA_BUNDLE: '/ca/restore/ca.crt',
+      CIRCLET_NEW_SECRETS: 'true',
+      CIRCLET_INITIAL_MEMBERS: 'storage-0,storage-1,storage-2,storage-3,storage-4,storage-5',
+    });
+    expect(Object.keys(env).filter((name) => /^CIRCLET_(REPLICAS|BACKUP)/.test(name))).toEqual([]);
+    expect(JSON.stringify(pod.containers)).not.toContain('circlet-restore-s3');
+    const mount = restore.volumeMounts?.find(({ mountPath }) => mountPath === '/ca/restore');
+    const volume = pod.volumes?.find(({ name }) => name === mount?.name);
+    expect(named(manifests, 'ConfigMap', volume?.configMap?.name).data).toHaveProperty(['ca.crt']);
+    expect(named(manifests, 'NetworkPolicy', 'circlet-storage').spec.egress).toContainEqual({
+      ports: [{ port: 9000 }],
+    });
+  });
+
+  it("with --restore and no keys leaves the pod's own identity in effect", () => {
+    const { env } = drill(BACKUP, { AWS_REGION: 'eu-west-1' });
+    expect(Object.keys(env).filter((name) => name.includes('AWS_'))).toEqual(['AWS_REGION']);
+  });
+
+  it('with --restore mounts a backup volume read-only', () => {
+    const { pod, restore } = drill(`/backups/${TIME}`);
+    expect(restore.args?.[1]).toBe(`/source/${TIME}/$(RESTORE_BACKUP)`);
+    expect(restore.volumeMounts).toContainEqual({ name: 'source', mountPath: '/source', readOnly: true });
+    expect(pod.volumes).toContainEqual({
+      name: 'source',
+      persistentVolumeClaim: { claimName: 'circlet-backups', readOnly: true },
     });
   });
 });

@@ -113,14 +113,14 @@ describe.each([...OVERLAYS, ...(hasKubectl ? ['generated'] : [])])('the %s overl
         for (const probe of probes) if (probe !== undefined) expect(ports).toContain(probe.httpGet.port);
         const claims = ['data'];
         for (const { name } of container.volumeMounts ?? []) expect([...volumes, ...claims]).toContain(name);
-        for (const { configMapRef } of container.envFrom ?? [])
-          expect(namesOf('ConfigMap')).toContain(configMapRef?.name);
+        for (const { configMapRef, secretRef } of container.envFrom ?? [])
+          if (!secretRef?.optional) expect(namesOf('ConfigMap')).toContain(configMapRef?.name);
         for (const { valueFrom } of container.env ?? [])
           if (valueFrom?.secretKeyRef) expect(namesOf('Secret')).toContain(valueFrom.secretKeyRef.name);
       }
       for (const { secret, configMap, persistentVolumeClaim } of pod.volumes ?? []) {
         if (secret) expect([...namesOf('Secret'), ...EXTERNAL_SECRETS]).toContain(secret.secretName);
-        if (configMap) expect(namesOf('ConfigMap')).toContain(configMap.name);
+        if (configMap && !configMap.optional) expect(namesOf('ConfigMap')).toContain(configMap.name);
         if (persistentVolumeClaim)
           expect(namesOf('PersistentVolumeClaim')).toContain(persistentVolumeClaim.claimName);
       }
@@ -179,7 +179,7 @@ describe.each([...OVERLAYS, ...(hasKubectl ? ['generated'] : [])])('the %s overl
 
   it('spreads replicated workloads over nodes and zones, and allows one disruption at a time', () => {
     const several = workloads.filter(
-      ({ manifest: { spec, kind } }) => kind === 'StatefulSet' || spec.replicas !== 1,
+      ({ manifest: { spec, kind } }) => kind === 'StatefulSet' || ![0, 1].includes(spec.replicas),
     );
     for (const { manifest, pod, labels } of several.filter((each) => each.manifest.kind !== 'CronJob')) {
       const spread = pod.topologySpreadConstraints?.map(({ topologyKey }) => topologyKey);

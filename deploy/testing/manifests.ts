@@ -14,7 +14,11 @@ export interface Container {
   readonly image: string;
   readonly args?: readonly string[];
   readonly env?: readonly Setting[];
-  readonly envFrom?: readonly { readonly configMapRef?: Reference }[];
+  readonly envFrom?: readonly {
+    readonly configMapRef?: Reference;
+    readonly secretRef?: Reference;
+    readonly prefix?: string;
+  }[];
   readonly ports?: readonly { readonly name: string; readonly containerPort: number }[];
   readonly resources: { readonly requests: Labels; readonly limits: Labels };
   readonly securityContext: object;
@@ -36,6 +40,7 @@ export interface Probe {
 }
 export interface Reference {
   readonly name: string;
+  readonly optional?: boolean;
 }
 export interface PodSpec {
   readonly containers: readonly Container[];

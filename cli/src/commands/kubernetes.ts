@@ -29,7 +29,11 @@ export function addKubernetes(program: Command): void {
     .option('--ingress <kind>', 'none, traefik, nginx or gateway (default: none)')
     .option('--host <name>', 'host name of the ingress')
     .option('--gateway <namespace/name/listener>', 'HTTPS listener of the Gateway, for --ingress gateway')
-    .option('--namespace <name>', 'namespace to create', 'circlet')
+    .option('--namespace <name>', 'namespace to create (default: circlet)')
+    .option(
+      '--restore <backup>',
+      'start from s3://BUCKET/PREFIX/TIME, read with your AWS_* variables, or from /backups/TIME on a volume; needs --namespace',
+    )
     .option('--cert-manager', "let cert-manager issue and renew the certificates from the overlay's CA")
     .option('--jaeger', 'run a Jaeger that receives every trace, and link the console to it');
   init.action(async (directory: string) => {

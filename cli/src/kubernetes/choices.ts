@@ -1,5 +1,6 @@
 import { Failure, usageFailure } from '../output/failure.ts';
 import { sayError } from '../output/terminal.ts';
+import { type Source, sourceOf } from './restore.ts';
 
 /** The options of `circlet kubernetes init`, as they were typed. */
 export interface Flags {
@@ -11,7 +12,8 @@ export interface Flags {
   readonly ingress?: string;
   readonly host?: string;
   readonly gateway?: string;
-  readonly namespace: string;
+  readonly namespace?: string;
+  readonly restore?: string;
   readonly certManager?: true;
   readonly jaeger?: true;
 }
@@ -37,6 +39,7 @@ export interface Choices {
   readonly namespace: string;
   readonly hasCertManager: boolean;
   readonly hasJaeger: boolean;
+  readonly source: Source | undefined;
 }
 
 export type Ask = (prompt: string) => Promise<string>;
@@ -56,7 +59,12 @@ const SIZE_MAX = 256;
 /** Checks the flags, and asks for what they leave open. Without `ask`, it takes the defaults. */
 export async function choicesFrom(flags: Flags, ask?: Ask): Promise<Choices> {
   const answer = <T>(question: Question<T>): Promise<T> => answerOf(question, flags[question.flag], ask);
-  const namespace = parseNamespace(flags.namespace);
+  const source = flags.restore === undefined ? undefined : sourceOf(flags.restore, process.env);
+  if (source !== undefined && flags.namespace === undefined)
+    throw usageFailure(
+      '--restore needs --namespace. Name one in which no cluster runs, because the overlay would replace its secrets.',
+    );
+  const namespace = parseNamespace(flags.namespace ?? 'circlet');
   const tag = parseTag(flags.tag);
   const zones = parseNumber('--zones', flags.zones, 1);
   const isTrial = flags.trial === true;
@@ -89,6 +97,7 @@ export async function choicesFrom(flags: Flags, ask?: Ask): Promise<Choices> {
     namespace,
     hasCertManager: flags.certManager === true,
     hasJaeger: flags.jaeger === true,
+    source,
   };
   if (kind === 'none') return { ...rest, ingress: { kind } };
   const host = await answer({ flag: 'host', text: 'Host name, such as kv.example.org', parse: parseHost });

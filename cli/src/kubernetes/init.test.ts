@@ -7,8 +7,12 @@ import { callCli } from '../../testing/in-process.ts';
 import { filesIn, newOverlay, overlayPath } from '../../testing/overlay.ts';
 import { choicesFrom } from './choices.ts';
 
-const init = (directory: string, flags: string) =>
-  callCli(['kubernetes', 'init', directory, ...flags.split(' ').filter(Boolean)]);
+const init = (directory: string, flags: string, env: Readonly<Record<string, string>> = {}) =>
+  callCli(['kubernetes', 'init', directory, ...flags.split(' ').filter(Boolean)], { env });
+
+const BACKUP = 's3://backups/shop/2026-12-17T060000Z';
+const DRILL = `--registry none --namespace drill --restore ${BACKUP}`;
+const KEYS = { AWS_ACCESS_KEY_ID: 'reader', AWS_SECRET_ACCESS_KEY: 'secret-of-the-reader' };
 
 test('kubernetes init keeps every secret private and out of git, and lets git add the rest', async () => {
   const directory = await newOverlay('--ingress nginx --host kv.example.org');
@@ -64,7 +68,35 @@ test('kubernetes init removes what it has written when a later file exists', asy
   expect(filesIn(directory)).toEqual({ 'certificates.yaml': 'mine' });
 });
 
+test("kubernetes init --restore keeps the caller's keys private and out of git", async () => {
+  const directory = overlayPath();
+  const { stdout, stderr } = await init(directory, DRILL, KEYS);
+  expect(stdout.toString() + stderr).not.toContain(KEYS.AWS_SECRET_ACCESS_KEY);
+  const path = 'restore/secrets/s3.env';
+  const holders = Object.entries(filesIn(directory)).filter(([, text]) =>
+    text.includes(KEYS.AWS_SECRET_ACCESS_KEY),
+  );
+  expect(holders.map(([name]) => name)).toEqual([path]);
+  expect(statSync(join(directory, path)).mode & 0o077).toBe(0);
+  execFileSync('git', ['init', '-q'], { cwd: directory });
+  expect(execFileSync('git', ['check-ignore', path], { cwd: directory, encoding: 'utf8' })).toContain(path);
+});
+
 test.each([
+  [{ AWS_SECRET_ACCESS_KEY: '' }, 'set both AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY'],
+  [{ AWS_ENDPOINT_URL_S3: 'localhost:9000' }, 'AWS_ENDPOINT_URL_S3 must be an http'],
+  [{ AWS_CA_BUNDLE: 'missing.crt' }, 'read missing.crt'],
+])('kubernetes init --restore with %o writes nothing, and says "%s"', async (env, message) => {
+  const directory = overlayPath();
+  const { code, stderr } = await init(directory, DRILL, { ...KEYS, ...env });
+  expect([code > 0, stderr]).toEqual([true, expect.stringContaining(message)]);
+  expect(existsSync(directory)).toBe(false);
+});
+
+test.each([
+  [`--restore ${BACKUP}`, '--restore needs --namespace'],
+  ['--namespace drill --restore s3://backups/shop', '--restore needs a cluster backup'],
+  ['--namespace drill --restore ./backups/2026-12-17T060000Z', '/backups/TIME on a backup volume'],
   ['', '--registry is missing'],
   ['--registry https://registry.example.org', 'without https://'],
   ['--registry registry.example.org/circlet:1.0', 'invalid for --registry'],

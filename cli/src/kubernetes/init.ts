@@ -11,7 +11,8 @@ import { CERTIFICATE_DAYS, certificatesFor } from './certificates.ts';
 import { type Choices, choicesFrom, type Flags } from './choices.ts';
 import { createFiles, type Files, under } from './files.ts';
 import { overlayFiles } from './overlay.ts';
-import { newSecretFiles } from './secrets.ts';
+import { notesOnRestore, RESTORE, restoreFiles } from './restore.ts';
+import { GITIGNORE, newSecretFiles } from './secrets.ts';
 import { UPSTREAM, upstreamFiles } from './upstream.ts';
 
 /** `circlet kubernetes init`: writes an overlay, and returns the commands that start and reach its cluster. */
@@ -30,10 +31,11 @@ export async function initialize(directory: string, flags: Flags): Promise<strin
   const files = {
     ...overlayFiles(choices),
     ...under('secrets', await secretsFor(choices)),
+    ...(choices.source && under(RESTORE, restoreFiles(choices.source))),
     ...under(UPSTREAM, upstreamFiles()),
   };
   try {
-    createFiles(directory, files, (path) => path.startsWith('secrets/'));
+    createFiles(directory, files, (path) => path.split('/').includes('secrets'));
   } catch (error) {
     throw fileFailure(`create the overlay in ${directory}, so nothing was written`, error);
   }
@@ -61,8 +63,7 @@ async function secretsFor(choices: Choices): Promise<Files> {
   const { token, entry } = newToken('admin', ['*'], RIGHTS);
   const authority = await newAuthority(choices.namespace);
   const files: Record<string, string> = {
-    // This file is itself committed, so that it also guards a clone into which the secrets are copied.
-    '.gitignore': '*\n!.gitignore\n',
+    '.gitignore': GITIGNORE,
     ...newSecretFiles([entry]),
     token,
     'ca.crt': authority.certificate,
@@ -76,9 +77,10 @@ async function secretsFor(choices: Choices): Promise<Files> {
   return files;
 }
 
-function notesOn(directory: string, { ingress, hasCertManager }: Choices): string[] {
+function notesOn(directory: string, { ingress, hasCertManager, source }: Choices): string[] {
   const notes = [
-    `Wrote ${directory}. Git ignores its secrets/. Keep a copy of that: backups cannot be restored without it.`,
+    `Wrote ${directory}. Git ignores its secrets/. Keep a copy of that: every apply needs it.`,
+    ...(source === undefined ? [] : notesOnRestore(source)),
     hasCertManager
       ? 'Install cert-manager first. It issues and renews the certificates.'
       : `The certificates expire in ${CERTIFICATE_DAYS} days. Run "circlet kubernetes renew" before then.`,

@@ -2,6 +2,7 @@ import { isIP } from 'node:net';
 import { type Certificate, CERTIFICATE_DAYS, certificatesFor } from './certificates.ts';
 import type { Choices, Ingress } from './choices.ts';
 import type { Files } from './files.ts';
+import { RESTORE } from './restore.ts';
 import { UPSTREAM } from './upstream.ts';
 
 /**
@@ -24,7 +25,8 @@ metadata:
 }
 
 function kustomization(choices: Choices): string {
-  const { namespace, imagePrefix, tag, size, isTrial, ingress, hasCertManager } = choices;
+  const { namespace, imagePrefix, tag, size, isTrial, ingress, hasCertManager, source } = choices;
+  const pods = Array.from({ length: size }, (_, i) => `storage-${i}`);
   return lines(
     `apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
@@ -49,8 +51,10 @@ configMapGenerator:
     literals:
       # This cannot change after the first apply. Allow ten vnodes for each storage pod that you may ever have.
       - CIRCLET_VNODES=256
-      # N of a new or restored cluster. Update it after "circlet cluster plan replicas" has changed N.
-      - CIRCLET_REPLICAS=3`,
+      # Without this, a new cluster has N=3, and a restored one has the N of its backup.
+      # - CIRCLET_REPLICAS=3`,
+    source !== undefined &&
+      `      # Each of these pods restores its share of the backup.\n      - CIRCLET_INITIAL_MEMBERS=${pods.join(',')}`,
     ingress.kind === 'gateway' && `  - name: circlet-ca\n    files: [secrets/ca.crt]\n${KEEPS_NAME}`,
     secretGenerator(choices),
     `patches:
@@ -65,7 +69,7 @@ configMapGenerator:
 
 const component = (name: string): string => `  - ${UPSTREAM}/kustomize/components/${name}`;
 
-function components({ isTrial, hasJaeger, ingress: { kind } }: Choices): string {
+function components({ isTrial, hasJaeger, source, ingress: { kind } }: Choices): string {
   return lines(
     'components:',
     hasJaeger && component('jaeger'),
@@ -73,6 +77,8 @@ function components({ isTrial, hasJaeger, ingress: { kind } }: Choices): string 
     !isTrial && component('coordinator-hpa'),
     kind !== 'none' && component(kind === 'gateway' ? 'gateway' : 'ingress'),
     '  # Add further components, such as those for backups, here: "https" patches what comes before it.',
+    source !== undefined &&
+      `  - ${RESTORE} # To keep the restored cluster, replace this line with a backup component, and delete the folder.`,
     component('https'),
     (kind === 'traefik' || kind === 'gateway') && component(`https-${kind}`),
   ).trimEnd();
@@ -88,7 +94,7 @@ function secretGenerator(choices: Choices): string {
     : certificatesFor(choices).map(({ secret }) =>
         tls(secret, `tls.crt=secrets/${secret}.crt, tls.key=secrets/${secret}.key, secrets/ca.crt`),
       );
-  return `# Git ignores secrets/. Keep a copy of it: backups cannot be restored without secrets/cluster.
+  return `# Git ignores secrets/. Keep a copy of it: every apply needs it.
 secretGenerator:
   - name: circlet-cluster
     files: [secrets=secrets/cluster]

@@ -14,6 +14,9 @@ export const SECRETS = [
   'nats-keys.conf',
 ] as const;
 
+/** For a folder of secrets. It is itself committed, so that it also guards a clone into which they are copied. */
+export const GITIGNORE = '*\n!.gitignore\n';
+
 /** Returns a new set of random secrets. The seeds match only the nats-keys.conf of the same set. */
 export function newSecretFiles(tokens: readonly object[]): Record<(typeof SECRETS)[number], string> {
   const [storage, coordinator] = [nkeys.createUser(), nkeys.createUser()];

@@ -17,15 +17,16 @@ resources:
   - nats/disruption-budget.yaml
   - nats/service-account.yaml
 configMapGenerator:
-  # Settings shared by all pods. The first two cannot change after the cluster is founded. The third is N at
-  # founding: "circlet cluster plan replicas" changes it later (docs/operations/kubernetes.md).
+  # Settings shared by all pods. The first two cannot change after the cluster is founded. CIRCLET_REPLICAS is
+  # not set, so that a new cluster has N=3 and a restored one has the N of its backup.
   - name: circlet
     literals:
       - CIRCLET_CLUSTER=circlet
       - CIRCLET_VNODES=256
-      - CIRCLET_REPLICAS=3
       - CIRCLET_INITIAL_MEMBERS=storage-0,storage-1,storage-2
       - CIRCLET_NATS_SERVERS=nats://nats-0.nats:4222,nats://nats-1.nats:4222,nats://nats-2.nats:4222
+      # The component "restore" reads from where the pods back up to, unless an overlay changes this.
+      - RESTORE_FROM=$(BACKUPS)
   # Components put their settings here, and those in "circlet" take precedence. Kustomize applies components after an
   # overlay's generators, so in one ConfigMap a component would overwrite the overlay.
   - name: circlet-defaults

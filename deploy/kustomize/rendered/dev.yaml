@@ -105,11 +105,11 @@ data:
   CIRCLET_CLUSTER: circlet
   CIRCLET_INITIAL_MEMBERS: storage-0,storage-1,storage-2
   CIRCLET_NATS_SERVERS: nats://nats-0.nats:4222,nats://nats-1.nats:4222,nats://nats-2.nats:4222
-  CIRCLET_REPLICAS: "3"
   CIRCLET_VNODES: "256"
+  RESTORE_FROM: $(BACKUPS)
 kind: ConfigMap
 metadata:
-  name: circlet-t4989khh9g
+  name: circlet-fc64ggd62m
   namespace: circlet-dev
 ---
 apiVersion: v1
@@ -368,7 +368,7 @@ spec:
         - configMapRef:
             name: circlet-defaults-t2bt2chdkh
         - configMapRef:
-            name: circlet-t4989khh9g
+            name: circlet-fc64ggd62m
         image: circlet-coordinator:0.1.0
         lifecycle:
           preStop:
@@ -714,7 +714,7 @@ spec:
         - configMapRef:
             name: circlet-defaults-t2bt2chdkh
         - configMapRef:
-            name: circlet-t4989khh9g
+            name: circlet-fc64ggd62m
         image: circlet-storage:0.1.0
         lifecycle:
           preStop:

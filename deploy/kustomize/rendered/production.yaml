@@ -1499,11 +1499,11 @@ data:
   CIRCLET_CLUSTER: circlet
   CIRCLET_INITIAL_MEMBERS: storage-0,storage-1,storage-2
   CIRCLET_NATS_SERVERS: nats://nats-0.nats:4222,nats://nats-1.nats:4222,nats://nats-2.nats:4222
-  CIRCLET_REPLICAS: "3"
   CIRCLET_VNODES: "256"
+  RESTORE_FROM: $(BACKUPS)
 kind: ConfigMap
 metadata:
-  name: circlet-t4989khh9g
+  name: circlet-fc64ggd62m
   namespace: circlet-production
 ---
 apiVersion: v1
@@ -1761,7 +1761,7 @@ spec:
         - configMapRef:
             name: circlet-defaults-4gdb42bm82
         - configMapRef:
-            name: circlet-t4989khh9g
+            name: circlet-fc64ggd62m
         image: registry.example.org/circlet-coordinator:0.1.0
         lifecycle:
           preStop:
@@ -2120,7 +2120,7 @@ spec:
         - configMapRef:
             name: circlet-defaults-4gdb42bm82
         - configMapRef:
-            name: circlet-t4989khh9g
+            name: circlet-fc64ggd62m
         image: registry.example.org/circlet-storage:0.1.0
         lifecycle:
           preStop:
@@ -2486,6 +2486,13 @@ spec:
     - port: 6443
     - port: 8443
     - port: 16443
+  - ports:
+    - port: 80
+    to:
+    - ipBlock:
+        cidr: 169.254.170.23/32
+    - ipBlock:
+        cidr: fd00:ec2::23/128
   ingress:
   - from:
     - namespaceSelector:

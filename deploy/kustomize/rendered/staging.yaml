@@ -1500,11 +1500,11 @@ data:
   CIRCLET_CLUSTER: circlet
   CIRCLET_INITIAL_MEMBERS: storage-0,storage-1,storage-2
   CIRCLET_NATS_SERVERS: nats://nats-0.nats:4222,nats://nats-1.nats:4222,nats://nats-2.nats:4222
-  CIRCLET_REPLICAS: "3"
   CIRCLET_VNODES: "256"
+  RESTORE_FROM: $(BACKUPS)
 kind: ConfigMap
 metadata:
-  name: circlet-t4989khh9g
+  name: circlet-fc64ggd62m
   namespace: circlet-staging
 ---
 apiVersion: v1
@@ -1733,6 +1733,71 @@ apiVersion: apps/v1
 kind: Deployment
 metadata:
   labels:
+    app.kubernetes.io/component: backup-reader
+    app.kubernetes.io/name: circlet
+  name: backup-reader
+  namespace: circlet-staging
+spec:
+  replicas: 0
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: backup-reader
+      app.kubernetes.io/name: circlet
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: backup-reader
+        app.kubernetes.io/name: circlet
+    spec:
+      automountServiceAccountToken: false
+      containers:
+      - command:
+        - node
+        - -e
+        - setInterval(() => {}, 3_600_000)
+        env:
+        - name: TMPDIR
+          value: /scratch
+        image: registry.example.org/circlet-coordinator:0.1.0
+        name: circlet
+        resources:
+          limits:
+            memory: 512Mi
+          requests:
+            cpu: 50m
+            memory: 512Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        volumeMounts:
+        - mountPath: /backups
+          name: backups
+          readOnly: true
+        - mountPath: /scratch
+          name: scratch
+      enableServiceLinks: false
+      securityContext:
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      terminationGracePeriodSeconds: 1
+      volumes:
+      - name: backups
+        persistentVolumeClaim:
+          claimName: circlet-backups
+      - emptyDir:
+          sizeLimit: 20Gi
+        name: scratch
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  labels:
     app.kubernetes.io/component: coordinator
     app.kubernetes.io/name: circlet
   name: coordinator
@@ -1789,7 +1854,7 @@ spec:
         - configMapRef:
             name: circlet-defaults-7ht56f7h46
         - configMapRef:
-            name: circlet-t4989khh9g
+            name: circlet-fc64ggd62m
         image: registry.example.org/circlet-coordinator:0.1.0
         lifecycle:
           preStop:
@@ -2151,7 +2216,7 @@ spec:
         - configMapRef:
             name: circlet-defaults-7ht56f7h46
         - configMapRef:
-            name: circlet-t4989khh9g
+            name: circlet-fc64ggd62m
         image: registry.example.org/circlet-storage:0.1.0
         lifecycle:
           preStop:
@@ -2248,7 +2313,11 @@ spec:
         - configMapRef:
             name: circlet-defaults-7ht56f7h46
         - configMapRef:
-            name: circlet-t4989khh9g
+            name: circlet-fc64ggd62m
+        - prefix: RESTORE_
+          secretRef:
+            name: circlet-restore-s3
+            optional: true
         image: registry.example.org/circlet-storage:0.1.0
         name: restore
         resources:
@@ -2276,6 +2345,9 @@ spec:
           name: tmp
         - mountPath: /backups
           name: backups
+        - mountPath: /ca/restore
+          name: circlet-restore-ca
+          readOnly: true
       securityContext:
         fsGroup: 10001
         fsGroupChangePolicy: OnRootMismatch
@@ -2316,6 +2388,10 @@ spec:
       - name: backups
         persistentVolumeClaim:
           claimName: circlet-backups
+      - configMap:
+          name: circlet-restore-ca
+          optional: true
+        name: circlet-restore-ca
   volumeClaimTemplates:
   - metadata:
       name: data
@@ -2632,6 +2708,13 @@ spec:
     - port: 6443
     - port: 8443
     - port: 16443
+  - ports:
+    - port: 80
+    to:
+    - ipBlock:
+        cidr: 169.254.170.23/32
+    - ipBlock:
+        cidr: fd00:ec2::23/128
   ingress:
   - from:
     - namespaceSelector:

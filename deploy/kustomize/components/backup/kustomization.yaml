@@ -3,6 +3,7 @@ kind: Component
 # Daily backups to a ReadWriteMany volume (docs/operations/backup.md).
 resources:
   - volume.yaml
+  - reader.yaml
 components:
   - ../backup-job
 patches:

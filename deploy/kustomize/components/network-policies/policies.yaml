@@ -98,6 +98,12 @@ spec:
         - port: 6443
         - port: 8443
         - port: 16443
+    # The agent of EKS Pod Identity, which gives a pod its credentials for S3.
+    - to:
+        - ipBlock: { cidr: 169.254.170.23/32 }
+        - ipBlock: { cidr: "fd00:ec2::23/128" }
+      ports:
+        - port: 80
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -1,7 +1,9 @@
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 # Fills a storage pod's empty volume from its newest backup, or from the cluster backup that RESTORE_BACKUP names
-# (docs/operations/backup.md). List this component after "backup" or "backup-s3".
+# (docs/operations/backup.md). List this component after "backup" or "backup-s3", if the overlay has one.
+# RESTORE_FROM names a backup in another location. If that needs other AWS_* variables, put all of them into the
+# Secret "circlet-restore-s3". The ConfigMap "circlet-restore-ca" appears in /ca/restore, for AWS_CA_BUNDLE.
 patches:
   - patch: |-
       apiVersion: apps/v1
@@ -14,7 +16,7 @@ patches:
             initContainers:
               - name: restore
                 image: circlet-storage
-                args: [restore, $(BACKUPS)/$(RESTORE_BACKUP), --if-any]
+                args: [restore, RESTORE_FROM/$(RESTORE_BACKUP), --if-any]
                 resources:
                   requests:
                     # Kept low, because the scheduler reserves the largest request of any of the pod's
@@ -23,8 +25,14 @@ patches:
                     memory: 512Mi
                   limits:
                     memory: 512Mi
-# The restore runs in the node's own environment.
 replacements:
+  # Kustomize inserts this value, because Kubernetes would not expand the variable in its default.
+  - source: { kind: ConfigMap, name: circlet, fieldPath: data.RESTORE_FROM }
+    targets:
+      - select: { kind: StatefulSet, name: storage }
+        fieldPaths: ["spec.template.spec.initContainers.[name=restore].args.1"]
+        options: { delimiter: /, index: 0 }
+  # The restore runs in the node's own environment.
   - source:
       { kind: StatefulSet, name: storage, fieldPath: "spec.template.spec.containers.[name=storage].env" }
     targets:
@@ -57,3 +65,6 @@ replacements:
       - select: { kind: StatefulSet, name: storage }
         fieldPaths: ["spec.template.spec.initContainers.[name=restore].securityContext"]
         options: { create: true }
+# Unlike a patch, this runs after the replacements, which would overwrite what it adds.
+transformers:
+  - source-access.yaml

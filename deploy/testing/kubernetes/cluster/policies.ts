@@ -69,6 +69,8 @@ function allowedBy(objects: Objects, rule: Rule, isIngress: boolean, pod: ApiObj
   const peers = (isIngress ? rule.from : rule.to) ?? [{ ipBlock: { cidr: '0.0.0.0/0' } }];
   const others = peers.flatMap((peer): { match: string; other?: ApiObject }[] => {
     const { ipBlock, namespaceSelector, podSelector = {} } = peer;
+    // The cluster has no IPv6.
+    if (ipBlock?.cidr.includes(':')) return [];
     if (ipBlock) return [{ match: [ipBlock.cidr, ...(ipBlock.except ?? [])].join(` ${side} != `) }];
     const isInScope = ({ metadata: { namespace } }: ApiObject) =>
       namespaceSelector
