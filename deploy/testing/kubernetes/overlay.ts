@@ -1,7 +1,7 @@
 import { copyFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFailed } from 'vitest';
-import { type Document, parseDocument, type YAMLSeq } from 'yaml';
+import { type Document, parse, parseDocument, type YAMLSeq } from 'yaml';
 import { unpackPrevious } from './archives.ts';
 import { pods } from './pods.ts';
 import { CLIENT_NAMESPACE, INIT_OPTIONS, NAMESPACE, OVERLAY, REGISTRY, TAG, WORK } from './settings.ts';
@@ -17,6 +17,8 @@ export interface Changes {
   readonly literals?: readonly string[];
   readonly components?: readonly string[];
   readonly patches?: readonly { readonly kind: string; readonly name: string; readonly patch: object }[];
+  /** By field of the kustomization, further entries in YAML, as the manual gives them. */
+  readonly entries?: Readonly<Record<string, string>>;
 }
 
 /** With three pods, every key is on all of them, so that requests fail whenever two are down. */
@@ -37,13 +39,18 @@ export async function startOver(): Promise<{ readonly init: string; readonly app
 
 /** Brings the cluster, if there is one, into a known and healthy state. Most scenarios begin with this. */
 export async function deploy(changes: Changes = {}): Promise<void> {
+  await provideOverlay();
+  await apply(changes);
+  await expectHealthy(changes.size);
+}
+
+/** Writes the overlay, or gives the one that exists the checkout's manifests. */
+export async function provideOverlay(): Promise<void> {
   if (existsSync(OVERLAY)) {
     describeOnFailure();
     rmSync(join(OVERLAY, 'upstream'), { recursive: true, force: true });
     await sh(`circlet kubernetes upgrade my-cluster --tag ${TAG}`);
   } else await sh((await startOver()).init);
-  await apply(changes);
-  await expectHealthy(changes.size);
 }
 
 /** Undoes earlier changes, makes these, and applies the overlay. */
@@ -71,6 +78,8 @@ export function edit(changes: Changes): void {
   }));
   for (const { patch, ...target } of [...variables, ...patches])
     overlay.addIn(['patches'], { target, patch: JSON.stringify([patch]) });
+  for (const [field, text] of Object.entries(changes.entries ?? {}))
+    for (const entry of parse(text)) overlay.addIn([field], entry);
   writeFileSync(KUSTOMIZATION, String(overlay));
 }
 
@@ -82,7 +91,7 @@ export function usePreviousManifests(): void {
 
 /** Waits for the rollouts of storage and coordinators, and then for `circlet wait`. */
 export async function expectHealthy(size = SIZE): Promise<void> {
-  await manual('rollout status', { 'rollout status': 'rollout status --timeout=6m' });
+  await manual('rollout status statefulset', { 'rollout status': 'rollout status --timeout=6m' });
   // A port-forward ends with its pod.
   await expect.poll(async () => (await pods('coordinator')).some((each) => each.isTerminating)).toBe(false);
   const report = await manual('port-forward', { '--members 6': `--members ${size} --for 5m` });

@@ -58,9 +58,11 @@ export async function expectReplaced({ name, uid }: Pod, timeout = 25_000): Prom
   await expect.poll(async () => (await pod(name)).uid, { timeout }).not.toBe(uid);
 }
 
-/** Keeps a storage pod Pending until the returned function is called. */
-export async function keepDown(name: string): Promise<() => Promise<string>> {
-  const nodes = await sh('kubectl get nodes -o name --field-selector spec.unschedulable=false | xargs');
+/** Keeps a storage pod Pending until the returned function is called. `selector` limits the machines to cordon. */
+export async function keepDown(name: string, selector = ''): Promise<() => Promise<string>> {
+  const nodes = await sh(
+    `kubectl get nodes -o name -l '${selector}' --field-selector spec.unschedulable=false | xargs`,
+  );
   await sh(`kubectl cordon ${nodes}`);
   const release = () => sh(`kubectl uncordon ${nodes}`);
   onTestFinished(async () => void (await release()));

@@ -22,6 +22,7 @@ export const CONTROL_PLANE = '10.240.0.1';
 /** Not the manual's `circlet`, which may hold someone's data. */
 export const NAMESPACE = 'circlet-test';
 export const CLIENT_NAMESPACE = 'circlet-test-client';
+export const DRILL_NAMESPACE = 'circlet-test-drill';
 /** The working directory of every command, and the overlay in it. */
 export const WORK = join(HOME, 'work');
 export const OVERLAY = join(WORK, 'my-cluster');

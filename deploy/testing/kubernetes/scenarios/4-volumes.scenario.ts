@@ -1,12 +1,17 @@
-import { must } from '@circlet/shared/assert.ts';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
+import { EXAMPLE, inDrill, newestBackup, runBackupJob, startDrill } from '../backups.ts';
 import { expectNoFailureDuring, fill } from '../load.ts';
 import { apply, circlet, deploy, expectHealthy } from '../overlay.ts';
 import { expectReplaced, expectWaiting, logged, pod } from '../pods.ts';
-import { NAMESPACE, SHARED_CLASS } from '../settings.ts';
-import { kubectl, manual } from '../shell.ts';
+import { DRILL_NAMESPACE, IS_OWN_CLUSTER, NAMESPACE, SHARED_CLASS } from '../settings.ts';
+import { commands, kubectl, manual, sh } from '../shell.ts';
 
 const loseVolume = (name: string) => manual('delete pvc', { 'storage-2': name });
+
+function deployWithBackupVolume(): Promise<void> {
+  const patches = commands('YOUR-RWX-CLASS', { 'YOUR-RWX-CLASS': String(SHARED_CLASS) });
+  return deploy({ components: ['backup', 'restore'], entries: { patches } });
+}
 
 function evict(name: string): Promise<string> {
   const eviction = { apiVersion: 'policy/v1', kind: 'Eviction', metadata: { name } };
@@ -43,17 +48,40 @@ it('a lost volume is refilled, and evictions and a rollout wait for that', async
 
 it('a lost volume is restored from a backup by the component "restore"', async ({ skip }) => {
   skip(SHARED_CLASS === undefined, 'KUBE_SHARED_CLASS names no ReadWriteMany storage class');
-  const patch = { op: 'add', path: '/spec/storageClassName', value: SHARED_CLASS };
-  const patches = [{ kind: 'PersistentVolumeClaim', name: 'circlet-backups', patch }];
-  await deploy({ components: ['backup', 'restore'], patches });
+  await deployWithBackupVolume();
   await fill();
+  await circlet('put users ada Lovelace --replace');
   await expectNoFailureDuring(async () => {
-    const job = await kubectl(`create job backup-${Date.now()} --from=cronjob/circlet-backups -o name`);
-    await kubectl(`wait --for=condition=Complete --timeout=3m ${job}`);
-    const name = must(/\d{4}-\S+T\d{6}Z/.exec(await circlet('backup'))?.[0], 'the backup is listed');
-    await manual('exec storage-0', { '2026-12-17T060000Z': name }, 'backup');
+    await runBackupJob();
+    expect(await manual('backup-reader', { [EXAMPLE]: await newestBackup() })).toContain('is intact');
+    expect(await sh('cat users.ndjson')).toContain('"ada"');
     await loseVolume('storage-2');
     await expect.poll(() => kubectl('logs storage-2 -c restore')).toMatch(/restored/i);
     await expectHealthy();
   });
+});
+
+it('a drill reads a backup volume through a second PersistentVolume', async ({ skip }) => {
+  skip(!IS_OWN_CLUSTER, 'how two PersistentVolumes name one share depends on the driver');
+  await deployWithBackupVolume();
+  await circlet('put users ada Lovelace --replace; circlet backup --all');
+  onTestFinished(async () => void (await sh('kubectl delete pv drill --ignore-not-found --wait=false')));
+  await startDrill(`/backups/${await newestBackup()}`);
+
+  const claim = JSON.parse(await kubectl('get pvc circlet-backups -o jsonpath={.spec}'));
+  const volume = JSON.parse(await kubectl(`get pv ${claim.volumeName} -o jsonpath={.spec}`));
+  const metadata = { name: 'circlet-backups', namespace: DRILL_NAMESPACE };
+  const items = [
+    {
+      kind: 'PersistentVolume',
+      metadata: { name: 'drill' },
+      spec: { ...volume, claimRef: metadata, persistentVolumeReclaimPolicy: 'Retain' },
+    },
+    { kind: 'PersistentVolumeClaim', metadata, spec: { ...claim, volumeName: 'drill' } },
+  ];
+  await sh(
+    'kubectl create -f -',
+    items.map((item) => JSON.stringify({ apiVersion: 'v1', ...item })).join('\n'),
+  );
+  expect(await inDrill('circlet get users ada')).toBe('Lovelace');
 });

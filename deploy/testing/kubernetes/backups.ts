@@ -1,0 +1,123 @@
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { request } from 'node:http';
+import { createServer } from 'node:https';
+import { join } from 'node:path';
+import { pipeline } from 'node:stream';
+import { must } from '@circlet/shared/assert.ts';
+import { startS3Server } from '@circlet/storage/testing/s3-server.ts';
+import { onTestFinished, vi } from 'vitest';
+import { issue, newAuthority, newKey } from '../../../cli/src/kubernetes/authority.ts';
+import { type Changes, circlet, provideOverlay } from './overlay.ts';
+import {
+  CONTROL_PLANE,
+  DRILL_NAMESPACE,
+  INIT_OPTIONS,
+  NAMESPACE,
+  OVERLAY,
+  REGISTRY,
+  TAG,
+} from './settings.ts';
+import { commands, kubectl, manual, sh } from './shell.ts';
+
+/** The name of the backup in the manual's examples. */
+export const EXAMPLE = '2026-12-17T060000Z';
+
+/** The network policies allow neither port, so an overlay has to open the one that it uses. */
+const PORT = 9000;
+const READ_ONLY_PORT = 9001;
+
+interface Store {
+  /** What the manual adds to the overlay for this store. */
+  readonly changes: Changes;
+  /** The attempts to write through the read-only port. */
+  readonly refused: readonly string[];
+}
+
+/** Starts an S3 store with a private CA. The overlay may write to it, and the scenario's `AWS_*` variables only read. */
+export async function provideS3(): Promise<Store> {
+  await provideOverlay();
+  const s3 = await startS3Server();
+  onTestFinished(s3.stop);
+  const [authority, key] = [await newAuthority('s3'), newKey()];
+  const cert = await issue(authority, { secret: 's3', names: [CONTROL_PLANE], usages: ['server auth'] }, key);
+  const bundle = join(OVERLAY, 's3-ca.crt');
+  writeFileSync(bundle, authority.certificate);
+
+  const refused: string[] = [];
+  for (const port of [PORT, READ_ONLY_PORT]) {
+    const relay = createServer({ key, cert }, (incoming, response) => {
+      const { method, url: path, headers } = incoming;
+      if (port === READ_ONLY_PORT && method !== 'GET' && method !== 'HEAD') {
+        refused.push(`${method} ${path}`);
+        response.writeHead(403).end('<Error><Code>AccessDenied</Code></Error>');
+        return;
+      }
+      const passOn = (error: Error | null) => error && response.destroy(error);
+      const outgoing = request(s3.env.AWS_ENDPOINT_URL, { method, path, headers }, (reply) =>
+        pipeline(reply, response.writeHead(reply.statusCode ?? 502, reply.headers), passOn),
+      );
+      incoming.pipe(outgoing.on('error', passOn));
+    });
+    await once(relay.listen(port, CONTROL_PLANE), 'listening');
+    onTestFinished(() => relay.close().closeAllConnections());
+  }
+  const env = {
+    ...s3.env,
+    AWS_ENDPOINT_URL: `https://${CONTROL_PLANE}:${READ_ONLY_PORT}`,
+    AWS_CA_BUNDLE: bundle,
+  };
+  for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
+
+  await manual('CIRCLET_BACKUP_URL', {
+    'eu-west-1': `$AWS_REGION\nAWS_ENDPOINT_URL=https://${CONTROL_PLANE}:${PORT}\nAWS_CA_BUNDLE=/ca/backup/ca.crt`,
+    'ID=...': 'ID=$AWS_ACCESS_KEY_ID',
+    'KEY=...': 'KEY=$AWS_SECRET_ACCESS_KEY',
+  });
+  const entries = {
+    secretGenerator: commands('name: circlet-backup-s3'),
+    configMapGenerator: commands('name: circlet-backup-ca'),
+    patches: commands(`port: ${PORT}`),
+  };
+  return { changes: { components: ['backup-s3'], entries }, refused };
+}
+
+/** Runs the daily job now, waits for this end, and returns its log. */
+export async function runBackupJob(end: 'Complete' | 'Failed' = 'Complete'): Promise<string> {
+  const job = await kubectl(`create job backup-${Date.now()} --from=cronjob/circlet-backups -o name`);
+  await kubectl(`wait --for=condition=${end} --timeout=4m ${job}`);
+  return await kubectl(`logs ${job}`);
+}
+
+/** Returns the cluster backups with this status in the output of `circlet backup`, oldest first. */
+export function namesIn(listing: string, status = 'complete'): string[] {
+  return listing.match(new RegExp(String.raw`^\d{4}-\S+(?=.* ${status}\b)`, 'gm')) ?? [];
+}
+
+export const newestBackup = async () => must(namesIn(await circlet('backup')).at(-1), 'a backup is listed');
+
+export const endDrill = () =>
+  sh(`kubectl delete namespace --ignore-not-found --timeout=4m ${DRILL_NAMESPACE}; rm -rf drill`);
+
+/** Runs the manual's drill, which writes the overlay `drill`. */
+export async function startDrill(backup: string): Promise<void> {
+  onTestFinished(async () => void (await endDrill()));
+  const options = `--namespace ${DRILL_NAMESPACE} --registry ${REGISTRY} --tag ${TAG} --trial ${INIT_OPTIONS}`;
+  await manual(
+    'init drill',
+    { '--namespace drill': options, [`s3://backups/shop/${EXAMPLE}`]: backup },
+    'backup',
+  );
+}
+
+/** Runs a script once the cluster of the overlay `drill` is healthy. */
+export async function inDrill(script: string): Promise<string> {
+  const there = { [NAMESPACE]: DRILL_NAMESPACE };
+  await manual('rollout status statefulset', { ...there, 'rollout status': 'rollout status --timeout=4m' });
+  return await manual('port-forward', {
+    ...there,
+    'my-cluster': 'drill',
+    '8180 &': '8180 >&2 &',
+    ' --members 6': ` >&2\n${script}`,
+  });
+}
