@@ -94,6 +94,39 @@ const CASES: readonly Case[] = [
     minutes: 1_500,
   },
   {
+    alert: 'CircletBackupOverdue',
+    when: 'no node knows of a recent backup',
+    series: {
+      circlet_backup_complete_time: ['600x90', '600x90'],
+      'circlet_backup_complete_time{circlet_pod="other"}': ['0x90', '600x40 2100x50'],
+      circlet_backup_interval: ['2400x90', '2400x90'],
+    },
+  },
+  {
+    alert: 'CircletBackupOverdue',
+    when: 'there has never been a backup, and the cluster is not new',
+    series: {
+      circlet_backup_complete_time: ['0x90', '_x50 0x40'],
+      circlet_backup_interval: ['2400x90', '_x50 2400x40'],
+    },
+  },
+  {
+    alert: 'CircletBackupOverdue',
+    when: 'there has been no backup since a restore, which is not recent',
+    series: {
+      circlet_backup_complete_time: ['1x10 0x80', '1x50 0x40'],
+      circlet_backup_interval: ['2400x90', '2400x90'],
+    },
+  },
+  {
+    alert: 'CircletBackupOverdue',
+    when: 'backups have stopped, and were not switched off',
+    series: {
+      circlet_backup_complete_time: ['1x90', '1x10 stale'],
+      circlet_backup_interval: ['2400x90', '2400x10 stale'],
+    },
+  },
+  {
     alert: 'CircletHintsOld',
     when: 'hints wait though all members are up',
     series: { circlet_hint_age: ['4000x90', '4000x90'], [DOWN]: ['0x90', '1x90'] },

@@ -65,6 +65,15 @@ groups:
           summary: "A majority of a vnode’s replicas lost data, so atomic keys may have gone back."
           runbook: docs/operations/alerts.md#circletmajoritylost
           runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletmajoritylost
+      - alert: CircletBackupOverdue
+        expr: "time() - (max by (namespace) (circlet_backup_complete_time) > 0 or max_over_time(timestamp(max by (namespace) (circlet_backup_complete_time) > 0)[15d:10m]) or min_over_time(timestamp(max by (namespace) (circlet_backup_complete_time))[15d:10m])) > 1.5 * max by (namespace) (circlet_backup_interval)"
+        for: 10m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "The cluster has made no complete backup for 1.5 backup intervals."
+          runbook: docs/operations/alerts.md#circletbackupoverdue
+          runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletbackupoverdue
       - alert: CircletHintsOld
         expr: "max by (namespace) (circlet_hint_age) > 3600 and on (namespace) max by (namespace) (circlet_member_count{circlet_member_state=\"down\"}) == 0"
         for: 10m

@@ -159,6 +159,16 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
         lines: { '{{circlet_pod}}': series('circlet_hint_size') },
       },
       {
+        title: 'Backup age',
+        description:
+          'Time since the newest complete cluster backup began. Without one, only the limit is shown.',
+        unit: 's',
+        lines: {
+          age: `time() - max(${series('circlet_backup_complete_time')} > 0)`,
+          limit: `1.5 * max(${series('circlet_backup_interval')})`,
+        },
+      },
+      {
         title: 'Memory',
         description: 'Resident memory of each process.',
         unit: 'bytes',
@@ -232,6 +242,14 @@ export interface Alert {
 /** Clusters that had a coordinator within the last day, or have any pod now. */
 const CLUSTERS = 'group by (namespace) (last_over_time(circlet_ready[1d]) or circlet_alarm_time)';
 
+/** When the newest complete cluster backup began, or 0. */
+const LAST_BACKUP = 'max by (namespace) (circlet_backup_complete_time)';
+/**
+ * Since when a cluster has had no backup: since its namespace last had one, as before a restore, or else since it first
+ * reported. The start of a process would not do, because every rollout would then put the alert off.
+ */
+const NO_BACKUP_SINCE = `max_over_time(timestamp(${LAST_BACKUP} > 0)[15d:10m]) or min_over_time(timestamp(${LAST_BACKUP})[15d:10m])`;
+
 /**
  * One Prometheus may watch several clusters, so every rule keeps the label `namespace`. Each alert has a section in
  * docs/operations/alerts.md that says what to do, and a case in alerts.test.ts.
@@ -282,6 +300,12 @@ export const ALERTS: Readonly<Record<string, Alert>> = {
     for: '0m',
     severity: 'page',
     summary: 'A majority of a vnode’s replicas lost data, so atomic keys may have gone back.',
+  },
+  CircletBackupOverdue: {
+    expr: `time() - (${LAST_BACKUP} > 0 or ${NO_BACKUP_SINCE}) > 1.5 * max by (namespace) (circlet_backup_interval)`,
+    for: '10m',
+    severity: 'ticket',
+    summary: 'The cluster has made no complete backup for 1.5 backup intervals.',
   },
   CircletHintsOld: {
     expr: 'max by (namespace) (circlet_hint_age) > 3600 and on (namespace) max by (namespace) (circlet_member_count{circlet_member_state="down"}) == 0',

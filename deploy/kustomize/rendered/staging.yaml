@@ -159,6 +159,15 @@ data:
               summary: "A majority of a vnode’s replicas lost data, so atomic keys may have gone back."
               runbook: docs/operations/alerts.md#circletmajoritylost
               runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletmajoritylost
+          - alert: CircletBackupOverdue
+            expr: "time() - (max by (namespace) (circlet_backup_complete_time) > 0 or max_over_time(timestamp(max by (namespace) (circlet_backup_complete_time) > 0)[15d:10m]) or min_over_time(timestamp(max by (namespace) (circlet_backup_complete_time))[15d:10m])) > 1.5 * max by (namespace) (circlet_backup_interval)"
+            for: 10m
+            labels:
+              severity: ticket
+            annotations:
+              summary: "The cluster has made no complete backup for 1.5 backup intervals."
+              runbook: docs/operations/alerts.md#circletbackupoverdue
+              runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletbackupoverdue
           - alert: CircletHintsOld
             expr: "max by (namespace) (circlet_hint_age) > 3600 and on (namespace) max by (namespace) (circlet_member_count{circlet_member_state=\"down\"}) == 0"
             for: 10m
@@ -818,8 +827,8 @@ data:
         {
           "id": 6,
           "type": "timeseries",
-          "title": "Memory",
-          "description": "Resident memory of each process.",
+          "title": "Backup age",
+          "description": "Time since the newest complete cluster backup began. Without one, only the limit is shown.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -827,6 +836,59 @@ data:
           "gridPos": {
             "x": 12,
             "y": 16,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "s",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "time() - max(circlet_backup_complete_time{namespace=\"$namespace\"} > 0)",
+              "legendFormat": "age"
+            },
+            {
+              "refId": "B",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "1.5 * max(circlet_backup_interval{namespace=\"$namespace\"})",
+              "legendFormat": "limit"
+            }
+          ]
+        },
+        {
+          "id": 7,
+          "type": "timeseries",
+          "title": "Memory",
+          "description": "Resident memory of each process.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 0,
+            "y": 24,
             "w": 12,
             "h": 8
           },
