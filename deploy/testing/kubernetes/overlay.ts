@@ -39,6 +39,7 @@ export async function startOver(): Promise<{ readonly init: string; readonly app
 
 /** Brings the cluster, if there is one, into a known and healthy state. Most scenarios begin with this. */
 export async function deploy(changes: Changes = {}): Promise<void> {
+  describeOnFailure();
   await provideOverlay();
   await apply(changes);
   await expectHealthy(changes.size);
@@ -47,7 +48,6 @@ export async function deploy(changes: Changes = {}): Promise<void> {
 /** Writes the overlay, or gives the one that exists the checkout's manifests. */
 export async function provideOverlay(): Promise<void> {
   if (existsSync(OVERLAY)) {
-    describeOnFailure();
     rmSync(join(OVERLAY, 'upstream'), { recursive: true, force: true });
     await sh(`circlet kubernetes upgrade my-cluster --tag ${TAG}`);
   } else await sh((await startOver()).init);

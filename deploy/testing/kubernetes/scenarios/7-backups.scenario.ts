@@ -63,6 +63,7 @@ it('a drill only reads, and even a copy of the overlay costs production no key a
   await endDrill();
 
   await expectNoFailureDuring(loseVolume);
+  expect(await logged('storage-2', 'foreign_rows_dropped')).toHaveLength(1);
   expect(await connected(READ)).toBe('ada 10');
   expect(namesIn(await circlet('backup'))).toEqual(backups);
   expect(namesIn(await stored())).toHaveLength(4);
