@@ -89,7 +89,7 @@ test.each([
 ])('kubernetes init --restore with %o writes nothing, and says "%s"', async (env, message) => {
   const directory = overlayPath();
   const { code, stderr } = await init(directory, DRILL, { ...KEYS, ...env });
-  expect([code > 0, stderr]).toEqual([true, expect.stringContaining(message)]);
+  expect([code !== 0, stderr]).toEqual([true, expect.stringContaining(message)]);
   expect(existsSync(directory)).toBe(false);
 });
 
