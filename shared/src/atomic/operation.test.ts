@@ -33,7 +33,12 @@ const PUT: Propose = {
 function run(value: RegisterValue, fields: Partial<Propose> = {}) {
   const request = { ...PUT, ...fields };
   const writer = request.writer ?? `${request.lane}`.padStart(8, 'L');
-  return runOperation(value, request, { epoch: 3, receiptMs: RECEIPT_MS, tag: 'tag-next', writer });
+  return runOperation(value, request, {
+    leastRevision: { epoch: 3, count: 0 },
+    receiptMs: RECEIPT_MS,
+    tag: 'tag-next',
+    writer,
+  });
 }
 
 const increment = (by: number, bounds: { min?: number } = {}): Partial<Propose> => ({

@@ -11,11 +11,11 @@ import {
   withReceipt,
 } from './receipts.ts';
 import { type Content, hasExpired, type RegisterValue, VALUE_HEAD_BYTES_MAX } from './register.ts';
-import { nextRevision } from './revision.ts';
+import { nextRevision, type Revision } from './revision.ts';
 
 /** What a lead knows about an operation besides the request. */
 export interface Occasion {
-  readonly epoch: number;
+  readonly leastRevision: Revision;
   /** How long receipts are kept. */
   readonly receiptMs: number;
   /** The tag of the new value, if there is one. */
@@ -62,7 +62,7 @@ export function runOperation(stored: RegisterValue, request: Propose, occasion: 
 
   const { clockMs, leadMs } = value;
   const isSameVersion = isRefused || request.action === 'touch';
-  const revision = isSameVersion ? value.revision : nextRevision(value.revision, occasion.epoch);
+  const revision = isSameVersion ? value.revision : nextRevision(value.revision, occasion.leastRevision);
   const { tag } = isSameVersion ? value : occasion;
   const receipt: Receipt = {
     writer,

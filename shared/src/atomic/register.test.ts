@@ -6,7 +6,7 @@ import { fullKey } from '../ring/key.ts';
 import { atomicBucket, atomicKey, isAtomicKey } from './key.ts';
 import { RECEIPT_BYTES } from './receipts.ts';
 import { hasPendingClaim, registerOf, VALUE_HEAD_BYTES_MAX, valueOf } from './register.ts';
-import { nextRevision, revisionNumber } from './revision.ts';
+import { leastRevision, nextRevision, revisionNumber } from './revision.ts';
 
 const registerWith = (...siblings: Sibling[]) => registerOf(stateOfOnly(siblings), GENERATION);
 const bytes = (text: string) => new TextEncoder().encode(text);
@@ -67,8 +67,20 @@ describe('atomic keys and revisions', () => {
   });
 
   it('a revision grows by one within an epoch, jumps with a later one, and ignores an earlier one', () => {
-    const next = (epoch: number) => revisionNumber(nextRevision({ epoch: 9_000, count: 5 }, epoch));
+    const next = (epoch: number) =>
+      revisionNumber(nextRevision({ epoch: 9_000, count: 5 }, { epoch, count: 0 }));
     expect([next(9_000), next(2)]).toEqual([9_000n * 2n ** 40n + 6n, 9_000n * 2n ** 40n + 6n]);
     expect(next(9_001)).toBe(9_001n * 2n ** 40n);
+  });
+
+  it('revisions follow a clock that is behind the epoch, unless it is behind a reap round or by over a day', () => {
+    const minute1440 = Date.parse('2026-12-02T00:00:00.002Z');
+    expect(leastRevision(1_441, 1_440, minute1440)).toEqual({ epoch: 1_440, count: 2 ** 24 });
+    for (const [epoch, lastReapEpoch] of [
+      [1_440, 0],
+      [1_442, 1_441],
+      [2_881, 0],
+    ] as const)
+      expect(leastRevision(epoch, lastReapEpoch, minute1440)).toEqual({ epoch, count: 0 });
   });
 });

@@ -1,4 +1,5 @@
 import { must } from '../assert.ts';
+import { minuteOf } from '../atomic/revision.ts';
 import { latin1, Writer } from '../codec/bytes.ts';
 import { type Infer, id, list, struct, u8, varint } from '../codec/schema.ts';
 import { nodeName } from '../causality/dot.ts';
@@ -124,11 +125,8 @@ function firstEpochOf(disk: string): number {
  * or whether it was restored from another backup before, so this counts minutes: reap rounds use two epochs a day.
  */
 export function epochBeyond(epoch: number, nowMs: number): number {
-  return Math.max(epoch + 100, Math.floor((nowMs - FIRST_MINUTE_MS) / 60_000));
+  return Math.max(epoch + 100, minuteOf(nowMs) + 1);
 }
-
-/** 2026-12-01. Revisions stay below 2^63 until 2042, and below 2^64 until 2056. */
-const FIRST_MINUTE_MS = 1_796_083_200_000;
 
 function sealOf(key: SipKey, { config, name, disk, roster }: Omit<Presence, 'seal'>): string {
   const writer = new Writer();

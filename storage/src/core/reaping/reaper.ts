@@ -1,3 +1,4 @@
+import { isAheadOfClock } from '@circlet/shared/atomic/revision.ts';
 import { fullHash, isEmptyHash } from '@circlet/shared/merkle/hash.ts';
 import { rangeOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
 import { Writer } from '@circlet/shared/codec/bytes.ts';
@@ -249,6 +250,8 @@ export class Reaper {
     const isStable = topology.move === undefined && topology.members.every(({ state }) => state === 'active');
     const areAllAlive = names.every((other) => other === name || status(other) === 'alive');
     if (!isStable || !areAllAlive || names[0] !== name) return undefined;
+    // After a round, revisions start at its epoch, which must not be in the future (rule 30).
+    if (isAheadOfClock(topology.epoch + 1, wallMs)) return undefined;
     const { readyCheck } = this;
     if (readyCheck !== undefined) {
       if (names.every((other) => readyCheck.ready.has(other))) {

@@ -13,6 +13,7 @@ import {
   valueOf,
   withoutLosers,
 } from '@circlet/shared/atomic/register.ts';
+import { leastRevision } from '@circlet/shared/atomic/revision.ts';
 import { type Dot, isActorOf } from '@circlet/shared/causality/dot.ts';
 import { emptyHistory, withDot } from '@circlet/shared/causality/history.ts';
 import {
@@ -34,6 +35,7 @@ import { mint, type Minter, nextRow, NOT_A_HINT } from './replica.ts';
 export interface LeadSetting {
   readonly minter: Minter;
   readonly generation: string;
+  readonly lastReapEpoch: number;
   readonly wallMs: number;
   /** How long receipts are kept. */
   readonly receiptMs: number;
@@ -106,7 +108,7 @@ function operate(turn: Turn, round: number): ProposeResult {
   const writeId = writeIdOf(turn);
   const current = currentValue(register, setting.minter);
   const { verdict, value, receipt, detail } = runOperation(current, request, {
-    epoch: setting.minter.epoch,
+    leastRevision: leastRevision(term.epoch, setting.lastReapEpoch, setting.wallMs),
     receiptMs: setting.receiptMs,
     tag: writeId.slice(0, TAG_BYTES),
     writer:

@@ -65,7 +65,15 @@ export class AtomicReplica {
     if (this.mayHaveForgotten(before)) return 'not_ready';
     const minter = replicas.minter(step);
     const { receiptMs = RECEIPT_MS } = this.options;
-    const setting = { minter, generation, receiptMs, wallMs: step.now.wallMs, coordinatorBoot: from.boot };
+    const { lastReapEpoch } = must(replicas.ring, 'a ready node has a ring');
+    const setting = {
+      minter,
+      generation,
+      lastReapEpoch,
+      receiptMs,
+      wallMs: step.now.wallMs,
+      coordinatorBoot: from.boot,
+    };
     const result = propose(isRow(before) ? before : undefined, message, setting);
     if (result.row !== undefined) {
       replicas.mutations++;
