@@ -30,6 +30,19 @@ export const clusterSchema = z
         .enum(['nothing', 'change'])
         .describe('`change`: no reap round starts while members, their weights or N are changing.'),
     }),
+    backups: z
+      .object({
+        lastCompleteAt: z.iso.datetime().nullable().describe('When the last complete cluster backup began.'),
+        lastDegradedAt: z.iso
+          .datetime()
+          .nullable()
+          .describe('When the last degraded backup began, if that is newer.'),
+        overdue: z
+          .boolean()
+          .describe('The last complete backup is older than 1.5 times the backup interval.'),
+      })
+      .optional()
+      .describe('Absent if no node has a backup location.'),
     outage: z
       .object({ reason: z.enum(OUTAGE_REASONS), detail: z.string() })
       .optional()

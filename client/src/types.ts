@@ -308,6 +308,14 @@ export interface ClusterInfo {
     readonly leaving: number;
   };
   readonly reaping: { readonly lastAt: string | null; readonly waitsFor: string };
+  /** When the last complete backup began, and a later degraded one. Absent if no node has a backup location. */
+  readonly backups?:
+    | {
+        readonly lastCompleteAt: string | null;
+        readonly lastDegradedAt: string | null;
+        readonly overdue: boolean;
+      }
+    | undefined;
   /** Present while every write with the default quorum fails. */
   readonly outage?: { readonly reason: string; readonly detail: string } | undefined;
   /** Present while NATS servers are cut off from the coordinator's. `nodes` answer only through those. */

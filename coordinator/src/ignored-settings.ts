@@ -14,8 +14,12 @@ export function ignoredAtStart(
   given: Given<typeof coordinatorOptions>,
   env: Environment,
 ): readonly Ignored[] {
-  // The manifests give the founding options to both roles, in one ConfigMap.
-  const known = Object.keys({ ...coordinatorOptions, ...foundingOptions });
+  // The manifests give the options of a founding and a restore to both roles, in one ConfigMap.
+  const known = [
+    ...Object.keys({ ...coordinatorOptions, ...foundingOptions }),
+    'newSecrets',
+    'despiteBackup',
+  ];
   const ignored = [
     ...unknownVariables(env, known, 'a coordinator has no such setting: see --help'),
     ...ignoredNatsOptions(options, given),

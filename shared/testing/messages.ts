@@ -105,6 +105,12 @@ export function kindsOf(any: Ingredients): Kinds {
   const choice = { epoch: any.number, topology: digest };
   const ballot = fc.record({ round: fc.integer({ min: 1, max: 2 ** 32 }), node: any.name });
   const accepted = fc.option(fc.record({ ballot, document: any.document }), { nil: undefined });
+  const backup = {
+    name: fc.constant('2026-12-17T060000Z'),
+    nodes: any.number,
+    missing: fc.array(any.name, { maxLength: 2 }),
+    bytes: any.number,
+  };
   const mark = fc.option(
     fc.record({ series: any.number, boot: fc.stringMatching(/^[A-Za-z0-9_-]{11}$/), count: any.number }),
     { nil: undefined },
@@ -403,16 +409,20 @@ export function kindsOf(any: Ingredients): Kinds {
     backupListResponse: fc.record({
       kind: fc.constant('backupListResponse'),
       id,
-      backups: fc.array(
-        fc.record({
-          name: fc.constant('2026-12-17T060000Z'),
-          nodes: any.number,
-          missing: fc.array(any.name, { maxLength: 2 }),
-          bytes: any.number,
-        }),
-        { maxLength: 2 },
-      ),
+      backups: fc.array(fc.record(backup), { maxLength: 2 }),
       reason: fc.constantFrom('', 'access denied'),
+    }),
+    clusterBackups: fc.record({
+      kind: fc.constant('clusterBackups'),
+      id,
+      backups: fc.array(fc.record({ ...backup, isDegraded: fc.boolean() }), { maxLength: 2 }),
+      reason: fc.constantFrom('', 'access denied'),
+    }),
+    lastBackups: fc.record({
+      kind: fc.constant('lastBackups'),
+      completeMs: any.number,
+      degradedMs: any.number,
+      everyMs: any.number,
     }),
     changeRequest: fc.record({
       kind: fc.constant('changeRequest'),

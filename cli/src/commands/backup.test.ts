@@ -86,6 +86,33 @@ describe('backup', () => {
     ]);
   });
 
+  test('backup --all with a node down waits for the degraded backup, says what it holds, and fails', async () => {
+    const before = backupList(node('a'), node('b', { status: 'unknown' }));
+    const degraded = {
+      name: '2026-12-17T060000Z',
+      complete: false,
+      degraded: true,
+      nodes: 2,
+      missing: ['b'],
+      bytes: 1,
+    };
+    const refusal = respond(409, { code: 'backup_refused', status: 409, detail: 'It is down.' });
+    proxy.next(
+      before,
+      clusterList(),
+      before,
+      respond(202, node('a')),
+      refusal,
+      backupList(done('a'), done('b')),
+      respond(200, { backups: [degraded] }),
+    );
+    const { code, stdout, stderr } = await run('--all');
+    expect([code, stdout.toString()]).toEqual([EXIT.failure, expect.stringContaining('degraded: without b')]);
+    expect(stderr).toMatch(
+      /can be restored. It has every write that was acknowledged with w=2.*cannot back up [ab]: .*409/s,
+    );
+  });
+
   test('backup reports why a backup failed, and that a node restarted during one', async () => {
     proxy.next(
       backupList(node('a'), node('b')),

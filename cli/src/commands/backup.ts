@@ -1,7 +1,6 @@
 import { existsSync } from 'node:fs';
 import type { Backup, ClusterBackup } from '@circlet/api/backups.ts';
 import { CircletError } from '@circlet/client/index.ts';
-import { degradedGuarantee } from '@circlet/shared/protocol/backup.ts';
 import type { Command } from 'commander';
 import { AdminClient, type AdminOptions } from '../support/admin.ts';
 import { type BackupResult, makeBackups } from '../backups/make.ts';
@@ -83,7 +82,11 @@ async function listAt(location: string, names: readonly string[], options: Optio
 function explainDegraded(backups: readonly ClusterBackup[]): void {
   const last = backups.findLast(({ degraded }) => degraded === true);
   if (last !== undefined)
-    say(printable(`${last.name} is degraded, and can be restored. ${degradedGuarantee(last.missing)}`));
+    say(
+      printable(
+        `${last.name} is degraded, and can be restored. It has every write that was acknowledged with w=${last.missing.length + 1} or more before it began.`,
+      ),
+    );
 }
 
 async function verify(location: string, { o }: Options): Promise<void> {

@@ -32,11 +32,22 @@ function show(nodes: readonly Partial<Node>[], summary: Partial<ClusterSummary> 
   };
 }
 
+const ago = (hours: number) => new Date(Date.now() - hours * 3_600_000).toISOString();
+
 const NO_NATS = { reason: 'bus_down', detail: 'No NATS.' } as const;
 
 async function run(...args: string[]): Promise<CliResult> {
   return await callCli([...args, '--url', proxy.url]);
 }
+
+test('status gives the age of the last backups, and warns if a complete one is overdue', async () => {
+  const backups = { lastCompleteAt: ago(50), lastDegradedAt: ago(2), overdue: true };
+  show([node('storage-0', 'a')], { backups });
+  const { code, stdout, stderr } = await run('status');
+  expect(stdout.toString()).toMatch(/^Last complete backup: 2d\w* ago. Last degraded backup: 2h\w* ago.$/m);
+  expect([code, stderr]).toEqual([0, expect.stringContaining('A complete backup is overdue')]);
+  expect(jsonOf(await run('status', '-o', 'json'))).toMatchObject({ cluster: { backups } });
+});
 
 test('status prints a header and a line for each node', async () => {
   show([

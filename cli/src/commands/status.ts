@@ -9,6 +9,7 @@ import { formatBytes, formatCount, formatReplicasChange, plural, printable } fro
 import { type GlobalOptions, clientFrom } from '../support/settings.ts';
 import { type Column, formatTable } from '../output/table.ts';
 import { paint, sayWarning, writeData, writeJson } from '../output/terminal.ts';
+import { backupLine } from '../output/backup-line.ts';
 import { busOutageOf, busSplitWarnings } from '../output/bus-outage.ts';
 import { majorityLossWarnings } from '../output/majority-loss.ts';
 import { reapLine } from '../output/reap-line.ts';
@@ -39,13 +40,17 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
   if (options.o === 'json') await writeJson(documentOf(cluster, nodes));
   else {
     const table = headerOf(cluster, nodes.length) + formatTable(columnsFor(nodes), nodes);
-    await writeData(isBusDown ? table : table + reapLine(cluster, nodes, Date.now()));
+    await writeData(
+      isBusDown ? table : table + backupLine(cluster, Date.now()) + reapLine(cluster, nodes, Date.now()),
+    );
   }
   const problems = [...outageOf(cluster), ...(isBusDown ? [] : nodeProblemsOf(nodes))];
   for (const line of [...busSplitWarnings(cluster), ...problems, ...majorityLossWarnings(nodes, Date.now())])
     sayWarning(line);
   if (problems.length === 0 && nodes.length < cluster.replicas)
     sayWarning(`The cluster has fewer nodes than its ${cluster.replicas} replicas: w=all fails.`);
+  if (cluster.backups?.overdue === true)
+    sayWarning('A complete backup is overdue. "circlet backup --all" makes one, or says what prevents it.');
   const uneven = unevenZones(nodes, cluster.replicas);
   if (uneven !== undefined) sayWarning(printable(uneven));
   return problems.length === 0 ? EXIT.ok : EXIT.degraded;
@@ -157,6 +162,7 @@ function documentOf(cluster: ClusterInfo, nodes: readonly NodeInfo[]): unknown {
       replicasChange: cluster.replicasChange,
       partitions: cluster.partitions,
       reaping: cluster.reaping,
+      backups: cluster.backups,
       outage: cluster.outage ?? null,
       busSplit: cluster.busSplit,
       version: cluster.version,

@@ -93,6 +93,14 @@ export function warningsOf(nodes: readonly Node[], replicas: number): readonly F
   ];
 }
 
+export function backupWarningsOf({ backups }: ClusterSummary): readonly Finding[] {
+  if (backups?.overdue !== true) return [];
+  const degraded =
+    backups.lastDegradedAt === null ? '' : 'There is a newer degraded backup, which can be restored. ';
+  const detail = `${degraded}The command "circlet backup --all" makes a complete one, or says what prevents it.`;
+  return [{ tone: 'warn', title: 'A complete backup is overdue.', detail }];
+}
+
 function lostMajority(nodes: readonly Node[]): Finding[] {
   const losses = nodes.flatMap(({ majorityLost }) => majorityLost ?? []);
   if (losses.length === 0) return [];

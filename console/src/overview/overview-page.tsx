@@ -5,12 +5,12 @@ import type { VNode } from 'preact';
 import { ESTIMATES, useUsage } from '../keys/usage.ts';
 import { href, Link } from '../shell/router.tsx';
 import { useSession } from '../shell/session.ts';
-import { formatBytes, formatCount, formatTime } from '../ui/format.ts';
+import { formatBytes, formatCount, formatDuration, formatTime } from '../ui/format.ts';
 import { useLoad } from '../ui/load.ts';
 import { Notice, PageHeader } from '../ui/parts.tsx';
 import { Loading, reasonOf } from '../ui/states.tsx';
 import { ChangeCard } from './change.tsx';
-import { type Finding, type Node, verdictOf, warningsOf } from './findings.ts';
+import { backupWarningsOf, type Finding, type Node, verdictOf, warningsOf } from './findings.ts';
 import { NodesCard } from './nodes.tsx';
 import { TrafficCard } from './traffic.tsx';
 import './overview.css';
@@ -40,6 +40,9 @@ export function OverviewPage(): VNode {
     { everyMs: POLL_MS },
   );
   const verdict = error === undefined ? data && verdictOf(data.summary) : verdictOfFailure(error, data);
+  const warnings = data
+    ? [...warningsOf(data.nodes ?? [], data.summary.replicas), ...backupWarningsOf(data.summary)]
+    : [];
   return (
     <>
       <PageHeader title="Overview">
@@ -57,7 +60,7 @@ export function OverviewPage(): VNode {
           {data && <Figures snapshot={data} />}
         </section>
       )}
-      {(data ? warningsOf(data.nodes ?? [], data.summary.replicas) : []).map(({ tone, title, detail }) => (
+      {warnings.map(({ tone, title, detail }) => (
         <Notice key={detail} tone={tone} title={title}>
           {detail}
         </Notice>
@@ -86,7 +89,7 @@ function verdictOfFailure(error: Error, last: Snapshot | undefined): Finding {
   };
 }
 
-function Figures({ snapshot: { summary, nodes } }: { readonly snapshot: Snapshot }): VNode {
+function Figures({ snapshot: { summary, nodes, atMs } }: { readonly snapshot: Snapshot }): VNode {
   const total = (valueOf: (node: Node) => number | null) =>
     nodes?.reduce((all, node) => all + (valueOf(node) ?? 0), 0);
   const { up, down } = summary.nodes;
@@ -99,6 +102,9 @@ function Figures({ snapshot: { summary, nodes } }: { readonly snapshot: Snapshot
     ['Nodes up', `${up} of ${up + down}`],
     ['Copies of a key (N)', summary.replicas],
     ...(nodes === undefined ? [] : ofNodes),
+    ...(summary.backups === undefined
+      ? []
+      : [['Last complete backup', ageOf(summary.backups.lastCompleteAt, atMs)]]),
     ['Vnodes', formatCount(summary.partitions)],
     ['Epoch', summary.epoch],
     ['Cluster', summary.clusterId],
@@ -114,6 +120,10 @@ function Figures({ snapshot: { summary, nodes } }: { readonly snapshot: Snapshot
       ))}
     </dl>
   );
+}
+
+function ageOf(time: string | null, nowMs: number): string {
+  return time === null ? 'none' : `${formatDuration(Math.max(0, nowMs - Date.parse(time)))} ago`;
 }
 
 /** Counts each live key once, whereas the nodes count their replicas. */

@@ -77,6 +77,20 @@ describe.skipIf(NO_CHROMIUM)('the overview', () => {
     await expect.poll(() => verdict(page), PATIENCE).toBe('Serving');
   });
 
+  it('the overview gives the age of the last complete backup, and warns if the next is overdue', async () => {
+    const page = await open(`${url}/console`);
+    const lastCompleteAt = new Date(Date.now() - 3 * 86_400_000).toISOString();
+    await alter<ClusterSummary>(page, '/v1/cluster', (real) => ({
+      ...real,
+      backups: { lastCompleteAt, lastDegradedAt: null, overdue: true },
+    }));
+    await page.getByText('A complete backup is overdue.').waitFor();
+    expect(await region(page, 'State of the cluster').innerText()).toMatch(
+      /Last complete backup\s+3\s?d.* ago/,
+    );
+    await expectToFit(page, 'overview-backup');
+  });
+
   it('the overview lists and filters 64 nodes, with a lost majority, a full disk and a refill', async () => {
     const page = await open(`${url}/console`);
     const troubles: Readonly<Record<number, Partial<Node>>> = {

@@ -258,6 +258,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           this.nodeRequests.onResponse(from.name, id, { ...fields, kind: 'discard' });
           break;
         }
+        case 'clusterBackups':
         case 'backupListResponse': {
           const backups = message.backups.map((each) => ({ isDegraded: false, ...each }));
           this.nodeRequests.onResponse(from.name, message.id, {
@@ -279,6 +280,9 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         }
         case 'liveKeys':
           if (view !== undefined) view.liveKeys = message.keys;
+          break;
+        case 'lastBackups':
+          if (view !== undefined) view.lastBackups = message;
           break;
         case 'heartbeatAck':
           if (view !== undefined) clusterState.onHeartbeatAck(from, view, message);

@@ -1,5 +1,6 @@
 import type { BusFault, BusSplit } from '@circlet/shared/host/ports.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
+import type { LastBackups } from '@circlet/shared/protocol/backup.ts';
 import type { MajorityLoss } from '@circlet/shared/protocol/majority-loss.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Ring, TopologyDigest } from '@circlet/shared/ring/topology.ts';
@@ -101,6 +102,8 @@ export interface NodeStatus {
   readonly lastReport: HeartbeatAck | undefined;
   /** The node's keys that have a value. Undefined while it counts them, and for an earlier release. */
   readonly liveKeys?: number | undefined;
+  /** Undefined for a node without a backup location, and for an earlier release. */
+  readonly lastBackups?: LastBackups | undefined;
   /** The last alarm `majority_lost` that the node has reported. */
   readonly majorityLoss?: MajorityLoss | undefined;
   /** The node's wall clock minus this process's monotonic clock. Undefined until it is measured. */

@@ -91,6 +91,8 @@ const NAMES: Readonly<Record<MessageKind, TrafficName>> = {
   backupHold: 'operators',
   backupListRequest: 'operators',
   backupListResponse: 'operators',
+  clusterBackups: 'operators',
+  lastBackups: 'membership',
   diskMark: 'membership',
   diskMarkAck: 'membership',
   walTruncated: 'membership',

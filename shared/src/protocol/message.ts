@@ -19,7 +19,14 @@ import {
   epochRefused,
 } from './paxos.ts';
 import { propose, proposeReply, proposeTtl, vote, voteReply } from './atomic.ts';
-import { backupHold, backupListRequest, backupListResponse, backupRequest } from './backup.ts';
+import {
+  backupHold,
+  backupListRequest,
+  backupListResponse,
+  backupRequest,
+  clusterBackups,
+  lastBackups,
+} from './backup.ts';
 import {
   candidate,
   changeRequest,
@@ -125,6 +132,8 @@ const schemas = {
   releaseResponse: [95, releaseResponse],
   diskMark: [96, diskMark],
   diskMarkAck: [97, diskMarkAck],
+  clusterBackups: [98, clusterBackups],
+  lastBackups: [99, lastBackups],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;

@@ -167,7 +167,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '9d3da9ac920d626eeaa9b3d4a16664355eaf3fd01dae0306feb59448f0fe46c7',
+      '48ed231954117349d3aaa6a61e6dbcf6f6d83bdd3638a995f00b317ea63e0a34',
     );
   });
 
@@ -291,6 +291,8 @@ describe('message tags', () => {
       '95 releaseResponse',
       '96 diskMark',
       '97 diskMarkAck',
+      '98 clusterBackups',
+      '99 lastBackups',
     ]);
   });
 });

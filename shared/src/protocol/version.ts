@@ -15,6 +15,6 @@
  * allowance, oversize, rerouted, propose, proposeReply, vote, voteReply, walTruncated, majorityLost,
  * backupHold, backupListRequest, backupListResponse, pushRequest, pushGrant, refillLeaves, proposeTtl, browse,
  * usageRequest, usageResponse, liveKeys, changes, changed, replicasRequest, releaseRequest, releaseResponse,
- * diskMark, diskMarkAck.
+ * diskMark, diskMarkAck, clusterBackups, lastBackups.
  */
 export const PROTOCOL_VERSION = 6;

@@ -87,6 +87,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
         this.components.startDrain();
         break;
       case 'backupsListed':
+        this.effects.push(send(event.to, { kind: 'clusterBackups', ...event.response }));
         this.effects.push(send(event.to, { kind: 'backupListResponse', ...event.response }));
         break;
       case 'stop':

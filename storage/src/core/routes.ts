@@ -154,6 +154,9 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
       const keys = node.antiEntropy.usage?.liveKeys;
       if (from.role === 'coordinator' && keys !== undefined)
         step.effects.push(send(addressOf(from), { kind: 'liveKeys', keys }));
+      const backups = node.options.backups?.last;
+      if (from.role === 'coordinator' && backups !== undefined)
+        step.effects.push(send(addressOf(from), { kind: 'lastBackups', ...backups }));
       const loss = node.majorityLoss.last;
       if (from.role === 'coordinator' && loss !== undefined)
         step.effects.push(send(addressOf(from), { kind: 'majorityLost', ...loss }));
@@ -333,6 +336,8 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   releaseResponse: undefined,
   discardResponse: undefined,
   backupListResponse: undefined,
+  clusterBackups: undefined,
+  lastBackups: undefined,
   usageResponse: undefined,
   liveKeys: undefined,
   traced: undefined,

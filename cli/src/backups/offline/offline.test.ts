@@ -63,3 +63,15 @@ test('verify and export refuse a truncated backup by its name, and export writes
     expect(result.stderr).toContain(`${copy} is damaged (its length differs from the manifest)`);
   }
 });
+
+test('backup --from tells foundings apart, lists backups of single nodes, and warns of an unreadable one', async () => {
+  const location = join(folder, 'shared');
+  for (const [i, commit] of ['47e5820', '3fdbc69', '3fdbc69'].entries())
+    cpSync(released(commit), join(location, `storage-0-2026-12-1${i}T060000Z`), { recursive: true });
+  truncateSync(join(location, 'storage-0-2026-12-12T060000Z/backup.json'), 10);
+  const { code, stdout, stderr } = await callCli(['backup', '--from', location]);
+  expect(stdout.toString()).toMatch(
+    /^BACKUP OF ONE NODE .* FOUNDING\n(storage-0-\S+ .* circlet +[\da-f]{8}\n){2}$/,
+  );
+  expect([code, stderr]).toEqual([0, expect.stringMatching(/left out: .*12T060000Z.*2 foundings/s)]);
+});

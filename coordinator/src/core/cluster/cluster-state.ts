@@ -58,7 +58,10 @@ export class ClusterState {
   /**
    * Returns a node's status for operators. Unlike `node`, it creates no entry, so any name is safe to pass.
    */
-  statusOf(name: string): Pick<NodeView, 'lastReport' | 'liveKeys' | 'wallClock' | 'majorityLoss'> & {
+  statusOf(name: string): Pick<
+    NodeView,
+    'lastReport' | 'liveKeys' | 'lastBackups' | 'wallClock' | 'majorityLoss'
+  > & {
     readonly reachable: boolean;
   } {
     const view = this.nodes.get(name);
@@ -66,6 +69,7 @@ export class ClusterState {
       reachable: view?.isReachable(this.step.nowMs) ?? false,
       lastReport: view?.lastReport,
       liveKeys: view?.liveKeys,
+      lastBackups: view?.lastBackups,
       majorityLoss: view?.majorityLoss,
       wallClock: view?.wallClock,
     };

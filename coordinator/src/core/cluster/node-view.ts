@@ -1,6 +1,7 @@
 import type { Address } from '@circlet/shared/host/machine.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
+import type { LastBackups } from '@circlet/shared/protocol/backup.ts';
 import type { MajorityLoss } from '@circlet/shared/protocol/majority-loss.ts';
 import { ClockOffset, type Offset } from './clock-offset.ts';
 import { Latencies } from './latency.ts';
@@ -27,6 +28,7 @@ export class NodeView {
   lastReport: HeartbeatAck | undefined;
   /** The count that followed the last report, if any did. */
   liveKeys: number | undefined;
+  lastBackups: LastBackups | undefined;
   /** The last alarm `majority_lost` that the node has reported. */
   majorityLoss: MajorityLoss | undefined;
   heardMs = Number.NEGATIVE_INFINITY;
@@ -131,6 +133,7 @@ export class NodeView {
   recordHeartbeatAck(lastReport: HeartbeatAck, nowMs: number): boolean {
     this.lastReport = lastReport;
     this.liveKeys = undefined;
+    this.lastBackups = undefined;
     this.missing = false;
     this.silent = false;
     return this.clock.add(lastReport.sentMs, lastReport.monoMs, nowMs);

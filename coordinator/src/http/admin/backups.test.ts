@@ -56,10 +56,17 @@ describe('GET /v1/cluster-backups', () => {
   it('the list of cluster backups comes from a second node if the first is silent', async () => {
     const test = withBackups();
     test.cluster.status.set('node-2', { reachable: true, lastReport: nodeReport({ backup: RUNNING }) });
-    test.backupLists.set('node-1', { kind: 'backups', backups: [backup], reason: '' });
+    test.backupLists.set('node-1', {
+      kind: 'backups',
+      backups: [true, false].map((isDegraded) => ({ ...backup, isDegraded })),
+      reason: '',
+    });
     const response = await test.send('GET', '/v1/cluster-backups');
     expect(clusterBackupsSchema.parse(await response.json())).toEqual({
-      backups: [{ ...backup, complete: false }],
+      backups: [
+        { ...backup, complete: false, degraded: true },
+        { ...backup, complete: false },
+      ],
     });
   });
 

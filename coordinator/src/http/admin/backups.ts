@@ -37,7 +37,7 @@ export class BackupRequests {
     const candidates = states.filter(({ status }) => status !== 'off' && status !== 'unknown');
     let detail = 'No storage node that makes backups can be reached.';
     // Kubernetes upgrades the last node first.
-    for (const { name } of candidates.toReversed().slice(0, 2)) {
+    for (const { name, reason } of candidates.toReversed().slice(0, 2)) {
       const response = await this.port.listBackups(name);
       if (response.kind === 'backups' && response.reason === '') {
         const backups = response.backups.map(({ isDegraded, ...each }) => ({
@@ -51,7 +51,7 @@ export class BackupRequests {
       detail =
         response.kind === 'backups'
           ? `${name} cannot read the backups: ${response.reason}.`
-          : `${name} did not list the backups in time, or runs an earlier release.`;
+          : `${name} did not list the backups in time: ${reason ?? 'it may not reach the backup location, or run an earlier release'}.`;
     }
     return { problem: { code: 'backup_refused', detail }, headers: {} };
   }

@@ -7,6 +7,7 @@ import { isoTimeOf } from '../parse/http-date.ts';
 import { atomicKeyOf, bucketOf, keyInPath } from '../parse/key-path.ts';
 import { locatesAtomicKey } from '../parse/quorum-params.ts';
 import { changeStatus } from './change-status.ts';
+import { backupAges } from './backup-ages.ts';
 import { livenessOf, nodeStats } from './node-stats.ts';
 import { writeOutage } from '../../service/outage.ts';
 import type { ClusterView } from '../../service/port.ts';
@@ -47,6 +48,10 @@ export class ClusterHandler {
         leaving: members.filter(({ state }) => state === 'leaving').length,
       },
       reaping: { lastAt: isoTimeOf(reaped?.atMs), waitsFor: ring.isMoving ? 'change' : 'nothing' },
+      backups: backupAges(
+        members.flatMap(({ name }) => view.node(name).lastBackups ?? []),
+        Date.now(),
+      ),
       outage: writeOutage(view),
       busSplit: view.busSplit && { servers: view.busSplit.servers, nodes: view.busSplit.stranded.length },
       version: view.version,
