@@ -36,3 +36,22 @@ it('a development cluster refuses --data together with --memory', async () => {
     stderr: expect.stringMatching(/'--memory' cannot be used with option '--data/),
   });
 });
+
+it('a development cluster serves a released backup without its secrets, and restores over no data', async () => {
+  const cwd = mkdtempSync(join(tmpdir(), 'circlet-dev-'));
+  const args = [
+    START,
+    '--port',
+    '0',
+    '--restore',
+    join(import.meta.dirname, '../../storage/testing/backups/3fdbc69'),
+  ];
+  const child = spawn(process.execPath, args, { cwd, env: { ...process.env, CIRCLET_LOG_LEVEL: 'silent' } });
+  onTestFinished(() => {
+    child.kill('SIGKILL');
+    rmSync(cwd, { recursive: true, maxRetries: 5 });
+  });
+  const [url] = /http:\/\/[\d.:]+/.exec(String((await once(child.stdout, 'data'))[0])) ?? [];
+  expect(await (await fetch(`${url}/v1/atomic/shop/counter`)).text()).toBe('7');
+  await expect(run(process.execPath, args, { cwd })).rejects.toThrow("already has a cluster's data");
+});

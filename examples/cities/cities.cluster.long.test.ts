@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { runCities } from './run.ts';
 
-it('5,000 records survive a killed pod, a frozen pod and a restarted NATS server, byte for byte', async () => {
+it('5,000 records survive a killed pod, a frozen pod, a restarted NATS server, a drill and a lost disk, byte for byte', async () => {
   const report = await runCities({
     records: 5_000,
     feedMs: 14_000,
@@ -12,6 +12,7 @@ it('5,000 records survive a killed pod, a frozen pod and a restarted NATS server
   expect(report.import.failed).toBe(0);
   expect(report.hintsAtPeak).toBeGreaterThan(0);
   expect(report.hintsLeft).toBe(0);
+  expect(report.drill).toEqual({ restored: 5_000, left: 0, hasDroppedForeignRows: true });
   expect(report.reads).toBe(10_000);
   expect(report.different).toEqual([]);
 });

@@ -6,7 +6,7 @@ import { type CitiesReport, runCities } from './run.ts';
 /** `npm run example:cities` */
 const { records, report: reportFile } = new Command('cities')
   .description(
-    'Import 138,000 places into a cluster while faults are injected, and verify that nothing is lost',
+    'Import 138,000 places into a cluster while faults are injected, lose a disk after a restore drill, and verify that nothing is lost',
   )
   .option('--records <n>', 'only the first n places', Number)
   .option('--report <file>', 'where the report goes', '.reports/cities.md')
@@ -16,7 +16,7 @@ const { records, report: reportFile } = new Command('cities')
 const say = (line: string) => process.stdout.write(`${line}\n`);
 
 function format(report: CitiesReport): string {
-  const { import: done } = report;
+  const { import: done, drill } = report;
   const errors = Object.entries(done.errors).map(([code, n]) => `${code} ${n}`);
   return `# Cities
 
@@ -32,6 +32,8 @@ storage-3 frozen with SIGSTOP, the NATS server restarted in the middle.
 | retries | ${done.retries} |
 | hints held late in the import | ${report.hintsAtPeak} |
 | healed | ${(report.healedInMs / 1000).toFixed(1)} s after the dead pod was started; ${report.hintsLeft} hints left |
+| restore drill | ${drill.restored} keys restored, ${drill.left} left after its delete |
+| lost disk | storage-0 ${drill.hasDroppedForeignRows ? 'dropped' : 'did not drop'} the rows of the drill's backup |
 | read back at r=all | ${report.reads} reads, ${Math.round(report.readsPerSecond)}/s, ${report.different.length} different |
 `;
 }
@@ -47,4 +49,5 @@ mkdirSync(dirname(reportFile), { recursive: true });
 writeFileSync(reportFile, text);
 say(`\n${text}`);
 for (const line of report.different.slice(0, 20)) say(line);
-if (report.different.length > 0 || report.hintsLeft > 0) process.exit(1);
+if (report.different.length > 0 || report.hintsLeft > 0 || report.drill.restored !== report.records)
+  process.exit(1);

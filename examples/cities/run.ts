@@ -1,16 +1,16 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { fileURLToPath } from 'node:url';
 import { CircletError, connect, type NodeInfo, type RawClient } from '@circlet/client/index.ts';
 import { type LocalCluster, startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
 import { atExit } from '@circlet/shared/testing/at-exit.ts';
 import { type CityRecord, cities } from './dataset.ts';
+import { CIRCLET, drillAndLoseDisk, type DrillReport } from './drill.ts';
 
 /**
  * Imports a real data set through the HTTP API into five storage nodes and two coordinators, over a real
  * nats-server. During the import one storage node is killed, a second is frozen for ten seconds, and the NATS
- * server is restarted. After recovery, no hint may be left, and every record must read back byte for byte at
- * `r=all` through both coordinators.
+ * server is restarted. After recovery, no hint may be left. The cluster then loses a disk after a restore drill
+ * (`drill.ts`), and every record must read back byte for byte at `r=all` through both coordinators.
  */
 export interface CitiesOptions {
   readonly records?: number;
@@ -28,6 +28,7 @@ export interface CitiesReport {
   readonly import: ImportReport;
   readonly hintsAtPeak: number;
   readonly healedInMs: number;
+  readonly drill: DrillReport;
   readonly reads: number;
   readonly readsPerSecond: number;
   readonly different: readonly string[];
@@ -46,7 +47,6 @@ interface ImportReport {
 }
 
 const BUCKET = 'cities';
-const CIRCLET = fileURLToPath(new URL('../../cli/bin/circlet.mjs', import.meta.url));
 const READERS = 32;
 const HEAL_WITHIN_MS = 120_000;
 const POLL_MS = 200;
@@ -67,15 +67,16 @@ export async function runCities({
     say(`imported: ${importing.stored} acknowledged in ${importing.seconds.toFixed(1)} s; healing`);
     const healedInMs = await heal(cluster, say);
     const hintsLeft = await hintsHeld(cluster);
-    say(
-      `healed in ${(healedInMs / 1000).toFixed(1)} s, ${hintsLeft} hints left; reading everything back at r=all`,
-    );
+    say(`healed in ${(healedInMs / 1000).toFixed(1)} s, ${hintsLeft} hints left`);
+    const drill = await drillAndLoseDisk(cluster, BUCKET, say);
+    say('reading everything back at r=all');
     const { different, reads, seconds } = await readBack(cluster, records);
     return {
       records: records.length,
       import: importing,
       hintsAtPeak: faults.hintsAtPeak,
       healedInMs,
+      drill,
       reads,
       readsPerSecond: reads / seconds,
       different,

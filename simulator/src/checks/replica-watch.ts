@@ -2,7 +2,7 @@ import { isEmptyState } from '@circlet/shared/causality/key-state.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { RESTORED_DISK, type Ring } from '@circlet/shared/ring/topology.ts';
-import { originOf } from '@circlet/storage/core/backup/pieces.ts';
+import { originOf } from '@circlet/storage/core/backup/restored-store.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import type { Locator, Store, Table } from '@circlet/storage/core/store/store.ts';
 import { isRecovering } from '../world/disk.ts';

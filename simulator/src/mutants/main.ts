@@ -3,7 +3,8 @@ import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs, promisify } from 'node:util';
 import { atExit } from '@circlet/shared/testing/at-exit.ts';
-import { type Mutant, MUTANTS, type NamedTest } from './mutants.ts';
+import type { Mutant, NamedTest } from './mutant.ts';
+import { MUTANTS } from './mutants.ts';
 import { runNamedTest } from './named-test.ts';
 import type { Trial } from './trial.ts';
 

@@ -1,26 +1,5 @@
-/**
- * A deliberate protocol bug: a text replacement in a production source file. `inject.ts` applies it while the
- * file is loaded, so the file on disk never changes. If the simulator cannot detect a mutant, it does not
- * check the property that the mutant breaks.
- */
-export interface Mutant {
-  readonly name: string;
-  /** The rule, design principle or invariant that the mutant breaks, and how. */
-  readonly breaks: string;
-  readonly file: string;
-  /** The text to replace, which occurs exactly once in the file. */
-  readonly from: string;
-  readonly to: string;
-  /** A second replacement, for when another mechanism would mask the first. */
-  readonly and?: { readonly file: string; readonly from: string; readonly to: string };
-  /** For a bug that needs a rarer interleaving than the seeds reach: the test that fails with it. */
-  readonly killedBy?: NamedTest;
-}
-
-export interface NamedTest {
-  readonly file: string;
-  readonly title: string;
-}
+import { BACKUP_MUTANTS } from './backup-mutants.ts';
+import type { Mutant } from './mutant.ts';
 
 const CONSENSUS = 'coordinator/src/core/atomic/consensus.ts';
 const PROPOSALS = 'coordinator/src/core/atomic/proposals.ts';
@@ -1241,8 +1220,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'backups-without-barrier',
     breaks: 'rule 32: a node copies its part before all members are holding',
     file: 'storage/src/core/backup/backup-barrier.ts',
-    from: 'holds.length < members.length) return;',
-    to: 'holds.length < members.length - 2) return;',
+    from: 'absentOf(attempt).length === 0',
+    to: 'absentOf(attempt).length <= 2',
     killedBy: {
       file: CLUSTER_BACKUPS,
       title: 'no node copies its part of a cluster backup until every node keeps its hints',
@@ -1561,8 +1540,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'revisions-restart',
     breaks: 'rule 30: a key that is created again after it was reaped counts its revisions from the start',
     file: 'shared/src/atomic/revision.ts',
-    from: 'previous.epoch < epoch ? { epoch, count: 0 }',
-    to: 'previous.epoch === 0 && epoch > 0 ? { epoch: 1, count: 0 }',
+    from: 'isBelow ? least',
+    to: 'isBelow && previous.epoch === 0 ? { epoch: 1, count: 0 }',
   },
   {
     name: 'watch-one-owner',
@@ -1730,4 +1709,5 @@ export const MUTANTS: readonly Mutant[] = [
     to: '',
     killedBy: { file: OLDER_DISKS, title: 'a watcher drops a write that only the rolled-back disk had' },
   },
+  ...BACKUP_MUTANTS,
 ];

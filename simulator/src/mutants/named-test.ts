@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { atExit } from '@circlet/shared/testing/at-exit.ts';
-import type { NamedTest } from './mutants.ts';
+import type { NamedTest } from './mutant.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
 

@@ -49,8 +49,8 @@ afterAll(() => {
 });
 
 const KEYS = keysOf(2_000);
-const at = (epoch: number) => ({ ...topologyOf(['a']), epoch });
-const FOUNDING = foundingOf(at(1).generation);
+const inEpoch = (epoch: number) => ({ ...topologyOf(['a']), epoch });
+const FOUNDING = foundingOf(inEpoch(1).generation);
 let runs = 0;
 let base: string;
 let store: SqliteStore;
@@ -85,7 +85,7 @@ function backups({
     log: (entry) => logged.push(entry),
     ...options,
   });
-  const ticks = setInterval(() => pod.tick(at(1)), 5);
+  const ticks = setInterval(() => pod.tick(inEpoch(1)), 5);
   onTestFinished(() => clearInterval(ticks));
   return pod;
 }
@@ -106,7 +106,7 @@ const waitForEnd = async (podBackups: PodBackups) =>
 async function makeBackup(
   podBackups = backups(),
 ): Promise<{ readonly path: string; readonly manifest: Manifest }> {
-  podBackups.begin(at(7));
+  podBackups.begin(inEpoch(7));
   await waitForEnd(podBackups);
   expect(podBackups.state).toMatchObject({ status: 'done', reason: '' });
   const found = (await backupsOfA()).at(-1);
@@ -155,14 +155,14 @@ describe('restoring a backup', () => {
       return copy.disk.slice(0, 20);
     };
     expect([await diskAt('2020-01-01'), await diskAt('2026-12-02'), await diskAt('2026-12-03')]).toEqual(
-      [107, 1_440, 2_880].map((epoch) => restoredDiskId(epoch, '')),
+      [107, 1_441, 2_881].map((epoch) => restoredDiskId(epoch, '')),
     );
     await expect(diskAt('2099-01-01')).rejects.toThrow('check the clock');
   });
 
   it('a backup taken during writes holds every row that existed when it began', async () => {
     const pod = backups();
-    pod.begin(at(1));
+    pod.begin(inEpoch(1));
     let written = 0;
     await vi.waitUntil(
       () => {
@@ -305,7 +305,7 @@ describe('scheduling and retention of backups', () => {
     vi.setSystemTime(new Date('2026-12-17T06:00:00Z'));
     const pod = backups({ keep: 3 });
     for (const epoch of [1, 2, 3]) {
-      pod.begin(at(epoch));
+      pod.begin(inEpoch(epoch));
       await waitForEnd(pod);
     }
     const found = await backupsOfA();
@@ -319,7 +319,13 @@ describe('scheduling and retention of backups', () => {
     const everyMs = 3_600_000;
     const first = backups({ everyMs });
     await vi.waitUntil(() => first.schedule === 'due', { timeout: 5_000, interval: 5 });
-    first.begin(at(1), { id: '1', stampMs: Date.now(), nodes: ['a'], generation: FOUNDING, replicas: 1 });
+    first.begin(inEpoch(1), {
+      id: '1',
+      stampMs: Date.now(),
+      nodes: ['a'],
+      generation: FOUNDING,
+      replicas: 1,
+    });
     await vi.waitUntil(() => first.last?.completeMs, { timeout: 5_000, interval: 5 });
     const next = backups({ everyMs });
     await vi.waitUntil(() => next.state.lastCompleteMs > 0, { timeout: 5_000, interval: 5 });
@@ -338,7 +344,7 @@ describe('scheduling and retention of backups', () => {
       const pod = backups({ store: another, keep: 1 });
       for (const hour of [1, 2]) {
         vi.setSystemTime(new Date(`2026-12-0${disk}T0${hour}:00:00Z`));
-        pod.begin(at(1));
+        pod.begin(inEpoch(1));
         await waitForEnd(pod);
       }
       another.close();
@@ -367,7 +373,7 @@ describe('scheduling and retention of backups', () => {
 
   it('a backup interrupted by a stop leaves nothing behind, and the next one completes', async () => {
     const pod = backups();
-    pod.begin(at(1));
+    pod.begin(inEpoch(1));
     await vi.waitUntil(() => pod.state.copied > 0, { timeout: 5_000, interval: 1 });
     pod.stop();
     await vi.waitUntil(() => readdirSync(join(base, 'backups')).length === 0, {
@@ -385,7 +391,7 @@ describe('scheduling and retention of backups', () => {
       for (const key of keysOf(6_000)) putRow(store, key, stateWith(4));
       store.commit();
       const pod = backups({ directory: small });
-      pod.begin(at(1));
+      pod.begin(inEpoch(1));
       await waitForEnd(pod);
       expect(pod.state).toMatchObject({ status: 'failed', lastCompleteMs: 0 });
       expect(pod.state.reason).toContain('ENOSPC');
@@ -406,7 +412,7 @@ describe('scheduling and retention of backups', () => {
   it('a backup to an impossible directory fails without affecting the pod', async () => {
     const directory = join(base, 'data', STORE_FILE, 'no');
     const pod = backups({ directory });
-    pod.begin(at(1));
+    pod.begin(inEpoch(1));
     await waitForEnd(pod);
     expect(pod.state).toMatchObject({ status: 'failed' });
     expect(existsSync(directory)).toBe(false);
@@ -426,7 +432,7 @@ describe('cluster backups', () => {
   const podOf = (node: string, options = {}) =>
     backups({ origin: { cluster: 'test', clusterMark: 'ab', node }, ...options });
   async function makePart(pod: PodBackups, group: BackupGroup | undefined): Promise<void> {
-    pod.begin(at(7), group);
+    pod.begin(inEpoch(7), group);
     await waitForEnd(pod);
   }
   const listed = async () =>
@@ -474,7 +480,7 @@ describe('cluster backups', () => {
 
   it('a backup during which a reap round ended is no part of a cluster backup', async () => {
     const pod = podOf('a');
-    pod.begin(at(7), groupAt(17, { nodes: ['a'] }));
+    pod.begin(inEpoch(7), groupAt(17, { nodes: ['a'] }));
     const topology = { ...topologyOf(['a']), epoch: 9 };
     const reaped = { atMs: 0, expiredMs: 0, epochs: topology.owners.map(() => 7) };
     store.begin();
@@ -487,7 +493,7 @@ describe('cluster backups', () => {
   it('a backup that is stuck lets its node delete again, and is then no part of a cluster backup', async () => {
     vi.useFakeTimers({ toFake: ['performance'] });
     const pod = podOf('a');
-    pod.begin(at(7), groupAt(17, { nodes: ['a'] }));
+    pod.begin(inEpoch(7), groupAt(17, { nodes: ['a'] }));
     expect(pod.copying).toBe('hints');
     vi.advanceTimersByTime(601_000);
     expect(pod.copying).toBeUndefined();

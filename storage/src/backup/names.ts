@@ -1,10 +1,11 @@
 /**
  * The names in a backup location, which several clusters may share:
  *
- *     storage-0-2026-12-17T060000Z                   one node's backup
- *     storage-0.1f0c93ab-2026-12-17T060000Z          the same, if another founding has taken the plain name
- *     .storage-0.1f0c93ab-2026-12-17T060000Z.part    its marker, while it is being written or deleted
- *     storage-0.1f0c93ab.has-left                    the node has left the cluster
+ *     storage-0-2026-12-17T060000Z                    one node's backup, under its plain name
+ *     storage-0.1f0c93ab-2026-12-17T060000Z           the same, if another founding has taken the plain name
+ *     .storage-0.1f0c93ab-2026-12-17T060000Z.part     the marker of that folder, while it is being written or deleted
+ *     .storage-0.1f0c93ab-2026-12-17T060000Z.plain    the marker of the folder with the plain name
+ *     storage-0.1f0c93ab.has-left                     the node has left the cluster
  *
  * Earlier releases write markers without the short id of the founding.
  */
@@ -34,9 +35,17 @@ export const timeOf = (stamp: string): number => Date.parse(stamp.replace(/(..)(
 const withId = (node: string, shortId: string | undefined): string =>
   shortId === undefined ? node : `${node}.${shortId}`;
 
-export const folderOf = ({ node, shortId, stamp }: BackupName): string => `${withId(node, shortId)}-${stamp}`;
+const folderOf = ({ node, shortId, stamp }: BackupName): string => `${withId(node, shortId)}-${stamp}`;
 
-export const markerOf = (name: BackupName): string => `.${folderOf(name)}.part`;
+export interface Marker extends BackupName {
+  readonly isPlain: boolean;
+}
+
+export const markerOf = (marker: Marker): string =>
+  `.${folderOf(marker)}.${marker.isPlain ? 'plain' : 'part'}`;
+
+export const markedFolderOf = (marker: Marker): string =>
+  folderOf(marker.isPlain ? { ...marker, shortId: undefined } : marker);
 
 /** It stops `restore --if-any`, because the node can only rejoin with an empty store. */
 export const leftMarkerOf = (node: string, founding: string | undefined): string =>
@@ -48,10 +57,12 @@ export function parseFolder(folder: string): BackupName | undefined {
 }
 
 /** Returns the markers of all foundings for a node's name. */
-export function markersIn(names: readonly string[], node: string): readonly BackupName[] {
-  return names
-    .flatMap((name) => parseFolder(/^\.(.*)\.part$/.exec(name)?.[1] ?? '') ?? [])
-    .filter((marker) => marker.node === node);
+export function markersIn(names: readonly string[], node: string): readonly Marker[] {
+  return names.flatMap((file) => {
+    const [, folder = '', ending] = /^\.(.*)\.(part|plain)$/.exec(file) ?? [];
+    const name = parseFolder(folder);
+    return name?.node === node ? { ...name, isPlain: ending === 'plain' } : [];
+  });
 }
 
 export interface ClusterBackupPath extends Omit<BackupName, 'node'> {

@@ -1,6 +1,14 @@
 import type { ListedBackup, Listing } from './catalog.ts';
-import { MANIFEST_FILE } from './manifest.ts';
-import { type BackupName, folderOf, leftMarkerOf, markerOf, markersIn, shortIdOf, stampOf } from './names.ts';
+import { MANIFEST_FILE, ROWS_FILE } from './manifest.ts';
+import {
+  leftMarkerOf,
+  markedFolderOf,
+  type Marker,
+  markerOf,
+  markersIn,
+  shortIdOf,
+  stampOf,
+} from './names.ts';
 import type { Repository } from './repository/repository.ts';
 
 /**
@@ -29,16 +37,21 @@ export class OwnFolders {
   async create<T>(stampMs: number, signal: AbortSignal, write: (folder: string) => Promise<T>): Promise<T> {
     const { repository } = this;
     const before = await repository.list('');
-    let name = this.nameAt(stampOf(stampMs));
-    for (let ms = stampMs; before.includes(markerOf(name)) || before.includes(folderOf(name)); )
-      name = this.nameAt(stampOf((ms += 1_000)));
-    this.writing = name.stamp;
+    let marker = this.markerAt(stampOf(stampMs));
+    for (let ms = stampMs; before.some((name) => name.includes(markedFolderOf(marker))); )
+      marker = this.markerAt(stampOf((ms += 1_000)));
+    const plain = { ...marker, isPlain: true };
+    this.writing = marker.stamp;
     try {
       // Of two nodes that write a marker and then list, at least one sees the other's.
-      await repository.write(markerOf(name), [], signal);
+      await repository.write(markerOf(marker), [], signal);
       const names = await repository.list('');
-      const isTaken = names.includes(plainFolderOf(name)) || isContested(name, names);
-      return await write(isTaken ? folderOf(name) : plainFolderOf(name));
+      const isContested = markersIn(names, this.node).some(
+        ({ stamp, shortId }) => stamp === plain.stamp && shortId !== plain.shortId,
+      );
+      if (isContested || names.includes(markedFolderOf(plain))) return await write(markedFolderOf(marker));
+      await repository.write(markerOf(plain), [], signal);
+      return await write(markedFolderOf(plain));
     } finally {
       this.writing = undefined;
     }
@@ -51,37 +64,36 @@ export class OwnFolders {
     for (const backup of outdated) await this.deleteBackup(backup, names).catch(record);
     for (const marker of markersIn(names, this.node)) {
       const isOwn = marker.shortId === shortIdOf(this.founding);
-      const isHandled = outdated.some(({ stamp }) => stamp === marker.stamp);
-      if (isOwn && !isHandled && marker.stamp !== this.writing)
-        await this.deleteMarker(marker, names).catch(record);
+      if (isOwn && marker.stamp !== this.writing) await this.deleteMarker(marker).catch(record);
     }
     const leftMarker = leftMarkerOf(this.node, this.founding);
     if (names.includes(leftMarker)) await this.repository.remove(leftMarker).catch(record);
     return errors;
   }
 
-  private async deleteBackup({ folder, stamp }: ListedBackup, names: readonly string[]): Promise<void> {
-    const marker = markerOf(this.nameAt(stamp));
-    if (!names.includes(marker)) await this.repository.write(marker, []);
-    for (const path of [`${folder}/${MANIFEST_FILE}`, folder, marker]) await this.repository.remove(path);
+  private async deleteBackup(
+    { folder, shortId, stamp }: ListedBackup,
+    names: readonly string[],
+  ): Promise<void> {
+    const marker = { ...this.markerAt(stamp), isPlain: shortId === undefined };
+    const isMarked = names.includes(markerOf(marker));
+    if (!isMarked) await this.repository.write(markerOf(marker), []);
+    await this.repository.remove(`${folder}/${MANIFEST_FILE}`);
+    // The caller goes on with the markers that were listed.
+    if (!isMarked) await this.deleteMarker(marker);
   }
 
-  private async deleteMarker(name: BackupName, names: readonly string[]): Promise<void> {
+  /** Deletes the marked folder first, unless it has a manifest. */
+  private async deleteMarker(marker: Marker): Promise<void> {
     const { repository } = this;
-    const folders = isContested(name, names) ? [folderOf(name)] : [plainFolderOf(name), folderOf(name)];
-    for (const folder of folders)
-      if (!(await repository.list(folder)).includes(MANIFEST_FILE)) await repository.remove(folder);
-    await repository.remove(markerOf(name));
+    const folder = markedFolderOf(marker);
+    const isFinished = (await repository.list(folder)).includes(MANIFEST_FILE);
+    // MinIO finds an unfinished upload only by its exact key.
+    if (!isFinished) for (const path of [`${folder}/${ROWS_FILE}`, folder]) await repository.remove(path);
+    await repository.remove(markerOf(marker));
   }
 
-  private nameAt(stamp: string): BackupName {
-    return { node: this.node, shortId: shortIdOf(this.founding), stamp };
+  private markerAt(stamp: string): Marker {
+    return { node: this.node, shortId: shortIdOf(this.founding), stamp, isPlain: false };
   }
-}
-
-const plainFolderOf = (name: BackupName): string => folderOf({ ...name, shortId: undefined });
-
-/** Returns whether a node of another founding may be writing to the plain folder. */
-function isContested({ node, shortId, stamp }: BackupName, names: readonly string[]): boolean {
-  return markersIn(names, node).some((marker) => marker.stamp === stamp && marker.shortId !== shortId);
 }

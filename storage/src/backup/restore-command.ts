@@ -19,7 +19,7 @@ import { STORE_FILE } from '../sqlite/store-file.ts';
 import { clusterMarkOf } from './manifest.ts';
 import { parseClusterBackupPath } from './names.ts';
 import { locationOf, type NodeBackup } from './read-backup.ts';
-import { openRepository, openSource } from './repository/open.ts';
+import { openRepository, sourceEnvironment } from './repository/open.ts';
 import type { FillOptions } from './restore-backup.ts';
 import { planRestore } from './restore-plan.ts';
 
@@ -70,10 +70,11 @@ export async function restore(args: readonly string[]): Promise<void> {
     return skip(`${name} is not among the --initial-members, and joins the cluster instead`);
 
   const ownLocation = ifAny && isOfCluster ? options.backupDir || options.backupUrl : '';
+  const sourceEnv = sourceEnvironment(process.env);
   const plan = await planRestore({
     ...options,
     paths: [first, ...more],
-    open: openSource,
+    open: (location) => openRepository(location, sourceEnv),
     ownLocation: ownLocation === '' ? undefined : await openRepository(ownLocation),
     clusterMark: clusterMarkOf(
       identityOf(cluster, readSecrets(options.secretsFile).clusterKey, 'storage', name),

@@ -56,7 +56,7 @@ export async function planRestore(request: RestoreRequest): Promise<RestorePlan>
   const successor = later.findLast(({ founding }) => founding !== parts[0]?.founding);
   if (successor !== undefined)
     return skip(
-      `${paths[0]} may have been restored already, because another founding of this cluster made ${locationOf(successor)} since. Name a later backup, or set CIRCLET_DESPITE_BACKUP=${successor.stamp} to restore this one regardless`,
+      `${paths[0]} may have been restored already, because another founding of this cluster made ${locationOf(successor)} since. Name a later backup, unless that founding was a drill, or set CIRCLET_DESPITE_BACKUP=${successor.stamp} to restore this one regardless`,
     );
   checkOrigins(parts, request);
   if (only?.kind === 'node') return { ...only, isOnlyToRejoin: false, notes: [] };

@@ -52,9 +52,11 @@ export async function writeBackup(options: BackupOptions): Promise<Manifest> {
   await repository.write(`${folder}/${ROWS_FILE}`, rows(), signal);
   const times = { begun: begun.toISOString(), done: new Date().toISOString() };
   const manifest: Manifest = { format: FORMAT, ...origin, disk: store.disk, ...times, ...copied, partOf };
-  await repository.write(`${folder}/${MANIFEST_FILE}`, [
-    Buffer.from(`${JSON.stringify(manifest, null, 2)}\n`),
-  ]);
+  await repository.write(
+    `${folder}/${MANIFEST_FILE}`,
+    [Buffer.from(`${JSON.stringify(manifest, null, 2)}\n`)],
+    signal,
+  );
   return manifest;
 }
 

@@ -7,6 +7,7 @@ import type { UsagePage } from '@circlet/shared/protocol/usage.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { AntiEntropy, type AntiEntropyOptions } from './anti-entropy/anti-entropy.ts';
 import { BackupBarrier } from './backup/backup-barrier.ts';
+import { ForeignRows } from './backup/foreign-rows.ts';
 import { ChangeFeed, type ChangeFeedOptions } from './changes/change-feed.ts';
 import { Bootstrap, type BootstrapOptions } from './cluster/bootstrap.ts';
 import { Coordinators } from './cluster/coordinators.ts';
@@ -134,7 +135,7 @@ export class Components {
 
     this.planner = new ChangePlanner(options.clusterKey);
     this.proposer = new TopologyProposer(name, store, changeRandom);
-    this.announcer = new JoinAnnouncer(options);
+    this.announcer = new JoinAnnouncer(options, new ForeignRows(store, replicas, pacer));
     this.drain = new Drain(name);
     this.refillClient = new RefillClient({ name, store, replicas, pacer, random: changeRandom });
     this.refillServer = new RefillServer({ name, store, pruner, pacer });

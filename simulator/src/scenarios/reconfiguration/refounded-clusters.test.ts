@@ -2,7 +2,9 @@
 // generation that would be a split brain, which stops the nodes (rule 11). These scenarios show that
 // leftovers of the earlier generation stop nothing, and what becomes of its contexts.
 
+import { MERGE_FOREIGN } from '@circlet/storage/core/backup/restored-store.ts';
 import { describe, expect, it } from 'vitest';
+import { memoryDisk, restoredId, restoreOnto } from '../../world/disk.ts';
 import { Story } from '../story.ts';
 
 /**
@@ -108,12 +110,17 @@ describe('contexts from before a cluster was founded again from backups', () => 
     const rounds = world.newest?.reaped?.atMs;
     story.written(story.remove('p', { context, w: 3 }));
     world.crash(B);
-    world.restore(B, later);
+    const disk = restoreOnto(memoryDisk(restoredId('b'.repeat(32))), later, world.clusterKey);
+    const store = disk.open();
+    store.begin();
+    store.writeMeta(MERGE_FOREIGN, Uint8Array.of(1));
+    store.commit();
+    world.replaceDisk(B, disk);
     world.start(B);
     world.run(5_000);
     expect(becomeActive(story)).toBe(true);
     world.run(10_000);
-    expect(world.newest?.reaped?.atMs).toBe(rounds);
+    expect([world.newest?.reaped?.atMs, world.logCount('foreign_rows_dropped')]).toEqual([rounds, 0]);
     expect(story.found(story.get('p', { r: 3 })).values).toEqual([]);
   });
 });

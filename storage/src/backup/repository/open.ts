@@ -10,13 +10,12 @@ export async function openRepository(location: string, env = process.env): Promi
   return openS3(location, env);
 }
 
-/** Opens what a restore reads. If any `RESTORE_AWS_*` variable is set, those replace all `AWS_*` variables. */
-export async function openSource(location: string): Promise<Repository> {
-  const variables = Object.entries(process.env);
-  if (!variables.some(([name, value]) => name.startsWith('RESTORE_AWS_') && value !== ''))
-    return await openRepository(location);
+/** Returns the variables for the source of a restore. If any `RESTORE_AWS_*` is set, those replace all `AWS_*`. */
+export function sourceEnvironment(env: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  const variables = Object.entries(env);
+  if (!variables.some(([name, value]) => name.startsWith('RESTORE_AWS_') && value !== '')) return env;
   const renamed = variables
     .filter(([name]) => !name.startsWith('AWS_'))
     .map(([name, value]) => [name.replace(/^RESTORE_AWS_/, 'AWS_'), value] as const);
-  return await openRepository(location, Object.fromEntries(renamed));
+  return Object.fromEntries(renamed);
 }

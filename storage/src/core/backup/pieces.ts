@@ -110,8 +110,6 @@ export function hasReapedSince(store: Store, epoch: number): boolean {
   return document !== undefined && decodeTopology(document).reaped?.epochs.some((at) => at >= epoch) === true;
 }
 
-export { originOf } from './restored-store.ts';
-
 export type DecodedPiece = Infer<typeof piece>;
 
 /** Throws {@link DecodeError} on data that neither this version nor an earlier one writes. */

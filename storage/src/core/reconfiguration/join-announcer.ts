@@ -1,4 +1,5 @@
 import type { Ring } from '@circlet/shared/ring/topology.ts';
+import { type ForeignRows, hasForeignRows } from '../backup/foreign-rows.ts';
 import { type Step, toPeer } from '../effects.ts';
 import { RestoredRows } from '../refill/restored-rows.ts';
 import type { Store } from '../store/store.ts';
@@ -21,10 +22,12 @@ export class JoinAnnouncer {
   /** Set once the node is draining, so that it is not added again automatically. */
   isLeaving = false;
   private readonly options: JoinOptions;
+  private readonly foreignRows: ForeignRows;
   private announcements = 0;
   private topologyRequests = 0;
 
-  constructor(options: JoinOptions) {
+  constructor(options: JoinOptions, foreignRows: ForeignRows) {
+    this.foreignRows = foreignRows;
     this.options = options;
   }
 
@@ -36,6 +39,7 @@ export class JoinAnnouncer {
     const member = members[this.topologyRequests++ % members.length];
     if (member !== undefined && member.name !== name)
       step.effects.push(toPeer(member.name, { kind: 'topologyRequest' }));
+    if (hasForeignRows(store, ring.topology.generation)) return this.foreignRows.drop(step, ring);
     if (ring.member(name) === undefined) {
       if (isEmpty(store)) this.announce(step, ring);
     } else if (isEmpty(store) || (RestoredRows.areIn(store, false) && !store.readOnly)) {

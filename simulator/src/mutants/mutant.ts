@@ -1,0 +1,23 @@
+/**
+ * A deliberate protocol bug: a text replacement in a production source file. `inject.ts` applies it while the
+ * file is loaded, so the file on disk never changes. If the simulator cannot detect a mutant, it does not
+ * check the property that the mutant breaks.
+ */
+export interface Mutant {
+  readonly name: string;
+  /** The rule, design principle or invariant that the mutant breaks, and how. */
+  readonly breaks: string;
+  readonly file: string;
+  /** The text to replace, which occurs exactly once in the file. */
+  readonly from: string;
+  readonly to: string;
+  /** A second replacement, for when another mechanism would mask the first. */
+  readonly and?: { readonly file: string; readonly from: string; readonly to: string };
+  /** For a bug that needs a rarer interleaving than the seeds reach: the test that fails with it. */
+  readonly killedBy?: NamedTest;
+}
+
+export interface NamedTest {
+  readonly file: string;
+  readonly title: string;
+}
