@@ -2,6 +2,8 @@
 // successors of disasters. Their jobs start in the same second, nodes crash between any two requests, and the store fails
 // requests, locks files and refuses old ones. The barrier, the backups and the choices of `restore` are the real code.
 
+// oxlint-disable vitest/no-standalone-expect -- the checks are methods of the model, which only the test runs
+
 import { assert, must } from '@circlet/shared/assert.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { restoredDiskId } from '@circlet/shared/ring/founding.ts';
