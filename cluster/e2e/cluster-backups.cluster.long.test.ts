@@ -58,6 +58,8 @@ it.for(['a directory', 'S3'])(
 
     const made = JSON.parse(await cli(['backup', '--all', '--require-complete', '-o', 'json']));
     expect(made.backups).toMatchObject([{ complete: true, nodes: 4 }]);
+    const ages = async () => JSON.parse(await cli(['status', '-o', 'json'])).cluster.backups;
+    await expect.poll(ages, { timeout: 30_000 }).toMatchObject({ lastCompleteAt: expect.any(String) });
     const backup = `${location}/${made.backups[0].name}`;
     expect(await cli(['backup'])).toContain(await cli(['backup', '--from', location]));
     expect(await cli(['backup', 'verify', backup])).toContain('is intact: a complete backup of 4 nodes');

@@ -36,9 +36,10 @@ async function overwrite(key: string, value: string | undefined): Promise<void> 
 }
 
 /** Stops all processes, and gives them this `--replicas` for their next start. */
-async function configure(replicas: number): Promise<void> {
+async function configure(replicas: number | undefined): Promise<void> {
   await cluster.supervisor.down();
-  const layout = await planLayout({ ...cluster.layout.shape, replicas });
+  const envOfRole = { storage: { CIRCLET_REPLICAS: String(replicas ?? '') }, coordinator: {} };
+  const layout = await planLayout({ ...cluster.layout.shape, envOfRole });
   const supervisor = new Supervisor(layout, must(findNatsServer(), 'nats-server'));
   cluster = { ...cluster, layout, supervisor };
 }
@@ -132,3 +133,13 @@ it.each([
   },
   180_000,
 );
+
+it('founders without --replicas take N from the backup', async () => {
+  await change(cluster, { verb: 'replicas', replicas: 2 });
+  const { backups } = await circlet<{ backups: { name: string }[] }>(cluster, 'backup', '--all');
+  await configure(undefined);
+  for (const name of NAMES) await restore(name, must(backups.at(-1), 'the new backup').name);
+  await cluster.supervisor.up();
+  await untilHealthy();
+  expect([await replicasNow(), await exported()]).toEqual([2, backedUp]);
+}, 180_000);

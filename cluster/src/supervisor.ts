@@ -371,7 +371,6 @@ function storageSpec(
     CIRCLET_BACKUP_EVERY_HOURS: '0',
     CIRCLET_INITIAL_MEMBERS: members,
     CIRCLET_VNODES: String(layout.shape.vnodes),
-    CIRCLET_REPLICAS: String(layout.shape.replicas),
   });
 }
 
@@ -390,6 +389,7 @@ function podSpec(layout: Layout, role: Role, name: string, env: Readonly<Record<
     CIRCLET_SECRETS_FILE: layout.secretsFile,
     CIRCLET_NATS_SERVERS: natsUrls(layout, name).join(','),
     CIRCLET_INSECURE_DEV: 'true',
+    ...(role === 'storage' && { CIRCLET_REPLICAS: String(layout.shape.replicas) }),
   };
   return {
     name,
