@@ -489,10 +489,13 @@ function isPush(message: Message | undefined): boolean {
   return message?.kind === 'rowsResponse' && message.requestId === 0;
 }
 
-/** Returns whether an event is a failure-detection message. */
+/**
+ * Returns whether an event is a failure-detection message. A disk mark must stay ahead of its heartbeat, or its sender
+ * takes this node for a release without marks and stops waiting (rule 39).
+ */
 function isProbe(event: unknown): boolean {
   const kind = messageOf(event)?.kind;
-  return kind === 'swim' || kind === 'heartbeat';
+  return kind === 'swim' || kind === 'heartbeat' || kind === 'diskMark';
 }
 
 /**

@@ -17,6 +17,20 @@ it('a commit group of slow events ends after 25 ms, and a queued heartbeat goes 
   ]);
 });
 
+it('a host that is behind answers a disk mark before the heartbeat that follows it', () => {
+  const rig = new Rig().started();
+  rig.script = () => {
+    rig.nowMs += 30;
+    return [];
+  };
+  rig.arrive(read(1), read(2));
+  rig.arrive({ kind: 'diskMark', disk: 'a'.repeat(32), mark: undefined, checked: undefined }, heartbeat(2));
+  rig.settle();
+  expect(rig.log.filter((line) => line.startsWith('handle'))).toEqual(
+    ['read', 'diskMark', 'heartbeat', 'read'].map((kind) => `handle ${kind}`),
+  );
+});
+
 it('a host that is behind queues at most two pushed repairs, but never drops requested or granted rows', () => {
   const rows = (requestId: number) => ({
     kind: 'rowsResponse' as const,
