@@ -49,7 +49,7 @@ export function isRecovering(store: Store): boolean {
   return store.mayHaveLostCommits || readHistory(store).isOlderCopy;
 }
 
-const META = ['topology', 'signature', 'sorted', 'last-reap', 'folded', HISTORY_RECORD];
+const META = ['topology', 'signature', 'origin', 'sorted', 'last-reap', 'folded', HISTORY_RECORD];
 
 /** Copies a store's current contents to a disk with the same id, like a cloned volume. */
 export function copyOf(store: Store, onto: NewDisk): Disk {

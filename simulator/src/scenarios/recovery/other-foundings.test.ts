@@ -78,6 +78,20 @@ describe('the backup of a drill', () => {
     ]);
   });
 
+  it('a member that goes back to a snapshot from before it dropped the rows of a drill drops them again', () => {
+    const { story, world, ofDrill } = afterDrill();
+    world.crash('n1');
+    world.restore('n1', ofDrill);
+    const snapshot = world.cloneDisk('n1');
+    world.start('n1');
+    world.run(30_000);
+    world.crash('n1');
+    world.replaceDisk('n1', snapshot);
+    world.start('n1');
+    world.run(90_000);
+    expect([valuesOf(story), story.holds('n1')]).toEqual([['paid'], ['paid']]);
+  });
+
   it('a new node that has restored the backup of a drill can join the original cluster, without its rows', () => {
     const { story, world, ofDrill } = afterDrill();
     world.restore('n4', ofDrill);

@@ -1,6 +1,6 @@
 import { RESTORED_DISK, type Ring } from '@circlet/shared/ring/topology.ts';
 import { prefixesOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
-import { BEFORE_ALL_ROUNDS, originOf } from '../backup/restored-store.ts';
+import { BEFORE_ALL_ROUNDS, MERGE_FOREIGN, originOf } from '../backup/restored-store.ts';
 import type { Step } from '../effects.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { justBefore, type Store } from '../store/store.ts';
@@ -106,11 +106,18 @@ export class RestoredRows {
     const { ring, store } = this;
     const origin = originOf(store);
     if (origin === undefined) return [];
-    // Another founding counted its own epochs. Its rows are here only at a founding, or on the operator's request.
-    if (origin.incarnation !== ring.topology.generation && origin.epoch !== BEFORE_ALL_ROUNDS) return [];
+    const isForeign = origin.incarnation !== ring.topology.generation;
+    // Such rows belong here only at a founding, or on the operator's request. Otherwise the disk has gone back to
+    // before it dropped them (rule 40), or to before it signed as a founder, when they may be the last copy.
+    const isUnwanted =
+      isForeign && store.readMeta('signature') === undefined && store.readMeta(MERGE_FOREIGN) === undefined;
+    // Another founding counted its own epochs.
+    const isComparable = !isForeign || origin.epoch === BEFORE_ALL_ROUNDS;
+    const isOutdated = (vnode: number): boolean =>
+      (isUnwanted && this.intactOwners(vnode).length > 0) ||
+      (isComparable && origin.epoch < ring.reapEpochOf(vnode) && ring.lostIn(vnode) <= origin.epoch);
     return Array.from({ length: ring.vnodes }, (_, vnode) => vnode).filter(
-      (vnode) =>
-        origin.epoch < ring.reapEpochOf(vnode) && ring.lostIn(vnode) <= origin.epoch && this.hasRowsOf(vnode),
+      (vnode) => isOutdated(vnode) && this.hasRowsOf(vnode),
     );
   }
 
