@@ -393,6 +393,10 @@ export function kindsOf(any: Ingredients): Kinds {
       isInvitation: fc.boolean(),
       inReplyTo: fc.option(any.number, { nil: undefined }),
     }),
+    allHolds: fc.record({
+      kind: fc.constant('allHolds'),
+      holds: fc.array(fc.record({ name, boot, serial: any.number, stampMs: any.number }), { maxLength: 4 }),
+    }),
     usageRequest: fc.record({ kind: fc.constant('usageRequest'), id, after: bytesOf(8) }),
     usageResponse: fc.record({
       kind: fc.constant('usageResponse'),

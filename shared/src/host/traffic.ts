@@ -93,6 +93,7 @@ const NAMES: Readonly<Record<MessageKind, TrafficName>> = {
   backupListResponse: 'operators',
   clusterBackups: 'operators',
   lastBackups: 'membership',
+  allHolds: 'membership',
   diskMark: 'membership',
   diskMarkAck: 'membership',
   walTruncated: 'membership',

@@ -1,4 +1,4 @@
-import { nodeName } from '../causality/dot.ts';
+import { bootId, nodeName } from '../causality/dot.ts';
 import { ascii, bool, type Infer, list, optional, struct, varint, word } from '../codec/schema.ts';
 import { NODES_MAX } from './limits.ts';
 
@@ -53,6 +53,11 @@ export const backupHold = struct({
   isInvitation: bool,
   /** The serial of the receiver's hold that this message answers. A reply gets no reply. */
   inReplyTo: optional(varint),
+});
+
+/** The holds of all members, for a member that is still waiting because it cannot reach one of them. */
+export const allHolds = struct({
+  holds: list(struct({ name: nodeName, boot: bootId, serial: varint, stampMs: varint }), NODES_MAX),
 });
 
 export const CLUSTER_BACKUPS_LISTED_MAX = 100;

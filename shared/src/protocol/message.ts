@@ -26,6 +26,7 @@ import {
   backupRequest,
   clusterBackups,
   lastBackups,
+  allHolds,
 } from './backup.ts';
 import {
   candidate,
@@ -134,6 +135,7 @@ const schemas = {
   diskMarkAck: [97, diskMarkAck],
   clusterBackups: [98, clusterBackups],
   lastBackups: [99, lastBackups],
+  allHolds: [100, allHolds],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;

@@ -167,7 +167,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '48ed231954117349d3aaa6a61e6dbcf6f6d83bdd3638a995f00b317ea63e0a34',
+      'd49ec303fc42472751d543c243e5002439f1057a6991aa41537c5f7d9f2ab29c',
     );
   });
 
@@ -293,6 +293,7 @@ describe('message tags', () => {
       '97 diskMarkAck',
       '98 clusterBackups',
       '99 lastBackups',
+      '100 allHolds',
     ]);
   });
 });

@@ -15,6 +15,6 @@
  * allowance, oversize, rerouted, propose, proposeReply, vote, voteReply, walTruncated, majorityLost,
  * backupHold, backupListRequest, backupListResponse, pushRequest, pushGrant, refillLeaves, proposeTtl, browse,
  * usageRequest, usageResponse, liveKeys, changes, changed, replicasRequest, releaseRequest, releaseResponse,
- * diskMark, diskMarkAck, clusterBackups, lastBackups.
+ * diskMark, diskMarkAck, clusterBackups, lastBackups, allHolds.
  */
 export const PROTOCOL_VERSION = 6;

@@ -193,6 +193,17 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     },
   },
   {
+    name: 'holds-are-not-passed-on',
+    breaks: 'rule 32: two members that cannot reach each other split a cluster backup',
+    file: 'storage/src/core/backup/backup-barrier.ts',
+    from: 'for (const hold of holds) attempt.holds.set(hold.name, hold);',
+    to: '',
+    killedBy: {
+      file: 'simulator/src/scenarios/recovery/cluster-backups.test.ts',
+      title: 'a cluster backup is complete although two members cannot reach each other',
+    },
+  },
+  {
     name: 'holds-after-giving-up',
     breaks: 'rule 32: a node that backs up alone tells a peer that it holds',
     file: 'storage/src/core/backup/backup-barrier.ts',

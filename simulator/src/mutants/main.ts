@@ -107,8 +107,14 @@ async function verdictOfSeeds(mutant: Mutant): Promise<Verdict> {
   return { isKilled: true, text: `${cost} ${violation.invariant.padEnd(8)} ${violation.what.slice(0, 90)}` };
 }
 
+/** Many mutants name the same test, which needs to pass without them only once. */
+const unmutated = new Map<string, ReturnType<typeof runNamedTest>>();
+
 async function verdictOfTest({ name, breaks }: Mutant, test: NamedTest): Promise<Verdict> {
-  const without = await runNamedTest(test);
+  const id = test.file + test.title;
+  const run = unmutated.get(id) ?? runNamedTest(test);
+  unmutated.set(id, run);
+  const without = await run;
   if (without !== 'passed')
     return {
       isKilled: false,

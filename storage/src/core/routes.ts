@@ -303,6 +303,11 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     requires: [peer, member, senderIsMember],
     handle: (node, step, from, message) => node.backupBarrier.onHold(step, from, message),
   },
+  allHolds: {
+    from: 'storage',
+    requires: [peer, member, senderIsMember],
+    handle: (node, _step, _from, message) => node.backupBarrier.onAllHolds(message),
+  },
   backupListRequest: {
     from: 'coordinator',
     requires: [],

@@ -101,10 +101,13 @@ export class ModelCluster {
     const step: Step = { now: { monoMs: performance.now(), wallMs: Date.now() }, effects: [] };
     event(process.barrier, step);
     for (const effect of step.effects) {
-      assert(effect.kind === 'send' && effect.message.kind === 'backupHold', 'a barrier sends only holds');
+      assert(effect.kind === 'send', 'a barrier only sends');
       const { message } = effect;
+      assert(message.kind === 'backupHold' || message.kind === 'allHolds', 'a barrier sends only holds');
       const from = { name, boot: process.boot } as FrameHeader;
-      this.handle(effect.to.name, (barrier, next) => barrier.onHold(next, from, message));
+      this.handle(effect.to.name, (barrier, next) =>
+        message.kind === 'allHolds' ? barrier.onAllHolds(message) : barrier.onHold(next, from, message),
+      );
     }
   }
 

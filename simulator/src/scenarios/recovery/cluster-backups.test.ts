@@ -100,6 +100,14 @@ const areActive = ({ world }: Story) => world.storage.every((id) => world.member
 
 // @rule 32
 describe('a cluster backup', () => {
+  it('a cluster backup is complete although two members cannot reach each other', () => {
+    const story = new BackupStory({ seed: 1 });
+    story.world.tap({ from: ['n1', 'n3'], to: ['n1', 'n3'] }, 'drop');
+    story.request(story.world.storage, 5_000);
+    story.finish();
+    expect(story.parts).toHaveLength(story.world.storage.length);
+  });
+
   it('a cluster backup holds a hint that is delivered after its owners have copied, and before its holders have', () => {
     const story = new BackupStory({ seed: 1 });
     const deliver = story.writeToFallbacks('X');

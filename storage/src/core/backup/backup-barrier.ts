@@ -100,7 +100,8 @@ export class BackupBarrier {
   onHold(step: Step, { name, boot }: FrameHeader, message: MessageOf<'backupHold'>): void {
     const { serial, stampMs, epoch, isInvitation, inReplyTo } = message;
     const isKnown = (hold: Hold | undefined): boolean => hold?.boot === boot && hold.serial === serial;
-    const isWilling = (this.node.options.backups?.schedule ?? 'later') !== 'later';
+    const { options, replicas } = this.node;
+    const isWilling = (options.backups?.schedule ?? 'later') !== 'later' && !replicas.mayHaveLostCommits;
     if (isInvitation && isWilling && !isKnown(this.attempt?.holds.get(name))) this.begin(step, false);
     const { attempt } = this;
     if (attempt === undefined || epoch !== attempt.topology.epoch) return;
@@ -112,12 +113,29 @@ export class BackupBarrier {
     // A node that is already copying replies too, because the sender may have missed its announcement.
     if (inReplyTo === undefined && isKnown(attempt.holds.get(name)))
       step.effects.push(toPeer(name, { ...holdMessage(attempt), isInvitation: false, inReplyTo: serial }));
+    if (
+      inReplyTo === undefined &&
+      !attempt.isWaiting &&
+      attempt.holds.size === attempt.topology.members.length
+    ) {
+      const holds = Array.from(attempt.holds, ([member, hold]) => ({ ...hold, name: member }));
+      step.effects.push(toPeer(name, { kind: 'allHolds', holds }));
+    }
+    this.copyIfAllHold(attempt);
+  }
+
+  /** Without this, two members that cannot reach each other would each record other holds than the rest. */
+  onAllHolds({ holds }: MessageOf<'allHolds'>): void {
+    const { attempt } = this;
+    if (attempt?.isWaiting !== true) return;
+    if (!holds.some(({ boot, serial }) => boot === attempt.own.boot && serial === attempt.own.serial)) return;
+    for (const hold of holds) attempt.holds.set(hold.name, hold);
     this.copyIfAllHold(attempt);
   }
 
   private announce(step: Step, attempt: Attempt): void {
     for (const { name } of attempt.topology.members)
-      if (!attempt.holds.has(name)) step.effects.push(toPeer(name, holdMessage(attempt)));
+      if (name !== this.node.name) step.effects.push(toPeer(name, holdMessage(attempt)));
   }
 
   private copyIfAllHold(attempt: Attempt): void {

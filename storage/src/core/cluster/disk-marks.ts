@@ -137,8 +137,8 @@ export class DiskMarks {
       step.effects.push(log('alarm', 'disk_rolled_back', { peer }));
       this.isOlderCopy = true;
       replicas.mayHaveLostCommits = true;
-      replicas.changes.outdateAll();
     }
+    replicas.changes.outdateAll();
     this.own = afterLoss(this.own, lost, this.options.boot);
     // The peers must keep their evidence until a full disk has room to record the loss.
     this.committed = undefined;
