@@ -1,7 +1,10 @@
 import { type HealthReport, OK } from '@circlet/otel/health-server.ts';
 import type { StorageNode } from './core/node.ts';
 
-type Node = Pick<StorageNode, 'readiness' | 'draining' | 'topology' | 'report' | 'isRefilling'>;
+type Node = Pick<
+  StorageNode,
+  'readiness' | 'draining' | 'topology' | 'report' | 'isRefilling' | 'isRecovering'
+>;
 
 /**
  * The body of `/healthz/ready`. A strict probe passes only while the node also counts towards every quorum, so that
@@ -23,7 +26,7 @@ export function readinessReport(node: Node, isStrict: boolean): HealthReport {
     },
     members: (node.topology?.members ?? []).map(({ name, state }) => ({
       name,
-      state,
+      state: node.isRecovering(name) ? 'refilling' : state,
       status: gossiped.find((each) => each.name === name)?.status ?? 'down',
     })),
   };

@@ -113,6 +113,11 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
     return this.components.replicas.isRefilling;
   }
 
+  /** Whether a peer is recovering lost commits, which no topology shows. */
+  isRecovering(peer: string): boolean {
+    return this.components.majorityLoss.isRecovering(peer, this.now.monoMs);
+  }
+
   /** What the drain is doing or waiting for, or undefined if the node is not draining. */
   get draining(): string | undefined {
     return this.components.drain.status;

@@ -307,3 +307,14 @@ it.each(['', '/nodes', '/ring', '/locate/b/k'])(
     expect(await problemOfResponse(response)).toMatchObject({ code: 'not_ready' });
   },
 );
+
+it('a node that fetches data outside a move is shown as refilling', async () => {
+  const members = TOPOLOGY.members.map((member) => ({ ...member, state: 'active' as const }));
+  const test = testWith({ ...TOPOLOGY, members, move: undefined });
+  const lastReport = nodeReport({ filling: { left: 1, total: 1, bytes: 0 } });
+  test.port.cluster.status.set('node-1', { reachable: true, lastReport });
+  expect(await nodes(test)).toMatchObject({
+    'node-1': { state: 'refilling' },
+    'node-2': { state: 'active' },
+  });
+});

@@ -1,4 +1,5 @@
 import type { Liveness, NodeList } from '@circlet/api/cluster.ts';
+import { must } from '@circlet/shared/assert.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import type { MajorityLoss } from '@circlet/shared/protocol/majority-loss.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
@@ -12,14 +13,14 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
   const { members, owners } = ring.topology;
   const vnodes = members.map(() => 0);
   for (const indexes of owners) for (const index of indexes) vnodes[index] = (vnodes[index] ?? 0) + 1;
-  return members.map(({ name, disk, zone, weight, state }, index) => {
+  return members.map(({ name, disk, zone, weight }, index) => {
     const { reachable, lastReport, liveKeys, majorityLoss } = view.node(name);
     const downSince = reachable ? null : isoTimeOf(lastReport?.wallMs);
     return {
       name,
       id: disk,
       zone,
-      state,
+      state: stateOf(view, ring, name),
       status: livenessOf(view, ring, name),
       // The last report of an unreachable node is out of date.
       ready: reachable ? (lastReport?.ready ?? null) : null,
@@ -43,6 +44,12 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
       version: lastReport?.version ?? null,
     };
   });
+}
+
+/** A node that fetches outside a move has lost commits, and serves no more than one that refills a lost disk. */
+function stateOf(view: ClusterView, ring: Ring, name: string): NodeStats['state'] {
+  const isFetching = (view.node(name).lastReport?.filling.left ?? 0) > 0;
+  return isFetching && !ring.isMoving ? 'refilling' : must(ring.member(name), 'a member').state;
 }
 
 function majorityLostOf({ atMs, vnodes, nodes }: MajorityLoss): NonNullable<NodeStats['majorityLost']> {

@@ -58,6 +58,16 @@ function keepWriting({ story, world }: AtomicStory, seconds: number): void {
 }
 
 describe('a node on an older copy of its disk', () => {
+  it('a rolled-back node tells coordinators and peers that it lacks data until it has recovered', () => {
+    const { world, A, B } = rolledBack();
+    const signs = () => [world.node(A).report.filling.left > 0, world.node(B).isRecovering(A)];
+    world.start(A);
+    world.run(MARKED_MS);
+    expect(signs()).toEqual([true, true]);
+    world.run(RECOVERY_MS + 5_000);
+    expect(signs()).toEqual([false, false]);
+  });
+
   it('a rolled-back node grants no held lock again, and recovers it', () => {
     const atomic = rolledBack();
     const { world, A, B } = atomic;

@@ -5,6 +5,8 @@ import { log, type Step, toPeer } from '../effects.ts';
 import type { Store } from '../store/store.ts';
 
 const RECORD = 'majority_loss';
+/** A recovering node announces that once a second. */
+const ANNOUNCED_MS = 5_000;
 
 /**
  * Raises the alarm `majority_lost` when the atomic keys of a vnode may have gone back.
@@ -28,6 +30,8 @@ export class MajorityLossAlarm {
   private readonly truncatedPeers = new Set<string>();
   /** The vnodes that met the condition at the last check. They raise no second alarm. */
   private affected = new Set<number>();
+  /** When each peer last announced a truncated WAL, on the monotonic clock. */
+  private readonly announcedMs = new Map<string, number>();
   private loss: MajorityLoss | undefined;
   private isSaved = true;
   private hadLostCommits = false;
@@ -51,7 +55,12 @@ export class MajorityLossAlarm {
     this.check(step);
   }
 
+  isRecovering(peer: string, monoMs: number): boolean {
+    return monoMs - (this.announcedMs.get(peer) ?? Number.NEGATIVE_INFINITY) < ANNOUNCED_MS;
+  }
+
   onWalTruncated(step: Step, peer: string): void {
+    this.announcedMs.set(peer, step.now.monoMs);
     if (!this.replicas.isRefilling || this.truncatedPeers.has(peer)) return;
     this.truncatedPeers.add(peer);
     this.check(step);

@@ -44,8 +44,10 @@ export class RefillClient {
     this.recovery = undefined;
   }
 
+  /** No topology names a node that recovers lost commits, so coordinators tell it by what is left here. */
   get progress(): Filling {
-    return this.refill?.progress ?? { left: 0, total: 0, bytes: 0 };
+    const left = this.options.replicas.mayHaveLostCommits ? 1 : 0;
+    return (this.refill ?? this.recovery)?.progress ?? { left, total: left, bytes: 0 };
   }
 
   /** Whether there is nothing left to fetch. */
