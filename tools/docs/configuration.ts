@@ -31,6 +31,7 @@ const COMMAND_VARIABLES = {
   CIRCLET_TOKEN_FILE: 'File with the bearer token (`--token-file`).',
   CIRCLET_TOKEN: 'The bearer token, if no file is given.',
   CIRCLET_FENCING_TOKEN: 'Set by `circlet lock` for its command.',
+  CIRCLET_NEW_SECRETS: 'One of the [options of `circlet storage restore`](backups.md#restore-options).',
   CIRCLET_DEBUG: '`1` prints the stack trace of an internal error.',
   CIRCLET_NODE: 'The [Node binary](../install.md) that runs the command, or `none` to never switch.',
   CIRCLET_NATS_SERVER: 'The `nats-server` binary for `npm run cluster` and the tests.',

@@ -10,7 +10,7 @@ export const NODE_COLUMNS: readonly Column<Backup>[] = [
     value: ({ begun, copied }) => (begun === null ? '-' : formatCount(copied)),
     align: 'right',
   },
-  { title: 'LAST COMPLETE', value: ({ whole }) => whole ?? '-' },
+  { title: 'LAST FINISHED', value: ({ whole }) => whole ?? '-' },
 ];
 
 export const CLUSTER_COLUMNS: readonly Column<ClusterBackup>[] = [

@@ -40,7 +40,7 @@ describe('backup', () => {
     const result = await run();
     expect(result).toMatchObject({ code: 0, stderr: '' });
     expect(result.stdout.toString()).toBe(
-      `NAME  STATUS  ROWS  LAST COMPLETE\na     none       -  ${EARLIER}\nb     off        -  -\n\n` +
+      `NAME  STATUS  ROWS  LAST FINISHED\na     none       -  ${EARLIER}\nb     off        -  -\n\n` +
         'CLUSTER BACKUP      NODES     SIZE  STATUS\n' +
         '2026-12-10T060000Z      2  2.0 KiB  complete\n' +
         '2026-12-11T060000Z      2  2.0 KiB  lacks b\n',

@@ -124,10 +124,17 @@ async function make(client: AdminClient, options: Options, names: readonly strin
   const made = isAll ? (await clusterBackups(client, sayWarning))?.slice(-1).filter(isNew) : undefined;
   await show(options, ended, made);
   const unsuccessful = ended.filter(({ outcome }) => outcome !== 'done');
+  if (unsuccessful.length > 0 && made?.length === 0) sayWarning('no cluster backup was made.');
   if (unsuccessful.length > 0) throw new Failure(unsuccessful.map(failureText).join(' '), EXIT.failure);
   if (!isAll || made?.[0]?.complete === true) return;
-  if (options.requireComplete === true) throw new Failure(NOT_COMPLETE, EXIT.failure);
-  if (made !== undefined) sayWarning(NOT_COMPLETE);
+  const why =
+    made?.[0]?.degraded === true
+      ? printable(
+          `${made[0].missing.join(', ')} took no part in the cluster backup: run it again when "circlet wait" returns.`,
+        )
+      : NOT_COMPLETE;
+  if (options.requireComplete === true) throw new Failure(why, EXIT.failure);
+  if (made !== undefined) sayWarning(why);
 }
 
 const NOT_COMPLETE =

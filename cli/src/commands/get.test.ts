@@ -60,7 +60,10 @@ test('get of a deleted key exits with 3, and its JSON output has the context', a
   await client.put(bucket, 'k', Buffer.from('v'));
   await client.delete(bucket, 'k');
   const result = await get(bucket, 'k', '-o', 'json');
-  expect([result.code, result.stderr]).toEqual([3, `circlet: ${bucket}/k not found: it was deleted.\n`]);
+  expect([result.code, result.stderr]).toEqual([
+    3,
+    `circlet: ${bucket}/k not found: it was deleted or has expired.\n`,
+  ]);
   expect(jsonOf(result)).toEqual({
     bucket,
     key: 'k',

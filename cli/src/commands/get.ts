@@ -84,7 +84,7 @@ async function printResult(
     return EXIT.ok;
   }
   if (siblings.length === 0) {
-    sayError(`${name} not found${result.context === undefined ? '' : ': it was deleted'}.`);
+    sayError(`${name} not found${result.context === undefined ? '' : ': it was deleted or has expired'}.`);
     if (output !== undefined) say(`${output} was not written.`);
     return EXIT.notFound;
   }

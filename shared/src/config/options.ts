@@ -122,6 +122,12 @@ export function givenOptions<T extends OptionTable>(
   return given;
 }
 
+/** Returns the arguments that `table` has options for. The others must be options of `ignored`. */
+export function argumentsFor(table: OptionTable, ignored: OptionTable, args: readonly string[]): string[] {
+  const given = [...parseArgs({ ...ignored, ...table }, args)];
+  return given.flatMap(([name, value]) => (name in table ? `--${flagName(name)}=${value}` : []));
+}
+
 export function helpText(table: OptionTable): string {
   return Object.entries(table)
     .map(([name, spec]) => {

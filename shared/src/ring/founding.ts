@@ -107,7 +107,7 @@ const HAS_EPOCH = 'e90c00';
 export const FIRST_EPOCH_MAX = 0xf00000;
 
 /**
- * Returns the id of a restored disk, from 12 random hex digits. A cluster that is founded on it starts at
+ * Returns the id of a restored disk, from 12 hex digits; see {@link sourceOfDisk}. A cluster that is founded on it starts at
  * `firstEpoch` or later, so that its revisions exceed those of the cluster that was lost (rule 30). The epoch is in
  * the id because founders sign each other's ids, and so agree on it.
  */
@@ -115,6 +115,9 @@ export function restoredDiskId(firstEpoch: number, random: string): string {
   const epoch = firstEpoch.toString(16).padStart(6, '0');
   return RESTORED_DISK + HAS_EPOCH + epoch + random;
 }
+
+/** The first four of those digits are those of the founding that made the backup. The others are random. */
+export const sourceOfDisk = (disk: string): string => disk.slice(20, 24);
 
 function firstEpochOf(disk: string): number {
   return disk.startsWith(RESTORED_DISK + HAS_EPOCH) ? Number.parseInt(disk.slice(14, 20), 16) : 1;

@@ -121,7 +121,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     breaks: 'rule 40: there is no cluster backup while a node is down',
     file: 'storage/src/core/backup/backup-barrier.ts',
     from: 'isEnough(attempt) ?',
-    to: 'false ?',
+    to: 'Boolean(0) ?',
     killedBy: MODEL,
   },
   {
@@ -161,7 +161,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     breaks: 'rule 40: a RESTORE_BACKUP that was left set takes a cluster back to its last restore',
     file: 'storage/src/backup/restore-plan.ts',
     from: 'if (successor !== undefined)',
-    to: 'if (false)',
+    to: 'if (successor !== undefined && Boolean(0))',
     killedBy: MODEL,
   },
   {

@@ -1617,8 +1617,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'rollback-unnoticed',
     breaks: 'rule 39: a node ignores a mark that its disk lacks',
     file: DISK_MARKS,
-    from: 'mark !== undefined && lacks(this.own, mark)',
-    to: 'false',
+    from: 'lacks(this.own, mark)',
+    to: 'Boolean(0)',
   },
   {
     name: 'rollback-one-mark-per-boot',

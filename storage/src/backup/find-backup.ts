@@ -1,4 +1,4 @@
-import { Catalog, type ClusterBackup, clusterBackupsIn, isComplete, isRestorable } from './catalog.ts';
+import { Catalog, type ClusterBackup, clusterBackupsIn, isRestorable } from './catalog.ts';
 import { BackupUnusable, MANIFEST_FILE, ROWS_FILE } from './manifest.ts';
 import { type ClusterBackupPath, parseClusterBackupPath, shortIdOf, withoutLastSlash } from './names.ts';
 import { locationOf, type NodeBackup, openBackup } from './read-backup.ts';
@@ -61,20 +61,20 @@ async function findClusterBackup(catalog: Catalog, path: ClusterBackupPath): Pro
   if (backup !== undefined && isRestorable(backup) && (error === undefined || shortId !== undefined))
     return backup;
   if (error !== undefined) throw error;
-  const complete = clusterBackupsIn((await catalog.list()).backups).filter(
-    (each) => isComplete(each) && each.founding.startsWith(backup?.founding ?? ''),
+  const usable = clusterBackupsIn((await catalog.list()).backups).filter(
+    (each) => isRestorable(each) && each.founding.startsWith(backup?.founding ?? ''),
   );
   const others =
-    complete.length === 0
+    usable.length === 0
       ? 'this machine sees no complete backup there'
-      : `the complete ones are ${complete
+      : `the ones that can be restored are ${usable
           .slice(-7)
-          .map((each) => uniqueNameOf(each, complete))
+          .map((each) => uniqueNameOf(each, usable))
           .join(', ')}`;
   if (backup === undefined)
     throw new BackupUnusable(`${location} has no cluster backup named ${stamp}; ${others}`);
   throw new BackupUnusable(
-    `the cluster backup ${location}/${stamp} is incomplete, because it has no usable part of ${backup.missing.join(', ')}; ${others}. To restore what it has, name its parts: ${backup.parts.map(locationOf).join(' ')}`,
+    `the cluster backup ${location}/${stamp} is incomplete, because it has no usable part of ${backup.missing.join(', ')}; ${others}. To restore what it has, give its parts to "circlet storage restore": ${backup.parts.map(locationOf).join(' ')}`,
   );
 }
 

@@ -41,6 +41,8 @@ async function run(name: string, ...args: string[]) {
     ...args,
     '--name',
     name,
+    // An option of the node that a restore has no use for.
+    '--insecure-dev',
     '--secrets-file',
     secrets,
     '--data-dir',
@@ -166,7 +168,7 @@ it('a restore takes N from the backup unless --replicas is given, and remembers 
 it('a backup with other secrets is restored only by its name and with --new-secrets', async () => {
   const path = place('3fdbc69', `a-${NAME}`, { clusterMark: 'ff' });
   for (const args of [[path], [backups, '--new-secrets']])
-    await expect(run('a', ...args)).rejects.toThrow(/another cluster .* add --new-secrets/);
+    await expect(run('a', ...args)).rejects.toThrow(/another cluster .* give both --new-secrets/);
   expect((await run('a', backups, '--if-any', '--new-secrets')).store).toBeUndefined();
   expect(await run('a', path, '--new-secrets')).toMatchObject({ keys: 5 });
 });

@@ -4,6 +4,7 @@ import { identityOf } from '@circlet/shared/adapters/identity.ts';
 import { readSecrets } from '@circlet/shared/adapters/secrets.ts';
 import { foundingConfig } from '@circlet/shared/config/cluster-options.ts';
 import {
+  argumentsFor,
   givenOptions,
   helpText,
   OptionError,
@@ -14,7 +15,7 @@ import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import { planPlacement } from '@circlet/shared/placement/planner.ts';
 import type { Locator } from '../core/store/store.ts';
 import { hasDeparted } from '../departure.ts';
-import { restoreOnlyOptions, restoreOptions } from '../options.ts';
+import { restoreOnlyOptions, restoreOptions, storageOptions } from '../options.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
 import { clusterMarkOf } from './manifest.ts';
 import { parseClusterBackupPath } from './names.ts';
@@ -30,9 +31,8 @@ export const RESTORE_HELP = `restore BACKUP... [--if-any] [options]
         LOCATION/NODE-TIME    one node's backup
         LOCATION/TIME         a cluster backup. Each of the --initial-members takes the keys that it will own in a new cluster.
       Several backups of nodes are restored like a cluster backup. With --if-any, do nothing if a store exists, the node has left
-      the cluster, it has nothing to restore, or the cluster was restored and has made backups since. Takes --name, --cluster,
-      --secrets-file, --data-dir, --backup-dir, --backup-url, --initial-members, --vnodes and --replicas (by default the backup's N),
-      or their environment variables, and these:
+      the cluster, it has nothing to restore, or the cluster was restored and has made backups since. Takes the node's options,
+      of which --replicas defaults to the backup's N, and these:
 ${helpText(restoreOnlyOptions)}`;
 
 type Options = OptionValues<typeof restoreOptions>;
@@ -50,7 +50,7 @@ export async function restore(args: readonly string[]): Promise<void> {
   const [first, ...more] = flagsAt < 0 ? words : words.slice(0, flagsAt);
   if (first === undefined)
     throw new OptionError('"restore" needs a path or URL: one backup, or a directory of backups');
-  const flags = words.slice(1 + more.length);
+  const flags = argumentsFor(restoreOptions, storageOptions, words.slice(1 + more.length));
   const options = readOptions(restoreOptions, flags, process.env);
   const { name, cluster, dataDir } = options;
   const ifAny = args.includes(IF_ANY);

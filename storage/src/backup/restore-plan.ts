@@ -92,7 +92,7 @@ function checkOrigins(
 
 function otherClusterError(backup: NodeBackup): BackupUnusable {
   return new BackupUnusable(
-    `${locationOf(backup)} is a backup of another cluster ("${backup.manifest.cluster}"), or of one with another cluster key: use its name and secrets file, or name a backup and add --new-secrets (CIRCLET_NEW_SECRETS=true)`,
+    `${locationOf(backup)} is a backup of another cluster ("${backup.manifest.cluster}"), or of one with another cluster key: use its name and secrets file, or give both --new-secrets (CIRCLET_NEW_SECRETS=true) and the path of one backup`,
   );
 }
 

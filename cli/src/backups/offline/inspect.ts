@@ -31,7 +31,8 @@ export async function listAt(location: string): Promise<Stored> {
     throw usageFailure(`${printable(location)} is one backup. Give the directory or URL that holds it.`);
   const { backups: all, unreadable } = await explained(found.catalog.list());
   for (const { error } of unreadable) sayWarning(`a backup is left out: ${printable(error.message)}.`);
-  if (all.length === 0) throw new Failure(`${printable(location)} holds no backups.`, EXIT.failure);
+  if (all.length === 0)
+    throw new Failure(`${printable(location)} holds no backups, or does not exist.`, EXIT.failure);
   const groups = clusterBackupsIn(all);
   const parts = new Set(groups.filter(isRestorable).flatMap((each) => each.parts));
   return {

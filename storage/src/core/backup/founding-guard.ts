@@ -1,8 +1,8 @@
-import type { Roster } from '@circlet/shared/ring/founding.ts';
+import { type Roster, sourceOfDisk } from '@circlet/shared/ring/founding.ts';
 import { RESTORED_DISK } from '@circlet/shared/ring/topology.ts';
 import type { Store } from '../store/store.ts';
-import type { Backups } from './backups.ts';
-import { BEFORE_ALL_ROUNDS, ONLY_TO_REJOIN, originOf } from './restored-store.ts';
+import { type Backups, foundingOf } from './backups.ts';
+import { BEFORE_ALL_ROUNDS, MERGE_FOREIGN, ONLY_TO_REJOIN, originOf } from './restored-store.ts';
 
 export interface FoundingGuard {
   readonly store: Store;
@@ -25,11 +25,22 @@ export function obstacleToFounding(
     return `this node was restored from its own backup, but the founders alone lack the keys of other nodes, --replicas differs from the backup's N, or the location has backups that are unreadable or of another founding: empty all disks, and ${RESTORE}`;
   if (restored < roster.length && originOf(store)?.epoch === BEFORE_ALL_ROUNDS)
     return 'this node has its share of a cluster backup, but another founder has not: empty its disk, and restore it too';
+  if (mixesFoundings(store, roster))
+    return `the founders were restored from the backups of different foundings, so the writes and deletes of one cluster would replace values of the other: empty all disks, and ${RESTORE}`;
   if (restored > 0 || backups === undefined || foundEmpty === true || backups.hasEarlierData === false)
     return undefined;
   return backups.hasEarlierData === true
     ? `every founder has an empty disk, but the backup location has data of a cluster of this name: ${RESTORE}, with --new-secrets if its secrets are lost, or ${OVERRIDE}. If a restore has run, its output says why it took nothing`
     : `every founder has an empty disk, and this node cannot read its backup location yet (see backup_failed): mend that, or ${OVERRIDE}`;
+}
+
+function mixesFoundings(store: Store, roster: Roster): boolean {
+  const origin = originOf(store);
+  const source = sourceOfDisk(store.disk);
+  // An earlier release's restore put no source into the id.
+  if (origin === undefined || !foundingOf(origin.incarnation).startsWith(source)) return false;
+  const isOther = (disk: string): boolean => disk.startsWith(RESTORED_DISK) && sourceOfDisk(disk) !== source;
+  return store.readMeta(MERGE_FOREIGN) === undefined && roster.some(isOther);
 }
 
 const RESTORE = 'restore a cluster backup (docs/operations/backup.md)';

@@ -27,6 +27,8 @@ export class Bootstrap {
   private readonly options: BootstrapOptions;
   private founding: Founding | undefined;
   private polls = 0;
+  /** The last verdict on each founder's announcement, so that a mismatch is logged once. */
+  private readonly verdicts = new Map<string, string>();
   /** The reason that the node last gave for not signing. */
   private refusal: string | undefined;
 
@@ -72,8 +74,13 @@ export class Bootstrap {
     const { founding } = this;
     if (founding === undefined) return undefined;
     const verdict = founding.receive(from.name, presence);
-    if (verdict !== 'taken')
-      step.effects.push(log('warn', 'founding_mismatch', { from: from.name, reason: verdict }));
+    if (verdict !== 'taken' && verdict !== this.verdicts.get(from.name)) {
+      const { replicas = 0, vnodes = 0 } = this.options.founding ?? {};
+      step.effects.push(
+        log('warn', 'founding_mismatch', { from: from.name, reason: verdict, replicas, vnodes }),
+      );
+    }
+    if (verdict !== 'forged') this.verdicts.set(from.name, verdict);
     if (verdict !== 'forged' && kind === 'foundingRequest')
       step.effects.push(send(addressOf(from), { kind: 'foundingResponse', presence: founding.presence }));
     return this.foundedTopology(founding);
