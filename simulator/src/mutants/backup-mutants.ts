@@ -58,7 +58,10 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     file: 'storage/src/backup/own-folders.ts',
     from: ' && marker.stamp !== this.writing',
     to: '',
-    killedBy: MODEL,
+    killedBy: {
+      file: 'storage/src/backup/own-folders.test.ts',
+      title: 'a cleanup deletes an unfinished backup, but not while its node is writing it',
+    },
   },
   {
     name: 'deletes-leave-no-marker',

@@ -293,18 +293,11 @@ describe('a cluster backup', () => {
 
   it('a node that has given up on a cluster backup does not tell a peer that it holds', () => {
     const story = new BackupStory({ seed: 5, storage: 3, replicas: 1 });
-    const announced = story.world.tap(
-      {
-        from: 'n2',
-        to: 'n1',
-        kind: 'backupHold',
-        where: (each) => each.kind === 'backupHold' && each.inReplyTo === undefined,
-      },
-      'watch',
-    );
-    story.request(['n1', 'n2'], 4_000);
+    story.request(['n1', 'n2']);
+    const announced = story.world.tap({ from: 'n2', to: 'n1', kind: 'backupHold' }, 'hold');
+    story.world.run(4_000);
     const replies = story.world.tap({ from: 'n1', kind: 'backupHold' }, 'watch');
-    announced.replay();
+    announced.release();
     story.world.run(200);
     expect([announced.seen > 0, replies.seen]).toEqual([true, 0]);
   });
