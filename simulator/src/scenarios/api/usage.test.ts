@@ -113,6 +113,17 @@ it('a node counts again after a crash, a corrupt row, and a clock that was ahead
   expect(world.storage.map((node) => miscountOf(world, node))).toEqual([undefined, undefined, undefined]);
 });
 
+it('an expired key leaves the counts of a node whose clock was three months behind at the write', () => {
+  const { story, world } = cluster({ storage: 3, repair: REPAIR });
+  const behindMs = 90 * 86_400_000;
+  world.stepClock('n3', -behindMs);
+  world.run(20_000);
+  story.written(story.put('p', 'expires', { w: 3, ttlSeconds: 30 }));
+  world.stepClock('n3', behindMs);
+  world.run(60_000);
+  expect(miscountOf(world, 'n3')).toBeUndefined();
+});
+
 it('usage lists more buckets than one page of a node holds', async () => {
   const { story, world, usage } = cluster({ storage: 1 }, 0);
   for (let i = 0; i < 4_100; i++) {

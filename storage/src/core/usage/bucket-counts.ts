@@ -53,6 +53,10 @@ export class BucketCounts {
     return this.byName.has(OTHERS);
   }
 
+  get hasSlots(): boolean {
+    return this.slotCount > 0;
+  }
+
   add(name: string, { bytes, expiresAtMs }: LiveValue): void {
     const expiry = Math.ceil(expiresAtMs / 1000);
     if (expiry <= this.nowSeconds) return;

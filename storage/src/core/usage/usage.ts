@@ -96,6 +96,8 @@ export class Usage {
       this.counts = new BucketCounts(wallMs);
       this.progress = { kind: 'counting', withTrees: false, cursor: undefined };
     }
+    // A clock that was far behind made short TTLs look long, and such keys would leave the counts hours late.
+    if (this.counts.hasSlots && wallMs - this.counts.nowSeconds * 1000 > CLOCK_STEP_MS) this.discard(monoMs);
     this.counts.advance(wallMs);
     // The clock was set back, so keys that have left the counts may be live.
     if (Math.max(0, wallMs) + CLOCK_ERROR_MS < this.counts.nowSeconds * 1000) this.discard(monoMs);
@@ -197,5 +199,7 @@ const isInternal = (key: FullKey): boolean => key[1] === 0;
 
 /** Corrupt rows come in groups, and one count should follow the repair of them all. */
 const RECOUNT_DELAY_MS = 10_000;
+/** A smaller step keeps an expired key in the counts for two more minutes at most. */
+const CLOCK_STEP_MS = 3_600_000;
 const RECORD = 'usage';
 const saved = struct({ generation: id(16), rows: id(16), counts: snapshotSchema });
