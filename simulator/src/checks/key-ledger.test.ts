@@ -237,6 +237,8 @@ describe('exemptions', () => {
     ledger.resolve(b, emptyContext);
     ledger.resolve(b, covering(a));
     ledger.checkFinalState([a.writeId, b.writeId]);
+    const successor = write('c', ledger.afterPut(b, emptyContext, undefined));
+    ledger.checkFinalState([a.writeId, successor.writeId]);
     ledger.conclude(a, 'ok', 20, 2, 2);
     ledger.checkFinalState([b.writeId]);
     expect(blamed).toEqual([]);

@@ -69,6 +69,8 @@ export interface WriteRecord {
 export interface HeldContext {
   readonly context: Context;
   readonly seen: Bits;
+  /** `seen` without what only some attempts of a retried write had read. Absent if there is no such write. */
+  readonly certain?: Bits;
 }
 
 /** The guarantees that a get must meet, fixed when the request is sent. */
@@ -180,7 +182,7 @@ export class KeyLedger {
       isElement: write.isElement,
       check: write.check,
       supersedes: write.sent?.seen.copy() ?? new Bits(),
-      certain: write.sent?.seen ?? new Bits(),
+      certain: write.sent?.certain ?? write.sent?.seen ?? new Bits(),
       dots: 0,
       awaitsContext: write.readsFirst,
       outcome: 'pending',
@@ -292,7 +294,16 @@ export class KeyLedger {
   afterPut(record: WriteRecord, context: Context, sent: HeldContext | undefined): HeldContext {
     const seen = record.supersedes.copy().add(record.index);
     this.checkContext(context, seen, sent, `the response to ${record.name}`);
-    return { context, seen };
+    return this.hold(context, seen, [record]);
+  }
+
+  /** A retry may have read more than the first attempt, and then have been refused or lost. */
+  private hold(context: Context, seen: Bits, records: readonly WriteRecord[]): HeldContext {
+    if (this.ledAgain.length === 0) return { context, seen };
+    const certain = seen.copy();
+    for (const retried of this.ledAgain) certain.removeAll(retried.supersedes);
+    for (const record of records) certain.add(record.index).addAll(record.certain);
+    return { context, seen, certain };
   }
 
   // ---- dots on the disks ----
@@ -425,7 +436,7 @@ export class KeyLedger {
     const lost = missed(claim.required);
     if (lost !== undefined)
       this.blame('I6', `${source}, a strict read, lacks ${lost}, which was acknowledged earlier`);
-    return { context, seen };
+    return this.hold(context, seen, records);
   }
 
   /**
