@@ -1,9 +1,10 @@
 import { execFile } from 'node:child_process';
-import { rmSync } from 'node:fs';
+import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { must } from '@circlet/shared/assert.ts';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { backupsOf } from '../src/supervisor.ts';
 import { clientAt, failureOf, nodes, putValues, textsOf } from '../testing/client.ts';
 import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
@@ -150,7 +151,10 @@ it('a cluster that lost two of three disks reports it, and is founded again from
   for (const name of [coordinator, ...STORAGE]) await cluster.supervisor.kill(name);
   expect((await starts).map((start) => start.status)).toEqual(['rejected', 'rejected']);
   for (const name of STORAGE) loseDisk(name);
-  await cluster.supervisor.restore('storage-2');
+  // The location holds two foundings by now, so a node founds a cluster only on a backup that is named.
+  const location = backupsOf(cluster.layout);
+  const newest = readdirSync(location).findLast((name) => name.startsWith('storage-2-'));
+  await cluster.supervisor.restore('storage-2', join(location, must(newest, 'a backup')));
   await Promise.all([...STORAGE, coordinator].map(async (name) => await cluster.supervisor.start(name)));
   await until('all are active', async () => (await statesOf()).every((state) => state === 'active'), 60_000);
   expect(await differences()).toEqual([]);

@@ -378,7 +378,7 @@ function backupUrlOf({ shape }: Layout): string | undefined {
   return { ...process.env, ...shape.env, ...shape.envOfRole?.storage }['CIRCLET_BACKUP_URL'];
 }
 
-function backupsOf(layout: Layout): string {
+export function backupsOf(layout: Layout): string {
   return backupUrlOf(layout) || join(layout.shape.dataDir, 'backups');
 }
 

@@ -77,7 +77,7 @@ async function secretsFor(choices: Choices): Promise<Files> {
   return files;
 }
 
-function notesOn(directory: string, { ingress, hasCertManager, source }: Choices): string[] {
+function notesOn(directory: string, { ingress, hasCertManager, source, namespace }: Choices): string[] {
   const notes = [
     `Wrote ${directory}. Git ignores its secrets/. Keep a copy of that: every apply needs it.`,
     ...(source === undefined ? [] : notesOnRestore(source)),
@@ -85,6 +85,10 @@ function notesOn(directory: string, { ingress, hasCertManager, source }: Choices
       ? 'Install cert-manager first. It issues and renews the certificates.'
       : `The certificates expire in ${CERTIFICATE_DAYS} days. Run "circlet kubernetes renew" before then.`,
   ];
+  if (source !== undefined && namespace === 'circlet')
+    notes.push(
+      'Warning: "circlet" is the usual namespace of a cluster. If one runs there, do not apply this overlay, because it would replace that cluster\'s secrets.',
+    );
   if (ingress.kind === 'gateway')
     notes.push(
       `If the Gateway's proxies run outside ${ingress.gateway.namespace}, label their namespace circlet-clients=true.`,

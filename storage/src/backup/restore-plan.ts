@@ -129,7 +129,7 @@ async function planNewest(catalog: Catalog, request: RestoreRequest): Promise<Re
   const notes: string[] = [];
   if (ofFounding.length < ofCluster.length)
     notes.push(
-      'the location has backups of several foundings, so the node keeps these keys only if the running cluster made this backup. To found a cluster, name a cluster backup',
+      'the location has backups of several foundings, so the node keeps these keys only if the running cluster made this backup. To found a cluster, name the backup',
     );
   if (newer !== undefined)
     notes.push(
