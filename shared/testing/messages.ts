@@ -397,6 +397,30 @@ export function kindsOf(any: Ingredients): Kinds {
       kind: fc.constant('allHolds'),
       holds: fc.array(fc.record({ name, boot, serial: any.number, stampMs: any.number }), { maxLength: 4 }),
     }),
+    sweepPoll: fc.record({ kind: fc.constant('sweepPoll'), id }),
+    sweepPollAck: fc.record({
+      kind: fc.constant('sweepPollAck'),
+      id,
+      wallMs: any.number,
+      hinted: fc.array(any.number),
+    }),
+    sweepCheck: fc.record({
+      kind: fc.constant('sweepCheck'),
+      id,
+      rows: fc.array(fc.record({ key, digest })),
+    }),
+    sweepAck: fc.record({ kind: fc.constant('sweepAck'), id, differing: fc.array(any.number) }),
+    sweepFree: fc.record({
+      kind: fc.constant('sweepFree'),
+      expiredMs: any.number,
+      rows: fc.array(fc.record({ key, digest })),
+    }),
+    sweepAtomic: fc.record({
+      kind: fc.constant('sweepAtomic'),
+      id,
+      expiredMs: any.number,
+      keys: fc.array(key),
+    }),
     usageRequest: fc.record({ kind: fc.constant('usageRequest'), id, after: bytesOf(8) }),
     usageResponse: fc.record({
       kind: fc.constant('usageResponse'),

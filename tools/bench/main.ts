@@ -10,6 +10,7 @@ const PRESETS: Readonly<Record<string, () => Promise<{ readonly preset: Command 
   'anti-entropy': () => import('./anti-entropy/main.ts'),
   bus: () => import('./bus.ts'),
   'busy-key': () => import('./busy-key.ts'),
+  churn: () => import('./churn.ts'),
   client: () => import('./client.ts'),
   gap: () => import('./peers/gap.ts'),
   import: () => import('./import.ts'),

@@ -10,6 +10,7 @@ const TINY: Readonly<Record<string, string>> = {
   'bench:anti-entropy': '--keys 1000 --differing 0,1,100 --growth 200',
   'bench:bus': '--rate 20 --seconds 0.5',
   'bench:busy-key': '--writes 100 --window 100 plain-64 lww-sequenced-64',
+  'bench:churn': '--seconds 2',
   'bench:client': '--calls 50 --rounds 1',
   'bench:gap': '--rate 20 --seconds 0.2 --warm-up 20 --no-etcd',
   'bench:import': '--megabytes 0.2',

@@ -114,6 +114,8 @@ export interface ReadResult {
    * read can still find one of these later ones.
    */
   readonly laterCopies?: readonly Sibling[] | undefined;
+  /** The state that a majority of the owners have reported alike, if there is one. */
+  readonly agreed?: KeyState | undefined;
 }
 
 /**

@@ -278,6 +278,9 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           this.usageRequests.onResponse(from.name, id, { ...fields, kind: 'usage' });
           break;
         }
+        case 'sweepAtomic':
+          this.consensusRequests.sweep(from, message);
+          break;
         case 'liveKeys':
           if (view !== undefined) view.liveKeys = message.keys;
           break;

@@ -294,7 +294,7 @@ export class ObjectRequests {
         problem: { code: 'history_full', detail: historyFullDetail(kind, write.idempotency) },
       };
     }
-    // A retryable `lww` put leaves the previous winner beside it, so the ETag of this write alone would match
+    // A retryable `lww` put can leave the previous winner beside it, and the ETag of this write alone would then match
     // nothing.
     const hasOwnEtag = write.method === 'PUT' && !(replacesUnread(write) && request.write.keyed);
     if (response.kind !== 'read') {
@@ -371,10 +371,20 @@ export class ObjectRequests {
     const r = Math.max(quorum.r, majority);
     const shares: Shares = { r: quorum.r > majority ? quorum.shares?.r : 'quorum' };
     const readQuorum = { ...quorum, timeoutMs, r, rIsExplicit: false, pr: 0, sloppy: true, shares };
-    const found = await this.submit(
-      { kind: 'get', key, quorum: readQuorum, atMs: write.writtenAtMs, atLeast: undefined },
-      objectWrite,
-    );
+    const get = {
+      kind: 'get' as const,
+      key,
+      quorum: readQuorum,
+      atMs: write.writtenAtMs,
+      atLeast: undefined,
+    };
+    let found = await this.submit(get, objectWrite);
+    // One of the replicas was behind. The others may agree, and the put then leaves no predecessor.
+    if (write.keyed && this.mayReplace(objectWrite, beganMs) && isDisputed(found)) {
+      const all: Quorum = { ...readQuorum, r: this.options.port.cluster.replicas, shares: { r: 'all' } };
+      const again = await this.submit({ ...get, quorum: this.withTimeLeft(all, readMs) }, objectWrite);
+      if (again.kind === 'read') found = again;
+    }
     if (found.kind === 'failed' && found.failure.code === 'overloaded')
       return { kind: 'failed', failure: overloaded('none') };
     const remaining = { ...request, quorum: this.withTimeLeft(quorum, readMs) };
@@ -382,8 +392,10 @@ export class ObjectRequests {
     const context = this.mayReplace(objectWrite, beganMs)
       ? contextOfLosers(found.read, write)
       : request.context;
+    // Another attempt at a retryable write may not replace what this one does.
+    const replaced = write.keyed ? request.context : context;
     const response = await this.submit(
-      { ...remaining, context, write: laterThan(found.read, write, context) },
+      { ...remaining, context, write: laterThan(found.read, write, replaced) },
       objectWrite,
     );
     // A retry keeps the timestamp of its first attempt, so it loses to anything written since.
@@ -550,6 +562,15 @@ export class ObjectRequests {
 function both(older: Context | undefined, newer: Context | undefined): Context | undefined {
   if (older === undefined || newer === undefined) return older ?? newer;
   return { ...older, history: union(older.history, newer.history) };
+}
+
+/** A key with several siblings has concurrent writers, so a second read would not find its owners agreed either. */
+function isDisputed(response: ClientResponse): boolean {
+  return (
+    response.kind === 'read' &&
+    response.read.agreed === undefined &&
+    response.read.state.siblings.length === 1
+  );
 }
 
 function isNotFound(result: ObjectResult): boolean {

@@ -1,5 +1,5 @@
 import { contextOfSome } from '@circlet/shared/causality/context.ts';
-import { asOf, isExpired, secondsLeft } from '@circlet/shared/causality/expiry.ts';
+import { isExpired, secondsLeft, siblingsAsOf } from '@circlet/shared/causality/expiry.ts';
 import { expiryOf } from '@circlet/shared/causality/ttl.ts';
 import type { Sibling } from '@circlet/shared/causality/key-state.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
@@ -62,7 +62,7 @@ export function represent(
   read: ReadResult,
   bytesMax: number,
 ): Representation {
-  const all = asOf(read.state, read.atMs).siblings;
+  const all = siblingsAsOf(read.state, read.atMs);
   const siblings = visibleSiblings(all, read.atMs);
   const mayDifferUnderEtag = siblings.length < all.length;
   const { tokens, etagKey } = presenter;
@@ -71,7 +71,7 @@ export function represent(
   const { shown, token } = selectSiblings(tokens, key, read, siblings, bytesMax);
   const etag = etagOf(
     etagKey,
-    read.state.siblings.map(({ writeId }) => writeId),
+    all.map(({ writeId }) => writeId),
   );
   if (siblings.length === 1) {
     const part = partOf(first, etag, read.atMs);
@@ -97,7 +97,7 @@ export function representLast(
   key: FullKey,
   read: ReadResult,
 ): Representation {
-  const { siblings } = asOf(read.state, read.atMs);
+  const siblings = siblingsAsOf(read.state, read.atMs);
   const last = lastWritten(etagKey, siblings);
   if (last === undefined) return NOTHING;
   // The context may omit some losers: a write that carries it wins over them anyway.
@@ -118,7 +118,7 @@ export function representLast(
 }
 
 const NAMED_LOSERS_MAX = 63;
-/** A context need not name expired values, because the next write removes them anyway. */
+/** A context need not name expired values, because later writes remove them anyway. */
 const NAMED_EXPIRED_MAX = 4;
 
 /** Hides expired values unless the key has no other siblings. */

@@ -35,17 +35,56 @@ export function touched(
 /**
  * Returns whether a value's time to live has run out (rule 21). The expiry time is part of the sibling, so all
  * replicas agree on it and none has to write anything. Coordinators read an expired value as a tombstone until
- * the next write of the key, or a reap round, removes it.
+ * a sweep (rule 41) makes it one.
  */
 export function hasExpired(sibling: Sibling, nowMs: number): boolean {
   return !sibling.deleted && endOf(sibling) <= nowMs;
 }
 
 /**
- * Returns whether the sibling has expired, or is the tombstone that a reap round made of an expired value.
+ * Returns whether the sibling has expired, or is the tombstone that was made of an expired value.
  */
 export function isExpired(sibling: Sibling, nowMs: number): boolean {
   return sibling.deleted ? sibling.ttlSeconds !== undefined : hasExpired(sibling, nowMs);
+}
+
+/**
+ * Returns the earlier of `wallMs` and the latest write's timestamp. A value that has expired by then has done so on
+ * two clocks, so a single wrong clock removes nothing.
+ */
+export function expiryTime({ siblings }: KeyState, wallMs: number): number {
+  return Math.min(
+    wallMs,
+    siblings.reduce((latestMs, { writtenAtMs }) => Math.max(latestMs, writtenAtMs), 0),
+  );
+}
+
+/**
+ * Returns the siblings that had expired before the latest write, and so no longer count for the key's ETag. The newest
+ * of them is left out while an older value is live, because under last-write-wins it hides that value.
+ */
+export function outlivedSiblings(state: KeyState, wallMs: number): readonly Sibling[] {
+  if (state.siblings.length < 2 || state.siblings.every(({ ttlSeconds }) => ttlSeconds === undefined))
+    return NONE;
+  const nowMs = expiryTime(state, wallMs);
+  const byTime = state.siblings.toSorted((a, b) => a.writtenAtMs - b.writtenAtMs);
+  // A tombstone keeps the value's expiry, so a sweep does not change the result.
+  const expired = byTime.filter((sibling) => endOf(sibling) <= nowMs);
+  const oldest = byTime.find((sibling) => endOf(sibling) > nowMs);
+  if (oldest === undefined) return NONE;
+  const hides = oldest.writtenAtMs <= (expired.at(-1)?.writtenAtMs ?? 0);
+  return hides ? expired.slice(0, -1) : expired;
+}
+
+const NONE: readonly Sibling[] = [];
+
+/** Returns the siblings as a client sees them at `nowMs`: none that is outlived, and expired ones as tombstones. */
+export function siblingsAsOf(state: KeyState, nowMs: number): readonly Sibling[] {
+  const outlived = outlivedSiblings(state, nowMs);
+  const { siblings } = asOf(state, nowMs);
+  return outlived.length === 0
+    ? siblings
+    : siblings.filter((_, i) => !outlived.includes(state.siblings[i] as Sibling));
 }
 
 /** Returns the remaining time to live, rounded up, or undefined for a value that never expires. */

@@ -212,7 +212,7 @@ function joinCopies(left: Sibling, right: Sibling): Sibling {
 }
 
 function prefersLeft(left: Sibling, right: Sibling): boolean {
-  // The tombstone wins: a reap round made it from the other copy, which had expired.
+  // The tombstone wins: a sweep or a reap round made it from the other copy, which had expired.
   if (left.deleted !== right.deleted) return left.deleted;
   if (left.writtenAtMs !== right.writtenAtMs) return left.writtenAtMs < right.writtenAtMs;
   if (left.check !== right.check) return left.check < right.check;

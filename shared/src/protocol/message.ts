@@ -39,6 +39,7 @@ import {
 } from './change.ts';
 import { changed, changes } from './changes.ts';
 import { foundingRequest, foundingResponse, topologyRequest, topologyResponse } from './cluster.ts';
+import { sweepAck, sweepAtomic, sweepCheck, sweepFree, sweepPoll, sweepPollAck } from './expiry.ts';
 import { diskMark, diskMarkAck } from './disk-mark.ts';
 import { heartbeat, heartbeatAck, rerouted } from './heartbeat.ts';
 import { hintAck, hintOffer, hintPage, hintPull, hintRefused } from './hint.ts';
@@ -136,6 +137,12 @@ const schemas = {
   clusterBackups: [98, clusterBackups],
   lastBackups: [99, lastBackups],
   allHolds: [100, allHolds],
+  sweepPoll: [101, sweepPoll],
+  sweepPollAck: [102, sweepPollAck],
+  sweepCheck: [103, sweepCheck],
+  sweepAck: [104, sweepAck],
+  sweepFree: [105, sweepFree],
+  sweepAtomic: [106, sweepAtomic],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;

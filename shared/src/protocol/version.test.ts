@@ -167,7 +167,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      'd49ec303fc42472751d543c243e5002439f1057a6991aa41537c5f7d9f2ab29c',
+      '0e86dc5154ca37003782f4791cf2bb004897fc99d1bf04a0633c17c214d82a3d',
     );
   });
 
@@ -294,6 +294,12 @@ describe('message tags', () => {
       '98 clusterBackups',
       '99 lastBackups',
       '100 allHolds',
+      '101 sweepPoll',
+      '102 sweepPollAck',
+      '103 sweepCheck',
+      '104 sweepAck',
+      '105 sweepFree',
+      '106 sweepAtomic',
     ]);
   });
 });

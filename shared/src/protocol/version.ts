@@ -15,6 +15,7 @@
  * allowance, oversize, rerouted, propose, proposeReply, vote, voteReply, walTruncated, majorityLost,
  * backupHold, backupListRequest, backupListResponse, pushRequest, pushGrant, refillLeaves, proposeTtl, browse,
  * usageRequest, usageResponse, liveKeys, changes, changed, replicasRequest, releaseRequest, releaseResponse,
- * diskMark, diskMarkAck, clusterBackups, lastBackups, allHolds.
+ * diskMark, diskMarkAck, clusterBackups, lastBackups, allHolds, sweepPoll, sweepPollAck, sweepCheck, sweepAck,
+ * sweepFree, sweepAtomic.
  */
 export const PROTOCOL_VERSION = 6;

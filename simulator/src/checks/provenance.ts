@@ -26,7 +26,7 @@ export class Provenance {
         blame('I14', `${pod} stores a write that no client made`);
         continue;
       }
-      // A reap round turns an expired value into a tombstone.
+      // A sweep or a reap round turns an expired value into a tombstone.
       const expected = deleted && mayExpire(record) ? 0 : record.check;
       if (check !== expected || crc32(body) !== check) {
         blame('I14', `${pod} stores a value for ${record.name} that differs from the one written`);

@@ -1,4 +1,5 @@
 import { BACKUP_MUTANTS } from './backup-mutants.ts';
+import { EXPIRY_MUTANTS } from './expiry-mutants.ts';
 import type { Mutant } from './mutant.ts';
 
 const CONSENSUS = 'coordinator/src/core/atomic/consensus.ts';
@@ -1106,8 +1107,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'expired-shown',
     breaks: 'rule 21: an expired value is still returned',
     file: EXPIRY,
-    from: 'endOf(sibling) <= nowMs',
-    to: 'endOf(sibling) <= -nowMs',
+    from: '&& endOf(sibling) <= nowMs',
+    to: '&& endOf(sibling) <= -nowMs',
   },
   {
     name: 'touch-revives',
@@ -1355,20 +1356,20 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'purges-what-will-expire',
     breaks: 'rule 21: a write removes values that have not expired yet',
-    file: REPLICA,
-    from: 'const nowMs = expiryTime(state, hinting);',
-    to: 'const nowMs = expiryTime(state, hinting) + 60_000;',
+    file: EXPIRY,
+    from: 'const nowMs = expiryTime(state, wallMs);',
+    to: 'const nowMs = expiryTime(state, wallMs) + 60_000;',
   },
   {
     name: 'expired-values-count',
     breaks: 'rule 21: expired values count against the limit on siblings',
     file: REPLICA,
-    from: 'expiryTime(written, hinting));',
+    from: 'expiryTime(written, hinting.wallMs));',
     to: '0);',
     and: {
       file: REPLICA,
-      from: 'if (oldest === undefined || expired.length === 0) return state;',
-      to: 'if (oldest === undefined || expired.length >= 0) return state;',
+      from: 'if (removed.length === 0) return state;',
+      to: 'if (removed.length >= 0) return state;',
     },
   },
   {
@@ -1710,4 +1711,5 @@ export const MUTANTS: readonly Mutant[] = [
     killedBy: { file: OLDER_DISKS, title: 'a watcher drops a write that only the rolled-back disk had' },
   },
   ...BACKUP_MUTANTS,
+  ...EXPIRY_MUTANTS,
 ];

@@ -90,7 +90,8 @@ export class Touches {
   /** Checks a get against the touches that followed one another and were all acknowledged before it. */
   checkRead({ key, step }: Operation, call: ClientCall, { state }: ReadResult): void {
     if (!this.isStrict(call, 'r') || this.options.watch.losses.hasAny) return;
-    for (const sibling of liveSiblings(state)) {
+    // The tombstone of an expired value keeps its expiry, and so shows whether a sweep has lost a touch.
+    for (const sibling of state.siblings) {
       const record = key.ledger.find(sibling.writeId);
       const touches = this.touches.filter(({ values }) => record !== undefined && values.has(record));
       const last = touches.at(-1);

@@ -19,6 +19,7 @@ import { Readiness } from './cluster/readiness.ts';
 import { SplitBrainGuard } from './cluster/split-brain-guard.ts';
 import { TopologyExchange } from './cluster/topology-exchange.ts';
 import { log, type Step } from './effects.ts';
+import { Sweeper } from './expiry/sweeper.ts';
 import { HintDiscard } from './hints/hint-discard.ts';
 import { HintExchange } from './hints/hint-exchange.ts';
 import { HintLedger } from './hints/hint-ledger.ts';
@@ -89,6 +90,7 @@ export class Components {
   readonly refillServer: RefillServer;
   ring: Ring | undefined;
   hints: HintLedger | undefined;
+  sweeper: Sweeper | undefined;
   /** Defined exactly while the topology names this node with this disk. */
   reconfiguration: Reconfiguration | undefined;
   private readonly step: Step;
@@ -184,10 +186,12 @@ export class Components {
     // The reaper snapshots the trees as they are when a round's epoch begins, before any row can change.
     this.reaper.adopt(ring, origin === 'new' ? trees : undefined, step.now.monoMs);
     this.pruner.adopt(ring, isMember);
+    const sweeper = (this.sweeper = new Sweeper(this, ring, this.sweeper));
     this.replicas.adopt(ring, this.hints, {
       changed: (at, before, after) => {
         trees.changed(at, before, after);
         antiEntropy.usage?.changed(at, before, after);
+        if (after !== undefined) sweeper.onWrite(at, after);
       },
       replaced: (at) => {
         trees.replaced(at);
@@ -235,6 +239,11 @@ export class Components {
   startDrain(): void {
     this.announcer.isLeaving = true;
     this.drain.begin();
+  }
+
+  get maySweep(): boolean {
+    const isIntact = this.isMember && this.readiness.ready && !this.replicas.isRefilling;
+    return isIntact && !this.store.readOnly && !this.backupBarrier.isHolding;
   }
 
   get reapCondition(): ReapCondition {

@@ -224,6 +224,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
     this.components.changes.tick(this);
     if (!splitBrain.isConflicted) this.tickTopology();
     backupBarrier.tick(this);
+    if (this.components.options.repair !== undefined) this.components.sweeper?.tick(this);
     this.components.diskMarks.flush(this);
   }
 

@@ -6,6 +6,7 @@ import type { AntiEntropyMessage } from './anti-entropy/anti-entropy.ts';
 import { MARK_HEARTBEAT_ID } from './cluster/disk-marks.ts';
 import type { Components } from './components.ts';
 import { log, send, type Step } from './effects.ts';
+import { differingRows, freeRows } from './expiry/expired-rows.ts';
 import type { HintMessage } from './hints/hint-exchange.ts';
 import type { ReapMessage } from './reaping/reaper.ts';
 import type { Announcement, PlanRequest } from './reconfiguration/change-planner.ts';
@@ -42,6 +43,7 @@ const rowsAreCurrent: Precondition = (node) => !node.hasOutdatedRows;
 const forThisBoot: Precondition = (node, _step, from) => from.toBoot === node.options.boot;
 /** A hint that a cluster backup has not copied yet stays, and is delivered again later (rule 32). */
 const mayDeleteHints: Precondition = (node) => !node.backupBarrier.isHoldingHints;
+const maySweep: Precondition = (node) => node.maySweep;
 
 /** Another storage node with the same topology. Such a message also shows that the peer is alive and agrees. */
 const peer: Precondition = (node, step, from) => {
@@ -269,6 +271,36 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   reapBusy: reaping,
   reapReport: reaping,
 
+  // Sweeps of expired values.
+  sweepPoll: {
+    from: 'storage',
+    requires: [peer, maySweep],
+    handle: (node, step, from, message) => node.sweeper?.onPoll(step, from, message),
+  },
+  sweepPollAck: {
+    from: 'storage',
+    requires: [peer, senderIsMember, forThisBoot],
+    handle: (node, step, from, message) => node.sweeper?.onPollAck(step, from.name, message),
+  },
+  sweepCheck: {
+    from: 'storage',
+    requires: [peer, maySweep],
+    handle: (node, step, from, { id, rows }) => {
+      const differing = differingRows(node.replicas, rows);
+      step.effects.push(send(addressOf(from), { kind: 'sweepAck', id, differing }));
+    },
+  },
+  sweepAck: {
+    from: 'any',
+    requires: [sameTopology, forThisBoot, maySweep],
+    handle: (node, step, from, message) => node.sweeper?.onAck(step, from.name, message),
+  },
+  sweepFree: {
+    from: 'storage',
+    requires: [peer, senderIsMember, maySweep],
+    handle: (node, step, _from, { rows, expiredMs }) => freeRows(step, node.replicas, rows, expiredMs),
+  },
+
   // Operators' commands, which coordinators forward.
   changeRequest: change,
   replicasRequest: change,
@@ -345,6 +377,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   lastBackups: undefined,
   usageResponse: undefined,
   liveKeys: undefined,
+  sweepAtomic: undefined,
   traced: undefined,
 };
 

@@ -1,7 +1,11 @@
+import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { hasExpired, hasPendingClaim, registerOf, valueOf } from '@circlet/shared/atomic/register.ts';
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
+import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
+import { TIMEOUT_MS_DEFAULT } from '@circlet/shared/protocol/limits.ts';
+import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { GetRequest, Outcome, Quorum } from '../client.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
@@ -59,6 +63,22 @@ export class ConsensusRequests {
     );
   }
 
+  /** Gets keys that a node has found expired, which deletes their values (rule 41). */
+  sweep(from: FrameHeader, { id, expiredMs, keys }: MessageOf<'sweepAtomic'>): void {
+    if (from.topology !== this.clusterState.ring?.digest || !keys.every(isAtomicKey)) return;
+    const differing: number[] = [];
+    let left = keys.length;
+    for (const [i, key] of keys.entries()) {
+      // The ids of clients' requests are positive.
+      const request = { id: -this.step.nextId(), key, atMs: expiredMs, timeoutMs: TIMEOUT_MS_DEFAULT };
+      this.get({ ...request, action: { kind: 'get' } }, (result) => {
+        this.requests.close(request.id);
+        if (result.kind === 'failed') differing.push(i);
+        if (--left === 0) this.step.send(addressOf(from), { kind: 'sweepAck', id, differing });
+      });
+    }
+  }
+
   private quorumFor({ timeoutMs }: AtomicRequest): Quorum {
     return majorityOfOwners(this.clusterState.ring?.topology.replicas ?? DEFAULT_REPLICAS, timeoutMs);
   }
@@ -97,9 +117,9 @@ export class ConsensusRequests {
       atLeast: undefined,
     };
     this.requests.read(get, undefined, deadlineMs, (read) => {
-      const result = read.kind === 'failed' ? read : this.resultIfSettled(request, read.agreed);
+      const result = read.kind === 'failed' ? read : this.resultIfSettled(request, read.read.agreed);
       if (result === undefined) this.runConsensus(request, quorum, deadlineMs, done);
-      else done(result, () => (read.kind === 'read' ? read.agreed : undefined));
+      else done(result, () => (read.kind === 'read' ? read.read.agreed : undefined));
     });
   }
 

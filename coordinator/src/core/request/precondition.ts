@@ -1,5 +1,4 @@
-import { asOf } from '@circlet/shared/causality/expiry.ts';
-import { liveSiblings } from '@circlet/shared/causality/key-state.ts';
+import { siblingsAsOf } from '@circlet/shared/causality/expiry.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { Condition, Failure, ReadResult } from '../client.ts';
 import { etagOf } from './etag.ts';
@@ -14,8 +13,9 @@ export function checkCondition(
   { state, atMs }: ReadResult,
 ): Failure | undefined {
   if (condition === undefined) return undefined;
-  const ids = state.siblings.map(({ writeId }) => writeId);
-  const etag = liveSiblings(asOf(state, atMs)).length > 0 ? etagOf(key, ids) : undefined;
+  const siblings = siblingsAsOf(state, atMs);
+  const ids = siblings.map(({ writeId }) => writeId);
+  const etag = siblings.some(({ deleted }) => !deleted) ? etagOf(key, ids) : undefined;
   const holds =
     condition.kind === 'absent' ? etag === undefined : etag !== undefined && matches(condition.etags, etag);
   return holds ? undefined : { code: 'precondition_failed', etag };

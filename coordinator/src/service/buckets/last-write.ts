@@ -1,7 +1,7 @@
 import { type Context, contextOfSome } from '@circlet/shared/causality/context.ts';
 import { ttlFrom } from '@circlet/shared/causality/ttl.ts';
 import { hasDot } from '@circlet/shared/causality/history.ts';
-import { knowsWrite, type Sibling } from '@circlet/shared/causality/key-state.ts';
+import { findWrite, knowsWrite, type Sibling } from '@circlet/shared/causality/key-state.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { NewWrite, ReadResult } from '../../core/client.ts';
 import { etagOf } from '../../core/request/etag.ts';
@@ -38,19 +38,22 @@ export function laterThan(
 /**
  * Returns the context for an `lww` put that has none, so that losing values do not accumulate.
  *
- * A write without an Idempotency-Key replaces everything that was read. A retryable write spares the latest
- * siblings: otherwise two such writes, each retried after the other completed, would replace each other and
- * leave nothing.
+ * A write without an Idempotency-Key replaces everything that was read. A retryable write spares the latest siblings
+ * unless a majority of the owners agree on them. Otherwise two writes whose first attempts had each reached one
+ * replica would replace each other and leave nothing (rule 42).
  */
 export function contextOfLosers(
-  { state, context }: ReadResult,
+  { state, context, agreed }: ReadResult,
   { keyed, writeId }: NewWrite,
 ): Context | undefined {
   if (!keyed) return context;
   // This is a retry, and the first attempt already replaced the losers.
   if (knowsWrite(state, writeId)) return undefined;
   const latestMs = latestOf(state.siblings);
-  const losers = state.siblings.filter(({ writtenAtMs }) => writtenAtMs < latestMs);
+  const losers = state.siblings.filter(
+    (each) =>
+      each.writtenAtMs < latestMs || (agreed !== undefined && findWrite(agreed, each.writeId) !== undefined),
+  );
   // Not marked as truncated, so that any replica can lead the write: anything that the losers superseded has
   // lost too.
   return losers.length === 0 ? undefined : { ...contextOfSome(losers, context), truncated: undefined };

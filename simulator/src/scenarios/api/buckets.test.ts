@@ -232,3 +232,57 @@ it('a read with a context that covers only some siblings succeeds after reap rou
   for (const headers of [all, { 'circlet-context': some?.context ?? '' }])
     expect((await p.request(PATH, { headers })).status).toBe(200);
 });
+
+// @rule 42
+it.each(['agree', 'include one that is behind', 'include one that is down'])(
+  'a retryable last-write-wins put leaves no predecessor if the owners %s',
+  async (state) => {
+    const { story, world, p, A, C, applyProperties, put } = cluster(10);
+    await applyProperties({ reconcile: 'lww' });
+    if (state.endsWith('down')) world.crash(C);
+    if (state.endsWith('behind'))
+      world.tap({ to: C, kind: ['lead', 'merge', 'rowsResponse', 'hintPage'] }, 'drop');
+    for (let i = 0; i < 12; i++) {
+      expect((await put(p, 'value', { 'idempotency-key': `${i}` })).status).toBe(204);
+      world.run(20);
+      expect(story.stateAt(A, 'rows', CLIENTS_KEY)?.siblings).toHaveLength(1);
+    }
+  },
+);
+
+// @rule 42
+it('two last-write-wins puts that are retried on each other’s replica do not replace each other', async () => {
+  const { world, p, q, A, B, C, fallbacks, applyProperties, put } = cluster(11);
+  await applyProperties({ reconcile: 'lww' });
+  const copies = world.tap({ kind: ['merge', 'rowsResponse'] }, 'drop');
+  for (const [ofP, ofQ] of [
+    [A, B],
+    [B, A],
+  ] as const) {
+    world.heal();
+    world.run(3_000);
+    for (const app of [p, q]) await app.request('/v1/kv/b/other');
+    world.partition('p', [ofQ, C, ...fallbacks]);
+    world.partition('q', [ofP, C, ...fallbacks]);
+    world.run(600);
+    expect((await put(p, 'X', { 'idempotency-key': 'X' }, '?w=1&timeout=800')).status).toBe(204);
+    expect((await put(q, 'Y', { 'idempotency-key': 'Y' }, '?w=1&timeout=800')).status).toBe(204);
+  }
+  world.heal();
+  copies.stop();
+  world.run(10_000);
+  expect((await p.request(`${PATH}?r=all`)).status).toBe(200);
+});
+
+// @rule 21
+it('the ETag of a put over an expired value matches the key, before and after a sweep', async () => {
+  const { world, p, put } = cluster(12);
+  await put(p, 'brief', { 'circlet-ttl': '1' });
+  world.run(2_000);
+  const etag = (await put(p, 'lasting')).headers.get('etag') ?? '';
+  for (let i = 0; i < 2; i++) {
+    expect((await p.request(PATH, { headers: { 'if-none-match': etag } })).status).toBe(304);
+    world.run(90_000);
+  }
+  expect((await put(p, 'next', { 'if-match': etag })).status).toBe(204);
+});

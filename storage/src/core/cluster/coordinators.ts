@@ -26,6 +26,11 @@ export class Coordinators {
     }
   }
 
+  /** The coordinator that was heard last. */
+  get latest(): string | undefined {
+    return [...this.lastHeartbeats.keys()].at(-1);
+  }
+
   /** The coordinators whose release cannot follow a change of N. */
   get ofEarlierRelease(): readonly string[] {
     const earlier = [...this.lastHeartbeats].filter(([, { id }]) => id < COORDINATOR_HEARTBEAT_ID);

@@ -105,6 +105,11 @@ export class HintLedger {
     return members.some(({ name }, i) => transitionMembers.has(i) && this.countFor(name) > 0);
   }
 
+  /** The vnodes for which this node holds hints. */
+  get vnodes(): readonly number[] {
+    return [...new Set(this.tally.addresses.map((address) => partsOfAddress(address).vnode))];
+  }
+
   get held(): number {
     return this.store.count('hints');
   }

@@ -405,7 +405,7 @@ function withSupersededIds(count: number, first = 0): KeyState {
   return { ...emptyState, supersededIds };
 }
 
-it('a lead stores a write that was delayed past its own TTL, and the next write removes it', () => {
+it('a lead stores a write that was delayed past its own TTL', () => {
   const a = new Replica('a');
   const leads = (copy: Copy, more: object) => {
     const result = lead(a.before, leadOf(copy, emptyContext, more), a.minter, {
@@ -418,7 +418,6 @@ it('a lead stores a write that was delayed past its own TTL, and the next write 
   };
   leads(X, { writtenAtMs: 50_000 });
   expect(leads(Y, { writtenAtMs: 40_000, ttlSeconds: 1 })).toEqual([1, 2]);
-  expect(leads(Z, { writtenAtMs: 60_000 })).toEqual([1, 3]);
 });
 
 describe('the limit on superseded ids', () => {

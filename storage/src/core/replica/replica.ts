@@ -6,7 +6,7 @@ import {
   singleAttemptWrites,
 } from '@circlet/shared/causality/context.ts';
 import { type Dot, isActorOf, makeActor } from '@circlet/shared/causality/dot.ts';
-import { isExpired } from '@circlet/shared/causality/expiry.ts';
+import { expiryTime, isExpired, outlivedSiblings } from '@circlet/shared/causality/expiry.ts';
 import { hasDot, type History, lastCounter } from '@circlet/shared/causality/history.ts';
 import {
   emptyState,
@@ -107,10 +107,10 @@ export function lead(before: StoredRow, request: Lead, minter: Minter, hinting: 
   const sibling: Sibling = { writeId, dots: [dot], deleted, writtenAtMs, ttlSeconds, check, body };
   const singleAttempt = withMarked(singleAttemptWrites(context), row, state);
   const { state: written, doubleDots } = merge(state, delta(context, sibling), singleAttempt);
-  const reason = exceededLimit(state, written, request, expiryTime(written, hinting));
+  const reason = exceededLimit(state, written, request, expiryTime(written, hinting.wallMs));
   if (reason !== undefined) return { kind: 'refused', reason };
   // Store even a write that was delayed past its own TTL: a lead must hold what it mints.
-  const next = isExpired(sibling, expiryTime(written, hinting))
+  const next = isExpired(sibling, expiryTime(written, hinting.wallMs))
     ? written
     : withoutExpired(written, hinting, singleAttempt);
   const fields = stateFields(minter.digestKey, next, singleAttempt);
@@ -166,36 +166,17 @@ function hasTooManySiblings(before: KeyState, after: KeyState, request: Lead, no
 }
 
 /**
- * Returns the time at which expiry is judged: the earlier of this node's clock and the latest write's
- * timestamp. Both must agree that a value has expired, so a single wrong clock removes nothing.
+ * Removes outlived siblings, so that a key that is repeatedly put with a TTL does not grow. This replica may have
+ * missed a touch, so it leaves a few values to the sweep, which asks the other replicas first (rule 41).
  */
-function expiryTime({ siblings }: KeyState, { wallMs }: Hinting): number {
-  return Math.min(
-    wallMs,
-    siblings.reduce((latestMs, { writtenAtMs }) => Math.max(latestMs, writtenAtMs), 0),
-  );
+function withoutExpired(state: KeyState, { wallMs }: Hinting, singleAttempt: WriteIds): KeyState {
+  const outlived = wallMs === 0 ? [] : outlivedSiblings(state, wallMs);
+  const removed = outlived.length > OUTLIVED_MAX ? outlived : outlived.filter(({ deleted }) => deleted);
+  if (removed.length === 0) return state;
+  return merge(state, { ...emptyState, history: stateOfOnly(removed).history }, singleAttempt).state;
 }
 
-/**
- * Removes expired siblings. Every replica does this when it takes a write, so a key that is repeatedly put
- * with a TTL does not grow. The newest expired value stays while an older live value exists, because under
- * last-write-wins it hides that value.
- */
-function withoutExpired(state: KeyState, hinting: Hinting, singleAttempt: WriteIds): KeyState {
-  if (hinting.wallMs === 0 || state.siblings.every(({ ttlSeconds }) => ttlSeconds === undefined))
-    return state;
-  const nowMs = expiryTime(state, hinting);
-  const byTime = state.siblings.toSorted((a, b) => a.writtenAtMs - b.writtenAtMs);
-  const expired = byTime.filter((sibling) => isExpired(sibling, nowMs));
-  const oldest = byTime.find((sibling) => !isExpired(sibling, nowMs));
-  if (oldest === undefined || expired.length === 0) return state;
-  const hides = oldest.writtenAtMs <= (expired.at(-1)?.writtenAtMs ?? 0);
-  return merge(
-    state,
-    { ...emptyState, history: stateOfOnly(hides ? expired.slice(0, -1) : expired).history },
-    singleAttempt,
-  ).state;
-}
+const OUTLIVED_MAX = 4;
 
 /** Returns whether the client may retry the write under the same write id. */
 function isRetriable({ keyed, writeId }: Lead): boolean {

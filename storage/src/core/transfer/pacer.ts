@@ -21,6 +21,7 @@ const KINDS = {
   build: { isWriting: false, isTransfer: false },
   scan: { isWriting: false, isTransfer: false },
   verify: { isWriting: false, isTransfer: false },
+  sweep: { isWriting: false, isTransfer: false },
   list: { isWriting: false, isTransfer: true },
   serve: { isWriting: false, isTransfer: true },
   merge: { isWriting: true, isTransfer: true },

@@ -1,0 +1,264 @@
+import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
+import { rangeOf } from '@circlet/shared/merkle/range.ts';
+import { SWEEP_ROWS_MAX, type SweptRow } from '@circlet/shared/protocol/expiry.ts';
+import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
+import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
+import type { MessageOf } from '@circlet/shared/protocol/message.ts';
+import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
+import type { Ring } from '@circlet/shared/ring/topology.ts';
+import { send, type Step, toPeer } from '../effects.ts';
+import { IN_FLIGHT_MS_MAX } from '../replica/replica.ts';
+import type { Replicas } from '../replica/replicas.ts';
+import { decodeRow, type Row } from '../store/row.ts';
+import { type Locator, type Store, valueBytes } from '../store/store.ts';
+import type { Pacer, StepSize, Work } from '../transfer/pacer.ts';
+import { scanRange } from '../transfer/positions.ts';
+import { firstExpiryOf, freeRows } from './expired-rows.ts';
+import { ExpiryIndex } from './expiry-index.ts';
+
+/** What the sweeper needs to know of its node. */
+export interface SweeperNode {
+  readonly name: string;
+  readonly store: Store;
+  readonly replicas: Replicas;
+  readonly pacer: Pacer;
+  readonly coordinators: { readonly latest: string | undefined };
+  /** False while the node may lack data, cannot write, or holds its data for a backup. */
+  readonly maySweep: boolean;
+}
+
+type Report = Pick<MessageOf<'sweepPollAck'>, 'wallMs' | 'hinted'>;
+
+interface Poll {
+  readonly id: number;
+  readonly sinceMs: number;
+  readonly reports: Map<string, Report>;
+}
+
+interface Sweep {
+  /** Every acknowledged touch of a value that had expired by this time is in a row of the value's replicas. */
+  readonly expiredMs: number;
+  /** The first one is being read. */
+  readonly vnodes: number[];
+  /** What is left of that vnode's due ranges, which the index no longer holds. Undefined until they are taken. */
+  ranges: [first: number, end: number][] | undefined;
+  /** The requests that await acknowledgements, by id. The scan goes on when there are none. */
+  readonly batches: Map<number, Batch>;
+  sentMs: number;
+  /** Undefined if there is none, or it has not responded, as one of an earlier release does not. */
+  coordinator: string | undefined;
+}
+
+interface Batch {
+  readonly isAtomic: boolean;
+  readonly rows: readonly (SweptRow & Locator)[];
+  readonly awaited: Set<string>;
+  readonly differing: Set<number>;
+}
+
+const EVERY_MS = 15_000;
+const POLL_MS = 1_500;
+const BATCH_MS = 8_000;
+
+/**
+ * Frees the bytes of expired values in the vnodes of which this node is the first owner (rule 41).
+ *
+ *     idle --a value is due--> polling the members --> reading due rows <--> awaiting the replicas' agreement
+ *
+ * An expired value becomes a tombstone, which wins over every other copy of that value. So the sweeper first rules
+ * out a touch in flight (by waiting), then one in a hint (by the poll), and then one on a replica (by the check).
+ * That is the direction in which a touch travels, so it cannot slip past.
+ */
+export class Sweeper {
+  private readonly node: SweeperNode;
+  private readonly ring: Ring;
+  private readonly index: ExpiryIndex;
+  private poll: Poll | undefined;
+  private sweep: Sweep | undefined;
+  private nextPollMs = Number.NEGATIVE_INFINITY;
+  private lastId: number;
+
+  /** `before` is the sweeper of the previous topology. */
+  constructor(node: SweeperNode, ring: Ring, before: Sweeper | undefined) {
+    this.node = node;
+    this.ring = ring;
+    before?.abandon();
+    this.lastId = before?.lastId ?? 0;
+    this.index = before?.index.vnodes === ring.vnodes ? before.index : new ExpiryIndex(ring.vnodes);
+    this.index.keepOnly((vnode) => this.isFirstOwner(vnode));
+  }
+
+  onWrite({ prefix, key }: Locator, row: Row): void {
+    if (this.isFirstOwner(rangeOf(prefix, 0, this.ring.vnodes).vnode))
+      this.index.add(prefix, firstExpiryOf(key, row, this.ring.topology.generation));
+  }
+
+  /** Runs once a second. */
+  tick(step: Step): void {
+    const { poll, sweep } = this;
+    const { monoMs, wallMs } = step.now;
+    if (!this.node.maySweep) this.abandon();
+    else if (poll !== undefined) {
+      if (monoMs - poll.sinceMs >= POLL_MS) this.endPoll(step, poll);
+    } else if (sweep !== undefined) {
+      if (monoMs - sweep.sentMs >= BATCH_MS) this.giveUpOnBatches(step, sweep);
+    } else if (monoMs >= this.nextPollMs) {
+      this.nextPollMs = monoMs + EVERY_MS;
+      if (this.index.dueVnodes(wallMs - IN_FLIGHT_MS_MAX).length > 0) this.beginPoll(step);
+    }
+  }
+
+  onPoll(step: Step, from: FrameHeader, { id }: MessageOf<'sweepPoll'>): void {
+    step.effects.push(send(addressOf(from), { kind: 'sweepPollAck', id, ...this.report(step) }));
+  }
+
+  onPollAck(step: Step, from: string, message: MessageOf<'sweepPollAck'>): void {
+    const { poll } = this;
+    if (poll?.id !== message.id) return;
+    poll.reports.set(from, message);
+    if (poll.reports.size === this.ring.topology.members.length) this.endPoll(step, poll);
+  }
+
+  onAck(step: Step, from: string, { id, differing }: MessageOf<'sweepAck'>): void {
+    const { sweep } = this;
+    const batch = sweep?.batches.get(id);
+    if (sweep === undefined || batch?.awaited.delete(from) !== true) return;
+    for (const i of differing) batch.differing.add(i);
+    this.advance(step, sweep);
+  }
+
+  private report({ now }: Step): Report {
+    return { wallMs: Math.max(0, Math.floor(now.wallMs)), hinted: this.node.replicas.hints?.vnodes ?? [] };
+  }
+
+  private beginPoll(step: Step): void {
+    const id = ++this.lastId;
+    this.poll = { id, sinceMs: step.now.monoMs, reports: new Map([[this.node.name, this.report(step)]]) };
+    for (const { name } of this.ring.topology.members)
+      if (name !== this.node.name) step.effects.push(toPeer(name, { kind: 'sweepPoll', id }));
+  }
+
+  private endPoll(step: Step, { reports }: Poll): void {
+    const { ring } = this;
+    const { members, replicas } = ring.topology;
+    this.poll = undefined;
+    // Silent members that make up a write quorum could hold all copies of a touch.
+    if (members.length - reports.size >= majorityOf(replicas)) return;
+    const clocks = Array.from(reports.values(), ({ wallMs }) => wallMs);
+    if (Math.max(...clocks) - Math.min(...clocks) > CLOCK_ERROR_MS) return;
+    const expiredMs = Math.min(...clocks) - IN_FLIGHT_MS_MAX;
+    const hinted = new Set([...reports.values()].flatMap((report) => report.hinted));
+    const vnodes = this.index
+      .dueVnodes(expiredMs)
+      .filter((vnode) => !hinted.has(vnode) && ring.writeReplicas(vnode).every((name) => reports.has(name)));
+    const coordinator = this.node.coordinators.latest;
+    this.sweep = { expiredMs, vnodes, ranges: undefined, batches: new Map(), sentMs: 0, coordinator };
+    this.advance(step, this.sweep);
+  }
+
+  /** Completes the batches that all have acknowledged, and reads on once none is left. */
+  private advance(step: Step, sweep: Sweep): void {
+    const { expiredMs, batches } = sweep;
+    for (const [id, batch] of batches) {
+      if (batch.awaited.size > 0) continue;
+      batches.delete(id);
+      this.leaveForLater(batch.rows.filter((_, i) => batch.differing.has(i)));
+      const rows = batch.rows.filter((_, i) => !batch.differing.has(i));
+      if (batch.isAtomic || rows.length === 0) continue;
+      freeRows(step, this.node.replicas, rows, expiredMs);
+      // Anti-entropy brings the tombstones to a replica that misses this.
+      for (const peer of this.peersOf(sweep))
+        step.effects.push(toPeer(peer, { kind: 'sweepFree', expiredMs, rows }));
+    }
+    if (batches.size === 0)
+      this.node.pacer.submit(step, 'sweep', 'sweep', (later, size) => this.read(later, size));
+  }
+
+  private read(step: Step, size: StepSize): Work | undefined {
+    const { sweep } = this;
+    if (sweep?.ranges?.length === 0) {
+      sweep.vnodes.shift();
+      sweep.ranges = undefined;
+    }
+    const vnode = sweep?.vnodes[0];
+    if (sweep === undefined || vnode === undefined || !this.node.maySweep) {
+      this.abandon();
+      return undefined;
+    }
+    const ranges = (sweep.ranges ??= this.index.takeDue(vnode, sweep.expiredMs));
+    const due: (SweptRow & Locator)[] = [];
+    const work = { rows: 0, bytes: 0 };
+    for (let range = ranges[0]; range !== undefined; range = ranges[0]) {
+      const entries = Math.min(size.rows - work.rows, SWEEP_ROWS_MAX - due.length);
+      const bytes = size.bytes - work.bytes;
+      if (entries <= 0 || bytes <= 0) break;
+      const { positions, reached } = scanRange(this.node.store, ...range, { entries, bytes });
+      range[0] = reached;
+      if (reached >= range[1]) ranges.shift();
+      const found = positions.flatMap((position) => position.entries);
+      work.rows += Math.max(1, found.length);
+      work.bytes += valueBytes(found);
+      for (const { at, value } of found.filter((entry) => entry.kind === 'found')) {
+        const row = decodeRow(value);
+        const firstMs = firstExpiryOf(at.key, row, this.ring.topology.generation);
+        const isDue =
+          firstMs <= sweep.expiredMs && row.suspectSince === undefined && due.length < SWEEP_ROWS_MAX;
+        // Copy the key, which is a view into the scan's buffer.
+        if (isDue) due.push({ prefix: at.prefix, key: at.key.slice(), digest: row.digest });
+        else this.index.add(at.prefix, firstMs);
+      }
+    }
+    this.sendBatches(step, sweep, due);
+    this.advance(step, sweep);
+    return work;
+  }
+
+  private sendBatches(step: Step, sweep: Sweep, due: Batch['rows']): void {
+    const { coordinator, batches, expiredMs } = sweep;
+    sweep.sentMs = step.now.monoMs;
+    for (const [isAtomic, rows] of Map.groupBy(due, ({ key }) => isAtomicKey(key))) {
+      const id = ++this.lastId;
+      const awaited = new Set(isAtomic ? [] : this.peersOf(sweep));
+      batches.set(id, { isAtomic, rows, awaited, differing: new Set() });
+      if (!isAtomic)
+        for (const peer of awaited) step.effects.push(toPeer(peer, { kind: 'sweepCheck', id, rows }));
+      else if (coordinator === undefined) this.leaveForLater(rows);
+      else {
+        const keys = rows.map(({ key }) => key);
+        awaited.add(coordinator);
+        step.effects.push(
+          send({ role: 'coordinator', name: coordinator }, { kind: 'sweepAtomic', id, expiredMs, keys }),
+        );
+      }
+    }
+  }
+
+  /** A silent replica ends the sweep. A silent coordinator only leaves its atomic keys to the next one. */
+  private giveUpOnBatches(step: Step, sweep: Sweep): void {
+    for (const [id, { isAtomic, rows }] of sweep.batches) {
+      if (!isAtomic) return this.abandon();
+      this.leaveForLater(rows);
+      sweep.batches.delete(id);
+      sweep.coordinator = undefined;
+      this.advance(step, sweep);
+    }
+  }
+
+  private leaveForLater(rows: readonly Locator[]): void {
+    for (const { prefix } of rows) this.index.add(prefix, 0);
+  }
+
+  private abandon(): void {
+    const vnode = this.sweep?.ranges && this.sweep.vnodes[0];
+    if (vnode !== undefined) this.index.markDue(vnode);
+    this.poll = this.sweep = undefined;
+  }
+
+  private peersOf({ vnodes: [vnode = 0] }: Sweep): readonly string[] {
+    return this.ring.writeReplicas(vnode).filter((name) => name !== this.node.name);
+  }
+
+  private isFirstOwner(vnode: number): boolean {
+    return this.ring.slotOf(vnode, this.node.name) === 0 && this.ring.isOwner(vnode, this.node.name);
+  }
+}
