@@ -31,6 +31,8 @@ export type ErrorCode =
 
 /** The details of a coordinator's error response. */
 export interface Problem {
+  /** A coordinator's is `urn:circlet:problem:` followed by the code. */
+  readonly type?: string | undefined;
   readonly detail?: string | undefined;
   readonly reason?: string | undefined;
   /** What became of the last attempt at a write. The error's own `outcome` covers all attempts. */

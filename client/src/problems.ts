@@ -43,6 +43,7 @@ export function problemError(
     retryable: RETRYABLE_STATUS.has(status) || outcome === 'unknown',
     retryAfterMs: retryAfterMs(headers['retry-after']),
     problem: {
+      type: text('type'),
       detail,
       reason: text('reason'),
       outcome,
