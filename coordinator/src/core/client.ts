@@ -95,6 +95,8 @@ export interface TouchRequest extends RequestBase {
   readonly atMs: number;
   /** Infinite for no expiry. */
   readonly expiresAtMs: number;
+  /** Touches only the values of these writes. */
+  readonly only?: readonly WriteId[];
 }
 
 export type ClientRequest = GetRequest | WriteRequest | TouchRequest;
@@ -114,8 +116,6 @@ export interface ReadResult {
    * read can still find one of these later ones.
    */
   readonly laterCopies?: readonly Sibling[] | undefined;
-  /** The state that a majority of the owners have reported alike, if there is one. */
-  readonly agreed?: KeyState | undefined;
 }
 
 /**

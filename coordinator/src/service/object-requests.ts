@@ -9,7 +9,7 @@ import type { WriteId } from '@circlet/shared/causality/write-id.ts';
 import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
-import { contextOfLosers, lastWritten, laterThan } from './buckets/last-write.ts';
+import { contextOfLosers, lastWritten, laterThan, touchOfSpared } from './buckets/last-write.ts';
 import type { Reconcile, Resolution } from './buckets/reconcile.ts';
 import type { OperationReport } from '../core/rpc/report.ts';
 import { type Condition, overloaded, type Quorum, type ReadResult, type Shares } from '../core/client.ts';
@@ -294,7 +294,7 @@ export class ObjectRequests {
         problem: { code: 'history_full', detail: historyFullDetail(kind, write.idempotency) },
       };
     }
-    // A retryable `lww` put can leave the previous winner beside it, and the ETag of this write alone would then match
+    // A retryable `lww` put leaves the previous winner beside it, so the ETag of this write alone would match
     // nothing.
     const hasOwnEtag = write.method === 'PUT' && !(replacesUnread(write) && request.write.keyed);
     if (response.kind !== 'read') {
@@ -371,33 +371,31 @@ export class ObjectRequests {
     const r = Math.max(quorum.r, majority);
     const shares: Shares = { r: quorum.r > majority ? quorum.shares?.r : 'quorum' };
     const readQuorum = { ...quorum, timeoutMs, r, rIsExplicit: false, pr: 0, sloppy: true, shares };
-    const get = {
-      kind: 'get' as const,
-      key,
-      quorum: readQuorum,
-      atMs: write.writtenAtMs,
-      atLeast: undefined,
-    };
-    let found = await this.submit(get, objectWrite);
-    // One of the replicas was behind. The others may agree, and the put then leaves no predecessor.
-    if (write.keyed && this.mayReplace(objectWrite, beganMs) && isDisputed(found)) {
-      const all: Quorum = { ...readQuorum, r: this.options.port.cluster.replicas, shares: { r: 'all' } };
-      const again = await this.submit({ ...get, quorum: this.withTimeLeft(all, readMs) }, objectWrite);
-      if (again.kind === 'read') found = again;
-    }
+    const found = await this.submit(
+      { kind: 'get', key, quorum: readQuorum, atMs: write.writtenAtMs, atLeast: undefined },
+      objectWrite,
+    );
     if (found.kind === 'failed' && found.failure.code === 'overloaded')
       return { kind: 'failed', failure: overloaded('none') };
     const remaining = { ...request, quorum: this.withTimeLeft(quorum, readMs) };
     if (found.kind !== 'read') return await this.submit(remaining, objectWrite);
-    const context = this.mayReplace(objectWrite, beganMs)
-      ? contextOfLosers(found.read, write)
-      : request.context;
-    // Another attempt at a retryable write may not replace what this one does.
-    const replaced = write.keyed ? request.context : context;
-    const response = await this.submit(
-      { ...remaining, context, write: laterThan(found.read, write, replaced) },
-      objectWrite,
-    );
+    const mayReplace = this.mayReplace(objectWrite, beganMs);
+    const context = mayReplace ? contextOfLosers(found.read, write) : request.context;
+    const winner = laterThan(found.read, write, context);
+    const response = await this.submit({ ...remaining, context, write: winner }, objectWrite);
+    const touch = mayReplace && response.kind !== 'failed' ? touchOfSpared(found.read, winner) : undefined;
+    // The put has succeeded whatever becomes of the touch, and the next put replaces what that misses.
+    if (touch !== undefined)
+      await this.submit(
+        {
+          ...touch,
+          kind: 'touch',
+          key,
+          quorum: this.withTimeLeft(readQuorum, readMs),
+          atMs: write.writtenAtMs,
+        },
+        objectWrite,
+      );
     // A retry keeps the timestamp of its first attempt, so it loses to anything written since.
     const { state } = found.read;
     const hasLost =
@@ -562,15 +560,6 @@ export class ObjectRequests {
 function both(older: Context | undefined, newer: Context | undefined): Context | undefined {
   if (older === undefined || newer === undefined) return older ?? newer;
   return { ...older, history: union(older.history, newer.history) };
-}
-
-/** A key with several siblings has concurrent writers, so a second read would not find its owners agreed either. */
-function isDisputed(response: ClientResponse): boolean {
-  return (
-    response.kind === 'read' &&
-    response.read.agreed === undefined &&
-    response.read.state.siblings.length === 1
-  );
 }
 
 function isNotFound(result: ObjectResult): boolean {

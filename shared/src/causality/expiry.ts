@@ -1,8 +1,9 @@
 import type { KeyState, Sibling } from './key-state.ts';
 import { endOf, exactTtl, rankOf, SHORTENINGS_MAX } from './ttl.ts';
+import type { WriteId } from './write-id.ts';
 
 /** Simultaneous touches with one TTL differ by less, and do not count as shortening each other. */
-const SHORTENING_MS_MIN = 500;
+export const SHORTENING_MS_MIN = 500;
 
 /**
  * Returns the state in which the values that are live at `nowMs` expire at `expiresAtMs`, which may be infinite. All else
@@ -16,12 +17,17 @@ export function touched(
   nowMs: number,
   expiresAtMs: number,
   readMs = 0,
+  only?: readonly WriteId[],
 ): KeyState | undefined {
   const siblings: Sibling[] = [];
   for (const sibling of state.siblings) {
     const isShortened = expiresAtMs + readMs + SHORTENING_MS_MIN < endOf(sibling);
     const isLive = !sibling.deleted && !hasExpired(sibling, nowMs);
-    if (!isLive || !(isShortened || expiresAtMs > endOf(sibling))) {
+    if (
+      !isLive ||
+      only?.includes(sibling.writeId) === false ||
+      !(isShortened || expiresAtMs > endOf(sibling))
+    ) {
       siblings.push(sibling);
       continue;
     }

@@ -47,6 +47,17 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     killedBy: { file: SWEEPS, title: 'a node whose clock is a day ahead sweeps no live value' },
   },
   {
+    name: 'sweeps-follow-jumps',
+    breaks: 'rule 41: a sweep trusts clocks that have just jumped ahead',
+    file: 'storage/src/core/expiry/steady-clock.ts',
+    from: 'DOUBT_MS = 3_600_000',
+    to: 'DOUBT_MS = 0',
+    killedBy: {
+      file: SWEEPS,
+      title: 'a value survives 20 s in which the clocks of all nodes are a day ahead',
+    },
+  },
+  {
     name: 'sweeps-forget-rows',
     breaks: 'rule 41: an abandoned sweep leaves its rows to no other',
     file: SWEEPER,
@@ -58,8 +69,8 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     name: 'writes-lose-touches',
     breaks: 'rule 41: a put removes a value whose touch its replica has missed',
     file: 'storage/src/core/replica/replica.ts',
-    from: 'OUTLIVED_MAX = 4',
-    to: 'OUTLIVED_MAX = 0',
+    from: 'bytes > OUTLIVED_BYTES_MAX',
+    to: 'bytes < OUTLIVED_BYTES_MAX',
     killedBy: {
       file: SWEEPS,
       title: 'a put without a context keeps a value whose touch one replica has missed',
@@ -69,8 +80,8 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     name: 'retries-replace-all',
     breaks: 'rule 42: a retryable put replaces a value that only one replica has',
     file: 'coordinator/src/service/buckets/last-write.ts',
-    from: 'each.writtenAtMs < latestMs',
-    to: 'each.writtenAtMs <= latestMs',
+    from: 'writtenAtMs < latestMs',
+    to: 'writtenAtMs <= latestMs',
     killedBy: {
       file: 'simulator/src/scenarios/api/buckets.test.ts',
       title: 'two last-write-wins puts that are retried on each other’s replica do not replace each other',

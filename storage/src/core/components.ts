@@ -182,7 +182,7 @@ export class Components {
     this.ring = ring;
     if (this.hints === undefined) this.hints = new HintLedger(store, ring);
     else this.hints.adopt(ring);
-    const trees = antiEntropy.adopt(ring, step.now.wallMs);
+    const trees = antiEntropy.adopt(ring, step.now.wallMs, (at, row) => this.sweeper?.onRow(at, row));
     // The reaper snapshots the trees as they are when a round's epoch begins, before any row can change.
     this.reaper.adopt(ring, origin === 'new' ? trees : undefined, step.now.monoMs);
     this.pruner.adopt(ring, isMember);
@@ -191,7 +191,7 @@ export class Components {
       changed: (at, before, after) => {
         trees.changed(at, before, after);
         antiEntropy.usage?.changed(at, before, after);
-        if (after !== undefined) sweeper.onWrite(at, after);
+        if (after !== undefined) sweeper.onRow(at, after);
       },
       replaced: (at) => {
         trees.replaced(at);
@@ -243,7 +243,7 @@ export class Components {
 
   get maySweep(): boolean {
     const isIntact = this.isMember && this.readiness.ready && !this.replicas.isRefilling;
-    return isIntact && !this.store.readOnly && !this.backupBarrier.isHolding;
+    return isIntact && !this.backupBarrier.isHolding;
   }
 
   get reapCondition(): ReapCondition {

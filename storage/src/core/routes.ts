@@ -298,7 +298,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   sweepFree: {
     from: 'storage',
     requires: [peer, senderIsMember, maySweep],
-    handle: (node, step, _from, { rows, expiredMs }) => freeRows(step, node.replicas, rows, expiredMs),
+    handle: (node, step, _from, { rows, expiredMs }) => freeRows(step, node, rows, expiredMs),
   },
 
   // Operators' commands, which coordinators forward.

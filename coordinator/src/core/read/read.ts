@@ -1,9 +1,9 @@
+import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { type Context, contextOf, isAtLeast } from '@circlet/shared/causality/context.ts';
 import { hasExpired } from '@circlet/shared/causality/expiry.ts';
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
 import { type Failure, overloaded, type Quorum, type ReadResult } from '../client.ts';
 import type { OperationEnv, Operation, Reply, RequestFailure } from '../rpc/operation.ts';
 import { ReconnectWait } from '../rpc/reconnect-wait.ts';
@@ -19,6 +19,8 @@ export type ReadOperationResult =
       readonly read: ReadResult;
       /** The read fell back from the default R to fewer replies. */
       readonly isDegraded: boolean;
+      /** For an atomic key: the state that R owners have, if there is one. */
+      readonly agreed?: KeyState | undefined;
     }
   | { readonly kind: 'failed'; readonly failure: Failure };
 
@@ -529,13 +531,13 @@ export class ReadOperation implements Operation {
     this.answeredMs = env.nowMs;
     this.replies.collectSingleAttemptFlags();
     const epoch = this.replies.contextEpoch() ?? env.ring.topology.epoch;
-    const { generation, replicas } = env.ring.topology;
-    const agreed = this.replies.stateOfOwners(majorityOf(replicas));
+    const { generation } = env.ring.topology;
     const context = issuedIn(contextOf(state, this.replies.singleAttempt), epoch, generation);
     this.options.done(env, {
       kind: 'read',
-      read: { state, context, atMs: this.options.atMs, laterCopies: this.replies.laterCopies(state), agreed },
+      read: { state, context, atMs: this.options.atMs, laterCopies: this.replies.laterCopies(state) },
       isDegraded,
+      agreed: isAtomicKey(this.options.key) ? this.replies.stateOfOwners(this.options.quorum.r) : undefined,
     });
     this.repairSoon(env);
   }

@@ -200,7 +200,7 @@ export class Requests {
     const atMs = request.atMs + Math.max(0, Math.floor(readMs - CLOCK_ERROR_MS / 2));
     const read = { ...stored, atMs };
     const live = read.state.siblings.find((sibling) => !sibling.deleted && !hasExpired(sibling, atMs));
-    const state = touched(read.state, atMs, request.expiresAtMs, readMs);
+    const state = touched(read.state, atMs, request.expiresAtMs, readMs, request.only);
     if (live === undefined) this.respond(request, { kind: 'read', read });
     else if (state === undefined) this.fail(request, { code: 'history_full' });
     else {

@@ -1,9 +1,10 @@
 import { type Context, contextOfSome } from '@circlet/shared/causality/context.ts';
-import { ttlFrom } from '@circlet/shared/causality/ttl.ts';
+import { SHORTENING_MS_MIN } from '@circlet/shared/causality/expiry.ts';
+import { endOf, ttlFrom } from '@circlet/shared/causality/ttl.ts';
 import { hasDot } from '@circlet/shared/causality/history.ts';
 import { findWrite, knowsWrite, type Sibling } from '@circlet/shared/causality/key-state.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
-import type { NewWrite, ReadResult } from '../../core/client.ts';
+import type { NewWrite, ReadResult, TouchRequest } from '../../core/client.ts';
 import { etagOf } from '../../core/request/etag.ts';
 
 /**
@@ -38,25 +39,40 @@ export function laterThan(
 /**
  * Returns the context for an `lww` put that has none, so that losing values do not accumulate.
  *
- * A write without an Idempotency-Key replaces everything that was read. A retryable write spares the latest siblings
- * unless a majority of the owners agree on them. Otherwise two writes whose first attempts had each reached one
- * replica would replace each other and leave nothing (rule 42).
+ * A write without an Idempotency-Key replaces everything that was read. A retryable write spares the latest
+ * siblings: otherwise two such writes, each retried after the other completed, would replace each other and
+ * leave nothing.
  */
 export function contextOfLosers(
-  { state, context, agreed }: ReadResult,
+  { state, context }: ReadResult,
   { keyed, writeId }: NewWrite,
 ): Context | undefined {
   if (!keyed) return context;
   // This is a retry, and the first attempt already replaced the losers.
   if (knowsWrite(state, writeId)) return undefined;
   const latestMs = latestOf(state.siblings);
-  const losers = state.siblings.filter(
-    (each) =>
-      each.writtenAtMs < latestMs || (agreed !== undefined && findWrite(agreed, each.writeId) !== undefined),
-  );
+  const losers = state.siblings.filter(({ writtenAtMs }) => writtenAtMs < latestMs);
   // Not marked as truncated, so that any replica can lead the write: anything that the losers superseded has
   // lost too.
   return losers.length === 0 ? undefined : { ...contextOfSome(losers, context), truncated: undefined };
+}
+
+/**
+ * Returns the touch that makes the values which a retryable put has spared expire with that put, or undefined if none
+ * would outlast it (rule 42).
+ */
+export function touchOfSpared(
+  { state }: ReadResult,
+  write: NewWrite,
+): Pick<TouchRequest, 'expiresAtMs' | 'only'> | undefined {
+  const put = knowsWrite(state, write.writeId) ? findWrite(state, write.writeId) : write;
+  if (!write.keyed || put === undefined) return undefined;
+  const expiresAtMs = endOf(put);
+  const only = state.siblings
+    .filter(({ deleted, writtenAtMs }) => !deleted && writtenAtMs < put.writtenAtMs)
+    .filter((sibling) => endOf(sibling) > expiresAtMs + SHORTENING_MS_MIN)
+    .map(({ writeId }) => writeId);
+  return only.length === 0 ? undefined : { expiresAtMs, only };
 }
 
 function latestOf(siblings: readonly Sibling[]): number {

@@ -234,21 +234,38 @@ it('a read with a context that covers only some siblings succeeds after reap rou
 });
 
 // @rule 42
-it.each(['agree', 'include one that is behind', 'include one that is down'])(
-  'a retryable last-write-wins put leaves no predecessor if the owners %s',
-  async (state) => {
-    const { story, world, p, A, C, applyProperties, put } = cluster(10);
+it.each(['all owners', 'one owner'])(
+  'the predecessor of a retryable last-write-wins put that reaches %s expires with it',
+  async (reach) => {
+    const { world, p, B, C, applyProperties, put } = cluster(10);
     await applyProperties({ reconcile: 'lww' });
-    if (state.endsWith('down')) world.crash(C);
-    if (state.endsWith('behind'))
-      world.tap({ to: C, kind: ['lead', 'merge', 'rowsResponse', 'hintPage'] }, 'drop');
-    for (let i = 0; i < 12; i++) {
-      expect((await put(p, 'value', { 'idempotency-key': `${i}` })).status).toBe(204);
-      world.run(20);
-      expect(story.stateAt(A, 'rows', CLIENTS_KEY)?.siblings).toHaveLength(1);
-    }
+    await put(p, 'lasting', { 'idempotency-key': '1' }, '?w=all');
+    if (reach === 'one owner') world.partition('p', [B, C]);
+    world.run(3_000);
+    await p.request(PATH);
+    expect((await put(p, 'brief', { 'idempotency-key': '2', 'circlet-ttl': '30' })).status).toBe(204);
+    world.heal();
+    world.run(31_000);
+    await applyProperties({});
+    expect((await p.request(`${PATH}?r=all`)).status).toBe(404);
   },
 );
+
+// @rule 42
+it('a retry across a partition does not let an older put beat the last one in a last-write-wins bucket', async () => {
+  const { world, p, q, A, B, C, fallbacks, applyProperties, put } = cluster(13);
+  await applyProperties({ reconcile: 'lww' });
+  for (const app of [p, q]) await app.request(PATH);
+  world.partition(['p', A, ...fallbacks], ['q', B, C]);
+  world.run(3_000);
+  for (const [i, value] of ['retried', 'older', 'last', 'retried'].entries()) {
+    expect((await put(i < 2 ? p : q, value, { 'idempotency-key': value })).status).toBe(204);
+    world.run(500);
+  }
+  world.heal();
+  world.run(30_000);
+  expect(await (await q.request(`${PATH}?r=all`)).text()).toMatch(/^(last|retried)$/);
+});
 
 // @rule 42
 it('two last-write-wins puts that are retried on each other’s replica do not replace each other', async () => {

@@ -247,7 +247,7 @@ describe.each([
 
 describe('expired siblings', () => {
   it.each([
-    ['number', 5, 10],
+    ['number', 40, 10],
     ['bytes', 16, 512_000],
   ])(
     'expired siblings do not count towards the limit on the %s of siblings, and a write removes them from every replica',
@@ -275,11 +275,11 @@ describe('expired siblings', () => {
       skew: () => ({ monoMs: 0, wallMs: 1.8e12 }),
     });
     story.written(story.put('p', 'older'));
-    for (const value of ['1', '2', '3', '4', '5', '6', '7']) {
-      story.written(story.put('p', value, { ttlSeconds: 1, w: 3 }));
+    for (let i = 1; i <= 34; i++) {
+      story.written(story.put('p', `${i}`, { ttlSeconds: 1, w: 3 }));
       story.world.run(2_000);
     }
-    for (const owner of story.owners) expect(story.holds(owner)).toEqual(['6', '7', 'older']);
+    for (const owner of story.owners) expect(story.holds(owner)).toEqual(['33', '34', 'older']);
   });
 
   // @rule 21

@@ -95,15 +95,30 @@ it('a node whose clock is a day ahead sweeps no live value', () => {
   expect(story.found(story.get('q', { r: 3 })).values).toEqual(['X']);
 });
 
-it('after a restart of all nodes, new values with a TTL get the earlier ones swept too', () => {
+it('a value survives 20 s in which the clocks of all nodes are a day ahead', () => {
+  const story = expiring();
+  story.found(story.touch('p', 3_600));
+  story.world.run(2_000);
+  for (const ms of [864e5, -864e5]) {
+    for (const node of story.world.storage) story.world.stepClock(node, ms);
+    story.world.run(20_000);
+  }
+  expect(story.found(story.get('q')).values).toEqual(['X']);
+});
+
+it('a sweep frees the values that were written before a restart of all nodes', () => {
   const story = expiring({ vnodes: 16 });
-  const { world } = story;
-  for (const node of world.storage) world.restart(node);
-  world.run(10_000);
-  for (let i = 0; i < 100; i++)
-    story.written(story.put('p', 'Y', { key: keyNamed(`k${i}`), ttlSeconds: 600 }));
-  world.run(20_000 + SWEPT_MS);
+  for (const node of story.world.storage) story.world.restart(node);
+  story.world.run(30_000 + SWEPT_MS);
   expect(bytesOf(story)).toBe(0);
+});
+
+it('an owner with a full disk does not keep the others from freeing an expired value', () => {
+  const story = expiring({ storage: 3 });
+  story.world.fill(story.C, true);
+  story.put('p', 'Z', { key: story.anotherKey() });
+  story.world.run(30_000 + SWEPT_MS);
+  expect(story.owners.map((node) => story.holds(node))).toEqual([[], [], ['X']]);
 });
 
 it.each(['sweepPollAck', 'sweepAck'] as const)('a later sweep frees the value whose %s was lost', (kind) => {
@@ -130,10 +145,11 @@ it('a sweep frees an expired atomic value that no client reads, once a coordinat
 
 it('a put without a context keeps a value whose touch one replica has missed', () => {
   const story = expiring({ storage: 3 });
+  for (let i = 0; i < 4; i++) story.written(story.put('p', 'X', { w: 3, ttlSeconds: 30 }));
   const lost = story.world.tap({ to: story.C, kind: 'merge' }, 'drop');
   story.found(story.touch('p', 600));
   story.world.run(40_000);
   lost.stop();
   story.written(story.put('p', 'Y', { w: 3 }));
-  expect(story.found(story.get('q', { r: 3 })).values).toEqual(['X', 'Y']);
+  expect(story.found(story.get('q', { r: 3 })).values).toEqual(['X', 'X', 'X', 'X', 'X', 'Y']);
 });

@@ -12,7 +12,7 @@ import { Budget, SLICE_MS } from '../transfer/budget.ts';
 import type { Pacer, StepSize, Work } from '../transfer/pacer.ts';
 import { rowsAt } from '../transfer/positions.ts';
 import { type RepairRequest, Repairs } from '../scrub/repairs.ts';
-import { isSuspect, Scrub } from '../scrub/scrub.ts';
+import { isSuspect, type OnRow, Scrub } from '../scrub/scrub.ts';
 import { Usage } from '../usage/usage.ts';
 import { PushCredits, windowAmong } from './push-credits.ts';
 import { Trees } from './trees.ts';
@@ -103,14 +103,20 @@ export class AntiEntropy {
   }
 
   /** Switches to a new topology. Returns the trees, which every row write must update. */
-  adopt(ring: Ring, wallMs: number): Trees {
+  adopt(ring: Ring, wallMs: number, onScrubbed?: OnRow): Trees {
     const { name, store } = this.options;
     // Another generation of the cluster can have a different number of vnodes.
     const before = this.state?.ring.vnodes === ring.vnodes ? this.state : undefined;
     const trees = before?.trees ?? new Trees(store, ring.vnodes);
     const scrub =
       before?.scrub ??
-      new Scrub(store, trees, ring.vnodes, (at, state, nowMs) => this.pruner.isPrunable(at, state, nowMs));
+      new Scrub(
+        store,
+        trees,
+        ring.vnodes,
+        (at, state, nowMs) => this.pruner.isPrunable(at, state, nowMs),
+        onScrubbed,
+      );
     this.repairs.restartRequests();
     const exchange = new MerkleExchange(
       name,

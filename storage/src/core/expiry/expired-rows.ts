@@ -8,6 +8,7 @@ import type { Step } from '../effects.ts';
 import { mergeInto, NOT_A_HINT } from '../replica/replica.ts';
 import { isRow, type Replicas } from '../replica/replicas.ts';
 import { type Row, stateOf } from '../store/row.ts';
+import type { Store } from '../store/store.ts';
 import { liveValueOf } from '../usage/live-value.ts';
 
 /** Freeing an atomic value takes a round of Paxos, which a counter or a lock is too small to be worth. */
@@ -30,7 +31,14 @@ export function differingRows(replicas: Replicas, rows: readonly SweptRow[]): nu
 }
 
 /** Turns the values that had expired by `expiredMs` into tombstones, in those rows that have not changed. */
-export function freeRows(step: Step, replicas: Replicas, rows: readonly SweptRow[], expiredMs: number): void {
+export function freeRows(
+  step: Step,
+  { store, replicas }: { readonly store: Store; readonly replicas: Replicas },
+  rows: readonly SweptRow[],
+  expiredMs: number,
+): void {
+  // A full disk gets the tombstones by anti-entropy, once it has room.
+  if (store.readOnly) return;
   for (const each of rows) {
     const row = matchingRow(replicas, each);
     if (row === undefined) continue;

@@ -9,7 +9,7 @@ const NEVER = 2 ** 32 - 1;
  * Says where on the ring a sweep must look. Each vnode is divided into cells, and no value in a cell expires before the
  * second that the cell holds.
  *
- * The index is not stored. A vnode enters it with its first write of a value with a TTL, and all its cells are then
+ * The index is not stored. A vnode enters it when a value with a TTL is written or scrubbed, and all its cells are then
  * due. So a store without TTLs is never swept, and any other is read once after a restart.
  */
 export class ExpiryIndex {

@@ -2,7 +2,6 @@ import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import { SWEEP_ROWS_MAX, type SweptRow } from '@circlet/shared/protocol/expiry.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
-import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
@@ -15,6 +14,7 @@ import type { Pacer, StepSize, Work } from '../transfer/pacer.ts';
 import { scanRange } from '../transfer/positions.ts';
 import { firstExpiryOf, freeRows } from './expired-rows.ts';
 import { ExpiryIndex } from './expiry-index.ts';
+import { SteadyClock } from './steady-clock.ts';
 
 /** What the sweeper needs to know of its node. */
 export interface SweeperNode {
@@ -23,7 +23,7 @@ export interface SweeperNode {
   readonly replicas: Replicas;
   readonly pacer: Pacer;
   readonly coordinators: { readonly latest: string | undefined };
-  /** False while the node may lack data, cannot write, or holds its data for a backup. */
+  /** False while the node may lack data, or holds its data for a backup. */
   readonly maySweep: boolean;
 }
 
@@ -73,6 +73,7 @@ export class Sweeper {
   private readonly node: SweeperNode;
   private readonly ring: Ring;
   private readonly index: ExpiryIndex;
+  private readonly clock: SteadyClock;
   private poll: Poll | undefined;
   private sweep: Sweep | undefined;
   private nextPollMs = Number.NEGATIVE_INFINITY;
@@ -83,12 +84,14 @@ export class Sweeper {
     this.node = node;
     this.ring = ring;
     before?.abandon();
+    this.clock = before?.clock ?? new SteadyClock();
     this.lastId = before?.lastId ?? 0;
     this.index = before?.index.vnodes === ring.vnodes ? before.index : new ExpiryIndex(ring.vnodes);
     this.index.keepOnly((vnode) => this.isFirstOwner(vnode));
   }
 
-  onWrite({ prefix, key }: Locator, row: Row): void {
+  /** Takes a row that was written, or that the scrub has read. */
+  onRow({ prefix, key }: Locator, row: Row): void {
     if (this.isFirstOwner(rangeOf(prefix, 0, this.ring.vnodes).vnode))
       this.index.add(prefix, firstExpiryOf(key, row, this.ring.topology.generation));
   }
@@ -96,7 +99,8 @@ export class Sweeper {
   /** Runs once a second. */
   tick(step: Step): void {
     const { poll, sweep } = this;
-    const { monoMs, wallMs } = step.now;
+    const { monoMs } = step.now;
+    const wallMs = this.clock.wallMs(step.now);
     if (!this.node.maySweep) this.abandon();
     else if (poll !== undefined) {
       if (monoMs - poll.sinceMs >= POLL_MS) this.endPoll(step, poll);
@@ -128,7 +132,7 @@ export class Sweeper {
   }
 
   private report({ now }: Step): Report {
-    return { wallMs: Math.max(0, Math.floor(now.wallMs)), hinted: this.node.replicas.hints?.vnodes ?? [] };
+    return { wallMs: this.clock.wallMs(now), hinted: this.node.replicas.hints?.vnodes ?? [] };
   }
 
   private beginPoll(step: Step): void {
@@ -145,7 +149,6 @@ export class Sweeper {
     // Silent members that make up a write quorum could hold all copies of a touch.
     if (members.length - reports.size >= majorityOf(replicas)) return;
     const clocks = Array.from(reports.values(), ({ wallMs }) => wallMs);
-    if (Math.max(...clocks) - Math.min(...clocks) > CLOCK_ERROR_MS) return;
     const expiredMs = Math.min(...clocks) - IN_FLIGHT_MS_MAX;
     const hinted = new Set([...reports.values()].flatMap((report) => report.hinted));
     const vnodes = this.index
@@ -165,7 +168,7 @@ export class Sweeper {
       this.leaveForLater(batch.rows.filter((_, i) => batch.differing.has(i)));
       const rows = batch.rows.filter((_, i) => !batch.differing.has(i));
       if (batch.isAtomic || rows.length === 0) continue;
-      freeRows(step, this.node.replicas, rows, expiredMs);
+      freeRows(step, this.node, rows, expiredMs);
       // Anti-entropy brings the tombstones to a replica that misses this.
       for (const peer of this.peersOf(sweep))
         step.effects.push(toPeer(peer, { kind: 'sweepFree', expiredMs, rows }));

@@ -171,12 +171,17 @@ function hasTooManySiblings(before: KeyState, after: KeyState, request: Lead, no
  */
 function withoutExpired(state: KeyState, { wallMs }: Hinting, singleAttempt: WriteIds): KeyState {
   const outlived = wallMs === 0 ? [] : outlivedSiblings(state, wallMs);
-  const removed = outlived.length > OUTLIVED_MAX ? outlived : outlived.filter(({ deleted }) => deleted);
+  const bytes = outlived.reduce((sum, { body }) => sum + body.length + SIBLING_BYTES, 0);
+  const isTooMuch = outlived.length > OUTLIVED_MAX && bytes > OUTLIVED_BYTES_MAX;
+  const removed = isTooMuch ? outlived : outlived.filter(({ deleted }) => deleted);
   if (removed.length === 0) return state;
   return merge(state, { ...emptyState, history: stateOfOnly(removed).history }, singleAttempt).state;
 }
 
 const OUTLIVED_MAX = 4;
+const OUTLIVED_BYTES_MAX = 32 * 1024;
+/** Each sibling slows every later write of its key, so 32 empty ones are too much as well. */
+const SIBLING_BYTES = 1024;
 
 /** Returns whether the client may retry the write under the same write id. */
 function isRetriable({ keyed, writeId }: Lead): boolean {

@@ -5,7 +5,7 @@ import { LEAVES, TREE_DEPTH } from '@circlet/shared/merkle/tree.ts';
 import type { Now } from '@circlet/shared/host/machine.ts';
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { isPrunable } from '@circlet/shared/causality/prune.ts';
-import { decodeRow, stateOf } from '../store/row.ts';
+import { decodeRow, type Row, stateOf } from '../store/row.ts';
 import { type Entry, type Locator, type Store, valueBytes } from '../store/store.ts';
 import type { StepSize } from '../transfer/pacer.ts';
 import { hashOf, type Trees } from '../anti-entropy/trees.ts';
@@ -28,6 +28,7 @@ interface Sum {
 
 /** Whether a reap round would remove something from a row now. */
 type HasGarbage = (at: Locator, state: KeyState, nowMs: number) => boolean;
+export type OnRow = (at: Locator, row: Row) => void;
 
 /**
  * Rereads every row, slowly and in ring order, to find silent corruption. The store verifies the checksum of
@@ -39,6 +40,7 @@ export class Scrub {
   private readonly trees: Trees;
   private readonly vnodes: number;
   private readonly hasGarbage: HasGarbage;
+  private readonly onRow: OnRow | undefined;
   /** The position of the current pass, or undefined between passes. */
   private cursor: Locator | undefined;
   /** The leaf to read next, numbered across the whole ring. */
@@ -56,7 +58,9 @@ export class Scrub {
     trees: Trees,
     vnodes: number,
     hasGarbage: HasGarbage = (_, state, nowMs) => isPrunable(state, nowMs),
+    onRow?: OnRow,
   ) {
+    this.onRow = onRow;
     this.hasGarbage = hasGarbage;
     this.store = store;
     this.trees = trees;
@@ -84,7 +88,8 @@ export class Scrub {
     }
     const bytes = Math.max(SLICE_BYTES_MIN, limit * BYTES_PER_ROW);
     const { entries, isAll } = this.store.scanWithin('rows', this.cursor, { entries: limit, bytes });
-    this.reapableThisPass += entries.filter((entry) => this.isReapable(entry, wallMs)).length;
+    for (const entry of entries)
+      if (entry.kind === 'found') this.visit(entry.at, decodeRow(entry.value), wallMs);
     if (isAll) {
       this.hasFinishedPass = true;
       this.reapableLastPass = this.reapableThisPass;
@@ -109,8 +114,9 @@ export class Scrub {
     };
   }
 
-  private isReapable(entry: Entry, wallMs: number): boolean {
-    return entry.kind === 'found' && this.hasGarbage(entry.at, stateOf(decodeRow(entry.value)), wallMs);
+  private visit(at: Locator, row: Row, wallMs: number): void {
+    if (this.hasGarbage(at, stateOf(row), wallMs)) this.reapableThisPass++;
+    this.onRow?.(at, row);
   }
 
   private sum(entries: readonly Entry[]): ReadonlyMap<number, Sum> {
