@@ -269,6 +269,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           break;
         }
         case 'releaseResponse': {
+          if (view !== undefined) view.knowsTouches = true;
           const { id, ...fields } = message;
           this.nodeRequests.onResponse(from.name, id, { ...fields, kind: 'release' });
           break;
@@ -282,7 +283,9 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           this.consensusRequests.sweep(from, message);
           break;
         case 'liveKeys':
-          if (view !== undefined) view.liveKeys = message.keys;
+          if (view === undefined) break;
+          view.liveKeys = message.keys;
+          view.knowsTouches = true;
           break;
         case 'lastBackups':
           if (view !== undefined) view.lastBackups = message;

@@ -28,6 +28,8 @@ export class NodeView {
   lastReport: HeartbeatAck | undefined;
   /** The count that followed the last report, if any did. */
   liveKeys: number | undefined;
+  /** This boot has sent a message that came in the same release as touches. An older node may ignore a touch. */
+  knowsTouches = false;
   lastBackups: LastBackups | undefined;
   /** The last alarm `majority_lost` that the node has reported. */
   majorityLoss: MajorityLoss | undefined;
@@ -126,6 +128,7 @@ export class NodeView {
     this.boot = boot;
     this.address = { role: 'storage', name: this.name, boot };
     this.clock.reset();
+    this.knowsTouches = false;
     this.lastReport = undefined;
   }
 

@@ -209,6 +209,7 @@ export class Requests {
       const retry = {
         ...request,
         kind: 'write' as const,
+        isTouch: true,
         write,
         context: undefined,
         condition: undefined,
@@ -253,7 +254,7 @@ export class Requests {
 
   /** `onWritten` replaces the usual response to a success. */
   private write(
-    request: WriteRequest,
+    request: WriteRequest & { readonly isTouch?: boolean },
     context: Context,
     deadlineMs: number,
     found?: ReadResult,
@@ -267,6 +268,7 @@ export class Requests {
       write,
       context,
       found,
+      isTouch: request.isTouch,
       foundEpoch: this.clusterState.ring?.topology.epoch,
       deadlineMs,
       tracedFor: tracedFor(request),

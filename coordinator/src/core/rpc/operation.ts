@@ -89,6 +89,7 @@ export interface Operation {
   readonly tracedFor?: number | undefined;
   /** For an operation admitted as large: the most bytes that each reply may carry. */
   readonly allowance?: number | undefined;
+  readonly isTouch?: boolean;
   begin(env: OperationEnv): void;
   onReply(env: OperationEnv, node: string, requestId: number, reply: Reply): void;
   onFailure(env: OperationEnv, node: string, requestId: number, failure: RequestFailure): void;

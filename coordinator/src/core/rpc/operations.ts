@@ -193,6 +193,9 @@ export class Operations implements OperationEnv {
       this.emit(operation, { type: 'sent', operation: operation.id, sent });
     if (operation.allowance !== undefined && request.kind !== 'merge')
       this.step.send(view.address, { kind: 'allowance', readId: id, bytes: operation.allowance });
+    // A node that knows touches responds to this before it acknowledges the touch. An older node skips it.
+    if (operation.isTouch === true && !view.knowsTouches)
+      this.step.send(view.address, { kind: 'releaseRequest', id: this.step.nextId() });
     this.step.send(view.address, requestMessage(request, id, view.toNodeClock(deadlineMs)));
     return id;
   }

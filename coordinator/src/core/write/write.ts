@@ -48,6 +48,8 @@ export interface WriteOptions {
   readonly found?: ReadResult | undefined;
   /** The epoch of that read. A large write may wait for memory until a later one. */
   readonly foundEpoch?: number | undefined;
+  /** `found` differs from the stored state only in its expiry. */
+  readonly isTouch?: boolean | undefined;
   readonly deadlineMs: number;
   readonly tracedFor?: number | undefined;
   readonly done: (env: OperationEnv, result: WriteOperationResult) => void;
@@ -86,6 +88,7 @@ const BACKOFF_MS_MAX = 1_000;
 export class WriteOperation implements Operation {
   readonly id: number;
   readonly tracedFor: number | undefined;
+  readonly isTouch: boolean;
   private phase: Phase = 'leading';
   private readonly options: WriteOptions;
   /** The request's quorum under the current N. */
@@ -111,6 +114,7 @@ export class WriteOperation implements Operation {
   constructor(options: WriteOptions) {
     this.id = options.id;
     this.tracedFor = options.tracedFor;
+    this.isTouch = options.isTouch === true;
     this.options = options;
     this.quorum = options.quorum;
     this.minted = new MintedWrite(options.write, options.context, options.found);
@@ -432,7 +436,9 @@ export class WriteOperation implements Operation {
     if (target === undefined || !target.unacked.includes(requestId)) return;
     target.unacked = target.unacked.filter((id) => id !== requestId);
     if (target.unacked.length > 0) return;
-    this.markAcked(node);
+    // An older node acknowledges a touch but keeps its expiry. It would ignore a hint too, so it gets no fallback.
+    if (this.isTouch && !env.node(node).knowsTouches) target.status = 'failed';
+    else this.markAcked(node);
     this.evaluate(env);
   }
 
