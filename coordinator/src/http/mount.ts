@@ -111,11 +111,13 @@ export function mount<Id extends string>({
     const needsCredentials = authenticator !== undefined && route !== undefined && route.isOpen !== true;
     const handle = needsCredentials ? withAuthentication(handler, authenticator) : handler;
     let result: HandlerResult;
-    try {
-      result = await (span === undefined ? handle(request) : requestSpan.run(span, handle, request));
-    } catch (error) {
-      result = { problem: problemFrom(error, request, reporter), headers: {} };
-    }
+    do {
+      try {
+        result = await (span === undefined ? handle(request) : requestSpan.run(span, handle, request));
+      } catch (error) {
+        result = { problem: problemFrom(error, request, reporter), headers: {} };
+      }
+    } while (isOverloaded(result) && unsent.makeRoom() && request.method === 'GET');
     request.release();
     // Only a GET can be rejected after its handler has run, because it changed nothing.
     if (request.method === 'GET' && 'body' in result && unsent.isOverBudget(result, outgoing))
@@ -176,4 +178,9 @@ function withAuthentication(handler: Handler, authenticator: Pick<Authenticator,
     request.principal = await authenticator.authenticate(request.header('authorization'));
     return await handler(request);
   };
+}
+
+/** A batch succeeds with `Retry-After` if only some of its operations were refused. */
+function isOverloaded(result: HandlerResult): boolean {
+  return 'problem' in result ? result.problem.code === 'overloaded' : 'Retry-After' in result.headers;
 }

@@ -1,5 +1,5 @@
 import { connect } from 'node:net';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { overloaded } from '../core/client.ts';
 import { problemOfResponse, testApp } from '../../testing/app.ts';
 import { Admission } from '../core/admission/admission.ts';
@@ -61,6 +61,22 @@ describe('responses that a client does not read', () => {
     expect((await exchange(port, head('GET /v1/kv/b/k'))).status).toBe(300);
     await expect.poll(() => responses.bytes).toBe(0);
   });
+
+  it.each(['before', 'after'])(
+    'a client that has not read for 2 s makes room for a get that is refused %s its read',
+    async (when) => {
+      const { port: store, responses, put, listen } = rig(4 * MIB);
+      await put('k'.repeat(15), LARGE);
+      const port = await listen();
+      neverReading(port, head('GET /v1/kv/b/k').repeat(3));
+      await expect.poll(() => responses.bytes).toBeGreaterThan(7_500_000);
+      const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now() + 2_001);
+      onTestFinished(() => clock.mockRestore());
+      if (when === 'before') store.failures.push(overloaded(undefined));
+      expect((await exchange(port, head('GET /v1/kv/b/k'))).status).toBe(300);
+      await expect.poll(() => responses.bytes).toBe(0);
+    },
+  );
 
   it('small responses count against the budget when they pile up in a pipeline', async () => {
     const { responses, put, listen } = rig();

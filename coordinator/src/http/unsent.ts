@@ -4,20 +4,29 @@ import type { Admission } from '../core/admission/admission.ts';
 import { BudgetShare } from '../core/admission/byte-budget.ts';
 import { isStream, type Reply } from './reply.ts';
 
+/** A response that is still unsent after this long may have to make room for others. */
+const STALLED_MS = 2_000;
+/** The part of the budget that stalled responses may keep. A large batch needs more than half to be free. */
+const STALLED_SHARE = 1 / 4;
+
 /**
  * Counts response bodies against a budget until the kernel has accepted them, which a slow client can delay.
  */
 export class UnsentResponses {
   private readonly admission: Admission;
   private readonly bySocket = new WeakMap<Socket, Set<BudgetShare>>();
+  /** Oldest first. */
+  private readonly held = new Map<BudgetShare, { readonly socket: Socket; readonly sinceMs: number }>();
 
   constructor(admission: Admission) {
     this.admission = admission;
   }
 
-  /** Returns whether a finished response must be dropped. */
+  /** Returns whether a finished response must be dropped, even after stalled clients have made room. */
   isOverBudget({ body }: Reply, outgoing: ServerResponse): boolean {
-    return !this.admission.hasRoomForResponse && isCounted(body, outgoing);
+    if (this.admission.hasRoomForResponse || !isCounted(body, outgoing)) return false;
+    this.makeRoom();
+    return !this.admission.hasRoomForResponse;
   }
 
   /** Counts the reply against the budget until it is sent, and returns the reply to send. */
@@ -29,11 +38,38 @@ export class UnsentResponses {
     const share = new BudgetShare(this.admission.responses);
     share.add(body.length);
     const shares = this.sharesOf(socket).add(share);
+    this.held.set(share, { socket, sinceMs: performance.now() });
     outgoing.once('close', () => {
-      share.release();
+      this.release(share);
       shares.delete(share);
     });
     return { ...reply, body };
+  }
+
+  /**
+   * Disconnects stalled clients for a request that was refused, and returns whether there were any. The oldest
+   * responses stay, because otherwise a crowd of slow clients would cut each other off and none would finish.
+   */
+  makeRoom(): boolean {
+    const { responses, isFull } = this.admission;
+    const before = responses.bytes;
+    let spareBytes = STALLED_SHARE * responses.bytesMax;
+    if (isFull || before <= spareBytes) return false;
+    const stalledSinceMs = performance.now() - STALLED_MS;
+    for (const [{ bytes }, { socket, sinceMs }] of this.held) {
+      if (sinceMs > stalledSinceMs) break;
+      if (bytes <= spareBytes) spareBytes -= bytes;
+      else {
+        for (const share of this.sharesOf(socket)) this.release(share);
+        socket.destroy();
+      }
+    }
+    return responses.bytes < before;
+  }
+
+  private release(share: BudgetShare): void {
+    share.release();
+    this.held.delete(share);
   }
 
   /**
@@ -46,7 +82,7 @@ export class UnsentResponses {
     const shares = new Set<BudgetShare>();
     this.bySocket.set(socket, shares);
     socket.once('close', () => {
-      for (const share of shares) share.release();
+      for (const share of shares) this.release(share);
     });
     return shares;
   }
