@@ -84,6 +84,7 @@ export const resultSchema = z
     superseded: z.literal(true).optional().describe('As `Circlet-Superseded`.'),
     existed: z.boolean().optional().describe('As `Circlet-Existed`.'),
     reconcile: z.literal('lww').optional().describe('As `Circlet-Reconcile`.'),
+    warning: z.string().optional().describe('As `bucket_ttl` in `Circlet-Warning`.'),
     problem: problemSchema.optional(),
   })
   .meta({ id: 'Result' });
@@ -98,14 +99,16 @@ export const keysSchema = z
       .describe('With `delimiter`: the folders that have a live key, in the same order.'),
     objects: z
       .array(
-        resultSchema.omit({ problem: true, superseded: true, existed: true, reconcile: true }).extend({
-          key: z.string(),
-          bytes: z
-            .int()
-            .optional()
-            .describe('With `values=meta`: the size of the value, or of the siblings that a read returns.'),
-          siblingCount: z.int().optional().describe('With `values=meta`, in place of `siblings`.'),
-        }),
+        resultSchema
+          .omit({ problem: true, superseded: true, existed: true, reconcile: true, warning: true })
+          .extend({
+            key: z.string(),
+            bytes: z
+              .int()
+              .optional()
+              .describe('With `values=meta`: the size of the value, or of the siblings that a read returns.'),
+            siblingCount: z.int().optional().describe('With `values=meta`, in place of `siblings`.'),
+          }),
       )
       .optional()
       .describe(
@@ -116,6 +119,12 @@ export const keysSchema = z
       .nullable()
       .describe('Pass it as `cursor` to get the next page. Null on the last page.'),
     complete: z.boolean().describe('Whether enough owners of every vnode responded.'),
+    degraded: z
+      .literal(true)
+      .optional()
+      .describe(
+        'The request had no `r`, and only a minority of some owners responded. The page can lack recent writes.',
+      ),
     missing: z
       .array(z.int())
       .describe(

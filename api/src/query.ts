@@ -89,7 +89,7 @@ export function querySchemas(replicas: number) {
       .enum(['0', '1', 'meta'])
       .optional()
       .describe('`1` includes the values, and `meta` their sizes and metadata.'),
-    r: count('Owners of each key to contact. Default `one`.'),
+    r: count('Owners of each key to contact. Default `quorum`, or fewer if no more are reachable.'),
     timeout: batch.shape.timeout,
   });
   const atomic = object.pick({ timeout: true, explain: true });
@@ -114,5 +114,18 @@ export function querySchemas(replicas: number) {
     prefix: keyText('Watch the keys that start with this prefix. Default: the whole bucket.'),
     cursor: z.string().optional().describe('As `Last-Event-ID`, which takes precedence.'),
   });
-  return { batch, object, objectGet, list, atomic, atomicGet, atomicDelete, atomicList, locate, watch };
+  const usage = z.strictObject({ bucket: z.string().optional().describe('Report only this bucket.') });
+  return {
+    batch,
+    object,
+    objectGet,
+    list,
+    atomic,
+    atomicGet,
+    atomicDelete,
+    atomicList,
+    locate,
+    watch,
+    usage,
+  };
 }

@@ -40,6 +40,7 @@ const PAGE: Shape = {
   'objects?': [{ ...RESULT, key: 'string', 'bytes?': 'number', 'siblingCount?': 'number' }],
   'cursor?': 'string',
   complete: 'boolean',
+  'degraded?': 'boolean',
   missing: ['number'],
 };
 
@@ -88,6 +89,7 @@ function headOf({ headers }: TransportResponse): WriteResult {
     ...(headers['circlet-superseded'] === 'true' && { superseded: true }),
     ...revisionOf(headers['circlet-revision']),
     ...(existed !== undefined && { existed: existed === 'true' }),
+    ...(headers['circlet-warning'] !== undefined && { warning: headers['circlet-warning'] }),
     ...(headers['circlet-reconcile'] === 'lww' && { lastWriteWins: true }),
   };
 }
@@ -207,6 +209,7 @@ function embeddedResult(
     ...revisionOf(json.revision),
     ...(json.superseded === true && { superseded: true }),
     ...(typeof json.existed === 'boolean' && { existed: json.existed }),
+    ...(typeof json.warning === 'string' && { warning: json.warning }),
     ...(json.reconcile === 'lww' && { lastWriteWins: true }),
   };
 }
@@ -280,6 +283,7 @@ export function keyPage(
       : [],
     cursor: page.cursor ?? undefined,
     complete: page.complete,
+    ...(page.degraded && { degraded: true }),
     missing: page.missing,
     traceId: response.headers['circlet-trace-id'],
   };

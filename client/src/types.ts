@@ -143,6 +143,8 @@ export interface WriteResult {
   readonly existed?: boolean;
   /** The bucket was `lww` for this put, so the put needed no context to replace the value. */
   readonly lastWriteWins?: true;
+  /** The coordinator's `Circlet-Warning`, for example that the value may lack its bucket's TTL. */
+  readonly warning?: string;
 }
 
 export interface TouchResult extends WriteResult, Expiry {}
@@ -245,6 +247,8 @@ export interface KeyPage {
   /** False when keys may be missing because too few replicas of the vnodes in `missing` answered. */
   readonly complete: boolean;
   readonly missing: readonly number[];
+  /** Set if no `r` was given and only a minority of some replicas answered, so the page can lack recent writes. */
+  readonly degraded?: true;
   readonly traceId: string | undefined;
 }
 

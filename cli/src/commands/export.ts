@@ -63,7 +63,7 @@ export function addExport(program: Command): void {
     .option('--no-expires-at', 'write only the time left, for the importer of an earlier release')
     .option('--atomic', 'export only the atomic keys')
     .option('--no-atomic', 'export only the ordinary keys');
-  addPagesOptions(command, 'quorum');
+  addPagesOptions(command);
   command.action(async (bucket: string | undefined) => {
     const options = command.optsWithGlobals<Options>();
     if (bucket === undefined && options.all !== true)

@@ -47,7 +47,9 @@ async function listAsJson(bucket: string, options: Options): Promise<ExitCode> {
   if (options.null) throw usageFailure('--null and -o json exclude each other. Give one.');
   const keys: string[] = [];
   const prefixes: string[] = [];
+  let degraded: true | undefined;
   const missing = await eachPage(clientFrom(options), bucket, options, false, async (page) => {
+    degraded ??= page.degraded;
     keys.push(...page.keys);
     prefixes.push(...page.prefixes);
   });
@@ -56,6 +58,7 @@ async function listAsJson(bucket: string, options: Options): Promise<ExitCode> {
     keys,
     ...(options.delimiter !== undefined && { prefixes }),
     complete: missing === 0,
+    degraded,
   });
   return exitFor(missing);
 }

@@ -18,11 +18,11 @@ export interface PagesOptions extends GlobalOptions, Pick<QuorumOptions, 'r'>, A
 /** What only `ls` can ask for. `limit` is the total. */
 export type RangeOptions = Pick<KeyPageOptions, 'start' | 'end' | 'reverse' | 'delimiter' | 'limit'>;
 
-export function addPagesOptions(command: Command, rDefault: 'one' | 'quorum' = 'one'): void {
+export function addPagesOptions(command: Command): void {
   command
     .option('--prefix <text>', 'only keys with this prefix')
     .addOption(
-      new Option('--r <n>', `owners to query for each key (default: ${rDefault})`).argParser((text) => text),
+      new Option('--r <n>', 'owners to query for each key (default: quorum)').argParser((text) => text),
     );
   addRetryOption(command, '30s');
 }
@@ -49,11 +49,17 @@ export async function eachPage(
     total,
   );
   const missing = new Set<number>();
+  let isDegraded = false;
   for await (const page of pages) {
     for (const vnode of page.missing) missing.add(vnode);
+    isDegraded ||= page.degraded === true;
     await onPage(page);
     if (stdoutIsClosed()) break;
   }
+  if (isDegraded && missing.size === 0)
+    sayWarning(
+      'only a minority of the owners of some keys was reachable, so recent writes may be missing. Use --r quorum to make that an error.',
+    );
   return missing.size;
 }
 

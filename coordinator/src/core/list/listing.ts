@@ -1,3 +1,4 @@
+import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { compareBytes } from '@circlet/shared/codec/bytes.ts';
 import { ListOrder } from '@circlet/shared/protocol/list-order.ts';
 import { isGone, type ListedName } from '@circlet/shared/protocol/listing.ts';
@@ -57,6 +58,7 @@ export class ListOperation implements Operation {
   /** Every key before this position is in the page, absent, or in a folder that has a key in the page. */
   private position: Uint8Array;
   private readonly missing = new Set<number>();
+  private readonly unlisted = new Set<number>();
   private readonly reconnect = new ReconnectWait();
   /** The page has gone on without the missing vnodes, so a node that reconnects can no longer complete it. */
   private isIncomplete = false;
@@ -74,7 +76,10 @@ export class ListOperation implements Operation {
   begin(env: OperationEnv): void {
     this.r = countFor(this.request.r, this.request.rShare, env.ring.topology.replicas);
     this.reconnect.reset(env);
-    if (!this.isIncomplete) this.missing.clear();
+    if (!this.isIncomplete) {
+      this.missing.clear();
+      this.unlisted.clear();
+    }
     this.sources = [];
     this.tried = new Map();
     const all = Array.from({ length: env.ring.vnodes }, (_, vnode) => vnode);
@@ -175,7 +180,11 @@ export class ListOperation implements Operation {
         nextRequestMs: 0,
       });
     }
-    for (const vnode of left) if (this.isShort(vnode)) this.missing.add(vnode);
+    for (const vnode of left) {
+      const owners = this.sources.filter((source) => source.vnodes.has(vnode)).length;
+      if (owners < this.r) this.missing.add(vnode);
+      if (owners === 0) this.unlisted.add(vnode);
+    }
   }
 
   /** Returns the node that owns the most vnodes. Ties rotate from page to page. */
@@ -184,10 +193,6 @@ export class ListOperation implements Operation {
     const first = this.id % nodes.length;
     const rotated = [...nodes.slice(first), ...nodes.slice(0, first)];
     return rotated.reduce((most, each) => (each[1].size > most[1].size ? each : most));
-  }
-
-  private isShort(vnode: number): boolean {
-    return this.sources.filter(({ vnodes }) => vnodes.has(vnode)).length < this.r;
   }
 
   /** Drops a source. Other owners continue from the page's position. */
@@ -278,6 +283,8 @@ export class ListOperation implements Operation {
   private resolveKey(key: Uint8Array, entries: readonly ListedName[]): ListedKey | undefined {
     const [first] = entries;
     if (first === undefined || entries.every((entry) => isGone(entry, this.request.atMs))) return undefined;
+    if (isAtomicKey(key) && !entries.some(({ isLive }) => isLive === 'yes'))
+      return { key, isUnsure: true, mayBeOnlyClaimed: true };
     if (first.isLive === 'unsure' || !this.doOwnersAgree(entries, first.digest))
       return { key, isUnsure: true };
     // A release that does not know atomic keys reports a deleted one as live, under the same digest.
@@ -322,6 +329,7 @@ export class ListOperation implements Operation {
       names: this.names,
       next,
       missing: [...this.missing].toSorted((a, b) => a - b),
+      unlisted: [...this.unlisted],
     });
   }
 }

@@ -140,7 +140,13 @@ class Rig {
     const { done } = must(this.pages.shift(), 'a listing');
     const names = keys.map((key) => ({ key: fromLatin1(BUCKET + key), isUnsure: false }));
     this.run(() =>
-      done({ kind: 'listed', names, next: next ? fromLatin1(BUCKET + next) : undefined, missing }),
+      done({
+        kind: 'listed',
+        names,
+        next: next ? fromLatin1(BUCKET + next) : undefined,
+        missing,
+        unlisted: [],
+      }),
     );
   }
 

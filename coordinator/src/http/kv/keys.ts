@@ -85,6 +85,8 @@ class Page {
   private readonly deadlineMs: number;
   private readonly items: PageItem[] = [];
   private readonly missing = new Set<number>();
+  /** Vnodes that fewer than R owners have listed. As in a get, that is a failure only if the client named R. */
+  private readonly belowQuorum = new Set<number>();
   private bytes = 0;
   /** Set when overload ends the page early. */
   isCutShort = false;
@@ -117,6 +119,7 @@ class Page {
       cursor: next === undefined ? null : cursorOf(next, params.reverse),
       complete: missing.size === 0,
       missing: [...missing].toSorted((a, b) => a - b),
+      degraded: [...this.belowQuorum].some((vnode) => !missing.has(vnode)) || undefined,
       warning,
     };
     if (!params.values) return uncachedReply(200, { bucket, keys: items.map(({ key }) => key), ...rest });
@@ -180,7 +183,8 @@ class Page {
     if (atMs === undefined) throw new Refused(port.cluster.ring === undefined ? NOT_READY : CLOCK_UNKNOWN);
     const listing = await port.list({ ...range, r: quorum.r, rShare: quorum.shares?.r, atMs, timeoutMs });
     if (listing.kind === 'noResponse') throw new Refused(LISTING_PROBLEMS[listing.why]);
-    for (const vnode of listing.missing) this.missing.add(vnode);
+    for (const vnode of listing.missing) this.belowQuorum.add(vnode);
+    for (const vnode of quorum.rIsExplicit ? listing.missing : listing.unlisted) this.missing.add(vnode);
     this.next = listing.next;
     const toRead = listing.names.filter(({ key, isUnsure }) => isUnsure || this.needsValue(key));
     const read = new Map<ListedKey, KeyReadResult>();
@@ -194,12 +198,12 @@ class Page {
       }
       if (isToRead) {
         const group = toRead.slice(read.size, read.size + this.concurrency);
-        const found = await Promise.all(group.map((each) => this.read(each.key)));
+        const found = await Promise.all(group.map((each) => this.read(each)));
         group.forEach((each, at) => read.set(each, found[at]));
       }
       let item = read.has(name) ? read.get(name) : this.bareItem(name.key);
       // Retry the page's first key alone, because the page's other reads may have held the budget.
-      if (item === 'overloaded' && this.items.length === 0) item = await this.read(name.key);
+      if (item === 'overloaded' && this.items.length === 0) item = await this.read(name);
       if (item === 'overloaded') {
         this.isCutShort = true;
         this.next = order.before(name.key);
@@ -229,7 +233,7 @@ class Page {
       : { key: keyText(folder), isFolder: true, bytes: 0 };
   }
 
-  private async read(key: FullKey): Promise<KeyReadResult> {
+  private async read({ key, mayBeOnlyClaimed }: ListedKey): Promise<KeyReadResult> {
     const { values, readQuorum, degradedQuorum } = this.params;
     const { admission, port } = this.options;
     if (values && !admission.hasRoomForValues(this.share, this.share.bytes)) return 'overloaded';
@@ -241,6 +245,7 @@ class Page {
     if (result.kind === 'failed') {
       if (result.problem.code === 'overloaded') return 'overloaded';
       if (vnode !== undefined) this.missing.add(vnode);
+      if (mayBeOnlyClaimed) return undefined;
     }
     // Drop the value: a page without values can have ten thousand keys. After a failed read, an owner's word counts.
     if (!this.needsValue(key)) return this.bareItem(key);

@@ -51,3 +51,12 @@ it('simultaneous requests for usage share a round of requests to the nodes, but 
   expect(await late).toMatchObject(Array.from({ length: 3 }, () => ({ buckets: [{ bucket: 'b' }] })));
   expect(spy).toHaveBeenCalledTimes(2 * NODES.length);
 });
+
+it('usage reports only the bucket that the query names, and refuses other parameters', async () => {
+  const test = testApp();
+  report(test, ['a', 'ab']);
+  expect(await (await test.app.request('/v1/usage?bucket=a')).json()).toMatchObject({
+    buckets: [{ bucket: 'a' }],
+  });
+  expect((await test.app.request('/v1/usage?prefix=a')).status).toBe(400);
+});

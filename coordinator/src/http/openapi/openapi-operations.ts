@@ -44,6 +44,7 @@ export interface OperationDoc {
   readonly description?: string;
   /** The query schema that validates the request. */
   readonly query?:
+    | 'usage'
     | 'object'
     | 'objectGet'
     | 'batch'
@@ -84,7 +85,8 @@ export const HEADERS = {
   'Circlet-Revision':
     'A decimal number below 2^64 that grows with every change of the value of an atomic key, also across a delete. Use it as a fencing token, and parse it as a 64-bit integer: it can exceed 2^53.',
   'Circlet-Trace-Id': 'Identifies the request in logs and traces. Sent with every response.',
-  'Circlet-Warning': 'Explains why the metadata of this put may not pass through common proxies or clients.',
+  'Circlet-Warning':
+    'Says that the value may lack the default TTL of its bucket, or that its metadata may not pass through common proxies or clients.',
   'Circlet-Siblings-Omitted':
     'The number of concurrent values that did not fit. The context does not cover them, so they survive a write with that context.',
   'Circlet-Superseded':
@@ -555,7 +557,8 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     description:
       'Shows the buckets that the caller may `list`. The figures are estimates that may lag. The cost does not grow with the number of keys.',
     responses: { 200: { description: 'The buckets, ordered by name.', content: usageSchema } },
-    problems: ['not_ready', 'internal'],
+    query: 'usage',
+    problems: ['invalid_parameter', 'not_ready', 'internal'],
   },
   cluster: clusterDoc('Get a summary of the cluster', clusterSchema),
   nodes: clusterDoc('List the storage nodes', nodesSchema),

@@ -53,6 +53,14 @@ export function watchParams(query: string): z.output<QueryRules['watch']> {
   return parsed.data;
 }
 
+/** Returns the bucket to which the query of `/v1/usage` limits the response, if any. */
+export function usageBucket(query: string): string | undefined {
+  const schema = queryRulesFor(1).usage;
+  const parsed = schema.safeParse(parseQuery(query));
+  if (!parsed.success) throw refusalOf(parsed.error.issues[0], schema);
+  return parsed.data.bucket && Buffer.from(parsed.data.bucket, 'latin1').toString();
+}
+
 /** Parses a batch's query. Returns a function that combines it with the defaults of an operation's bucket. */
 export function batchQuorum(query: string, replicas: number): (bucketDefaults: QuorumDefaults) => Quorum {
   const rules = queryRulesFor(replicas);
@@ -85,7 +93,7 @@ export interface ListParams {
   readonly values: boolean | 'meta';
 }
 
-/** Parses a listing's query. By default, a listing contacts one owner of each key. */
+/** Parses a listing's query. By default, a listing contacts a majority of each key's owners, or those that it can reach. */
 export function listParams(query: string, replicas: number): ListParams {
   const rules = queryRulesFor(replicas);
   const parsed = rules.list.safeParse(parseQuery(query));
@@ -94,7 +102,7 @@ export function listParams(query: string, replicas: number): ListParams {
 }
 
 function listParamsOf(query: z.output<QueryRules['list']>, replicas: number): ListParams {
-  const { prefix = '', start = '', end, delimiter = '', cursor, values, r = 'one', timeout } = query;
+  const { prefix = '', start = '', end, delimiter = '', cursor, values, r, timeout } = query;
   const quorum = quorumOf({ r, timeout }, replicas);
   const majority = quorumOf({ timeout }, replicas);
   return {

@@ -137,10 +137,10 @@ it.each([0, 1])(
       'watch',
     );
     expect((await cluster.list({ delimiter: '/', reverse })).prefixes.toSorted()).toEqual(['a/', 'b/', 'c/']);
-    expect(reported).toEqual([3]);
+    expect(reported).toEqual([3, 3]);
     // The same holds for the keys beyond the limit, but for one that shows whether more follow.
     expect((await cluster.page({ reverse: 1, limit: 2 })).keys).toEqual(['c/209', 'c/208']);
-    expect(reported).toEqual([3, 3]);
+    expect(reported).toEqual([3, 3, 3, 3]);
   },
 );
 

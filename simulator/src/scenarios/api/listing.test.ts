@@ -157,3 +157,54 @@ describe('key listings', () => {
     expect([keys.length, complete]).toEqual([20, true]);
   });
 });
+
+describe('listings over HTTP while nodes are down', () => {
+  function cluster() {
+    const story = new Story({ seed: 6, storage: 3, skew: () => ({ monoMs: 0, wallMs: 1.8e12 }) });
+    const client = new SimulatedHttp(story, 'p');
+    return {
+      world: story.world,
+      put: (path: string) => client.request(path, { method: 'PUT', body: 'v' }),
+      list: async (path: string): Promise<unknown> => await (await client.request(path)).json(),
+    };
+  }
+
+  it('a default listing has the key that a restarted node has missed', async () => {
+    const { world, put, list } = cluster();
+    world.crash('n3');
+    await put('/v1/kv/b/k');
+    world.tap({ to: 'n3', kind: 'merge' }, 'drop');
+    world.restart('n3');
+    world.run(5_000);
+    for (let i = 0; i < 9; i++)
+      expect(await list('/v1/kv/b')).toEqual({
+        bucket: 'b',
+        keys: ['k'],
+        cursor: null,
+        complete: true,
+        missing: [],
+      });
+  });
+
+  it('a default listing is degraded with one owner, and incomplete with none or with an explicit quorum', async () => {
+    const { world, put, list } = cluster();
+    await put('/v1/kv/b/k?w=all');
+    for (const node of ['n1', 'n2']) world.crash(node);
+    world.run(5_000);
+    expect(await list('/v1/kv/b')).toMatchObject({ keys: ['k'], complete: true, degraded: true });
+    expect(await list('/v1/kv/b?r=quorum')).toMatchObject({ keys: ['k'], complete: false });
+    world.tap({ kind: 'listReply' }, 'drop');
+    expect(await list('/v1/kv/b')).toMatchObject({ keys: [], complete: false });
+  });
+
+  it('an incomplete listing leaves out an atomic key whose only write was refused', async () => {
+    const { world, put, list } = cluster();
+    await put('/v1/atomic/b/stored');
+    world.run(100);
+    world.tap({ kind: 'voteReply' }, 'drop');
+    await put('/v1/atomic/b/refused?timeout=400');
+    for (const node of ['n1', 'n2']) world.crash(node);
+    world.run(5_000);
+    expect(await list('/v1/atomic/b')).toMatchObject({ keys: ['stored'], complete: false });
+  });
+});
