@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { Failure, explaining, usageFailure } from '../output/failure.ts';
 import { plural } from '../output/human.ts';
+import { sayWarning } from '../output/terminal.ts';
 import { type AtomicOption, addAtomicOption } from '../support/atomic-option.ts';
 import { argumentOrFile } from '../support/input.ts';
 import {
@@ -111,6 +112,7 @@ async function put(
     { bucket, key, value },
     options,
   );
+  if (written.warning !== undefined) sayWarning(written.warning);
   if (options.o === 'json') await printWriteResult(bucket, key, written, written.idempotencyKey);
   return EXIT.ok;
 }

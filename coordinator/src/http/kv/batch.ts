@@ -31,6 +31,7 @@ import {
 } from '../../service/limits.ts';
 import { checkedContentType, META_FIELDS_MAX, metaOfFields } from '../parse/object-headers.ts';
 import type { ObjectRequests, ObjectResult } from '../../service/object-requests.ts';
+import { TTL_WARNING } from './warnings.ts';
 import { checkBodyEncoding } from '../parse/preconditions.ts';
 import {
   NO_ROOM_FOR_RESPONSE,
@@ -242,6 +243,9 @@ class BatchRun {
 
   private async runTask(task: Task): Promise<OperationResult> {
     const { buckets, monotonicMs } = this.options;
+    const { operation } = task;
+    const takesTtl = operation.op === 'put' && operation.ttlSeconds === undefined;
+    const isTtlKnown = !takesTtl || buckets.isConfirmed || (await buckets.confirm());
     const rules = buckets.cachedRulesFor(task.key) ?? (await buckets.rulesFor(task.key));
     const leftMs = Math.floor(this.deadlineMs - monotonicMs());
     if (leftMs < TIMEOUT_MS_MIN) return new Failed(OUT_OF_TIME[task.operation.op]);
@@ -249,7 +253,7 @@ class BatchRun {
       const result = await this.start(task, this.quorumWithin(rules.quorumDefaults, leftMs), rules);
       return result.kind === 'failed'
         ? new Failed(this.filterReports(task, result.problem))
-        : this.resultOf(task, result, rules);
+        : this.resultOf(task, result, rules, isTtlKnown ? undefined : TTL_WARNING);
     } catch (error) {
       return new Failed(problemIn(error));
     }
@@ -326,6 +330,7 @@ class BatchRun {
     { operation }: Task,
     result: Exclude<ObjectResult, { kind: 'failed' }>,
     rules: BucketRules,
+    warning: string | undefined,
   ): OperationResult {
     if (result.kind === 'done') {
       const superseded = result.isSuperseded === true ? (true as const) : undefined;
@@ -341,6 +346,7 @@ class BatchRun {
         superseded,
         existed,
         reconcile,
+        warning,
       } as const;
       return result.expiry === undefined ? done : { ...done, ...expiryFields(result.expiry) };
     }

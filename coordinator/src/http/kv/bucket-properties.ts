@@ -11,7 +11,7 @@ import type * as z from 'zod';
 import { RIGHTS } from '../../auth/principal.ts';
 import type { Buckets } from '../../service/buckets/buckets.ts';
 import type { Reconcilers } from '../../service/buckets/reconcile.ts';
-import { type BucketEntry, propertiesOf } from '../../service/buckets/registry.ts';
+import { type BucketEntry, propertiesOf, withoutNulls } from '../../service/buckets/registry.ts';
 import type { HttpRequest } from '../request.ts';
 import { isoTimeOf } from '../parse/http-date.ts';
 import { jsonBody } from '../parse/json-body.ts';
@@ -60,7 +60,10 @@ export class BucketPropertiesHandler {
   async put(request: HttpRequest): Promise<Reply> {
     const bucket = bucketToChange(request);
     const properties = this.validate(await jsonBody(request, BODY_BYTES_MAX));
-    return uncachedReply(200, documentOf(await this.options.buckets.change(bucket, () => properties)));
+    return uncachedReply(
+      200,
+      documentOf(await this.options.buckets.change(bucket, { kind: 'replace', properties })),
+    );
   }
 
   /** Validates only the changes, and keeps stored properties that this release does not know. */
@@ -71,9 +74,7 @@ export class BucketPropertiesHandler {
     );
     if (!parsed.success) throw refusalOf(parsed.error.issues[0]);
     this.validate(withoutNulls(parsed.data));
-    const entry = await this.options.buckets.change(bucket, (stored) =>
-      withoutNulls({ ...stored, ...parsed.data }),
-    );
+    const entry = await this.options.buckets.change(bucket, { kind: 'patch', properties: parsed.data });
     return uncachedReply(200, documentOf(entry));
   }
 
@@ -104,10 +105,6 @@ function bucketToChange(request: HttpRequest): string {
       'Bucket properties cannot be changed conditionally. Remove If-Match and If-None-Match.',
     );
   return bucket;
-}
-
-function withoutNulls(properties: BucketEntry['properties']): BucketEntry['properties'] {
-  return Object.fromEntries(Object.entries(properties).filter(([, value]) => value !== null));
 }
 
 function documentOf(entry: BucketEntry): BucketDocument {

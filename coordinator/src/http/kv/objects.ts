@@ -39,7 +39,7 @@ import {
   VALUE_CACHING,
   valueHeaders,
 } from './value-headers.ts';
-import { metaWarning, withWarning } from './warnings.ts';
+import { metaWarning, TTL_WARNING, withWarning } from './warnings.ts';
 import { checkedIdempotency } from '../../service/write-id.ts';
 
 export interface ObjectHandlerOptions {
@@ -108,6 +108,7 @@ export class ObjectHandler {
     const { ttlSeconds, keepsTtl } = ttlOf(request);
     const prefix = encodeBodyHead(contentType, meta);
     const body = await request.body(Math.min(limits.valueBytes, rules.valueBytesMax), { prefix });
+    const isTtlKnown = ttlSeconds !== undefined || buckets.isConfirmed || (await buckets.confirm());
     // Look the bucket up again: its properties may have changed while a slow body arrived.
     const latest = buckets.cachedRulesFor(key) ?? (await buckets.rulesFor(key));
     if (latest.isLastWriteWins) clock.check();
@@ -119,7 +120,7 @@ export class ObjectHandler {
       body,
       ttlSeconds,
       keepsTtl,
-      defaultTtlSeconds: rules.ttlSeconds,
+      defaultTtlSeconds: latest.ttlSeconds,
       clientContext: head.clientContext,
       idempotency: head.idempotency,
       condition: head.condition,
@@ -132,7 +133,8 @@ export class ObjectHandler {
     const response = this.respond(request, key, result);
     if (latest.mayOverwrite && result.kind === 'done')
       response.headers['Circlet-Reconcile'] = LAST_WRITE_WINS;
-    return withWarning(metaWarning(meta), withExplanation(request, head.reports, response));
+    const warned = withWarning(metaWarning(meta), withExplanation(request, head.reports, response));
+    return isTtlKnown || result.kind === 'failed' ? warned : withWarning(TTL_WARNING, warned);
   }
 
   async delete(request: HttpRequest): Promise<HandlerResult> {

@@ -1,11 +1,14 @@
 import type { Body } from '../../core/request/body.ts';
 import type { HandlerResult } from '../problem-response.ts';
 
-/** Warns of a valid request that common proxies and clients mishandle. No warning repeats client input. */
+/** Warns of a valid request that may not have the effect that its client expects. No warning repeats client input. */
 const WARNING_HEADER = 'Circlet-Warning';
 
 /** Python's `http.client` reads at most 100 headers, and a response has others beside its metadata. */
 const PORTABLE_META_NAMES_MAX = 64;
+
+export const TTL_WARNING =
+  'bucket_ttl: the properties of the bucket could not be read, so the value may lack its default TTL';
 
 export function metaWarning(meta: Body['meta']): string | undefined {
   if (meta.length === 0) return undefined;
@@ -29,5 +32,7 @@ export function plusWarning(query: string): string | undefined {
 
 export function withWarning(warning: string | undefined, response: HandlerResult): HandlerResult {
   if (warning === undefined) return response;
-  return { ...response, headers: { ...response.headers, [WARNING_HEADER]: warning } };
+  const earlier = response.headers[WARNING_HEADER];
+  const all = earlier === undefined ? warning : `${earlier}; ${warning}`;
+  return { ...response, headers: { ...response.headers, [WARNING_HEADER]: all } };
 }

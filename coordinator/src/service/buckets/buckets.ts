@@ -10,7 +10,15 @@ import { NO_QUORUM_DEFAULTS, type QuorumDefaults } from './quorum-defaults.ts';
 import { withEntry } from './registry-room.ts';
 import { StoredRegistry, type StoredRegistryOptions } from './stored-registry.ts';
 import { MISSING_RECONCILER, type Reconcilers, type Resolution } from './reconcile.ts';
-import { EMPTY_REGISTRY, type BucketEntry, isEmpty, propertiesOf, type Registry } from './registry.ts';
+import {
+  EMPTY_REGISTRY,
+  type BucketChange,
+  type BucketEntry,
+  entryAfter,
+  isEmpty,
+  propertiesOf,
+  type Registry,
+} from './registry.ts';
 
 /** A bucket's properties in the form that request handlers use. */
 export interface BucketRules {
@@ -48,10 +56,10 @@ const STALE_MS = 4_000;
 const RETRY_MS = 250;
 /** The timeout of a refresh, which requests may be waiting for. */
 const READ_TIMEOUT_MS = 250;
+/** A put that takes its bucket's TTL waits longer, because a value that misses it stays for ever. */
+const CONFIRM_TIMEOUT_MS = TIMEOUT_MS_DEFAULT / 2;
 
 export type BucketReader = Pick<Buckets, 'readAll'>;
-
-type Change = (stored: BucketEntry['properties']) => BucketEntry['properties'];
 
 export interface BucketsOptions extends StoredRegistryOptions {
   readonly reconcilers: Reconcilers;
@@ -71,14 +79,18 @@ export class Buckets {
   private registry = EMPTY_REGISTRY;
   /** Keyed by the bucket name's bytes, as they appear in full keys. */
   private rules: ReadonlyMap<string, BucketRules> = new Map();
-  /** Start time of the newest successful read. */
-  private lastReadMs = Number.NEGATIVE_INFINITY;
+  private hasRead = false;
   /** Start time of the newest read that a majority of the owners answered. */
   private lastMajorityReadMs = Number.NEGATIVE_INFINITY;
   /** Start time of the last refresh that has ended, successfully or not. */
   private lastRefreshMs = Number.NEGATIVE_INFINITY;
   private hasFailed = false;
   private refreshing: Promise<void> | undefined;
+  private confirming: Promise<void> | undefined;
+  /** Start time of the last read for {@link confirm}. */
+  private lastConfirmMs = Number.NEGATIVE_INFINITY;
+  /** Puts have waited in vain since the last majority read, so further ones do not wait. */
+  private hasWaitedInVain = false;
   /** For each bucket with changes in progress, the one that came last. */
   private readonly lastChanges = new Map<string, Promise<BucketEntry>>();
 
@@ -103,11 +115,35 @@ export class Buckets {
     return ageMs > STALE_MS ? undefined : this.lookUp(key);
   }
 
+  /** Whether a majority has confirmed the cache so recently that it has every change that must apply by now. */
+  get isConfirmed(): boolean {
+    return this.options.monotonicMs() - this.lastMajorityReadMs <= STALE_MS;
+  }
+
+  /** Gives slow owners more time than a refresh does, and returns whether the cache is confirmed then. */
+  async confirm(): Promise<boolean> {
+    if (!this.hasRead || this.options.monotonicMs() - this.lastConfirmMs > RETRY_MS)
+      this.confirming ??= this.readPatiently();
+    if (!this.hasWaitedInVain) await this.confirming;
+    return this.isConfirmed;
+  }
+
+  private async readPatiently(): Promise<void> {
+    const { monotonicMs } = this.options;
+    this.lastConfirmMs = monotonicMs();
+    try {
+      await this.read(CONFIRM_TIMEOUT_MS, true);
+    } catch (error) {
+      this.recordFailure(error);
+      this.hasWaitedInVain ||= monotonicMs() - this.lastConfirmMs > READ_TIMEOUT_MS;
+    }
+    this.confirming = undefined;
+  }
+
   private lookUp(key: FullKey): BucketRules {
     if (this.rules.size === 0) return NO_RULES;
-    const { monotonicMs } = this.options;
     const rules = this.rules.get(latin1(key, 1, 1 + (key[0] ?? 0))) ?? NO_RULES;
-    const isOutdated = rules.mayOverwrite && monotonicMs() - this.lastMajorityReadMs > STALE_MS;
+    const isOutdated = rules.mayOverwrite && !this.isConfirmed;
     return isOutdated ? { ...rules, mayOverwrite: false } : rules;
   }
 
@@ -125,11 +161,11 @@ export class Buckets {
   }
 
   /**
-   * Replaces a bucket's properties with a function of the stored ones. The changes of one bucket take turns, so
-   * none is lost within this coordinator. Throws Refused, whose `outcome` says whether the change may still take effect.
+   * Changes a bucket's properties. The changes of one bucket take turns within this coordinator. Throws Refused,
+   * whose `outcome` says whether the change may still take effect.
    */
-  async change(bucket: string, next: Change): Promise<BucketEntry> {
-    const apply = (): Promise<BucketEntry> => this.apply(bucket, next);
+  async change(bucket: string, change: BucketChange): Promise<BucketEntry> {
+    const apply = (): Promise<BucketEntry> => this.apply(bucket, change);
     const applied = this.lastChanges.get(bucket)?.then(apply, apply) ?? apply();
     this.lastChanges.set(bucket, applied);
     try {
@@ -139,26 +175,17 @@ export class Buckets {
     }
   }
 
-  private async apply(bucket: string, next: Change): Promise<BucketEntry> {
+  private async apply(bucket: string, change: BucketChange): Promise<BucketEntry> {
     const { registry, clientContext } = await this.read(TIMEOUT_MS_DEFAULT, true).catch(nothingWritten);
     const nowMs = this.options.nowMs();
     if (nowMs === undefined) throw new Refused(CLOCK_UNKNOWN);
-    const before = registry.get(bucket);
-    const entry = {
-      bucket,
-      version: (before?.version ?? 0) + 1,
-      changedAtMs: Math.max(0, Math.floor(nowMs)),
-      properties: next(before?.properties ?? {}),
-    };
-    if (before === undefined && isEmpty(entry)) return { ...entry, version: 0, changedAtMs: 0 };
+    const before = registry.get(bucket) ?? { bucket, version: 0, changedAtMs: 0, properties: {} };
+    const entry = entryAfter(before, change, Math.max(0, Math.floor(nowMs)));
+    if (before.version === 0 && isEmpty(entry)) return before;
     const changed = withEntry(registry, entry);
     await this.stored.write(changed, clientContext, TIMEOUT_MS_DEFAULT);
     this.adopt(changed, this.options.monotonicMs(), true);
     return entry;
-  }
-
-  private get hasRead(): boolean {
-    return this.lastReadMs !== Number.NEGATIVE_INFINITY;
   }
 
   /** Never rejects: after a failure, the cached properties stay in force. */
@@ -169,16 +196,20 @@ export class Buckets {
       await this.read(READ_TIMEOUT_MS, true);
       this.hasFailed = false;
     } catch (error) {
-      const code = error instanceof Refused ? error.problem.code : 'unreadable';
-      if (!this.hasFailed)
-        this.options.log({ level: 'warn', event: 'bucket_properties_unread', fields: { code } });
-      this.hasFailed = true;
+      this.recordFailure(error);
       // A read from fewer replicas may be older than the cache, so use one only while the cache is empty.
       if (!this.hasRead) await this.read(READ_TIMEOUT_MS, false).catch(() => undefined);
     }
     // Without the time, no read was sent. The first request that can run must still wait for the properties.
     if (knowsTime) this.lastRefreshMs = beganMs;
     this.refreshing = undefined;
+  }
+
+  private recordFailure(error: unknown): void {
+    const code = error instanceof Refused ? error.problem.code : 'unreadable';
+    if (!this.hasFailed)
+      this.options.log({ level: 'warn', event: 'bucket_properties_unread', fields: { code } });
+    this.hasFailed = true;
   }
 
   private async read(timeoutMs: number, needsMajority: boolean) {
@@ -193,9 +224,13 @@ export class Buckets {
    * new.
    */
   private adopt(registry: Registry, beganMs: number, needsMajority: boolean): void {
-    if (beganMs < this.lastReadMs) return;
-    this.lastReadMs = beganMs;
-    if (needsMajority) this.lastMajorityReadMs = beganMs;
+    // A majority read also outranks a later one from fewer replicas.
+    if (needsMajority ? beganMs < this.lastMajorityReadMs : this.hasRead) return;
+    this.hasRead = true;
+    if (needsMajority) {
+      this.lastMajorityReadMs = beganMs;
+      this.hasWaitedInVain = false;
+    }
     if (registry === this.registry) return;
     this.registry = registry;
     const rules = [...registry.values()].map(

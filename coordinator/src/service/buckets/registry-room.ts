@@ -17,7 +17,8 @@ const TOMBSTONE_RETENTION_MS = 30 * 86_400_000;
  * that predates a reset, and could undo it, becomes less likely with age.
  */
 export function withEntry(registry: Registry, entry: BucketEntry): Registry {
-  const changed = new Map(registry).set(entry.bucket, entry);
+  const entries = [...new Map(registry).set(entry.bucket, entry).values()];
+  const changed = new Map(entries.map((each) => [each.bucket, withoutStamps(each)]));
   const before = registry.get(entry.bucket);
   const tombstones = [...changed.values()].filter(isEmpty).toSorted((a, b) => a.changedAtMs - b.changedAtMs);
   let bytes = encodeRegistry(changed).length;
@@ -30,7 +31,18 @@ export function withEntry(registry: Registry, entry: BucketEntry): Registry {
     bytes -= bytesOf(tombstone);
   }
   if (bytes > VALUE_BYTES_MAX) throw new Refused(TOO_MANY);
+  // Stamps matter only until concurrent changes are merged, so the newest get whatever room is left.
+  const stamped = entries.filter(({ bucket, stamps }) => stamps !== undefined && changed.has(bucket));
+  for (const each of stamped.toSorted((a, b) => b.changedAtMs - a.changedAtMs)) {
+    bytes += bytesOf(each) - bytesOf(withoutStamps(each));
+    if (bytes > VALUE_BYTES_MAX) break;
+    changed.set(each.bucket, each);
+  }
   return changed;
+}
+
+function withoutStamps({ bucket, version, changedAtMs, properties }: BucketEntry): BucketEntry {
+  return { bucket, version, changedAtMs, properties };
 }
 
 function propertiesBytes(entry: BucketEntry | undefined): number {

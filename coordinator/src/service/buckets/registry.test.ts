@@ -3,6 +3,7 @@ import {
   decodeRegistry,
   encodeRegistry,
   type BucketEntry,
+  entryAfter,
   propertiesOf,
   type Registry,
   mergeRegistries,
@@ -34,6 +35,21 @@ describe('the bucket registry', () => {
     const other = { ...entry(1, { w: 1 }), bucket: 'other' };
     expect(mergeRegistries(registryOf(winner), registryOf(loser, other))).toEqual(registryOf(winner, other));
     expect(mergeRegistries(registryOf(loser, other), registryOf(winner))).toEqual(registryOf(other, winner));
+  });
+
+  it.each([
+    ['an earlier replacement', entry(2, { pw: 1 }, 4), { pw: 1, w: 2 }],
+    ['a later replacement', entry(2, { pw: 1 }, 6), { pw: 1 }],
+    [
+      'its own copy, from which an earlier release has dropped the stamps',
+      entry(2, { r: 1, w: 2 }, 5),
+      { r: 1, w: 2 },
+    ],
+  ])('a patch merges with %s as if they had taken turns', (_, other, expected) => {
+    const patched = entryAfter(entry(1, { r: 1 }), { kind: 'patch', properties: { w: 2 } }, 5);
+    const [a, b] = [registryOf(patched), registryOf(other)];
+    for (const merged of [mergeRegistries(a, b), mergeRegistries(b, a)])
+      expect(merged.get('b')?.properties).toEqual(expected);
   });
 
   it('unknown properties from a newer version are preserved but not applied', () => {

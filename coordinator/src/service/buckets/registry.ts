@@ -3,7 +3,7 @@ import * as z from 'zod';
 
 /**
  * The properties of all buckets, stored as one value. Concurrent changes through two coordinators create
- * siblings of that value, which are merged bucket by bucket.
+ * siblings of that value, which are merged property by property.
  */
 export type Registry = ReadonlyMap<string, BucketEntry>;
 
@@ -17,9 +17,29 @@ export interface BucketEntry {
   readonly changedAtMs: number;
   /** As stored. A newer Circlet version may have written properties that this one does not know. */
   readonly properties: Readonly<Record<string, unknown>>;
+  /** Without it, every property counts as set by the entry's last change. Earlier releases ignore and drop it. */
+  readonly stamps?: Stamps | undefined;
+}
+
+/** Orders the changes of one property. */
+type Stamp = readonly [version: number, changedAtMs: number];
+
+interface Stamps {
+  /** The last change that replaced all properties. */
+  readonly replaced: Stamp;
+  /** The properties that patches have set or removed since then. */
+  readonly patched: Readonly<Record<string, Stamp>>;
+}
+
+/** A patch leaves alone the properties that it does not name, and removes those that it sets to null. */
+export interface BucketChange {
+  readonly kind: 'replace' | 'patch';
+  readonly properties: BucketEntry['properties'];
 }
 
 const FORMAT = 1;
+
+const stampSchema = z.tuple([z.int(), z.number()]);
 
 const registrySchema = z.object({
   format: z.literal(FORMAT),
@@ -29,6 +49,7 @@ const registrySchema = z.object({
       version: z.int().min(1),
       changedAtMs: z.number().min(0),
       properties: z.record(z.string(), z.unknown()),
+      stamps: z.object({ replaced: stampSchema, patched: z.record(z.string(), stampSchema) }).optional(),
     }),
   ),
 });
@@ -49,16 +70,72 @@ export function encodeRegistry(registry: Registry): Uint8Array {
 }
 
 /**
- * Merges two registries, keeping the later entry of each bucket. Ties are broken the same way on every
+ * Merges two registries, keeping the later change of each property. Ties are broken the same way on every
  * coordinator.
  */
 export function mergeRegistries(a: Registry, b: Registry): Registry {
   const merged = new Map(a);
   for (const [bucket, entry] of b) {
     const other = merged.get(bucket);
-    if (other === undefined || isLater(entry, other)) merged.set(bucket, entry);
+    merged.set(bucket, other === undefined ? entry : mergeEntries(entry, other));
   }
   return merged;
+}
+
+function mergeEntries(a: BucketEntry, b: BucketEntry): BucketEntry {
+  const [later, earlier] = isLater(a, b) ? [a, b] : [b, a];
+  if (later.stamps === undefined) return later;
+  const [ofLater, ofEarlier] = [later.stamps, stampsOf(earlier)];
+  const replaced = isAfter(ofEarlier.replaced, ofLater.replaced) ? ofEarlier.replaced : ofLater.replaced;
+  const properties: Record<string, unknown> = {};
+  const patched: Record<string, Stamp> = {};
+  const names = Object.keys({
+    ...later.properties,
+    ...earlier.properties,
+    ...ofLater.patched,
+    ...ofEarlier.patched,
+  });
+  for (const name of names) {
+    const winner = isAfter(stampOf(earlier, name), stampOf(later, name)) ? earlier : later;
+    if (name in winner.properties) properties[name] = winner.properties[name];
+    if (isAfter(stampOf(winner, name), replaced)) patched[name] = stampOf(winner, name);
+  }
+  return { ...later, properties, stamps: { replaced, patched } };
+}
+
+/** Returns the entry that a change makes of `before`. */
+export function entryAfter(
+  before: BucketEntry,
+  { kind, properties }: BucketChange,
+  changedAtMs: number,
+): BucketEntry {
+  const entry = { bucket: before.bucket, version: before.version + 1, changedAtMs, properties };
+  if (kind === 'replace') return entry;
+  const stamps = stampsOf(before);
+  const patched = { ...stamps.patched };
+  for (const name of Object.keys(properties)) patched[name] = [entry.version, changedAtMs];
+  return {
+    ...entry,
+    properties: withoutNulls({ ...before.properties, ...properties }),
+    stamps: { ...stamps, patched },
+  };
+}
+
+export function withoutNulls(properties: BucketEntry['properties']): BucketEntry['properties'] {
+  return Object.fromEntries(Object.entries(properties).filter(([, value]) => value !== null));
+}
+
+function stampsOf({ stamps, version, changedAtMs }: BucketEntry): Stamps {
+  return stamps ?? { replaced: [version, changedAtMs], patched: {} };
+}
+
+function stampOf(entry: BucketEntry, name: string): Stamp {
+  const { patched, replaced } = stampsOf(entry);
+  return patched[name] ?? replaced;
+}
+
+function isAfter(a: Stamp, b: Stamp): boolean {
+  return (a[0] - b[0] || a[1] - b[1]) > 0;
 }
 
 function isLater(a: BucketEntry, b: BucketEntry): boolean {

@@ -303,3 +303,55 @@ it('the ETag of a put over an expired value matches the key, before and after a 
   }
   expect((await put(p, 'next', { 'if-match': etag })).status).toBe(204);
 });
+
+// @rule 23
+it('simultaneous patches of different properties through two coordinators both hold', async () => {
+  const { p, q, applyProperties } = cluster(13);
+  await applyProperties({ r: 1, w: 1 });
+  const patch = async (app: SimulatedHttp, changes: object): Promise<unknown> =>
+    await (
+      await app.request('/v1/buckets/b', {
+        method: 'PATCH',
+        headers: JSON_BODY,
+        body: JSON.stringify(changes),
+      })
+    ).json();
+  const both = await Promise.all([patch(p, { ttlSeconds: 60 }), patch(q, { r: null, sloppy: false })]);
+  expect(both).toMatchObject([{ version: 2 }, { version: 2 }]);
+  expect(await patch(p, { pw: 1 })).toHaveProperty('properties', {
+    w: 1,
+    ttlSeconds: 60,
+    sloppy: false,
+    pw: 1,
+  });
+});
+
+// @rule 23
+describe('a put through a coordinator that has not read the bucket properties', () => {
+  it('a put waits for slow owners of the properties, and gets the TTL of its bucket', async () => {
+    const { world, p, q, applyProperties, put } = cluster(14);
+    await applyProperties({ ttlSeconds: 60 });
+    const replies = world.tap({ to: 'q', kind: 'readReply' }, 'hold');
+    const slowUntilMs = world.nowMs + 900;
+    const written = put(q, 'v');
+    while (world.nowMs < slowUntilMs) await p.request('/v1/kv/b/other');
+    replies.release();
+    expect((await written).headers.get('circlet-warning')).toBeNull();
+    expect((await p.request(PATH)).headers.get('circlet-ttl')).toBe('60');
+  });
+
+  it('puts that may lack the TTL of their bucket have a warning, and only the first one waits', async () => {
+    const { world, q, applyProperties, put } = cluster(15);
+    await applyProperties({ ttlSeconds: 60 });
+    world.tap({ to: 'q', kind: 'readReply' }, 'drop');
+    expect((await put(q, 'v')).headers.get('circlet-warning')).toMatch(/^bucket_ttl/);
+    const beganMs = world.nowMs;
+    const body = JSON.stringify({ operations: [{ op: 'put', bucket: 'b', key: 'k', valueBase64: '' }] });
+    const batch = await q.request('/v1/batch', { method: 'POST', headers: JSON_BODY, body });
+    expect(await batch.json()).toMatchObject({
+      results: [{ status: 204, warning: expect.stringMatching(/^bucket_ttl/) }],
+    });
+    expect(world.nowMs - beganMs).toBeLessThan(2_500);
+    expect((await put(q, 'v', { 'circlet-ttl': '5' })).headers.get('circlet-warning')).toBeNull();
+  });
+});
