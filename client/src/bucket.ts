@@ -123,7 +123,8 @@ export class BucketHandle<T> implements Bucket<T> {
       result = changed;
       return await this.#successorOf(read, key, changed, options);
     };
-    await this.#enqueueWrite([key], options, () => this.#replace(key, options, contentFor));
+    const readMethod = this.#options.merge === undefined ? 'read' : 'readForMerge';
+    await this.#enqueueWrite([key], options, () => this.#replace(key, options, contentFor, readMethod));
     return result;
   }
 
@@ -248,7 +249,7 @@ export class BucketHandle<T> implements Bucket<T> {
     key: string,
     options: CallOptions,
     contentFor: (read: ReadResult) => Content | Promise<Content | typeof UNCHANGED>,
-    readMethod: 'read' | 'readForSet' = 'read',
+    readMethod: 'read' | 'readForSet' | 'readForMerge' = 'read',
   ): Promise<void> {
     const { session } = this.#client;
     for (let round = 1; ; round++) {
@@ -307,7 +308,7 @@ export class BucketHandle<T> implements Bucket<T> {
       const readMethod = content === undefined ? 'read' : 'readForSet';
       const needsOwnRead =
         read instanceof CircletError
-          ? readMethod === 'readForSet' && session.mayDegradeToOne(read, options)
+          ? readMethod === 'readForSet' && session.maySetDespite(read, options)
           : read.omitted > 0;
       try {
         if (needsOwnRead) {

@@ -368,7 +368,7 @@ describe('when replicas are down', () => {
     expect(proxy.calls()[1]?.[1]).toMatchObject({ operations: [{ key: 'written' }] });
   });
 
-  it('set and setMany write new keys while two of their three owners are down, but update and delete do not guess', async () => {
+  it('set and setMany write new keys while two of their three owners are down, but delete and an update without a merge do not guess', async () => {
     const client = connect({ url: ofFive.url, retry: QUICK_RETRY });
     const down = ['storage-0', 'storage-1'];
     const keys: string[] = [];
@@ -389,6 +389,31 @@ describe('when replicas are down', () => {
       () => numbers.set(untouched, 1, { r: 2 }),
     ])
       expect((await failureOf(refused())).code).toBe('quorum_unavailable');
+  });
+
+  it.each([2, 3])(
+    'update with a merge writes a new key while %i of its three owners are down',
+    async (count) => {
+      const client = connect({ url: ofFive.url, retry: { attempts: 2, ...QUICK_RETRY } });
+      const carts = client.bucket<string[]>(newBucket(), { merge: (lists) => lists.flat() });
+      const owners = (await client.raw.locate(carts.name, 'k')).preferenceList.slice(0, count);
+      await Promise.all(owners.map(({ node }) => ofFive.stopReplica(node)));
+      expect((await failureOf(carts.update('k', () => [], { r: 2 }))).code).toBe('quorum_unavailable');
+      for (const item of ['bike', 'kite']) await carts.update('k', (list = []) => [...list, item]);
+      expect((await carts.get('k'))?.toSorted()).toEqual(['bike', 'kite']);
+    },
+  );
+
+  it('set and setMany replace a value although no replica has the last write of their client, as after a restore', async () => {
+    const numbers = connect({ url: cluster.url, r: 1, w: 1, retry: false }).bucket<number>(newBucket());
+    for (const key of 'ab') await numbers.set(key, 1, { w: 'all' });
+    await cluster.stopReplica('storage-0');
+    for (const key of 'ab') await numbers.set(key, 2);
+    await Promise.all([cluster.stopReplica('storage-1'), cluster.stopReplica('storage-2')]);
+    await cluster.startReplica('storage-0');
+    await numbers.set('a', 3);
+    await numbers.setMany([['b', 3]]);
+    expect([await numbers.get('a'), await numbers.get('b')]).toEqual([3, 3]);
   });
 
   it('a client does not read a value older than its own write from a replica that missed it', async () => {
@@ -431,6 +456,10 @@ describe('when replicas are down', () => {
     expect([...many.errors.values()]).toMatchObject([refused, refused]);
     expect((await failureOf(numbers.keys().next())).code).toBe('incomplete_listing');
     expect(await all(numbers.keys({ r: 1 }))).toEqual(['k']);
+    expect(await connect({ url: cluster.url }).raw.keyPage('numbers')).toMatchObject({
+      keys: ['k'],
+      degraded: true,
+    });
     await numbers.set('new', 4, { r: 1, w: 1 });
     expect(await numbers.get('new')).toBe(4);
   });

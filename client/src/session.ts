@@ -45,27 +45,62 @@ export class Session {
 
   /**
    * Reads before a `set`. It degrades to one owner's reply, so that new keys can be written while the other
-   * owners are down.
+   * owners are down. Writing over an old state is safe: a value that the read has missed becomes a sibling.
    */
   async readForSet(bucket: string, key: string, options: CallOptions): Promise<ReadResult> {
-    const isFinal = (error: unknown): boolean => this.mayDegradeToOne(error, options);
+    const isFinal = (error: unknown): boolean => this.#mayDegradeToOne(error, options);
     try {
-      return await this.read(bucket, key, { ...options, isFinal });
+      return await this.#readEvenIfStale(bucket, key, { ...options, isFinal });
     } catch (error) {
       if (!isFinal(error)) throw error;
-      return await this.read(bucket, key, { ...options, r: 1 });
+      return await this.#readEvenIfStale(bucket, key, { ...options, r: 1 });
     }
   }
 
-  /**
-   * Returns whether a read failed because some owners replied, but too few for a 404. Writing over what one
-   * owner holds is safe: a value that only the others hold becomes a sibling. A read quorum that the caller
-   * set explicitly never degrades.
-   */
-  mayDegradeToOne(error: unknown, options: CallOptions): boolean {
-    if (!(error instanceof CircletError) || error.code !== 'quorum_unavailable') return false;
+  /** Reads before an `update` with a `merge`. If no owner replies, the key counts as missing, and a later read merges. */
+  async readForMerge(bucket: string, key: string, options: CallOptions): Promise<ReadResult> {
+    // An `lww` bucket would not merge a value that the read has missed, but lose it.
+    if (this.wasLastWriteWins(bucket)) return await this.read(bucket, key, options);
+    try {
+      return await this.readForSet(bucket, key, options);
+    } catch (error) {
+      if (!this.#lacksDefaultQuorum(error, options)) throw error;
+      return { siblings: [], omitted: 0, context: undefined, etag: undefined, traceId: error.traceId };
+    }
+  }
+
+  /** Returns whether `readForSet` may succeed where a plain read has failed with this error. */
+  maySetDespite(error: CircletError, options: CallOptions): boolean {
+    return isStale(error) || this.#mayDegradeToOne(error, options);
+  }
+
+  /** After one retry, it does without this client's last write, which a restore of the cluster may have undone. */
+  async #readEvenIfStale(
+    bucket: string,
+    key: string,
+    options: CallOptions & SendOptions,
+  ): Promise<ReadResult> {
+    let staleReads = 0;
+    const isFinal = (error: CircletError): boolean =>
+      isStale(error) ? ++staleReads > 1 : options.isFinal?.(error) === true;
+    try {
+      return await this.read(bucket, key, { ...options, isFinal });
+    } catch (error) {
+      if (!isStale(error)) throw error;
+      return await this.read(bucket, key, options);
+    }
+  }
+
+  /** Returns whether a read failed because some owners replied, but too few for a 404. */
+  #mayDegradeToOne(error: unknown, options: CallOptions): boolean {
+    return this.#lacksDefaultQuorum(error, options) && (error.problem?.got ?? 0) > 0;
+  }
+
+  /** A read quorum that the caller set explicitly never degrades. */
+  #lacksDefaultQuorum(error: unknown, options: CallOptions): error is CircletError {
+    if (!(error instanceof CircletError) || error.problem?.got === undefined) return false;
     const { r, pr, sloppy } = withDefaults(this.#defaults, options);
-    return r === undefined && pr === undefined && sloppy !== false && (error.problem?.got ?? 0) > 0;
+    return r === undefined && pr === undefined && sloppy !== false;
   }
 
   async readMany(
@@ -153,4 +188,8 @@ export class Session {
     if (code === 'invalid_context' || code === 'stale_replicas') this.#written.delete(keyPath(bucket, key));
     return code === 'invalid_context';
   }
+}
+
+function isStale(error: unknown): boolean {
+  return error instanceof CircletError && error.code === 'stale_replicas';
 }

@@ -36,7 +36,8 @@ func main() {
 		ValueBase64 []byte
 	}
 	var read struct{ Siblings []sibling }
-	res, data := call("GET", "", nil, 200, 300, 404)
+	res, data := call("GET", "", nil, 200, 300, 404, 503, 504)
+	// After a 503 or 504, start from an empty list. The PUT then adds a sibling, which a later GET merges.
 	switch res.StatusCode {
 	case 200:
 		read.Siblings = []sibling{{ValueBase64: data}}

@@ -11,7 +11,8 @@ def call(method, headers, body=None, expect=(204,)):
         raise RuntimeError(data.decode())
     return response, data
 
-response, data = call("GET", {"Accept": "application/json"}, expect=(200, 300, 404))
+response, data = call("GET", {"Accept": "application/json"}, expect=(200, 300, 404, 503, 504))
+# After a 503 or 504, start from an empty list. The PUT then adds a sibling, which a later GET merges.
 values = [data] if response.status == 200 else []
 if response.status == 300:
     values = [base64.b64decode(s["valueBase64"]) for s in json.loads(data)["siblings"] if not s["deleted"]]
