@@ -1,4 +1,5 @@
 import { BACKUP_MUTANTS } from './backup-mutants.ts';
+import { DEFAULT_MUTANTS } from './default-mutants.ts';
 import { EXPIRY_MUTANTS } from './expiry-mutants.ts';
 import type { Mutant } from './mutant.ts';
 
@@ -1272,7 +1273,7 @@ export const MUTANTS: readonly Mutant[] = [
     to: "(name) => !this.targets.some((t) => t.node === name && (!t.isHint || t.status === 'failed')) && env.node(name).isWritable(env.nowMs),",
     and: {
       file: WRITE,
-      from: 'const target = this.placement.targetOf(node);\n    if (target === undefined || !target.unacked.includes(requestId)) return;\n    target.unacked = target.unacked.filter((id) => id !== requestId);\n    if (target.unacked.length > 0) return;\n    this.markAcked(node);',
+      from: 'const target = this.placement.targetOf(node);\n    if (target === undefined || !target.unacked.includes(requestId)) return;\n    target.unacked = target.unacked.filter((id) => id !== requestId);\n    if (target.unacked.length > 0) return;',
       to: "const target = this.placement.targets.find((t) => t.node === node && t.unacked.includes(requestId));\n    if (target === undefined) return;\n    target.unacked = target.unacked.filter((id) => id !== requestId);\n    if (target.unacked.length > 0) return;\n    target.status = 'acked';",
     },
   },
@@ -1418,7 +1419,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: BUCKETS,
     from: 'const REFRESH_MS = 2_000;',
     to: 'const REFRESH_MS = 60_000;',
-    and: { file: BUCKETS, from: 'monotonicMs() - this.lastMajorityReadMs > STALE_MS', to: 'false' },
+    and: { file: BUCKETS, from: '!this.isConfirmed', to: 'false' },
   },
   // ---- atomic keys ----
   {
@@ -1711,5 +1712,6 @@ export const MUTANTS: readonly Mutant[] = [
     killedBy: { file: OLDER_DISKS, title: 'a watcher drops a write that only the rolled-back disk had' },
   },
   ...BACKUP_MUTANTS,
+  ...DEFAULT_MUTANTS,
   ...EXPIRY_MUTANTS,
 ];
