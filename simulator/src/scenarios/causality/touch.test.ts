@@ -1,5 +1,6 @@
+import { Coordinator } from '@circlet/coordinator/core/coordinator.ts';
 import { emptyContext } from '@circlet/shared/causality/context.ts';
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Story } from '../story.ts';
 
 /** Returns a key with the value X for 60 s, in a cluster that is split into A, D and p against B, C, E and q. */
@@ -122,14 +123,16 @@ it('a node that was rolled back to a release without touches does not count towa
   story.written(story.put('p', 'X', { w: 3, ttlSeconds: 600 }));
   // No node has counted its keys, and the older ones do not respond to the question about their release.
   const older = new Set<string>();
-  const coordinator = world.coordinator('p');
-  const handle = coordinator.handle.bind(coordinator);
-  vi.spyOn(coordinator, 'handle').mockImplementation((event, now) => {
-    if (event.kind !== 'message') return handle(event, now);
+  // oxlint-disable-next-line typescript/unbound-method -- the spy passes `this`
+  const { handle } = Coordinator.prototype;
+  const spy = vi.spyOn(Coordinator.prototype, 'handle');
+  onTestFinished(() => spy.mockRestore());
+  spy.mockImplementation(function (this: Coordinator, event, now) {
+    if (event.kind !== 'message') return handle.call(this, event, now);
     const { kind } = event.message;
     return kind === 'liveKeys' || (kind === 'releaseResponse' && older.has(event.from.name))
       ? []
-      : handle(event, now);
+      : handle.call(this, event, now);
   });
   world.restart(story.C);
   world.run(10_000);
