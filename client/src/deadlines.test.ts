@@ -290,6 +290,8 @@ describe('locks', () => {
     expect((await timed(keys.withLock('k', () => 'done', { ttlSeconds: 3_600 }))).ms).toBe(10_001);
     const caller = new AbortController();
     expect((await timed(keys.withLock('k', () => caller.abort(), { signal: caller.signal }))).ms).toBe(1_001);
+    // The attempts in the background end with the lease.
+    await vi.advanceTimersByTimeAsync(3_600_000);
     expect(vi.getTimerCount()).toBe(0);
   });
 

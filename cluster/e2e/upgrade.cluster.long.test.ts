@@ -1,34 +1,15 @@
-import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { RELEASES } from '@circlet/shared/testing/releases.ts';
 import { expect, it, onTestFinished } from 'vitest';
 import { clientAt } from '../testing/client.ts';
+import { hasHistory, previousReleaseIn } from '../testing/earlier-release.ts';
 import { Load } from '../testing/load.ts';
 import { startLocalCluster } from '../testing/local-cluster.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
-
-function hasHistory(commit: string): boolean {
-  const has = spawnSync('git', ['cat-file', '-e', commit], { cwd: ROOT }).status === 0;
-  if (!has)
-    process.stderr.write(`SKIPPED: the upgrade of real pods, as this checkout lacks commit ${commit}\n`);
-  return has;
-}
-
-/** Unpacks an earlier release. It uses its own workspaces and this checkout's third-party packages. */
-function previousReleaseIn(folder: string, commit: string): string {
-  const root = join(folder, 'previous');
-  mkdirSync(join(root, 'node_modules/@circlet'), { recursive: true });
-  execFileSync('git', ['archive', '--output', `${root}.tar`, commit], { cwd: ROOT });
-  execFileSync('tar', ['-xf', `${root}.tar`, '-C', root]);
-  symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
-  for (const workspace of readdirSync(join(ROOT, 'node_modules/@circlet')))
-    symlinkSync(join(root, workspace), join(root, 'node_modules/@circlet', workspace));
-  return root;
-}
 
 it.for(RELEASES)(
   'a cluster of release $commit is upgraded pod by pod, and partly rolled back, while clients read and write',

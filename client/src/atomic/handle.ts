@@ -5,7 +5,7 @@ import { CircletError, invalidParameter, withOutcome } from '../errors.ts';
 import { listEntries, listKeys } from '../list-keys.ts';
 import { distinct, encodedEntries } from '../many.ts';
 import { checkName, keyPath } from '../names.ts';
-import { beforeWrite, patchBody } from '../raw.ts';
+import { type InnerRawClient, beforeWrite, patchBody } from '../raw.ts';
 import { abortable } from '../transport/abort.ts';
 import { pause, type RetryPolicy } from '../transport/retry.ts';
 import type {
@@ -42,6 +42,7 @@ import type {
 
 /** What all atomic buckets of a client share. */
 export interface AtomicParts extends LockParts {
+  readonly raw: InnerRawClient;
   readonly retry: RetryPolicy;
 }
 

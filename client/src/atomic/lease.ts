@@ -1,10 +1,13 @@
 import { fromUtf8, toUtf8 } from '../bytes.ts';
-import { CircletError } from '../errors.ts';
+import { asCircletError, CircletError } from '../errors.ts';
+import { isFinalRefusal, isTransient } from '../final-refusal.ts';
 import { onAbort } from '../transport/abort.ts';
 import type { SendOptions } from '../transport/call.ts';
 import { within } from '../transport/deadline.ts';
+import { pause } from '../transport/retry.ts';
 import type { RequestOptions } from '../types.ts';
 import type { AtomicKey } from './atomic-key.ts';
+import { backoffMs } from './backoff.ts';
 import type { Lock, Version } from './types.ts';
 
 /** A write that made a contender the owner of a lock. */
@@ -33,6 +36,16 @@ const GRACE_MS = 1_000;
 /** A long lease is no reason to keep the caller waiting. */
 const RELEASE_MS_MAX = 10_000;
 
+/** The error `lock_lost`, with its reason as a clause for callers that word their own message. */
+export class LockLost extends CircletError {
+  readonly why: string;
+
+  constructor(bucket: string, why: string, cause: unknown) {
+    super(`A lock in bucket ${JSON.stringify(bucket)} is lost: ${why}.`, { code: 'lock_lost', cause });
+    this.why = why;
+  }
+}
+
 /** A lock that is held. Every write names an ETag of the owner's own value, so none can touch another's lock. */
 export class Lease implements Lock {
   readonly token: bigint;
@@ -52,6 +65,9 @@ export class Lease implements Lock {
   #renewal: Promise<void> | undefined;
   #renewalError: unknown;
   #release: Promise<boolean> | undefined;
+  /** An attempt to release has failed, and may have been applied. */
+  #mayBeReleased = false;
+  #failedReleases = 0;
 
   private constructor(target: AtomicKey, claim: Claim, options: LeaseOptions) {
     this.token = claim.revision;
@@ -94,7 +110,7 @@ export class Lease implements Lock {
     // The lease ends by itself. An error here would hide the result, and invite the caller to repeat the work.
     const wasHeld = await this.#releaseOnce(signal).catch(() => true);
     const reason = this.signal.reason as CircletError;
-    const isLost = reason.code === 'lock_lost';
+    const isLost = reason instanceof LockLost;
     if (outcome.status === 'fulfilled') {
       if (isLost || !wasHeld) throw isLost ? reason : this.#lost(TAKEN);
       return outcome.value;
@@ -102,9 +118,7 @@ export class Lease implements Lock {
     if (!isLost) throw outcome.reason;
     // Work that obeys its signal fails with an error that does not say why.
     const isConsequence = outcome.reason === reason || outcome.reason?.cause === reason;
-    throw isConsequence
-      ? reason
-      : new CircletError(reason.message, { code: 'lock_lost', cause: outcome.reason });
+    throw isConsequence ? reason : this.#lost(reason.why, outcome.reason);
   }
 
   /** Ends the block of an `await using` as `withLock` ends, unless the owner has released the lock itself. */
@@ -118,6 +132,10 @@ export class Lease implements Lock {
       this.#end(new CircletError('The lock was released.', { code: 'lock_released' }));
     return (this.#release ??= this.#giveUp(signal).catch((error: unknown) => {
       this.#release = undefined;
+      // The caller goes on, but the waiters should not have to sit out a long lease.
+      const delayMs = GRACE_MS * 2 ** this.#failedReleases++;
+      if (!isFinalRefusal(error) && this.#leftMs() > delayMs)
+        setTimeout(() => void this.release().catch(asCircletError), delayMs).unref?.();
       throw error;
     }));
   }
@@ -130,12 +148,24 @@ export class Lease implements Lock {
     const unsubscribe = onAbort(ofCaller, () => (timer = setTimeout(() => late.abort(), GRACE_MS)));
     const request = { ...this.#request, deadlineMs: this.#options.deadlineMs, signal: late.signal };
     try {
-      return await within(limitMs, 'time for a release', request, (bounded) =>
-        this.#whileOwn((etag) => this.#options.end(etag, bounded), bounded),
-      );
+      return await within(limitMs, 'time for a release', request, (bounded) => this.#endOwnership(bounded));
     } finally {
       clearTimeout(timer);
       unsubscribe();
+    }
+  }
+
+  async #endOwnership(request: SendOptions): Promise<boolean> {
+    for (let attempt = 1; ; attempt++) {
+      const result = await this.#whileOwn((etag) => this.#options.end(etag, request), request).catch(
+        asCircletError,
+      );
+      if (typeof result === 'boolean')
+        return result || (this.#mayBeReleased && !(this.#signal.reason instanceof LockLost));
+      if (!isTransient(result) && result.code !== 'precondition_failed') throw result;
+      this.#mayBeReleased = true;
+      await pause(backoffMs(attempt), request.signal).catch(asCircletError);
+      if (request.signal?.aborted || result.code === 'deadline_exceeded') throw result;
     }
   }
 
@@ -183,7 +213,7 @@ export class Lease implements Lock {
 
   #schedule(): void {
     clearTimeout(this.#expiryTimer);
-    this.#expiryTimer = setTimeout(() => this.#expire(), this.#leftMs());
+    this.#expiryTimer = setTimeout(() => this.#expire(), Math.max(0, this.#leftMs()));
     // A lock that is not renewed does not keep the process alive. Browsers have no `unref`.
     if (!this.#options.renew) this.#expiryTimer.unref?.();
     this.#renewIn(this.#ttlMs * RENEW_AT - this.#ageMs());
@@ -218,8 +248,7 @@ export class Lease implements Lock {
   }
 
   #lost(why: string, cause?: unknown): CircletError {
-    const message = `A lock in bucket ${JSON.stringify(this.#target.bucket)} is lost: ${why}.`;
-    return new CircletError(message, { code: 'lock_lost', cause });
+    return new LockLost(this.#target.bucket, why, cause);
   }
 }
 

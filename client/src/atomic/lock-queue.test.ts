@@ -75,7 +75,14 @@ it('waiters get the lock in order of arrival, and neither poll nor write for the
   await first.release();
   await Promise.all(done);
   expect(order).toEqual(range(5));
-  const expected = ['PUT k', expect.stringContaining('/v1/watch/'), 'PATCH queue', 'GET queue', 'PUT k'];
+  const expected = [
+    'PUT k',
+    expect.stringContaining('/v1/watch/'),
+    'PATCH queue',
+    'PUT k',
+    'GET queue',
+    'PUT k',
+  ];
   for (const { sent } of workers.slice(0, 4)) expect(sent).toEqual(expected);
 });
 
@@ -89,6 +96,45 @@ it("one client's waiters share a stream, and get the lock in the order of their 
   await first.release();
   await Promise.all(done);
   expect([order, sent.filter((each) => each.includes('/v1/watch/')).length]).toEqual([range(20), 1]);
+});
+
+it("one client's waiters take and renew their places together", async () => {
+  const { admin, worker, untilPlaces } = setUp();
+  const first = await admin.lock('k');
+  const { locks, sent } = worker();
+  const done = range(20).map(() => locks.withLock('k', () => undefined, { ttlSeconds: 2 }));
+  await untilPlaces(20);
+  const ends = async () => Object.values((await admin.get(QUEUE)) ?? {}) as number[];
+  const latestMs = Math.max(...(await ends()));
+  sent.length = 0;
+  await expect.poll(async () => Math.min(...(await ends()))).toBeGreaterThan(latestMs);
+  expect(sent.filter((each) => each === 'PATCH queue').length).toBeLessThan(10);
+  await first.release();
+  await Promise.all(done);
+});
+
+it('a handover lasts three seconds, and the waiter extends it to its lease before it works', async () => {
+  const { admin, worker, untilPlaces } = setUp();
+  const first = await admin.lock('k');
+  const ttl = async () => (await admin.getEntry('k'))?.ttlSeconds;
+  let beforeLastPut: number | undefined;
+  const { locks } = worker(async (method) => {
+    if (method === 'PUT') beforeLastPut = await ttl();
+  });
+  const waiting = locks.lock('k', { ttlSeconds: 600 });
+  await untilPlaces(1);
+  await first.release();
+  await using _ = await waiting;
+  expect(beforeLastPut).toBeLessThanOrEqual(3);
+  expect(await ttl()).toBeGreaterThan(500);
+});
+
+it('a waiter that would rely on a handover for its whole lease is left to take the free key', async () => {
+  const { admin } = setUp();
+  const first = await admin.lock('k');
+  await admin.set(QUEUE, { [`${'a'.repeat(16)}00258`]: Date.now() + 600_000 });
+  await first.release();
+  expect([await admin.get('k'), await admin.get(QUEUE)]).toEqual([undefined, {}]);
 });
 
 it('of several dead waiters only one is handed the lock', async () => {
@@ -192,7 +238,7 @@ it('a client that knows only the key excludes waiters and is excluded, and its r
   await Promise.all(done);
   const value = { holder: expect.stringMatching(/^[0-9a-f]{32}$/) };
   expect(seen).toEqual(range(3).map((at) => [at, undefined, value]));
-  expect(workers[1]?.sent.filter(isWrite)).toEqual(['PUT k', 'PATCH queue', 'PUT k']);
+  expect(workers[1]?.sent.filter(isWrite)).toEqual(['PUT k', 'PATCH queue', 'PUT k', 'PUT k']);
 });
 
 it.each<[string, string, Intercept]>([

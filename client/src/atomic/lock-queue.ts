@@ -1,14 +1,13 @@
 import { fromUtf8, parseJson } from '../bytes.ts';
 import { asCircletError, CircletError } from '../errors.ts';
 import { brokenRule, LOCK_QUEUE_PREFIX } from '../names.ts';
-import type { InnerRawClient } from '../raw.ts';
 import { isObject } from '../shape.ts';
 import type { SendOptions } from '../transport/call.ts';
 import { within, withDeadline } from '../transport/deadline.ts';
 import type { Expiry, PatchOperation } from '../types.ts';
-import { AtomicKey } from './atomic-key.ts';
+import { AtomicKey, type AtomicOperations } from './atomic-key.ts';
 import type { Lanes } from './lanes.ts';
-import { isId, ttlSecondsOf } from './lock-value.ts';
+import { isId } from './lock-value.ts';
 
 export interface Place {
   readonly id: string;
@@ -26,8 +25,10 @@ export interface Line {
 
 /** A lock must not wait for long for a queue whose owners are down. */
 const REQUEST_MS = 2_000;
-/** A PATCH has at most 64 operations. */
-const REMOVALS_MAX = 63;
+/** The limit of a PATCH. */
+const OPERATIONS_MAX = 64;
+/** This leaves room for removals. */
+export const PLACES_PER_WRITE = 48;
 /** A smaller correction of the clock does not endanger a place. */
 const SKEW_STEP_MS = 300;
 
@@ -39,28 +40,34 @@ const SKEW_STEP_MS = 300;
  * removes them. The queue only decides whose turn it is, so a request that fails here never fails a lock.
  */
 export class LockQueue {
-  readonly #raw: InnerRawClient;
+  readonly #raw: AtomicOperations;
   readonly #lanes: Lanes;
   /** Undefined if the lock's key leaves no room for the prefix. */
   readonly #key: AtomicKey | undefined;
   /** How far the cluster's clock is ahead of this machine's. */
   #skewMs = 0;
 
-  constructor(raw: InnerRawClient, lanes: Lanes, lock: AtomicKey) {
+  constructor(raw: AtomicOperations, lanes: Lanes, lock: AtomicKey) {
     const name = LOCK_QUEUE_PREFIX + lock.key;
     this.#raw = raw;
     this.#lanes = lanes;
     this.#key = brokenRule('key', name) ? undefined : new AtomicKey(raw, lock.bucket, name);
   }
 
-  /** Takes or renews a place for one lease, and removes the served ones. Returns whether it did. */
-  async keep(id: string, served: readonly string[], request: SendOptions): Promise<boolean> {
-    const leaseSeconds = ttlSecondsOf(id);
+  /** Takes or renews places, given as seconds by id, and removes the served ones. Returns whether it did. */
+  async keep(
+    places: ReadonlyMap<string, number>,
+    served: readonly string[],
+    request: SendOptions,
+  ): Promise<boolean> {
+    const longestSeconds = Math.max(...places.values());
     const isKept = await this.#send(request, async (key, bounded) => {
-      const options = { ...bounded, ttlSeconds: 2 * leaseSeconds, keepTtl: true };
+      const options = { ...bounded, ttlSeconds: 2 * longestSeconds, keepTtl: true };
       const set = async (): Promise<number> => {
-        const value = Date.now() + this.#skewMs + leaseSeconds * 1_000;
-        const operations = [...removals(served), { op: 'set', path: [id], value } as const];
+        const nowMs = Date.now() + this.#skewMs;
+        const operations = removals(served, OPERATIONS_MAX - places.size);
+        for (const [id, seconds] of places)
+          operations.push({ op: 'set', path: [id], value: nowMs + seconds * 1_000 });
         const expiry = await this.#patch(key, operations, options);
         this.#setClock(expiry);
         return expiry.ttlSeconds ?? 0;
@@ -68,7 +75,7 @@ export class LockQueue {
       const assumedMs = this.#skewMs;
       const leftSeconds = await set();
       if (Math.abs(this.#skewMs - assumedMs) > SKEW_STEP_MS) await set();
-      if (leftSeconds <= leaseSeconds) await this.#raw.touch(key.bucket, key.key, options);
+      if (leftSeconds <= longestSeconds) await this.#raw.touch(key.bucket, key.key, options);
       return true;
     });
     return isKept === true;
@@ -100,8 +107,11 @@ export class LockQueue {
   /** Removes the passed places, or the whole queue if nobody waits. Returns false if somebody has arrived meanwhile. */
   async tidy({ etag, waiting, passed }: Line, request: SendOptions): Promise<boolean> {
     const isDone = await this.#send(request, async (key, bounded) => {
-      if (waiting.length === 0) return await key.delete(etag, bounded);
-      if (passed.length > 0) await this.#patch(key, removals(passed), { ...bounded, ifMatch: '*' });
+      // A renewal in flight would otherwise bring a served place back.
+      if (waiting.length === 0)
+        return await this.#lanes.exclusive(key.path, bounded.signal, () => key.delete(etag, bounded));
+      if (passed.length > 0)
+        await this.#patch(key, removals(passed, OPERATIONS_MAX), { ...bounded, ifMatch: '*' });
       return true;
     });
     return isDone !== false;
@@ -125,6 +135,7 @@ export class LockQueue {
     const key = this.#key;
     if (key === undefined) return undefined;
     const limitMs = Math.min(REQUEST_MS, ((request.endsAtMs ?? Infinity) - performance.now()) / 2);
+    if (limitMs <= 0) return undefined;
     const result = await within(limitMs, 'time for the queue', request, (limited) =>
       withDeadline({ ...limited, atomic: true } as const, (bounded) => call(key, bounded)),
     ).catch(asCircletError);
@@ -138,6 +149,6 @@ export class LockQueue {
   }
 }
 
-function removals(ids: readonly string[]): PatchOperation[] {
-  return ids.slice(0, REMOVALS_MAX).map((id) => ({ op: 'unset', path: [id] }));
+function removals(ids: readonly string[], countMax: number): PatchOperation[] {
+  return ids.slice(0, countMax).map((id) => ({ op: 'unset', path: [id] }));
 }

@@ -5,9 +5,12 @@ import { randomName } from '../writes/writers.ts';
  * A lock's value is `{"holder": H}`, where H is 32 hex digits that are unique to one write. They begin with the id of
  * the contender for which the write was made, whether by itself or by the previous owner.
  *
- * An id ends with the contender's lease. A contender that finds its id in the key thus knows the TTL that the key was
- * given, whatever has happened to the queue.
+ * An id ends with the TTL that a handover must give the key. Owners of release 44b1ef39 obey it too, but waiters of
+ * that release put their whole lease there, and rely on it without a write of their own.
  */
+
+/** How long a waiter has to confirm a handover by extending it to its lease. */
+export const HANDOVER_SECONDS = 3;
 
 const RANDOM_DIGITS = 16;
 const TTL_DIGITS = 5;
@@ -15,7 +18,8 @@ const ID_DIGITS = RANDOM_DIGITS + TTL_DIGITS;
 
 export const isId = (text: string): boolean => /^[0-9a-f]{21}$/.test(text) && ttlSecondsOf(text) > 0;
 
-export function newId(ttlSeconds: number): string {
+export function newId(leaseSeconds: number): string {
+  const ttlSeconds = Math.min(leaseSeconds, HANDOVER_SECONDS);
   return randomName().slice(0, RANDOM_DIGITS) + ttlSeconds.toString(16).padStart(TTL_DIGITS, '0');
 }
 

@@ -1,8 +1,8 @@
 import { asCircletError } from '../errors.ts';
-import type { InnerRawClient } from '../raw.ts';
 import { abortable } from '../transport/abort.ts';
 import { pause } from '../transport/retry.ts';
-import { type AtomicKey, type Stored, storedOf } from './atomic-key.ts';
+import { type AtomicKey, type AtomicOperations, type Stored, storedOf } from './atomic-key.ts';
+import { LockPlaces } from './lock-places.ts';
 import { idIn } from './lock-value.ts';
 
 /** A worker that takes the lock in a loop finds the stream still open. */
@@ -14,11 +14,11 @@ const FEW_STREAMS = 2;
 
 /** The locks that a client waits for. All of its waiters for one lock share a stream. */
 export class LockWatches {
-  readonly #raw: InnerRawClient;
+  readonly #raw: AtomicOperations;
   readonly #open = new Map<string, LockWatch>();
   #streams = 0;
 
-  constructor(raw: InnerRawClient) {
+  constructor(raw: AtomicOperations) {
     this.#raw = raw;
   }
 
@@ -75,6 +75,7 @@ export class LockWatch {
   owner: string | undefined;
   /** Set when this client has just handed the lock over: the places that its next waiter should remove. */
   served: readonly string[] | undefined;
+  readonly places: LockPlaces = new LockPlaces();
   readonly #closed = new AbortController();
   readonly signal: AbortSignal = this.#closed.signal;
   readonly #onClose: () => void;
@@ -117,7 +118,7 @@ export class LockWatch {
     let timer: ReturnType<typeof setTimeout> | undefined;
     let listener!: () => void;
     const woken = new Promise<void>((resolve) => {
-      timer = setTimeout(resolve, ms);
+      timer = setTimeout(resolve, Math.max(0, ms));
       listener = () => void (holds() && resolve());
     });
     this.#listeners.add(listener);

@@ -127,10 +127,35 @@ it.each([
   expect((await failureOf(running)).code).toBe('lock_lost');
 });
 
-it('withLock returns the result of finished work even if the release fails', async () => {
+it('withLock returns the result of finished work if the release fails, and releases the lock later', async () => {
+  const { near, far, proxy } = await setUp();
+  proxy.fault = ({ method }) => (method === 'DELETE' ? respond(404) : undefined);
+  const caller = new AbortController();
+  const work = () => {
+    caller.abort();
+    return 'done';
+  };
+  expect(await near.withLock('k', work, { ttlSeconds: 600, signal: caller.signal })).toBe('done');
+  proxy.fault = () => undefined;
+  await expect.poll(() => far.has('k')).toBe(false);
+});
+
+it.each([200, 302, 400, 403, 404, 412, 500])(
+  'taking and releasing a lock outlast a %i from a proxy',
+  async (status) => {
+    const { near, far, proxy } = await setUp({ retry: false });
+    let faults = 3;
+    proxy.fault = () => (faults-- > 0 ? respond(status) : undefined);
+    const lock = await near.lock('k');
+    faults = 3;
+    expect([await lock.release(), await far.has('k')]).toEqual([true, false]);
+  },
+);
+
+it('a release whose response was lost does not report the lock as lost', async () => {
   const { near, proxy } = await setUp({ retry: false });
-  proxy.failNext('DELETE', respond(503));
-  expect(await near.withLock('k', () => 'done')).toBe('done');
+  proxy.failNext('DELETE', loseResponse);
+  expect(await (await near.lock('k')).release()).toBe(true);
 });
 
 it('await using releases a lock, and throws lock_lost unless the owner has learnt of the loss from release', async () => {

@@ -1,14 +1,14 @@
 import { fromUtf8, toUtf8 } from '../bytes.ts';
 import { asCircletError, CircletError, invalidParameter, withOutcome } from '../errors.ts';
-import type { InnerRawClient } from '../raw.ts';
+import { isTransient } from '../final-refusal.ts';
 import { abortable } from '../transport/abort.ts';
 import type { SendOptions } from '../transport/call.ts';
 import { within } from '../transport/deadline.ts';
 import { pause } from '../transport/retry.ts';
 import type { RequestOptions } from '../types.ts';
-import type { AtomicKey, Stored } from './atomic-key.ts';
+import type { AtomicKey, AtomicOperations, Stored } from './atomic-key.ts';
 import { backoffMs } from './backoff.ts';
-import { handOver, type Owner } from './handover.ts';
+import { handOver, type Owner, TURN_MS } from './handover.ts';
 import type { Lanes } from './lanes.ts';
 import { type Claim, Lease, stopwatch } from './lease.ts';
 import { LockQueue } from './lock-queue.ts';
@@ -23,7 +23,7 @@ import type { LockOptions } from './types.ts';
  */
 
 export interface LockParts {
-  readonly raw: InnerRawClient;
+  readonly raw: AtomicOperations;
   readonly lanes: Lanes;
   readonly lockWatches: LockWatches;
 }
@@ -44,12 +44,10 @@ const LIMIT_MS_MIN = 2_000;
 
 /** How long a waiter gives the watch to open before it polls. */
 const OPEN_MS = 500;
-/** How long each waiter has to take a free lock before the next one tries. */
-const TURN_MS = 1_000;
+/** The turns at a free lock get ever shorter, so that any number of dead waiters use up less than this many. */
+const TURNS_MAX = 3;
 /** A handover that was decided before a waiter left lands within this time, unless the cluster has a fault. */
 const HANDOVER_MS = 500;
-/** How soon a waiter tries again to get a place. */
-const REJOIN_MS = 2_000;
 
 export async function acquire(target: AtomicKey, parts: LockParts, given: LockOptions): Promise<Lease> {
   const { ttlSeconds = TTL_SECONDS, waitMs = Number.POSITIVE_INFINITY, renew = true, ...request } = given;
@@ -73,8 +71,9 @@ class Contender {
   #seen: Stored | undefined;
   /** A write of this call may have made it the owner, or may still do so. */
   #isInDoubt = false;
-  /** When to take or renew the place in the queue, by `#waitedMs`. It is 0 until the contender has asked for one. */
-  #placeDueMs = 0;
+  /** The value with which this call last tried to create the key. */
+  #created: string | undefined;
+  #hasQueued = false;
   #served: readonly string[] | undefined;
   /** When this waiter first saw the lock free after this owner, by `#waitedMs`. */
   #free: { readonly after: string | undefined; readonly sinceMs: number } | undefined;
@@ -89,9 +88,9 @@ class Contender {
 
   async run(): Promise<Lease> {
     try {
-      return await this.#contend();
+      return await this.#contend().finally(() => this.#watch?.places.forget(this.#owner.id));
     } catch (error) {
-      if (this.#placeDueMs > 0) await this.#leave();
+      if (this.#hasQueued) await this.#leave();
       throw this.#isInDoubt ? withOutcome(error, 'unknown') : error;
     } finally {
       this.#watch?.leave();
@@ -136,7 +135,7 @@ class Contender {
         end: (etag, request) => handOver(this.#owner, etag, request),
       });
     } catch (error) {
-      if (error instanceof CircletError && error.retryable) return error;
+      if (error instanceof CircletError && isTransient(error)) return error;
       throw error;
     }
   }
@@ -152,7 +151,7 @@ class Contender {
     const seen = this.#seen;
     const mayBeTurn = (): boolean => watch.state === undefined || watch.owner === id;
     // A free lock lasts only while a waiter ahead has its turn, and that one may leave or be dead.
-    const ms = seen === undefined ? backoffMs(attempt) : this.#placeDueMs - this.#waitedMs();
+    const ms = seen === undefined ? backoffMs(attempt) : watch.places.dueInMs(id);
     const isNews = (): boolean => watch.state !== seen && (seen === undefined || mayBeTurn());
     await until(() => watch.status !== 'live' || isNews(), ms);
   }
@@ -161,7 +160,10 @@ class Contender {
   async #look(): Promise<Claim | undefined> {
     const watch = this.#watch;
     const isLive = (): boolean => watch?.status === 'live';
-    if (isLive() || this.#placeDueMs > 0) await this.#keepPlace();
+    // A handover is too short to wait for a write of the queue. If this waiter has seen it before, it may have ended.
+    const isHandedOver =
+      isLive() && watch?.owner === this.#owner.id && watch.state !== undefined && watch.state !== this.#seen;
+    if (watch !== undefined && !isHandedOver && (isLive() || this.#hasQueued)) await this.#keepPlace(watch);
     const claimIn = async (state: Stored | undefined): Promise<Claim | undefined> => {
       this.#seen = state;
       if (state !== undefined) return this.#claimIn(state);
@@ -171,18 +173,20 @@ class Contender {
     return await this.#inTurn(async () => await claimIn(await this.#owner.target.read(this.#request)));
   }
 
-  async #keepPlace(): Promise<void> {
-    const beganMs = this.#waitedMs();
-    if (beganMs < this.#placeDueMs || beganMs >= this.#terms.waitMs) return;
-    const everyMs = (this.#terms.ttlSeconds * 1_000) / 3;
-    const isKept = await this.#owner.queue.keep(this.#owner.id, this.#served ?? [], this.#request);
+  async #keepPlace({ places }: LockWatch): Promise<void> {
+    if (this.#waitedMs() >= this.#terms.waitMs) return;
+    const { id, queue } = this.#owner;
+    const served = this.#served ?? [];
     this.#served = undefined;
-    this.#placeDueMs = beganMs + (isKept ? everyMs : Math.min(everyMs, REJOIN_MS));
+    this.#hasQueued = true;
+    await places.keep(id, this.#terms.ttlSeconds, this.#request.signal, (due) =>
+      queue.keep(due, served, this.#request),
+    );
   }
 
   /** A lock is free although clients wait if its owner died, or knew nothing of the queue. */
   async #isFirstInLine(): Promise<boolean> {
-    if (this.#placeDueMs === 0) return true;
+    if (!this.#hasQueued) return true;
     const { id, queue } = this.#owner;
     const after = this.#watch?.owner;
     if (this.#free === undefined || this.#free.after !== after)
@@ -190,12 +194,14 @@ class Contender {
     const { sinceMs } = this.#free;
     const { waiting = [] } = (await queue.read(after, this.#request)) ?? {};
     const at = waiting.findIndex((place) => place.id === id);
-    return this.#waitedMs() - sinceMs >= (at === -1 ? waiting.length : at) * TURN_MS;
+    const ahead = at === -1 ? waiting.length : at;
+    const turns = (TURNS_MAX * ahead) / (ahead + TURNS_MAX - 1);
+    return this.#waitedMs() - sinceMs >= turns * TURN_MS;
   }
 
   async #create(): Promise<Claim | undefined> {
     const { id, target } = this.#owner;
-    const value = newValueFor(id);
+    const value = (this.#created = newValueFor(id));
     const ageMs = stopwatch();
     try {
       const options = {
@@ -208,17 +214,18 @@ class Contender {
     } catch (error) {
       if (!(error instanceof CircletError) || error.outcome !== 'unknown') throw error;
       this.#isInDoubt = true;
-      if (!error.retryable && error.code !== 'precondition_failed') throw error;
+      if (!isTransient(error) && error.code !== 'precondition_failed') throw error;
       const found = await target.read(this.#request);
-      if (found === undefined && error.retryable) throw error;
+      if (found === undefined && error.code !== 'precondition_failed') throw error;
       return found && this.#claimIn(found);
     }
   }
 
-  /** Nobody knew this contender's id before the call began, so no write for it is older. */
+  /** A handover has less than the lease, so it counts as too old to use, and `Lease.begin` extends it. */
   #claimIn(state: Stored): Claim | undefined {
     if (idIn(state.value) !== this.#owner.id) return undefined;
-    return { ...state, value: fromUtf8(state.value) ?? '', ageMs: this.#waitedMs };
+    const value = fromUtf8(state.value) ?? '';
+    return { ...state, value, ageMs: value === this.#created ? this.#waitedMs : () => Infinity };
   }
 
   #inTurn<T>(task: () => Promise<T>): Promise<T> {

@@ -1,6 +1,7 @@
 import { BACKUP_MUTANTS } from './backup-mutants.ts';
 import { DEFAULT_MUTANTS } from './default-mutants.ts';
 import { EXPIRY_MUTANTS } from './expiry-mutants.ts';
+import { LOCK_MUTANTS } from './lock-mutants.ts';
 import type { Mutant } from './mutant.ts';
 
 const CONSENSUS = 'coordinator/src/core/atomic/consensus.ts';
@@ -1714,4 +1715,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...BACKUP_MUTANTS,
   ...DEFAULT_MUTANTS,
   ...EXPIRY_MUTANTS,
+  ...LOCK_MUTANTS,
 ];
