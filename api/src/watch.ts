@@ -1,7 +1,7 @@
 import * as z from 'zod';
 import { atomicObjectSchema } from './atomic.ts';
 import { resultSchema } from './objects.ts';
-import type { ProblemBody } from './problems.ts';
+import { type ProblemBody, problemSchema } from './problems.ts';
 
 /** The `data` of the server-sent events of `/v1/watch`. Clients ignore unknown events and fields. */
 export const watchResetSchema = z
@@ -27,8 +27,14 @@ export const watchCursorSchema = z
     current: z
       .boolean()
       .describe('Whether the coordinator is in touch with enough owners, and lags by a few seconds at most.'),
+    elapsedMs: z.int().optional().describe('How long the stream had been open when `current` was judged.'),
+    time: z.string().meta({ format: 'date-time' }).optional().describe("The cluster's time at that moment."),
   })
   .meta({ id: 'WatchCursor', description: 'Carries the `id` to resume from, except during a reset.' });
+
+export const watchUnreadableSchema = z
+  .object({ key: z.string(), problem: problemSchema })
+  .meta({ id: 'WatchUnreadable', description: 'The stored value of a key is corrupt. The stream goes on.' });
 
 export type WatchReset = z.infer<typeof watchResetSchema>;
 export type WatchChange = z.infer<typeof watchChangeSchema>;
@@ -38,6 +44,7 @@ export type WatchCursor = z.infer<typeof watchCursorSchema>;
 export interface WatchEventData {
   reset: WatchReset;
   change: WatchChange;
+  unreadable: z.infer<typeof watchUnreadableSchema>;
   synced: Record<string, never>;
   cursor: WatchCursor;
   error: ProblemBody;

@@ -166,6 +166,7 @@ function handlersOf(
   const watches = new OpenWatches({
     port,
     watchesMax: limits.watches,
+    monotonicMs: options.monotonicMs,
     metrics,
     nowMs: () => clock.nowMs,
     authenticator: options.authenticator,

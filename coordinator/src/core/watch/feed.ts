@@ -3,8 +3,9 @@ import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { Changed, ChangePosition } from '@circlet/shared/protocol/changes.ts';
 import { HEARTBEAT_RETRY_MS } from '../cluster/node-view.ts';
 import type { Task } from './agenda.ts';
-import type { ResetReason, WatchRange } from './contract.ts';
+import { LAG_MS, type ResetReason, type WatchRange } from './contract.ts';
 import { nameOf } from './cursor.ts';
+import { Expiries } from './expiries.ts';
 import type { Layout } from './layout.ts';
 import type { Reading } from './reading.ts';
 import type { Reads } from './reads.ts';
@@ -46,8 +47,7 @@ export class Feed implements Follower {
   /** The era in which each stream joined, and the one since which it has had just the feed's events. */
   private readonly subscribers = new Map<Subscriber, { readonly joined: number; inStep: number }>();
   private readonly sent = new Map<string, Pick<Reading, 'digest' | 'version'> & { readonly era: number }>();
-  /** For the watch of one key: when it must be read again (rule 37). */
-  private expiresAtMs = Infinity;
+  private readonly expiries = new Expiries();
   private timerMs = -Infinity;
 
   constructor(env: FeedEnv, range: WatchRange, layout: Layout) {
@@ -111,7 +111,7 @@ export class Feed implements Follower {
     this.sent.delete(name);
     this.sent.set(name, { digest, version, era });
     if (this.sent.size > REMEMBERED_MAX) this.sent.delete(this.sent.keys().next().value ?? name);
-    this.expiresAtMs = reading.expiresAtMs;
+    this.expiries.set(name, reading.expiresAtMs);
     // A read from before a stream joined may be older than its client's cursor (rule 35).
     for (const [subscriber, { joined, inStep }] of this.subscribers)
       if (joined <= era && (last?.version !== version || last.era < inStep)) subscriber.onLive(reading);
@@ -122,19 +122,21 @@ export class Feed implements Follower {
     const last = this.sent.get(name);
     const eras = this.subscribers.get(subscriber);
     if (eras !== undefined && last !== undefined && last.version !== version) eras.inStep = ++this.unread.era;
-    if (this.range.isPrefix || expiresAtMs >= this.expiresAtMs) return;
-    this.expiresAtMs = expiresAtMs;
+    if (expiresAtMs >= this.expiries.get(name)) return;
+    this.expiries.set(name, expiresAtMs);
     this.env.agenda.add(this);
   }
 
   private checkExpiry(): void {
     const { step, reads } = this.env;
-    if (this.range.isPrefix) return;
-    const leftMs = this.expiresAtMs - reads.atMs;
-    if (leftMs <= 0) {
-      this.expiresAtMs = Infinity;
-      this.unread.add(latin1(this.range.key));
-    } else if (leftMs <= HEARTBEAT_RETRY_MS && step.nowMs >= this.timerMs) {
+    // Expiries take only half of the room, so that a wave of them does not hold up the reports of writes.
+    if (!this.unread.isHalfFull)
+      for (const name of this.expiries.takeDue(reads.atMs)) {
+        this.unread.add(name, undefined, undefined, undefined, step.nowMs + LAG_MS);
+        if (this.unread.isHalfFull) break;
+      }
+    const leftMs = this.expiries.nextMs - reads.atMs;
+    if (leftMs > 0 && leftMs <= HEARTBEAT_RETRY_MS && step.nowMs >= this.timerMs) {
       // Timers cannot be cancelled, so one is set only after the last tick before the expiry.
       this.timerMs = step.nowMs + leftMs;
       step.wake(leftMs, { kind: 'watchExpiry', feed: nameOf(this.range) });

@@ -79,6 +79,10 @@ export class UnreadKeys {
     return this.ready.size < KEYS_MAX && this.entries.size < FAILED_KEYS_MAX;
   }
 
+  get isHalfFull(): boolean {
+    return this.ready.size >= KEYS_MAX / 2 || this.entries.size >= FAILED_KEYS_MAX / 2;
+  }
+
   has(name: string): boolean {
     return this.entries.has(name);
   }

@@ -556,6 +556,19 @@ describe('bounds', () => {
     expect([slow.take(), slow.stamps, fast.take()]).toEqual([['late=X'], [18, 10, 10], []]);
   });
 
+  it('the watch of a prefix reports the expiry of each of 600 listed keys', () => {
+    const rig = new Rig();
+    const client = rig.open();
+    const expiring = stateWith({ ...sibling('X', 'a'), writtenAtMs: 50, ttlSeconds: 1 });
+    for (const node of OWNERS) rig.reply(node, 10);
+    rig.list(Array.from({ length: 600 }, (_, i) => `k${i}`));
+    while (rig.reads.length > 0) rig.read(expiring);
+    client.take();
+    rig.wait(1_200);
+    while (rig.reads.length > 0) rig.read(expiring);
+    expect(client.take()).toHaveLength(600);
+  });
+
   it('reads a single key again when its TTL ends', () => {
     const rig = new Rig();
     const client = rig.synced(ONE_KEY);

@@ -30,7 +30,12 @@ import {
 } from '@circlet/api/objects.ts';
 import { problemSchema } from '@circlet/api/problems.ts';
 import { trafficSchema } from '@circlet/api/traffic.ts';
-import { watchChangeSchema, watchCursorSchema, watchResetSchema } from '@circlet/api/watch.ts';
+import {
+  watchChangeSchema,
+  watchCursorSchema,
+  watchResetSchema,
+  watchUnreadableSchema,
+} from '@circlet/api/watch.ts';
 import { TTL_SECONDS_MAX } from '@circlet/shared/protocol/limits.ts';
 import * as z from 'zod';
 import type { RouteId } from '../routes.ts';
@@ -138,6 +143,7 @@ export const NAMED_SCHEMAS = [
   watchResetSchema,
   watchChangeSchema,
   watchCursorSchema,
+  watchUnreadableSchema,
   propertiesSchema,
   bucketSchema,
   bucketsSchema,
@@ -274,7 +280,7 @@ const watchDoc = (summary: string): OperationDoc => ({
   responses: {
     200: {
       description:
-        'An endless stream of server-sent events, each with one line of JSON as its data, which the schema describes: `reset` (`WatchReset`), `change` (`WatchChange`), `synced` (empty), `cursor` (`WatchCursor`) and, as the last one, `error` (`Problem`).',
+        'An endless stream of server-sent events, each with one line of JSON as its data, which the schema describes: `reset` (`WatchReset`), `change` (`WatchChange`), `unreadable` (`WatchUnreadable`), `synced` (empty), `cursor` (`WatchCursor`) and, as the last one, `error` (`Problem`).',
       content: 'events',
     },
   },

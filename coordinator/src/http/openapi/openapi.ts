@@ -213,7 +213,7 @@ const BYTES = { schema: { type: 'string', format: 'binary' } };
 function contentOf(content: Content): Json {
   if (content === 'bytes') return { '*/*': BYTES };
   if (content === 'events') {
-    const anyOf = ['WatchReset', 'WatchChange', 'WatchCursor', 'Problem'].map((name) => ({
+    const anyOf = ['WatchReset', 'WatchChange', 'WatchCursor', 'WatchUnreadable', 'Problem'].map((name) => ({
       $ref: refOf(name),
     }));
     return { 'text/event-stream': { schema: { anyOf: [...anyOf, { type: 'object', maxProperties: 0 }] } } };

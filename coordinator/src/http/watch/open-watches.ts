@@ -1,7 +1,8 @@
 import type { Authenticator } from '../../auth/authenticator.ts';
 import type { WatchBatch, WatchRequest } from '../../core/watch/contract.ts';
 import { problemWithoutClock } from '../../service/clock-unknown.ts';
-import type { CoordinatorPort } from '../../service/port.ts';
+import { busOutage } from '../../service/outage.ts';
+import type { ClusterView, CoordinatorPort } from '../../service/port.ts';
 import { NOT_READY, type Problem, Refused } from '../../service/problems.ts';
 import type { WatchKind, WatchMetrics } from '../../telemetry/watch-metrics.ts';
 import type { HttpRequest } from '../request.ts';
@@ -12,6 +13,7 @@ export interface OpenWatchesOptions {
   readonly metrics: WatchMetrics;
   /** Milliseconds since the Unix epoch. Undefined while the time is not known. */
   readonly nowMs: () => number | undefined;
+  readonly monotonicMs: () => number;
   readonly authenticator: Pick<Authenticator, 'authenticate'> | undefined;
   /** Aborted when the server stops listening. */
   readonly closing: AbortSignal | undefined;
@@ -22,12 +24,24 @@ export interface WatchTarget extends Pick<WatchRequest, 'key' | 'isPrefix' | 'cu
   readonly bucket: string;
 }
 
+export interface TimedBatch extends WatchBatch {
+  /** How long the watch had been open when the batch was made, and the cluster's time then. */
+  readonly elapsedMs: number;
+  readonly atMs: number | undefined;
+}
+
+/** Ends a watch. With a problem, its client is told why. */
+type Closer = (problem?: Problem) => void;
+
+/** A stream outlasts a shorter loss of the cluster, such as a restart of NATS. */
+const CUT_OFF_MS_MAX = 3_000;
+
 export interface OpenWatch {
   /**
    * Resolves with the next batch, or with undefined once the watch is closed or has failed. Throws Refused if the
-   * client's credentials no longer allow the watch.
+   * client's credentials no longer allow the watch, or the client should use another coordinator.
    */
-  next(): Promise<WatchBatch | undefined>;
+  next(): Promise<TimedBatch | undefined>;
   /** It may be called more than once. */
   close(): void;
 }
@@ -39,7 +53,8 @@ export interface OpenWatch {
 export class OpenWatches {
   private readonly options: OpenWatchesOptions;
   /** The function that closes each open watch. */
-  private readonly closers = new Set<() => void>();
+  private readonly closers = new Set<Closer>();
+  private readonly byPrincipal = new Map<string, Set<Closer>>();
 
   constructor(options: OpenWatchesOptions) {
     this.options = options;
@@ -54,32 +69,55 @@ export class OpenWatches {
 
   /** Throws Refused if the watch cannot be served now. */
   open(request: HttpRequest, target: WatchTarget, kind: WatchKind): OpenWatch {
-    const { port, watchesMax, metrics } = this.options;
+    const { port, watchesMax, metrics, monotonicMs, authenticator } = this.options;
     if (this.isClosing) throw new Refused(SHUTTING_DOWN);
-    if (this.closers.size >= watchesMax) throw new Refused(TOO_MANY_WATCHES);
     if (port.cluster.ring === undefined) throw new Refused(NOT_READY);
     const atMs = this.nowMs;
     if (atMs === undefined) throw new Refused(problemWithoutClock(port.cluster, 'get', 1, 'owners'));
+    const { name } = request.principal;
+    const own = this.byPrincipal.get(name) ?? new Set();
+    if (this.closers.size >= watchesMax) this.makeRoom(own.size);
     const { key, isPrefix, cursor } = target;
     const watch = port.watch({ key, isPrefix, cursor, atMs });
-    const close = (): void => {
+    const openedMs = monotonicMs();
+    let cutOffSinceMs: number | undefined;
+    let ending: Problem | undefined;
+    const close: Closer = (problem) => {
       if (!this.closers.delete(close)) return;
+      ending = problem;
+      own.delete(close);
+      if (own.size === 0) this.byPrincipal.delete(name);
       metrics.open[kind]--;
       watch.close();
     };
     this.closers.add(close);
+    this.byPrincipal.set(name, own.add(close));
     metrics.open[kind]++;
-    const next = async (): Promise<WatchBatch | undefined> => {
+    const next = async (): Promise<TimedBatch | undefined> => {
       // A pipelined request gets no event when its connection closes.
       if (request.isDisconnected) close();
       const batch = this.closers.has(close) ? await watch.next(this.nowMs) : undefined;
-      const { authenticator } = this.options;
-      if (authenticator === undefined) return batch;
+      const elapsedMs = Math.floor(monotonicMs() - openedMs);
+      const timed = batch && { ...batch, elapsedMs, atMs: this.nowMs };
+      if (kind !== 'stream' || batch?.isCurrent !== false || !isCutOff(port.cluster))
+        cutOffSinceMs = undefined;
+      else if (elapsedMs - (cutOffSinceMs ??= elapsedMs) >= CUT_OFF_MS_MAX) close(CUT_OFF);
+      if (ending !== undefined) throw new Refused(ending);
+      if (authenticator === undefined) return timed;
       request.principal = await authenticator.authenticate(request.header('authorization'), 'again');
       authorizeWatch(request, target);
-      return batch;
+      return timed;
     };
-    return { next, close };
+    return { next, close: () => close() };
+  }
+
+  /** Ends the newest watch of the principal that has the most, so that one token cannot keep all others out. */
+  private makeRoom(ownCount: number): void {
+    let most = new Set<Closer>();
+    for (const each of this.byPrincipal.values()) if (each.size > most.size) most = each;
+    // With a difference of one, the two would take the place from each other in turn.
+    if (most.size < ownCount + 2) throw new Refused(TOO_MANY_WATCHES);
+    [...most].at(-1)?.(TOO_MANY_WATCHES);
   }
 
   private get nowMs(): number | undefined {
@@ -92,6 +130,18 @@ export function authorizeWatch({ principal }: HttpRequest, { bucket, isPrefix }:
   principal.authorize('read', bucket);
   if (isPrefix) principal.authorize('list', bucket);
 }
+
+function isCutOff(view: ClusterView): boolean {
+  const members = view.ring?.topology.members ?? [];
+  return busOutage(view) !== undefined || !members.some(({ name }) => view.node(name).reachable);
+}
+
+const CUT_OFF: Problem = {
+  code: 'not_ready',
+  reason: 'cut_off',
+  detail: 'This coordinator reaches no storage node. Resume the watch through another one.',
+  retryAfterMs: 1_000,
+};
 
 export const SHUTTING_DOWN: Problem = {
   code: 'not_ready',

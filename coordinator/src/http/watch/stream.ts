@@ -1,6 +1,6 @@
 import { WATCH_ATOMIC_PREFIX, WATCH_OBJECTS_PREFIX } from '@circlet/api/codes.ts';
-import { fullKey } from '@circlet/shared/ring/key.ts';
-import type { WatchBatch, WatchEvent } from '../../core/watch/contract.ts';
+import { fullKey, splitKey } from '@circlet/shared/ring/key.ts';
+import type { WatchEvent } from '../../core/watch/contract.ts';
 import { isCursor } from '../../core/watch/cursor.ts';
 import { invalidParameter, type Problem, problemOf, Refused } from '../../service/problems.ts';
 import type { WatchMetrics } from '../../telemetry/watch-metrics.ts';
@@ -19,6 +19,7 @@ import {
   type OpenWatch,
   type OpenWatches,
   SHUTTING_DOWN,
+  type TimedBatch,
   type WatchTarget,
 } from './open-watches.ts';
 
@@ -33,7 +34,7 @@ export interface StreamHandlerOptions {
 type WatchRoute = 'watchObjects' | 'watchAtomic';
 
 const STREAM_HEADERS: HeaderFields = {
-  'Content-Type': 'text/event-stream',
+  'Content-Type': 'text/event-stream; charset=utf-8',
   // A proxy that compresses or buffers holds events back. nginx ignores `no-transform`, and obeys the next header.
   'Cache-Control': 'no-store, no-transform',
   'X-Accel-Buffering': 'no',
@@ -60,9 +61,19 @@ export class StreamHandler {
     return withWarning(plusWarning(request.query), { status: 200, headers: STREAM_HEADERS, body });
   }
 
+  /** An EventSource gives up for good on any status but 200, so it gets a passing refusal as its stream's only event. */
+  private open(request: HttpRequest, target: WatchTarget): OpenWatch {
+    try {
+      return this.options.watches.open(request, target, 'stream');
+    } catch (error) {
+      if (!(error instanceof Refused) || !isEventSource(request)) throw error;
+      return { next: () => Promise.reject(error), close: () => undefined };
+    }
+  }
+
   private stream(request: HttpRequest, target: WatchTarget, route: WatchRoute): ReadableStream<Uint8Array> {
-    const { watches, blocked } = this.options;
-    const watch = watches.open(request, target, 'stream');
+    const { blocked } = this.options;
+    const watch = this.open(request, target);
     let isOver = false;
     const end = (): void => {
       isOver = true;
@@ -102,7 +113,7 @@ export class StreamHandler {
     let problem: Problem = FAILED;
     try {
       for (let batch = await watch.next(); batch !== undefined; batch = await watch.next())
-        yield* this.chunksOf(batch);
+        yield* this.chunksOf(batch, request.traceId);
     } catch (error) {
       if (error instanceof Refused) problem = error.problem;
       else reporter.alarm('http_handler_failed', error, request.traceId);
@@ -113,11 +124,13 @@ export class StreamHandler {
     yield encodeEvent('error', problemBody(problem, request.traceId));
   }
 
-  private async *chunksOf({ events, cursor, isCurrent }: WatchBatch): AsyncGenerator<Uint8Array> {
+  private async *chunksOf(batch: TimedBatch, traceId: string): AsyncGenerator<Uint8Array> {
+    const { events, cursor, isCurrent, elapsedMs, atMs } = batch;
+    const time = atMs === undefined ? undefined : new Date(atMs).toISOString();
     let small: Uint8Array[] = [];
     let smallBytes = 0;
     for (const event of events) {
-      const bytes = await this.encode(event);
+      const bytes = await this.encode(event, traceId);
       this.options.metrics.recordEvent(event);
       if (smallBytes > 0 && smallBytes + bytes.length > CHUNK_BYTES) {
         yield Buffer.concat(small);
@@ -130,15 +143,25 @@ export class StreamHandler {
         smallBytes += bytes.length;
       }
     }
-    yield Buffer.concat([...small, encodeEvent('cursor', { current: isCurrent }, cursor)]);
+    yield Buffer.concat([...small, encodeEvent('cursor', { current: isCurrent, elapsedMs, time }, cursor)]);
   }
 
-  private async encode(event: WatchEvent): Promise<Uint8Array> {
-    if (event.kind === 'change') return await this.options.changes.encode(event);
-    return event.kind === 'reset'
-      ? encodeEvent('reset', { reason: event.reason }, '')
-      : encodeEvent('synced', {});
+  private async encode(event: WatchEvent, traceId: string): Promise<Uint8Array> {
+    if (event.kind === 'reset') return encodeEvent('reset', { reason: event.reason }, '');
+    if (event.kind === 'synced') return encodeEvent('synced', {});
+    try {
+      return await this.options.changes.encode(event);
+    } catch (error) {
+      if (!(error instanceof Refused) || error.problem.code !== 'internal') throw error;
+      // Earlier clients ignore an unknown event, but would take a `change` with another status for a value.
+      const key = Buffer.from(splitKey(event.key).key).toString();
+      return encodeEvent('unreadable', { key, problem: problemBody(error.problem, traceId) });
+    }
   }
+}
+
+function isEventSource(request: HttpRequest): boolean {
+  return request.header('accept') === 'text/event-stream' && request.header('cache-control') === 'no-cache';
 }
 
 const FAILED = problemOf({ code: 'internal', outcome: undefined }, 'get');

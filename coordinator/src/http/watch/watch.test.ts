@@ -69,10 +69,11 @@ function withToken(may: readonly string[], issuer?: Issuer) {
 describe('a watch stream', () => {
   it('a stream sends each batch as events and a cursor, with no id during a reset', async () => {
     const { url, put, change, watch, metrics } = await start();
+    const times = { elapsedMs: expect.any(Number), time: expect.any(String) };
     await put('kv/b/%C3%A4%0A', 'one');
     const stream = await openStream(url('watch/kv/b'));
     expect(Object.fromEntries(stream.response.headers)).toMatchObject({
-      'content-type': 'text/event-stream',
+      'content-type': 'text/event-stream; charset=utf-8',
       'cache-control': 'no-store, no-transform',
       'x-accel-buffering': 'no',
     });
@@ -83,9 +84,9 @@ describe('a watch stream', () => {
       .toEqual([
         { event: 'reset', id: '', data: { reason: 'start' } },
         { event: 'change', data: expect.objectContaining({ key: 'ä\n', valueBase64: btoa('one') }) },
-        { event: 'cursor', data: { current: false } },
+        { event: 'cursor', data: { current: false, ...times } },
         { event: 'synced', data: {} },
-        { event: 'cursor', id: CURSOR, data: { current: true } },
+        { event: 'cursor', id: CURSOR, data: { current: true, ...times } },
       ]);
     expect(metrics.watches.samples().filter(({ value }) => value !== 0)).toEqual([
       { name: 'circlet.watch.active', value: 1, attributes: { 'circlet.watch.kind': 'stream' } },
@@ -130,7 +131,7 @@ describe('a watch stream', () => {
     expect(merge).toHaveBeenCalledOnce();
   });
 
-  it('a corrupt value ends the stream with an error and no cursor, and the log has no key', async () => {
+  it('a corrupt value is an event that ends no stream, and the log has no key', async () => {
     const { url, put, change, watch, port, log } = await start();
     await put('kv/b/secret', 'x');
     port.alter(keyOfText('b', 'secret'), (state) => ({
@@ -139,9 +140,13 @@ describe('a watch stream', () => {
     }));
     const stream = await openStream(url('watch/kv/b?key=secret'));
     (await watch()).send([change('secret')], CURSOR);
-    await stream.ended;
-    expect(stream.events).toMatchObject([{ event: 'error', data: { code: 'internal' } }]);
-    expect(log.map(({ event }) => event)).toEqual(['value_damaged', 'http_problem']);
+    await expect
+      .poll(() => stream.events, POLL)
+      .toMatchObject([
+        { event: 'unreadable', data: { key: 'secret', problem: { code: 'internal' } } },
+        { event: 'cursor', id: CURSOR },
+      ]);
+    expect(log.map(({ event }) => event)).toEqual(['value_damaged']);
     expect(JSON.stringify(log)).not.toContain('secret');
   });
 
@@ -187,6 +192,39 @@ describe('a watch stream', () => {
 });
 
 describe('the bounds of watches', () => {
+  it('a coordinator that stays cut off from the cluster ends its streams', async () => {
+    let ms = 0;
+    const { url, watch, port } = await start({ monotonicMs: () => ms });
+    const stream = await openStream(url('watch/kv/b'));
+    vi.spyOn(port.cluster, 'connected', 'get').mockReturnValue(false);
+    (await watch()).send([]);
+    await expect.poll(() => stream.events.length, POLL).toBe(1);
+    ms = 4_000;
+    (await watch()).send([]);
+    await stream.ended;
+    expect(stream.events).toMatchObject([{ event: 'cursor' }, { data: { status: 503, reason: 'cut_off' } }]);
+  });
+
+  it('an EventSource gets a passing refusal as an event, so that it tries again', async () => {
+    const { url } = await start({ limits: { watches: 0 } });
+    const headers = { accept: 'text/event-stream', 'cache-control': 'no-cache' };
+    const stream = await openStream(url('watch/kv/b'), headers);
+    await stream.ended;
+    expect(stream.events).toMatchObject([{ event: 'error', data: { status: 429 } }]);
+  });
+
+  it('a token that has all watches loses its newest to another token, down to an equal share', async () => {
+    const { authenticator } = withToken(['read']);
+    const grants = [{ buckets: ['b'], may: ['read'] }];
+    const tokens = ['a', 'b'].map((name) => ({ name, sha256: hash('sha256', name, 'hex'), grants }));
+    authenticator.adopt(parseAccess(JSON.stringify({ tokens })));
+    const { url, port } = await start({ authenticator, limits: { watches: 3 } });
+    const open = (token: string) => openStream(url('watch/kv/b?key=k'), { authorization: `Bearer ${token}` });
+    for (const token of 'aaab') await open(token);
+    for (const token of 'ab') await expect(open(token)).rejects.toThrow('429');
+    expect(port.watches.map(({ isClosed }) => isClosed)).toEqual([false, false, true, false]);
+  });
+
   it('streams and waits share a limit, and a client that disconnects frees its place', async () => {
     const { url, watch, metrics } = await start({ limits: { watches: 2 } });
     const stream = await openStream(url('watch/kv/b'));
