@@ -27,6 +27,7 @@ export type ErrorCode =
   | 'token_failed'
   | 'unexpected_response'
   | 'unreachable'
+  | 'watch_stalled'
   | (string & {});
 
 /** The details of a coordinator's error response. */

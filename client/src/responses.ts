@@ -5,6 +5,7 @@ import { asExplanation, problemError, responseError, saysNoValue } from './probl
 import { mismatch, type Shape } from './shape.ts';
 import type { TransportResponse } from './transport/transport.ts';
 import type { Expiry, KeyPage, PatchResult, ReadResult, Sibling, TouchResult, WriteResult } from './types.ts';
+import type { StreamClock } from './watch/clock.ts';
 import type { RawWatchEvent } from './watch/types.ts';
 
 /** Turns responses into results. Another program may be listening at the URL, so nothing is taken on trust. */
@@ -48,7 +49,8 @@ const EVENTS = new Map<string | undefined, Shape>([
   ['reset', { reason: 'string' }],
   ['change', { ...RESULT, key: 'string', status: 'number' }],
   ['synced', {}],
-  ['cursor', { current: 'boolean' }],
+  ['cursor', { current: 'boolean', 'elapsedMs?': 'number', 'time?': 'string' }],
+  ['unreadable', { key: 'string' }],
 ]);
 
 type Head = Omit<TransportResponse, 'body'>;
@@ -241,6 +243,7 @@ export function notAnEventStream(response: Head): CircletError {
 /** Undefined for an event that a later release has added. */
 export function watchEvent(
   response: Head,
+  clock: StreamClock,
   type?: string,
   data?: string,
   id?: string,
@@ -250,11 +253,26 @@ export function watchEvent(
   const parsed = parseJson(data);
   const fault = mismatch(parsed, shape, type);
   if (fault !== undefined) throw unexpected(response, { fault });
-  const json = parsed as wire.BatchResult & { key: string; reason: string; current: boolean };
+  const json = parsed as wire.BatchResult & {
+    key: string;
+    reason: string;
+    current: boolean;
+    elapsedMs?: number;
+    time?: string;
+  };
   if (type === 'reset') return { type, reason: json.reason };
-  if (type === 'cursor') return { type, cursor: id || undefined, current: json.current };
+  if (type === 'cursor')
+    return {
+      type,
+      cursor: id || undefined,
+      current: json.current,
+      ageMs: clock.onHeartbeat(json.elapsedMs, json.time),
+    };
+  if (type === 'unreadable')
+    return { type, key: json.key, error: problemError(json.problem, 500, response.headers, false) };
   if (type !== 'change') return { type: 'synced' };
-  return { type, key: json.key, ...embeddedResult(response, json, json.status !== 404) };
+  const read = embeddedResult(response, json, json.status !== 404);
+  return { type, key: json.key, ...read, expiresInMs: read.siblings.map((each) => clock.expiresInMs(each)) };
 }
 
 export function keyPage(

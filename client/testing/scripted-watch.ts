@@ -7,15 +7,16 @@ export const event = (name: string, data: object, id?: string): string =>
 
 export const RESET = event('reset', { reason: 'start' }, '');
 export const SYNCED = event('synced', {});
-export const cursor = (id: string, current = true): string => event('cursor', { current }, id);
+export const cursor = (id: string, current = true, times?: object): string =>
+  event('cursor', { current, ...times }, id);
 
 export function change(key: string, value: unknown, fields?: object): string {
   const valueBase64 = Buffer.from(JSON.stringify(value)).toString('base64');
   return event('change', { key, status: 200, valueBase64, etag: `"${valueBase64}"`, ...fields });
 }
 
-/** A status refuses the request. A list of events is sent, and a `null` at its end closes the stream. */
-export type Script = number | readonly (string | null)[];
+/** A status is a proxy's response, and `refusal` a coordinator's. A list of events is sent, and a `null` at its end closes the stream. */
+export type Script = number | { readonly refusal: number } | readonly (string | null)[];
 
 export interface ScriptedWatch {
   readonly url: string;
@@ -38,6 +39,8 @@ export async function scriptedWatch(...scripts: Script[]): Promise<ScriptedWatch
     requests.push(request);
     latest = response;
     if (typeof script === 'number') response.writeHead(script).end();
+    else if ('refusal' in script)
+      response.writeHead(script.refusal).end('{"type": "urn:circlet:problem:refused", "code": "refused"}');
     else {
       response.writeHead(200, { 'content-type': 'text/event-stream' });
       send(...script);

@@ -27,6 +27,7 @@ export type OpenStream = (
   base: string,
   path: string,
   connection: AbortController,
+  onSend: () => void,
 ) => Promise<TransportStream>;
 
 /** The coordinator responds at its deadline. The network and a busy machine add a little. */
@@ -82,12 +83,13 @@ export class Http {
     const timeoutMs = checkedTimeout(options.timeoutMs) + GRACE_MS;
     const traceparent = options.traceparent ?? this.#options.traceparent?.() ?? undefined;
     const fixedHeaders = checkedHeaders({ traceparent, accept: 'text/event-stream' });
-    return async (base, path, connection) => {
+    return async (base, path, connection, onSend) => {
       const { signal } = connection;
       const headers = { ...fixedHeaders, ...(await this.#authorization(signal)) };
       const onTimeout = (): void =>
         connection.abort(new TransportError(`no response within ${timeoutMs} ms`, true, timeoutMs));
       const timer = setTimeout(onTimeout, timeoutMs);
+      onSend();
       try {
         return await abortable(stream({ base, path, headers, signal }), signal);
       } finally {

@@ -47,12 +47,14 @@ export async function repeat<T>(
   step: () => Promise<T>,
   delayMs: (failures: number, error: CircletError) => number | undefined,
   signal: AbortSignal | undefined,
+  isRetryable = (error: CircletError): boolean => error.retryable,
 ): Promise<T> {
   for (let failures = 1; ; failures++) {
     try {
       return await step();
     } catch (error) {
-      const waitMs = error instanceof CircletError && error.retryable ? delayMs(failures, error) : undefined;
+      const waitMs =
+        error instanceof CircletError && isRetryable(error) ? delayMs(failures, error) : undefined;
       if (waitMs === undefined) throw error;
       await pause(waitMs, signal);
     }

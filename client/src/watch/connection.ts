@@ -6,11 +6,15 @@ import { isObject } from '../shape.ts';
 import { abortable, onAbort } from '../transport/abort.ts';
 import type { OpenStream } from '../transport/http.ts';
 import { concat, TransportError, type TransportStream } from '../transport/transport.ts';
+import { StreamClock } from './clock.ts';
 import { EventParser } from './event-stream.ts';
 import type { RawWatchEvent } from './types.ts';
 
 /** A coordinator sends a heartbeat every 5 s, so it has missed two. */
 const SILENCE_MS = 12_000;
+
+/** Fewer bytes without an event count as silence: they are a proxy's keep-alive comments, or a link that barely moves. */
+const PROGRESS_BYTES = 4_096;
 
 /** Enough for any problem. The rest of a proxy's error page is not read. */
 const PROBLEM_BYTES_MAX = 64 * 1024;
@@ -24,19 +28,27 @@ export async function* eventsOf(
 ): AsyncGenerator<RawWatchEvent, never, undefined> {
   const connection = new AbortController();
   const unsubscribe = onAbort(signal, () => connection.abort());
+  const clock = new StreamClock();
+  let silence = { ms: 0, bytes: 0 };
   // The timer runs only during a read, so a slow consumer does not make the coordinator look silent.
   const read = async (stream: TransportStream): Promise<Uint8Array | undefined> => {
     const onSilence = (): void =>
       connection.abort(new TransportError(`no heartbeat within ${SILENCE_MS} ms`, true, SILENCE_MS));
-    const timer = setTimeout(onSilence, SILENCE_MS);
+    const timer = setTimeout(onSilence, Math.max(0, SILENCE_MS - silence.ms));
+    const beganMs = performance.now();
     try {
-      return await abortable(stream.read(), connection.signal);
+      const chunk = await abortable(stream.read(), connection.signal);
+      clock.onChunk();
+      silence.ms += performance.now() - beganMs;
+      silence.bytes += chunk?.length ?? 0;
+      if (silence.bytes >= PROGRESS_BYTES) silence = { ms: 0, bytes: 0 };
+      return chunk;
     } finally {
       clearTimeout(timer);
     }
   };
   try {
-    const stream = await open(url, path, connection);
+    const stream = await open(url, path, connection, () => clock.onRequest());
     const { status, headers } = stream;
     if (status >= 400) {
       let body: Uint8Array = new Uint8Array();
@@ -50,8 +62,10 @@ export async function* eventsOf(
     for (let chunk; (chunk = await read(stream)); ) {
       for (const { event, data, id } of parser.push(chunk)) {
         if (event === 'error') throw endOf(parseJson(data), headers);
-        const known = watchEvent(stream, event, data, id);
-        if (known !== undefined) yield known;
+        const known = watchEvent(stream, clock, event, data, id);
+        if (known === undefined) continue;
+        silence = { ms: 0, bytes: 0 };
+        yield known;
       }
     }
     throw new TransportError('the stream ended', true);

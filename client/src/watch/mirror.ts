@@ -1,12 +1,13 @@
 import { abortError, CircletError } from '../errors.ts';
 import { abortable, onAbort } from '../transport/abort.ts';
-import { TIMER_MS_MAX, withDeadline } from '../transport/deadline.ts';
-import type { Expiry, ValueEntry } from '../types.ts';
+import { withDeadline } from '../transport/deadline.ts';
+import type { ValueEntry } from '../types.ts';
+import { type ChangesOptions, validUntilMs } from './changes.ts';
+import { nowMs, type Timer, timerAt } from './clock.ts';
 import type { Closable } from './raw-watch.ts';
-import type { KeyChange, Mirror, MirrorOptions, MirrorStatus, WatchOptions, WatchStatus } from './types.ts';
+import type { KeyChange, Mirror, MirrorOptions, MirrorStatus, WatchStatus } from './types.ts';
 
-type Watch<T, E> = (options: WatchOptions) => AsyncIterable<KeyChange<T, E>>;
-type Timer = ReturnType<typeof setTimeout>;
+type Watch<T, E> = (options: ChangesOptions) => AsyncIterable<KeyChange<T, E>>;
 
 /** A busy stream is often behind for a moment. Only a longer lag makes the mirror say that it is not current. */
 const LAG_MS_MAX = 2_000;
@@ -37,9 +38,12 @@ export async function openMirror<T, E extends ValueEntry<T>>(
 class LiveMap<T, E extends ValueEntry<T>> implements Mirror<T> {
   readonly #values = new Map<string, T>();
   readonly #errors = new Map<string, Error>();
-  readonly #expiries = new Map<string, { readonly atMs: number; readonly timer: Timer }>();
+  /** The watch reports an expiry, but late if the process is busy or paused. So each read checks the clock. */
+  readonly #expiries = new Map<string, number>();
+  /** No value expires before this time. */
+  #firstExpiryMs = Infinity;
   /** The changes of an unfinished reset, which are applied all at once. */
-  readonly #staged = new Map<string, readonly [change: KeyChange<T, E>, endsAtMs: number | undefined]>();
+  readonly #staged = new Map<string, KeyChange<T, E>>();
   readonly #stop = new AbortController();
   readonly #stopped: Promise<void>;
   /** Empty until the initial state is complete, or its delay has been reported. */
@@ -50,6 +54,7 @@ class LiveMap<T, E extends ValueEntry<T>> implements Mirror<T> {
   /** Runs until the mirror is current for the first time. */
   readonly #startTimer: Timer;
   #lagTimer: Timer | undefined;
+  #currentUntilMs = -Infinity;
 
   constructor(
     watch: Watch<T, E>,
@@ -75,7 +80,8 @@ class LiveMap<T, E extends ValueEntry<T>> implements Mirror<T> {
       this.#listeners = options;
       onSynced();
     };
-    this.#stopped = this.#follow(watch({ prefix, timeoutMs, traceparent, signal, onStatus })).finally(() => {
+    const changes = watch({ prefix, timeoutMs, traceparent, signal, onStatus, mayRepeatDeletes: true });
+    this.#stopped = this.#follow(changes).finally(() => {
       for (const unsubscribe of subscriptions) unsubscribe();
       onEnd(this.error ?? abortError(signal));
     });
@@ -92,7 +98,7 @@ class LiveMap<T, E extends ValueEntry<T>> implements Mirror<T> {
   }
 
   get current(): boolean {
-    return this.#status.current;
+    return this.#status.current && nowMs() < this.#currentUntilMs;
   }
 
   get closed(): boolean {
@@ -108,29 +114,34 @@ class LiveMap<T, E extends ValueEntry<T>> implements Mirror<T> {
   }
 
   get size(): number {
-    return this.#live().size;
+    const atMs = nowMs();
+    if (atMs < this.#firstExpiryMs) return this.#values.size;
+    this.#firstExpiryMs = Infinity;
+    for (const [key, endMs] of this.#expiries) {
+      if (endMs <= atMs) this.#values.delete(key);
+      else this.#firstExpiryMs = Math.min(this.#firstExpiryMs, endMs);
+    }
+    return this.#values.size;
   }
 
   get(key: string): T | undefined {
     return this.has(key) ? this.#values.get(key) : undefined;
   }
 
-  /** A timer is late while the process is busy or the machine sleeps. */
   has(key: string): boolean {
-    const expiry = this.#expiries.get(key);
-    return this.#values.has(key) && (expiry === undefined || Date.now() < expiry.atMs);
+    return this.#values.has(key) && !this.#hasExpired(key);
   }
 
-  keys(): MapIterator<string> {
-    return this.#live().keys();
+  *keys(): MapIterator<string> {
+    for (const [key] of this) yield key;
   }
 
-  values(): MapIterator<T> {
-    return this.#live().values();
+  *values(): MapIterator<T> {
+    for (const [, value] of this) yield value;
   }
 
-  entries(): MapIterator<[string, T]> {
-    return this.#live().entries();
+  *entries(): MapIterator<[string, T]> {
+    for (const entry of this.#values) if (!this.#hasExpired(entry[0])) yield entry;
   }
 
   [Symbol.iterator](): MapIterator<[string, T]> {
@@ -155,38 +166,41 @@ class LiveMap<T, E extends ValueEntry<T>> implements Mirror<T> {
     return new Map(this);
   }
 
-  /** A closed mirror has no timers, which would keep the process alive. */
-  #live(): Map<string, T> {
-    if (this.closed) for (const key of this.#expiries.keys()) if (!this.has(key)) this.#remove(key);
-    return this.#values;
+  #hasExpired(key: string): boolean {
+    const endMs = this.#expiries.get(key);
+    return endMs !== undefined && endMs <= nowMs();
   }
 
   async #follow(changes: AsyncIterable<KeyChange<T, E>>): Promise<void> {
     try {
       for await (const change of changes) {
         if (this.closed) return;
-        const endsAtMs = change.type === 'set' ? endOf(change) : undefined;
-        if (!this.#isSynced) this.#staged.set(change.key, [change, endsAtMs]);
-        else if (this.#apply(change, endsAtMs)) tell(this.#listeners.onChange, change);
+        // The delete of a key that the mirror does not show reveals nothing of a reset.
+        const isHidden = change.type === 'delete' && !this.has(change.key) && !this.#errors.has(change.key);
+        if (isHidden) this.#staged.delete(change.key);
+        if (!this.#isSynced && !isHidden) this.#staged.set(change.key, change);
+        else if (this.#apply(change)) tell(this.#listeners.onChange, change);
       }
     } catch (error) {
       this.#end(error as Error);
     }
   }
 
-  #onStatus({ synced, current, error }: WatchStatus): void {
+  #onStatus(status: WatchStatus): void {
+    const { synced, current, error } = status;
     if (this.closed) return;
     const endsReset = synced && !this.#isSynced;
     this.#isSynced = synced;
     if (endsReset) {
-      const applied = [...this.#staged.values()].filter((staged) => this.#apply(...staged));
+      const applied = [...this.#staged.values()].filter((staged) => this.#apply(staged));
       this.#staged.clear();
-      for (const [change] of applied) if (!this.closed) tell(this.#listeners.onChange, change);
+      for (const change of applied) if (!this.closed) tell(this.#listeners.onChange, change);
     }
-    if (current || error !== undefined) this.#setStatus({ current, error });
-    else if (this.current)
-      this.#lagTimer ??= setTimeout(() => this.#setStatus({ current: false }), LAG_MS_MAX);
-    else this.#setStatus({ error });
+    this.#currentUntilMs = current
+      ? (validUntilMs.get(status) as number)
+      : Math.min(this.#currentUntilMs, nowMs() + LAG_MS_MAX);
+    if (current || error !== undefined || !this.current) this.#setStatus({ current, error });
+    else this.#lagTimer ??= timerAt(this.#currentUntilMs, () => this.#setStatus({ current: false }));
   }
 
   #setStatus(news: Partial<MirrorStatus>): void {
@@ -195,50 +209,33 @@ class LiveMap<T, E extends ValueEntry<T>> implements Mirror<T> {
     clearTimeout(this.#lagTimer);
     this.#lagTimer = undefined;
     this.#status = { ...before, ...news };
-    if (this.current || this.closed) clearTimeout(this.#startTimer);
-    if (this.current !== before.current || this.closed) tell(this.#listeners.onStatus, this.#status);
+    if (this.#status.current || this.closed) clearTimeout(this.#startTimer);
+    if (this.#status.current !== before.current || this.closed) tell(this.#listeners.onStatus, this.#status);
   }
 
   #end(error: Error | undefined, reason?: unknown): void {
     this.#stop.abort(reason);
     this.#staged.clear();
-    for (const { timer } of this.#expiries.values()) clearTimeout(timer);
     this.#setStatus({ current: false, closed: true, error });
   }
 
   /** Returns whether the mirror has changed. */
-  #apply(change: KeyChange<T, E>, endsAtMs: number | undefined): boolean {
+  #apply(change: KeyChange<T, E>): boolean {
     const { key } = change;
-    const existed = this.#remove(key, change.type === 'set');
-    if (change.type === 'error') this.#errors.set(key, change.error);
+    const existed = this.#values.has(key) || this.#expiries.has(key) || this.#errors.has(key);
+    this.#expiries.delete(key);
+    this.#errors.delete(key);
+    // A key that is set again keeps its place, so that an iteration does not meet it twice.
     if (change.type === 'set') this.#values.set(key, change.value);
-    if (endsAtMs !== undefined) this.#expireAt(key, endsAtMs);
+    else this.#values.delete(key);
+    if (change.type === 'error') this.#errors.set(key, change.error);
+    const endMs = validUntilMs.get(change);
+    if (change.type === 'set' && endMs !== undefined) {
+      this.#expiries.set(key, endMs);
+      this.#firstExpiryMs = Math.min(this.#firstExpiryMs, endMs);
+    }
     return existed || change.type !== 'delete';
   }
-
-  /** A key that is about to be set keeps its place, so that an iteration does not meet it twice. */
-  #remove(key: string, keepsPlace = false): boolean {
-    clearTimeout(this.#expiries.get(key)?.timer);
-    this.#expiries.delete(key);
-    return this.#errors.delete(key) || keepsPlace || this.#values.delete(key);
-  }
-
-  #expireAt(key: string, atMs: number): void {
-    const onTime = (): void => {
-      if (Date.now() < atMs) return this.#expireAt(key, atMs);
-      this.#remove(key);
-      tell(this.#listeners.onChange, { type: 'delete', key });
-    };
-    const timer = setTimeout(onTime, Math.max(0, Math.min(atMs - Date.now(), TIMER_MS_MAX)));
-    this.#expiries.set(key, { atMs, timer });
-  }
-}
-
-/** The TTL holds whatever this machine's clock says, but is rounded up. The instant only refines its last second. */
-function endOf({ ttlSeconds, expiresAt }: Expiry): number | undefined {
-  if (ttlSeconds === undefined) return undefined;
-  const latestMs = Date.now() + ttlSeconds * 1000;
-  return Math.max(latestMs - 1000, Math.min(latestMs, Date.parse(expiresAt ?? '') || latestMs));
 }
 
 /** As with an event listener, an exception is reported as uncaught, and does not stop the mirror. */

@@ -1,4 +1,5 @@
 import { asCircletError, CircletError, invalidParameter } from '../errors.ts';
+import { isFinalRefusal, isTransient } from '../final-refusal.ts';
 import { bucketPath, checkName, isListed } from '../names.ts';
 import { queryOf } from '../query.ts';
 import { onAbort } from '../transport/abort.ts';
@@ -6,6 +7,7 @@ import type { Coordinator } from '../transport/coordinators.ts';
 import type { Http } from '../transport/http.ts';
 import { pause, RETRY_AFTER_MS_MAX } from '../transport/retry.ts';
 import { eventsOf } from './connection.ts';
+import { StallCheck } from './stall-check.ts';
 import type { RawWatchEvent, RawWatchOptions } from './types.ts';
 
 export interface Closable {
@@ -16,12 +18,15 @@ export interface Closable {
 /** A stream that ends sooner counts as one more failure, so the backoff also grows while streams keep breaking. */
 const STEADY_MS = 5_000;
 
+/** An older heartbeat has waited behind outdated states. A new stream skips the rest of them. */
+const LATE_MS = 3_000;
+
 /** During an upgrade, one URL leads to coordinators with and without watches. A running watch takes this many 404s from each. */
 const REFUSALS_MAX = 8;
 
 /**
  * Follows a watch from coordinator to coordinator. The first connection fails as any read does, so that a wrong URL
- * is an error. After that the client reconnects for as long as a retry can help.
+ * is an error. After that the client reconnects until a coordinator refuses it for good.
  */
 export async function* rawWatch(
   http: Http,
@@ -39,46 +44,57 @@ export async function* rawWatch(
   let untried: Coordinator[] = [];
   /** How many times in a row each coordinator has responded that it lacks the route. */
   const refusals = new Map<Coordinator, number>();
+  const stall = new StallCheck();
   try {
     while (!signal.aborted) {
       if (untried.length === 0) untried = http.order();
       const coordinator = untried.shift() as Coordinator;
       let openedMs: number | undefined;
       let error: CircletError;
+      stall.onConnect();
       try {
         for await (const event of eventsOf(open, coordinator.url, pathAt(cursor), signal)) {
           if (signal.aborted) return;
           if (openedMs === undefined) coordinator.onResponse();
           openedMs ??= performance.now();
-          if (event.type === 'change' && !isListed(event.key, options)) continue;
+          wasOpen = true;
+          stall.check(event, coordinator.url);
+          if ('key' in event && !isListed(event.key, options)) continue;
           if (event.type === 'reset') cursor = undefined;
-          if (event.type === 'cursor') cursor = event.cursor ?? cursor;
-          yield event.type === 'cursor' ? { ...event, cursor } : event;
+          if (event.type !== 'cursor') {
+            yield event;
+            continue;
+          }
+          cursor = event.cursor ?? cursor;
+          const isLate = event.ageMs > LATE_MS;
+          yield { ...event, cursor, current: event.current && !isLate };
+          // The cursor of a stream that is still catching up may not have moved, so a new one would start over.
+          if (isLate && event.current) break;
         }
-        return;
+        continue;
       } catch (thrown) {
         if (signal.aborted) return;
         error = asCircletError(thrown);
       }
       if (openedMs !== undefined) {
-        wasOpen = true;
         refusals.clear();
         if (performance.now() - openedMs >= STEADY_MS) failures = 0;
       }
       failures++;
       if (error.code === 'unreachable' || error.code === 'no_response') http.avoid(coordinator);
-      const lacksRoute = error.status === 404;
+      const lacksRoute = error.status === 404 && (!wasOpen || isFinalRefusal(error));
       refusals.set(coordinator, lacksRoute ? (refusals.get(coordinator) ?? 0) + 1 : 0);
       const refusalsMax = wasOpen ? REFUSALS_MAX : 1;
       const isFinal = lacksRoute
         ? http.order().every((each) => (refusals.get(each) ?? 0) >= refusalsMax)
-        : !error.retryable && !(wasOpen && error.code === 'token_failed');
-      if (isFinal) throw lacksRoute ? withoutWatches(error) : error;
+        : !isTransient(error);
+      if (isFinal) throw lacksRoute && isFinalRefusal(error) ? withoutWatches(error) : error;
       const failsOver = openedMs === undefined && untried.length > 0;
       const delayMs = wasOpen
         ? Math.min(error.retryAfterMs ?? 0, RETRY_AFTER_MS_MAX) + http.retry.backoffMs(failures)
         : http.retry.delayMs(failures, error.retryAfterMs);
-      if (delayMs === undefined && !failsOver) throw error;
+      const mayPass = wasOpen || error.retryable || lacksRoute || (error.status ?? 0) >= 500;
+      if ((delayMs === undefined || !mayPass) && !failsOver) throw error;
       if (wasOpen) yield { type: 'disconnected', error };
       if (!failsOver) await pause(delayMs as number, signal);
     }

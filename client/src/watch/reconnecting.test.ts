@@ -6,7 +6,7 @@ import { change, cursor, event, RESET, SYNCED, scriptedWatch } from '../../testi
 import { type ConnectOptions, connect, type MirrorStatus, type WatchStatus } from '../index.ts';
 
 afterEach(() => void vi.useRealTimers());
-const fakeTimers = () => vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'Date'] });
+const fakeTimers = () => vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'Date', 'performance'] });
 
 function client(url: ConnectOptions['url'], options?: Partial<ConnectOptions>) {
   const circlet = connect({ url, retry: QUICK_RETRY, ...options });
@@ -85,20 +85,57 @@ describe('the failures of a watch', () => {
     expect(await codeAt((await scriptedWatch(200)).url)).toBe('unexpected_response');
   });
 
-  it.each([401, 403, 404])('a running watch throws when every URL responds with %i', async (status) => {
-    const urls = [(await scriptedWatch([...START, null], status)).url, (await scriptedWatch(status)).url];
-    expect(await failureOf(all(client(urls).bucket('b').watch()))).toMatchObject({ status });
+  it.each([401, 403, 404])(
+    'a running watch throws when every coordinator refuses it with %i',
+    async (status) => {
+      const urls = [
+        (await scriptedWatch([...START, null], { refusal: status })).url,
+        (await scriptedWatch({ refusal: status })).url,
+      ];
+      expect(await failureOf(all(client(urls).bucket('b').watch()))).toMatchObject({ status });
+    },
+  );
+
+  it.each([200, 302, 401, 404, 500, 521])("a running watch outlasts a proxy's %i", async (status) => {
+    const { url } = await scriptedWatch([...START, null], ...Array<number>(10).fill(status), [
+      change('a', 2),
+    ]);
+    expect(await take(client(url).bucket('b').watch(), 2)).toMatchObject([{ value: 1 }, { value: 2 }]);
+  });
+
+  it('a watch leaves a coordinator whose heartbeats stay behind', async () => {
+    const [cutOff, healthy] = [await scriptedWatch([cursor('c1', false)]), await scriptedWatch(START)];
+    fakeTimers();
+    const events = client([cutOff.url, healthy.url]).raw.watch('b');
+    await events.next();
+    vi.advanceTimersByTime(8_000);
+    cutOff.send(cursor('c1', false));
+    expect(await take(events, 1)).toMatchObject([{ error: { code: 'watch_stalled' } }]);
+    vi.useRealTimers();
+    expect(await take(events, 1)).toMatchObject([{ type: 'reset' }]);
+  });
+
+  it('a watch reports a corrupt value and goes on, and skips a state that it has yielded', async () => {
+    const corrupt = event('unreadable', { key: 'b', problem: { code: 'internal' } });
+    const { url } = await scriptedWatch([...START, corrupt, change('a', 1), change('a', 2)]);
+    expect(await take(client(url).bucket('b').watch(), 3)).toMatchObject([
+      { value: 1 },
+      { type: 'error', key: 'b', error: { code: 'internal' } },
+      { value: 2 },
+    ]);
   });
 
   it('a watch that finds no route names an earlier release first', async () => {
-    const changes = client((await scriptedWatch(404)).url)
+    const changes = client((await scriptedWatch({ refusal: 404 })).url)
       .bucket('b')
       .watch();
     expect((await failureOf(changes.next())).message).toMatch(/earlier release.*URL/);
   });
 
   it('a running watch outlasts a few 404s from a URL that leads to two releases', async () => {
-    const { url } = await scriptedWatch([...START, null], 404, 404, [change('a', 2)]);
+    const { url } = await scriptedWatch([...START, null], { refusal: 404 }, { refusal: 404 }, [
+      change('a', 2),
+    ]);
     expect(await take(client(url).bucket('b').watch(), 2)).toMatchObject([{ value: 1 }, { value: 2 }]);
   });
 });
@@ -160,7 +197,7 @@ describe('a mirror', () => {
     const mirror = await client(url).bucket('b').mirror({ onChange });
     vi.advanceTimersByTime(3_900);
     expect(mirror.size).toBe(2);
-    vi.advanceTimersByTime(1_100);
+    await vi.advanceTimersByTimeAsync(1_100);
     expect([[...mirror.keys()], onChange.mock.calls]).toEqual([['b'], [[{ type: 'delete', key: 'a' }]]]);
     await mirror.close();
     expect([mirror.get('b'), vi.getTimerCount()]).toEqual([1, 0]);
@@ -169,7 +206,7 @@ describe('a mirror', () => {
   });
 
   it('a mirror says when its coordinator stays behind, and when an error has closed it', async () => {
-    const server = await scriptedWatch(START, 403);
+    const server = await scriptedWatch(START, { refusal: 403 });
     fakeTimers();
     const seen: MirrorStatus[] = [];
     const mirror = await client(server.url)
@@ -226,5 +263,55 @@ describe('a mirror', () => {
         )
       ).status,
     ).toBe(403);
+  });
+});
+
+describe('the age of events', () => {
+  const clusterTime = (seconds: number) => new Date(seconds * 1000).toISOString();
+  const heartbeat = (seconds: number) =>
+    cursor(`c${seconds}`, true, { elapsedMs: seconds * 1000, time: clusterTime(seconds) });
+  const until = (seconds: number) => ({ ttlSeconds: seconds, expiresAt: clusterTime(seconds) });
+  const EMPTY = [RESET, SYNCED, heartbeat(0)];
+
+  it('a watch whose events come late is not current, yields no expired value, and skips the queue', async () => {
+    const server = await scriptedWatch([...EMPTY, change('a', 1)], [change('a', 3)]);
+    fakeTimers();
+    const seen: WatchStatus[] = [];
+    const changes = client(server.url)
+      .bucket('b')
+      .watch({ onStatus: (status) => seen.push({ ...status }) });
+    await changes.next();
+    vi.advanceTimersByTime(6_000);
+    server.send(change('brief', 1, until(5)), heartbeat(1), change('a', 2));
+    expect(await take(changes, 2)).toMatchObject([{ type: 'delete', key: 'brief' }, { value: 3 }]);
+    expect(seen.slice(-2)).toMatchObject([{ current: true }, { current: false, cursor: 'c1' }]);
+  });
+
+  it('after a pause, a mirror is not current and has no expired value before any timer has run', async () => {
+    const { url } = await scriptedWatch([RESET, change('a', 1, until(5)), SYNCED, heartbeat(0)]);
+    fakeTimers();
+    const mirror = await client(url).bucket('b').mirror();
+    const shown = () => [mirror.current, mirror.get('a'), [...mirror.values()], mirror.size];
+    expect(shown()).toEqual([true, 1, [1], 1]);
+    vi.setSystemTime(Date.now() + 7_001);
+    expect(shown()).toEqual([false, undefined, [], 0]);
+  });
+
+  it('a watch reports the expiry of each sibling once, although the stream repeats it', async () => {
+    const siblings = [1, 2].map((n) => ({ valueBase64: btoa(`${n}`), ...until(n) }));
+    const server = await scriptedWatch([
+      ...EMPTY,
+      event('change', { key: 'a', status: 300, etag: '"t"', siblings }),
+    ]);
+    fakeTimers();
+    const changes = client(server.url)
+      .bucket<number>('b', { merge: (values) => Math.min(...values) })
+      .watch();
+    expect(await take(changes, 1)).toMatchObject([{ value: 1 }]);
+    const expiries = take(changes, 2);
+    await vi.advanceTimersByTimeAsync(2_001);
+    expect(await expiries).toMatchObject([{ value: 2 }, { type: 'delete' }]);
+    server.send(...['a', 'a', 'unseen'].map((key) => event('change', { key, status: 404 })));
+    expect(await take(changes, 1)).toEqual([{ type: 'delete', key: 'unseen' }]);
   });
 });

@@ -20,19 +20,26 @@ export interface RawWatchOptions extends WatchRange, KeySpaceOptions {}
 export type RawWatchEvent =
   /** All live keys follow. The watch of one key also reports that it is missing. */
   | { readonly type: 'reset'; readonly reason: string }
-  /** The result of a get. A key without siblings has no value. */
-  | ({ readonly type: 'change'; readonly key: string } & ReadResult)
+  /** The result of a get. A key without siblings has no value. `expiresInMs` has the time that each sibling has left. */
+  | ({ readonly type: 'change'; readonly key: string; readonly expiresInMs: readonly number[] } & ReadResult)
+  /** The key's stored value is corrupt. */
+  | { readonly type: 'unreadable'; readonly key: string; readonly error: CircletError }
   /** Keys that were not sent since the reset have no value. */
   | { readonly type: 'synced' }
-  /** Follows each batch of changes, and is the heartbeat. There is no cursor during a reset. */
-  | { readonly type: 'cursor'; readonly cursor: string | undefined; readonly current: boolean }
+  /** Follows each batch of changes, and is the heartbeat, written `ageMs` ago. There is no cursor during a reset. */
+  | {
+      readonly type: 'cursor';
+      readonly cursor: string | undefined;
+      readonly current: boolean;
+      readonly ageMs: number;
+    }
   /** The stream broke or could not be opened again. The client keeps trying. */
   | { readonly type: 'disconnected'; readonly error: CircletError };
 
 export interface WatchStatus {
   /** False from the beginning of a reset until all live keys have been reported. */
   readonly synced: boolean;
-  /** The coordinator is in touch with the keys' owners, and lags by a few seconds at most. */
+  /** The loop is at most 15 seconds behind the cluster, at the moment when you read this property. */
   readonly current: boolean;
   /** Resumes after the changes that the loop has handled. There is none during a reset. */
   readonly cursor: string | undefined;
@@ -53,7 +60,7 @@ export type KeyChange<T, E = ValueEntry<T>> =
   | { readonly type: 'error'; readonly key: string; readonly error: Error; readonly value?: undefined };
 
 export interface MirrorStatus {
-  /** False while the mirror may lack changes: it is reconnecting, has fallen behind, or is closed. */
+  /** The mirror is at most 15 seconds behind the cluster. False while it is reconnecting, has fallen behind, or is closed. */
   readonly current: boolean;
   /** The mirror gets no more changes. */
   readonly closed: boolean;

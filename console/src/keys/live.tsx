@@ -89,8 +89,8 @@ async function follow(
       if (received.keys > KEYS_MAX || received.bytes > BYTES_MAX) return;
     }
     if (event.type === 'reset' || event.type === 'synced') isSynced = event.type === 'synced';
-    if (isSynced && (event.type === 'change' || event.type === 'synced')) onNews();
-    if (event.type !== 'change') onLive(event.type === 'cursor' ? event.current : event.type === 'synced');
+    if (isSynced && ('key' in event || event.type === 'synced')) onNews();
+    if (!('key' in event)) onLive(event.type === 'cursor' ? event.current : event.type === 'synced');
   }
 }
 

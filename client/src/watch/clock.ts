@@ -1,0 +1,66 @@
+import { TIMER_MS_MAX } from '../transport/deadline.ts';
+import type { Expiry } from '../types.ts';
+
+export type Timer = ReturnType<typeof setTimeout>;
+
+/** Smaller steps of the wall clock are rounding. */
+const STEP_MS_MIN = 100;
+
+let lastOffsetMs = Infinity;
+let sleptMs = 0;
+
+/** A monotonic clock that also counts the time for which the machine slept, which only the wall clock shows. */
+export function nowMs(): number {
+  const monotonicMs = performance.now();
+  const offsetMs = Date.now() - monotonicMs;
+  if (offsetMs - lastOffsetMs > STEP_MS_MIN) sleptMs += offsetMs - lastOffsetMs;
+  lastOffsetMs = offsetMs;
+  return monotonicMs + sleptMs;
+}
+
+/** The timer can fire early, for example if the time is a month away, so the callback must check the clock. */
+export function timerAt(atMs: number, callback: () => void): Timer {
+  return setTimeout(callback, Math.max(0, Math.min(Math.ceil(atMs - nowMs()), TIMER_MS_MAX)));
+}
+
+/**
+ * Tells how old the events of one stream are, without comparing two machines' clocks. A heartbeat says how long the
+ * stream had been open when the coordinator wrote it, and the stream cannot have opened before the client asked for it.
+ */
+export class StreamClock {
+  #openedMs = nowMs();
+  #receivedMs = this.#openedMs;
+  #hasHeartbeat = false;
+  /** `nowMs()` minus the cluster's time. */
+  #offsetMs: number | undefined;
+
+  onRequest(): void {
+    this.#openedMs = nowMs();
+  }
+
+  onChunk(): void {
+    this.#receivedMs = nowMs();
+  }
+
+  /** Returns the heartbeat's age. An earlier release sends no times, so its heartbeats age from their arrival. */
+  onHeartbeat(elapsedMs: number | undefined, time: string | undefined): number {
+    this.#hasHeartbeat = true;
+    if (elapsedMs === undefined) return nowMs() - this.#receivedMs;
+    // Over weeks, a coordinator with a faster clock would otherwise hide a growing delay.
+    this.#openedMs = Math.min(this.#openedMs, this.#receivedMs - elapsedMs);
+    const writtenMs = this.#openedMs + elapsedMs;
+    if (time !== undefined) this.#offsetMs = writtenMs - Date.parse(time);
+    return nowMs() - writtenMs;
+  }
+
+  /** The time until a value expires, which is negative if it has expired on its way. */
+  expiresInMs({ ttlSeconds, expiresAt }: Partial<Expiry>): number {
+    if (ttlSeconds === undefined) return Infinity;
+    const atMs = Date.parse(expiresAt ?? '');
+    const exactMs = atMs + (this.#offsetMs ?? Number.NaN) - nowMs();
+    if (!Number.isNaN(exactMs)) return exactMs;
+    // The TTL is rounded up. This machine's wall clock only refines its last second.
+    const mostMs = (this.#hasHeartbeat ? this.#receivedMs : this.#openedMs) + ttlSeconds * 1000 - nowMs();
+    return Number.isNaN(atMs) ? mostMs : Math.max(mostMs - 1000, Math.min(mostMs, atMs - Date.now()));
+  }
+}
