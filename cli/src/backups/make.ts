@@ -2,6 +2,7 @@ import type { Backup } from '@circlet/api/backups.ts';
 import { CircletError } from '@circlet/client/index.ts';
 import { pause } from '@circlet/client/transport/retry.ts';
 import { reasonOf } from '../output/failure.ts';
+import { pollThroughOutage } from '../support/with-retry.ts';
 
 /** The admin calls that `makeBackups` needs. */
 export interface BackupPort {
@@ -42,7 +43,11 @@ export async function makeBackups(
   const started = new Set<string>();
   const lastReportMs = new Map(names.map((name) => [name, performance.now()]));
   for (;;) {
-    const states = (await port.backups()).filter(({ name }) => names.includes(name) && !ended.has(name));
+    const askedMs = performance.now();
+    const reports = await pollThroughOutage(() => port.backups());
+    // The time without a coordinator is no silence of the nodes.
+    for (const [name, ms] of lastReportMs) lastReportMs.set(name, ms + performance.now() - askedMs);
+    const states = reports.filter(({ name }) => names.includes(name) && !ended.has(name));
     for (const state of states) {
       const previous = before.get(state.name);
       // A backup that was already running counts as the requested one.

@@ -1,3 +1,4 @@
+import { isTransient } from '@circlet/client/final-refusal.ts';
 import { CircletError } from '@circlet/client/index.ts';
 import { pause } from '@circlet/client/transport/retry.ts';
 import type { CommitResult } from '../support/admin.ts';
@@ -20,7 +21,12 @@ export async function untilChosen(
       const response = await attempt();
       if (response.status === 'chosen') return response;
     } catch (error) {
-      if (!(error instanceof CircletError) || !error.retryable || performance.now() >= endsMs) throw error;
+      if (
+        !(error instanceof CircletError) ||
+        !(isFirst ? error.retryable : isTransient(error)) ||
+        performance.now() >= endsMs
+      )
+        throw error;
       // The first request was never sent, so no change is pending. Retrying would only hide a wrong address.
       if (isFirst && error.code === 'unreachable') throw error;
     }

@@ -2,7 +2,7 @@ import type { ChangeStatus } from '@circlet/api/changes.ts';
 import { pause } from '@circlet/client/transport/retry.ts';
 import type { AdminClient } from '../support/admin.ts';
 import { plural, printable } from '../output/human.ts';
-import { withRetry } from '../support/with-retry.ts';
+import { pollThroughOutage } from '../support/with-retry.ts';
 import { stdoutIsTerminal, stdoutSize, writeData } from '../output/terminal.ts';
 import { explainingAdminErrors } from './explain.ts';
 import { type Fill, FillProgress, fillLines, fillTable } from './fill-progress.ts';
@@ -15,8 +15,6 @@ export interface WatchOptions {
 
 const REPAINT_MS = 1_000;
 const LOG_MS = 5_000;
-/** Long enough for a coordinator to restart. */
-const RETRY_FOR_MS = 30_000;
 
 export async function watchMove(client: AdminClient, { everyMs, json }: WatchOptions): Promise<void> {
   const isTerminal = stdoutIsTerminal() && !json;
@@ -25,7 +23,7 @@ export async function watchMove(client: AdminClient, { everyMs, json }: WatchOpt
   for (let isFirst = true; ; isFirst = false) {
     const move = await explainingAdminErrors(
       'watch the move',
-      withRetry(() => client.move(), isFirst ? 0 : RETRY_FOR_MS),
+      isFirst ? client.move() : pollThroughOutage(() => client.move()),
     );
     const fills = progress.at(performance.now(), move);
     if (json) await writeData(`${JSON.stringify(documentOf(move, fills))}\n`);

@@ -263,7 +263,7 @@ async function withAllSiblings(
   if (object.omitted === 0) return object;
   const read = await explaining(
     `read ${bucket}/${object.key}`,
-    withRetry(() => client.get(bucket, object.key), retryFor),
+    withRetry(() => client.get(bucket, object.key), retryFor, { isUnderWay: true }),
   );
   return { ...read, key: object.key };
 }

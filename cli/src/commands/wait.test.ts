@@ -48,8 +48,8 @@ test('wait does not take a cluster that has yet to grow for a healthy one', asyn
 });
 
 test('wait exits with 5 if no coordinator responds in time, and at once if its token is refused', async () => {
-  proxy.fault = () => respond(503);
+  proxy.fault = () => respond(404);
   expect((await wait('--for', '50ms')).code).toBe(5);
-  proxy.fault = () => respond(401);
+  proxy.fault = () => respond(401, { type: 'urn:circlet:problem:unauthorized', code: 'unauthorized' });
   expect((await wait()).code).toBe(1);
 });

@@ -1,4 +1,5 @@
 import type { ChangeStatus } from '@circlet/api/changes.ts';
+import { isTransient } from '@circlet/client/final-refusal.ts';
 import { CircletError, type NodeInfo, type RawClient, type RequestOptions } from '@circlet/client/index.ts';
 import { jsonOf } from '@circlet/client/responses.ts';
 import { pause } from '@circlet/client/transport/retry.ts';
@@ -79,7 +80,7 @@ async function stateOf(client: RawClient, members: number | undefined): Promise<
       : { kind: 'waiting', why: printable(reasons.join('; ')), exit: EXIT.degraded };
   } catch (error) {
     if (!(error instanceof CircletError)) throw error;
-    if (!error.retryable && error.code !== 'deadline_exceeded') throw explain('read the status', error);
+    if (!isTransient(error)) throw explain('read the status', error);
     return { kind: 'waiting', why: reasonOf(error), exit: EXIT.unavailable };
   }
 }

@@ -1,3 +1,5 @@
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
 import { connect } from '@circlet/client/index.ts';
 import { expect, onTestFinished, test } from 'vitest';
 import { startCli } from '../../testing/cli.ts';
@@ -18,3 +20,13 @@ test('a watch and a mirror that begin during an outage say that they are behind'
   for (const name of down) await cluster.startReplica(name);
   await expect.poll(() => said, { timeout: 15_000 }).toContain('circlet: the watch is current again.');
 });
+
+test.runIf(process.platform === 'linux')(
+  'watch piped to head ends although the key never changes',
+  async () => {
+    const watch = [process.execPath, `${import.meta.dirname}/../../bin/circlet.mjs`, 'watch', bucket, 'k'];
+    const script = 'set -o pipefail; timeout 20 "$@" | head -1';
+    const { stdout } = await promisify(execFile)('bash', ['-c', script, '-', ...watch, '--url', cluster.url]);
+    expect(stdout).toBe('delete\tk\n');
+  },
+);

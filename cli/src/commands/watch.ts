@@ -2,6 +2,7 @@ import { isUtf8 } from 'node:buffer';
 import { connect, type ReadResult, type WatchStatus } from '@circlet/client/index.ts';
 import { watchChanges } from '@circlet/client/watch/changes.ts';
 import type { Command } from 'commander';
+import { watchForClosedPipe } from '../output/closed-pipe.ts';
 import { explaining, reasonOf, usageFailure } from '../output/failure.ts';
 import { formatBytes, printable, printableJson } from '../output/human.ts';
 import {
@@ -70,8 +71,18 @@ async function watch(bucket: string, key: string | undefined, options: Options):
     retry: false,
   });
   using printer = statusPrinter(options);
-  const range = { ...(key === undefined ? { prefix } : { key }), atomic, onStatus: printer.onStatus };
+  using pipe = watchForClosedPipe();
+  const range = {
+    ...(key === undefined ? { prefix } : { key }),
+    atomic,
+    signal: pipe.signal,
+    onStatus: printer.onStatus,
+  };
   for await (const change of watchChanges(raw, bucket, range, async (_, read) => ({ read }))) {
+    if (change.type === 'error') {
+      sayWarning(`cannot read ${bucket}/${change.key}: ${change.error.message}`);
+      continue;
+    }
     const read = change.type === 'set' ? change.read : MISSING;
     await writeData(
       o === 'json'

@@ -1,4 +1,5 @@
 import { abortError } from '@circlet/client/errors.ts';
+import { isTransient } from '@circlet/client/final-refusal.ts';
 import { CircletError } from '@circlet/client/index.ts';
 import { codeOf } from '../support/client-results.ts';
 import { isInterruption, withRetry } from '../support/with-retry.ts';
@@ -189,7 +190,7 @@ export class Importer {
       tally.trouble = codeOf(error);
     };
     try {
-      await withRetry(attempt, retryForMs, { signal: this.#halt.signal, onRetry });
+      await withRetry(attempt, retryForMs, { signal: this.#halt.signal, onRetry, isUnderWay: true });
     } catch (error) {
       if (isInterruption(error)) return;
       if (!(error instanceof CircletError)) throw error;
@@ -222,11 +223,11 @@ export class Importer {
         this.#unsettled.delete(item.record.number);
       } else if (result !== undefined) {
         tally.recordError(codeOf(result));
-        if (affectsAllRecords(result)) {
+        if (affectsAllRecords(result) && !this.#mayPass(result)) {
           this.#end({ kind: 'refused', error: result });
           throw abortError(this.#halt.signal);
         }
-        if (result.retryable) retryable.push({ item, error: result });
+        if (this.#mayPass(result)) retryable.push({ item, error: result });
         else this.#fail(item.record, result);
       }
     }
@@ -252,9 +253,14 @@ export class Importer {
     });
   }
 
+  /** After a success the URL is known to be right. A proxy's limit on the size of a body stays, however. */
+  #mayPass(error: CircletError): boolean {
+    return error.retryable || (this.#successes > 0 && error.status !== 413 && isTransient(error));
+  }
+
   #fail(record: ImportRecord, error: CircletError): void {
     this.#options.tally.recordFailure(codeOf(error));
-    if (error.retryable || (error.status ?? 0) >= 500) this.#options.tally.retryable++;
+    if (this.#mayPass(error) || (error.status ?? 0) >= 500) this.#options.tally.retryable++;
     this.#options.onFailed(record, error);
     this.#unsettled.delete(record.number);
   }
@@ -264,7 +270,7 @@ export class Importer {
    * long.
    */
   #considerGivingUp(error: CircletError): void {
-    if (!error.retryable) return;
+    if (!this.#mayPass(error)) return;
     if (performance.now() - this.#lastSuccessMs < GIVE_UP_MS_MIN) return;
     this.#end({ kind: 'unavailable', error });
   }

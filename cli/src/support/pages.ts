@@ -44,7 +44,9 @@ export async function eachPage(
     (cursor, limit) =>
       explaining(
         action,
-        withRetry(() => client.keyPage(bucket, { ...query, cursor, limit }), retryFor),
+        withRetry(() => client.keyPage(bucket, { ...query, cursor, limit }), retryFor, {
+          isUnderWay: cursor !== undefined,
+        }),
       ),
     total,
   );

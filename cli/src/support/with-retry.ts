@@ -1,5 +1,8 @@
+import { isTransient } from '@circlet/client/final-refusal.ts';
 import { CircletError } from '@circlet/client/index.ts';
 import { repeat, RetryPolicy } from '@circlet/client/transport/retry.ts';
+import { reasonOf } from '../output/failure.ts';
+import { sayWarning } from '../output/terminal.ts';
 
 /** Longer waits would not relieve the cluster further, and would leave a recovered one idle. */
 const BACKOFF = new RetryPolicy({ baseDelayMs: 32, maxDelayMs: 3_200 });
@@ -8,13 +11,15 @@ export interface RetryHooks {
   /** Ends a wait with an error that {@link isInterruption} recognises. Without it, Ctrl-C ends the process. */
   readonly signal?: AbortSignal | undefined;
   readonly onRetry?: (error: CircletError) => void;
+  /** A coordinator has responded before, so the URL is right, and any response of a proxy is retried too. */
+  readonly isUnderWay?: boolean;
 }
 
 /** Retries as `--retry-for` does: a new attempt may begin until `forMs` after the first, however many there were. */
 export async function withRetry<T>(
   attempt: () => Promise<T>,
   forMs: number,
-  { signal, onRetry }: RetryHooks = {},
+  { signal, onRetry, isUnderWay }: RetryHooks = {},
 ): Promise<T> {
   const endsMs = performance.now() + forMs;
   const delayMs = (failures: number, error: CircletError): number | undefined => {
@@ -23,7 +28,17 @@ export async function withRetry<T>(
     onRetry?.(error);
     return waitMs;
   };
-  return await repeat(attempt, delayMs, signal);
+  return await repeat(attempt, delayMs, signal, isUnderWay ? isTransient : undefined);
+}
+
+/** Polls work that goes on in the cluster. It outlasts any outage, and says once that it is waiting. */
+export async function pollThroughOutage<T>(poll: () => Promise<T>): Promise<T> {
+  let hasWarned = false;
+  const onRetry = (error: CircletError): void => {
+    if (!hasWarned) sayWarning(`reconnecting: ${reasonOf(error)}.`);
+    hasWarned = true;
+  };
+  return await withRetry(poll, Number.POSITIVE_INFINITY, { onRetry, isUnderWay: true });
 }
 
 /** No request of the CLI has a signal, so only an interrupted wait has this code. */
