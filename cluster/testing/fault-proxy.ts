@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import http from 'node:http';
 import type { AddressInfo, Server } from 'node:net';
 import { buffer } from 'node:stream/consumers';
+import { pipeline } from 'node:stream/promises';
 
 /** A request as the proxy received it. */
 export interface SeenRequest {
@@ -16,6 +17,8 @@ export interface Reply {
   readonly status: number;
   readonly headers: http.OutgoingHttpHeaders;
   readonly body: Buffer;
+  /** An event stream, which takes the place of the body. */
+  readonly stream?: http.IncomingMessage;
 }
 
 /**
@@ -29,6 +32,8 @@ export class FaultProxy {
   readonly seen: SeenRequest[] = [];
   /** Chooses the fault for each request. Without one, the request is forwarded. */
   fault: (request: SeenRequest) => Fault | undefined | Promise<Fault | undefined> = () => undefined;
+  /** Makes the proxy forward event streams, each through this function. Without it, they get a 501. */
+  relay: ((chunks: AsyncIterable<Buffer>) => AsyncIterable<Buffer>) | undefined;
   /** How many requests the cluster has answered. */
   forwarded = 0;
   url = '';
@@ -57,6 +62,11 @@ export class FaultProxy {
   failNext(method: string, ...faults: readonly Fault[]): void {
     const queue = [...faults];
     this.fault = (request) => (request.method === method ? queue.shift() : undefined);
+  }
+
+  /** Closes the connections of all clients. */
+  cut(): void {
+    this.#server.closeAllConnections();
   }
 
   sent(method: string): SeenRequest[] {
@@ -90,12 +100,18 @@ export class FaultProxy {
     const forward = async (): Promise<Reply> => {
       const pending = this.#forward(url, seen);
       this.#pending.add(pending);
-      return await pending.finally(() => this.#pending.delete(pending));
+      const reply = await pending.finally(() => this.#pending.delete(pending));
+      if (response.closed) reply.stream?.destroy();
+      else response.on('close', () => reply.stream?.destroy());
+      return reply;
     };
     const fault = await this.fault(seen);
     const reply = await (fault?.(forward) ?? forward());
     if (reply === 'drop') request.socket.destroy();
-    else response.writeHead(reply.status, reply.headers).end(reply.body);
+    else if (reply.stream !== undefined && this.relay !== undefined) {
+      response.writeHead(reply.status, reply.headers).flushHeaders();
+      await pipeline(this.relay(reply.stream), response).catch(() => request.socket.destroy());
+    } else response.writeHead(reply.status, reply.headers).end(reply.body);
   }
 
   async #forward(path: string, { method, headers, body }: SeenRequest): Promise<Reply> {
@@ -104,12 +120,14 @@ export class FaultProxy {
       const options = { hostname, port, path, method, headers, agent: this.#agent };
       http.request(options, resolve).on('error', reject).end(body);
     });
+    const { 'content-length': _length, 'transfer-encoding': _encoding, ...kept } = incoming.headers;
     // A stream has no end to wait for.
     if (incoming.headers['content-type']?.startsWith('text/event-stream')) {
+      if (this.relay !== undefined)
+        return { status: 200, headers: kept, body: Buffer.alloc(0), stream: incoming };
       incoming.destroy();
       return { status: 501, headers: {}, body: Buffer.from('This proxy forwards no streams.') };
     }
-    const { 'content-length': _length, 'transfer-encoding': _encoding, ...kept } = incoming.headers;
     const reply = { status: incoming.statusCode ?? 0, headers: kept, body: await buffer(incoming) };
     this.forwarded++;
     return reply;
