@@ -67,7 +67,10 @@ export class RandomFaults {
         chunk = chunk.subarray(TRICKLE_BYTES);
       }
       await this.#stall();
-      if (this.#kind === 'cut') return yield chunk.subarray(0, chunk.length >> 1);
+      if (this.#kind === 'cut') {
+        yield chunk.subarray(0, chunk.length >> 1);
+        return;
+      }
       yield chunk;
     }
   }

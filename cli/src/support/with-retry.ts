@@ -31,12 +31,16 @@ export async function withRetry<T>(
   return await repeat(attempt, delayMs, signal, isUnderWay ? isTransient : undefined);
 }
 
+/** A coordinator restarts within this time, which deserves no warning. */
+const QUIET_MS = 5_000;
+
 /** Polls work that goes on in the cluster. It outlasts any outage, and says once that it is waiting. */
 export async function pollThroughOutage<T>(poll: () => Promise<T>): Promise<T> {
-  let hasWarned = false;
+  let warnsAtMs = performance.now() + QUIET_MS;
   const onRetry = (error: CircletError): void => {
-    if (!hasWarned) sayWarning(`reconnecting: ${reasonOf(error)}.`);
-    hasWarned = true;
+    if (performance.now() < warnsAtMs) return;
+    sayWarning(`reconnecting: ${reasonOf(error)}.`);
+    warnsAtMs = Number.POSITIVE_INFINITY;
   };
   return await withRetry(poll, Number.POSITIVE_INFINITY, { onRetry, isUnderWay: true });
 }
