@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { findNode } from '../../shared/bin/find-node.mjs';
 import { endWithParent, relaunch } from '../../shared/bin/relaunch.mjs';
 import { IS_NODE, isSupported, requireNode } from '../../shared/bin/require-node.mjs';
+import { inheritance } from './inherited.mjs';
 import { mayAskForHelp, savedAnswer } from './saved-help.mjs';
 
 const SERVERS = new Map([
@@ -48,7 +49,8 @@ async function launch() {
   const isReady = node === process.execPath && flags.every((flag) => process.execArgv.includes(flag));
   if (node !== undefined && !isReady) {
     const inherited = node === process.execPath ? process.execArgv : [];
-    relaunch(node, [...flags, ...inherited, fileURLToPath(import.meta.url), ...args]);
+    const forCommand = server === undefined && args.includes('lock') ? inheritance() : undefined;
+    relaunch(node, [...flags, ...inherited, fileURLToPath(import.meta.url), ...args], forCommand);
   } else {
     endWithParent();
     requireNode();

@@ -1,17 +1,20 @@
 // Plain JavaScript that Node 20 runs.
 import { spawn } from 'node:child_process';
 
-const FORWARDED = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR2'];
+const FORWARDED = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2', 'SIGWINCH'];
 /** Tells the child that its IPC channel leads to a launcher. Not CIRCLET_*: pods warn about those that they do not know. */
 const MARK = '_CIRCLET_RELAUNCHED';
 
-/** Continues in another Node process, with the same standard streams, signals and exit status. */
-export function relaunch(node, args) {
+/**
+ * Continues in another Node process, with the same standard streams, signals and exit status. `inherited` has the
+ * `stdio` and further `env` for a process that needs more descriptors, which `execve` would close.
+ */
+export function relaunch(node, args, inherited) {
   // The process id stays. An IPC channel would not survive it. Before Node 22.21.1 and 24.10, the default environment is empty.
-  if (process.execve !== undefined && process.channel === undefined)
+  if (process.execve !== undefined && process.channel === undefined && inherited === undefined)
     process.execve(node, [node, ...args], process.env);
-  const env = { ...process.env, [MARK]: '1' };
-  const child = spawn(node, args, { env, stdio: ['inherit', 'inherit', 'inherit', 'ipc'] });
+  const env = { ...process.env, ...inherited?.env, [MARK]: '1' };
+  const child = spawn(node, args, { env, stdio: [...(inherited?.stdio ?? [0, 1, 2]), 'ipc'] });
   const forward = (signal) => child.kill(signal);
   for (const signal of FORWARDED) process.on(signal, forward);
   endWithParent();

@@ -40,7 +40,7 @@ test('lock does not run the command if the lock stays held, and leaves the queue
   const queue = () => locks().get('.circlet-lock-queue:k');
   await expect.poll(queue).toBeDefined();
   child.kill('SIGINT');
-  expect([(await done).code, (await done).stdout.length, await queue()]).toEqual([130, 0, undefined]);
+  expect([(await done).stdout.length, child.signalCode, await queue()]).toEqual([0, 'SIGINT', undefined]);
 });
 
 test.each([

@@ -29,7 +29,7 @@ export function catchSignals(): void {
 }
 
 /** A terminal sends Ctrl-C to every process of the group, and npx and the launcher forward it too. */
-const SAME_SIGNAL_WITHIN_MS = 250;
+export const SAME_SIGNAL_WITHIN_MS = 250;
 
 let first: { readonly exit: ExitCode; readonly atMs: number } | undefined;
 
