@@ -185,6 +185,9 @@ test('with two of three replicas stopped, each command that needs a quorum exits
   expect(await run('put', 'k', 'v')).toMatchObject(refused);
   expect(await run('get', 'k', '--atomic')).toMatchObject(refused);
   expect(await run('increment', 'k')).toMatchObject(refused);
+  const listed = await run('ls', '-o', 'json');
+  expect([listed.code, jsonOf(listed)]).toMatchObject([0, { degraded: true }]);
+  expect(listed.stderr).toContain('recent writes may be missing');
   expect((await run('ls', '--atomic', '--retry-for', '0s')).code).toBe(5);
   const deleted = await run('delete', '--all', '--yes', '--retry-for', '0s', '-o', 'json');
   expect([deleted.code, jsonOf(deleted)]).toMatchObject([5, { deleted: 0, complete: false }]);

@@ -34,8 +34,7 @@ const ids = people.map(({ id }) => id).toSorted();
 it('imported keys are listed and exported while a pod is dead, and the export can be imported again', async () => {
   const file = join(folder, 'people.ndjson');
   writeFileSync(file, people.map((person) => `${JSON.stringify(person)}\n`).join(''));
-  // A listing reads one owner per range, and a new cluster may still use a fallback, so write to all three
-  // owners.
+  // A listing reads only owners, and a new cluster may still use a fallback, so write to all three owners.
   await circlet('import', 'people', file, '--key', 'id', '--w', '3', '--pw', '3');
   await cluster.supervisor.kill('storage-1');
   expect((await circlet('ls', 'people')).split('\n').slice(0, -1)).toEqual(ids);
