@@ -9,6 +9,16 @@ const repair = { everyMs: 5_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 
 const skew = () => ({ monoMs: 0, wallMs: 1.8e12 });
 
 describe('a node with a full disk (rule 20)', () => {
+  it('a node that restarts after its disk was full takes writes again', () => {
+    const story = new Story({ seed: 1, storage: 3 });
+    story.world.fill(story.A, true);
+    story.written(story.put('p', 'X'));
+    story.world.restart(story.A);
+    story.world.run(10_000);
+    story.written(story.put('p', 'Y', { w: 3 }));
+    expect(story.holds(story.A)).toContain('Y');
+  });
+
   // Each attempt to store the new epoch would fail and rebuild the node's state machine, several times a
   // second.
   it('a node with a full disk stays stable during a join, and adopts the new topology when it has room', () => {

@@ -67,6 +67,8 @@ export class FaultyStore implements Store {
 
   constructor(engine: Store, watch?: StoreWatch, previous?: FaultyStore) {
     this.engine = engine;
+    // A memory disk gives every process the same engine, but a new process has not met a full disk yet.
+    this.readOnly = false;
     // Corrupt entries are quarantined together with their file.
     this.corrupted = previous?.disk === engine.disk ? previous.corrupted : new Set();
     this.watch = watch;
