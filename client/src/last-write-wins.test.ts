@@ -1,6 +1,6 @@
 import { loseResponse, respond } from '@circlet/cluster/testing/fault-proxy.ts';
 import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { failureOf, newBucket, QUICK_RETRY, range, textOf } from '../testing/helpers.ts';
 import { connect } from './index.ts';
 
@@ -37,6 +37,17 @@ it('set and setMany in an lww bucket take one request each, and has downloads no
   let status = 0;
   proxy.fault = () => (forward) => forward().then((reply) => (({ status } = reply), reply));
   expect([await numbers.has('k'), status]).toEqual([true, 304]);
+});
+
+it('set prints one warning if its values may lack the TTL of their bucket', async () => {
+  const { proxy, numbers } = await setUp();
+  using warn = vi.spyOn(console, 'warn').mockReturnValue();
+  proxy.fault = () => async (forward) => {
+    const reply = await forward();
+    return { ...reply, headers: { ...reply.headers, 'circlet-warning': 'bucket_ttl: unread' } };
+  };
+  for (const n of range(2)) await numbers.set('k', n);
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('bucket_ttl: unread')]]);
 });
 
 it('a key in an lww bucket does not grow, however often it is set', async () => {

@@ -12,6 +12,7 @@ const BUCKETS_MAX = 1_000;
 
 /** Replicas converge long before this. An old context only adds ways for a read to fail. */
 const REMEMBER_MS = 5 * 60_000;
+const WARN_EVERY_MS = 60_000;
 
 export type Write = BatchPut | BatchDelete;
 
@@ -24,6 +25,7 @@ export class Session {
   readonly #defaults: CallOptions;
   readonly #written = new RecentMap<{ readonly context: string; readonly atMs: number }>(KEYS_MAX);
   readonly #lastWriteWins = new RecentMap<true>(BUCKETS_MAX);
+  #warnedAtMs = 0;
 
   constructor(raw: InnerRawClient, defaults: CallOptions) {
     this.#raw = raw;
@@ -168,7 +170,13 @@ export class Session {
     }
   }
 
-  #remember({ op, bucket, key }: Write, { context, lastWriteWins }: WriteResult): void {
+  #remember({ op, bucket, key }: Write, { context, lastWriteWins, warning }: WriteResult): void {
+    // `set` and `update` have no result that could carry this.
+    if (warning?.includes('bucket_ttl') === true && Date.now() - this.#warnedAtMs > WARN_EVERY_MS) {
+      this.#warnedAtMs = Date.now();
+      // oxlint-disable-next-line no-console
+      console.warn(`circlet: a put in bucket ${JSON.stringify(bucket)} got the warning ${warning}`);
+    }
     if (context !== undefined) this.#written.set(keyPath(bucket, key), { context, atMs: Date.now() });
     if (lastWriteWins) this.#lastWriteWins.set(bucket, true);
     else if (op === 'put') this.#lastWriteWins.delete(bucket);
