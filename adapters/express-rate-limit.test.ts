@@ -1,16 +1,18 @@
+import { respond } from '@circlet/cluster/testing/fault-proxy.ts';
 import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
+import { connect } from 'circlet/client';
 import express from 'express';
 import { rateLimit } from 'express-rate-limit';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { CircletStore } from './express-rate-limit.ts';
 import { serve } from './testing/servers.ts';
 
 const { url } = await clusterForFile();
 
-it('of 200 parallel hits on two servers with a limit of 50, exactly 50 pass, with one request for each hit', async () => {
-  const proxy = await proxyTo(url);
+it('of 200 parallel hits on two servers with a limit of 50, exactly 50 pass', async () => {
+  using warn = vi.spyOn(process, 'emitWarning').mockReturnValue();
   const server = () => {
-    const limiter = rateLimit({ store: new CircletStore({ url: proxy.url }), limit: 50, windowMs: 500_000 });
+    const limiter = rateLimit({ store: new CircletStore({ url }), limit: 50, windowMs: 500_000 });
     return serve(express().use(limiter, (_request, response) => void response.end()));
   };
   const servers = [await server(), await server()];
@@ -18,9 +20,8 @@ it('of 200 parallel hits on two servers with a limit of 50, exactly 50 pass, wit
     servers.flatMap((base) => Array.from({ length: 100 }, () => fetch(base, { method: 'HEAD' }))),
   );
   const refused = responses.filter(({ status }) => status === 429);
-  expect([responses.filter(({ ok }) => ok).length, refused.length, proxy.seen.length]).toEqual([
-    50, 150, 200,
-  ]);
+  expect([responses.filter(({ ok }) => ok).length, refused.length]).toEqual([50, 150]);
+  expect(warn).toHaveBeenCalledWith(expect.stringContaining('count together'));
   expect(Number(refused[0]?.headers.get('retry-after'))).toBeCloseTo(500, -2);
 });
 
@@ -39,4 +40,52 @@ it("a hit can be taken back, but not below zero, and a reset spares another limi
   expect([await store.get('ada'), await store.get('bob')]).toMatchObject([undefined, { totalHits: 1 }]);
   await store.resetAll();
   expect([await store.get('bob'), await other.get('ada')]).toMatchObject([undefined, { totalHits: 1 }]);
+});
+
+it('limiters count apart, also with equal settings, and each counts with its like on another server', async () => {
+  const hitEach = async (
+    client: ReturnType<typeof connect>,
+    ...settings: [windowMs: number, limit: number][]
+  ) => {
+    const stores = settings.map(([windowMs, limit]) => {
+      const store = new CircletStore({ client, bucket: 'apart' });
+      rateLimit({ store, windowMs, limit });
+      return store;
+    });
+    return await Promise.all(stores.map(async (store) => (await store.increment('ada')).totalHits));
+  };
+  const [one, two] = [connect({ url }), connect({ url })];
+  expect(await hitEach(one, [900_000, 3], [900_000, 3], [900_000, 9], [500_000, 3])).toEqual([1, 1, 1, 1]);
+  expect(await hitEach(two, [700_000, 3], [500_000, 3], [900_000, 3], [900_000, 3])).toEqual([1, 2, 2, 2]);
+  // Some applications create their limiter for each request.
+  expect(await hitEach(one, [900_000, 3])).toEqual([3]);
+});
+
+it('a burst that arrives during a request takes one more request, even if the first fails', async () => {
+  const proxy = await proxyTo(url);
+  const store = new CircletStore({ url: proxy.url, bucket: 'burst' });
+  const hit = async () => (await store.increment('t'.repeat(2000))).totalHits;
+  const burst: Promise<number>[] = [];
+  proxy.next(async (forward) => {
+    while (burst.push(hit()) < 250) await new Promise(setImmediate);
+    return await respond(403, { code: 'forbidden' })(forward);
+  });
+  await expect(hit()).rejects.toMatchObject({ code: 'forbidden' });
+  expect(await Promise.all(burst)).toEqual(burst.map((_, at) => at + 1));
+  expect(proxy.seen).toHaveLength(2);
+});
+
+it('a window ends between whole seconds, and two servers then begin one new window', async () => {
+  using now = vi.spyOn(performance, 'now').mockReturnValue(0);
+  const servers = [0, 1].map(() => new CircletStore({ url, prefix: 'fraction:' }));
+  for (const store of servers) store.init({ windowMs: 600_200 });
+  const hitsAt = async (ms: number) => {
+    now.mockReturnValue(ms);
+    return new Set(await Promise.all(servers.map(async (store) => (await store.increment('ada')).totalHits)));
+  };
+  expect([await hitsAt(0), await hitsAt(500_000), await hitsAt(600_200)]).toEqual([
+    new Set([1, 2]),
+    new Set([3, 4]),
+    new Set([1, 2]),
+  ]);
 });

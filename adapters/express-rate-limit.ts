@@ -1,57 +1,134 @@
-import { type AtomicBucket, CircletError, type Entry } from 'circlet/client';
+import type { AtomicBucket, Circlet } from 'circlet/client';
 import type { ClientRateLimitInfo, Options, Store } from 'express-rate-limit';
+import { Counters } from './limiter/counters.ts';
+import { defaultPrefix, restartNumbering } from './limiter/prefixes.ts';
+import { nameOf } from './names.ts';
 import { checked, clientOf, type StoreOptions, ttlSecondsOf } from './options.ts';
 
 export type RateLimitStoreOptions = StoreOptions & {
-  /** Precedes each key: `hits:` by default. Limiters that share a bucket need different prefixes. */
+  /** Precedes each key. Limiters with the same prefix count together. By default, each has its own. */
   readonly prefix?: string | undefined;
 };
+
+/** The calls for one key that are sent together. */
+interface Batch {
+  increments: number;
+  decrements: number;
+  isSent: boolean;
+  /** The counter before the increments. */
+  readonly before: Promise<ClientRateLimitInfo>;
+}
+
+/** Earlier releases gave every limiter this prefix. */
+const OLD_PREFIX = 'hits:';
+const OLD_LISTING_MS = 500;
 
 /** A store for express-rate-limit. Each client has an atomic counter that expires with its window. */
 export class CircletStore implements Store {
   /** express-rate-limit compares this between stores, to detect a hit that is counted twice. */
-  readonly prefix: string;
-  readonly #keyPrefix: string;
+  prefix: string;
+  readonly #client: Circlet;
   readonly #hits: AtomicBucket<number>;
-  #ttlSeconds = 60;
+  readonly #lastBatches = new Map<string, Batch>();
+  #keyPrefix: string | undefined;
+  #windowMs = 60_000;
+  #counters: Counters;
+  /** When the windows that an earlier release began have ended, by `performance.now()`. */
+  #oldWindowsEndMs = 0;
+  #mayHaveOldCounters: Promise<boolean> | undefined;
 
   constructor(given: RateLimitStoreOptions) {
-    const { prefix = 'hits:', ...options } = checked('CircletStore', given, ['prefix']);
-    this.#hits = clientOf(options).atomic(options.bucket ?? 'rate-limits');
+    const { prefix, ...options } = checked('CircletStore', given, ['prefix']);
+    this.#client = clientOf(options);
+    this.#hits = this.#client.atomic(options.bucket ?? 'rate-limits');
+    this.#counters = new Counters(this.#hits, this.#windowMs);
     this.#keyPrefix = prefix;
-    this.prefix = `${this.#hits.name}/${prefix}`;
+    this.prefix = `${this.#hits.name}/${prefix ?? OLD_PREFIX}`;
   }
 
-  init({ windowMs }: Pick<Options, 'windowMs'>): void {
-    this.#ttlSeconds = ttlSecondsOf(windowMs);
+  init({ windowMs, limit }: Pick<Options, 'windowMs'> & Partial<Pick<Options, 'limit'>>): void {
+    this.#windowMs = windowMs;
+    this.#counters = new Counters(this.#hits, windowMs);
+    if (this.#keyPrefix !== undefined) return;
+    this.#keyPrefix = defaultPrefix(this.#client, this.#hits.name, windowMs, limit);
+    this.prefix = `${this.#hits.name}/${this.#keyPrefix}`;
+    this.#oldWindowsEndMs = performance.now() + windowMs;
   }
 
   async get(key: string): Promise<ClientRateLimitInfo | undefined> {
-    const entry = await this.#hits.getEntry(this.#keyPrefix + key);
-    return entry && infoOf(entry);
+    return await this.#counters.get(await this.#counterOf(key));
   }
 
   async increment(key: string): Promise<ClientRateLimitInfo> {
-    const options = { ttlSeconds: this.#ttlSeconds, keepTtl: true };
-    return infoOf(await this.#hits.incrementEntry(this.#keyPrefix + key, 1, options));
+    restartNumbering();
+    const batch = this.#nextBatch(key);
+    const place = ++batch.increments;
+    const { totalHits, resetTime } = await batch.before;
+    return { totalHits: totalHits + place, resetTime };
   }
 
   async decrement(key: string): Promise<void> {
-    await this.#hits.increment(this.#keyPrefix + key, -1, { min: 0 }).catch((error: unknown) => {
-      // The window has ended, so there is no hit to take back.
-      if (!(error instanceof CircletError && error.code === 'out_of_range')) throw error;
-    });
+    const batch = this.#nextBatch(key);
+    batch.decrements++;
+    await batch.before;
   }
 
   async resetKey(key: string): Promise<void> {
-    await this.#hits.delete(this.#keyPrefix + key);
+    for (const prefix of await this.#prefixes()) await this.#hits.delete(await nameOf(prefix + key));
   }
 
   async resetAll(): Promise<void> {
-    await this.#hits.deleteAll(this.#keyPrefix === '' ? {} : { prefix: this.#keyPrefix });
+    const prefix = this.#keyPrefix ?? OLD_PREFIX;
+    await this.#hits.deleteAll(prefix === '' ? {} : { prefix });
+    // The old counters may be another limiter's, so this store leaves them and stops using them.
+    this.#oldWindowsEndMs = 0;
   }
-}
 
-function infoOf({ value, expiresAt }: Entry<number>): ClientRateLimitInfo {
-  return { totalHits: value, resetTime: expiresAt === undefined ? undefined : new Date(expiresAt) };
+  /** A call waits for one batch at most. If each had its own request, a burst would queue until the deadline. */
+  #nextBatch(key: string): Batch {
+    const last = this.#lastBatches.get(key);
+    if (last?.isSent === false) return last;
+    const before = Promise.allSettled(last ? [last.before] : []).then(() => this.#send(key, batch));
+    const batch: Batch = { increments: 0, decrements: 0, isSent: false, before };
+    this.#lastBatches.set(key, batch);
+    return batch;
+  }
+
+  async #send(key: string, batch: Batch): Promise<ClientRateLimitInfo> {
+    batch.isSent = true;
+    try {
+      const name = await this.#counterOf(key);
+      if (batch.decrements > 0) await this.#counters.subtract(name, batch.decrements);
+      if (batch.increments === 0) return { totalHits: 0, resetTime: undefined };
+      const { totalHits, resetTime } = await this.#counters.add(name, batch.increments);
+      return { totalHits: totalHits - batch.increments, resetTime };
+    } finally {
+      if (this.#lastBatches.get(key) === batch) this.#lastBatches.delete(key);
+    }
+  }
+
+  /** A window that an earlier release began runs to its end, so that an upgrade gives nobody a new allowance. */
+  async #counterOf(key: string): Promise<string> {
+    const [own, old] = await this.#prefixes();
+    if (old !== undefined) {
+      const name = await nameOf(old + key);
+      const leftSeconds = (await this.#hits.getEntry(name))?.ttlSeconds;
+      if (leftSeconds !== undefined && leftSeconds <= ttlSecondsOf(this.#windowMs)) return name;
+    }
+    return await nameOf(own + key);
+  }
+
+  async #prefixes(): Promise<[own: string] | [own: string, old: string]> {
+    const own = this.#keyPrefix ?? OLD_PREFIX;
+    if (performance.now() >= this.#oldWindowsEndMs) return [own];
+    // One listing saves a read for each hit. If it fails, as it does without the right `list`, the reads decide.
+    this.#mayHaveOldCounters ??= this.#hits
+      .keys({ prefix: OLD_PREFIX, limit: 1, deadlineMs: OLD_LISTING_MS })
+      .next()
+      .then(
+        ({ done }) => !done,
+        () => true,
+      );
+    return (await this.#mayHaveOldCounters) ? [own, OLD_PREFIX] : [own];
+  }
 }

@@ -2,7 +2,9 @@ import { promisify } from 'node:util';
 import { respond } from '@circlet/cluster/testing/fault-proxy.ts';
 import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
 import { connect } from 'circlet/client';
+import type { SessionData } from 'express-session';
 import { expect, it } from 'vitest';
+import { CircletStore } from './express-session.ts';
 import { sessionServer } from './testing/servers.ts';
 
 const { url } = await clusterForFile();
@@ -50,4 +52,31 @@ it('length counts the sessions, and clear ends them', async () => {
   expect(await promisify(server.store.length.bind(server.store))()).toBe(2);
   await promisify(server.store.clear.bind(server.store))();
   expect(await server.visit('/page', cookie)).toBe('nobody');
+});
+
+it("a renewed session's cookie has the time left, and a longer maxAge outlasts the next page view", async () => {
+  const store = new CircletStore({ url, bucket: 'remembered' });
+  const stored = connect({ url }).atomic('remembered');
+  const cookie = { originalMaxAge: 1_000_000, expires: new Date(0).toISOString() };
+  await stored.set('id', { cookie }, { ttlSeconds: 1000 });
+  const view = async (maxAge?: number) => {
+    const data = (await promisify(store.load.bind(store))('id')) as SessionData;
+    const leftMs = data.cookie.maxAge;
+    data.cookie.maxAge = maxAge ?? data.cookie.originalMaxAge!;
+    await promisify(store.touch.bind(store))('id', data);
+    return leftMs;
+  };
+  expect(await view(9_000_000)).toBeCloseTo(1_000_000, -5);
+  await view();
+  expect((await stored.getEntry('id'))?.ttlSeconds).toBeCloseTo(9000, -2);
+});
+
+it('compareAndSet saves no session that has ended or has another generation', async () => {
+  const store = new CircletStore({ url, bucket: 'generations' });
+  const save = promisify(store.compareAndSet.bind(store));
+  const data = { __fastifySessionMetadata: { generation: 'second' } } as unknown as SessionData;
+  await expect(save('id', 'id', data)).rejects.toMatchObject({ code: 'ENOENT' });
+  await promisify(store.set.bind(store))('id', data);
+  await expect(save('id', 'first', data)).rejects.toMatchObject({ code: 'ENOENT' });
+  await save('id', 'second', data);
 });

@@ -1,7 +1,9 @@
 import { callbackify } from 'node:util';
-import { type AtomicBucket, CircletError, type RawClient } from 'circlet/client';
+import { type AtomicBucket, CircletError, type RawClient, UNCHANGED } from 'circlet/client';
 import session, { type SessionData } from 'express-session';
-import { checked, clientOf, type StoreOptions, ttlSecondsOf } from './options.ts';
+import { nameOf } from './names.ts';
+import { checked, clientOf, codeOf, type StoreOptions, ttlSecondsOf } from './options.ts';
+import { leftMsOf, liveSessionOf, settingsOf, type StoredSession, storedOf } from './stored-session.ts';
 
 export type SessionStoreOptions = StoreOptions & {
   /** The lifetime of a session whose cookie has no `maxAge`: one day by default. */
@@ -16,10 +18,10 @@ type Callback<T = void> = (error: unknown, result?: T) => void;
  */
 export class CircletStore extends session.Store {
   readonly #raw: RawClient;
-  readonly #sessions: AtomicBucket<SessionData>;
+  readonly #sessions: AtomicBucket<StoredSession>;
   readonly #ttlSeconds: number;
-  /** The id under which each session object is known to have been stored. */
-  readonly #storedAs = new WeakMap<object, string>();
+  /** The id and the cookie's settings with which each session object is known to have been stored. */
+  readonly #storedAs = new WeakMap<object, { readonly id: string; readonly settings: string }>();
 
   constructor(given: SessionStoreOptions) {
     super();
@@ -34,40 +36,90 @@ export class CircletStore extends session.Store {
     ...[request, data]: Parameters<session.Store['createSession']>
   ): session.Session & SessionData {
     const loaded = super.createSession(request, data);
-    this.#storedAs.set(loaded, loaded.id);
+    this.#remember(loaded.id, loaded);
     return loaded;
   }
 
   get(id: string, done: Callback<SessionData | null>): void {
     run(done, async () => {
-      const data = await this.#sessions.get(id);
-      if (data !== undefined) this.#storedAs.set(data, id);
+      const entry = await this.#sessions.getEntry(await nameOf(id));
+      const data = entry && liveSessionOf(entry.value, entry.expiresAt);
+      if (data !== undefined) this.#remember(id, data);
       return data ?? null;
     });
   }
 
   set(id: string, data: SessionData, done?: Callback): void {
     run(done, async () => {
-      const ifMatch = this.#storedAs.get(data) === id ? '*' : undefined;
-      const options = { ...this.#optionsFor(data), contentType: 'application/json', ifMatch };
-      await this.#raw.put(this.#sessions.name, id, JSON.stringify(data), options).catch(unlessEnded);
-      this.#storedAs.set(data, id);
+      const name = await nameOf(id);
+      if (await this.#deleteIfExpired(name, data)) return;
+      const ifMatch = this.#storedAs.get(data)?.id === id ? '*' : undefined;
+      const stored = storedOf(id, name, data);
+      const options = { ...this.#ttlOf(data), atomic: true, contentType: 'application/json', ifMatch };
+      await this.#raw.put(this.#sessions.name, name, JSON.stringify(stored), options).catch(unlessEnded);
+      this.#storedAs.set(data, { id, settings: settingsOf(stored) });
     });
   }
 
-  /** A raw call, so that the page views of one session do not wait for each other. */
+  /** express-session also calls this, and not `set`, for a request that has changed only the cookie. */
   override touch(id: string, data: SessionData, done?: Callback): void {
-    run(done, async () => void (await this.#raw.touch(this.#sessions.name, id, this.#optionsFor(data))));
+    run(done, async () => {
+      const name = await nameOf(id);
+      if (await this.#deleteIfExpired(name, data)) return;
+      const known = this.#storedAs.get(data);
+      if (known?.id === id && known.settings === settingsOf(data)) {
+        // A raw call, so that the page views of one session do not wait for each other.
+        await this.#raw.touch(this.#sessions.name, name, { ...this.#ttlOf(data), atomic: true });
+        return;
+      }
+      const { cookie } = storedOf(id, name, data);
+      await this.#sessions.update(
+        name,
+        (stored) => (stored ? { ...stored, cookie } : UNCHANGED),
+        this.#ttlOf(data),
+      );
+      if (known?.id === id) this.#remember(id, data);
+    });
+  }
+
+  /** For @fastify/session: saves the session only if nobody has destroyed or regenerated it. */
+  compareAndSet(id: string, generation: string, data: SessionData, done?: Callback): void {
+    run(done, async () => {
+      const name = await nameOf(id);
+      const replace = (stored: StoredSession | undefined): StoredSession => {
+        if (stored && (stored['__fastifySessionMetadata']?.generation ?? id) === generation)
+          return storedOf(id, name, data);
+        throw Object.assign(new Error('The session has ended or has been regenerated.'), { code: 'ENOENT' });
+      };
+      await this.#sessions.update(name, replace, this.#ttlOf(data));
+    });
   }
 
   destroy(id: string, done?: Callback): void {
-    run(done, async () => void (await this.#sessions.delete(id)));
+    run(done, async () => void (await this.#sessions.delete(await nameOf(id))));
   }
 
+  /** Reads raw pages, because a handle's `entries` leaves out the expiries. */
   override all(done: Callback<Record<string, SessionData>>): void {
     run(done, async () => {
       const entries: [string, SessionData][] = [];
-      for await (const entry of this.#sessions.entries()) entries.push(entry);
+      let cursor: string | undefined;
+      do {
+        const page = await this.#raw.keyPage(this.#sessions.name, { atomic: true, values: true, cursor });
+        if (!page.complete)
+          throw new CircletError('Too few replicas answered to list all sessions.', {
+            code: 'incomplete_listing',
+            traceId: page.traceId,
+            retryable: true,
+          });
+        for (const { key, siblings } of page.objects)
+          for (const { value, expiresAt } of siblings) {
+            const stored = JSON.parse(new TextDecoder().decode(value)) as StoredSession;
+            const data = liveSessionOf(stored, expiresAt);
+            if (data !== undefined) entries.push([stored['circlet:id'] ?? key, data]);
+          }
+        ({ cursor } = page);
+      } while (cursor !== undefined);
       return Object.fromEntries(entries);
     });
   }
@@ -84,10 +136,20 @@ export class CircletStore extends session.Store {
     run(done, async () => void (await this.#sessions.deleteAll()));
   }
 
-  /** A stored cookie's `expires` is outdated after a touch, so the lifetime comes from `originalMaxAge`. */
-  #optionsFor({ cookie }: SessionData): { readonly atomic: true; readonly ttlSeconds: number } {
-    const ms = cookie?.originalMaxAge;
-    return { atomic: true, ttlSeconds: typeof ms === 'number' ? ttlSecondsOf(ms) : this.#ttlSeconds };
+  #remember(id: string, data: SessionData): void {
+    this.#storedAs.set(data, { id, settings: settingsOf(data) });
+  }
+
+  async #deleteIfExpired(name: string, data: SessionData): Promise<boolean> {
+    const leftMs = leftMsOf(data);
+    if (leftMs === undefined || leftMs > 0) return false;
+    await this.#sessions.delete(name);
+    return true;
+  }
+
+  #ttlOf(data: SessionData): { readonly ttlSeconds: number } {
+    const leftMs = leftMsOf(data);
+    return { ttlSeconds: leftMs === undefined ? this.#ttlSeconds : ttlSecondsOf(leftMs) };
   }
 }
 
@@ -98,5 +160,5 @@ function run<T>(done: Callback<T> | undefined, work: () => Promise<T>): void {
 
 /** The session was destroyed or has expired since it was loaded, and its changes end with it. */
 function unlessEnded(error: unknown): void {
-  if (!(error instanceof CircletError && error.code === 'precondition_failed')) throw error;
+  if (codeOf(error) !== 'precondition_failed') throw error;
 }

@@ -1,4 +1,5 @@
-import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
+import { respond } from '@circlet/cluster/testing/fault-proxy.ts';
+import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
 import keyvTestSuite, { keyvIteratorTests } from '@keyv/test-suite';
 import { connect } from 'circlet/client';
 import { Keyv } from 'keyv';
@@ -60,4 +61,22 @@ it('a store refuses an option that it would ignore', () => {
 it('a store that gets no object of options shows the two forms', () => {
   for (const given of [undefined, url, new URL(url), client])
     expect(() => new KeyvCirclet(given as never)).toThrow('{ url }, or { client }');
+});
+
+it('a store under two namespaces of Keyv 5 warns, and refuses to clear either', async () => {
+  using warn = vitest.vi.spyOn(console, 'warn').mockReturnValue();
+  const store = new KeyvCirclet({ client, bucket: 'shared' });
+  const pages = new Keyv({ store, namespace: 'pages', throwOnErrors: true });
+  const users = new Keyv({ store, namespace: 'users' });
+  await users.set('ada', 1);
+  await expect(pages.clear()).rejects.toThrow('its own KeyvCirclet');
+  expect([await users.get('ada'), warn.mock.calls.length]).toEqual([1, 1]);
+});
+
+it('Keyv 5 emits the error of a get that it reports as a miss', async () => {
+  const proxy = await proxyTo(url);
+  proxy.next(respond(403, { code: 'forbidden' }));
+  const errors: unknown[] = [];
+  const keyv = new Keyv(new KeyvCirclet({ url: proxy.url })).on('error', (error) => errors.push(error));
+  expect([await keyv.get('a'), errors]).toMatchObject([undefined, [{ code: 'forbidden' }]]);
 });

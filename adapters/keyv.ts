@@ -1,54 +1,94 @@
-import type { Bucket } from 'circlet/client';
-import { checked, newestTexts, type StoreOptions, ttlSecondsOf } from './options.ts';
+import { Items } from './cache/items.ts';
+import { checked, clientOf, type StoreOptions, ttlSecondsOf } from './options.ts';
+import { warn } from './warn.ts';
+
+type KeyvEntry = { key: string; value: string; ttl?: number };
+
+const SHARED =
+  'Several namespaces of Keyv 5 share this store, so it refuses to clear, and lists only the last one. Give each namespace its own KeyvCirclet.';
 
 /**
  * A store for Keyv 5 and 6: `new Keyv({ store: new KeyvCirclet({ url }) })`. It has no `has`, because Keyv then reads
- * the value and applies its TTL to the millisecond.
+ * the value and applies its TTL to the millisecond. Values are strings; the type parameters are for `KeyvStoreAdapter`.
  */
 export class KeyvCirclet {
   /** Keyv 5 offers `iterator` only for dialects that it knows. */
   readonly opts = { dialect: 'etcd' };
-  /** Keyv 5 sets this. Keyv 6 applies its namespace itself. */
-  namespace: string | undefined;
-  readonly #values: Bucket<string>;
+  readonly #items: Items;
+  /** Each Keyv that uses the store adds one. */
+  readonly #errorListeners: ((error: unknown) => void)[] = [];
+  readonly #namespaces = new Set<string | undefined>();
+  #namespace: string | undefined;
 
   constructor(options: StoreOptions) {
-    this.#values = newestTexts(checked('KeyvCirclet', options), 'keyv');
+    this.#items = new Items(clientOf(checked('KeyvCirclet', options)), options.bucket ?? 'keyv');
   }
 
-  async get(key: string): Promise<string | undefined> {
-    return await this.#values.get(key);
+  /** Keyv 5 sets this. Keyv 6 applies its namespace itself. */
+  get namespace(): string | undefined {
+    return this.#namespace;
   }
 
-  async getMany(keys: string[]): Promise<(string | undefined)[]> {
-    const found = await this.#values.getMany(keys);
-    return keys.map((key) => found.get(key));
+  set namespace(namespace: string | undefined) {
+    this.#namespace = namespace;
+    const wasShared = this.#isShared();
+    this.#namespaces.add(namespace);
+    // Without a listener, Keyv 5 drops the error of a refused `clear`.
+    if (this.#isShared() && !wasShared) warn(SHARED);
+  }
+
+  on(event: string, listener: (error: unknown) => void): this {
+    if (event === 'error') this.#errorListeners.push(listener);
+    return this;
+  }
+
+  async get<Value = string>(key: string): Promise<Value | undefined> {
+    try {
+      return (await this.#items.get(key))?.value as Value | undefined;
+    } catch (error) {
+      // Keyv 5 turns this error into a miss, and emits nothing.
+      if (this.#namespaces.size > 0) for (const listener of this.#errorListeners) listener(error);
+      throw error;
+    }
+  }
+
+  async getMany<Value = string>(keys: string[]): Promise<(Value | undefined)[]> {
+    return (await this.#items.getMany(keys)) as (Value | undefined)[];
   }
 
   async set(key: string, value: string, ttlMs?: number): Promise<void> {
-    await this.#values.set(key, value, ttlOf(ttlMs));
+    await this.#items.set([{ key, value, ttlSeconds: ttlOf(ttlMs) }]);
   }
 
-  async setMany(entries: { key: string; value: string; ttl?: number }[]): Promise<boolean[]> {
-    await this.#values.setMany(entries.map(({ key, value, ttl }) => [key, value, ttlOf(ttl)]));
+  setMany(entries: KeyvEntry[]): Promise<boolean[]>;
+  /** Keyv 5 declares no result, but returns it to its caller. */
+  setMany(entries: KeyvEntry[]): Promise<void>;
+  async setMany(entries: KeyvEntry[]): Promise<unknown> {
+    await this.#items.set(entries.map(({ key, value, ttl }) => ({ key, value, ttlSeconds: ttlOf(ttl) })));
     return entries.map(() => true);
   }
 
   async delete(key: string): Promise<boolean> {
-    return await this.#values.delete(key);
+    return await this.#items.delete(key);
   }
 
   async clear(): Promise<void> {
-    await this.#values.deleteAll(keysIn(this.namespace));
+    if (this.#isShared()) throw new Error(SHARED);
+    await this.#items.clear(prefixOf(this.#namespace));
   }
 
   iterator(namespace?: string): AsyncGenerator<[string, string], void, undefined> {
-    return this.#values.entries(keysIn(namespace));
+    return this.#items.entries(prefixOf(namespace));
+  }
+
+  #isShared(): boolean {
+    return this.#errorListeners.length > 1 && this.#namespaces.size > 1;
   }
 }
 
 export default KeyvCirclet;
 
-const ttlOf = (ms: number | undefined) => ({ ttlSeconds: ms === undefined ? undefined : ttlSecondsOf(ms) });
+const ttlOf = (ms: number | undefined): number | undefined =>
+  ms === undefined ? undefined : ttlSecondsOf(ms);
 
-const keysIn = (namespace: string | undefined) => (namespace ? { prefix: `${namespace}:` } : {});
+const prefixOf = (namespace: string | undefined): string => (namespace ? `${namespace}:` : '');

@@ -1,6 +1,6 @@
 import { TTL_SECONDS_MAX } from '@circlet/client/limits.ts';
 import { CONNECT } from '@circlet/client/options.ts';
-import { type Bucket, type Circlet, connect, type ConnectOptions } from 'circlet/client';
+import { type Circlet, type CircletError, connect, type ConnectOptions } from 'circlet/client';
 
 /** A client, or the options from which to create one, and the bucket to use. */
 export type StoreOptions = ({ readonly client: Circlet } | ConnectOptions) & {
@@ -41,15 +41,13 @@ export function clientOf({ bucket: _bucket, ...options }: StoreOptions): Circlet
   return client;
 }
 
-/** Of concurrent values, this handle reads the newest. A write survives a concurrent delete. */
-export function newestTexts(options: StoreOptions, defaultBucket: string): Bucket<string> {
-  return clientOf(options).bucket(options.bucket ?? defaultBucket, {
-    format: 'text',
-    merge: (values: string[]) => values.at(-1),
-  });
-}
+/** Unlike `instanceof`, this also works for a client from another copy of the package. */
+export const codeOf = (error: unknown): string | undefined => (error as CircletError | undefined)?.code;
 
 /** Rounds up, so that nothing expires early. A lifetime that has already ended must not become 0, which means for ever. */
 export function ttlSecondsOf(ms: number): number {
   return Math.min(TTL_SECONDS_MAX, Math.max(1, Math.ceil(ms / 1000)));
 }
+
+/** How long a key outlives this lifetime, because its TTL is whole seconds. */
+export const roundingMsOf = (ms: number): number => ttlSecondsOf(ms) * 1000 - ms;

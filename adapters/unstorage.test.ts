@@ -1,6 +1,7 @@
-import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
+import { respond } from '@circlet/cluster/testing/fault-proxy.ts';
+import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
 import { createStorage, prefixStorage } from 'unstorage';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { circletDriver } from './unstorage.ts';
 
 const { url } = await clusterForFile();
@@ -55,5 +56,37 @@ it("an item takes its ttl from the call or from the driver, and getMeta adds the
 });
 
 it('the driver lists its own options when it refuses one', () => {
-  expect(() => circletDriver({ ttlSeconds: 1 } as never)).toThrow(/"ttlSeconds".*bucket, ttl, url/);
+  expect(() => circletDriver({ ttlSeconds: 1 } as never)).toThrow(
+    /"ttlSeconds".*bucket, ttl, base, driver, url/,
+  );
+});
+
+it("a watch reports its own writes and another server's below its base, and clear spares other bases", async () => {
+  const server = (base: string) => createStorage({ driver: circletDriver({ url, bucket: 'watched', base }) });
+  const [one, two, other] = [server('app'), server('app:'), server('apple')];
+  onTestFinished(() => one.dispose());
+  const long = 'k'.repeat(2000);
+  await two.setItem(long, 1);
+  const seen: string[] = [];
+  await one.watch((event, key) => seen.push(`${event} ${key}`));
+  await one.setItem('own', 1);
+  expect(seen).toEqual(['update own']);
+  await other.setItem('a', 1);
+  await two.setItem('b', 1);
+  await two.removeItem(long);
+  await expect.poll(() => new Set(seen)).toEqual(new Set(['update own', 'update b', `remove ${long}`]));
+  await one.clear();
+  expect(await other.getKeys()).toEqual(['a']);
+});
+
+it('a watch that the cluster refuses warns, and still reports its own writes', async () => {
+  using warn = vi.spyOn(console, 'warn').mockReturnValue();
+  const proxy = await proxyTo(url);
+  proxy.next(respond(403, { code: 'forbidden' }));
+  const storage = createStorage({ driver: circletDriver({ url: proxy.url }) });
+  onTestFinished(() => storage.dispose());
+  const seen: string[] = [];
+  await storage.watch((_event, key) => seen.push(key));
+  await storage.setItem('a', 1);
+  expect([seen, warn.mock.calls]).toEqual([['a'], [[expect.stringContaining("only this process's")]]]);
 });
