@@ -4,6 +4,7 @@ import { createFiles } from '../../../cli/src/kubernetes/files.ts';
 import { shippedManifests } from '../../../cli/src/kubernetes/upstream.ts';
 import manifest from '../../../package.json' with { type: 'json' };
 import { bundle, external, ROOT } from './bundle.ts';
+import { writeCommonJs } from './commonjs.ts';
 import { embeddedConsole } from './console.ts';
 import { writeDeclarations } from './declarations.ts';
 import { savedHelp } from './help.ts';
@@ -45,6 +46,10 @@ const chunks = await bundle(forNode, dist, 'node', [webConsole.plugin]);
 await bundle({ 'index.js': MODULES.client }, join(dist, 'client'), 'neutral');
 const adapters = Object.fromEntries(PEERS.map((name) => [`${name}.js`, `adapters/${name}.ts`]));
 await bundle(adapters, join(dist, 'adapters'), 'neutral', [external(INSTALLED)]);
+const modules = Object.values(manifest.exports).flatMap((each) =>
+  typeof each === 'string' ? [] : each.default,
+);
+for (const path of new Set(modules)) await writeCommonJs(join(ROOT, path), INSTALLED);
 writeDeclarations(
   [
     ...Object.entries(MODULES).map(([folder, source]) => ({ folder, source, packages: [] })),
