@@ -2,7 +2,8 @@ import { proxyTo } from '@circlet/cluster/testing/fixtures.ts';
 import { RandomFaults } from '@circlet/cluster/testing/random-faults.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { expect, onTestFinished } from 'vitest';
-import { connect } from '../src/index.ts';
+import { isTransient } from '../src/final-refusal.ts';
+import { type AtomicBucket, connect, type Lock } from '../src/index.ts';
 import { pause } from '../src/transport/retry.ts';
 import { newBucket } from './helpers.ts';
 
@@ -64,6 +65,24 @@ export async function runThroughFaults(url: string, seed: number, phaseMsMax: nu
   await untilRight();
 
   const calm = new AbortController();
+  let owner: Lock | undefined;
+  /** Takes turns at a lock, and ends with a turn after the faults. */
+  const contend = async (locks: AtomicBucket<unknown>): Promise<void> => {
+    for (let isLast = false; !isLast; ) {
+      isLast = calm.signal.aborted;
+      const lock = await locks.lock('leader', { ttlSeconds: 2 });
+      if (owner?.signal.aborted === false && !lock.signal.aborted) broken.add('two clients held the lock');
+      if (owner !== undefined && lock.token <= owner.token) broken.add('a fencing token did not grow');
+      owner = lock;
+      await pause(phaseMsMax / 10);
+      // The lease ends a lock whose release the proxy has refused.
+      await lock.release().catch((error: unknown) => {
+        if (isLast || !isTransient(error)) throw error;
+      });
+    }
+  };
+  const contenders = [proxied, connect(options)].map((client) => client.atomic(`${name}-locks`));
+  const contests = contenders.map((locks) => contend(locks).catch(onEnd('a wait for the lock')));
   void faults.run(phaseMsMax).finally(() => calm.abort());
   while (!calm.signal.aborted) {
     await write(`key-${random.u32() % 8}`, ['set', 'set', 'delete', 'expire'][random.u32() % 4]);
@@ -73,6 +92,7 @@ export async function runThroughFaults(url: string, seed: number, phaseMsMax: nu
         broken.add('a copy was current while far behind');
     await pause(phaseMsMax / 100);
   }
+  await Promise.all(contests);
   if (broken.size > 0) return [...broken];
   await untilRight();
   await write('clock');
