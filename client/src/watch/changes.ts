@@ -78,9 +78,9 @@ export async function* watchChanges<T, E>(
       return state ? await changeOf(key, entryOf(key, state.read)) : { type: 'delete', key };
     }
     const version = versionOf(state.read);
-    if (known.has(key, version) && !(isResumed && unconfirmed)) return undefined;
-    const change = await changeOf<T, E>(key, entryOf(key, state.read));
     const endMs = Math.min(...state.endsAtMs);
+    if (known.has(key, version, endMs) && !(isResumed && unconfirmed)) return undefined;
+    const change = await changeOf<T, E>(key, entryOf(key, state.read));
     if (nowMs() >= endMs) return await changeTo(key, state);
     const rest = endMs === Infinity ? undefined : unexpired(state, endMs);
     if (change.type === 'error' && isTransient(change.error))

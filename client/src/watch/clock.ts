@@ -6,6 +6,9 @@ export type Timer = ReturnType<typeof setTimeout>;
 /** Smaller steps of the wall clock are rounding. */
 const STEP_MS_MIN = 100;
 
+/** An expiry that was timed too early by more than this is timed again. */
+export const EARLY_MS_MAX = 3_000;
+
 let lastOffsetMs = Infinity;
 let sleptMs = 0;
 
@@ -30,9 +33,19 @@ export function timerAt(atMs: number, callback: () => void): Timer {
 export class StreamClock {
   #openedMs = nowMs();
   #receivedMs = this.#openedMs;
+  readonly #sleptMs = sleptMs;
   #hasHeartbeat = false;
   /** `nowMs()` minus the cluster's time. */
   #offsetMs: number | undefined;
+
+  /**
+   * Whether the wall clock was set forward between the starts of an earlier stream and this one. `nowMs()` takes that
+   * for sleep, but the cluster's time has not passed.
+   */
+  hasJumpedSince(earlier: StreamClock): boolean {
+    const gainedMs = (this.#offsetMs ?? -Infinity) - (earlier.#offsetMs ?? Infinity);
+    return Math.min(gainedMs, this.#sleptMs - earlier.#sleptMs) > EARLY_MS_MAX;
+  }
 
   onRequest(): void {
     this.#openedMs = nowMs();

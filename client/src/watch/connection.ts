@@ -6,7 +6,7 @@ import { isObject } from '../shape.ts';
 import { abortable, onAbort } from '../transport/abort.ts';
 import type { OpenStream } from '../transport/http.ts';
 import { concat, TransportError, type TransportStream } from '../transport/transport.ts';
-import { StreamClock } from './clock.ts';
+import type { StreamClock } from './clock.ts';
 import { EventParser } from './event-stream.ts';
 import type { RawWatchEvent } from './types.ts';
 
@@ -24,11 +24,11 @@ export async function* eventsOf(
   open: OpenStream,
   url: string,
   path: string,
+  clock: StreamClock,
   signal: AbortSignal,
 ): AsyncGenerator<RawWatchEvent, never, undefined> {
   const connection = new AbortController();
   const unsubscribe = onAbort(signal, () => connection.abort());
-  const clock = new StreamClock();
   let silence = { ms: 0, bytes: 0 };
   // The timer runs only during a read, so a slow consumer does not make the coordinator look silent.
   const read = async (stream: TransportStream): Promise<Uint8Array | undefined> => {

@@ -1,5 +1,5 @@
 import type { ReadResult } from '../types.ts';
-import { nowMs, type Timer, timerAt } from './clock.ts';
+import { EARLY_MS_MAX, nowMs, type Timer, timerAt } from './clock.ts';
 
 /** A read, with the time at which each of its siblings expires. */
 export interface KeyState {
@@ -9,6 +9,7 @@ export interface KeyState {
 
 interface Known {
   readonly version: string | undefined;
+  readonly dueMs: number;
   timer?: Timer;
 }
 
@@ -32,15 +33,17 @@ export class KnownKeys {
     return this.#live.keys();
   }
 
-  has(key: string, version: string | undefined): boolean {
-    return version !== undefined && this.#live.get(key)?.version === version;
+  /** Whether the consumer has this version, and keeps it until about `endMs`. */
+  has(key: string, version: string | undefined, endMs: number): boolean {
+    const known = this.#live.get(key);
+    return version !== undefined && known?.version === version && endMs <= known.dueMs + EARLY_MS_MAX;
   }
 
   /** At `dueMs` the key enters `due`, with the state `rest`. */
   set(key: string, version: string | undefined, dueMs = Infinity, rest?: KeyState): void {
     this.delete(key);
     this.#expired.delete(key);
-    const known: Known = { version };
+    const known: Known = { version, dueMs };
     this.#live.set(key, known);
     const check = (): void => {
       if (nowMs() < dueMs) known.timer = timerAt(dueMs, check);

@@ -6,6 +6,7 @@ import { onAbort } from '../transport/abort.ts';
 import type { Coordinator } from '../transport/coordinators.ts';
 import type { Http } from '../transport/http.ts';
 import { pause, RETRY_AFTER_MS_MAX } from '../transport/retry.ts';
+import { StreamClock } from './clock.ts';
 import { eventsOf } from './connection.ts';
 import { StallCheck } from './stall-check.ts';
 import type { RawWatchEvent, RawWatchOptions } from './types.ts';
@@ -45,25 +46,35 @@ export async function* rawWatch(
   /** How many times in a row each coordinator has responded that it lacks the route. */
   const refusals = new Map<Coordinator, number>();
   const stall = new StallCheck();
+  let hasExpiries = false;
+  /** The clock of the first stream that has timed an expiry since the last reset. */
+  let timedBy: StreamClock | undefined;
   try {
     while (!signal.aborted) {
       if (untried.length === 0) untried = http.order();
       const coordinator = untried.shift() as Coordinator;
       let openedMs: number | undefined;
       let error: CircletError;
+      const clock = new StreamClock();
       stall.onConnect();
       try {
-        for await (const event of eventsOf(open, coordinator.url, pathAt(cursor), signal)) {
+        for await (const event of eventsOf(open, coordinator.url, pathAt(cursor), clock, signal)) {
           if (signal.aborted) return;
           if (openedMs === undefined) coordinator.onResponse();
           openedMs ??= performance.now();
           wasOpen = true;
           stall.check(event, coordinator.url);
           if ('key' in event && !isListed(event.key, options)) continue;
-          if (event.type === 'reset') cursor = undefined;
+          if (event.type === 'reset') cursor = timedBy = undefined;
+          if (event.type === 'change') hasExpiries ||= event.expiresInMs.some(Number.isFinite);
           if (event.type !== 'cursor') {
             yield event;
             continue;
+          }
+          // Values have expired too early, and a resumed stream would not send them again.
+          if (hasExpiries && clock.hasJumpedSince((timedBy ??= clock))) {
+            cursor = timedBy = undefined;
+            break;
           }
           cursor = event.cursor ?? cursor;
           const isLate = event.ageMs > LATE_MS;

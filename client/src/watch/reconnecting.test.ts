@@ -297,6 +297,22 @@ describe('the age of events', () => {
     expect(shown()).toEqual([false, undefined, [], 0]);
   });
 
+  it.each([
+    ['lists its keys again after the wall clock was set forward', 0, ['a', 'b'], 3],
+    ['only resumes after the machine has slept', 100, [], 2],
+  ])('a mirror of expiring values %s', async (_, seconds, keys, streams) => {
+    const listing = [RESET, change('a', 1, until(60)), change('b', 1, until(120)), SYNCED, heartbeat(0)];
+    const resumed = [cursor('c1', true, { elapsedMs: 0, time: clusterTime(seconds) })];
+    const server = await scriptedWatch(listing, resumed, listing);
+    fakeTimers();
+    const mirror = await client(server.url).bucket('b').mirror();
+    vi.setSystemTime(Date.now() + 100_000);
+    server.send(heartbeat(0));
+    await vi.waitUntil(() => mirror.current);
+    vi.advanceTimersByTime(30_000);
+    expect([[...mirror.keys()], server.requests.length]).toEqual([keys, streams]);
+  });
+
   it('a watch reports the expiry of each sibling once, although the stream repeats it', async () => {
     const siblings = [1, 2].map((n) => ({ valueBase64: btoa(`${n}`), ...until(n) }));
     const server = await scriptedWatch([
