@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { abortError, invalidParameter } from './errors.ts';
-import { isFinalRefusal, isTransient } from './final-refusal.ts';
+import { abortError, CircletError, invalidParameter } from './errors.ts';
+import { isFinalRefusal, isTransient, pauseMsAfter } from './final-refusal.ts';
 import { problemError } from './problems.ts';
 
 const own = (code: string) => ({ type: `urn:circlet:problem:${code}`, code });
@@ -21,4 +21,11 @@ it.each([
 it("an abort, a caller's mistake and a bug are neither refusals nor transient", () => {
   const errors = [abortError(AbortSignal.abort()), invalidParameter('wrong'), new TypeError('bug')];
   expect(errors.filter((error) => isFinalRefusal(error) || isTransient(error))).toEqual([]);
+});
+
+it('a long-lived call honours a Retry-After for at most ten seconds', () => {
+  const errors = [undefined, 1_000, 3_600_000].map(
+    (retryAfterMs) => new CircletError('', { code: 'overloaded', retryAfterMs }),
+  );
+  expect(errors.map(pauseMsAfter)).toEqual([0, 1_000, 10_000]);
 });

@@ -20,3 +20,11 @@ export function isTransient(error: unknown): boolean {
   if (!(error instanceof CircletError) || isFinalRefusal(error)) return false;
   return error.retryable || error.status !== undefined || TRANSIENT_CODES.has(error.code);
 }
+
+/** No coordinator asks for more, whereas a proxy's maintenance page may ask for an hour. */
+const RETRY_AFTER_MS_MAX = 10_000;
+
+/** How long a long-lived call honours the `Retry-After` of a transient error. */
+export function pauseMsAfter({ retryAfterMs = 0 }: CircletError): number {
+  return Math.min(retryAfterMs, RETRY_AFTER_MS_MAX);
+}

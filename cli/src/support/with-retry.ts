@@ -1,4 +1,4 @@
-import { isTransient } from '@circlet/client/final-refusal.ts';
+import { isTransient, pauseMsAfter } from '@circlet/client/final-refusal.ts';
 import { CircletError } from '@circlet/client/index.ts';
 import { repeat, RetryPolicy } from '@circlet/client/transport/retry.ts';
 import { reasonOf } from '../output/failure.ts';
@@ -23,7 +23,8 @@ export async function withRetry<T>(
 ): Promise<T> {
   const endsMs = performance.now() + forMs;
   const delayMs = (failures: number, error: CircletError): number | undefined => {
-    const waitMs = (error.retryAfterMs ?? 0) + BACKOFF.backoffMs(failures);
+    const waitMs =
+      (isUnderWay ? pauseMsAfter(error) : (error.retryAfterMs ?? 0)) + BACKOFF.backoffMs(failures);
     if (performance.now() + waitMs >= endsMs) return undefined;
     onRetry?.(error);
     return waitMs;

@@ -1,6 +1,6 @@
 import { fromUtf8, toUtf8 } from '../bytes.ts';
 import { asCircletError, CircletError, invalidParameter, withOutcome } from '../errors.ts';
-import { isTransient } from '../final-refusal.ts';
+import { isTransient, pauseMsAfter } from '../final-refusal.ts';
 import { abortable } from '../transport/abort.ts';
 import type { SendOptions } from '../transport/call.ts';
 import { within } from '../transport/deadline.ts';
@@ -117,7 +117,7 @@ class Contender {
           : result;
       }
       if (result === undefined) await this.#untilNews(attempt, leftMs);
-      else await pause(Math.min(leftMs, backoffMs(attempt) + (result.retryAfterMs ?? 0)), signal);
+      else await pause(Math.min(leftMs, backoffMs(attempt) + pauseMsAfter(result)), signal);
       result = await this.#try(() => this.#look());
     }
     return result;

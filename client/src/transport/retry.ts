@@ -11,7 +11,7 @@ export interface RetryOptions {
 }
 
 /** The caller gets the error, with `retryAfterMs`, instead of a longer wait. */
-export const RETRY_AFTER_MS_MAX = 30_000;
+const RETRY_AFTER_MS_MAX = 30_000;
 
 export class RetryPolicy {
   readonly attempts: number;

@@ -1,11 +1,11 @@
 import { asCircletError, CircletError, invalidParameter } from '../errors.ts';
-import { isFinalRefusal, isTransient } from '../final-refusal.ts';
+import { isFinalRefusal, isTransient, pauseMsAfter } from '../final-refusal.ts';
 import { bucketPath, checkName, isListed } from '../names.ts';
 import { queryOf } from '../query.ts';
 import { onAbort } from '../transport/abort.ts';
 import type { Coordinator } from '../transport/coordinators.ts';
 import type { Http } from '../transport/http.ts';
-import { pause, RETRY_AFTER_MS_MAX } from '../transport/retry.ts';
+import { pause } from '../transport/retry.ts';
 import { StreamClock } from './clock.ts';
 import { eventsOf } from './connection.ts';
 import { StallCheck } from './stall-check.ts';
@@ -102,7 +102,7 @@ export async function* rawWatch(
       if (isFinal) throw lacksRoute && isFinalRefusal(error) ? withoutWatches(error) : error;
       const failsOver = openedMs === undefined && untried.length > 0;
       const delayMs = wasOpen
-        ? Math.min(error.retryAfterMs ?? 0, RETRY_AFTER_MS_MAX) + http.retry.backoffMs(failures)
+        ? pauseMsAfter(error) + http.retry.backoffMs(failures)
         : http.retry.delayMs(failures, error.retryAfterMs);
       const mayPass = wasOpen || error.retryable || lacksRoute || (error.status ?? 0) >= 500;
       if ((delayMs === undefined || !mayPass) && !failsOver) throw error;
