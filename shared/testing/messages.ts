@@ -432,6 +432,7 @@ export function kindsOf(any: Ingredients): Kinds {
         maxLength: 4,
       }),
     }),
+    bucketsChanged: fc.record({ kind: fc.constant('bucketsChanged') }),
     liveKeys: fc.record({ kind: fc.constant('liveKeys'), keys: any.number }),
     backupListRequest: fc.record({ kind: fc.constant('backupListRequest'), id }),
     backupListResponse: fc.record({

@@ -116,6 +116,8 @@ export interface ReadResult {
    * read can still find one of these later ones.
    */
   readonly laterCopies?: readonly Sibling[] | undefined;
+  /** The state that R owners have reported alike, if there is one. */
+  readonly agreed?: KeyState | undefined;
 }
 
 /**

@@ -297,6 +297,9 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           operations.resend(from.name);
           this.watches.onFramesLost(from.name);
           break;
+        case 'bucketsChanged':
+          this.clusterState.bucketChanges++;
+          break;
         case 'majorityLost':
           if (view !== undefined) view.majorityLoss = message;
           break;

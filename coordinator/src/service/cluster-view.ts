@@ -36,6 +36,9 @@ export function clusterView(
     get isSettled() {
       return clusterState().isSettled;
     },
+    get bucketChanges() {
+      return clusterState().bucketChanges;
+    },
     node: (name) => clusterState().statusOf(name),
     preferences: (vnode) => clusterState().preferences(vnode),
   };

@@ -9,7 +9,13 @@ import type { WriteId } from '@circlet/shared/causality/write-id.ts';
 import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
-import { contextOfLosers, lastWritten, laterThan, touchOfSpared } from './buckets/last-write.ts';
+import {
+  contextOfLosers,
+  isAllOnOwners,
+  lastWritten,
+  laterThan,
+  touchOfSpared,
+} from './buckets/last-write.ts';
 import type { Reconcile, Resolution } from './buckets/reconcile.ts';
 import type { OperationReport } from '../core/rpc/report.ts';
 import { type Condition, overloaded, type Quorum, type ReadResult, type Shares } from '../core/client.ts';
@@ -294,7 +300,7 @@ export class ObjectRequests {
         problem: { code: 'history_full', detail: historyFullDetail(kind, write.idempotency) },
       };
     }
-    // A retryable `lww` put leaves the previous winner beside it, so the ETag of this write alone would match
+    // A retryable `lww` put can leave the previous winner beside it, and its own ETag would then match
     // nothing.
     const hasOwnEtag = write.method === 'PUT' && !(replacesUnread(write) && request.write.keyed);
     if (response.kind !== 'read') {
@@ -371,19 +377,28 @@ export class ObjectRequests {
     const r = Math.max(quorum.r, majority);
     const shares: Shares = { r: quorum.r > majority ? quorum.shares?.r : 'quorum' };
     const readQuorum = { ...quorum, timeoutMs, r, rIsExplicit: false, pr: 0, sloppy: true, shares };
-    const found = await this.submit(
-      { kind: 'get', key, quorum: readQuorum, atMs: write.writtenAtMs, atLeast: undefined },
-      objectWrite,
-    );
+    const get = {
+      kind: 'get' as const,
+      key,
+      quorum: readQuorum,
+      atMs: write.writtenAtMs,
+      atLeast: undefined,
+    };
+    const ofAll =
+      write.keyed && replacesUnread(objectWrite) ? await this.readAllOwners(get, objectWrite) : undefined;
+    const found = ofAll ?? (await this.submit(get, objectWrite));
+    const isWhole = ofAll?.read.agreed !== undefined;
     if (found.kind === 'failed' && found.failure.code === 'overloaded')
       return { kind: 'failed', failure: overloaded('none') };
     const remaining = { ...request, quorum: this.withTimeLeft(quorum, readMs) };
     if (found.kind !== 'read') return await this.submit(remaining, objectWrite);
     const mayReplace = this.mayReplace(objectWrite, beganMs);
-    const context = mayReplace ? contextOfLosers(found.read, write) : request.context;
-    const winner = laterThan(found.read, write, context);
+    const context = mayReplace ? contextOfLosers(found.read, write, isWhole) : request.context;
+    // Another attempt at a retryable write may not replace what this one does.
+    const winner = laterThan(found.read, write, write.keyed ? request.context : context);
     const response = await this.submit({ ...remaining, context, write: winner }, objectWrite);
-    const touch = mayReplace && response.kind !== 'failed' ? touchOfSpared(found.read, winner) : undefined;
+    const hasSpared = mayReplace && !(isWhole && context !== undefined);
+    const touch = hasSpared && response.kind !== 'failed' ? touchOfSpared(found.read, winner) : undefined;
     // The put has succeeded whatever becomes of the touch, and the next put replaces what that misses.
     if (touch !== undefined)
       await this.submit(
@@ -402,6 +417,23 @@ export class ObjectRequests {
       findWrite(state, write.writeId) !== undefined &&
       lastWritten(this.options.etagKey, state.siblings)?.writeId !== write.writeId;
     return hasLost ? { ...response, hasLost } : response;
+  }
+
+  /** Returns undefined if a write may be elsewhere than on the owners, or if one of them is slow. */
+  private async readAllOwners(
+    get: Extract<Submission, { kind: 'get' }>,
+    write: ObjectWrite,
+  ): Promise<Extract<ClientResponse, { kind: 'read' }> | undefined> {
+    const { cluster } = this.options.port;
+    if (get.quorum.timeoutMs < 2 * ALL_OWNERS_MS || !isAllOnOwners(cluster)) return undefined;
+    const quorum = fromOwners({
+      ...get.quorum,
+      r: cluster.replicas,
+      shares: { r: 'all' },
+      timeoutMs: ALL_OWNERS_MS,
+    });
+    const found = await this.submit({ ...get, quorum }, write);
+    return found.kind === 'read' ? found : undefined;
   }
 
   private mayReplace(write: ObjectWrite, beganMs: number): boolean {
@@ -602,6 +634,7 @@ function resultWith(representation: Representation): ReadOutcome {
  * within five seconds.
  */
 const REPLACE_WITHIN_MS = 1_000;
+const ALL_OWNERS_MS = 100;
 const SIBLING_LIMIT_ATTEMPTS_MAX = 8;
 
 const NOTHING_TO_MATCH = { code: 'precondition_failed', etag: undefined } as const;

@@ -91,6 +91,8 @@ export interface ClusterView {
    * Since it connected, the coordinator has heard from all storage nodes or has stopped waiting for the rest.
    */
   readonly isSettled: boolean;
+  /** Changes whenever a node announces a change of the bucket properties. */
+  readonly bucketChanges?: number;
   node(name: string): NodeStatus;
   preferences(vnode: number): PreferenceList;
 }

@@ -106,5 +106,6 @@ const NAMES: Readonly<Record<MessageKind, TrafficName>> = {
   majorityLost: 'membership',
   usageRequest: 'operators',
   usageResponse: 'operators',
+  bucketsChanged: 'membership',
   liveKeys: 'membership',
 };

@@ -64,3 +64,6 @@ export const heartbeatAck = struct({
 export const rerouted = struct({});
 
 export type HeartbeatAck = Infer<typeof heartbeatAck>;
+
+/** A node tells its coordinators that it has stored a change of the bucket properties (rule 23). */
+export const bucketsChanged = struct({});

@@ -41,7 +41,7 @@ import { changed, changes } from './changes.ts';
 import { foundingRequest, foundingResponse, topologyRequest, topologyResponse } from './cluster.ts';
 import { sweepAck, sweepAtomic, sweepCheck, sweepFree, sweepPoll, sweepPollAck } from './expiry.ts';
 import { diskMark, diskMarkAck } from './disk-mark.ts';
-import { heartbeat, heartbeatAck, rerouted } from './heartbeat.ts';
+import { heartbeat, heartbeatAck, rerouted, bucketsChanged } from './heartbeat.ts';
 import { hintAck, hintOffer, hintPage, hintPull, hintRefused } from './hint.ts';
 import { browse, list, listReply } from './listing.ts';
 import { discardRequest, discardResponse } from './hint-discard.ts';
@@ -143,6 +143,7 @@ const schemas = {
   sweepAck: [104, sweepAck],
   sweepFree: [105, sweepFree],
   sweepAtomic: [106, sweepAtomic],
+  bucketsChanged: [116, bucketsChanged],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;

@@ -167,7 +167,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '0e86dc5154ca37003782f4791cf2bb004897fc99d1bf04a0633c17c214d82a3d',
+      '2bb6af1c902d1fd099f7a058db9a9960dcd0383cb433a0067f639ccf61b560de',
     );
   });
 
@@ -300,6 +300,7 @@ describe('message tags', () => {
       '104 sweepAck',
       '105 sweepFree',
       '106 sweepAtomic',
+      '116 bucketsChanged',
     ]);
   });
 });

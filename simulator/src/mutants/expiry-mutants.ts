@@ -77,6 +77,18 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     },
   },
   {
+    name: 'retries-ignore-hints',
+    breaks: 'rule 42: a retryable put replaces the last one although a hint holds its first attempt',
+    file: 'coordinator/src/service/buckets/last-write.ts',
+    from: 'keys === 0',
+    to: 'keys >= 0',
+    killedBy: {
+      file: 'simulator/src/scenarios/api/buckets.test.ts',
+      title:
+        'a retry of a last-write-wins put that is hidden on fallbacks does not let an older put beat the last one',
+    },
+  },
+  {
     name: 'retries-replace-all',
     breaks: 'rule 42: a retryable put replaces a value that only one replica has',
     file: 'coordinator/src/service/buckets/last-write.ts',

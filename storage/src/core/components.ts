@@ -37,7 +37,7 @@ import { ReplicaRequests } from './replica/replica-requests.ts';
 import { Replicas, type ReplicasOptions } from './replica/replicas.ts';
 import type { Store } from './store/store.ts';
 import { Pacer } from './transfer/pacer.ts';
-import { UNKNOWN_USAGE } from './usage/usage.ts';
+import { isInternal, UNKNOWN_USAGE } from './usage/usage.ts';
 
 export interface NodeOptions
   extends ReplicasOptions,
@@ -190,6 +190,7 @@ export class Components {
     this.replicas.adopt(ring, this.hints, {
       changed: (at, before, after) => {
         trees.changed(at, before, after);
+        if (isInternal(at.key)) this.coordinators.announce(step, 'bucketsChanged');
         antiEntropy.usage?.changed(at, before, after);
         if (after !== undefined) sweeper.onRow(at, after);
       },

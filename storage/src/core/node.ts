@@ -81,7 +81,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
         this.components.pollMarks();
         break;
       case 'rerouted':
-        coordinators.announceReroute(this);
+        coordinators.announce(this, 'rerouted');
         break;
       case 'drain':
         this.components.startDrain();

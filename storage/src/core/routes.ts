@@ -376,6 +376,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   clusterBackups: undefined,
   lastBackups: undefined,
   usageResponse: undefined,
+  bucketsChanged: undefined,
   liveKeys: undefined,
   sweepAtomic: undefined,
   traced: undefined,

@@ -117,9 +117,9 @@ export class ConsensusRequests {
       atLeast: undefined,
     };
     this.requests.read(get, undefined, deadlineMs, (read) => {
-      const result = read.kind === 'failed' ? read : this.resultIfSettled(request, read.agreed);
+      const result = read.kind === 'failed' ? read : this.resultIfSettled(request, read.read.agreed);
       if (result === undefined) this.runConsensus(request, quorum, deadlineMs, done);
-      else done(result, () => (read.kind === 'read' ? read.agreed : undefined));
+      else done(result, () => (read.kind === 'read' ? read.read.agreed : undefined));
     });
   }
 

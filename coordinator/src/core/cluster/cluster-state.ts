@@ -18,6 +18,8 @@ import type { Step } from '../step.ts';
  * and the health of each node, which it tracks with heartbeats.
  */
 export class ClusterState {
+  /** How often nodes have announced a change of the bucket properties. */
+  bucketChanges = 0;
   /** Undefined until a topology has been learned. */
   ring: Ring | undefined;
   isConnected = false;

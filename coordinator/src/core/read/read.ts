@@ -1,4 +1,3 @@
-import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { type Context, contextOf, isAtLeast } from '@circlet/shared/causality/context.ts';
 import { hasExpired } from '@circlet/shared/causality/expiry.ts';
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
@@ -19,8 +18,6 @@ export type ReadOperationResult =
       readonly read: ReadResult;
       /** The read fell back from the default R to fewer replies. */
       readonly isDegraded: boolean;
-      /** For an atomic key: the state that R owners have, if there is one. */
-      readonly agreed?: KeyState | undefined;
     }
   | { readonly kind: 'failed'; readonly failure: Failure };
 
@@ -532,12 +529,12 @@ export class ReadOperation implements Operation {
     this.replies.collectSingleAttemptFlags();
     const epoch = this.replies.contextEpoch() ?? env.ring.topology.epoch;
     const { generation } = env.ring.topology;
+    const agreed = this.replies.stateOfOwners(this.options.quorum.r);
     const context = issuedIn(contextOf(state, this.replies.singleAttempt), epoch, generation);
     this.options.done(env, {
       kind: 'read',
-      read: { state, context, atMs: this.options.atMs, laterCopies: this.replies.laterCopies(state) },
+      read: { state, context, atMs: this.options.atMs, laterCopies: this.replies.laterCopies(state), agreed },
       isDegraded,
-      agreed: isAtomicKey(this.options.key) ? this.replies.stateOfOwners(this.options.quorum.r) : undefined,
     });
     this.repairSoon(env);
   }

@@ -19,6 +19,7 @@ import {
   propertiesOf,
   type Registry,
 } from './registry.ts';
+import type { CoordinatorPort } from '../port.ts';
 
 /** A bucket's properties in the form that request handlers use. */
 export interface BucketRules {
@@ -62,6 +63,7 @@ const CONFIRM_TIMEOUT_MS = TIMEOUT_MS_DEFAULT / 2;
 export type BucketReader = Pick<Buckets, 'readAll'>;
 
 export interface BucketsOptions extends StoredRegistryOptions {
+  readonly port: Pick<CoordinatorPort, 'cluster'>;
   readonly reconcilers: Reconcilers;
   readonly monotonicMs: () => number;
   /** Milliseconds since the Unix epoch. Undefined while the time is not known. */
@@ -84,6 +86,8 @@ export class Buckets {
   private lastMajorityReadMs = Number.NEGATIVE_INFINITY;
   /** Start time of the last refresh that has ended, successfully or not. */
   private lastRefreshMs = Number.NEGATIVE_INFINITY;
+  /** The cluster's `bucketChanges` at the start of that refresh. */
+  private refreshedChanges: number | undefined;
   private hasFailed = false;
   private refreshing: Promise<void> | undefined;
   private confirming: Promise<void> | undefined;
@@ -104,6 +108,8 @@ export class Buckets {
     const cached = this.cachedRulesFor(key);
     if (cached !== undefined) return cached;
     await this.refreshing;
+    // That refresh may have begun before the change.
+    if (this.isOutdated) await (this.refreshing ??= this.refresh());
     return this.lookUp(key);
   }
 
@@ -111,8 +117,13 @@ export class Buckets {
   cachedRulesFor(key: FullKey): BucketRules | undefined {
     const ageMs = this.options.monotonicMs() - this.lastRefreshMs;
     // Until a read has succeeded, every request starts a refresh, but only the first waits for it.
-    if (ageMs > (this.hasFailed ? RETRY_MS : REFRESH_MS) || !this.hasRead) this.refreshing ??= this.refresh();
-    return ageMs > STALE_MS ? undefined : this.lookUp(key);
+    if (ageMs > (this.hasFailed ? RETRY_MS : REFRESH_MS) || !this.hasRead || this.isOutdated)
+      this.refreshing ??= this.refresh();
+    return ageMs > STALE_MS || this.isOutdated ? undefined : this.lookUp(key);
+  }
+
+  private get isOutdated(): boolean {
+    return this.options.port.cluster.bucketChanges !== this.refreshedChanges;
   }
 
   /** Whether a majority has confirmed the cache so recently that it has every change that must apply by now. */
@@ -191,6 +202,7 @@ export class Buckets {
   /** Never rejects: after a failure, the cached properties stay in force. */
   private async refresh(): Promise<void> {
     const beganMs = this.options.monotonicMs();
+    const { bucketChanges } = this.options.port.cluster;
     const knowsTime = this.options.nowMs() !== undefined;
     try {
       await this.read(READ_TIMEOUT_MS, true);
@@ -202,6 +214,7 @@ export class Buckets {
     }
     // Without the time, no read was sent. The first request that can run must still wait for the properties.
     if (knowsTime) this.lastRefreshMs = beganMs;
+    this.refreshedChanges = bucketChanges;
     this.refreshing = undefined;
   }
 

@@ -6,6 +6,7 @@ import { findWrite, knowsWrite, type Sibling } from '@circlet/shared/causality/k
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { NewWrite, ReadResult, TouchRequest } from '../../core/client.ts';
 import { etagOf } from '../../core/request/etag.ts';
+import type { ClusterView } from '../port.ts';
 
 /**
  * Returns the sibling that wins in an `lww` bucket: the one with the latest timestamp, even if it is a
@@ -41,17 +42,18 @@ export function laterThan(
  *
  * A write without an Idempotency-Key replaces everything that was read. A retryable write spares the latest
  * siblings: otherwise two such writes, each retried after the other completed, would replace each other and
- * leave nothing.
+ * leave nothing. It need not if the read `isWhole`: all owners agree, and no hint can hide an earlier attempt (rule 42).
  */
 export function contextOfLosers(
   { state, context }: ReadResult,
   { keyed, writeId }: NewWrite,
+  isWhole = false,
 ): Context | undefined {
   if (!keyed) return context;
   // This is a retry, and the first attempt already replaced the losers.
   if (knowsWrite(state, writeId)) return undefined;
   const latestMs = latestOf(state.siblings);
-  const losers = state.siblings.filter(({ writtenAtMs }) => writtenAtMs < latestMs);
+  const losers = state.siblings.filter(({ writtenAtMs }) => isWhole || writtenAtMs < latestMs);
   // Not marked as truncated, so that any replica can lead the write: anything that the losers superseded has
   // lost too.
   return losers.length === 0 ? undefined : { ...contextOfSome(losers, context), truncated: undefined };
@@ -73,6 +75,21 @@ export function touchOfSpared(
     .filter((sibling) => endOf(sibling) > expiresAtMs + SHORTENING_MS_MIN)
     .map(({ writeId }) => writeId);
   return only.length === 0 ? undefined : { expiresAtMs, only };
+}
+
+/** Whether every write is on its key's owners, by the members' last heartbeats. */
+export function isAllOnOwners(cluster: ClusterView): boolean {
+  const topology = cluster.ring?.topology;
+  if (topology === undefined || topology.move !== undefined) return false;
+  return topology.members.every(({ name, state }) => {
+    const { reachable, lastReport } = cluster.node(name);
+    return (
+      state === 'active' &&
+      reachable &&
+      lastReport?.ready === true &&
+      lastReport.hintsHeld.every(({ keys }) => keys === 0)
+    );
+  });
 }
 
 function latestOf(siblings: readonly Sibling[]): number {

@@ -252,20 +252,42 @@ it.each(['all owners', 'one owner'])(
 );
 
 // @rule 42
-it('a retry across a partition does not let an older put beat the last one in a last-write-wins bucket', async () => {
-  const { world, p, q, A, B, C, fallbacks, applyProperties, put } = cluster(13);
+it('a retryable last-write-wins put leaves no predecessor while all nodes are up', async () => {
+  const { story, p, A, applyProperties, put } = cluster(10);
   await applyProperties({ reconcile: 'lww' });
-  for (const app of [p, q]) await app.request(PATH);
-  world.partition(['p', A, ...fallbacks], ['q', B, C]);
-  world.run(3_000);
-  for (const [i, value] of ['retried', 'older', 'last', 'retried'].entries()) {
-    expect((await put(i < 2 ? p : q, value, { 'idempotency-key': value })).status).toBe(204);
-    world.run(500);
-  }
-  world.heal();
-  world.run(30_000);
-  expect(await (await q.request(`${PATH}?r=all`)).text()).toMatch(/^(last|retried)$/);
+  for (const value of ['a', 'b', 'c']) await put(p, value, { 'idempotency-key': value });
+  story.world.run(20);
+  expect(story.stateAt(A, 'rows', CLIENTS_KEY)?.siblings).toHaveLength(1);
 });
+
+// @rule 23
+it('a put gets the TTL that its bucket was just given through another coordinator', async () => {
+  const { p, q, set, put } = cluster(10);
+  await q.request(PATH);
+  expect(await set(p, { ttlSeconds: 60 })).toBe(200);
+  await put(q, 'v');
+  expect((await p.request(PATH)).headers.get('circlet-ttl')).toBe('60');
+});
+
+// @rule 42
+it.each(['one owner', 'fallbacks'])(
+  'a retry of a last-write-wins put that is hidden on %s does not let an older put beat the last one',
+  async (place) => {
+    const { world, p, q, A, B, C, fallbacks, applyProperties, put } = cluster(13);
+    await applyProperties({ reconcile: 'lww' });
+    for (const app of [p, q]) await app.request(PATH);
+    if (place === 'fallbacks') world.partition(['p', ...fallbacks], [A, B, C]);
+    else world.partition(['p', A, ...fallbacks], ['q', B, C]);
+    world.run(3_000);
+    for (const [i, value] of ['retried', 'older', 'last', 'retried'].entries()) {
+      expect((await put(i < 2 ? p : q, value, { 'idempotency-key': value })).status).toBe(204);
+      world.run(500);
+    }
+    world.heal();
+    world.run(30_000);
+    expect(await (await q.request(`${PATH}?r=all`)).text()).toMatch(/^(last|retried)$/);
+  },
+);
 
 // @rule 42
 it('two last-write-wins puts that are retried on each other’s replica do not replace each other', async () => {

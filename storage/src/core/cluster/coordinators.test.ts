@@ -10,7 +10,7 @@ it('a rerouted storage node notifies each coordinator seen in the last ten secon
   coordinators.onHeartbeat('old', 1, 9_000);
   coordinators.onHeartbeat('new', 1, 11_000);
   const step: Step = { now: { monoMs: 11_500, wallMs: 0 }, effects: [] };
-  coordinators.announceReroute(step);
+  coordinators.announce(step, 'rerouted');
   expect(step.effects).toEqual(
     ['old', 'new'].map((name) => ({
       kind: 'send',

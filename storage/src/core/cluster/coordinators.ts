@@ -10,7 +10,7 @@ const KNOWN_MS = 10_000;
 
 /**
  * Tracks the coordinators that use this node, by their heartbeats, so that they can be notified when its bus
- * route changes.
+ * route or the bucket properties change.
  */
 export class Coordinators {
   /** Each coordinator's last heartbeat, by name, oldest first. */
@@ -37,8 +37,8 @@ export class Coordinators {
     return earlier.slice(0, CHANGED_MAX).map(([name]) => name);
   }
 
-  announceReroute({ effects }: Step): void {
+  announce({ effects }: Step, kind: 'rerouted' | 'bucketsChanged'): void {
     for (const name of this.lastHeartbeats.keys())
-      effects.push(send({ role: 'coordinator', name }, { kind: 'rerouted' }));
+      effects.push(send({ role: 'coordinator', name }, { kind }));
   }
 }

@@ -195,7 +195,7 @@ export const UNKNOWN_USAGE: UsagePage = { isKnown: false, isCapped: false, owned
 const bucketOf = (key: FullKey): string => latin1(key, 1, 1 + (key[0] ?? 0));
 
 /** The bucket of the cluster's own keys begins with NUL, which no client's does. */
-const isInternal = (key: FullKey): boolean => key[1] === 0;
+export const isInternal = (key: FullKey): boolean => key[1] === 0;
 
 /** Corrupt rows come in groups, and one count should follow the repair of them all. */
 const RECOUNT_DELAY_MS = 10_000;
