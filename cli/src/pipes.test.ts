@@ -188,7 +188,7 @@ const endless = edit<object>((page) => ({ ...page, keys: ['k'], cursor: 'YQ' }))
 
 test('ls says that its listing is cut short when a later page fails', async () => {
   proxy.next(endless, problem('internal'));
-  const result = await circlet(['ls', bucket]);
+  const result = await circlet(['ls', bucket, '--retry-for', '0s']);
   expect([result.code, result.stdout.toString()]).toEqual([1, 'k\n']);
   expect(result.stderr).toContain('the listing stopped after 1 key: cannot list');
 });

@@ -1421,6 +1421,11 @@ export const MUTANTS: readonly Mutant[] = [
     from: 'const REFRESH_MS = 2_000;',
     to: 'const REFRESH_MS = 60_000;',
     and: { file: BUCKETS, from: '!this.isConfirmed', to: 'false' },
+    killedBy: {
+      file: 'simulator/src/scenarios/api/buckets.test.ts',
+      title:
+        'a coordinator that reads last-write-wins from only one owner and an old hint lets no put replace another',
+    },
   },
   // ---- atomic keys ----
   {
