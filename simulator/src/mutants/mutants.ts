@@ -1361,6 +1361,10 @@ export const MUTANTS: readonly Mutant[] = [
     file: EXPIRY,
     from: 'const nowMs = expiryTime(state, wallMs);',
     to: 'const nowMs = expiryTime(state, wallMs) + 60_000;',
+    killedBy: {
+      file: 'simulator/src/scenarios/causality/busy-keys.test.ts',
+      title: 'a write keeps many siblings that are about to expire',
+    },
   },
   {
     name: 'expired-values-count',
@@ -1368,6 +1372,11 @@ export const MUTANTS: readonly Mutant[] = [
     file: REPLICA,
     from: 'expiryTime(written, hinting.wallMs));',
     to: '0);',
+    killedBy: {
+      file: 'simulator/src/scenarios/causality/busy-keys.test.ts',
+      title:
+        'expired siblings do not count towards the limit on the number of siblings, and a write removes them from every replica',
+    },
     and: {
       file: REPLICA,
       from: 'if (removed.length === 0) return state;',

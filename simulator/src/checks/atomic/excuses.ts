@@ -58,6 +58,10 @@ export class Excuses {
 
   /** Treats the disk of a member that is replaced as dead as lost. */
   onNextTopology(last: Ring, next: Ring): void {
+    // A cancelled move drops its copies, so they no longer make up for what a majority of the owners has lost.
+    if (last.topology.move?.phase === 'filling' && next.topology.move === undefined)
+      for (const { pod, ledger, lost } of this.forgotten)
+        if (!this.has(pod, ledger.key, lost)) this.onLost(ledger, next, pod, lost);
     const isReplaced = (node: string) =>
       next.member(node) === undefined && !['leaving', 'joining'].includes(last.member(node)?.state ?? '');
     for (const ledger of this.ledgers) {

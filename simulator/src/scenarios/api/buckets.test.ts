@@ -279,8 +279,11 @@ it.each(['one owner', 'fallbacks'])(
     if (place === 'fallbacks') world.partition(['p', ...fallbacks], [A, B, C]);
     else world.partition(['p', A, ...fallbacks], ['q', B, C]);
     world.run(3_000);
-    for (const [i, value] of ['retried', 'older', 'last', 'retried'].entries()) {
-      expect((await put(i < 2 ? p : q, value, { 'idempotency-key': value })).status).toBe(204);
+    const first = await put(p, 'retried', { 'idempotency-key': 'retried' });
+    expect((await put(p, 'older', contextOf(first))).status).toBe(204);
+    world.run(2_000);
+    for (const value of ['last', 'retried']) {
+      expect((await put(q, value, { 'idempotency-key': value })).status).toBe(204);
       world.run(500);
     }
     world.heal();

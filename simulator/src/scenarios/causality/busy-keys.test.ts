@@ -267,6 +267,13 @@ describe('expired siblings', () => {
     },
   );
 
+  it('a write keeps many siblings that are about to expire', () => {
+    const story = new Story({ seed: 1, storage: 3, skew: () => ({ monoMs: 0, wallMs: 1.8e12 }) });
+    for (let i = 0; i < 40; i++) story.written(story.put('p', 'brief', { ttlSeconds: 5, w: 3 }));
+    story.written(story.put('p', 'lasting', { w: 3 }));
+    expect(story.holds(story.A)).toHaveLength(41);
+  });
+
   it('a write keeps the latest expired sibling if an older value is live, because under last-write-wins it hides that value', () => {
     const story = new Story({
       seed: 1,
