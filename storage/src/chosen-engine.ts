@@ -1,4 +1,5 @@
 import { OptionError, type OptionValues } from '@circlet/shared/config/options.ts';
+import { cacheKiBFor, memoryLimitKiB } from './cache-size.ts';
 import type { OpenEngine } from './engines/engine.ts';
 import { memoryEngine } from './engines/memory.ts';
 import { DATA_DIR_HELP, type storageOptions } from './options.ts';
@@ -15,5 +16,5 @@ export async function chosenEngine({
   if (engine === 'memory') return memoryEngine();
   if (dataDir === '') throw new OptionError(`--data-dir or CIRCLET_DATA_DIR is needed: ${DATA_DIR_HELP}`);
   const { sqliteEngine } = await import('./engines/sqlite.ts');
-  return sqliteEngine({ dataDir, cacheKiB: cacheKib });
+  return (log) => sqliteEngine({ dataDir, cacheKiB: cacheKiBFor(cacheKib, memoryLimitKiB(), log) })(log);
 }

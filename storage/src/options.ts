@@ -39,10 +39,10 @@ export const storageOptions = {
   }),
   dataDir: text({ fallback: '', help: `${DATA_DIR_HELP} The sqlite engine needs it.` }),
   cacheKib: integer({
-    min: 1024,
+    min: 0,
     max: 64 * 1024 * 1024,
-    fallback: 64 * 1024,
-    help: "SQLite page cache in KiB, which is most of the node's memory. Size it to the data that is read often.",
+    fallback: 0,
+    help: "SQLite page cache in KiB. 0 takes half of the container's memory limit above 384 MiB, or 64 MiB without a limit.",
   }),
   hintKeysMax: integer({
     min: 0,

@@ -130,15 +130,12 @@ const ownMachine = (name: string): string => `  - target: { kind: StatefulSet, n
                 labelSelector:
                   matchLabels: { app.kubernetes.io/name: circlet, app.kubernetes.io/component: ${name} }`;
 
-const PRODUCTION_PATCHES = `  # The resources of a storage pod. Half of its memory is cache.
+const PRODUCTION_PATCHES = `  # The resources of a storage pod. Its cache follows the memory limit.
   - target: { kind: StatefulSet, name: storage }
     patch: |-
       - op: replace
         path: /spec/template/spec/containers/0/resources
         value: { requests: { cpu: "2", memory: 4Gi }, limits: { memory: 4Gi } }
-      - op: add
-        path: /spec/template/spec/containers/0/env/-
-        value: { name: CIRCLET_CACHE_KIB, value: "2097152" }
   # Never put two storage pods, or two NATS servers, on one machine.
 ${ownMachine('storage')}
 ${ownMachine('nats')}`;

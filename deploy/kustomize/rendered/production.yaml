@@ -2176,8 +2176,6 @@ spec:
           value: /secrets/tls/tls.crt
         - name: CIRCLET_NATS_KEY_FILE
           value: /secrets/tls/tls.key
-        - name: CIRCLET_CACHE_KIB
-          value: "2097152"
         envFrom:
         - configMapRef:
             name: circlet-defaults-4gdb42bm82

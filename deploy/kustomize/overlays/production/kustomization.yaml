@@ -91,8 +91,3 @@ patches:
             memory: 4Gi
           limits:
             memory: 4Gi
-      - op: add
-        path: /spec/template/spec/containers/0/env/-
-        value:
-          name: CIRCLET_CACHE_KIB
-          value: "2097152"

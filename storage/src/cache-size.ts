@@ -1,0 +1,36 @@
+import { totalmem } from 'node:os';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
+
+const MIB = 1024;
+const UNLIMITED_KIB = 64 * MIB;
+const LEAST_KIB = 8 * MIB;
+/** What a node needs besides its cache, under overload. */
+const REST_KIB = 384 * MIB;
+/** SQLite keeps a header beside each page, and the allocator adds its own. */
+const OVERHEAD = 1.1;
+
+/** Returns the memory limit of this process's container in KiB, or undefined if it has none. */
+export function memoryLimitKiB(): number | undefined {
+  const bytes = process.constrainedMemory();
+  return bytes > 0 && bytes < totalmem() ? bytes / 1024 : undefined;
+}
+
+/**
+ * Returns the size of SQLite's cache. `settingKiB` is 0 unless the operator has chosen one. Replicas fill their caches
+ * alike, so one that cannot fit would get all of them killed together.
+ */
+export function cacheKiBFor(
+  settingKiB: number,
+  limitKiB: number | undefined,
+  log: (entry: LogEvent) => void,
+): number {
+  if (limitKiB === undefined) return settingKiB || UNLIMITED_KIB;
+  const spareKiB = limitKiB - REST_KIB;
+  // The other half is left to the kernel's cache, through which every read and write passes.
+  if (settingKiB === 0) return Math.max(LEAST_KIB, Math.floor(spareKiB / 2));
+  const cacheKiB = Math.max(LEAST_KIB, Math.floor(spareKiB / OVERHEAD));
+  if (settingKiB <= cacheKiB) return settingKiB;
+  const reason = '--cache-kib does not fit the memory limit: remove the setting, or raise the limit';
+  log({ level: 'warn', event: 'cache_capped', fields: { settingKiB, limitKiB, cacheKiB, reason } });
+  return cacheKiB;
+}
