@@ -3,5 +3,7 @@
 // Its size can only be given when Node starts; src/heap.ts sets the other flags.
 import { requireNode } from '../../shared/bin/require-node.mjs';
 
+// Reads that miss the cache overlap in this pool. Node sizes it at its first use.
+process.env.UV_THREADPOOL_SIZE ??= '16';
 requireNode();
 await import('../src/main.ts');

@@ -149,6 +149,7 @@ export class StoragePod {
         commit: (events, mayDefer) => this.commit(events, mayDefer),
         rollback: () => store.rollback(),
       },
+      prefetch: engine.prefetch,
       respond: () => undefined,
       log: (entry) => {
         options.log(entry);

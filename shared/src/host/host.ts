@@ -7,7 +7,7 @@ import { type Channel, mayPublishOn } from '../protocol/subjects.ts';
 import { HeldGroup } from './held-group.ts';
 import type { CommitGroup, HostObserver } from './observer.ts';
 import { type Identity, Outbox } from './outbox.ts';
-import type { Clock, PendingSync, Scheduler, Transaction, Transport } from './ports.ts';
+import type { Clock, PendingSync, Prefetch, Scheduler, Transaction, Transport } from './ports.ts';
 import { ReplayWindow } from './replay-window.ts';
 import { TimerQueue } from './timer-queue.ts';
 import { Traffic } from './traffic.ts';
@@ -55,6 +55,7 @@ export interface HostOptions<Event, Timer, Answer> {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly transaction?: Transaction;
+  readonly prefetch?: Prefetch | undefined;
   readonly respond: (id: number, answer: Answer) => void;
   readonly log: (entry: LogEvent) => void;
   /** Draws the boot id of a machine that replaces a discarded one. */
@@ -152,6 +153,7 @@ export class Host<Event, Timer, Answer> {
   /** Handles the events already queued and ignores any that arrive later. */
   stop(): void {
     this.isStopping = true;
+    this.options.prefetch?.releaseAll();
     this.deliver({ kind: 'stop' });
     while (!this.stopped && (this.held !== undefined || this.inbox.length > 0)) {
       if (this.held === undefined) this.runGroup();
@@ -186,6 +188,7 @@ export class Host<Event, Timer, Answer> {
       return this.refuse(error.message);
     }
     const full = this.inbox.length >= INBOX_EVENTS_MAX || this.inboxBytes >= INBOX_BYTES_MAX;
+    const isPrefetching = this.options.prefetch?.isActive === true;
     for (const [i, message] of messages.entries()) {
       if (message.kind === 'traced') continue;
       if (message.kind === 'pushRequest') this.creditedBoots.set(header.name, header.boot);
@@ -200,7 +203,9 @@ export class Host<Event, Timer, Answer> {
         // Safe, like any lost frame: the trees still differ, so a later round sends the rows again.
         this.options.log({ level: 'debug', event: 'repair_shed' });
       } else if (isGranted || this.inbox.length < 2 * INBOX_EVENTS_MAX) {
-        this.inbox.push({ kind: 'message', from: header, message });
+        if (!isPrefetching || !isReplicaRequest(message))
+          this.inbox.push({ kind: 'message', from: header, message });
+        else if (!this.prefetch(header, message, messages.slice(Math.max(0, i - 2), i))) continue;
         const trace = messages[i - 1];
         if (trace?.kind === 'traced') this.options.observer?.onTraced(message, trace);
       } else {
@@ -210,6 +215,19 @@ export class Host<Event, Timer, Answer> {
     this.inboxBytes += bytes.length;
     this.outbox.flush();
     this.wake();
+  }
+
+  /** Queues a request once its row is in memory, or sheds it. `before` preceded it in the frame. */
+  private prefetch(from: FrameHeader, message: ReplicaRequest, before: readonly Message[]): boolean {
+    const allowance = before.find((each) => each.kind === 'allowance' && each.readId === message.id);
+    const release = (): void => {
+      // The machine keeps only the last allowance, so it gets this request's again.
+      if (allowance !== undefined) this.deliver({ kind: 'message', from, message: allowance });
+      this.deliver({ kind: 'message', from, message });
+    };
+    const isAdmitted = this.options.prefetch?.admit(message, release) === true;
+    if (!isAdmitted) this.shed(from, message);
+    return isAdmitted;
   }
 
   private pushesQueued(): number {

@@ -1,5 +1,5 @@
 import type { Now } from './machine.ts';
-import type { Message } from '../protocol/message.ts';
+import type { Message, ReplicaRequest } from '../protocol/message.ts';
 import type { Channel } from '../protocol/subjects.ts';
 
 /**
@@ -72,6 +72,15 @@ export interface Transaction {
    */
   commit(events: number, mayDefer: boolean): PendingSync | void;
   rollback(): void;
+}
+
+/** Delays requests until their rows are in memory, so that the machine does not wait for the disk. */
+export interface Prefetch {
+  /** While this is false, the host queues requests itself. */
+  readonly isActive: boolean;
+  /** Calls `release` now or later. Returns false instead if too many requests wait. */
+  admit(request: ReplicaRequest, release: () => void): boolean;
+  releaseAll(): void;
 }
 
 /** The sync that a commit still needs. */

@@ -40,6 +40,7 @@ export function drawUnwatchedPlan(seed: number): Plan {
   const backups = oldBackups(new Draw(seed ^ 0xbac4), shape, workload.busyMs);
   const disks = new Draw(seed ^ 0xf5d15c);
   const slowDisks = disks.chance(0.25) && { syncMs: disks.pick([2, 5, 10]) };
+  const reads = new Draw(seed ^ 0xc01d).chance(0.2) && { coldReadMs: 4 };
   const runs = new Draw(seed ^ 0x10c5).chance(0.4) && { mergesNames: true };
   const crashes = slowDisks ? crashesInSync(disks, shape, workload.busyMs) : [];
   const resizes = resizing ? drawResizes(resizing, shape, workload.busyMs) : [];
@@ -52,7 +53,7 @@ export function drawUnwatchedPlan(seed: number): Plan {
   const admission = new Draw(seed ^ 0xad317).chance(0.2) && { smallBytesMax: 150 };
   return {
     seed,
-    shape: { ...shape, ...admission, ...slowDisks, ...runs, ...atomic?.shape },
+    shape: { ...shape, ...admission, ...slowDisks, ...reads, ...runs, ...atomic?.shape },
     network,
     steps,
     busyMs: workload.busyMs,

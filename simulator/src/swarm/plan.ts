@@ -65,6 +65,8 @@ export interface Shape {
   readonly smallBytesMax?: number;
   /** How long a sync takes, if the disks are slow enough for it to run in the background. */
   readonly syncMs?: number;
+  /** The longest time that a request waits for its row to be read from the disk, while others pass it. */
+  readonly coldReadMs?: number;
   /** Whether the stores merge runs of names, as only larger ones would. */
   readonly mergesNames?: boolean;
   /** How far a wall clock may be from the true time, in milliseconds. */

@@ -33,6 +33,8 @@ export interface WorldOptions {
    * memory disk, a commit is durable at once.
    */
   readonly syncMs?: number;
+  /** The longest time that a request waits for its row to be read from the disk, while others pass it. */
+  readonly coldReadMs?: number;
   /** The number of zones, to which members are assigned round-robin. Default 1. */
   readonly zones?: number;
   /** The settings with which a storage node joins when it is not a founding member. */

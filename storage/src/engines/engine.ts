@@ -1,4 +1,5 @@
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
+import type { Prefetch } from '@circlet/shared/host/ports.ts';
 import type { Store, UnsyncedCommit } from '../core/store/store.ts';
 
 /**
@@ -9,6 +10,7 @@ export interface Engine {
   /** The engine's name, as used by `--engine` and in traces. */
   readonly name: string;
   readonly store: Store;
+  readonly prefetch?: Prefetch;
   /** Whether the open transaction has written anything. */
   readonly isWriting: boolean;
   /**

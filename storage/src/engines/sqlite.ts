@@ -5,7 +5,10 @@ import type { UnsyncedCommit } from '../core/store/store.ts';
 import { isDiskFull, isFatalStoreError, quotaAsFull } from '../sqlite/errors.ts';
 import { availableBytes } from '../sqlite/disk-space.ts';
 import { openOrQuarantine, markIfCorrupt } from '../sqlite/integrity/quarantine.ts';
-import { SqliteStore } from '../sqlite/sqlite-store.ts';
+import { PageFile } from '../sqlite/prefetch/page-file.ts';
+import { RowPages } from '../sqlite/prefetch/row-pages.ts';
+import { RowPrefetch } from '../sqlite/prefetch/row-prefetch.ts';
+import { PAGE_BYTES, SqliteStore } from '../sqlite/sqlite-store.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
 import type { Engine, OpenEngine } from './engine.ts';
 
@@ -37,6 +40,8 @@ export function sqliteEngine(options: SqliteEngineOptions): OpenEngine {
 class SqliteEngine implements Engine {
   readonly name = 'sqlite';
   readonly store: SqliteStore;
+  readonly prefetch: RowPrefetch;
+  private readonly pageFile: PageFile;
   private readonly dataDir: string;
   private readonly path: string;
   private readonly log: (entry: LogEvent) => void;
@@ -53,6 +58,10 @@ class SqliteEngine implements Engine {
       () => new SqliteStore({ path, cacheKiB }),
       (to, reason) => log({ level: 'alarm', event: 'store_set_aside', fields: { to, reason } }),
     );
+    this.pageFile = new PageFile(path, PAGE_BYTES);
+    const pages = new RowPages(this.pageFile, this.store.rootOfRows, (1024 * cacheKiB) / PAGE_BYTES);
+    this.store.commits.onCheckpoint = (written) => pages.forget(written);
+    this.prefetch = new RowPrefetch(pages, this.store.slowReads);
   }
 
   get isWriting(): boolean {
@@ -118,6 +127,8 @@ class SqliteEngine implements Engine {
       // Finishing the key index can be the first work to meet a corrupt page.
       this.onFatalError(error);
       throw error;
+    } finally {
+      this.pageFile.close();
     }
   }
 

@@ -1,5 +1,6 @@
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { MIRRORED_RECORDS, type UnsyncedCommit } from '../core/store/store.ts';
+import { CheckpointSchedule } from './checkpoint-schedule.ts';
 import { asFailedSync, asStoreError, isDiskFull, StoreDamaged, StoreUnusable } from './errors.ts';
 import type { FileSize } from './file-size.ts';
 import { MetaMirror, mirrorPathOf } from './integrity/meta-mirror.ts';
@@ -25,6 +26,8 @@ export interface CommitPathOptions {
  *     COMMIT, which does not sync  ->  sync the WAL  ->  watermark, checkpoint if due  ->  mirror
  */
 export class CommitPath {
+  /** Called with the pages that a checkpoint has written to the database file. */
+  onCheckpoint: ((pages: readonly number[]) => void) | undefined;
   private readonly database: DatabaseSync;
   /** Undefined for an in-memory database, as are `walSync`, `watermark` and `mirror`. */
   private readonly file: string | undefined;
@@ -81,10 +84,15 @@ export class CommitPath {
   }
 
   /** Reconciles the mirror and starts to track the WAL. */
-  start(isNew: boolean, checkpointFrames = CHECKPOINT_FRAMES): void {
+  start(isNew: boolean, checkpointFrames?: number): void {
     this.syncMirror();
     if (this.file === undefined) return;
-    this.watermark = new WalWatermark(this.file, this.database, checkpointFrames);
+    this.watermark = new WalWatermark(
+      this.file,
+      this.database,
+      new CheckpointSchedule(checkpointFrames),
+      (pages) => this.onCheckpoint?.(pages),
+    );
     if (isNew) this.watermark.checkpoint();
   }
 
@@ -326,12 +334,6 @@ export class CommitPath {
     }
   }
 }
-
-/**
- * A 16 MB WAL: large enough to merge rewrites of a page, and small enough that a checkpoint stalls the thread
- * for only tens of ms.
- */
-const CHECKPOINT_FRAMES = 4_000;
 
 const EMPTY = new Uint8Array(0);
 

@@ -23,8 +23,11 @@ import { FileSize } from './file-size.ts';
 import { WalWatermark } from './integrity/wal-watermark.ts';
 import { dropJournal, rowsInJournal } from './format-6.ts';
 import { KeyIndex, type RunSizes } from './key-index.ts';
+import { SlowReads } from './prefetch/slow-reads.ts';
 import { formatOf, FORMATS, isNewStore, markFormat, markStore } from './store-format.ts';
 import { StoreLock } from './store-lock.ts';
+
+export const PAGE_BYTES = 4096;
 
 export interface SqliteOptions {
   /** The database file, or `:memory:`. Its directory is created if missing. */
@@ -33,7 +36,7 @@ export interface SqliteOptions {
   readonly cacheKiB: number;
   /** Returns the 16-byte disk id for a new store. Random by default. */
   readonly newDisk?: () => Uint8Array;
-  /** The WAL size, in pages, that triggers a checkpoint. */
+  /** For tests: a fixed size of the WAL, in pages, that triggers a checkpoint. */
   readonly checkpointFrames?: number;
   readonly runSizes?: RunSizes;
 }
@@ -50,6 +53,7 @@ export class SqliteStore implements Store {
   /** Set by the engine when a write finds the disk full. */
   readOnly = false;
   readonly commits: CommitPath;
+  readonly slowReads = new SlowReads();
   private readonly database: DatabaseSync;
   private readonly rows: ChainTable;
   private readonly hints: ChainTable;
@@ -148,6 +152,13 @@ export class SqliteStore implements Store {
     }
   }
 
+  /** The page at which a search in `rows` begins. */
+  get rootOfRows(): number {
+    return Number(
+      this.database.prepare("SELECT rootpage FROM sqlite_schema WHERE name = 'rows'").get()?.['rootpage'],
+    );
+  }
+
   get(table: Table, at: Locator): Lookup {
     const chain = this.chain(table, at.prefix);
     if (chain === 'corrupt') return CORRUPT;
@@ -158,7 +169,9 @@ export class SqliteStore implements Store {
 
   /** The same statement loads a row that is within the limit, for the `get` that follows. */
   sizeAbove(table: Table, { prefix }: Locator, bytesMax: number): number | undefined {
+    const beganMs = performance.now();
     const chain = this.chains(table).readWithin(prefix, bytesMax);
+    this.timeRead(beganMs, chain);
     if (typeof chain === 'number') return chain;
     this.lastRead = { table, prefix, chain };
     return undefined;
@@ -377,9 +390,16 @@ export class SqliteStore implements Store {
   private chain(table: Table, prefix: number): Chain {
     const last = this.lastRead;
     if (last !== undefined && last.table === table && last.prefix === prefix) return last.chain;
+    const beganMs = performance.now();
     const chain = this.chains(table).read(prefix);
+    this.timeRead(beganMs, chain);
     this.lastRead = { table, prefix, chain };
     return chain;
+  }
+
+  private timeRead(beganMs: number, chain: Chain | number): void {
+    const bytes = typeof chain === 'object' ? (chain[0]?.value.length ?? 0) : 0;
+    this.slowReads.record(beganMs, performance.now(), bytes);
   }
 
   private chains(table: Table): ChainTable {
@@ -390,7 +410,7 @@ export class SqliteStore implements Store {
     const { database } = this;
     // A page should hold several packed rows of a few hundred bytes. The size cannot change once a table
     // exists.
-    if (isNew) database.exec('PRAGMA page_size = 4096');
+    if (isNew) database.exec(`PRAGMA page_size = ${PAGE_BYTES}`);
     // This too must be set before the first table. Without it the file never shrinks, and it has no
     // measurable cost.
     if (isNew) database.exec('PRAGMA auto_vacuum = INCREMENTAL');

@@ -16,6 +16,7 @@ import { CLUSTER, type PodEnv } from './pod-env.ts';
 
 /** How often a pod with a full disk checks for free space, as the production pod does. */
 const FULL_RETRY_MS = 5_000;
+import { coldReads } from './cold-reads.ts';
 
 /** A simulated storage node. Its disk outlives its processes and can be replaced between boots. */
 export class StoragePod extends Pod {
@@ -96,6 +97,7 @@ export class StoragePod extends Pod {
     const { name, store, env } = this;
     const { options, founding, clusterKey, random } = env;
     const identity = identityOf('storage', name, random);
+    const { coldReadMs } = options;
     const backups = options.backups?.(name, store);
     const build = (boot: string) => {
       this.node = new StorageNode({
@@ -122,6 +124,10 @@ export class StoragePod extends Pod {
       ...this.hostOptions(process, identity),
       build,
       transaction: this.transaction(process),
+      prefetch:
+        coldReadMs === undefined
+          ? undefined
+          : coldReads((done) => env.time.after(coldReadMs * random.next(), () => process.run(done))),
       respond: () => undefined,
       isFatal: (error) => {
         if (isDiskFull(error)) this.onDiskFull(process);

@@ -11,6 +11,7 @@ import {
 } from 'node:fs';
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { crc32 } from 'node:zlib';
+import type { CheckpointSchedule } from '../checkpoint-schedule.ts';
 import { type CommittedWal, readCommittedWal, FRAME_HEADER, WAL_HEADER } from './wal.ts';
 import { readSynced } from './read-synced.ts';
 
@@ -22,7 +23,7 @@ import { readSynced } from './read-synced.ts';
  * the next boot detect both cases.
  *
  *     state            next state                           a WAL shorter than the watermark means
- *     GROWING          CHECKPOINTING, when the WAL is full  the last commits are lost
+ *     GROWING          CHECKPOINTING, when one is due       the last commits are lost
  *     CHECKPOINTING    CHECKPOINTED, when all is copied     the database mixes old and new pages
  *     CHECKPOINTED     GROWING, at the next commit          nothing is lost, but the WAL must not be replayed
  *
@@ -34,7 +35,10 @@ export class WalWatermark {
   private readonly file: number;
   private wal: number | undefined;
   private readonly checkpointStatement: StatementSync;
-  private readonly checkpointFrames: number;
+  private readonly schedule: CheckpointSchedule;
+  private readonly onCheckpoint: (pages: readonly number[]) => void;
+  /** The page of each frame since the last checkpoint. */
+  private pages: number[] = [];
   private readonly record = Buffer.alloc(RECORD_BYTES);
   private readonly head = Buffer.alloc(WAL_HEADER);
   /**
@@ -79,9 +83,15 @@ export class WalWatermark {
   }
 
   /** The database must already be open. */
-  constructor(path: string, database: DatabaseSync, checkpointFrames: number) {
+  constructor(
+    path: string,
+    database: DatabaseSync,
+    schedule: CheckpointSchedule,
+    onCheckpoint: (pages: readonly number[]) => void,
+  ) {
     this.walPath = walPathOf(path);
-    this.checkpointFrames = checkpointFrames;
+    this.schedule = schedule;
+    this.onCheckpoint = onCheckpoint;
     this.checkpointStatement = database.prepare('PRAGMA wal_checkpoint');
     this.file = openSync(watermarkPathOf(path), constants.O_RDWR | constants.O_CREAT, 0o600);
     if (!existsSync(this.walPath) || statSync(this.walPath).size === 0) this.state = CHECKPOINTED;
@@ -114,7 +124,7 @@ export class WalWatermark {
     this.isEndUnrecorded = false;
     // After a partial checkpoint (on a full disk), the whole WAL is needed, including new frames, so stay in
     // CHECKPOINTING and retry.
-    if (this.state === CHECKPOINTING || this.end >= WAL_HEADER + this.checkpointFrames * this.frame)
+    if (this.state === CHECKPOINTING || this.schedule.isDue(this.pages.length, performance.now()))
       this.checkpoint();
     else this.writeState(GROWING);
   }
@@ -127,9 +137,13 @@ export class WalWatermark {
       this.end = end;
       this.frame = frame;
     }
+    const beganMs = performance.now();
     this.writeState(CHECKPOINTING);
     fdatasyncSync(this.file);
     if (!this.tryCheckpoint()) return;
+    this.schedule.record(this.pages.length, beganMs, performance.now());
+    this.onCheckpoint(this.pages);
+    this.pages = [];
     this.isCheckpointUnrecorded = true;
     this.beforeCommit();
   }
@@ -177,6 +191,7 @@ export class WalWatermark {
   /** Returns whether a commit was appended after the last known one, and if so moves `end` past it. */
   private hasGrown(wal: number): boolean {
     for (let at = this.end; this.hasFrameAt(wal, at); at += this.frame) {
+      this.pages.push(this.head.readUInt32BE(0));
       if (this.head.readUInt32BE(COMMIT_AT) === 0) continue;
       this.end = at + this.frame;
       return true;

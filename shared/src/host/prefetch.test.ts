@@ -1,0 +1,40 @@
+import { expect, it } from 'vitest';
+import { heartbeat, read, Rig } from '../../testing/host-rig.ts';
+
+/** Returns a host whose prefetch holds up to two requests. */
+function prefetching() {
+  const held: (() => void)[] = [];
+  const handled: string[] = [];
+  const releaseAll = () => {
+    for (const release of held.splice(0)) release();
+  };
+  const rig = new Rig({
+    prefetch: {
+      isActive: true,
+      admit: (_, release) => held.length < 2 && held.push(release) > 0,
+      releaseAll,
+    },
+  }).started();
+  rig.script = (event) => {
+    handled.push(event.kind === 'message' ? event.message.kind : event.kind);
+    return [];
+  };
+  return { rig, handled, releaseAll };
+}
+
+it('a host handles a request whose row was loading after later messages, and right after its allowance', () => {
+  const { rig, handled, releaseAll } = prefetching();
+  rig.arrive({ kind: 'allowance', readId: 1, bytes: 9 }, read(1), heartbeat(2));
+  rig.settle();
+  releaseAll();
+  rig.settle();
+  expect(handled.slice(-3)).toEqual(['heartbeat', 'allowance', 'read']);
+});
+
+it('a host refuses a request that cannot wait for its row, and handles those that wait before it stops', () => {
+  const { rig, handled } = prefetching();
+  rig.arrive(read(1), read(2), read(3));
+  rig.host.stop();
+  expect(handled).toEqual(['read', 'read', 'stop']);
+  expect(rig.frames.flatMap(({ messages }) => messages)).toMatchObject([{ id: 3, reason: 'busy' }]);
+});

@@ -1,0 +1,53 @@
+import { closeSync, openSync, read } from 'node:fs';
+import { TablePage } from './table-page.ts';
+
+/** One of Node's threads stays free for the sync of the WAL. */
+const READS_MAX = Math.max(1, (Number(process.env['UV_THREADPOOL_SIZE']) || 4) - 1);
+
+/** Reads pages of the database file in Node's thread pool, past SQLite and its WAL. */
+export class PageFile {
+  private readonly file: number;
+  private readonly pageBytes: number;
+  private readonly queued: (() => void)[] = [];
+  private readonly pending = new Map<number, Promise<TablePage>>();
+  private running = 0;
+  private isClosed = false;
+
+  constructor(path: string, pageBytes: number) {
+    this.file = openSync(path, 'r');
+    this.pageBytes = pageBytes;
+  }
+
+  /** A page that cannot be read is empty. SQLite reports the error when it reads that page itself. */
+  read(number: number): Promise<TablePage> {
+    let page = this.pending.get(number);
+    if (page === undefined) {
+      page = new Promise((resolve) => this.queued.push(() => this.start(number, resolve)));
+      this.pending.set(number, page);
+      this.startNext();
+    }
+    return page;
+  }
+
+  /** Call it after SQLite has closed the file, because closing any descriptor releases the process's lock on it. */
+  close(): void {
+    this.isClosed = true;
+    if (this.running === 0) closeSync(this.file);
+  }
+
+  private startNext(): void {
+    if (this.running < READS_MAX && !this.isClosed) this.queued.shift()?.();
+  }
+
+  private start(number: number, resolve: (page: TablePage) => void): void {
+    const bytes = new Uint8Array(this.pageBytes);
+    this.running++;
+    read(this.file, bytes, 0, bytes.length, Math.max(0, number - 1) * bytes.length, () => {
+      this.running--;
+      this.pending.delete(number);
+      if (this.isClosed) this.close();
+      this.startNext();
+      resolve(new TablePage(bytes));
+    });
+  }
+}

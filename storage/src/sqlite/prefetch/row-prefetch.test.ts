@@ -1,0 +1,66 @@
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { RowPrefetch } from './row-prefetch.ts';
+import { SlowReads } from './slow-reads.ts';
+
+beforeEach(() => void vi.useFakeTimers());
+afterEach(() => void vi.useRealTimers());
+
+function prefetching() {
+  const state = { isCached: false, isSlow: true };
+  const loads: (() => void)[] = [];
+  const released: string[] = [];
+  const prefetch = new RowPrefetch(
+    { isCached: () => state.isCached, load: () => new Promise((done) => loads.push(done)) },
+    { areCommon: () => state.isSlow },
+  );
+  const admit = (key: string, name = key) =>
+    prefetch.admit({ kind: 'read', id: 1, deadlineMs: 0, key: Buffer.from(key), want: 'state' }, () =>
+      released.push(name),
+    );
+  return { prefetch, state, loads, released, admit };
+}
+
+it('the loads of rows overlap, and a cached row waits for none of them', async () => {
+  const { state, loads, released, admit } = prefetching();
+  admit('first');
+  admit('second');
+  state.isCached = true;
+  admit('cached');
+  loads[1]?.();
+  await vi.advanceTimersByTimeAsync(0);
+  expect(released).toEqual(['cached', 'second']);
+});
+
+it('requests for one key share a load and keep their order, even if prefetching ends meanwhile', async () => {
+  const { prefetch, state, loads, released, admit } = prefetching();
+  admit('k', 'first');
+  state.isSlow = false;
+  expect(prefetch.isActive).toBe(true);
+  admit('k', 'second');
+  loads.pop()?.();
+  await vi.advanceTimersByTimeAsync(0);
+  expect([released, loads, prefetch.isActive]).toEqual([['first', 'second'], [], false]);
+});
+
+it('at most 1,024 requests wait for the disk, and all go to the node when no load ends', () => {
+  const { released, admit } = prefetching();
+  vi.advanceTimersByTime(200);
+  expect(Array.from({ length: 1_030 }, (_, i) => admit(`${i}`)).indexOf(false)).toBe(1_024);
+  vi.advanceTimersByTime(249);
+  expect(released).toHaveLength(0);
+  vi.advanceTimersByTime(1);
+  expect(released).toHaveLength(1_024);
+});
+
+it.each([
+  [10, 300, true],
+  [100, 300, false],
+  [1, 500_000, false],
+])(
+  'if one in %i reads of %i bytes takes a millisecond, slow reads count as common: %s',
+  (every, bytes, isCommon) => {
+    const reads = new SlowReads();
+    for (let i = 0; i < 2_000; i++) reads.record(i, i + (i % every === 0 ? 1 : 0.01), bytes);
+    expect([reads.areCommon(2_000), reads.areCommon(40_000)]).toEqual([isCommon, false]);
+  },
+);

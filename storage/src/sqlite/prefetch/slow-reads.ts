@@ -1,0 +1,26 @@
+/** A network volume takes longer than this. On a local SSD, the hand-off to another thread would not pay. */
+const SLOW_MS = 0.4;
+/** A large row takes time even from memory. */
+const BYTES_PER_MS = 200_000;
+/** A process that waits for a CPU has slow reads too, but rarely this many. */
+const SLOW_READS = 8;
+const AMONG_READS = 256;
+/** Prefetching hides the evidence, so it pauses after this time until reads have proved slow again. */
+const LASTS_MS = 30_000;
+
+/** Tells from the time that reads of rows block the thread whether the store has outgrown its memory. */
+export class SlowReads {
+  private reads = 0;
+  private slow = 0;
+  private untilMs = Number.NEGATIVE_INFINITY;
+
+  areCommon(nowMs: number): boolean {
+    return nowMs < this.untilMs;
+  }
+
+  record(beganMs: number, endedMs: number, bytes: number): void {
+    if (endedMs - beganMs > SLOW_MS + bytes / BYTES_PER_MS && ++this.slow === SLOW_READS)
+      this.untilMs = endedMs + LASTS_MS;
+    if (++this.reads === AMONG_READS) this.reads = this.slow = 0;
+  }
+}
