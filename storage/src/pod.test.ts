@@ -205,7 +205,7 @@ describe('a storage node', () => {
 
 const small = join(directory, 'small');
 mkdirSync(small);
-const canMount = works('a pod’s disk is not filled', 'mount', '-t', 'tmpfs', '-o', 'size=4m', 'tmpfs', small);
+const canMount = works('a pod’s disk is not filled', 'mount', '-t', 'tmpfs', '-o', 'size=8m', 'tmpfs', small);
 afterAll(() => {
   if (canMount) spawnSync('umount', [small]);
 });
@@ -216,7 +216,7 @@ describe.skipIf(!canMount)('a storage node whose disk is full', () => {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
     const node = await startPod(join(small, 'data'));
     await node.coordinator.handshake();
-    writeFileSync(join(small, 'ballast'), new Uint8Array(1_500_000));
+    writeFileSync(join(small, 'ballast'), new Uint8Array(5_700_000));
     const acked: number[] = [];
     let reply: Message | undefined;
     for (let n = 1; reply === undefined; n++) {
