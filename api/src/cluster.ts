@@ -94,6 +94,23 @@ export const nodesSchema = z
           .int()
           .describe('The share of the data that the node should own, relative to the other nodes.'),
         vnodes: z.int(),
+        jobs: z
+          .array(
+            z.object({
+              name: z
+                .string()
+                .describe('For example `transfer`, `scrub` or `backup`. A later release may add names.'),
+              percent: z.number(),
+              leftMs: z
+                .int()
+                .nullable()
+                .describe('The time left at the recent pace. Null if the job has not advanced lately.'),
+            }),
+          )
+          .optional()
+          .describe(
+            'Background work in progress. Absent if there is none, or the node is down or of an earlier release.',
+          ),
         liveKeys: z
           .int()
           .nullable()

@@ -432,6 +432,17 @@ export function kindsOf(any: Ingredients): Kinds {
         maxLength: 4,
       }),
     }),
+    runningJobs: fc.record({
+      kind: fc.constant('runningJobs'),
+      jobs: fc.array(
+        fc.record({
+          name: fc.constantFrom('scrub', 'tree_build'),
+          done: any.number,
+          leftMs: fc.option(any.number, { nil: undefined }),
+        }),
+        { maxLength: 4 },
+      ),
+    }),
     bucketsChanged: fc.record({ kind: fc.constant('bucketsChanged') }),
     liveKeys: fc.record({ kind: fc.constant('liveKeys'), keys: any.number }),
     backupListRequest: fc.record({ kind: fc.constant('backupListRequest'), id }),

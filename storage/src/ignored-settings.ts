@@ -28,6 +28,7 @@ export function ignoredAtStart(options: Options, given: GivenOptions, env: Envir
     const unused = [
       'dataDir',
       'cacheKib',
+      'diskIops',
       'backupDir',
       'backupUrl',
       'backupEveryHours',

@@ -96,6 +96,7 @@ async function main(): Promise<void> {
     isReplicasGiven: given.get('replicas') !== undefined,
     founders: founders?.members.map(({ name }) => name),
     engine,
+    diskIops: options.diskIops,
     hintKeysMax: options.hintKeysMax,
     hintBytesMax: options.hintMibMax * 1024 * 1024,
     joins: { zone: options.zone, weight: options.weight, isEager: options.joinsByItself },

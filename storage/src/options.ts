@@ -68,6 +68,12 @@ export const storageOptions = {
     fallback: 8 * 1024,
     help: 'Rate limit for anti-entropy, in KiB per second. If you set this option, moves and refills get a separate limit of the same size. Otherwise they use the time that requests leave.',
   }),
+  diskIops: integer({
+    min: 100,
+    max: 10_000_000,
+    fallback: 3_000,
+    help: 'Operations per second that the data volume allows. Beside clients, background work takes 10 to 30% of them. Raise it for a faster disk, to speed up refills and moves.',
+  }),
   scrubRowsPerSecond: integer({
     min: 1,
     max: 1_000_000,

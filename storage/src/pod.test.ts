@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { Telemetry } from '@circlet/otel/metrics/telemetry.ts';
@@ -19,6 +19,9 @@ import { copyOf, KEY, leadOf, writes } from '../testing/one-key.ts';
 import { configOf } from '../testing/pods.ts';
 import { sqliteEngine } from './engines/sqlite.ts';
 import { StoragePod, type StoragePodOptions } from './pod.ts';
+import { fill, keysOf } from '../testing/rows.ts';
+import { SqliteStore } from './sqlite/sqlite-store.ts';
+import { STORE_FILE } from './sqlite/store-file.ts';
 import { works } from '../testing/sqlite/programs.ts';
 
 const SECRETS = parseSecrets(newSecrets(), 'test');
@@ -201,6 +204,25 @@ describe('a storage node', () => {
     await startPod(dataDir);
     await expect(startPod(dataDir)).rejects.toThrow('another process has this store open');
   });
+});
+
+it('a storage node counts its rows and shrinks a sparse file in the background', async () => {
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+  const dataDir = join(directory, 'sparse');
+  stop(await startPod(dataDir));
+  const store = new SqliteStore({ path: join(dataDir, STORE_FILE), cacheKiB: 1024 });
+  fill(store, keysOf(2_500));
+  for (const bytes of [4_400_000, 0]) store.writeMeta('ballast', new Uint8Array(bytes));
+  store.commit();
+  store.close();
+  const fileBytes = () => statSync(join(dataDir, STORE_FILE)).size;
+  const before = fileBytes();
+  const node = await startPod(dataDir);
+  await vi.waitFor(async () => {
+    vi.advanceTimersByTime(1_000);
+    expect(await node.coordinator.handshake()).toMatchObject({ keys: 2_500 });
+    expect(fileBytes()).toBeLessThan(before);
+  }, 10_000);
 });
 
 const small = join(directory, 'small');

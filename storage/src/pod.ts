@@ -18,12 +18,14 @@ import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import { clusterMarkOf } from './backup/manifest.ts';
 import { PodBackups, type PodBackupsOptions } from './backup/pod-backups.ts';
 import type { RepairOptions } from './core/anti-entropy/anti-entropy.ts';
+import { OPERATIONS_PER_COMMIT } from './core/background/budget.ts';
 import { RESTORED_REPLICAS } from './core/backup/restored-store.ts';
 import type { StorageEvent, StorageTimer } from './core/effects.ts';
 import { StorageNode } from './core/node.ts';
 import { Overtaking } from './core/replica/overtaking.ts';
 import { decodeRow, stateOf } from './core/store/row.ts';
 import type { Engine, OpenEngine } from './engines/engine.ts';
+import { Turns } from './engines/turns.ts';
 import { readinessReport } from './health.ts';
 import { nodeMetrics } from './telemetry/metrics.ts';
 import { ReplicaTraces } from './telemetry/replica-traces.ts';
@@ -38,6 +40,8 @@ export interface StoragePodOptions {
   /** The names of the initial members, also for a node that is not one of them. */
   readonly founders?: readonly string[] | undefined;
   readonly engine: OpenEngine;
+  /** The operations per second that the engine's volume allows. Without it, jobs are limited only by time. */
+  readonly diskIops?: number;
   readonly hintKeysMax: number;
   readonly hintBytesMax: number;
   /**
@@ -79,6 +83,8 @@ export class StoragePod {
   private readonly transport: Transport;
   private readonly backups: PodBackups | undefined;
   private node: StorageNode;
+  private readonly turns = new Turns((name) => this.host.deliver({ kind: 'jobDue', name }));
+  private commitOperations = 0;
   private isDraining = false;
   private readonly commits = { durations: new Histogram(DURATIONS), events: new Histogram(AMOUNTS) };
 
@@ -95,12 +101,20 @@ export class StoragePod {
     const origin = { cluster, clusterMark, node: name };
     const onListed: PodBackupsOptions['onListed'] = (to, response) =>
       this.host.deliver({ kind: 'backupsListed', to, response });
+    const nextTurn = () => this.turns.next('backup');
     const backups =
-      options.backups && new PodBackups({ ...options.backups, store, origin, log: options.log, onListed });
+      options.backups &&
+      new PodBackups({ ...options.backups, store, origin, log: options.log, onListed, nextTurn });
     this.backups = backups;
     const fatal = (error: unknown) => {
       engine.onFatalError(error);
       options.fatal(error);
+    };
+    const { disk } = engine;
+    const volume = disk && {
+      iops: options.diskIops ?? Number.POSITIVE_INFINITY,
+      reads: () => disk.reads(),
+      writes: () => disk.checkpointWrites + this.commitOperations,
     };
     const build = (boot: string) => {
       const { founding, hintKeysMax, hintBytesMax, joins, repair, peerWaitMs, version } = options;
@@ -123,6 +137,8 @@ export class StoragePod {
         foundEmpty: options.foundEmpty,
         peerWaitMs,
         version,
+        volume,
+        hostJobs: this.turns,
         freeBytes: () => engine.availableBytes(),
       });
     };
@@ -164,7 +180,7 @@ export class StoragePod {
       isFatal: (error) => engine.isFatal(error),
       fatal,
     });
-    engine.startMaintenance(fatal);
+    engine.startMaintenance(this.turns, fatal);
   }
 
   get readiness(): StorageNode['readiness'] {
@@ -227,6 +243,8 @@ export class StoragePod {
   /** Handles and responds to the messages already received, and ignores later ones. */
   stopServing(): void {
     this.backups?.stop();
+    // A waiting backup must wake up to see that it was aborted, and remove its files.
+    this.turns.grant('backup', { rows: 0, bytes: 0 });
     this.host.stop();
     this.traces?.stop();
   }
@@ -268,6 +286,7 @@ export class StoragePod {
 
   private recordCommit(beganMs: number, events: number): void {
     this.commits.durations.add((performance.now() - beganMs) / 1000);
+    this.commitOperations += OPERATIONS_PER_COMMIT;
     this.commits.events.add(events);
   }
 }

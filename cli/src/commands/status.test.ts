@@ -101,6 +101,21 @@ test('status shows weights if a node has a non-default one', async () => {
   expect(stdout.toString()).toMatch(/^UN +a +z +2 +256/m);
 });
 
+test('status gives the progress of each kind of background work, on the node that will finish last', async () => {
+  const jobs = [
+    { name: 'tree_build', percent: 99.9, leftMs: null },
+    { name: 'backup', percent: 80, leftMs: 5_000 },
+  ];
+  show([
+    node('a', 'z', { jobs }),
+    node('b', 'z', { jobs: [{ name: 'backup', percent: 40, leftMs: 200_000 }] }),
+  ]);
+  expect((await run('status')).stdout.toString()).toContain(
+    'Running tree build on a: 99%, time left unknown.\nRunning backup on 2 nodes, slowest on b: 40%, about 3m20s left.\n',
+  );
+  expect(jsonOf(await run('status', '-o', 'json'))).toMatchObject({ nodes: [{ jobs }, {}] });
+});
+
 test('status exits with 6 when a node is down', async () => {
   show([
     node('storage-0', 'a'),

@@ -11,6 +11,7 @@ import { type Column, formatTable } from '../output/table.ts';
 import { paint, sayWarning, writeData, writeJson } from '../output/terminal.ts';
 import { backupLine } from '../output/backup-line.ts';
 import { busOutageOf, busSplitWarnings } from '../output/bus-outage.ts';
+import { jobLines } from '../output/job-lines.ts';
 import { majorityLossWarnings } from '../output/majority-loss.ts';
 import { reapLine } from '../output/reap-line.ts';
 
@@ -41,7 +42,9 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
   else {
     const table = headerOf(cluster, nodes.length) + formatTable(columnsFor(nodes), nodes);
     await writeData(
-      isBusDown ? table : table + backupLine(cluster, Date.now()) + reapLine(cluster, nodes, Date.now()),
+      isBusDown
+        ? table
+        : table + jobLines(nodes) + backupLine(cluster, Date.now()) + reapLine(cluster, nodes, Date.now()),
     );
   }
   const problems = [...outageOf(cluster), ...(isBusDown ? [] : nodeProblemsOf(nodes))];
@@ -182,6 +185,7 @@ function documentOf(cluster: ClusterInfo, nodes: readonly NodeInfo[]): unknown {
       keys: node.keys,
       bytes: node.bytes,
       hints: node.hints,
+      jobs: node.jobs,
       reaping: node.reaping,
       version: node.version,
     })),

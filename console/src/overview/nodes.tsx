@@ -74,6 +74,12 @@ function NodeRow({ node }: { readonly node: Node }): VNode {
         {node.downSince !== undefined && (
           <span title={formatFromNow(node.downSince)}>since {formatTime(node.downSince)}</span>
         )}
+        {node.jobs?.map((job) => (
+          <div key={job.name} class="muted">
+            {job.name.replaceAll('_', ' ')} {Math.floor(job.percent)}%
+            {job.leftMs !== null && `, about ${formatDuration(job.leftMs)} left`}
+          </div>
+        ))}
       </td>
       <td>{zone || '–'}</td>
       <td class="num">{formatCount(vnodes)}</td>

@@ -97,6 +97,7 @@ describe.skipIf(NO_CHROMIUM)('the overview', () => {
       7: { diskFull: true },
       40: {
         state: 'refilling',
+        jobs: [{ name: 'tree_build', percent: 25.5, leftMs: 200_000 }],
         majorityLost: { at: '2026-03-01T12:30:00Z', vnodes: 9, nodes: ['storage-40', 'storage-41'] },
       },
     };
@@ -122,6 +123,7 @@ describe.skipIf(NO_CHROMIUM)('the overview', () => {
     }));
     await expect.poll(() => page.getByRole('rowheader').count(), PATIENCE).toBe(64);
     await page.getByText(/lost data on 2026-03-01 at 12:30 UTC/).waitFor();
+    await page.getByText(/tree build 25%, about 3.* left/).waitFor();
     await page.getByText('storage-7 has a full disk.').waitFor();
     await region(page, 'Refill in progress')
       .getByText('25%, 2 KiB · 12 vnodes from the other owners')

@@ -287,6 +287,9 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           view.liveKeys = message.keys;
           view.knowsTouches = true;
           break;
+        case 'runningJobs':
+          if (view !== undefined) view.jobs = message.jobs;
+          break;
         case 'lastBackups':
           if (view !== undefined) view.lastBackups = message;
           break;

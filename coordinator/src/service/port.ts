@@ -1,5 +1,6 @@
 import type { BusFault, BusSplit } from '@circlet/shared/host/ports.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
+import type { JobReport } from '@circlet/shared/protocol/jobs.ts';
 import type { LastBackups } from '@circlet/shared/protocol/backup.ts';
 import type { MajorityLoss } from '@circlet/shared/protocol/majority-loss.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
@@ -104,6 +105,8 @@ export interface NodeStatus {
   readonly lastReport: HeartbeatAck | undefined;
   /** The node's keys that have a value. Undefined while it counts them, and for an earlier release. */
   readonly liveKeys?: number | undefined;
+  /** Undefined if the node reports no background work. */
+  readonly jobs?: readonly JobReport[] | undefined;
   /** Undefined for a node without a backup location, and for an earlier release. */
   readonly lastBackups?: LastBackups | undefined;
   /** The last alarm `majority_lost` that the node has reported. */

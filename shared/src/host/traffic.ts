@@ -108,4 +108,5 @@ const NAMES: Readonly<Record<MessageKind, TrafficName>> = {
   usageResponse: 'operators',
   bucketsChanged: 'membership',
   liveKeys: 'membership',
+  runningJobs: 'membership',
 };

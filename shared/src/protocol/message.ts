@@ -40,6 +40,7 @@ import {
 import { changed, changes } from './changes.ts';
 import { foundingRequest, foundingResponse, topologyRequest, topologyResponse } from './cluster.ts';
 import { sweepAck, sweepAtomic, sweepCheck, sweepFree, sweepPoll, sweepPollAck } from './expiry.ts';
+import { runningJobs } from './jobs.ts';
 import { diskMark, diskMarkAck } from './disk-mark.ts';
 import { heartbeat, heartbeatAck, rerouted, bucketsChanged } from './heartbeat.ts';
 import { hintAck, hintOffer, hintPage, hintPull, hintRefused } from './hint.ts';
@@ -143,7 +144,8 @@ const schemas = {
   sweepAck: [104, sweepAck],
   sweepFree: [105, sweepFree],
   sweepAtomic: [106, sweepAtomic],
-  bucketsChanged: [116, bucketsChanged],
+  runningJobs: [107, runningJobs],
+  bucketsChanged: [108, bucketsChanged],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;

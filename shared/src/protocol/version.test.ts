@@ -167,7 +167,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '2bb6af1c902d1fd099f7a058db9a9960dcd0383cb433a0067f639ccf61b560de',
+      'e964b3785f476944d5e6bff12a6e66effe6651dbd973c43615708d7381ca0a94',
     );
   });
 
@@ -300,7 +300,8 @@ describe('message tags', () => {
       '104 sweepAck',
       '105 sweepFree',
       '106 sweepAtomic',
-      '116 bucketsChanged',
+      '107 runningJobs',
+      '108 bucketsChanged',
     ]);
   });
 });

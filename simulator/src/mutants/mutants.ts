@@ -802,7 +802,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'no-scrub',
     breaks: 'I14: a corrupt row that no client reads is never repaired',
     file: ANTI_ENTROPY,
-    from: 'this.scrub(step, state, state.scrub, repair.scrubRowsPerSecond);',
+    from: 'this.scrubQuota = state.scrub.quota(repair.scrubRowsPerSecond, monoMs);',
     to: '',
     // Otherwise anti-entropy would find the corrupt row when it rehashes its leaf.
     and: {

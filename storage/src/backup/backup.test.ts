@@ -9,6 +9,7 @@ import {
   symlinkSync,
 } from 'node:fs';
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { restoredDiskId } from '@circlet/shared/ring/founding.ts';
 import { encodeTopology, RESTORED_DISK } from '@circlet/shared/ring/topology.ts';
@@ -76,6 +77,7 @@ function backups({
   ...options
 }: Partial<PodBackupsOptions> & { directory?: string } = {}): PodBackups {
   const pod = new PodBackups({
+    nextTurn: () => setImmediate({ rows: 256, bytes: 256 * 1024 }),
     repository: new Directory(directory),
     onListed: () => undefined,
     keep: 2,

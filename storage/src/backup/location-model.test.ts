@@ -18,9 +18,6 @@ import { MemoryStore } from '../core/store/memory-store.ts';
 import { type NodeBackup, readBackups } from './read-backup.ts';
 import { planRestore, type RestoreRequest } from './restore-plan.ts';
 
-// A backup's pauses between pieces take no virtual time.
-vi.mock('node:timers/promises', () => ({ setTimeout: () => Promise.resolve() }));
-
 const DAY_MS = 86_400_000;
 const DAYS = 75;
 

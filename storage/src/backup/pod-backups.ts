@@ -15,7 +15,7 @@ import { Housekeeper, messageOf } from './housekeeper.ts';
 import { BackupUnusable, type Manifest } from './manifest.ts';
 import { stampOf, timeOf } from './names.ts';
 import type { Repository } from './repository/repository.ts';
-import { writeBackup } from './write-backup.ts';
+import { type BackupOptions, writeBackup } from './write-backup.ts';
 
 export interface PodBackupsOptions {
   readonly repository: Repository;
@@ -24,6 +24,7 @@ export interface PodBackupsOptions {
   /** The maximum age of the last backup. With 0, backups are only made on request. */
   readonly everyMs: number;
   readonly store: Store;
+  readonly nextTurn: BackupOptions['nextTurn'];
   readonly origin: Pick<Manifest, 'cluster' | 'clusterMark' | 'node'>;
   readonly log: (entry: LogEvent) => void;
   readonly onListed: (to: Address, response: ClusterBackups) => void;
@@ -240,6 +241,7 @@ export class PodBackups implements Backups {
         const { stampMs: nameMs, ...rest } = group;
         return { name: stampOf(nameMs), ...rest };
       },
+      nextTurn: this.options.nextTurn,
       signal: this.closing.signal,
     });
   }

@@ -1,13 +1,13 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
+import type { StepSize } from '../core/background/job.ts';
 import { piecesOf } from '../core/backup/pieces.ts';
 import type { Store, Table } from '../core/store/store.ts';
 import { FORMAT, HEADER_BYTES, type Manifest, MANIFEST_FILE, ROWS_FILE } from './manifest.ts';
 import type { Repository } from './repository/repository.ts';
 
 /**
- * A backup is written while the node keeps serving. Rows are read on the serving thread, one piece at a time, using
- * at most a tenth of its time. SQLite's own backup holds the connection while it writes, and would block every
+ * A backup is written while the node keeps serving. Rows are read on the serving thread, one piece at a time, when
+ * the node's runner allows. SQLite's own backup holds the connection while it writes, and would block every
  * request on a slow volume.
  */
 export interface BackupOptions {
@@ -20,11 +20,10 @@ export interface BackupOptions {
   readonly progress: (table: Table, entries: number) => void;
   /** Called right after the last piece has been read. Returns the cluster backup that this one is a part of. */
   readonly onAllRead: () => Manifest['partOf'];
+  /** Resolves when the next piece may be read, or when `signal` aborts. */
+  readonly nextTurn: () => Promise<StepSize>;
   readonly signal: AbortSignal;
 }
-
-const BUSY_SHARE = 0.1;
-const PAUSE_MS_MIN = 1;
 
 export async function writeBackup(options: BackupOptions): Promise<Manifest> {
   const { repository, folder, begun, origin, store, signal, progress } = options;
@@ -32,19 +31,19 @@ export async function writeBackup(options: BackupOptions): Promise<Manifest> {
   let partOf: Manifest['partOf'];
 
   async function* rows(): AsyncGenerator<Uint8Array> {
-    for (const pieces = piecesOf(store); ; ) {
+    let size: StepSize;
+    for (const pieces = piecesOf(store, () => size); ; ) {
       signal.throwIfAborted();
-      const beganMs = performance.now();
+      size = await options.nextTurn();
+      signal.throwIfAborted();
       const { value: piece } = pieces.next();
       if (piece === undefined) break;
-      const pauseMs = (performance.now() - beganMs) * (1 / BUSY_SHARE - 1);
       copied[piece.table] += piece.entries;
       copied.damaged += piece.damaged;
       copied.bytes += HEADER_BYTES + piece.encoded.length;
       progress(piece.table, copied.rows + copied.hints);
       yield headerOf(piece.encoded);
       yield piece.encoded;
-      await sleep(Math.max(PAUSE_MS_MIN, pauseMs));
     }
     partOf = options.onAllRead();
   }

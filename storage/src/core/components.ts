@@ -5,7 +5,11 @@ import type { Filling } from '@circlet/shared/protocol/change.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import type { UsagePage } from '@circlet/shared/protocol/usage.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
-import { AntiEntropy, type AntiEntropyOptions } from './anti-entropy/anti-entropy.ts';
+import { AntiEntropy, type AntiEntropyOptions, rateLimitsOf } from './anti-entropy/anti-entropy.ts';
+import type { Volume } from './background/budget.ts';
+import type { HostJobs } from './background/job.ts';
+import { JobProgress } from './background/progress.ts';
+import { type JobTable, Runner } from './background/runner.ts';
 import { BackupBarrier } from './backup/backup-barrier.ts';
 import { ForeignRows } from './backup/foreign-rows.ts';
 import { ChangeFeed, type ChangeFeedOptions } from './changes/change-feed.ts';
@@ -36,7 +40,6 @@ import { RestoredRows } from './refill/restored-rows.ts';
 import { ReplicaRequests } from './replica/replica-requests.ts';
 import { Replicas, type ReplicasOptions } from './replica/replicas.ts';
 import type { Store } from './store/store.ts';
-import { Pacer } from './transfer/pacer.ts';
 import { isInternal, UNKNOWN_USAGE } from './usage/usage.ts';
 
 export interface NodeOptions
@@ -49,6 +52,8 @@ export interface NodeOptions
   /** Seeds all random choices of the node. */
   readonly seed: number;
   readonly version: string;
+  readonly volume?: Volume | undefined;
+  readonly hostJobs?: HostJobs;
   /** Returns the free space on the store's volume, if it has one. */
   readonly freeBytes?: () => number | undefined;
   /** How long the node waits to hear from its peers before it becomes ready anyway; see {@link Readiness}. */
@@ -85,7 +90,8 @@ export class Components {
   readonly proposer: TopologyProposer;
   readonly announcer: JoinAnnouncer;
   readonly drain: Drain;
-  readonly pacer: Pacer;
+  readonly runner: Runner;
+  readonly progress = new JobProgress();
   readonly refillClient: RefillClient;
   readonly refillServer: RefillServer;
   ring: Ring | undefined;
@@ -96,8 +102,8 @@ export class Components {
   private readonly step: Step;
 
   /** `step` is always the step that the node is handling. */
-  constructor(options: NodeOptions, step: Step) {
-    const { name, store, seed } = options;
+  constructor(options: NodeOptions, step: Step, jobs: JobTable) {
+    const { name, store, seed, repair } = options;
     this.options = options;
     this.name = name;
     this.store = store;
@@ -121,10 +127,8 @@ export class Components {
       if (!store.readOnly) this.adopt(topology);
     });
 
-    const { repair } = options;
-    const refillRate = repair?.refillBytesPerSecond ?? repair?.bytesPerSecond ?? Number.POSITIVE_INFINITY;
-    const pacer = (this.pacer = new Pacer(refillRate));
-    this.changes = new ChangeFeed(options, pacer);
+    const runner = (this.runner = new Runner(jobs, rateLimitsOf(repair), options.volume));
+    this.changes = new ChangeFeed(options, runner);
     const pruner = (this.pruner = new Pruner(store, options.receiptMs));
     const replicas = (this.replicas = new Replicas(options, pruner, this.changes));
     this.majorityLoss = new MajorityLossAlarm(name, store, replicas);
@@ -132,15 +136,15 @@ export class Components {
     this.handoff = new HintExchange(store, replicas, Math.floor(random() * 2 ** 40));
     this.hintDiscard = new HintDiscard(store, Math.floor(discardRandom() * 2 ** 40));
     this.requests = new ReplicaRequests(options, replicas, this.handoff, this.topologies, this.readiness);
-    this.antiEntropy = new AntiEntropy(options, replicas, pruner, pacer, random);
+    this.antiEntropy = new AntiEntropy(options, replicas, pruner, runner, random);
     this.reaper = new Reaper({ ...options, pruner, everyMs: repair?.reapEveryMs });
 
     this.planner = new ChangePlanner(options.clusterKey);
     this.proposer = new TopologyProposer(name, store, changeRandom);
-    this.announcer = new JoinAnnouncer(options, new ForeignRows(store, replicas, pacer));
+    this.announcer = new JoinAnnouncer(options, new ForeignRows(store, replicas, runner));
     this.drain = new Drain(name);
-    this.refillClient = new RefillClient({ name, store, replicas, pacer, random: changeRandom });
-    this.refillServer = new RefillServer({ name, store, pruner, pacer });
+    this.refillClient = new RefillClient({ name, store, replicas, runner, random: changeRandom });
+    this.refillServer = new RefillServer({ name, store, pruner, runner });
   }
 
   get isMember(): boolean {
@@ -187,25 +191,19 @@ export class Components {
     this.reaper.adopt(ring, origin === 'new' ? trees : undefined, step.now.monoMs);
     this.pruner.adopt(ring, isMember);
     const sweeper = (this.sweeper = new Sweeper(this, ring, this.sweeper));
-    this.replicas.adopt(ring, this.hints, {
-      changed: (at, before, after) => {
-        trees.changed(at, before, after);
+    this.replicas.adopt(
+      ring,
+      this.hints,
+      antiEntropy.rowObserver(step, (at, row) => {
+        sweeper.onRow(at, row);
         if (isInternal(at.key)) this.coordinators.announce(step, 'bucketsChanged');
-        antiEntropy.usage?.changed(at, before, after);
-        if (after !== undefined) sweeper.onRow(at, after);
-      },
-      replaced: (at) => {
-        trees.replaced(at);
-        antiEntropy.usage?.replaced(at, step);
-        antiEntropy.onCorruptRowReplaced(at.prefix);
-      },
-      suspect: (at, { monoMs }) => antiEntropy.onCorruptRow(at.prefix, monoMs),
-    });
+      }),
+    );
     this.handoff.adopt(this.hints);
     this.hintDiscard.adopt(this.hints);
     this.proposer.adopt(step, ring);
     this.planner.adopt(ring);
-    this.pacer.clear();
+    this.runner.clear();
     this.refillClient.adopt(ring, trees, isMember);
     this.refillServer.adopt(ring, trees);
     // A non-member has no reconfiguration and so keeps its rows: nothing proves that they exist elsewhere.

@@ -3,21 +3,22 @@ import type { Address, LogEvent, Now } from '@circlet/shared/host/machine.ts';
 import type { SwimTimer } from '@circlet/shared/swim/contract.ts';
 import type { ClusterBackups } from '@circlet/shared/protocol/backup.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
+import type { HostJobName } from './background/job.ts';
 
 export type StorageTimer =
   | { readonly kind: 'swim'; readonly timer: SwimTimer }
   | { readonly kind: 'founding' }
   | { readonly kind: 'tick' }
-  /** A slice of anti-entropy, with the monotonic time at which it was due. */
-  | { readonly kind: 'repair'; readonly dueMs: number }
-  /** The next step of bulk work; see `transfer/pacer.ts`. */
-  | { readonly kind: 'pace'; readonly id: number }
+  /** The next step of background work; see `background/runner.ts`. */
+  | { readonly kind: 'job'; readonly id: number }
   | { readonly kind: 'readiness' };
 
 export type StorageEvent =
   | HostEvent<StorageTimer>
   /** Asks the node to leave the cluster permanently; see `reconfiguration/drain.ts`. */
   | { readonly kind: 'drain' }
+  /** One of the host's jobs waits for its turn. */
+  | { readonly kind: 'jobDue'; readonly name: HostJobName }
   /** The result of `Backups.list`. */
   | { readonly kind: 'backupsListed'; readonly to: Address; readonly response: ClusterBackups };
 export type StorageEffect = HostEffect<StorageTimer, never>;

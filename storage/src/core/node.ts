@@ -16,6 +16,7 @@ import {
   type StorageEvent,
   type StorageTimer,
 } from './effects.ts';
+import { JOBS, startIfDue, tickJobs } from './jobs.ts';
 import { type Route, ROUTES } from './routes.ts';
 
 const FOUNDING_RETRY_MS = 200;
@@ -49,7 +50,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
   private countedEvents = 0;
 
   constructor(options: NodeOptions) {
-    this.components = new Components(options, this);
+    this.components = new Components(options, this, JOBS);
   }
 
   handle(event: StorageEvent, now: Now): readonly StorageEffect[] {
@@ -85,6 +86,9 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
         break;
       case 'drain':
         this.components.startDrain();
+        break;
+      case 'jobDue':
+        startIfDue(this.components, this, event.name);
         break;
       case 'backupsListed':
         this.effects.push(send(event.to, { kind: 'clusterBackups', ...event.response }));
@@ -166,7 +170,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
       return;
     }
     if (!route.isUncounted) this.countedEvents++;
-    else if (isReplicaRequest(message)) components.pacer.onRequest(this.now.monoMs);
+    else if (isReplicaRequest(message)) components.runner.onRequest(this.now.monoMs);
     try {
       for (const holds of route.requires) if (!holds(components, this, from)) return;
       const chosen = route.handle(components, this, from, message);
@@ -180,7 +184,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
   }
 
   private onTimer(timer: StorageTimer): void {
-    const { gossip, readiness, pacer, antiEntropy, ring } = this.components;
+    const { gossip, readiness, runner, ring } = this.components;
     switch (timer.kind) {
       case 'swim':
         gossip.timer(this, timer.timer);
@@ -198,11 +202,8 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
         this.tick();
         this.effects.push(after(TICK_MS, { kind: 'tick' }));
         break;
-      case 'pace':
-        pacer.onTimer(this, timer.id);
-        break;
-      case 'repair':
-        antiEntropy.runSlice(this, timer.dueMs);
+      case 'job':
+        runner.onTimer(this, timer.id);
         break;
     }
   }
@@ -219,12 +220,13 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
       handoff.offerAll(this, gossip.isAlive);
       antiEntropy.tick(this, gossip.isAlive);
     }
-    antiEntropy.usage?.tick(this, this.components.pacer, readiness.ready);
+    antiEntropy.usage?.tick(this);
     this.components.majorityLoss.tick(this);
     this.components.changes.tick(this);
     if (!splitBrain.isConflicted) this.tickTopology();
     backupBarrier.tick(this);
     if (this.components.options.repair !== undefined) this.components.sweeper?.tick(this);
+    tickJobs(this.components, this);
     this.components.diskMarks.flush(this);
   }
 

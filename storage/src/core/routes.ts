@@ -159,6 +159,9 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
       const backups = node.options.backups?.last;
       if (from.role === 'coordinator' && backups !== undefined)
         step.effects.push(send(addressOf(from), { kind: 'lastBackups', ...backups }));
+      const jobs = node.progress.report;
+      if (from.role === 'coordinator' && jobs.length > 0)
+        step.effects.push(send(addressOf(from), { kind: 'runningJobs', jobs }));
       const loss = node.majorityLoss.last;
       if (from.role === 'coordinator' && loss !== undefined)
         step.effects.push(send(addressOf(from), { kind: 'majorityLost', ...loss }));
@@ -378,6 +381,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   usageResponse: undefined,
   bucketsChanged: undefined,
   liveKeys: undefined,
+  runningJobs: undefined,
   sweepAtomic: undefined,
   traced: undefined,
 };

@@ -1,6 +1,7 @@
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { Prefetch } from '@circlet/shared/host/ports.ts';
 import type { Store, UnsyncedCommit } from '../core/store/store.ts';
+import type { Turns } from './turns.ts';
 
 /**
  * The interface between a storage node and its engine: the store that the core uses, plus the operations
@@ -11,6 +12,8 @@ export interface Engine {
   readonly name: string;
   readonly store: Store;
   readonly prefetch?: Prefetch;
+  /** The disk operations so far, if the engine has a disk. */
+  readonly disk?: { reads(): number; readonly checkpointWrites: number };
   /** Whether the open transaction has written anything. */
   readonly isWriting: boolean;
   /**
@@ -31,7 +34,7 @@ export interface Engine {
    */
   onFatalError(error: unknown): void;
   /** Starts background maintenance, which runs between commit groups until `close`. */
-  startMaintenance(fatal: (error: unknown) => void): void;
+  startMaintenance(turns: Turns, fatal: (error: unknown) => void): void;
   close(): void;
 }
 

@@ -1,6 +1,7 @@
 import { statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
+import type { HostJobName } from '../core/background/job.ts';
 import type { UnsyncedCommit } from '../core/store/store.ts';
 import { isDiskFull, isFatalStoreError, quotaAsFull } from '../sqlite/errors.ts';
 import { availableBytes } from '../sqlite/disk-space.ts';
@@ -11,6 +12,7 @@ import { RowPrefetch } from '../sqlite/prefetch/row-prefetch.ts';
 import { PAGE_BYTES, SqliteStore } from '../sqlite/sqlite-store.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
 import type { Engine, OpenEngine } from './engine.ts';
+import type { Turns } from './turns.ts';
 
 export interface SqliteEngineOptions {
   readonly dataDir: string;
@@ -19,15 +21,11 @@ export interface SqliteEngineOptions {
 
 /** How often an engine whose disk was full checks for free space. */
 const FULL_RETRY_MS = 5_000;
-/**
- * How often free pages are returned to the file system. At 1 MiB each time, this matches the rate at which
- * the scrub reads.
- */
-const SHRINK_MS = 1_000;
+/** The pages to vacuum, and the changes to apply to the key index. Neither is urgent, so transfers keep their rate. */
+const UPKEEP_PER_SECOND = 256;
 /** How often pending changes of the key index are applied, if there are too few to start that by themselves. */
 const TIDY_EVERY_SECONDS = 3_600;
-/** The share of time spent counting the rows of a large store after a start. */
-const COUNT_SHARE = 0.05;
+const SYNCS_PER_CHECKPOINT = 4;
 
 /**
  * Returns the default engine: one SQLite file in `dataDir`. Opening it throws `StoreUnusable` if the file is
@@ -41,12 +39,17 @@ class SqliteEngine implements Engine {
   readonly name = 'sqlite';
   readonly store: SqliteStore;
   readonly prefetch: RowPrefetch;
+  /** The system counts what the process reads past the page cache, in blocks of 512 bytes. */
+  readonly disk = {
+    reads: (): number => (process.resourceUsage().fsRead * 512) / PAGE_BYTES,
+    checkpointWrites: 0,
+  };
   private readonly pageFile: PageFile;
   private readonly dataDir: string;
   private readonly path: string;
   private readonly log: (entry: LogEvent) => void;
   private intervals: readonly NodeJS.Timeout[] = [];
-  private counting: NodeJS.Timeout | undefined;
+  private isStopped = false;
 
   constructor({ dataDir, cacheKiB }: SqliteEngineOptions, log: (entry: LogEvent) => void) {
     const path = join(dataDir, STORE_FILE);
@@ -60,7 +63,10 @@ class SqliteEngine implements Engine {
     );
     this.pageFile = new PageFile(path, PAGE_BYTES);
     const pages = new RowPages(this.pageFile, this.store.rootOfRows, (1024 * cacheKiB) / PAGE_BYTES);
-    this.store.commits.onCheckpoint = (written) => pages.forget(written);
+    this.store.commits.onCheckpoint = (written) => {
+      pages.forget(written);
+      this.disk.checkpointWrites += new Set(written).size + SYNCS_PER_CHECKPOINT;
+    };
     this.prefetch = new RowPrefetch(pages, this.store.slowReads);
   }
 
@@ -87,10 +93,12 @@ class SqliteEngine implements Engine {
   }
 
   onFatalError(error: unknown): void {
+    // A step of maintenance would commit the transaction that has just failed.
+    this.isStopped = true;
     markIfCorrupt(this.path, error);
   }
 
-  startMaintenance(fatal: (error: unknown) => void): void {
+  startMaintenance(turns: Turns, fatal: (error: unknown) => void): void {
     const every = (ms: number, task: () => void) =>
       setInterval(() => {
         try {
@@ -99,28 +107,51 @@ class SqliteEngine implements Engine {
           fatal(error);
         }
       }, ms).unref();
+    const { store } = this;
+    const run = async (
+      name: HostJobName,
+      quota: number,
+      isDue: () => boolean,
+      step: (rows: number) => void,
+    ) => {
+      for (let left = quota; left > 0 && !turns.isWaiting(name) && isDue(); ) {
+        const { rows } = await turns.next(name, name === 'row_count' ? store.countedShare : undefined);
+        if (this.isStopped) return;
+        step(Math.min(rows, left));
+        left -= rows;
+      }
+    };
     let seconds = 0;
     this.intervals = [
       every(FULL_RETRY_MS, () => this.probeSpace()),
-      every(1_000, () => this.store.tidyNames(++seconds % TIDY_EVERY_SECONDS === 0)),
-      every(SHRINK_MS, () => this.store.shrink()),
+      every(1_000, () => {
+        if (++seconds % TIDY_EVERY_SECONDS === 0) store.tidyNames(true, 1);
+        run(
+          'key_index',
+          UPKEEP_PER_SECOND,
+          () => store.isTidying,
+          (names) => store.tidyNames(false, names),
+        ).catch(fatal);
+        run(
+          'vacuum',
+          UPKEEP_PER_SECOND,
+          () => store.canShrink,
+          (pages) => store.shrink(pages),
+        ).catch(fatal);
+      }),
     ];
-    const countSlice = () => {
-      const beganMs = performance.now();
-      try {
-        if (!this.store.countMoreRows()) return;
-      } catch (error) {
-        fatal(error);
-      }
-      this.counting = setTimeout(countSlice, (performance.now() - beganMs) / COUNT_SHARE).unref();
-    };
-    countSlice();
+    run(
+      'row_count',
+      Number.POSITIVE_INFINITY,
+      () => store.countedShare < 1,
+      (rows) => store.countMoreRows(rows),
+    ).catch(fatal);
   }
 
   /** Closing the store checkpoints its WAL. */
   close(): void {
     for (const timer of this.intervals) clearInterval(timer);
-    clearTimeout(this.counting);
+    this.isStopped = true;
     try {
       this.store.close();
     } catch (error) {

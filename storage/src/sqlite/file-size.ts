@@ -6,6 +6,8 @@ import type { DatabaseSync, StatementSync } from 'node:sqlite';
  * end of the file must first be moved into them.
  */
 export class FileSize {
+  /** The pages that `shrink` returns at once. */
+  slicePages = SLICE_PAGES;
   private readonly database: DatabaseSync;
   private readonly pageSize: number;
   private readonly pageCount: StatementSync;
@@ -33,6 +35,14 @@ export class FileSize {
     return this.pages * this.pageSize;
   }
 
+  get canShrink(): boolean {
+    return this.isCheckpointDue || this.isSparse;
+  }
+
+  private get isSparse(): boolean {
+    return numberOf(this.freeCount) > Math.max(FREE_PAGES, numberOf(this.pageCount) * FREE_SHARE);
+  }
+
   invalidate(): void {
     this.pages = undefined;
   }
@@ -42,9 +52,8 @@ export class FileSize {
    * checkpoint would shorten the file.
    */
   shrink(): 'moved' | 'checkpointDue' | undefined {
-    const free = numberOf(this.freeCount);
-    if (free > Math.max(FREE_PAGES, numberOf(this.pageCount) * FREE_SHARE)) {
-      this.database.exec(`PRAGMA incremental_vacuum(${SLICE_PAGES})`);
+    if (this.isSparse) {
+      this.database.exec(`PRAGMA incremental_vacuum(${this.slicePages})`);
       this.invalidate();
       this.isCheckpointDue = true;
       return 'moved';

@@ -324,14 +324,18 @@ export class SqliteStore implements Store {
    * Applies a few pending changes to `names`. With `begins`, it does so however few there are, so that listings of a
    * quiet store stop passing over removed keys. Must not be called inside a commit group.
    */
-  tidyNames(begins: boolean): void {
+  tidyNames(begins: boolean, names = NAMES_PER_TIDY): void {
     if (begins) this.keys.beginApplying();
-    if (!this.keys.isApplying || this.readOnly) return;
+    if (!this.isTidying) return;
     this.unlessFull(() => {
       this.commits.ensureTransaction();
-      this.keys.step(NAMES_PER_TIDY);
+      this.keys.step(names);
       this.commit();
     });
+  }
+
+  get isTidying(): boolean {
+    return this.keys.isApplying && !this.readOnly;
   }
 
   private unlessFull(work: () => void): void {
@@ -357,6 +361,14 @@ export class SqliteStore implements Store {
     return true;
   }
 
+  get countedShare(): number {
+    return this.countedTo / RING_END;
+  }
+
+  get canShrink(): boolean {
+    return this.size.canShrink;
+  }
+
   get mayHaveLostCommits(): boolean {
     return this.commits.mayHaveLostCommits;
   }
@@ -368,7 +380,8 @@ export class SqliteStore implements Store {
   /**
    * Returns some free pages to the file system, if there are many. Must not be called inside a commit group.
    */
-  shrink(): void {
+  shrink(pages = this.size.slicePages): void {
+    this.size.slicePages = pages;
     this.commits.shrink(this.size);
   }
 

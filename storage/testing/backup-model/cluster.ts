@@ -56,6 +56,7 @@ export class ModelCluster {
     const user = { founding: this.founding, isDead: false, isStalled: false };
     const listed: ClusterBackups[] = [];
     const backups = new PodBackups({
+      nextTurn: () => Promise.resolve({ rows: 256, bytes: 256 * 1024 }),
       repository: location.open(user),
       keep,
       everyMs,

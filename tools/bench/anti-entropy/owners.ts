@@ -187,5 +187,5 @@ export class Owners {
 /** `tick` counts because rounds start on that timer, which hinted handoff shares. */
 function isRepair(event: StorageEvent): boolean {
   if (event.kind === 'message') return KINDS.includes(event.message.kind);
-  return event.kind === 'timer' && (event.timer.kind === 'repair' || event.timer.kind === 'tick');
+  return event.kind === 'timer' && (event.timer.kind === 'job' || event.timer.kind === 'tick');
 }

@@ -62,7 +62,7 @@ export class ClusterState {
    */
   statusOf(name: string): Pick<
     NodeView,
-    'lastReport' | 'liveKeys' | 'lastBackups' | 'wallClock' | 'majorityLoss'
+    'lastReport' | 'liveKeys' | 'jobs' | 'lastBackups' | 'wallClock' | 'majorityLoss'
   > & {
     readonly reachable: boolean;
   } {
@@ -71,6 +71,7 @@ export class ClusterState {
       reachable: view?.isReachable(this.step.nowMs) ?? false,
       lastReport: view?.lastReport,
       liveKeys: view?.liveKeys,
+      jobs: view?.jobs,
       lastBackups: view?.lastBackups,
       majorityLoss: view?.majorityLoss,
       wallClock: view?.wallClock,

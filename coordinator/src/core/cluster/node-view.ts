@@ -1,5 +1,6 @@
 import type { Address } from '@circlet/shared/host/machine.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
+import type { JobReport } from '@circlet/shared/protocol/jobs.ts';
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
 import type { LastBackups } from '@circlet/shared/protocol/backup.ts';
 import type { MajorityLoss } from '@circlet/shared/protocol/majority-loss.ts';
@@ -30,6 +31,7 @@ export class NodeView {
   liveKeys: number | undefined;
   /** This boot has sent a message that came in the same release as touches. An older node may ignore a touch. */
   knowsTouches = false;
+  jobs: readonly JobReport[] | undefined;
   lastBackups: LastBackups | undefined;
   /** The last alarm `majority_lost` that the node has reported. */
   majorityLoss: MajorityLoss | undefined;
@@ -136,6 +138,7 @@ export class NodeView {
   recordHeartbeatAck(lastReport: HeartbeatAck, nowMs: number): boolean {
     this.lastReport = lastReport;
     this.liveKeys = undefined;
+    this.jobs = undefined;
     this.lastBackups = undefined;
     this.missing = false;
     this.silent = false;

@@ -1,6 +1,7 @@
 import type { Liveness, NodeList } from '@circlet/api/cluster.ts';
 import { must } from '@circlet/shared/assert.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
+import { JOB_DONE } from '@circlet/shared/protocol/jobs.ts';
 import type { MajorityLoss } from '@circlet/shared/protocol/majority-loss.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { ClusterView } from '../../service/port.ts';
@@ -14,7 +15,7 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
   const vnodes = members.map(() => 0);
   for (const indexes of owners) for (const index of indexes) vnodes[index] = (vnodes[index] ?? 0) + 1;
   return members.map(({ name, disk, zone, weight }, index) => {
-    const { reachable, lastReport, liveKeys, majorityLoss } = view.node(name);
+    const { reachable, lastReport, liveKeys, jobs, majorityLoss } = view.node(name);
     const downSince = reachable ? null : isoTimeOf(lastReport?.wallMs);
     return {
       name,
@@ -27,6 +28,14 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
       ...(downSince !== null && { downSince }),
       ...(reachable && lastReport?.writable === false && { diskFull: true as const }),
       ...(majorityLoss && { majorityLost: majorityLostOf(majorityLoss) }),
+      ...(reachable &&
+        jobs && {
+          jobs: jobs.map((job) => ({
+            name: job.name,
+            percent: (100 * job.done) / JOB_DONE,
+            leftMs: job.leftMs ?? null,
+          })),
+        }),
       weight,
       vnodes: vnodes[index] ?? 0,
       liveKeys: liveKeys ?? null,

@@ -309,7 +309,8 @@ describe('reap rounds (rule 8)', () => {
     for (let seed = 1; seed <= 8; seed++) {
       const story = reapingCluster(seed);
       const { world, A, B, C } = story;
-      world.run(ROUND_MS / 2 - 25_000);
+      // The scrub finds the tombstone after 121 s, and the ready check at 131 s begins the round.
+      world.run(ROUND_MS / 2 - 15_000);
       // B learns that X is single-attempt. p freezes with its copy for C undelivered, and thaws after X is
       // deleted and pruned.
       const late = world.tap({ from: 'p', to: C, kind: 'merge' }, 'drop');

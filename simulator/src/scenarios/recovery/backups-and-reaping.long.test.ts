@@ -5,7 +5,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import { StepCost } from '@circlet/storage/core/transfer/step-cost.ts';
+import { StepCost } from '@circlet/storage/core/background/step-cost.ts';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { SqliteDisk } from '../../world/disks/sqlite-disk.ts';
 import { keyNamed, Story } from '../story.ts';

@@ -1,10 +1,12 @@
 // Work takes no virtual time, so these scenarios show the pace that a node allows itself.
 
+import type { NodeList } from '@circlet/api/cluster.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import type { RepairOptions } from '@circlet/storage/core/anti-entropy/anti-entropy.ts';
 import { encodeRow } from '@circlet/storage/core/store/row.ts';
 import { describe, expect, it } from 'vitest';
+import { SimulatedHttp } from '../simulated-http.ts';
 import { keyNamed, Story } from '../story.ts';
 
 const ROWS = 6_000;
@@ -86,6 +88,22 @@ describe('the pace of a refill', () => {
     const rate = story.world.node(story.A).report.filling.bytes / seconds;
     expect(rate).toBeGreaterThan(450_000);
     expect(rate).toBeLessThan(525_000);
+  });
+
+  it('the list of nodes gives the time that a refill has left, until it ends', async () => {
+    const story = filled(ROWS, { ...DEFAULTS, refillBytesPerSecond: 100_000 });
+    const http = new SimulatedHttp(story, 'q');
+    const transfer = async () => {
+      const { nodes } = (await (await http.request('/v1/cluster/nodes')).json()) as NodeList;
+      return nodes.flatMap(({ jobs = [] }) => jobs).find(({ name }) => name === 'transfer');
+    };
+    const refill = beginRefill(story, 'idle');
+    story.world.run(13_000);
+    const ratio = Number((await transfer())?.leftMs) / runUntil(story, 'idle', refill.isDone);
+    expect(ratio).toBeGreaterThan(0.5);
+    expect(ratio).toBeLessThan(2.5);
+    story.world.run(5_000);
+    expect(await transfer()).toBeUndefined();
   });
 
   it('reads do not wait for a refilling node', () => {

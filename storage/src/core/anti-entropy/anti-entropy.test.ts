@@ -307,33 +307,6 @@ describe('the repair budget', () => {
   });
 });
 
-describe('repair beside requests', () => {
-  /** Runs slices `lateMs` late, as if requests had delayed them, and returns the number of rows sent. */
-  const rowsSentWhenLate = (lateMs: number, steps: number): number => {
-    const net = pods({ a: all(), c: all() });
-    const a = net.pod('a');
-    net.crash('b');
-    net.run(20_000);
-    const store = storeWith('b', ABC);
-    net.start('b', { store, seed: seedOf('b') });
-    net.run(2_000);
-    net.loses = (from) => from === 'c';
-    net.sent.length = 0;
-    const prefixes = KEYS.slice(0, 50).map((key) => locate(key).prefix);
-    net.fromPeer(a, { name: 'b', toBoot: a.boot }, { kind: 'pushGrant', limit: 2 ** 30 });
-    net.fromPeer(a, { name: 'b' }, { kind: 'rowsRequest', id: 0, prefixes });
-    for (let i = 0; i < steps; i++)
-      net.handle(a, { kind: 'timer', timer: { kind: 'repair', dueMs: net.nowMs - lateMs } });
-    return entriesSent(net, 'a');
-  };
-
-  it('anti-entropy pauses while its slices run late, but is not starved indefinitely', () => {
-    expect(rowsSentWhenLate(0, 1)).toBeGreaterThan(0);
-    expect(rowsSentWhenLate(100, 40)).toBe(0);
-    expect(rowsSentWhenLate(1_000, 1)).toBeGreaterThan(0);
-  });
-});
-
 describe('a change of cluster generation', () => {
   it('the trees are kept across epochs and rebuilt when the number of vnodes changes', () => {
     const store = storeWith('a', ABC);

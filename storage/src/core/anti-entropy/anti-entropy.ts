@@ -1,15 +1,16 @@
+import { must } from '@circlet/shared/assert.ts';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import { FANOUT, isRange, LEVEL_MAX, prefixesOf, rangeOf } from '@circlet/shared/merkle/range.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { isPage } from '@circlet/shared/protocol/state-part.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import { after, log, send, toPeer, type Step } from '../effects.ts';
+import { log, send, toPeer, type Step } from '../effects.ts';
 import type { Pruner } from '../reaping/pruner.ts';
-import type { Replicas } from '../replica/replicas.ts';
+import type { Replicas, RowObserver } from '../replica/replicas.ts';
 import { RING_END, type Store, valueBytes } from '../store/store.ts';
-import { Budget, SLICE_MS } from '../transfer/budget.ts';
-import type { Pacer, StepSize, Work } from '../transfer/pacer.ts';
+import type { StepSize, Work } from '../background/job.ts';
+import type { RateLimits, Runner } from '../background/runner.ts';
 import { rowsAt } from '../transfer/positions.ts';
 import { type RepairRequest, Repairs } from '../scrub/repairs.ts';
 import { isSuspect, type OnRow, Scrub } from '../scrub/scrub.ts';
@@ -39,6 +40,13 @@ export interface RepairOptions {
   readonly reapEveryMs?: number | undefined;
 }
 
+export function rateLimitsOf(repair: RepairOptions | undefined): RateLimits {
+  return {
+    repair: repair?.bytesPerSecond ?? RESPONSE_BYTES_PER_SECOND,
+    transfer: repair?.refillBytesPerSecond ?? repair?.bytesPerSecond ?? Number.POSITIVE_INFINITY,
+  };
+}
+
 export interface AntiEntropyOptions {
   readonly name: string;
   readonly store: Store;
@@ -64,8 +72,7 @@ interface TopologyState {
  * Every few seconds this node sends the Merkle roots of the shared vnodes to one peer, and a
  * {@link MerkleExchange} descends the trees to the rows that differ. Those rows are sent as states and
  * merged, as far as the receiver has granted ({@link PushCredits}). This class also drives the scrub and the
- * repair of corrupt rows. All of it runs in small slices within a {@link Budget}. The {@link Pacer} builds the
- * trees, and prunes after a reap round.
+ * repair of corrupt rows. The {@link Runner} decides when they read, and how much.
  */
 export class AntiEntropy {
   /** Rows compared individually since boot, and rows that gained something from a peer. */
@@ -73,12 +80,12 @@ export class AntiEntropy {
   private readonly options: AntiEntropyOptions;
   private readonly replicas: Replicas;
   private readonly pruner: Pruner;
-  private readonly pacer: Pacer;
+  private readonly runner: Runner;
   private readonly credits = new PushCredits();
-  private readonly budget: Budget;
   private readonly repairs: Repairs;
   private state: TopologyState | undefined;
-  private isSliceScheduled = false;
+  /** What the scrub may still read in this second. */
+  private scrubQuota: StepSize | undefined;
   /** A random fraction of the round interval, so that nodes that start together do not stay in step. */
   private readonly firstRoundFraction: number;
   private nextRoundMs: number | undefined;
@@ -90,14 +97,13 @@ export class AntiEntropy {
     options: AntiEntropyOptions,
     replicas: Replicas,
     pruner: Pruner,
-    pacer: Pacer,
+    runner: Runner,
     random: () => number,
   ) {
     this.options = options;
     this.replicas = replicas;
     this.pruner = pruner;
-    this.pacer = pacer;
-    this.budget = new Budget(options.repair?.bytesPerSecond ?? RESPONSE_BYTES_PER_SECOND);
+    this.runner = runner;
     this.repairs = new Repairs(Math.floor(random() * 2 ** 40));
     this.firstRoundFraction = random();
   }
@@ -118,14 +124,8 @@ export class AntiEntropy {
         onScrubbed,
       );
     this.repairs.restartRequests();
-    const exchange = new MerkleExchange(
-      name,
-      store,
-      this.budget,
-      this.credits,
-      ring,
-      trees,
-      (prefix, nowMs) => this.onCorruptRow(prefix, nowMs),
+    const exchange = new MerkleExchange(name, store, this.credits, ring, trees, (prefix, nowMs) =>
+      this.onCorruptRow(prefix, nowMs),
     );
     const usage = Usage.adopt(before?.usage, store, trees, ring, wallMs);
     const isKept = ring.topology.owners.some((_, vnode) => ring.outlastsShrinking(vnode, name));
@@ -133,6 +133,28 @@ export class AntiEntropy {
     const verifier = mustVerify ? new Scrub(store, trees, ring.vnodes, () => false) : undefined;
     this.state = { ring, trees, usage, scrub, verifier, exchange };
     return trees;
+  }
+
+  /** Returns what keeps the trees, the counts and the repairs of this topology in step with every row write. */
+  rowObserver(step: Step, onWritten: OnRow): RowObserver {
+    const { trees, usage } = must(this.state, 'a topology was adopted');
+    return {
+      changed: (at, before, after) => {
+        trees.changed(at, before, after);
+        usage.changed(at, before, after);
+        if (after !== undefined) onWritten(at, after);
+      },
+      replaced: (at) => {
+        trees.replaced(at);
+        usage.replaced(at, step);
+        this.repairs.onReplaced(at.prefix);
+      },
+      suspect: (at, { monoMs }) => this.onCorruptRow(at.prefix, monoMs),
+    };
+  }
+
+  get buildProgress(): number | undefined {
+    return this.state?.trees.progress;
   }
 
   /** The counts of live keys, which every row write must update too. Undefined without a topology. */
@@ -170,10 +192,10 @@ export class AntiEntropy {
    * Reads the next rows before other owners drop their copies (rule 38). A fetch compares Merkle trees, in which a row
    * that has silently gone bad still looks intact.
    */
-  verify(step: Step, { rows }: StepSize): Work | undefined {
+  verify(step: Step, size: StepSize): Work | undefined {
     const { state } = this;
     if (state?.verifier === undefined || this.unverifiedVnodes === 0) return undefined;
-    return this.scrub(step, state, state.verifier, rows);
+    return this.scrub(step, state, state.verifier, size);
   }
 
   /** The number of rows with something to reap, as far as the scrub has seen. */
@@ -192,11 +214,6 @@ export class AntiEntropy {
     this.repairs.add(prefix, nowMs);
   }
 
-  /** Records that a corrupt row was overwritten. */
-  onCorruptRowReplaced(prefix: number): void {
-    this.repairs.onReplaced(prefix);
-  }
-
   /** Drops the pending work for a peer that has no subscriber on the bus. */
   onUnreachable(peer: string): void {
     this.state?.exchange.drop(peer);
@@ -207,12 +224,6 @@ export class AntiEntropy {
     const { state } = this;
     const { repair } = this.options;
     if (state === undefined) return;
-    if (!state.trees.isComplete)
-      this.pacer.repeat(step, 'build', 'build', (later, size) => this.build(later, state, size));
-    if (this.pruner.isRunning)
-      this.pacer.repeat(step, 'prune', 'prune', (_, size) =>
-        this.pruner.runSlice(size, (at, value) => this.replicas.pruneIfDue(at, value)),
-      );
     state.exchange.tick(step);
     if (repair === undefined) {
       // This node still responds to its peers.
@@ -226,19 +237,8 @@ export class AntiEntropy {
       this.nextRoundMs = Math.max(this.nextRoundMs + repair.everyMs, monoMs);
       this.beginRound(step, state, isAlive);
     }
-    this.scrub(step, state, state.scrub, repair.scrubRowsPerSecond);
+    this.scrubQuota = state.scrub.quota(repair.scrubRowsPerSecond, monoMs);
     this.requestRepairs(step, state);
-    this.scheduleSlice(step, state);
-  }
-
-  /** Runs the slice of background work that was scheduled for `dueMs`. */
-  runSlice(step: Step, dueMs: number): void {
-    this.isSliceScheduled = false;
-    const { budget, state } = this;
-    if (state === undefined) return;
-    budget.begin(step.now.monoMs, dueMs);
-    while (!budget.isSpent && this.isBusy(state)) state.exchange.runTask(step);
-    state.exchange.requestCredit(step);
     this.scheduleSlice(step, state);
   }
 
@@ -302,9 +302,10 @@ export class AntiEntropy {
   }
 
   private scheduleSlice(step: Step, state: TopologyState): void {
-    if (this.isSliceScheduled || !this.isBusy(state)) return;
-    this.isSliceScheduled = true;
-    step.effects.push(after(SLICE_MS, { kind: 'repair', dueMs: step.now.monoMs + SLICE_MS }));
+    if (!this.isBusy(state)) return;
+    this.runner.repeat(step, 'anti_entropy', (later, size) =>
+      this.isBusy(state) ? state.exchange.runSlice(later, size) : undefined,
+    );
   }
 
   /** A node sends no rows until it has pruned them. */
@@ -312,8 +313,9 @@ export class AntiEntropy {
     return exchange.isBusy && !this.pruner.isRunning;
   }
 
-  private build(step: Step, { trees, usage }: TopologyState, size: StepSize): Work | undefined {
-    if (trees.isComplete) return undefined;
+  build(step: Step, size: StepSize): Work | undefined {
+    if (this.state === undefined) return undefined;
+    const { trees, usage } = this.state;
     const entries = trees.build(size.rows, size.bytes);
     usage.onTreeRows({ entries, isAll: trees.isComplete });
     for (const entry of entries) if (isSuspect(entry)) this.onCorruptRow(entry.at.prefix, step.now.monoMs);
@@ -348,9 +350,27 @@ export class AntiEntropy {
 
   // ---- corrupt rows ----
 
-  private scrub(step: Step, { usage }: TopologyState, scrub: Scrub, rows: number): Work {
+  get isScrubDue(): boolean {
+    return this.scrubQuota !== undefined;
+  }
+
+  get scrubProgress(): number | undefined {
+    return this.state?.scrub.progress;
+  }
+
+  scrubNext(step: Step, size: StepSize): Work | undefined {
+    const { state, scrubQuota: quota } = this;
+    if (state === undefined || quota === undefined) return undefined;
+    const allowed = { rows: Math.min(size.rows, quota.rows), bytes: Math.min(size.bytes, quota.bytes) };
+    const read = this.scrub(step, state, state.scrub, allowed);
+    const left = { rows: quota.rows - read.rows, bytes: quota.bytes - read.bytes };
+    this.scrubQuota = left.rows > 0 && left.bytes > 0 && this.scrubProgress !== undefined ? left : undefined;
+    return read;
+  }
+
+  private scrub(step: Step, { usage }: TopologyState, scrub: Scrub, { rows, bytes }: StepSize): Work {
     const { monoMs } = step.now;
-    const { suspects, vanished, unindexed, read } = scrub.runSlice(rows, step.now);
+    const { suspects, vanished, unindexed, read } = scrub.runSlice(rows, step.now, bytes);
     for (const prefix of suspects) this.onCorruptRow(prefix, monoMs);
     if (vanished > 0) step.effects.push(log('alarm', 'rows_vanished', { leaves: vanished }));
     if (vanished > 0) usage.discard(monoMs);

@@ -5,7 +5,6 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import type { Step } from '../effects.ts';
 import { MemoryStore } from '../store/memory-store.ts';
 import { ringOf } from '../../../testing/ring.ts';
-import { Budget } from '../transfer/budget.ts';
 import { fill, keysOf, stateOfBytes } from '../../../testing/rows.ts';
 import { PushCredits } from './push-credits.ts';
 import { Trees } from './trees.ts';
@@ -17,7 +16,6 @@ const KEYS = keysOf(300);
 describe('Merkle exchange tasks', () => {
   let store: MemoryStore;
   let trees: Trees;
-  let budget: Budget;
   let exchange: MerkleExchange;
   let step: Step;
 
@@ -26,20 +24,14 @@ describe('Merkle exchange tasks', () => {
     fill(store, KEYS);
     trees = new Trees(store, RING.vnodes);
     trees.build(1_000);
-    budget = new Budget(1024 * 1024);
     const credits = new PushCredits();
     credits.onGrant('b', Number.MAX_SAFE_INTEGER);
-    exchange = new MerkleExchange('a', store, budget, credits, RING, trees, () => undefined);
+    exchange = new MerkleExchange('a', store, credits, RING, trees, () => undefined);
     step = { now: { monoMs: 1_000, wallMs: 1_000 }, effects: [] };
   });
 
-  /** Runs one slice and returns the number of tasks that it ran. */
-  function runSlice(): number {
-    budget.begin(0, 0);
-    let tasks = 0;
-    for (; exchange.isBusy && !budget.isSpent; tasks++) exchange.runTask(step);
-    return tasks;
-  }
+  /** Returns the rows that the slice was charged. */
+  const runSlice = (rows = 512): number => exchange.runSlice(step, { rows, bytes: 512 * 1024 }).rows;
 
   const round = (peer: string, hashOf: (vnode: number) => string) => ({
     kind: 'round' as const,
@@ -73,25 +65,22 @@ describe('Merkle exchange tasks', () => {
 
   it('repeated roots from one peer are queued once', () => {
     for (let i = 0; i < 100; i++) for (const peer of ['b', 'c']) exchange.add(round(peer, ours));
-    let tasks = 0;
-    while (exchange.isBusy) tasks += runSlice();
-    expect(tasks).toBe(2);
+    let rows = 0;
+    while (exchange.isBusy) rows += runSlice();
+    expect(rows).toBe(2 * (1 + RING.vnodes));
   });
 
   it('comparing roots is charged to the budget per vnode', () => {
     for (let i = 0; i < 100; i++) exchange.add(round(`peer${i}`, ours));
-    expect(runSlice()).toBeLessThanOrEqual(512 / RING.vnodes);
+    expect(runSlice()).toBeLessThanOrEqual(513);
+    expect(exchange.isBusy).toBe(true);
   });
 
   it("roots that exceed one slice's budget are all compared over several slices", () => {
     const task = round('b', () => 'of another state');
     exchange.add(task);
     let parts = 0;
-    for (; exchange.isBusy; parts++) {
-      budget.begin(0, 0);
-      budget.rows = 30;
-      exchange.runTask(step);
-    }
+    for (; exchange.isBusy; parts++) runSlice(30);
     expect(parts).toBeGreaterThan(2);
     const described = step.effects.map((effect) => (effect.kind === 'send' ? effect.message : undefined));
     expect(described.map((each) => each?.kind === 'treeRows' || each?.kind === 'treeNodes')).toEqual(
@@ -105,7 +94,7 @@ describe('Merkle exchange tasks', () => {
     exchange.add({ kind: 'send', peer: 'b', id: 0, prefixes, more: false });
     const sent: number[] = [];
     for (; exchange.isBusy; step.effects.length = 0) {
-      exchange.runTask(step);
+      runSlice();
       const messages = step.effects.map((effect) => (effect.kind === 'send' ? effect.message : undefined));
       sent.push(
         messages.reduce((sum, each) => sum + (each?.kind === 'rowsResponse' ? each.entries.length : 0), 0),
@@ -121,7 +110,8 @@ describe('Merkle exchange tasks', () => {
     );
     for (let id = 1; id <= 100; id++) exchange.add({ kind: 'send', peer: 'b', id, prefixes, more: false });
     let queued = 0;
-    for (; exchange.isBusy; queued += 64) exchange.runTask(step);
+    // A position is charged for its lookup and for its row.
+    while (exchange.isBusy) queued += runSlice() / 2;
     expect(queued).toBeGreaterThan(50_000);
     expect(queued).toBeLessThan(70_000);
   });

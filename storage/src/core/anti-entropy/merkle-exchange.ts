@@ -27,8 +27,9 @@ import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
 import { RESTORED_DISK, type Ring } from '@circlet/shared/ring/topology.ts';
 import { toPeer, type Step } from '../effects.ts';
 import { paginate, partBytes } from '../transfer/state-parts.ts';
-import type { Entry, Store } from '../store/store.ts';
-import type { Budget } from '../transfer/budget.ts';
+import { type Entry, type Store, valueBytes } from '../store/store.ts';
+import { BYTES_PER_ROW } from '../background/budget.ts';
+import type { StepSize, Work } from '../background/job.ts';
 import {
   dotsIn,
   partsOfEntries,
@@ -60,7 +61,8 @@ import { hashOf, type Trees } from './trees.ts';
 export class MerkleExchange {
   private readonly name: string;
   private readonly store: Store;
-  private readonly budget: Budget;
+  /** The rows that the current slice may still read, and the bytes that it may still send. */
+  private left = { rows: 0, bytes: 0 };
   private readonly credits: PushCredits;
   /** The peers that the tasks of this slice have pushed to, or would have. */
   private readonly receivers = new Set<string>();
@@ -84,7 +86,6 @@ export class MerkleExchange {
   constructor(
     name: string,
     store: Store,
-    budget: Budget,
     credits: PushCredits,
     ring: Ring,
     trees: Trees,
@@ -92,7 +93,6 @@ export class MerkleExchange {
   ) {
     this.name = name;
     this.store = store;
-    this.budget = budget;
     this.credits = credits;
     this.ring = ring;
     this.trees = trees;
@@ -139,10 +139,22 @@ export class MerkleExchange {
     if (this.credits.of(peer) > 0) this.tasks.resume(peer);
   }
 
-  /** Ends a slice. The request follows the pushed rows, so the peer answers it when it has stored them. */
-  requestCredit(step: Step): void {
+  /** Runs tasks until they have used up `size`. */
+  runSlice(step: Step, size: StepSize): Work {
+    this.left = { ...size };
+    while (this.isBusy && !this.isSpent) this.runTask(step);
+    // The request follows the pushed rows, so the peer answers it when it has stored them.
     for (const peer of this.receivers) this.credits.request(step, peer);
     this.receivers.clear();
+    return { rows: size.rows - this.left.rows, bytes: 0, transferred: size.bytes - this.left.bytes };
+  }
+
+  private get isSpent(): boolean {
+    return this.left.rows <= 0 || this.left.bytes <= 0;
+  }
+
+  private countRead(entries: readonly Entry[]): void {
+    this.left.rows -= Math.max(entries.length, valueBytes(entries) / BYTES_PER_ROW);
   }
 
   /** Runs once a second, because a request for credit or its grant may have been lost. */
@@ -154,7 +166,7 @@ export class MerkleExchange {
   }
 
   /** Runs the newest task, or its next part. */
-  runTask(step: Step): void {
+  private runTask(step: Step): void {
     const task = this.tasks.next();
     if (task === undefined) return;
     if (isPush(task)) {
@@ -164,7 +176,7 @@ export class MerkleExchange {
         return;
       }
     }
-    this.budget.rows--;
+    this.left.rows--;
     switch (task.kind) {
       case 'round':
         this.compareRoots(step, task);
@@ -230,7 +242,7 @@ export class MerkleExchange {
   }
 
   private send(step: Step, peer: string, message: OutboundMessage): void {
-    this.budget.bytes -= sizeOf(message);
+    this.left.bytes -= sizeOf(message);
     step.effects.push(toPeer(peer, message));
   }
 
@@ -262,11 +274,11 @@ export class MerkleExchange {
     // The round may have waited behind the very transfer that filled the peer's empty vnode.
     const isStale = step.now.monoMs - round.sinceMs > STALE_MS;
     for (const [i, { vnode, hash }] of roots.entries()) {
-      if (this.budget.isSpent && i > 0) {
+      if (this.isSpent && i > 0) {
         this.add({ ...round, roots: roots.slice(i) });
         return;
       }
-      this.budget.rows--;
+      this.left.rows--;
       if (!this.canCompare(vnode, peer) || this.mustDefer(vnode, `from ${peer}`, step.now.monoMs)) continue;
       const ours = this.trees.hash(wholeVnode(vnode));
       if (hash === fullHash(ours)) continue;
@@ -341,7 +353,7 @@ export class MerkleExchange {
     const bytes = range.level < TREE_DEPTH ? STATE_PART_BYTES_MAX : Number.POSITIVE_INFINITY;
     const limits = { entries: ROWS_LISTED_MAX + 1, bytes };
     const { entries, isAll } = rowsIn(this.store, range, this.ring.vnodes, limits);
-    this.budget.read(entries);
+    this.countRead(entries);
     return isAll ? entries : undefined;
   }
 
@@ -353,7 +365,7 @@ export class MerkleExchange {
     const sums: Words128[] = children.map(() => EMPTY_HASH);
     const limits = { entries: ROWS_SUMMED_MAX, bytes: Number.POSITIVE_INFINITY };
     const { entries } = rowsIn(this.store, range, this.ring.vnodes, limits);
-    this.budget.read(entries);
+    this.countRead(entries);
     for (const entry of entries) {
       const child = rangeOf(entry.at.prefix, level, this.ring.vnodes).index % FANOUT;
       sums[child] = xor(sums[child] ?? EMPTY_HASH, hashOf(entry));
@@ -368,7 +380,7 @@ export class MerkleExchange {
    * until the scrub found it, it would cause the same exchange in every round and crowd out others.
    */
   private charge(step: Step, entries: readonly Entry[]): void {
-    this.budget.read(entries);
+    this.countRead(entries);
     for (const { kind, at } of entries) if (kind === 'corrupt') this.onCorrupt(at.prefix, step.now.monoMs);
   }
 
@@ -384,7 +396,7 @@ export class MerkleExchange {
       this.describe(step, peer, range, this.trees.hash(range), false);
       return;
     }
-    const entries = Math.max(1, Math.min(Math.floor(this.budget.rows), ROWS_PER_TASK));
+    const entries = Math.max(1, Math.min(Math.floor(this.left.rows), ROWS_PER_TASK));
     const span = scanRange(this.store, task.from, end, { entries, bytes: this.bytesFor(task) });
     for (const position of span.positions) this.charge(step, position.entries);
     const from = this.sendDiffering(step, task, span);
@@ -455,9 +467,9 @@ export class MerkleExchange {
     let bytes = 0;
     let done = 0;
     for (const prefix of task.prefixes.slice(0, POSITIONS_PER_TASK)) {
-      if (bytes > this.bytesFor(task)) break;
+      if (bytes > this.bytesFor(task) || (done > 0 && this.isSpent)) break;
       const rows = rowsAt(this.store, prefix);
-      this.budget.rows--;
+      this.left.rows--;
       this.charge(step, rows);
       const parts = partsOfEntries(rows);
       entries.push(...parts);

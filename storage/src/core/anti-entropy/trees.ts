@@ -6,7 +6,7 @@ import { prefixesOf, type Range, rangeOf } from '@circlet/shared/merkle/range.ts
 import { LEAVES, MerkleTree, TREE_DEPTH } from '@circlet/shared/merkle/tree.ts';
 import { VNODES_MAX } from '@circlet/shared/ring/position.ts';
 import { decodeRow, type Row } from '../store/row.ts';
-import { type Entry, justBefore, type Locator, RING_END, type Store } from '../store/store.ts';
+import { type Entry, justBefore, type Locator, RING_END, shareUpTo, type Store } from '../store/store.ts';
 import { readTrees, writeTrees } from '../store/trees-record.ts';
 
 /**
@@ -33,6 +33,10 @@ export class Trees {
     this.store = store;
     this.vnodes = vnodes;
     this.load();
+  }
+
+  get progress(): number | undefined {
+    return this.isComplete ? undefined : shareUpTo(this.built);
   }
 
   /** Returns whether the tree includes all rows of the vnode. A vnode is not compared before that. */

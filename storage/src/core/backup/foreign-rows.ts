@@ -4,7 +4,7 @@ import { RestoredRows } from '../refill/restored-rows.ts';
 import { ThrottledScan } from '../refill/throttled-scan.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import type { Store } from '../store/store.ts';
-import type { Pacer } from '../transfer/pacer.ts';
+import type { Runner } from '../background/runner.ts';
 import { MERGE_FOREIGN, originOf, setOrigin } from './restored-store.ts';
 
 /** Returns whether a store that is not yet a member was restored from a backup of another founding. */
@@ -20,22 +20,22 @@ export function hasForeignRows(store: Store, generation: string): boolean {
 export class ForeignRows {
   private readonly store: Store;
   private readonly replicas: Replicas;
-  private readonly pacer: Pacer;
+  private readonly runner: Runner;
   private dropping: ThrottledScan | undefined;
 
-  constructor(store: Store, replicas: Replicas, pacer: Pacer) {
+  constructor(store: Store, replicas: Replicas, runner: Runner) {
     this.store = store;
     this.replicas = replicas;
-    this.pacer = pacer;
+    this.runner = runner;
   }
 
   /** Runs once a second while the store has such rows. */
   drop(step: Step, ring: Ring): void {
-    const { store, replicas, pacer } = this;
+    const { store, replicas, runner } = this;
     if (store.readOnly) return;
     const dropping = (this.dropping ??= new ThrottledScan(store, ring, () => true));
     if (!dropping.isDone) {
-      pacer.repeat(step, 'foreign rows', 'drop', (_, size) =>
+      runner.repeat(step, 'cleanup', (_, size) =>
         store.readOnly ? undefined : dropping.runSlice(size, (entries) => replicas.drop(entries)),
       );
       return;

@@ -4,6 +4,7 @@ import { bytes, type Infer, list, optional, struct, varint, word } from '@circle
 import { type SipKey, sipKey } from '@circlet/shared/hash/siphash.ts';
 import { FULL_KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { decodeTopology, Ring } from '@circlet/shared/ring/topology.ts';
+import type { StepSize } from '../background/job.ts';
 import { Pruner } from '../reaping/pruner.ts';
 import { lastRound } from '../reaping/round-record.ts';
 import { NO_HINT_FIELDS } from '../replica/replica.ts';
@@ -29,7 +30,7 @@ export interface Piece {
 }
 
 const TABLES: readonly Table[] = ['hints', 'rows'];
-/** Limits a piece to a millisecond or two on the thread that serves requests. */
+/** The largest piece. Readers refuse one with more entries. */
 const PIECE = { entries: 256, bytes: 256 * 1024 };
 /** A row can hold any number of siblings. SQLite's own limit is below this. */
 const ROW_BYTES_MAX = 2 ** 31;
@@ -41,19 +42,24 @@ const piece = struct({
   entries: list(backupEntry, PIECE.entries),
 });
 
-export function* piecesOf(store: Store): Generator<Piece, void> {
+/** `allowed` is asked before each piece, and can make it smaller. */
+export function* piecesOf(store: Store, allowed?: () => StepSize): Generator<Piece, void> {
   let from = currentOrigin(store);
   const prunedRow = pruningOf(store);
   for (const table of TABLES) {
     let isAll = false;
     for (let after: Locator | undefined; !isAll; ) {
-      const part = store.scanWithin(table, after, PIECE);
+      const size = allowed?.();
+      const limits = size
+        ? { entries: Math.min(size.rows, PIECE.entries), bytes: Math.min(size.bytes, PIECE.bytes) }
+        : PIECE;
+      const part = store.scanWithin(table, after, limits);
       const found = part.entries.filter((entry) => entry.kind === 'found');
       const entries = found.flatMap(({ at, value: stored }) => {
         const value = table === 'rows' ? prunedRow(at, stored) : stored;
         return value === undefined ? [] : { ...at, value };
       });
-      const writer = new Writer(PIECE.bytes);
+      const writer = new Writer(limits.bytes);
       piece.write(writer, { origin: from, table, entries });
       from = undefined;
       const damaged = part.entries.length - found.length;

@@ -16,7 +16,8 @@ import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { send, type Step } from '../effects.ts';
 import type { Row } from '../store/row.ts';
 import type { Locator, Store } from '../store/store.ts';
-import type { Pacer, StepSize, Work } from '../transfer/pacer.ts';
+import type { StepSize, Work } from '../background/job.ts';
+import type { Runner } from '../background/runner.ts';
 import { HeldRequests } from './held-requests.ts';
 import { Journal, type KeyRange } from './journal.ts';
 import { changedAmong, digestOf } from './scan.ts';
@@ -52,7 +53,7 @@ export class ChangeFeed {
   readonly stamps: Stamps;
   private readonly name: string;
   private readonly store: Store;
-  private readonly pacer: Pacer;
+  private readonly runner: Runner;
   private readonly journalKeysMax: number | undefined;
   private readonly scanKeysMax: number;
   private readonly held = new HeldRequests<Request>();
@@ -63,16 +64,16 @@ export class ChangeFeed {
   private journal: Journal | undefined;
   private lastRequestMs = 0;
 
-  constructor({ name, boot, store, journalKeysMax, scanKeysMax }: ChangeFeedOptions, pacer: Pacer) {
+  constructor({ name, boot, store, journalKeysMax, scanKeysMax }: ChangeFeedOptions, runner: Runner) {
     this.journalKeysMax = journalKeysMax;
     this.scanKeysMax = scanKeysMax ?? Number.POSITIVE_INFINITY;
     this.name = name;
     this.store = store;
-    this.pacer = pacer;
+    this.runner = runner;
     this.stamps = new Stamps(store, boot);
   }
 
-  /** Call it after the pacer was cleared, and once frames carry the new epoch. */
+  /** Call it after the runner was cleared, and once frames carry the new epoch. */
   adopt(step: Step, ring: Ring): void {
     const { name, ring: before } = this;
     this.ring = ring;
@@ -168,7 +169,7 @@ export class ChangeFeed {
 
   private paceScans(step: Step): void {
     if (this.scans.length > 0)
-      this.pacer.submit(step, 'changes', 'scan', (later, size) => this.scan(later, size));
+      this.runner.submit(step, 'watch_scan', (later, size) => this.scan(later, size));
   }
 
   /** Serves one page of each waiting scan, as far as the step's size allows. */

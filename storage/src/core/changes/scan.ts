@@ -3,7 +3,7 @@ import { keyAfter } from '@circlet/shared/protocol/listing.ts';
 import { NO_DIGEST } from '@circlet/shared/protocol/replica.ts';
 import { decodeRow, type Row, stampOf } from '../store/row.ts';
 import type { Locator, Store } from '../store/store.ts';
-import type { StepSize } from '../transfer/pacer.ts';
+import type { StepSize } from '../background/job.ts';
 
 export interface ScanPage {
   readonly keys: readonly ChangedKey[];

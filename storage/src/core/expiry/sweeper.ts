@@ -10,7 +10,8 @@ import { IN_FLIGHT_MS_MAX } from '../replica/replica.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { decodeRow, type Row } from '../store/row.ts';
 import { type Locator, type Store, valueBytes } from '../store/store.ts';
-import type { Pacer, StepSize, Work } from '../transfer/pacer.ts';
+import type { StepSize, Work } from '../background/job.ts';
+import type { Runner } from '../background/runner.ts';
 import { scanRange } from '../transfer/positions.ts';
 import { firstExpiryOf, freeRows } from './expired-rows.ts';
 import { ExpiryIndex } from './expiry-index.ts';
@@ -21,7 +22,7 @@ export interface SweeperNode {
   readonly name: string;
   readonly store: Store;
   readonly replicas: Replicas;
-  readonly pacer: Pacer;
+  readonly runner: Runner;
   readonly coordinators: { readonly latest: string | undefined };
   /** False while the node may lack data, or holds its data for a backup. */
   readonly maySweep: boolean;
@@ -173,8 +174,7 @@ export class Sweeper {
       for (const peer of this.peersOf(sweep))
         step.effects.push(toPeer(peer, { kind: 'sweepFree', expiredMs, rows }));
     }
-    if (batches.size === 0)
-      this.node.pacer.submit(step, 'sweep', 'sweep', (later, size) => this.read(later, size));
+    if (batches.size === 0) this.node.runner.submit(step, 'sweep', (later, size) => this.read(later, size));
   }
 
   private read(step: Step, size: StepSize): Work | undefined {
@@ -213,7 +213,7 @@ export class Sweeper {
     }
     this.sendBatches(step, sweep, due);
     this.advance(step, sweep);
-    return work;
+    return { ...work, rowsWritten: due.length };
   }
 
   private sendBatches(step: Step, sweep: Sweep, due: Batch['rows']): void {

@@ -3,7 +3,7 @@ import type { Step } from '../effects.ts';
 import type { HintLedger } from './hint-ledger.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { decodeRow } from '../store/row.ts';
-import type { StepSize, Work } from '../transfer/pacer.ts';
+import type { StepSize, Work } from '../background/job.ts';
 import { partsOfRow } from '../transfer/state-parts.ts';
 import type { Entry, Store } from '../store/store.ts';
 import { ThrottledScan } from '../refill/throttled-scan.ts';

@@ -7,8 +7,8 @@ import { Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { Row } from '../store/row.ts';
-import { type Locator, type Store, valueBytes } from '../store/store.ts';
-import type { StepSize, Work } from '../transfer/pacer.ts';
+import { type Locator, shareUpTo, type Store, valueBytes } from '../store/store.ts';
+import type { StepSize, Work } from '../background/job.ts';
 import { BusyRows } from './busy-rows.ts';
 
 /**
@@ -90,6 +90,10 @@ export class Pruner {
    */
   get isRunning(): boolean {
     return !this.isDone && !this.store.readOnly;
+  }
+
+  get progress(): number | undefined {
+    return this.isDone ? undefined : shareUpTo(this.cursor);
   }
 
   /** Runs one step of the background pass. `settle` prunes a stored row if necessary. */

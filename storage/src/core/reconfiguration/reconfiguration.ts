@@ -12,7 +12,6 @@ import type { RefillClient } from '../refill/refill-client.ts';
 import { RestoredRows } from '../refill/restored-rows.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import type { Store } from '../store/store.ts';
-import type { Job, Pacer, WorkKind } from '../transfer/pacer.ts';
 import type { ChangePlanner, PlanRequest } from './change-planner.ts';
 import type { JoinAnnouncer } from './join-announcer.ts';
 import { MoveProgress } from './move-progress.ts';
@@ -28,8 +27,6 @@ export interface ReconfigurationParts {
   readonly proposer: TopologyProposer;
   readonly announcer: JoinAnnouncer;
   readonly refillClient: RefillClient;
-  readonly pacer: Pacer;
-  readonly splitBrain: { readonly isConflicted: boolean };
   readonly backupBarrier: { readonly isHolding: boolean };
 }
 
@@ -43,10 +40,10 @@ export class Reconfiguration {
   private readonly self: Member;
   private readonly trees: Trees;
   private readonly hints: HintLedger;
-  private readonly ownHints: OwnHints;
+  readonly ownHints: OwnHints;
   private readonly move: MoveProgress;
   /** Handles rows of vnodes that this node does not replicate: a restored store turns them into hints. */
-  private readonly cleanup: RestoredRows | RangeCleanup;
+  readonly cleanup: RestoredRows | RangeCleanup;
 
   constructor(node: ReconfigurationParts, ring: Ring, self: Member, trees: Trees, hints: HintLedger) {
     const { name, store, replicas } = node;
@@ -69,16 +66,11 @@ export class Reconfiguration {
 
   /** Runs once a second. */
   tick(step: Step): Topology | undefined {
-    const { gossip, planner, proposer, announcer, refillClient, antiEntropy } = this.node;
+    const { gossip, planner, proposer, announcer, refillClient } = this.node;
     const { ring, self } = this;
     // Sample these first, so that work in this tick is reported in the next.
     const isBlocked = this.isMoveBlocked;
-    this.runCleanup(step);
     if (this.hasOutdatedRows) return proposer.tick(step);
-    if (!this.ownHints.isScanned)
-      this.repeat(step, 'own hints', 'hint', (later, size) => this.ownHints.runSlice(later, size));
-    if (antiEntropy.unverifiedVnodes > 0)
-      this.repeat(step, 'verify', 'verify', (later, size) => antiEntropy.verify(later, size));
     refillClient.tick(step, ring, this.trees, (name) => gossip.status(name) === 'alive');
 
     const isFilled = refillClient.isDone && this.cleanup.allowsRefillToEnd;
@@ -93,21 +85,6 @@ export class Reconfiguration {
       planner.onAnnouncement(self.name, announcer.announce(step, ring), step.now.monoMs);
     const automatic = proposer.isBusy ? undefined : this.planAutomatic(step);
     return automatic === undefined ? proposer.tick(step) : proposer.propose(step, automatic);
-  }
-
-  private runCleanup(step: Step): void {
-    const { cleanup } = this;
-    const kind = cleanup.pending;
-    if (kind === undefined) return;
-    this.repeat(step, 'cleanup', kind, (later, size) =>
-      cleanup.pending === kind ? cleanup.runSlice(later, size, this.node.gossip.isConfirmedAlive) : undefined,
-    );
-  }
-
-  /** Runs a scan until it ends or pauses. The next tick resumes it. */
-  private repeat(step: Step, key: string, kind: WorkKind, job: Job): void {
-    const { pacer, splitBrain } = this.node;
-    pacer.repeat(step, key, kind, (later, size) => (splitBrain.isConflicted ? undefined : job(later, size)));
   }
 
   onMoveReport(step: Step, from: string, isReady: boolean): void {

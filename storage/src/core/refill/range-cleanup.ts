@@ -2,7 +2,7 @@ import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { Step } from '../effects.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import type { Store } from '../store/store.ts';
-import type { StepSize, Work } from '../transfer/pacer.ts';
+import type { StepSize, Work } from '../background/job.ts';
 import { ThrottledScan } from './throttled-scan.ts';
 
 /**
@@ -23,6 +23,10 @@ export class RangeCleanup {
     this.store = store;
     this.replicas = replicas;
     this.scan = new ThrottledScan(store, ring, (vnode) => ring.slotOf(vnode, name) < 0);
+  }
+
+  get progress(): number {
+    return this.scan.progress;
   }
 
   /** The kind of work that is left, if any. */

@@ -7,14 +7,14 @@ import { log, type Step } from '../effects.ts';
 import { IN_FLIGHT_MS_MAX } from '../replica/replica.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import type { Store } from '../store/store.ts';
-import type { Pacer } from '../transfer/pacer.ts';
+import type { Runner } from '../background/runner.ts';
 import { Refill } from './refill.ts';
 
 export interface RefillClientOptions {
   readonly name: string;
   readonly store: Store;
   readonly replicas: Replicas;
-  readonly pacer: Pacer;
+  readonly runner: Runner;
   readonly random: () => number;
 }
 
@@ -79,7 +79,12 @@ export class RefillClient {
   }
 
   private start(ring: Ring, trees: Trees, fromAll: boolean): Refill {
-    const { name, store, pacer, replicas, random } = this.options;
-    return new Refill({ name, store, trees, pacer, fromAll }, replicas, ring, Math.floor(random() * 2 ** 40));
+    const { name, store, runner, replicas, random } = this.options;
+    return new Refill(
+      { name, store, trees, runner, fromAll },
+      replicas,
+      ring,
+      Math.floor(random() * 2 ** 40),
+    );
   }
 }

@@ -14,7 +14,8 @@ import type { RefillRequest } from '@circlet/shared/protocol/refill.ts';
 import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { AnsweredRequests } from '@circlet/shared/protocol/pages.ts';
-import type { Pacer, StepSize, Work } from '../transfer/pacer.ts';
+import type { StepSize, Work } from '../background/job.ts';
+import type { JobStep, Runner } from '../background/runner.ts';
 import { partsOfEntries, scanRange } from '../transfer/positions.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
 import { paginate, partBytes } from '../transfer/state-parts.ts';
@@ -26,10 +27,10 @@ export interface RefillServerOptions {
   readonly name: string;
   readonly store: Store;
   readonly pruner: Pruner;
-  readonly pacer: Pacer;
+  readonly runner: Runner;
 }
 
-/** Responds to the refill requests of other replicas, once each and in steps that the pacer allows. */
+/** Responds to the refill requests of other replicas, once each and in steps that the runner allows. */
 export class RefillServer {
   private readonly options: RefillServerOptions;
   private readonly answered = new AnsweredRequests();
@@ -51,13 +52,13 @@ export class RefillServer {
 
   /** Throws {@link DecodeError} before changing anything. */
   onRequest(step: Step, from: string, request: RefillRequest): void {
-    const { name, store, pruner, pacer } = this.options;
+    const { name, store, pruner, runner } = this.options;
     const { ring, trees } = must(this.current, 'only a member serves refills');
     validate(ring, name, from, request);
     // Unpruned rows would bring back what the other owners have reaped. The requester retries.
     if (pruner.isRunning) return;
     const source = { store, trees, vnodes: ring.vnodes };
-    pacer.submit(step, `to ${from}`, 'serve', (later, size) => {
+    const respond: JobStep = (later, size) => {
       if (!this.answered.add(from, request.id)) return undefined;
       const ahead = this.leaves.get(from);
       const { pages, work } = refillPages(
@@ -68,7 +69,8 @@ export class RefillServer {
       );
       for (const page of pages) later.effects.push(toPeer(from, page));
       return work;
-    });
+    };
+    runner.submit(step, 'transfer_response', respond, from);
   }
 }
 

@@ -13,7 +13,8 @@ import type { Trees } from '../anti-entropy/trees.ts';
 import { toPeer, type Step } from '../effects.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { AdaptiveTimeout } from '../transfer/adaptive-timeout.ts';
-import type { Pacer, StepSize, Work } from '../transfer/pacer.ts';
+import type { StepSize, Work } from '../background/job.ts';
+import type { Runner } from '../background/runner.ts';
 import { partBytes } from '../transfer/state-parts.ts';
 import { type Store, valueBytes } from '../store/store.ts';
 import { BYTES_COMPARED_MAX, childHashes } from './refill-server.ts';
@@ -31,14 +32,14 @@ import { sourcesOf } from './sources.ts';
  * compared by the hashes of its children, because the second source usually has only what the first one sent.
  * Progress is therefore not stored: after a restart, the comparison skips what has arrived.
  *
- * A response waits in memory and is merged in steps of the size that the {@link Pacer} allows. The owner is asked
+ * A response waits in memory and is merged in steps of the size that the {@link Runner} allows. The owner is asked
  * for more only after that, so it can never send faster than this node stores.
  */
 export class Refill {
   private readonly store: Store;
   private readonly replicas: Replicas;
   private readonly trees: Trees;
-  private readonly pacer: Pacer;
+  private readonly runner: Runner;
   /** The pages that wait to be merged, oldest first. */
   private readonly arrived: ArrivedPage[] = [];
   /** The owners that still have something to send, in the order in which they get a turn. */
@@ -54,7 +55,7 @@ export class Refill {
       readonly name: string;
       readonly store: Store;
       readonly trees: Trees;
-      readonly pacer: Pacer;
+      readonly runner: Runner;
       /** Fetch from every other replica, whatever the topology says. */
       readonly fromAll: boolean;
     },
@@ -64,7 +65,7 @@ export class Refill {
   ) {
     this.store = options.store;
     this.trees = options.trees;
-    this.pacer = options.pacer;
+    this.runner = options.runner;
     this.replicas = replicas;
     this.vnodes = ring.vnodes;
     const sources = sourcesOf(ring, options.name, options.fromAll);
@@ -120,8 +121,11 @@ export class Refill {
   }
 
   private requestNext(step: Step, stream: Stream, source: PendingSource): void {
-    this.pacer.submit(step, `from ${stream.owner}`, 'list', (later, size) =>
-      this.request(later, stream, source, size),
+    this.runner.submit(
+      step,
+      'transfer_request',
+      (later, size) => this.request(later, stream, source, size),
+      stream.owner,
     );
   }
 
@@ -146,7 +150,7 @@ export class Refill {
       return;
     }
     this.arrived.push(arrived);
-    this.pacer.repeat(step, 'merge', 'merge', (later, size) => this.merge(later, size));
+    this.runner.repeat(step, 'transfer', (later, size) => this.merge(later, size));
   }
 
   private merge(step: Step, size: StepSize): Work | undefined {

@@ -4,7 +4,7 @@ import { BEFORE_ALL_ROUNDS, MERGE_FOREIGN, originOf } from '../backup/restored-s
 import type { Step } from '../effects.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { justBefore, type Store } from '../store/store.ts';
-import type { StepSize, Work } from '../transfer/pacer.ts';
+import type { StepSize, Work } from '../background/job.ts';
 import { ThrottledScan } from './throttled-scan.ts';
 
 /**
@@ -60,6 +60,10 @@ export class RestoredRows {
   /** Whether the restored rows of other nodes' vnodes have all become hints as well. */
   get allowsRefillToEnd(): boolean {
     return this.store.readMeta(SORTED)?.[0] === ALL;
+  }
+
+  get progress(): number {
+    return (this.areCurrent ? this.hinting : this.dropping)?.progress ?? 0;
   }
 
   /** The kind of work that is left, if any. */

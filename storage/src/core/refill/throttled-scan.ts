@@ -1,10 +1,10 @@
 import { prefixesOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { type Entry, justBefore, type Locator, type Store, type Table, valueBytes } from '../store/store.ts';
-import type { StepSize, Work } from '../transfer/pacer.ts';
+import type { StepSize, Work } from '../background/job.ts';
 
 /**
- * Scans some vnodes of a table once, in steps of the size that the pacer allows. The limit applies to all vnodes
+ * Scans some vnodes of a table once, in steps of the size that the runner allows. The limit applies to all vnodes
  * of a step together, since each may hold little.
  */
 export class ThrottledScan {
@@ -13,6 +13,7 @@ export class ThrottledScan {
   private readonly table: Table;
   /** The vnodes that remain. */
   private readonly remaining: number[];
+  private readonly total: number;
   /** The cursor in the first remaining vnode. */
   private after: Locator | undefined;
 
@@ -21,6 +22,11 @@ export class ThrottledScan {
     this.table = table;
     this.ring = ring;
     this.remaining = Array.from({ length: ring.vnodes }, (_, vnode) => vnode).filter(includes);
+    this.total = this.remaining.length;
+  }
+
+  get progress(): number {
+    return this.isDone ? 1 : 1 - this.remaining.length / this.total;
   }
 
   get isDone(): boolean {

@@ -6,8 +6,8 @@ import type { Now } from '@circlet/shared/host/machine.ts';
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { isPrunable } from '@circlet/shared/causality/prune.ts';
 import { decodeRow, type Row, stateOf } from '../store/row.ts';
-import { type Entry, type Locator, type Store, valueBytes } from '../store/store.ts';
-import type { StepSize } from '../transfer/pacer.ts';
+import { type Entry, type Locator, shareUpTo, type Store, valueBytes } from '../store/store.ts';
+import type { StepSize } from '../background/job.ts';
 import { hashOf, type Trees } from '../anti-entropy/trees.ts';
 
 export interface ScrubFindings {
@@ -72,6 +72,19 @@ export class Scrub {
     return Math.max(this.reapableLastPass, this.reapableThisPass);
   }
 
+  get progress(): number | undefined {
+    return this.cursor && shareUpTo(this.cursor);
+  }
+
+  /** Returns what the scrub may read in the next second, or undefined while it rests between passes. */
+  quota(rows: number, monoMs: number): StepSize | undefined {
+    return this.isResting(monoMs) ? undefined : { rows, bytes: bytesFor(rows) };
+  }
+
+  private isResting(monoMs: number): boolean {
+    return this.cursor === undefined && monoMs - this.passBeganMs < PASS_MS_MIN;
+  }
+
   /** The vnodes that the first pass has yet to finish. */
   get unverifiedVnodes(): number {
     return this.hasFinishedPass ? 0 : this.vnodes - Math.floor(this.next / LEAVES);
@@ -81,12 +94,9 @@ export class Scrub {
    * Verifies the next rows, and recomputes leaves that are wrong. Does nothing if the last pass began
    * recently.
    */
-  runSlice(limit: number, { monoMs, wallMs }: Now): ScrubFindings {
-    if (this.cursor === undefined) {
-      if (monoMs - this.passBeganMs < PASS_MS_MIN) return NOTHING_FOUND;
-      this.passBeganMs = monoMs;
-    }
-    const bytes = Math.max(SLICE_BYTES_MIN, limit * BYTES_PER_ROW);
+  runSlice(limit: number, { monoMs, wallMs }: Now, bytes = bytesFor(limit)): ScrubFindings {
+    if (this.isResting(monoMs)) return NOTHING_FOUND;
+    if (this.cursor === undefined) this.passBeganMs = monoMs;
     const { entries, isAll } = this.store.scanWithin('rows', this.cursor, { entries: limit, bytes });
     for (const entry of entries)
       if (entry.kind === 'found') this.visit(entry.at, decodeRow(entry.value), wallMs);
@@ -191,6 +201,7 @@ const PASS_MS_MIN = 60_000;
  */
 const SLICE_BYTES_MIN = 1024 * 1024;
 const BYTES_PER_ROW = 2 * 1024;
+const bytesFor = (rows: number): number => Math.max(SLICE_BYTES_MIN, rows * BYTES_PER_ROW);
 const NOTHING_FOUND: ScrubFindings = {
   suspects: [],
   vanished: 0,

@@ -132,6 +132,11 @@ export function justBefore(prefix: number): Locator | undefined {
   return prefix === 0 ? undefined : { prefix: prefix - 1, key: AFTER_ALL };
 }
 
+/** Returns the share of the ring that a scan has passed. A node's rows are spread about evenly over it. */
+export function shareUpTo(cursor: Locator | undefined): number {
+  return (cursor?.prefix ?? 0) / RING_END;
+}
+
 export function valueBytes(entries: readonly Entry[]): number {
   return entries.reduce((sum, entry) => sum + (entry.kind === 'found' ? entry.value.length : 0), 0);
 }

@@ -9,8 +9,8 @@ import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { isUpTo, type Trees } from '../anti-entropy/trees.ts';
 import type { Step } from '../effects.ts';
 import { decodeRow, type Row } from '../store/row.ts';
-import { type Locator, type ScanResult, type Store, valueBytes } from '../store/store.ts';
-import type { Pacer, StepSize, Work } from '../transfer/pacer.ts';
+import { type Locator, type ScanResult, shareUpTo, type Store, valueBytes } from '../store/store.ts';
+import type { StepSize, Work } from '../background/job.ts';
 import { BucketCounts, snapshotSchema } from './bucket-counts.ts';
 import { liveValueOf } from './live-value.ts';
 
@@ -62,6 +62,12 @@ export class Usage {
     return this.progress.kind === 'done' ? this.counts.keys : undefined;
   }
 
+  /** The share of the rows that a count has passed, unless none runs or the build of the trees does it. */
+  get recounted(): number | undefined {
+    const { progress } = this;
+    return progress.kind === 'counting' && !progress.withTrees ? shareUpTo(progress.cursor) : undefined;
+  }
+
   /** Applies a row write or deletion of the current step. */
   changed(at: Locator, before: Row | undefined, after: Row | undefined): void {
     if (!this.isCounted(at) || isInternal(at.key)) return;
@@ -89,7 +95,7 @@ export class Usage {
   }
 
   /** Runs once a second. */
-  tick(step: Step, pacer: Pacer, isReady: boolean): void {
+  tick(step: Step): void {
     const { monoMs, wallMs } = step.now;
     if (this.progress.kind === 'lost') {
       if (monoMs < this.progress.recountAtMs) return;
@@ -101,8 +107,6 @@ export class Usage {
     this.counts.advance(wallMs);
     // The clock was set back, so keys that have left the counts may be live.
     if (Math.max(0, wallMs) + CLOCK_ERROR_MS < this.counts.nowSeconds * 1000) this.discard(monoMs);
-    if (isReady && this.progress.kind === 'counting' && !this.progress.withTrees)
-      pacer.repeat(step, 'count', 'build', (_, size) => this.countNext(size));
   }
 
   /** Returns the counts of the buckets after `after`, for the node `name` of the ring. */
@@ -163,7 +167,7 @@ export class Usage {
     return Math.round(WHOLE_SHARE * (1 - rowsIn(others) / rowsIn(all)));
   }
 
-  private countNext({ rows, bytes }: StepSize): Work | undefined {
+  countNext({ rows, bytes }: StepSize): Work | undefined {
     if (this.progress.kind !== 'counting') return undefined;
     const scanned = this.store.scanWithin('rows', this.progress.cursor, { entries: rows, bytes });
     this.count(scanned, false);

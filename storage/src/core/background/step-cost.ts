@@ -1,24 +1,35 @@
+import { clamp } from './budget.ts';
+import type { JobCosts } from './job.ts';
+
 /**
- * Estimates what a step of one kind of work takes: a fixed time, which is mostly the commit's fsync, and a time
+ * Estimates what a step of one job takes: a fixed time, which is mostly the commit's fsync, and a time
  * for each row. A step that writes is now and then given a single row, to tell the two apart. Otherwise a slow
  * disk would make the steps ever smaller without making them shorter.
  */
 export class StepCost {
   private readonly isWriting: boolean;
+  private readonly rowsMin: number;
+  private rowOperations: number;
   private rowMs = FIRST_ROW_MS;
   private fixedMs = 0;
   private lastProbeMs = 0;
   private steps = 0;
 
-  constructor(isWriting: boolean) {
-    this.isWriting = isWriting;
+  constructor({ rows, isWriting }: JobCosts) {
+    this.isWriting = isWriting === true;
+    this.rowsMin = ROWS_MIN[rows];
+    this.rowOperations = rows === 'scattered' ? 1 : 0;
   }
 
   /** Returns the rows of the next step, which take `workMs`, or more if the fixed time would outweigh that. */
-  nextRows(workMs: number): number {
+  nextRows(workMs: number, operationsMax: number): number {
     if (this.isWriting && this.steps++ % PROBE_EVERY === 0) return PROBE_ROWS;
     const rows = Math.max(workMs, WORK_PER_FIXED * this.fixedMs) / this.rowMs;
-    return Math.round(Math.min(ROWS_MAX, Math.max(ROWS_MIN, rows)));
+    return Math.round(clamp(Math.min(rows, operationsMax / this.rowOperations), this.rowsMin, ROWS_MAX));
+  }
+
+  recordOperations(rows: number, operations: number): void {
+    if (rows > 0) this.rowOperations += (operations / rows - this.rowOperations) / 4;
   }
 
   /** Records a step that was allowed `allowed` rows and handled `rows`. */
@@ -27,7 +38,7 @@ export class StepCost {
       // One probe can coincide with a checkpoint or a garbage collection.
       this.fixedMs = Math.min(tookMs, this.lastProbeMs);
       this.lastProbeMs = tookMs;
-    } else if (rows >= ROWS_MIN) {
+    } else if (rows >= this.rowsMin) {
       // So can any other step, which must not move the estimate far.
       const sample = Math.min(4 * this.rowMs, Math.max(ROW_MS_MIN, (tookMs - this.fixedMs) / rows));
       this.rowMs += (sample - this.rowMs) / 4;
@@ -42,5 +53,6 @@ const PROBE_EVERY = 32;
 const PROBE_ROWS = 1;
 /** Steps then spend at least 60% of their time on rows. */
 const WORK_PER_FIXED = 1.5;
-const ROWS_MIN = 8;
+/** Either is about two pages, which take two milliseconds if they miss the cache. */
+const ROWS_MIN = { 'in order': 8, scattered: 2 };
 const ROWS_MAX = 2_048;

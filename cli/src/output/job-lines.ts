@@ -1,0 +1,18 @@
+import type { NodeInfo } from '@circlet/client/index.ts';
+import { formatDuration } from './duration.ts';
+import { printable } from './human.ts';
+
+/** Returns a line for each kind of background work. Of several nodes, it names the one that will finish last. */
+export function jobLines(nodes: readonly NodeInfo[]): string {
+  const slowestFirst = nodes
+    .flatMap(({ name: node, jobs = [] }) => jobs.map((job) => ({ node, ...job })))
+    .toSorted((a, b) => (b.leftMs ?? Number.MAX_VALUE) - (a.leftMs ?? Number.MAX_VALUE));
+  const lines = slowestFirst.flatMap((job) => {
+    const same = slowestFirst.filter(({ name }) => name === job.name);
+    if (same[0] !== job) return [];
+    const where = same.length === 1 ? job.node : `${same.length} nodes, slowest on ${job.node}`;
+    const left = job.leftMs === null ? 'time left unknown' : `about ${formatDuration(job.leftMs)} left`;
+    return `Running ${job.name.replaceAll('_', ' ')} on ${where}: ${Math.floor(job.percent)}%, ${left}.`;
+  });
+  return lines.map((line) => `${printable(line)}\n`).join('');
+}

@@ -1,0 +1,55 @@
+/** These jobs cannot run inside a commit group, so the runner only tells the host when to take a step. */
+export type HostJobName = 'backup' | 'row_count' | 'key_index' | 'vacuum';
+
+/** `jobs.ts` describes each job. Operators see these names. */
+export type JobName =
+  | HostJobName
+  | 'transfer'
+  | 'transfer_request'
+  | 'transfer_response'
+  | 'verify'
+  | 'own_hints'
+  | 'restored_hints'
+  | 'cleanup'
+  | 'tree_build'
+  | 'anti_entropy'
+  | 'scrub'
+  | 'prune'
+  | 'sweep'
+  | 'key_count'
+  | 'watch_scan';
+
+/** How much one step may read or write. It may exceed this by one row. */
+export interface StepSize {
+  readonly rows: number;
+  readonly bytes: number;
+}
+
+/** What a step has read or written. */
+export interface Work extends StepSize {
+  /** The bytes that it sent to a peer or took from one, which count towards the job's rate limit. */
+  readonly transferred?: number;
+  /** How many of the rows it changes, if that may be few of them. */
+  readonly rowsWritten?: number;
+}
+
+export type RateLimit = 'transfer' | 'repair';
+
+/** What the runner must know to charge a job to the budget. */
+export interface JobCosts {
+  /** Rows `in order` share pages, while each `scattered` row may be on a page of its own. */
+  readonly rows: 'in order' | 'scattered';
+  readonly isWriting?: true;
+  /** The disk would fill if the job fell behind, so it gets at least one disk operation for each request. */
+  readonly mustKeepUp?: true;
+  /** Which of the operator's limits on bytes per second applies. */
+  readonly limit?: RateLimit;
+}
+
+/** The core's interface to the jobs that the host runs. */
+export interface HostJobs {
+  isWaiting(name: HostJobName): boolean;
+  /** Lets the job take one step, right after this commit group. */
+  grant(name: HostJobName, size: StepSize): void;
+  progress(name: HostJobName): number | undefined;
+}

@@ -1,0 +1,42 @@
+import { JOB_DONE, type JobReport } from '@circlet/shared/protocol/jobs.ts';
+
+interface Sample {
+  readonly atMs: number;
+  readonly done: number;
+}
+
+/** Estimates the time that each job has left, from its pace in the last five to ten minutes. */
+export class JobProgress {
+  private readonly samples = new Map<string, Readonly<Record<'older' | 'newer' | 'last', Sample>>>();
+
+  /** Records the share of a job that is done, or undefined if the job is not running. */
+  record(name: string, done: number | undefined, atMs: number): void {
+    if (done === undefined) {
+      this.samples.delete(name);
+      return;
+    }
+    const last = { atMs, done: Math.min(1, Math.max(0, done)) };
+    const known = this.samples.get(name);
+    // A job that has gone backwards has begun again.
+    const { older, newer } = known && known.last.done <= last.done ? known : { older: last, newer: last };
+    this.samples.set(
+      name,
+      atMs - newer.atMs < WINDOW_MS ? { older, newer, last } : { older: newer, newer: last, last },
+    );
+  }
+
+  /** Leaves out jobs that have only just begun, of which most end within a second. */
+  get report(): readonly JobReport[] {
+    return [...this.samples].flatMap(([name, { older, last }]) => {
+      if (older === last) return [];
+      const leftMs = Math.round(((1 - last.done) * (last.atMs - older.atMs)) / (last.done - older.done));
+      return {
+        name,
+        done: Math.floor(last.done * JOB_DONE),
+        leftMs: Number.isSafeInteger(leftMs) ? leftMs : undefined,
+      };
+    });
+  }
+}
+
+const WINDOW_MS = 300_000;

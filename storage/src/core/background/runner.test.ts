@@ -1,0 +1,107 @@
+import { expect, it } from 'vitest';
+import type { Step } from '../effects.ts';
+import { JOBS } from '../jobs.ts';
+import { BUDGET } from './budget.ts';
+import type { JobName } from './job.ts';
+import { Runner } from './runner.ts';
+
+const ALL = Object.keys(JOBS) as JobName[];
+const NO_LIMITS = { transfer: Number.POSITIVE_INFINITY, repair: Number.POSITIVE_INFINITY };
+/** 600 requests a second cause 1,100 disk operations. */
+const USUAL = {
+  perSecond: 600,
+  requestWrites: 1.83,
+  iops: 3_000,
+  rowMs: 0.02,
+  rowReads: 0,
+  rowBytes: 400,
+  syncMs: 1,
+};
+
+/**
+ * Runs endless jobs on one thread, as the host would, and measures the last ten of twelve virtual seconds. A request
+ * takes 0.2 ms, and a commit group has at most 25. The volume never slows down, so time does not reveal its limit.
+ */
+function run(names: readonly JobName[], changes: Partial<typeof USUAL> = {}) {
+  const { perSecond, requestWrites, iops, rowMs, rowReads, rowBytes, syncMs } = { ...USUAL, ...changes };
+  let [nowMs, requestMs, reads, writes, waitMs, busyMs] = [0, 1_000 / perSecond, 0, 0, 0, 0];
+  const runner = new Runner(JOBS, NO_LIMITS, { iops, reads: () => reads, writes: () => writes });
+  const rates = new Map(names.map((name) => [name, 0]));
+  const windows = new Map<number, number>();
+  const use = (read: number, written: number) => {
+    reads += read;
+    writes += written;
+    const window = Math.floor(nowMs / 100);
+    if (nowMs > 2_000) windows.set(window, (windows.get(window) ?? 0) + read + written);
+  };
+  let step: Step = { now: { monoMs: 0, wallMs: 0 }, effects: [] };
+  for (const name of names)
+    runner.repeat(step, name, (_step, size) => {
+      const { isWriting, rows: layout } = JOBS[name];
+      const rows = Math.min(size.rows, Math.ceil(size.bytes / rowBytes));
+      const tookMs = rows * rowMs + (isWriting ? syncMs : 0);
+      const pages = layout === 'scattered' ? rows : (rows * rowBytes) / 3_000;
+      use(rows * rowReads, isWriting ? 2 + pages : 0);
+      nowMs += tookMs;
+      if (nowMs > 2_000) busyMs += tookMs;
+      if (nowMs > 2_000) rates.set(name, (rates.get(name) ?? 0) + rows / 10);
+      return { rows, bytes: rows * rowBytes, ...(name === 'sweep' && { rowsWritten: rows }) };
+    });
+  for (let timer = { id: 0, dueMs: 0 }; nowMs < 12_000; ) {
+    for (const effect of step.effects)
+      if (effect.kind === 'schedule' && effect.timer.kind === 'job')
+        timer = { id: effect.timer.id, dueMs: step.now.monoMs + effect.afterMs };
+    nowMs = Math.max(nowMs + 0.001, Math.min(timer.dueMs, requestMs));
+    step = { now: { monoMs: nowMs, wallMs: 0 }, effects: [] };
+    const oldestMs = requestMs;
+    for (let batch = 0; batch < 25 && requestMs <= step.now.monoMs; batch++, requestMs += 1_000 / perSecond) {
+      runner.onRequest(step.now.monoMs);
+      use(0, requestWrites);
+      nowMs += 0.2;
+    }
+    if (timer.dueMs <= step.now.monoMs) runner.onTimer(step, timer.id);
+    if (nowMs > 2_000 && oldestMs < requestMs) waitMs = Math.max(waitMs, nowMs - oldestMs);
+  }
+  const peakIops = 10 * Math.max(...windows.values());
+  return { rowsPerSecond: Math.min(...rates.values()), waitMs, threadShare: busyMs / 10_000, peakIops };
+}
+
+it.each<[string, readonly JobName[], Partial<typeof USUAL>]>([
+  ['a refill', ['transfer'], {}],
+  ['a refill of large rows', ['transfer'], { rowBytes: 20_000 }],
+  ['a refill on a volume that clients half fill', ['transfer'], { requestWrites: 2.8 }],
+  ['a vacuum', ['vacuum'], {}],
+  ['a tree build from the cache', ['tree_build'], {}],
+  ['a scrub whose misses are fast', ['scrub'], { rowReads: 1 }],
+  ['a scrub whose misses take 1 ms', ['scrub'], { rowReads: 1, rowMs: 1 }],
+  ['all work at once', ALL, { rowReads: 0.1 }],
+])('beside clients, %s takes short steps and leaves the volume room in every 100 ms', (_, names, changes) => {
+  const { rowsPerSecond, waitMs, threadShare, peakIops } = run(names, changes);
+  expect(peakIops).toBeLessThan(2_500);
+  expect(waitMs).toBeLessThan(4);
+  expect(threadShare).toBeLessThan(1.1 * BUDGET.threadShare);
+  expect(rowsPerSecond).toBeGreaterThan(20);
+});
+
+it.each([0, 2])('a refill never pauses beside %i requests a second', (perSecond) => {
+  expect(run(['transfer'], { perSecond }).threadShare).toBeGreaterThan(0.99);
+});
+
+it('a slow fsync makes steps longer, so that they still get rows done', () => {
+  expect(run(['transfer'], { syncMs: 10, perSecond: 200 }).rowsPerSecond).toBeGreaterThan(2_500);
+});
+
+it('a volume with more IOPS speeds up a refill beside clients', () => {
+  const rate = (iops: number) => run(['transfer'], { iops, rowBytes: 2_000 }).rowsPerSecond;
+  expect(rate(16_000)).toBeGreaterThan(2 * rate(3_000));
+});
+
+it('every job advances while clients saturate the thread and the volume', () => {
+  const { rowsPerSecond, threadShare } = run(ALL, { perSecond: 5_000 });
+  expect(rowsPerSecond).toBeGreaterThan(10);
+  expect(threadShare).toBeLessThan(0.15);
+});
+
+it('a sweep keeps up with clients that write more than the stated IOPS allow', () => {
+  expect(run(['sweep'], { perSecond: 2_000, rowBytes: 4_000 }).rowsPerSecond).toBeGreaterThan(1_800);
+});

@@ -1,0 +1,143 @@
+import { after, type Step } from '../effects.ts';
+import {
+  BUDGET,
+  Budget,
+  BYTES_PER_ROW,
+  OPERATIONS_PER_COMMIT,
+  operationsOf,
+  sizeOf,
+  type Volume,
+} from './budget.ts';
+import type { JobCosts, JobName, RateLimit, StepSize, Work } from './job.ts';
+import { StepCost } from './step-cost.ts';
+
+/** One step of a job. Returns undefined if there was nothing to do. It must not throw. */
+export type JobStep = (step: Step, size: StepSize) => Work | undefined;
+export type JobTable = Readonly<Record<JobName, JobCosts>>;
+/** In bytes per second. A limit may be infinite. */
+export type RateLimits = Readonly<Record<RateLimit, number>>;
+
+/**
+ * Runs all background work of a node (`jobs.ts`) within one {@link Budget}. Jobs take turns, a step each.
+ *
+ * A step runs in a commit group of its own, on a timer. The host handles timers after the messages that have
+ * arrived, so a request waits for at most the one step that is running. If requests have arrived, the step lets
+ * their replies go first, for a limited time.
+ *
+ * The next timer shows how long the step took, commit included. {@link StepCost} turns that into the size of
+ * later steps, and the budget into a pause.
+ */
+export class Runner {
+  private readonly jobs: JobTable;
+  private readonly limits: RateLimits;
+  private readonly volume: Volume | undefined;
+  private readonly budget: Budget;
+  /** At most one step waits per job and peer, and steps run in arrival order. */
+  private readonly waiting = new Map<string, { readonly name: JobName; readonly run: JobStep }>();
+  private readonly costs = new Map<JobName, StepCost>();
+  private timer: { readonly id: number; readonly dueMs: number } | undefined;
+  private timers = 0;
+  /** Charges the last step, given the time at which it ended. */
+  private measure: ((endedMs: number) => void) | undefined;
+  private hasNewRequests = false;
+  private yieldingSinceMs: number | undefined;
+  /** When each rate limit allows the next step. */
+  private readonly allowedAtMs = { transfer: Number.NEGATIVE_INFINITY, repair: Number.NEGATIVE_INFINITY };
+
+  constructor(jobs: JobTable, limits: RateLimits, volume: Volume | undefined) {
+    this.jobs = jobs;
+    this.limits = limits;
+    this.volume = volume;
+    this.budget = new Budget(volume);
+  }
+
+  /** Records a read, write or listing from a coordinator. */
+  onRequest(nowMs: number): void {
+    this.budget.onRequest(nowMs);
+    this.hasNewRequests = true;
+  }
+
+  /** Discards the waiting steps, which belong to an earlier topology. */
+  clear(): void {
+    this.waiting.clear();
+  }
+
+  /** Queues one step, replacing any that waits for the same job and peer. */
+  submit(step: Step, name: JobName, run: JobStep, peer = ''): void {
+    this.waiting.set(`${name} ${peer}`, { name, run });
+    this.wakeIn(step, this.waitMs(name, step.now.monoMs));
+  }
+
+  /** Queues a step that runs again and again, until it has nothing to do. */
+  repeat(step: Step, name: JobName, run: JobStep): void {
+    this.submit(step, name, (later, size) => {
+      const work = run(later, size);
+      if (work !== undefined) this.repeat(later, name, run);
+      return work;
+    });
+  }
+
+  onTimer(step: Step, id: number): void {
+    if (this.timer?.id !== id) return;
+    const { monoMs } = step.now;
+    const { hasNewRequests } = this;
+    this.measure?.(monoMs);
+    this.timer = this.measure = undefined;
+    this.hasNewRequests = false;
+    const waiting = [...this.waiting];
+    const pauseMs = timerMs(this.budget.nextStepMs(monoMs) - monoMs);
+    const waits = waiting.map(([, { name }]) => Math.max(pauseMs, this.waitMs(name, monoMs)));
+    if (waits.length > 0) this.wakeIn(step, Math.min(...waits));
+    const next = waiting[waits.indexOf(0)];
+    if (next && hasNewRequests && monoMs - (this.yieldingSinceMs ??= monoMs) < BUDGET.yieldMs) return;
+    this.yieldingSinceMs = undefined;
+    if (next === undefined) return;
+    const [key, { name, run }] = next;
+    this.waiting.delete(key);
+    this.run(step, name, run, hasNewRequests);
+  }
+
+  private run(step: Step, name: JobName, run: JobStep, isBesideRequests: boolean): void {
+    const { monoMs } = step.now;
+    const job = this.jobs[name];
+    const cost = this.costs.get(name) ?? new StepCost(job);
+    this.costs.set(name, cost);
+    const allowed = this.budget.allowance(job, monoMs);
+    const { rows, bytes } = sizeOf(job, cost.nextRows(allowed.ms, allowed.operations), allowed.operations);
+    const bytesPerMs = job.limit === undefined ? Number.POSITIVE_INFINITY : this.limits[job.limit] / 1000;
+    const readsBefore = this.volume?.reads() ?? 0;
+    const work = run(step, { rows, bytes: Math.min(bytes, bytesPerMs * BURST_MS) });
+    if (work === undefined) return;
+    if (job.limit !== undefined) {
+      const fromMs = Math.max(this.allowedAtMs[job.limit], monoMs - BURST_MS);
+      this.allowedAtMs[job.limit] = fromMs + (work.transferred ?? 0) / bytesPerMs;
+    }
+    this.measure = (endedMs) => {
+      const handled = Math.max(work.rows, work.bytes / BYTES_PER_ROW);
+      const operations = operationsOf(job, work, (this.volume?.reads() ?? 0) - readsBefore);
+      // The duration of a commit group that also served requests says little about the job.
+      const tookMs = isBesideRequests ? Math.min(allowed.ms, endedMs - monoMs) : endedMs - monoMs;
+      if (!isBesideRequests) cost.record(rows, handled, tookMs);
+      cost.recordOperations(handled, operations);
+      this.budget.charge(job, monoMs, tookMs, operations + (job.isWriting ? OPERATIONS_PER_COMMIT : 0));
+    };
+  }
+
+  private waitMs(name: JobName, nowMs: number): number {
+    const { limit } = this.jobs[name];
+    return limit === undefined ? 0 : timerMs(this.allowedAtMs[limit] - nowMs);
+  }
+
+  private wakeIn(step: Step, afterMs: number): void {
+    const dueMs = step.now.monoMs + afterMs;
+    if (this.timer !== undefined && this.timer.dueMs <= dueMs) return;
+    this.timer = { id: ++this.timers, dueMs };
+    step.effects.push(after(afterMs, { kind: 'job', id: this.timer.id }));
+  }
+}
+
+/** Timers are no more exact than a millisecond. */
+const timerMs = (ms: number): number => (ms >= 1 ? ms : 0);
+
+/** A low rate gets small steps, because a response is sent in one burst. */
+const BURST_MS = 30;

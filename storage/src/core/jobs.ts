@@ -1,0 +1,129 @@
+import type { HostJobName, JobCosts, JobName, StepSize, Work } from './background/job.ts';
+import type { Components } from './components.ts';
+import type { Step } from './effects.ts';
+
+/** One kind of background work. A job without `isDue` and `run` follows messages, and its part submits the steps. */
+export interface Job extends JobCosts {
+  /** Checked once a second, and before each step. */
+  readonly isDue?: (node: Components) => boolean;
+  /** Takes one step. If it returns undefined, the job rests until the next second. */
+  readonly run?: (node: Components, step: Step, size: StepSize) => Work | undefined;
+  /** The share that is done, from 0 to 1, or undefined while there is nothing to report. */
+  readonly progress?: (node: Components) => number | undefined;
+}
+
+/** In a split brain the topology may be the wrong one, so no row is dropped or moved for it. */
+const trusted = (node: Components) => (node.splitBrain.isConflicted ? undefined : node.reconfiguration);
+
+const cleanup = (kind: 'drop' | 'hint'): Job => ({
+  rows: 'in order',
+  isWriting: true,
+  isDue: (node) => trusted(node)?.cleanup.pending === kind,
+  run: (node, step, size) => trusted(node)?.cleanup.runSlice(step, size, node.gossip.isConfirmedAlive),
+  progress: (node) => (trusted(node)?.cleanup.pending === kind ? trusted(node)?.cleanup.progress : undefined),
+});
+
+const onHost = (name: HostJobName): Omit<Job, 'rows'> => ({
+  isDue: (node) => node.options.hostJobs?.isWaiting(name) === true,
+  run: (node, _step, size) => {
+    node.options.hostJobs?.grant(name, size);
+    return { rows: size.rows, bytes: 0 };
+  },
+  progress: (node) => node.options.hostJobs?.progress(name),
+});
+
+/** All background work of a storage node. `background/runner.ts` runs it within one budget. */
+export const JOBS: Readonly<Record<JobName, Job>> = {
+  // Refills and moves: the receiver lists what it has, an owner responds, and the receiver merges the rows.
+  transfer_request: { rows: 'in order', limit: 'transfer' },
+  transfer_response: { rows: 'in order', limit: 'transfer' },
+  transfer: {
+    rows: 'in order',
+    isWriting: true,
+    limit: 'transfer',
+    progress: ({ refillClient: { progress } }) => shareDone(progress.left, progress.total),
+  },
+  cleanup: cleanup('drop'),
+  restored_hints: cleanup('hint'),
+  own_hints: {
+    rows: 'scattered',
+    isWriting: true,
+    isDue: (node) => trusted(node)?.ownHints.isScanned === false && !node.hasOutdatedRows,
+    run: (node, step, size) => trusted(node)?.ownHints.runSlice(step, size),
+  },
+  verify: {
+    rows: 'scattered',
+    isDue: (node) => node.antiEntropy.unverifiedVnodes > 0 && trusted(node)?.hasOutdatedRows === false,
+    run: (node, step, size) => node.antiEntropy.verify(step, size),
+    progress: ({ antiEntropy }) => shareDone(antiEntropy.unverifiedVnodes, antiEntropy.vnodesToVerify),
+  },
+
+  // Repair. The scrub reads rows in order, but looks each one up in the key index.
+  tree_build: {
+    rows: 'in order',
+    isDue: (node) => node.readiness.ready && !node.antiEntropy.areTreesBuilt,
+    run: (node, step, size) => node.antiEntropy.build(step, size),
+    progress: (node) => node.antiEntropy.buildProgress,
+  },
+  anti_entropy: { rows: 'scattered', limit: 'repair' },
+  scrub: {
+    rows: 'scattered',
+    isDue: (node) => node.antiEntropy.isScrubDue,
+    run: (node, step, size) => node.antiEntropy.scrubNext(step, size),
+    progress: (node) => node.antiEntropy.scrubProgress,
+  },
+
+  // Deleted and expired data. A sweep writes its rows once the other owners have agreed.
+  prune: {
+    rows: 'in order',
+    isWriting: true,
+    isDue: (node) => node.readiness.ready && node.pruner.isRunning,
+    run: ({ pruner, replicas }, _step, size) => {
+      const before = replicas.mutations;
+      const work = pruner.runSlice(size, (at, value) => replicas.pruneIfDue(at, value));
+      return work && { ...work, rowsWritten: replicas.mutations - before };
+    },
+    progress: (node) => node.pruner.progress,
+  },
+  sweep: { rows: 'in order', mustKeepUp: true },
+
+  // Reads for clients and operators.
+  watch_scan: { rows: 'scattered' },
+  key_count: {
+    rows: 'in order',
+    isDue: (node) => node.readiness.ready && node.antiEntropy.usage?.recounted !== undefined,
+    run: (node, _step, size) => node.antiEntropy.usage?.countNext(size),
+    progress: (node) => node.antiEntropy.usage?.recounted,
+  },
+  backup: {
+    rows: 'in order',
+    ...onHost('backup'),
+    progress: ({ options: { backups } }) =>
+      backups?.state.status === 'running'
+        ? backups.state.copied / Math.max(1, backups.state.total)
+        : undefined,
+  },
+
+  // The engine's maintenance.
+  row_count: { rows: 'in order', ...onHost('row_count') },
+  key_index: { rows: 'scattered', isWriting: true, ...onHost('key_index') },
+  vacuum: { rows: 'scattered', isWriting: true, ...onHost('vacuum') },
+};
+
+/** Starts the jobs that are due, and records the progress of all. Runs once a second. */
+export function tickJobs(node: Components, step: Step): void {
+  for (const name of Object.keys(JOBS) as JobName[]) {
+    startIfDue(node, step, name);
+    node.progress.record(name, JOBS[name].progress?.(node), step.now.monoMs);
+  }
+}
+
+export function startIfDue(node: Components, step: Step, name: JobName): void {
+  const { isDue, run } = JOBS[name];
+  if (isDue?.(node) !== true) return;
+  node.runner.repeat(step, name, (later, size) => (isDue(node) ? run?.(node, later, size) : undefined));
+}
+
+function shareDone(left: number, total: number): number | undefined {
+  return left === 0 ? undefined : 1 - left / total;
+}
