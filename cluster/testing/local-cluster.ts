@@ -19,6 +19,8 @@ export interface LocalCluster {
   pid(name: string): number;
   /** Returns the pids of the pods and NATS servers that are running. */
   pids(): readonly number[];
+  /** Restarts the founders, coordinators and NATS on their data and ports, under a new supervisor. */
+  restart(settings: Pick<ClusterShape, 'env' | 'envOfRole' | 'natsAuthorization'>): Promise<void>;
   /** Stops everything and removes the data. */
   down(): Promise<void>;
 }
@@ -45,15 +47,22 @@ export async function startLocalCluster(
     vnodes: 256,
     ...shape,
   });
-  const supervisor = new Supervisor(layout, natsServer);
+  let supervisor = new Supervisor(layout, natsServer);
   const cancelKill = atExit(() => supervisor.killAll());
   await supervisor.up();
   return {
-    supervisor,
+    get supervisor() {
+      return supervisor;
+    },
     layout,
     urls: layout.coordinators.map((coordinator) => `http://127.0.0.1:${coordinator.port}`),
     pid: (name) => supervisor.pidOf(name),
     pids: () => supervisor.pids(),
+    restart: async (settings) => {
+      await supervisor.down();
+      supervisor = new Supervisor({ ...layout, shape: { ...layout.shape, ...settings } }, natsServer);
+      await supervisor.up();
+    },
     down: async () => {
       await supervisor.down();
       cancelKill();

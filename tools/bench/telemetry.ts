@@ -1,9 +1,6 @@
-import { once } from 'node:events';
-import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { buffer } from 'node:stream/consumers';
 import { Command } from 'commander';
 import { BenchCluster } from './runner/cluster.ts';
+import { startCollector } from './runner/collector.ts';
 import { aboveZero, againstOption } from './runner/flags.ts';
 import { measureAll } from './runner/load.ts';
 import { print, printTable, type Row } from './runner/report.ts';
@@ -60,39 +57,21 @@ async function costsUs(
   clients: number,
 ): Promise<readonly number[]> {
   await using running = new AsyncDisposableStack();
-  /** An SDK that dropped spans would look cheap without this count. */
-  let tracesArrived = 0;
-  // Connections stay open, as with real collectors. Node's default of five seconds would close them between
-  // any two exports.
-  const collector = createServer({ keepAliveTimeout: 60_000 }, (request, response) => {
-    buffer(request).then(
-      (protobuf) => {
-        tracesArrived += protobuf.toString('latin1').split('http.request.method').length - 1;
-        return response.end();
-      },
-      () => response.destroy(),
-    );
-  });
-  await once(running.use(collector).listen(0, '127.0.0.1'), 'listening');
+  const collector = await startCollector(running);
   const clusters: BenchCluster[] = [];
   for (const { ratio, root } of setups) {
-    const traced = {
-      OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: `http://127.0.0.1:${(collector.address() as AddressInfo).port}`,
-      OTEL_TRACES_SAMPLER: 'parentbased_traceidratio',
-      OTEL_TRACES_SAMPLER_ARG: String(ratio),
-    };
-    const env = ratio === 0 ? { OTEL_SDK_DISABLED: 'true' } : traced;
+    const env = ratio === 0 ? { OTEL_SDK_DISABLED: 'true' } : collector.envOf(ratio);
     clusters.push(running.use(await BenchCluster.start(clients, { env, root })));
   }
   await alternate('warming up', clusters, rounds, clients);
-  tracesArrived = 0;
+  collector.traces = 0;
   const [before, beganMs] = [clusters.map(({ cpuUs }) => cpuUs), performance.now()];
   await alternate('measuring', clusters, rounds, clients);
   const operations = rounds * ROUND_OPERATIONS;
   const used = clusters.map(({ cpuUs }, i) => (cpuUs - (before[i] ?? 0)) / operations);
   const costs = setups.map(({ name }, i) => `${name} ${used[i]?.toFixed(0)} µs`).join(', ');
   const perSecond = Math.round((1000 * operations) / (performance.now() - beganMs));
-  const share = ((100 * tracesArrived) / operations).toFixed(1);
+  const share = ((100 * collector.traces) / operations).toFixed(1);
   print(`  ${costs}; ${perSecond} operations a second each, traces of ${share} % arrived`);
   return used;
 }

@@ -2,11 +2,19 @@ import { randomInt } from 'node:crypto';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { changeStatus, clientAt } from '@circlet/cluster/testing/client.ts';
-import { until, untilSucceeds } from '@circlet/cluster/testing/until.ts';
+import { until } from '@circlet/cluster/testing/until.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { Command, Option } from 'commander';
 import { cappedNodes } from './overload/capped-cluster.ts';
+import {
+  begin,
+  beginBackup,
+  beginPruning,
+  gauge,
+  isTransferring,
+  PHASE_MS_MAX,
+  VICTIM,
+} from './runner/background.ts';
 import { BenchCluster } from './runner/cluster.ts';
 import { childrenCpuUs, cpuUs, ownCpuUs, writtenBytes } from './runner/cpu.ts';
 import { nameOf } from './runner/filled-store.ts';
@@ -18,14 +26,11 @@ import { loadSorted } from './sorted-load.ts';
 
 type Options = Record<'keys' | 'valueBytes' | 'reads', number> & { only?: string[]; against?: string };
 
-/** The node that crashes or loses its disk. */
-const VICTIM = 'storage-1';
 const WARM_UP_READS = 3_000;
 const QUIET_MS = 6_000;
 /** Lets the work of the last phase end. */
 const PAUSE_MS = 1_500;
 const SAMPLE_MS = 200;
-const PHASE_MS_MAX = 3_600_000;
 const SCRUB_ROWS_PER_SECOND = 500;
 
 /** What some processes did between two moments. */
@@ -76,7 +81,7 @@ export const preset = new Command('bench:transfer')
         await BenchCluster.start(64, { root, envOfRole: { storage, coordinator: {} } }),
       );
       await cluster.fill(keys, valueBytes);
-      const bytesPerKey = (await gauge(cluster, 'storage-0', 'circlet_store_size')) / keys;
+      const bytesPerKey = (await mustGauge(cluster, 'storage-0', 'circlet_store_size')) / keys;
       print(`${name}: ${keys} keys, which take ${bytesPerKey.toFixed(0)} B each on disk`);
       const run = { ...options, cluster, describe: (work: Work) => describe(work, bytesPerKey, floor) };
       for (const [phase, measure] of Object.entries(PHASES))
@@ -132,12 +137,8 @@ async function stop({ cluster: { local } }: Run): Promise<string> {
 async function backup(run: Run): Promise<string> {
   const { cluster, keys: rows } = run;
   const { supervisor, layout } = cluster.local;
-  const admin = clientAt(adminOf(cluster));
   const before = usageOf(cluster, [VICTIM]);
-  await untilSucceeds('the backup is accepted', () =>
-    admin.request({ method: 'POST', path: `/v1/backups/${VICTIM}` }),
-  );
-  const isDone = async () => cluster.logOf(VICTIM).some((line) => line.includes('backup_done'));
+  const isDone = await beginBackup(cluster);
   await until('the backup is done', isDone, PHASE_MS_MAX);
   const made = run.describe({ ...difference(before, usageOf(cluster, [VICTIM])), rows });
   await supervisor.kill(VICTIM);
@@ -156,20 +157,9 @@ async function backup(run: Run): Promise<string> {
 
 /** Deletes a thousandth of the keys, and measures the pass over all rows that follows the next round. */
 async function reap({ cluster, keys }: Run): Promise<string> {
-  const client = clientAt(cluster.local.urls[0]);
-  const remove = (_: number, n: number) => client.delete('bench', nameOf(n), { w: 'all' });
-  await measureAll({ clients: 16, operations: Math.ceil(keys / 1000), run: remove });
-  const read = async <T>(path: string) =>
-    JSON.parse(Buffer.from((await client.request({ method: 'GET', path })).body).toString()) as T;
-  const hasEnded = async () =>
-    (await read<{ reaping: { lastAt: unknown } }>('/v1/cluster')).reaping.lastAt !== null;
-  await until('a round has ended', hasEnded, PHASE_MS_MAX);
+  const isPruned = await beginPruning(cluster, keys, nameOf);
   const before = usageOf(cluster, [VICTIM]);
   await setTimeout(PAUSE_MS);
-  const isPruned = async () =>
-    (await read<{ nodes: { reaping: { waitsFor: string } }[] }>('/v1/cluster/nodes')).nodes.every(
-      ({ reaping }) => reaping.waitsFor !== 'start',
-    );
   await until('all nodes have pruned', isPruned, PHASE_MS_MAX);
   const { ms, cpuUs: us } = difference(before, usageOf(cluster, [VICTIM]));
   return `pruned in ${(ms / 1000).toFixed(1)} s, ${(us / keys).toFixed(1)} µs CPU per row`;
@@ -213,29 +203,6 @@ async function besideReads(run: Run, node: string): Promise<string> {
     `GET p50 ${p50.toFixed(1)} ms (quiet ${quiet.p50.toFixed(1)})`,
     `p99 ${p99.toFixed(1)} ms (quiet ${quiet.p99.toFixed(1)}): ${(p99 / quiet.p99).toFixed(2)} times`,
   ].join(', ');
-}
-
-/** Restarts the victim with an empty disk, or joins a new node. Resolves when the refill or move has begun. */
-async function begin(cluster: BenchCluster, node: string): Promise<void> {
-  const { supervisor, layout } = cluster.local;
-  if (node === VICTIM) {
-    await supervisor.kill(node);
-    rmSync(join(layout.shape.dataDir, node), { recursive: true });
-    await supervisor.start(node);
-  } else {
-    await supervisor.addStorage(node);
-    const [headers, body] = [
-      { 'content-type': 'application/json' },
-      JSON.stringify({ verb: 'join', names: [node] }),
-    ];
-    const post = (path: string) =>
-      clientAt(adminOf(cluster)).request({ method: 'POST', path, headers, body, timeoutMs: 25_000 });
-    await untilSucceeds('the join is committed', async () => {
-      const plan = JSON.parse(Buffer.from((await post('/v1/changes')).body).toString()) as { digest: string };
-      await post(`/v1/changes/${plan.digest}`);
-    });
-  }
-  await until('the transfer begins', () => isTransferring(cluster), 60_000);
 }
 
 /** Describes the work of the nodes that receive rows, and adds the whole duration, which includes the epoch changes. */
@@ -298,21 +265,10 @@ async function seconds(work: Promise<unknown>): Promise<string> {
 }
 
 async function keysOn(cluster: BenchCluster, names: readonly string[]): Promise<number> {
-  const counts = await Promise.all(names.map((name) => gauge(cluster, name, 'circlet_store_keys')));
+  const counts = await Promise.all(names.map((name) => mustGauge(cluster, name, 'circlet_store_keys')));
   return counts.reduce((sum, count) => sum + count, 0);
 }
 
-function adminOf({ local }: BenchCluster): string {
-  return `http://127.0.0.1:${local.layout.coordinators[0]?.adminPort}`;
-}
-
-async function isTransferring(cluster: BenchCluster): Promise<boolean> {
-  return (await changeStatus(adminOf(cluster))).phase !== null;
-}
-
-async function gauge({ local }: BenchCluster, node: string, metric: string): Promise<number> {
-  const pod = local.supervisor.storage.find(({ name }) => name === node);
-  const response = await fetch(`http://127.0.0.1:${must(pod, `${node} is a node`).metricsPort}/metrics`);
-  const value = new RegExp(String.raw`^${metric}\S* (\S+)$`, 'm').exec(await response.text())?.[1];
-  return Number(must(value, `${node} reports ${metric}`));
+async function mustGauge(cluster: BenchCluster, node: string, metric: string): Promise<number> {
+  return must(await gauge(cluster, node, metric), `${node} reports ${metric}`);
 }

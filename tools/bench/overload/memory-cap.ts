@@ -28,7 +28,7 @@ export function capMemory(limitsMiB: Readonly<Record<string, number>>): MemoryCa
   };
   const cancel = atExit(remove);
   try {
-    const { own, isV2 } = ownCgroup();
+    const { own, isV2 } = ownCgroup('memory');
     const parent = join(own, `circlet-${process.pid}-${caps++}`);
     make(parent);
     if (isV2) writeFileSync(join(parent, 'cgroup.subtree_control'), '+memory');
@@ -48,7 +48,7 @@ export function capMemory(limitsMiB: Readonly<Record<string, number>>): MemoryCa
 }
 
 /** A pod that was just killed takes a moment to leave its cgroup. */
-function removeWhenEmpty(directory: string): void {
+export function removeWhenEmpty(directory: string): void {
   const untilMs = performance.now() + 5_000;
   for (;;) {
     try {
@@ -61,9 +61,9 @@ function removeWhenEmpty(directory: string): void {
   }
 }
 
-function ownCgroup(): { readonly own: string; readonly isV2: boolean } {
+export function ownCgroup(controller: 'memory' | 'blkio'): { readonly own: string; readonly isV2: boolean } {
   const lines = readFileSync('/proc/self/cgroup', 'utf8');
-  const v1 = /^\d+:memory:(.*)$/m.exec(lines)?.[1];
-  if (v1 !== undefined) return { own: join('/sys/fs/cgroup/memory', v1), isV2: false };
+  const v1 = new RegExp(String.raw`^\d+:${controller}:(.*)$`, 'm').exec(lines)?.[1];
+  if (v1 !== undefined) return { own: join('/sys/fs/cgroup', controller, v1), isV2: false };
   return { own: join('/sys/fs/cgroup', /^0::(.*)$/m.exec(lines)?.[1] ?? ''), isV2: true };
 }

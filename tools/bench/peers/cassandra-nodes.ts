@@ -43,6 +43,10 @@ const SETTINGS = {
   paxos_variant: 'v2',
   paxos_state_purging: 'repaired',
   internode_compression: 'none',
+  // Only `fill` sends batches.
+  batch_size_warn_threshold: '8MiB',
+  batch_size_fail_threshold: '8MiB',
+  unlogged_batch_across_partitions_warn_threshold: 1_000,
   // An idle Circlet does not limit a refill either.
   stream_throughput_outbound: '0MiB/s',
   entire_sstable_stream_throughput_outbound: '0MiB/s',

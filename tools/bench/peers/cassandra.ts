@@ -1,6 +1,6 @@
 import { until, untilSucceeds } from '@circlet/cluster/testing/until.ts';
 import cassandra, { type Client, type ClientOptions, type QueryOptions } from 'cassandra-driver';
-import { nameOf } from '../runner/filled-store.ts';
+import { fillInBatches, nameOf } from '../runner/filled-store.ts';
 import { ADDRESSES, CassandraNodes } from './cassandra-nodes.ts';
 import { Processes } from './processes.ts';
 import { type AtomicTarget, IMPATIENT_MS, type Target } from './target.ts';
@@ -15,6 +15,7 @@ const SCHEMA = [
 const PLAIN: QueryOptions = { prepare: true, consistency: quorum, isIdempotent: true };
 /** With Paxos v2 and `paxos_state_purging: repaired`, a transaction is durable without waiting for its commit. */
 const CONDITIONAL: QueryOptions = { prepare: true, consistency: any, serialConsistency: serial };
+const INSERT = 'INSERT INTO bench.plain (key, value) VALUES (?, ?)';
 const READY_WITHIN_MS = 120_000;
 
 /** Starts three Cassandra nodes, and connects with Apache's driver: prepared statements, routed by token. */
@@ -57,6 +58,14 @@ export async function startCassandra(settings: object): Promise<Target & AsyncDi
       return { cassandra: processes.pids };
     },
     compilerCpuUs: () => nodes.compilerCpuUs(),
+    // Waiting for all replicas leaves no hints to replay during the measurement.
+    fill: (keys, value) =>
+      fillInBatches(keys, (_client, names) =>
+        driver.batch(
+          names.map((name) => ({ query: INSERT, params: [name, value] })),
+          { ...PLAIN, consistency: all, logged: false },
+        ),
+      ),
     put: (_client, key, value) => put(key, value),
     get: (_client, key) => getKey(driver, 'plain', key, PLAIN),
     atomic: atomicTargetOf(driver),
@@ -131,6 +140,6 @@ function atomicTargetOf(driver: Client): AtomicTarget {
 
 function putWith(through: Client) {
   return async (key: number, value: Buffer) => {
-    await through.execute('INSERT INTO bench.plain (key, value) VALUES (?, ?)', [nameOf(key), value], PLAIN);
+    await through.execute(INSERT, [nameOf(key), value], PLAIN);
   };
 }

@@ -46,6 +46,11 @@ export async function circletTarget(name: string, cluster: BenchCluster): Promis
     get servers() {
       return cluster.servers;
     },
+    cluster,
+    async fill(keys, value) {
+      await cluster.fill(keys, value.length);
+      await cluster.deriveContexts(keys);
+    },
     put: (client, key, value) => cluster.put(client, key, value),
     get: (client, key) => cluster.get(client, key),
     batch: {

@@ -5,7 +5,7 @@ import { untilSucceeds } from '@circlet/cluster/testing/until.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { Client, credentials, type ServiceError, status } from '@grpc/grpc-js';
 import { loadSync, type ServiceDefinition } from '@grpc/proto-loader';
-import { nameOf } from '../runner/filled-store.ts';
+import { fillInBatches, nameOf } from '../runner/filled-store.ts';
 import { Processes } from './processes.ts';
 import { type AtomicTarget, IMPATIENT_MS, type Target, type WatchTarget, type Writer } from './target.ts';
 
@@ -117,6 +117,12 @@ export async function startEtcd(program: string): Promise<Target & AsyncDisposab
     get servers() {
       return { etcd: processes.pids };
     },
+    fill: (keys, value) =>
+      fillInBatches(keys, (client, names) =>
+        call(client, 'Txn', {
+          success: names.map((name) => ({ requestPut: { key: Buffer.from(name), value } })),
+        }),
+      ),
     async put(client, key, value) {
       await call(client, 'Put', { key: Buffer.from(nameOf(key)), value });
     },

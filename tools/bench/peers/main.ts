@@ -4,14 +4,15 @@ import { positive } from '../runner/flags.ts';
 import { measureAndPrint } from '../runner/load.ts';
 import { print, printTable, type Row } from '../runner/report.ts';
 import { inTurn, runRounds, type Samples } from '../runner/rounds.ts';
+import { measureOnVolumes, VOLUME_NAMES, type VolumeOptions, withVolumeOptions } from '../volume/main.ts';
 import { atomicLoadsOf, atomicWorkloadsOf } from './atomic-workloads.ts';
 import { REBUILD_ROWS, rebuild } from './rebuild.ts';
-import { type StoreOptions, storesOf, withStoreOptions } from './stores.ts';
+import { storesOf, withStoreOptions } from './stores.ts';
 import type { Target, WatchTarget } from './target.ts';
 import { watchWorkloadsOf } from './watch-workloads.ts';
 import { loadsOf, type Sizes, smallLoadOf, type Workload, workloadsOf } from './workloads.ts';
 
-type Options = Sizes & StoreOptions & { rounds: number; only?: string[] };
+type Options = Sizes & VolumeOptions & { rounds: number };
 type Stores = ReturnType<typeof storesOf>;
 
 /** Atomic keys are loaded only after the rounds on plain keys, which thus compare stores of equal size. */
@@ -30,16 +31,26 @@ const WARM_UPS_MAX = 10;
  * Server CPU per operation of Circlet, beside etcd, Cassandra and another checkout. The stores take turns in each
  * round. Compare only ratios within one run: absolute figures vary threefold between machines.
  */
-export const preset = withStoreOptions(new Command('bench'))
+export const preset = withVolumeOptions(withStoreOptions(new Command('bench')))
   .option('--clients <n>', 'callers in the closed loop', positive, 64)
   .option('--keys <n>', 'keys that are loaded first', positive, 100_000)
   .option('--operations <n>', 'operations per phase; slower workloads run a share', positive, 30_000)
   .option('--value-bytes <n>', 'size of a value', positive, 256)
   .option('--rounds <n>', 'repetitions of the phases', positive, 3)
   .addOption(
-    new Option('--only <names...>', 'workloads to run').choices([...NAMES, ...WATCH_NAMES, 'rebuild']),
+    new Option('--only <names...>', 'workloads to run').choices([
+      ...NAMES,
+      ...WATCH_NAMES,
+      'rebuild',
+      ...VOLUME_NAMES,
+    ]),
   )
-  .action(async (options: Options) => {
+  .action(async (options: Options, command: Command) => {
+    const { volume, only } = options;
+    const misplaced = only?.find((name) => VOLUME_NAMES.includes(name) === (volume === undefined));
+    if (misplaced)
+      command.error(`error: the workload ${misplaced} runs only ${volume ? 'without' : 'with'} --volume`);
+    if (volume !== undefined) return await measureOnVolumes(volume, options);
     const stores = storesOf(options, options.clients, 'load');
     const isChosen = (name: string) => options.only?.includes(name) ?? true;
     const costs = [

@@ -1,9 +1,14 @@
+import type { BenchCluster } from '../runner/cluster.ts';
 import type { Servers } from '../runner/load.ts';
 
 /** A running key-value store under test, with its client. Keys are numbers; `client` picks a connection. */
 export interface Target {
   readonly name: string;
   readonly servers: Servers;
+  /** Undefined unless the store is Circlet. */
+  readonly cluster?: BenchCluster;
+  /** Gives an empty store the keys 0 to `keys` - 1, with values of this size, in the fastest way that it has. */
+  fill(keys: number, value: Buffer): Promise<void>;
   put(client: number, key: number, value: Buffer): Promise<void>;
   get(client: number, key: number): Promise<unknown>;
   /** Undefined if the store is measured with single operations only. */

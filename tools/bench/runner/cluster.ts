@@ -3,9 +3,11 @@ import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { type LocalCluster, startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
 import { until, untilSucceeds } from '@circlet/cluster/testing/until.ts';
+import { ContextTokens } from '@circlet/coordinator/service/context-token.ts';
+import { readSecrets } from '@circlet/shared/adapters/secrets.ts';
 import { cpuUs } from './cpu.ts';
-import { fillStores, nameOf } from './filled-store.ts';
-import { type BenchResponse, Client, expectStatus } from './load.ts';
+import { fillStores, locate, nameOf } from './filled-store.ts';
+import { type BenchResponse, Client, type Credentials, expectStatus } from './load.ts';
 
 /** A key of the bucket `bench`: a name, or the number of a filled key. */
 type Key = number | string;
@@ -19,9 +21,10 @@ export const pathOf = (key: Key) => `/v1/kv/bench/${typeof key === 'number' ? na
 /** A local cluster, by default of three storage nodes, a coordinator and NATS, with the client that loads it. */
 export class BenchCluster {
   readonly local: LocalCluster;
-  readonly http: Client;
+  http: Client;
   /** The context from each key's last put. Without it, every put would add a sibling. */
   readonly contexts = new Map<Key, string | undefined>();
+  private filledContextOf: ((key: Key) => string | undefined) | undefined;
 
   /** Pods run from `root`, or from this checkout. */
   static async start(
@@ -52,7 +55,7 @@ export class BenchCluster {
   }
 
   async put(client: number, key: Key, value: Buffer): Promise<void> {
-    const context = this.contexts.get(key);
+    const context = this.contexts.get(key) ?? this.filledContextOf?.(key);
     const headers = {
       'content-type': 'application/octet-stream',
       ...(context && { 'circlet-context': context }),
@@ -85,6 +88,33 @@ export class BenchCluster {
     for (const name of names) await this.untilTreesBuilt(name, 1);
     await this.copyToKeys(keys, Buffer.alloc(valueBytes, 7));
     for (const name of names) await this.untilTreesBuilt(name, 2);
+    await this.untilIdle();
+  }
+
+  /**
+   * Lets a put overwrite a filled key without reading it first, which would cache its page. All those rows are
+   * copies of one, so their contexts differ only in the signature.
+   */
+  async deriveContexts(keys: number): Promise<void> {
+    const tokens = new ContextTokens({ clusterId: 'local', ...readSecrets(this.local.layout.secretsFile) });
+    const context = tokens.accept(locate(0).key, String((await this.get(0, 0)).headers['circlet-context']));
+    this.filledContextOf = (key) =>
+      typeof key === 'number' && key < keys ? tokens.issue(locate(key).key, context) : undefined;
+  }
+
+  /** Restarts all processes on their data, with other settings and a new client. */
+  async restart(
+    connections: number,
+    { credentials, ...settings }: Parameters<LocalCluster['restart']>[0] & { credentials?: Credentials },
+  ): Promise<void> {
+    await this.http.close();
+    await this.local.restart(settings);
+    // A pool searches its connections one by one for each request, so many connections take several pools.
+    const urls = Array.from({ length: Math.ceil(connections / 256) }, () => this.local.urls).flat();
+    this.http = new Client(urls, connections, credentials);
+  }
+
+  async untilIdle(): Promise<void> {
     const isIdle = async () => {
       const beforeUs = cpuUs(this.servers.storage);
       await setTimeout(1_000);

@@ -8,6 +8,7 @@ import { fullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import { type Locator, RING_END } from '@circlet/storage/core/store/store.ts';
 import { SqliteStore } from '@circlet/storage/sqlite/sqlite-store.ts';
+import { measureAll } from './load.ts';
 
 /** The keys are sorted an arc of the ring at a time, which bounds the memory. */
 const ARCS = 256;
@@ -21,6 +22,21 @@ export function locate(n: number): Locator {
 }
 
 export const scratchFolder = () => mkdtempDisposableSync(join(tmpdir(), 'circlet-bench-'));
+
+/** Calls `write` with the names of all keys, 128 at a time, which is the most that a transaction of etcd takes. */
+export async function fillInBatches(
+  keys: number,
+  write: (client: number, names: readonly string[]) => Promise<unknown>,
+): Promise<void> {
+  const size = 128;
+  const namesFrom = (first: number) =>
+    Array.from({ length: Math.min(size, keys - first) }, (_, i) => nameOf(first + i));
+  await measureAll({
+    clients: 8,
+    operations: Math.ceil(keys / size),
+    run: (client, n) => write(client, namesFrom(n * size)),
+  });
+}
 
 /**
  * Fills the stores of stopped pods by copying the first pod's row of key 0 to `keys` keys, which is much faster

@@ -143,14 +143,22 @@ export function expectStatus(response: BenchResponse, ...expected: readonly numb
   throw new Error(`status ${response.status}: ${response.body.toString('utf8', 0, 500)}`);
 }
 
+/** With these, a client uses HTTPS. */
+export type Credentials = Readonly<Record<'ca' | 'token', string>>;
+
 /** A minimal keep-alive HTTP client, so that the load generator takes little CPU from the servers. */
 export class Client {
   private readonly pools: readonly Pool[];
+  private readonly authorization: string | undefined;
 
-  constructor(urls: readonly string[], connections: number) {
-    this.pools = urls.map(
-      (url) => new Pool(url, { connections: Math.ceil(connections / urls.length), pipelining: 1 }),
+  constructor(urls: readonly string[], connections: number, credentials?: Credentials) {
+    const options = { connections: Math.ceil(connections / urls.length), pipelining: 1 };
+    this.pools = urls.map((url) =>
+      credentials
+        ? new Pool(url.replace('http:', 'https:'), { ...options, connect: { ca: credentials.ca } })
+        : new Pool(url, options),
     );
+    this.authorization = credentials && `Bearer ${credentials.token}`;
   }
 
   async request(
@@ -161,7 +169,13 @@ export class Client {
     headers: Record<string, string> = {},
   ): Promise<BenchResponse> {
     const pool = this.pools[client % this.pools.length] as Pool;
-    const response = await pool.request({ method, path, body, headers });
+    const { authorization } = this;
+    const response = await pool.request({
+      method,
+      path,
+      body,
+      headers: authorization ? { ...headers, authorization } : headers,
+    });
     return {
       status: response.statusCode,
       headers: response.headers,
