@@ -26,6 +26,7 @@ export async function circletTarget(name: string, cluster: BenchCluster): Promis
   const { layout, supervisor } = local;
   const isMoving = async () =>
     (await changeStatus(`http://127.0.0.1:${layout.coordinators[0]?.adminPort}`)).phase !== null;
+  const hasAtomic = await hasAtomicKeys(http);
   const kinds = { node: layout.storage, 'NATS server': layout.nats, coordinator: layout.coordinators };
 
   async function batch(client: number, operations: readonly object[]): Promise<readonly BatchResult[]> {
@@ -66,7 +67,7 @@ export async function circletTarget(name: string, cluster: BenchCluster): Promis
           keys.map((key) => ({ op: 'get', bucket: 'bench', key: nameOf(key) })),
         ),
     },
-    atomic: (await hasAtomicKeys(http)) ? atomicTargetOf(http) : undefined,
+    atomic: hasAtomic ? atomicTargetOf(http) : undefined,
     watches: (await hasWatches(cluster)) ? watchTargetOf(cluster) : undefined,
     async wipeNode() {
       await supervisor.kill(WIPED);
@@ -81,7 +82,11 @@ export async function circletTarget(name: string, cluster: BenchCluster): Promis
     },
     writers() {
       const bucket = connect({ url: local.urls }).bucket('bench', { format: 'bytes' });
-      return { default: (key, value) => bucket.set(nameOf(key), value) };
+      const atomic = connect({ url: local.urls }).atomic('bench', { format: 'bytes' });
+      return {
+        default: (key, value) => bucket.set(nameOf(key), value),
+        ...(hasAtomic && { atomic: (key, value) => atomic.set(nameOf(key), value) }),
+      };
     },
     victims: Object.entries(kinds).flatMap(([kind, plans]) =>
       plans.map((plan) => ({

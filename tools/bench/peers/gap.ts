@@ -1,15 +1,16 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
-import { Command } from 'commander';
+import { Command, Option } from 'commander';
 import { aboveZero, positive } from '../runner/flags.ts';
 import { measureAll, sendUntil } from '../runner/load.ts';
-import { printTable, tablePrinter } from '../runner/report.ts';
+import { print, printTable, tablePrinter } from '../runner/report.ts';
 import { Samples } from '../runner/rounds.ts';
 import { outageOf } from './outage.ts';
 import { type StoreOptions, storesOf, withStoreOptions } from './stores.ts';
 import type { Victim, Writer } from './target.ts';
 
-type Options = StoreOptions & Record<'rate' | 'seconds' | 'warmUp', number>;
+type Options = StoreOptions &
+  Record<'rate' | 'seconds' | 'warmUp', number> & { fault?: Fault; process?: string };
 type Fault = (typeof FAULTS)[number];
 
 const FAULTS = ['frozen', 'killed'] as const;
@@ -29,16 +30,20 @@ export const preset = withStoreOptions(new Command('bench:gap'))
   .option('--rate <n>', 'writes per second of each client', aboveZero, 100)
   .option('--seconds <n>', 'a fault lasts until the writes of this long are acknowledged', aboveZero, 5)
   .option('--warm-up <n>', 'writes of each client before the first fault', positive, 5_000)
+  .addOption(new Option('--fault <fault>', 'only this fault').choices(FAULTS))
+  .option('--process <kind>', 'only processes of this kind, such as node or "NATS server"')
   .action(async (options: Options) => {
     const printRow = tablePrinter(48);
     const [gaps, slowest] = [new Samples(), new Samples()];
     for (const start of storesOf(options, 1, 'faults')) {
       await using target = await start();
+      const victims = target.victims.filter(({ kind }) => kind === (options.process ?? kind));
+      if (victims.length === 0) print(`${target.name} has no process of the kind "${options.process}".`);
       const writers = Object.entries(target.writers());
       for (const [, write] of writers)
         await measureAll({ clients: 16, operations: options.warmUp, run: () => untilAcknowledged(write) });
-      for (const fault of FAULTS)
-        for (const { kind, choose } of target.victims) {
+      for (const fault of options.fault === undefined ? FAULTS : [options.fault])
+        for (const { kind, choose } of victims) {
           await target.untilHealthy();
           for (const { client, gapMs, slowestMs, errors } of await disrupt(
             await choose(),
