@@ -352,6 +352,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     this.step.wake(HEARTBEAT_RETRY_MS, { kind: 'heartbeat' });
     this.operations.dropExpiredRequests();
     if (this.clusterState.isConnected) this.clusterState.sendHeartbeats();
+    this.operations.checkPendingWrites();
     this.watches.tick();
   }
 

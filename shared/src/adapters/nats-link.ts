@@ -17,14 +17,14 @@ export interface LinkListener extends Pick<TransportListener, 'frame' | 'undeliv
 }
 
 /** How often a link checks that its server has sent something, and pings it if not. */
-const PROBE_MS = 150;
+const PROBE_MS = 100;
 /** Counting checks instead of time makes a pause of this process one missed check, not a server stall. */
-const STALLED_AFTER_PROBES = 3;
+const STALLED_AFTER_PROBES = 4;
 /**
  * A server that freezes before confirming the subscriptions has no frames to lose, so it is abandoned after 2
  * s.
  */
-const UNCONFIRMED_PROBES_MAX = 14;
+const UNCONFIRMED_PROBES_MAX = 20;
 /** The longest wait for a drain when leaving a server. */
 const LEAVE_MS = 2_000;
 const LOST = new Set<Status['type']>(['disconnect', 'staleConnection', 'close']);

@@ -325,7 +325,7 @@ describe('a full inbox', () => {
     expect(rig.frames[0]?.header.toBoot).toBe(PEER.boot);
     rig.forget();
     rig.settle();
-    expect(rig.log.filter((line) => line.startsWith('handle')).slice(-1)).toEqual(['handle heartbeat']);
+    expect(rig.log.filter((line) => line.startsWith('handle')).slice(0, 1)).toEqual(['handle heartbeat']);
     rig.arrive(read(4));
     rig.settle();
     expect(rig.log.at(-2)).toBe('handle read');

@@ -4,11 +4,13 @@ import { addressOf, type FrameHeader, readHeader, readMessages } from '../protoc
 import { publicNameOf } from '../protocol/public-names.ts';
 import { isReplicaRequest, type Message, type ReplicaRequest } from '../protocol/message.ts';
 import { type Channel, mayPublishOn } from '../protocol/subjects.ts';
+import { GroupLimit } from './group-limit.ts';
 import { HeldGroup } from './held-group.ts';
 import type { CommitGroup, HostObserver } from './observer.ts';
 import { type Identity, Outbox } from './outbox.ts';
 import type { Clock, PendingSync, Prefetch, Scheduler, Transaction, Transport } from './ports.ts';
 import { ReplayWindow } from './replay-window.ts';
+import { Shedding } from './shedding.ts';
 import { TimerQueue } from './timer-queue.ts';
 import { Traffic } from './traffic.ts';
 
@@ -75,8 +77,6 @@ export interface HostOptions<Event, Timer, Answer> {
   readonly observer?: HostObserver<Event | HostEvent<Timer>, HostEffect<Timer, Answer>> | undefined;
 }
 
-/** The most events in one commit group: enough to share an fsync, few enough to stay responsive. */
-const GROUP_EVENTS_MAX = 512;
 /**
  * A commit group takes no further event after this long: one event can load or rewrite a row of megabytes.
  */
@@ -112,6 +112,10 @@ export class Host<Event, Timer, Answer> {
   /** The boot of each node that asks for credit before it pushes rows. */
   private readonly creditedBoots = new Map<string, string>();
   private held: HeldGroup | undefined;
+  private readonly groupLimit = new GroupLimit();
+  private readonly shedding = new Shedding();
+  /** Whether the last commit group had only probes. The next then has not, so that they cannot starve requests. */
+  private wereProbesLast = false;
   private readonly replayWindow = new ReplayWindow();
   private readonly timers = new TimerQueue<Timer>();
   private alarmAtMs = Number.POSITIVE_INFINITY;
@@ -221,12 +225,15 @@ export class Host<Event, Timer, Answer> {
   private prefetch(from: FrameHeader, message: ReplicaRequest, before: readonly Message[]): boolean {
     const allowance = before.find((each) => each.kind === 'allowance' && each.readId === message.id);
     const release = (): void => {
+      this.shedding.loading--;
       // The machine keeps only the last allowance, so it gets this request's again.
       if (allowance !== undefined) this.deliver({ kind: 'message', from, message: allowance });
       this.deliver({ kind: 'message', from, message });
     };
-    const isAdmitted = this.options.prefetch?.admit(message, release) === true;
-    if (!isAdmitted) this.shed(from, message);
+    const isAdmitted =
+      this.shedding.mayLoad(message) && this.options.prefetch?.admit(message, release) === true;
+    if (isAdmitted) this.shedding.loading++;
+    else this.shed(from, message);
     return isAdmitted;
   }
 
@@ -275,9 +282,38 @@ export class Host<Event, Timer, Answer> {
     for (let timer = this.timers.pop(now.monoMs); timer !== undefined; timer = this.timers.pop(now.monoMs)) {
       this.inbox.push({ kind: 'timer', timer });
     }
+    const hasBacklog = this.identity.role === 'storage' && this.inbox.length > this.groupLimit.events;
+    if (hasBacklog) this.shedOverdue(now);
+    const isSlow = hasBacklog || this.groupLimit.isLowered;
+    this.wereProbesLast = isSlow && !this.wereProbesLast && this.runProbes(now);
+    if (this.wereProbesLast) return;
     const events = this.inbox;
     this.inbox = [];
     this.run(events, now);
+  }
+
+  private shedOverdue({ monoMs }: Now): void {
+    const queued = this.inbox.length;
+    const isOverdue = this.shedding.beginPass(monoMs);
+    this.inbox = this.inbox.filter((event) => {
+      const { from, message } = event as Partial<Extract<HostEvent<never>, { kind: 'message' }>>;
+      if (from === undefined || message === undefined || !isReplicaRequest(message)) return true;
+      if (!isOverdue(from, message)) return true;
+      this.shed(from, message);
+      return false;
+    });
+    this.inboxBytes *= this.inbox.length / queued;
+    this.outbox.flush();
+  }
+
+  /** Gives the queued probes, if there are any, a group of their own, so that their replies wait for no write. */
+  private runProbes(now: Now): boolean {
+    const probes = this.inbox.filter(isProbe);
+    // A new machine must get its `start` first.
+    if (probes.length === 0 || (this.inbox[0] as HostEvent<Timer>).kind === 'start') return false;
+    this.inbox = this.inbox.filter((event) => !isProbe(event));
+    this.runAhead(probes, now);
+    return true;
   }
 
   /** Runs a commit group of the messages that need not wait for the held group's sync. */
@@ -285,14 +321,17 @@ export class Host<Event, Timer, Answer> {
     const now = this.options.clock.now();
     const events = held.takeOvertaking(this.inbox, now.monoMs, messageOf);
     if (events.length === 0) return;
-    // The waiting events still hold their frames, and are as far behind as they were.
-    const { inboxBytes, isBehind } = this;
-    this.run(events, now);
-    if (held.release !== undefined) {
-      this.inboxBytes = inboxBytes;
-      this.isBehind ||= isBehind;
-    }
+    this.runAhead(events, now);
     held.waiting = this.inbox.length;
+  }
+
+  /** Runs events that have left the inbox early. The others still hold their frames, and are as far behind as before. */
+  private runAhead(events: (Event | HostEvent<Timer>)[], now: Now): void {
+    const { inboxBytes, isBehind, machine } = this;
+    this.run(events, now);
+    if (this.machine !== machine) return;
+    this.inboxBytes = inboxBytes;
+    this.isBehind ||= isBehind;
   }
 
   /** Runs one commit group from the front of `events`, and returns the rest of them to the inbox. */
@@ -314,8 +353,13 @@ export class Host<Event, Timer, Answer> {
       this.discard(error);
       return;
     }
-    if (sync === undefined) this.complete(effects, now, observed);
-    else this.hold(new HeldGroup(sync, now.monoMs, () => this.complete(effects, now, observed)));
+    const complete = (): void => {
+      if (transaction !== undefined)
+        this.groupLimit.record(events.length, clock.now().monoMs - now.monoMs, sync !== undefined);
+      this.complete(effects, now, observed);
+    };
+    if (sync === undefined) complete();
+    else this.hold(new HeldGroup(sync, now.monoMs, complete));
   }
 
   private hold(held: HeldGroup): void {
@@ -364,7 +408,7 @@ export class Host<Event, Timer, Answer> {
     let isLate = false;
     for (const event of events) {
       this.handle(event, now, effects);
-      if (++handled === queued || handled === GROUP_EVENTS_MAX) break;
+      if (++handled === queued || handled === this.groupLimit.events) break;
       isLate = this.options.clock.now().monoMs - now.monoMs >= GROUP_MS_MAX;
       if (isLate) break;
     }
@@ -512,7 +556,10 @@ function isPush(message: Message | undefined): boolean {
  * takes this node for a release without marks and stops waiting (rule 39).
  */
 function isProbe(event: unknown): boolean {
-  const kind = messageOf(event)?.kind;
+  const message = messageOf(event);
+  // A coordinator sends its standing allowance before a heartbeat, and takes the ack as proof that the node has it.
+  if (message?.kind === 'allowance') return message.readId === undefined;
+  const kind = message?.kind;
   return kind === 'swim' || kind === 'heartbeat' || kind === 'diskMark';
 }
 

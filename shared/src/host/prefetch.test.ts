@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { heartbeat, read, Rig } from '../../testing/host-rig.ts';
+import { heartbeat, merge, read, Rig } from '../../testing/host-rig.ts';
 
-/** Returns a host whose prefetch holds up to two requests. */
-function prefetching() {
+/** Returns a host whose prefetch holds up to `heldMax` requests. */
+function prefetching(heldMax = 2) {
   const held: (() => void)[] = [];
   const handled: string[] = [];
   const releaseAll = () => {
@@ -11,7 +11,7 @@ function prefetching() {
   const rig = new Rig({
     prefetch: {
       isActive: true,
-      admit: (_, release) => held.length < 2 && held.push(release) > 0,
+      admit: (_, release) => held.length < heldMax && held.push(release) > 0,
       releaseAll,
     },
   }).started();
@@ -37,4 +37,13 @@ it('a host refuses a request that cannot wait for its row, and handles those tha
   rig.host.stop();
   expect(handled).toEqual(['read', 'read', 'stop']);
   expect(rig.frames.flatMap(({ messages }) => messages)).toMatchObject([{ id: 3, reason: 'busy' }]);
+});
+
+it('a host keeps half of its prefetch for the copies of writes that a lead has applied', () => {
+  const { rig, releaseAll } = prefetching(1_024);
+  for (let id = 1; id <= 513; id++) rig.arrive(read(id));
+  rig.arrive(merge(514));
+  releaseAll();
+  rig.arrive(read(515));
+  expect(rig.frames.flatMap(({ messages }) => messages)).toMatchObject([{ id: 513, reason: 'busy' }]);
 });

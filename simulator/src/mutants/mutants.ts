@@ -1,6 +1,7 @@
 import { BACKUP_MUTANTS } from './backup-mutants.ts';
 import { DEFAULT_MUTANTS } from './default-mutants.ts';
 import { EXPIRY_MUTANTS } from './expiry-mutants.ts';
+import { LATENCY_MUTANTS } from './latency-mutants.ts';
 import { LOCK_MUTANTS } from './lock-mutants.ts';
 import type { Mutant } from './mutant.ts';
 
@@ -278,7 +279,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'ack-before-sync',
     breaks: 'rule 20: on a slow disk, effects are sent before the sync has ended',
     file: HOST,
-    from: 'if (sync === undefined) this.complete(effects, now, observed);\n    else this.hold(',
+    from: 'if (sync === undefined) complete();\n    else this.hold(',
     to: 'this.complete(effects.splice(0), now, observed);\n    if (sync !== undefined) this.hold(',
   },
   {
@@ -1729,5 +1730,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...BACKUP_MUTANTS,
   ...DEFAULT_MUTANTS,
   ...EXPIRY_MUTANTS,
+  ...LATENCY_MUTANTS,
   ...LOCK_MUTANTS,
 ];

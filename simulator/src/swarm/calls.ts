@@ -98,6 +98,8 @@ export class Calls {
       result.startsWith('overloaded') &&
       hasManyRequests(shape) &&
       hasRoomForHints(shape) &&
+      // Even a few clients can queue many copies at a slow replica that they do not wait for.
+      this.options.story.world.logCount('write_window_full') === 0 &&
       !canFillWindow(plan)
     )
       blame('liveness', `${call.coordinator} reported overload with only ${this.inFlight + 1} requests`);

@@ -33,6 +33,8 @@ export interface WorldOptions {
    * memory disk, a commit is durable at once.
    */
   readonly syncMs?: number;
+  /** How long a commit of so many entries blocks a node's thread, as its checkpoint does on a slow volume. */
+  readonly commitMs?: (node: string, entries: number) => number;
   /** The longest time that a request waits for its row to be read from the disk, while others pass it. */
   readonly coldReadMs?: number;
   /** The number of zones, to which members are assigned round-robin. Default 1. */

@@ -7,6 +7,7 @@ import { type Failure, type Outcome, overloaded, type Quorum } from '../client.t
 import { quorumFor } from '../request/quorum.ts';
 import type { Command, Operation, OperationEnv, Reply, RequestFailure } from '../rpc/operation.ts';
 import { ReconnectWait, replicasOf } from '../rpc/reconnect-wait.ts';
+import { needsBusyOwner } from '../write/backpressure.ts';
 import { nodeTimeoutMs } from '../write/node-timeout.ts';
 import { NO_PREFERENCES } from '../write/placement.ts';
 import { clockFor } from './expiry-clock.ts';
@@ -87,7 +88,9 @@ export class ConsensusOperation implements Operation {
     this.preferences = env.preferences(vnodeOf(this.options.position, env.ring.vnodes));
     this.quorum = quorumFor(this.options.quorum, env.ring.topology.replicas);
     this.reconnect.reset(env);
-    this.propose(env);
+    const isUntried = this.proposals.outcome === 'none';
+    if (isUntried && needsBusyOwner(env, this.preferences.owners, this.quorum.w)) this.refuse(env);
+    else this.propose(env);
   }
 
   /** Votes count only within one epoch, because the owners and their disks may differ in the next. */
@@ -185,6 +188,13 @@ export class ConsensusOperation implements Operation {
     }
   }
 
+  onStuck(env: OperationEnv, node: string, requestId: number): void {
+    const { votes, proposals } = this;
+    const awaitsLead =
+      proposals.open?.requestId === requestId || (votes?.lead === node && votes.has(requestId));
+    if (this.phase === 'deciding' && awaitsLead && this.hasOtherLead(env, node)) this.onNodeGone(env, node);
+  }
+
   // ---- the lead's turn ----
 
   private propose(
@@ -200,7 +210,9 @@ export class ConsensusOperation implements Operation {
       env.wake(this, deadlineMs);
       return;
     }
-    const unavailable = this.preferences.owners.filter((name) => !this.mayLead(env, name));
+    const unavailable = this.preferences.owners.filter(
+      (name) => !this.mayLead(env, name) || (env.node(name).isHung && this.hasOtherLead(env, name)),
+    );
     const lead = promised?.lead ?? this.chooseLead(env, unavailable);
     const isStable = unavailable.length === 0 && this.preferences.transitionReplicas.length === 0;
     const mayReachMajority = isStable
@@ -241,6 +253,12 @@ export class ConsensusOperation implements Operation {
       return;
     }
     this.propose(env);
+  }
+
+  private hasOtherLead(env: OperationEnv, node: string): boolean {
+    return this.preferences.owners.some(
+      (name) => name !== node && !env.node(name).isHung && this.mayLead(env, name),
+    );
   }
 
   private mayLead(env: OperationEnv, name: string): boolean {

@@ -8,6 +8,7 @@ import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { TopologySightings } from '@circlet/shared/ring/topology-sightings.ts';
 import { type PreferenceList, PreferenceLists } from '@circlet/shared/ring/preference-list.ts';
 import { decodeTopology, type Member, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
+import { HangDetector } from './hang-detector.ts';
 import { NodeView } from './node-view.ts';
 import { Reconnections } from './reconnections.ts';
 import { Settling } from './settling.ts';
@@ -29,6 +30,7 @@ export class ClusterState {
   private readonly smallBytesMax: number;
   private readonly clusterKey: SipKey;
   private readonly nodes = new Map<string, NodeView>();
+  private readonly hangs = new HangDetector();
   private lists: PreferenceLists | undefined;
   /** When the last message from any member arrived. */
   private readonly bus = { heardMs: Number.NEGATIVE_INFINITY };
@@ -152,11 +154,22 @@ export class ClusterState {
       step.send(EVERY_STORAGE, { kind: 'topologyRequest' });
     }
     if (ring === undefined) return;
-    const views = ring.topology.members.map(({ name }) => this.node(name));
+    const views = this.members;
     // If the bus may have stalled, probe every node: a reply from any of them shows that it has not.
     const isInDoubt = views.some((view) => view.isInDoubt);
     for (const view of views) if (isInDoubt || view.isHeartbeatDue(step.nowMs)) this.sendHeartbeat(view);
     this.settle();
+  }
+
+  /** Call on each tick, with the nodes that owe a reply and have been quiet for unusually long. */
+  detectHangs(quiet: ReadonlySet<string>): void {
+    const { nowMs } = this.step;
+    if (!this.hangs.tick(this.members, quiet, nowMs) || !this.isConnected) return;
+    for (const view of this.members) if (view.heartbeatSentMs < nowMs) this.sendHeartbeat(view);
+  }
+
+  get members(): readonly NodeView[] {
+    return this.ring?.topology.members.map(({ name }) => this.node(name)) ?? [];
   }
 
   private sendHeartbeat(view: NodeView): void {

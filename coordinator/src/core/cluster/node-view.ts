@@ -7,6 +7,7 @@ import type { MajorityLoss } from '@circlet/shared/protocol/majority-loss.ts';
 import { ClockOffset, type Offset } from './clock-offset.ts';
 import { Latencies } from './latency.ts';
 import { ReadShare } from './read-share.ts';
+import { WriteWindow } from './write-window.ts';
 
 /**
  * The coordinator's failure detector for one storage node. It uses the coordinator's own exchanges with the
@@ -21,6 +22,7 @@ export class NodeView {
   readonly reads = new Latencies();
   readonly writes = new Latencies();
   readonly readShare = new ReadShare();
+  readonly writeWindow = new WriteWindow();
   readonly clock = new ClockOffset();
   /** The node's current boot id. Undefined until its first message. */
   boot: string | undefined;
@@ -35,6 +37,11 @@ export class NodeView {
   lastBackups: LastBackups | undefined;
   /** The last alarm `majority_lost` that the node has reported. */
   majorityLoss: MajorityLoss | undefined;
+  /**
+   * The node has ignored a heartbeat that most others acknowledged. Other owners lead in its place, but it still gets
+   * copies and reads, so a short pause fails no request that needs it.
+   */
+  isHung = false;
   heardMs = Number.NEGATIVE_INFINITY;
   heartbeatSentMs = Number.NEGATIVE_INFINITY;
   /**
@@ -120,7 +127,13 @@ export class NodeView {
     if (nowMs - this.unansweredMs >= UNANSWERED_MS) this.silent = true;
   }
 
+  /** The wait after which the reply to a write is unusually late. Infinite until the node's latency is known. */
+  get overdueMs(): number {
+    return Math.max(OVERDUE_MS_MIN, 2 * this.writes.quantile(0.9, Number.POSITIVE_INFINITY));
+  }
+
   recordMessage(boot: string, nowMs: number): void {
+    this.isHung = false;
     this.heardMs = nowMs;
     this.silent = false;
     this.unansweredMs = Number.POSITIVE_INFINITY;
@@ -198,6 +211,8 @@ const HEARTBEAT_MS = 1_000;
  * it recovers.
  */
 export const HEARTBEAT_RETRY_MS = 200;
+/** A volume that has spent its IOPS pauses a node for about this long. */
+const OVERDUE_MS_MIN = 100;
 const SILENCE_MS = 2_500;
 /**
  * A quarter of the shortest timeout that applications use in practice. Round trips within a region take a few

@@ -250,6 +250,15 @@ describe('reads with unavailable owners', () => {
     }
   });
 
+  it('a read that busy owners refuse fails as overloaded instead of degrading', () => {
+    const read = begin({}, new ScriptedEnv(['a', 'b', 'c']));
+    const { env, operation } = read;
+    env.replyToRead(operation, 'a', X);
+    for (const node of ['b', 'c']) env.refuse(operation, node, 'read', 'busy');
+    for (const node of ['d', 'e']) env.refuse(operation, node, 'read', 'unreachable');
+    expect(answers(read)).toEqual(['overloaded']);
+  });
+
   it('a degraded read never reports "not found"', () => {
     const read = begin({}, new ScriptedEnv(['a', 'd', 'e']));
     const { env, operation } = read;

@@ -437,7 +437,8 @@ export class ReadOperation implements Operation {
 
   private get mayDegrade(): boolean {
     const { sloppy, rIsExplicit } = this.options.quorum;
-    return sloppy && !rIsExplicit;
+    // A busy owner is reachable and may have a newer value, so the client gets 429 instead.
+    return sloppy && !rIsExplicit && !this.isShed;
   }
 
   /**

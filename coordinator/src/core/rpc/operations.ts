@@ -29,6 +29,8 @@ interface OutstandingRequest extends SentRequest {
   parts: PageAssembler<Uint8Array> | undefined;
   /** The lead has reported that the row is heavy (`protocol/allowance.ts`). */
   isHeavy: boolean;
+  /** The request was pending when a NATS server failed. */
+  mayBeLost: boolean;
 }
 
 interface ActiveOperation {
@@ -184,10 +186,12 @@ export class Operations implements OperationEnv {
       knownAs,
       parts: undefined,
       isHeavy: false,
+      mayBeLost: false,
       repliedMs: undefined,
       outcome: undefined,
     };
     this.outstanding.set(sent);
+    if (isWrite(request)) view.writeWindow.pending++;
     this.active.get(operation.id)?.sent.push(sent);
     if (operation.tracedFor !== undefined)
       this.emit(operation, { type: 'sent', operation: operation.id, sent });
@@ -221,6 +225,7 @@ export class Operations implements OperationEnv {
     const { kind } = sent.request;
     if (!isListRequest(sent.request))
       (kind === 'read' ? view.reads : view.writes).add(this.nowMs - sent.sentMs);
+    if (isWrite(sent.request)) view.writeWindow.recordReply(sent.sentMs, this.nowMs);
     sent.operation.onReply(this, from.name, sent.knownAs, reply);
   }
 
@@ -274,10 +279,11 @@ export class Operations implements OperationEnv {
   /**
    * Resends the pending reads, merges and votes for one node, or for all, after a failed NATS server has lost
    * frames. These are idempotent. A request to a lead is not resent (rule 14): its operation tries the next lead
-   * after the usual timeout.
+   * once the reply is overdue.
    */
   resend(name: string | undefined): void {
     this.clusterState.onRerouted(name);
+    for (const sent of this.outstanding.values()) sent.mayBeLost ||= sent.node === (name ?? sent.node);
     for (const { id, knownAs, operation, node, request, deadlineMs } of this.outstanding.values()) {
       if (node !== (name ?? node) || !RESENT.includes(request.kind)) continue;
       if (this.nowMs >= deadlineMs || this.active.get(operation.id) === undefined) continue;
@@ -286,10 +292,35 @@ export class Operations implements OperationEnv {
       this.outstanding.delete(id);
       this.send(operation, node, request, deadlineMs, false, this.step.nextId(), knownAs);
     }
+    this.reportStuck(this.outstanding.values());
+  }
+
+  /** Looks for nodes that hang, and recounts the pending writes, because lost and abandoned ones get no reply. */
+  checkPendingWrites(): void {
+    const writes = this.outstanding.values().filter(({ request }) => isWrite(request));
+    const quiet = new Set<string>();
+    for (const view of this.clusterState.members) view.writeWindow.pending = 0;
+    for (const { node, sentMs, operation } of writes) {
+      const view = this.node(node);
+      if (view.writeWindow.isQueued(sentMs)) view.writeWindow.pending++;
+      if (this.active.get(operation.id) === undefined) continue;
+      if (this.nowMs - Math.max(sentMs, view.heardMs) >= view.overdueMs) quiet.add(node);
+    }
+    this.clusterState.detectHangs(quiet);
+    this.reportStuck(writes);
+  }
+
+  private reportStuck(requests: readonly OutstandingRequest[]): void {
+    for (const { operation, node, knownAs, sentMs, deadlineMs, mayBeLost } of requests) {
+      const view = this.node(node);
+      const isStuck = view.isHung || (mayBeLost && this.nowMs - sentMs >= view.overdueMs);
+      if (isStuck && this.nowMs < deadlineMs) operation.onStuck?.(this, node, knownAs);
+    }
   }
 
   private complete(sent: OutstandingRequest, outcome: Reply | RequestFailure): void {
     this.outstanding.delete(sent.id);
+    if (isWrite(sent.request)) this.node(sent.node).writeWindow.pending--;
     sent.repliedMs = this.nowMs;
     sent.outcome = outcome;
     const { operation } = sent;
@@ -350,6 +381,10 @@ const RESENT: readonly OutgoingRequest['kind'][] = ['read', 'merge', 'vote'];
 const FORGET_AFTER_MS = 1_000;
 /** How long a trace waits for a late reply, which distinguishes a slow node from a lost one. */
 export const TRACED_LATE_MS = 10_000;
+
+function isWrite(request: OutgoingRequest): boolean {
+  return request.kind !== 'read' && !isListRequest(request);
+}
 
 type WithoutKind<S> = S extends OperationEvent ? Omit<S, 'kind'> : never;
 type TraceEvent = WithoutKind<OperationEvent>;

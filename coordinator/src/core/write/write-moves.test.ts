@@ -321,7 +321,7 @@ describe('write properties during moves', () => {
           if (next === undefined) break;
           (isRefused ? refused : acked).add(next.node);
           const { kind } = next.request;
-          if (isRefused) env.refuse(operation, next.node, kind, 'busy');
+          if (isRefused) env.refuse(operation, next.node, kind, 'not_ready');
           else if (kind === 'lead') env.replyToLead(operation, next.node);
           else env.replyToMerges(operation, next.node);
           const isWritten = results.some((result) => result.kind === 'written');

@@ -175,8 +175,15 @@ describe('leads that refuse', () => {
     expect(failure(write)).toMatchObject([{ code: 'quorum_unavailable', outcome: 'none', need: 2, got: 0 }]);
     expect(env.finishedAtMs).toBe(0);
     const busy = begin();
-    for (const node of ['a', 'b', 'c', 'd', 'e']) busy.env.refuse(busy.operation, node, 'lead', 'busy');
+    for (const node of ['a', 'b', 'c']) busy.env.refuse(busy.operation, node, 'lead', 'busy');
     expect(failure(busy)).toEqual([{ code: 'overloaded', outcome: 'none', retryAfterMs: 1_000 }]);
+  });
+
+  it('owners that are too busy to lead a write still get their copies, and no fallback does', () => {
+    const { env, operation } = begin();
+    for (const node of ['a', 'b']) env.refuse(operation, node, 'lead', 'busy');
+    env.replyToLead(operation, 'c');
+    expect(env.requests().slice(3)).toEqual(['a merge', 'b merge']);
   });
 
   it('a refusal that every lead would repeat fails the write at once', () => {

@@ -10,7 +10,16 @@ import {
   mayBeLostOnBus,
   newAttempt,
 } from './attempts.ts';
-import type { Failure, FinalRefusal, NewWrite, Outcome, Quorum, ReadResult } from '../client.ts';
+import { needsBusyOwner } from './backpressure.ts';
+import {
+  type Failure,
+  type FinalRefusal,
+  type NewWrite,
+  type Outcome,
+  overloaded,
+  type Quorum,
+  type ReadResult,
+} from '../client.ts';
 import type { Copy } from './copies.ts';
 import {
   type Operation,
@@ -263,6 +272,14 @@ export class WriteOperation implements Operation {
     this.evaluate(env);
   }
 
+  onStuck(env: OperationEnv, node: string, requestId: number): void {
+    const attempt = this.attempts.find((each) => each.requestId === requestId);
+    if (this.phase !== 'leading' || attempt?.status !== 'open' || this.nextLead(env) === undefined) return;
+    markNoReply(attempt, 'silent');
+    this.failTarget(env, node);
+    this.leadNext(env);
+  }
+
   /** Adds each writable node as a target, and a fallback for each of the others. */
   private addTargets(env: OperationEnv, names: readonly (string | undefined)[], role: Copy['role']): void {
     for (let slot = 0; slot < names.length; slot++) {
@@ -277,6 +294,10 @@ export class WriteOperation implements Operation {
 
   private leadNext(env: OperationEnv): void {
     if (this.phase !== 'leading') return;
+    if (this.outcome() === 'none' && needsBusyOwner(env, this.placement.preferences.owners, this.quorum.w)) {
+      this.fail(env, overloaded('none'));
+      return;
+    }
     const broken = this.attempts.filter(isBroken).length;
     const next = broken >= BROKEN_LEADS_MAX ? undefined : this.nextLead(env);
     if (next === undefined && this.originalLead !== undefined) {
@@ -343,7 +364,8 @@ export class WriteOperation implements Operation {
     for (const target of targets)
       if (target.role === 'owner' && !target.isHint && this.mayLead(target))
         owners.push(env.node(target.node));
-    const best = pickFastest(owners, preferences.lead, 'writes');
+    const prompt = owners.filter((view) => !view.isHung && !view.writeWindow.isFull(env.nowMs));
+    const best = pickFastest(prompt.length > 0 ? prompt : owners, preferences.lead, 'writes');
     if (best !== undefined) return this.placement.targetOf(best.name);
     return this.options.quorum.sloppy ? targets.find((each) => each.isHint && this.mayLead(each)) : undefined;
   }
@@ -465,6 +487,8 @@ export class WriteOperation implements Operation {
     const target = this.placement.targetOf(attempt.node);
     // The node lacks some of what the write replaces, so it cannot lead, but it can merge its copy later.
     if (failure === 'incomplete' && target !== undefined) target.status = 'idle';
+    // A busy owner refuses new writes long before it refuses copies, and a hint would add to the load.
+    else if (failure === 'busy' && target?.isHint === false) target.status = 'idle';
     else this.failTarget(env, attempt.node);
     // Only one attempt is open at a time. If this refusal came after a timeout, the next lead was already
     // tried.
@@ -566,7 +590,7 @@ export class WriteOperation implements Operation {
     if (this.attempts.some((attempt) => attempt.failure === 'internal')) {
       this.fail(env, { code: 'internal', outcome: 'unknown' });
     } else if (this.outcome() === 'none' && this.attempts.every((attempt) => attempt.failure === 'busy')) {
-      this.fail(env, { code: 'overloaded', outcome: 'none', retryAfterMs: 1_000 });
+      this.fail(env, overloaded('none'));
     } else {
       this.fail(env, { ...this.reachable('any'), code: 'quorum_unavailable', outcome: this.outcome() });
     }

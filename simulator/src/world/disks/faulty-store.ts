@@ -185,6 +185,10 @@ export class FaultyStore implements Store {
     return unsynced;
   }
 
+  get uncommittedEntries(): number {
+    return this.writes.length;
+  }
+
   get isUnsynced(): boolean {
     return this.unsynced !== undefined;
   }

@@ -164,7 +164,7 @@ export class StoragePod extends Pod {
       begin: () => this.store.begin(),
       commit: (_events, mayDefer) => {
         const { crashPoint, store, disk } = this;
-        const { syncMs } = this.env.options;
+        const { syncMs, commitMs } = this.env.options;
         let sync: PendingSync | undefined;
         if (crashPoint === 'beforeCommit') this.die();
         if (crashPoint === 'inCommit') {
@@ -175,12 +175,27 @@ export class StoragePod extends Pod {
         } else if (mayDefer && syncMs !== undefined && disk.commitUnsynced !== undefined) {
           sync = this.commitSlowly(process, syncMs);
         } else {
+          const blockedMs = commitMs?.(this.name, store.uncommittedEntries) ?? 0;
           store.commit();
+          if (mayDefer && blockedMs > 0) sync = this.block(process, blockedMs);
         }
         if (crashPoint !== undefined) this.die();
         return sync;
       },
       rollback: () => this.store.rollback(),
+    };
+  }
+
+  /** Freezes the process after a commit, and holds the commit's effects for as long. */
+  private block(process: Process, ms: number): PendingSync {
+    return {
+      start: (done) => {
+        process.freeze();
+        process.run(() => done(undefined));
+        this.env.time.after(ms, () => process.thaw());
+      },
+      finish: () => undefined,
+      mayOvertake: () => false,
     };
   }
 

@@ -1,0 +1,24 @@
+/** Enough to share an fsync, few enough to stay responsive. */
+const EVENTS_MAX = 512;
+const EVENTS_MIN = 32;
+/** Half the timeout of a gossip probe, which waits for the commit in progress. */
+const COMMIT_MS = 150;
+const SYNC_MS_MAX = 300;
+
+/** Limits the events in a commit group to what the disk has lately committed in about `COMMIT_MS`. */
+export class GroupLimit {
+  events = EVENTS_MAX;
+  /** What even a small group takes. Smaller groups would not save that time, and only lower the throughput. */
+  private syncMs = 0;
+
+  get isLowered(): boolean {
+    return this.events < EVENTS_MAX;
+  }
+
+  record(events: number, tookMs: number, wasHeld: boolean): void {
+    if (wasHeld && events <= EVENTS_MIN) this.syncMs = Math.min(SYNC_MS_MAX, tookMs);
+    const budgetMs = Math.max(COMMIT_MS, 1.25 * this.syncMs);
+    if (tookMs > budgetMs) this.events = Math.max(EVENTS_MIN, Math.floor((events * budgetMs) / tookMs));
+    else if (events >= this.events) this.events = Math.min(EVENTS_MAX, Math.ceil(1.125 * this.events));
+  }
+}
