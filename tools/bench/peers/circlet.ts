@@ -85,7 +85,7 @@ export async function circletTarget(name: string, cluster: BenchCluster): Promis
       const atomic = connect({ url: local.urls }).atomic('bench', { format: 'bytes' });
       return {
         default: (key, value) => bucket.set(nameOf(key), value),
-        ...(hasAtomic && { atomic: (key, value) => atomic.set(nameOf(key), value) }),
+        ...(hasAtomic && { atomic: async (key, value) => void (await atomic.set(nameOf(key), value)) }),
       };
     },
     victims: Object.entries(kinds).flatMap(([kind, plans]) =>

@@ -11,7 +11,7 @@ export interface Attempt {
   readonly requestId: number;
   readonly sentMs: number;
   /**
-   * `silent`: timed out, but a late reply still counts. `past`: sent under an earlier topology, or lost when a
+   * `silent`: timed out or hung, but a late reply still counts. `past`: sent under an earlier topology, or lost when a
    * NATS server failed, so its reply is ignored.
    */
   status: 'open' | 'led' | 'refused' | 'silent' | 'past';
@@ -53,7 +53,7 @@ export function markNoReply(attempt: Attempt, status: 'silent' | 'past'): void {
 
 /** Whether the lead hung or failed with an internal error on this write. */
 export function isBroken({ status, wasSilent, failure }: Attempt): boolean {
-  return (wasSilent && status !== 'past') || failure === 'internal';
+  return status === 'silent' || (wasSilent && status !== 'past') || failure === 'internal';
 }
 
 /** Whether the attempt has failed in a way that its lead's absence from the bus explains. */

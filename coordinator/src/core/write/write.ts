@@ -275,7 +275,8 @@ export class WriteOperation implements Operation {
   onStuck(env: OperationEnv, node: string, requestId: number): void {
     const attempt = this.attempts.find((each) => each.requestId === requestId);
     if (this.phase !== 'leading' || attempt?.status !== 'open' || this.nextLead(env) === undefined) return;
-    markNoReply(attempt, 'silent');
+    // The attempt has not timed out, so a refusal that follows still proves that it had no effect.
+    attempt.status = 'silent';
     this.failTarget(env, node);
     this.leadNext(env);
   }
@@ -477,7 +478,10 @@ export class WriteOperation implements Operation {
     if (this.phase !== 'leading') {
       // Another node has led the write meanwhile. A node that cannot lead may still accept its copy.
       const target = this.placement.targetOf(attempt.node);
-      if (target?.status === 'open' && target.unacked.length === 0) this.sendState(env, target);
+      const lacksCopy =
+        target?.status === 'open' ||
+        (failure === 'busy' && target?.isHint === false && target.status === 'failed');
+      if (lacksCopy && target.unacked.length === 0) this.sendState(env, target);
       return;
     }
     if (isFinal(failure)) {
