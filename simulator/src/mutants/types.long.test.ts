@@ -12,7 +12,7 @@ it('every mutant type-checks', () => {
   mkdirSync(join(ROOT, '.scratch'), { recursive: true });
   const copy = mkdtempSync(join(ROOT, '.scratch/mutants-'));
   onTestFinished(() => rmSync(copy, { recursive: true }));
-  for (const workspace of ['shared', 'storage', 'coordinator'])
+  for (const workspace of ['shared', 'storage', 'coordinator', 'client'])
     cpSync(join(ROOT, workspace, 'src'), join(copy, workspace, 'src'), { recursive: true });
 
   // Each mutated file is written beside its original, so that one run of the compiler checks them all.

@@ -7,6 +7,7 @@
 
 import { emptyState } from '@circlet/shared/causality/key-state.ts';
 import { headSize } from '@circlet/shared/causality/state-codec.ts';
+import { MERGE_FOREIGN } from '@circlet/storage/core/backup/restored-store.ts';
 import { describe, expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 import type { WorldOptions } from '../../world/world-options.ts';
@@ -137,7 +138,7 @@ describe('reap rounds (rule 8)', () => {
     for (const key of keys) expect(story.found(story.get('q', { key, r: 3 })).values).toEqual([]);
   });
 
-  it('a backup from an earlier generation keeps its newer writes and deletes despite reap rounds in the new one', () => {
+  it('with --merge-foreign, a backup from an earlier generation keeps its newer writes and deletes despite reap rounds in the new one', () => {
     const story = reapingCluster(12, { storage: 3 });
     const { world, A, B, C } = story;
     const [dead, other] = [story.anotherKey(), keyNamed('other')];
@@ -159,6 +160,10 @@ describe('reap rounds (rule 8)', () => {
     world.run(10_000);
     world.crash(B);
     world.restore(B, late);
+    const store = world.store(B);
+    store.begin();
+    store.writeMeta(MERGE_FOREIGN, Uint8Array.of(1));
+    store.commit();
     world.start(B);
     world.run(5_000);
     expect(world.until(areActive, 60_000)).toBeDefined();
