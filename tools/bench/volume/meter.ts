@@ -47,7 +47,8 @@ export class Meter {
   /** Compiles the servers' code in a closed loop, and then lets them catch up at the usual rate. */
   async warmUp({ put, get }: Required<Mix>, times = 1): Promise<void> {
     const { warmUp, rate } = this.settings;
-    const run = (client: number, n: number) => (n % 2 === 0 ? put : get)(client);
+    // It uses every connection, or a row would begin with hundreds of handshakes.
+    const run = (_client: number, n: number) => (n % 2 === 0 ? put : get)(n);
     for (const pace of [{ msMax: 700 * warmUp * times }, { msMax: 300 * warmUp, perSecond: rate }]) {
       const { errors } = await measure({ clients: 16, operations: Infinity, run, ...pace });
       if (errors.length > 0) this.print('warm-up', `${errors.length} failed: ${String(errors[0])}`);
