@@ -6,6 +6,8 @@ export const BUDGET = {
   busyRequestsPerSecond: 20,
   /** The share of the thread that all jobs together take beside clients. */
   threadShare: 0.25,
+  /** The scrub never ends, so it takes less while no other job waits. */
+  endlessThreadShare: 0.08,
   /** Shares of the volume's IOPS: jobs fill it up to `total`, but take at least `min` and at most `max`. */
   diskShare: { total: 0.7, min: 0.1, max: 0.3 },
   /** The disk operations of one step beside clients. */
@@ -61,8 +63,9 @@ export class Budget {
     };
   }
 
-  charge(job: JobCosts, beganMs: number, tookMs: number, operations: number): void {
-    const { threadShare, diskShare, pauseMsMax } = BUDGET;
+  charge(job: JobCosts, beganMs: number, tookMs: number, operations: number, isEndless: boolean): void {
+    const { diskShare, pauseMsMax } = BUDGET;
+    const threadShare = isEndless ? BUDGET.endlessThreadShare : BUDGET.threadShare;
     const endMs = (share: number) =>
       beganMs +
       Math.min(

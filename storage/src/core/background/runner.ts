@@ -119,7 +119,14 @@ export class Runner {
       const tookMs = isBesideRequests ? Math.min(allowed.ms, endedMs - monoMs) : endedMs - monoMs;
       if (!isBesideRequests) cost.record(rows, handled, tookMs);
       cost.recordOperations(handled, operations);
-      this.budget.charge(job, monoMs, tookMs, operations + (job.isWriting ? OPERATIONS_PER_COMMIT : 0));
+      const isEndless = name === 'scrub' && this.waiting.size <= 1;
+      this.budget.charge(
+        job,
+        monoMs,
+        tookMs,
+        operations + (job.isWriting ? OPERATIONS_PER_COMMIT : 0),
+        isEndless,
+      );
     };
   }
 

@@ -40,9 +40,10 @@ export class PageFile {
   }
 
   private start(number: number, resolve: (page: TablePage) => void): void {
-    const bytes = new Uint8Array(this.pageBytes);
+    const bytes = Buffer.allocUnsafe(this.pageBytes);
     this.running++;
-    read(this.file, bytes, 0, bytes.length, Math.max(0, number - 1) * bytes.length, () => {
+    read(this.file, bytes, 0, bytes.length, Math.max(0, number - 1) * bytes.length, (error, length) => {
+      bytes.fill(0, error === null ? length : 0);
       this.running--;
       this.pending.delete(number);
       if (this.isClosed) this.close();

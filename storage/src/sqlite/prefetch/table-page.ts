@@ -1,3 +1,6 @@
+const INTERIOR = 5;
+const LEAF = 13;
+
 /**
  * Reads a page of a table's B-tree (sqlite.org/fileformat2.html, section 1.6). The page may be outdated, torn or
  * corrupt, so the results are guesses, and no method throws.
@@ -9,16 +12,17 @@ export class TablePage {
   private at = 0;
 
   constructor(bytes: Uint8Array) {
-    this.bytes = bytes;
+    // An interior page is kept, and must not hold on to a pooled buffer.
+    this.bytes = bytes[0] === INTERIOR ? new Uint8Array(bytes) : bytes;
     this.cells = this.uint(3, 2);
   }
 
   get isInterior(): boolean {
-    return this.bytes[0] === 5;
+    return this.bytes[0] === INTERIOR;
   }
 
   get isLeaf(): boolean {
-    return this.bytes[0] === 13;
+    return this.bytes[0] === LEAF;
   }
 
   /** For a leaf: the room between its cell pointers and its cells. */
