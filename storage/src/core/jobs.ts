@@ -40,6 +40,7 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
   transfer: {
     rows: 'in order',
     isWriting: true,
+    isAppending: true,
     limit: 'transfer',
     progress: ({ refillClient: { progress } }) => shareDone(progress.left, progress.total),
   },

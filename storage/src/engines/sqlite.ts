@@ -2,6 +2,7 @@ import { statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { HostJobName } from '../core/background/job.ts';
+import { PAGES_PER_WRITE } from '../core/background/budget.ts';
 import type { UnsyncedCommit } from '../core/store/store.ts';
 import { isDiskFull, isFatalStoreError, quotaAsFull } from '../sqlite/errors.ts';
 import { availableBytes } from '../sqlite/disk-space.ts';
@@ -65,7 +66,8 @@ class SqliteEngine implements Engine {
     const pages = new RowPages(this.pageFile, this.store.rootOfRows, (1024 * cacheKiB) / PAGE_BYTES);
     this.store.commits.onCheckpoint = (written) => {
       pages.forget(written);
-      this.disk.checkpointWrites += new Set(written).size + SYNCS_PER_CHECKPOINT;
+      const writes = new Set(written.map((page) => Math.floor(page / PAGES_PER_WRITE)));
+      this.disk.checkpointWrites += writes.size + SYNCS_PER_CHECKPOINT;
     };
     this.prefetch = new RowPrefetch(pages, this.store.slowReads);
   }

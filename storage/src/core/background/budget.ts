@@ -111,17 +111,21 @@ export class Budget {
  */
 export function operationsOf(job: JobCosts, { rows, bytes, rowsWritten }: Work, reads: number): number {
   const pages = bytes / BYTES_PER_PAGE;
-  const written = job.isWriting ? pages + (job.rows === 'scattered' ? rows : 0) : 0;
+  const written = job.isWriting ? pages / pagesPerWrite(job) + (job.rows === 'scattered' ? rows : 0) : 0;
   return (
     (rowsWritten === undefined ? written : Math.min(rowsWritten, pages)) + Math.min(reads, pages + 2 * rows)
   );
 }
 
-/** Returns the size of a step of so many rows, which writes at most `pages`. */
-export function sizeOf(job: JobCosts, rows: number, pages: number): StepSize {
-  const writable = job.isWriting ? pages * BYTES_PER_PAGE : BYTES_MAX;
+/** Returns the size of a step of so many rows, which causes at most `writes`. */
+export function sizeOf(job: JobCosts, rows: number, writes: number): StepSize {
+  const writable = job.isWriting ? writes * pagesPerWrite(job) * BYTES_PER_PAGE : BYTES_MAX;
   return { rows, bytes: Math.min(rows * BYTES_PER_ROW, writable, BYTES_MAX) };
 }
+
+/** A cautious figure for neighbouring pages, whose writes the kernel merges. */
+export const PAGES_PER_WRITE = 4;
+const pagesPerWrite = ({ isAppending }: JobCosts): number => (isAppending ? PAGES_PER_WRITE : 1);
 
 export const clamp = (value: number, min: number, max: number): number => Math.min(max, Math.max(min, value));
 

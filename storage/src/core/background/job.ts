@@ -40,6 +40,8 @@ export interface JobCosts {
   /** Rows `in order` share pages, while each `scattered` row may be on a page of its own. */
   readonly rows: 'in order' | 'scattered';
   readonly isWriting?: true;
+  /** It writes new pages, which lie side by side, so the kernel merges their writes. */
+  readonly isAppending?: true;
   /** The disk would fill if the job fell behind, so it gets at least one disk operation for each request. */
   readonly mustKeepUp?: true;
   /** Which of the operator's limits on bytes per second applies. */

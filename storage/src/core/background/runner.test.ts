@@ -37,11 +37,11 @@ function run(names: readonly JobName[], changes: Partial<typeof USUAL> = {}) {
   let step: Step = { now: { monoMs: 0, wallMs: 0 }, effects: [] };
   for (const name of names)
     runner.repeat(step, name, (_step, size) => {
-      const { isWriting, rows: layout } = JOBS[name];
+      const { isWriting, isAppending, rows: layout } = JOBS[name];
       const rows = Math.min(size.rows, Math.ceil(size.bytes / rowBytes));
       const tookMs = rows * rowMs + (isWriting ? syncMs : 0);
       const pages = layout === 'scattered' ? rows : (rows * rowBytes) / 3_000;
-      use(rows * rowReads, isWriting ? 2 + pages : 0);
+      use(rows * rowReads, isWriting ? 2 + pages / (isAppending ? 4 : 1) : 0);
       nowMs += tookMs;
       if (nowMs > 2_000) busyMs += tookMs;
       if (nowMs > 2_000) rates.set(name, (rates.get(name) ?? 0) + rows / 10);
