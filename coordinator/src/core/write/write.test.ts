@@ -1,7 +1,7 @@
 import { historyOf, withDot } from '@circlet/shared/causality/history.ts';
 import { type KeyState, stateOfOnly } from '@circlet/shared/causality/key-state.ts';
 import { encodeState } from '@circlet/shared/causality/state-codec.ts';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { Quorum } from '../client.ts';
 import {
   dotOf,
@@ -506,4 +506,31 @@ it('a write encodes its state once for all owners', () => {
   const { env, operation } = begin();
   env.replyToLead(operation, 'a');
   expect(env.lastRequest('b', 'merge').request).toBe(env.lastRequest('c', 'merge').request);
+});
+
+describe('writes whose lead is slow', () => {
+  // @rule 8
+  it('a lead that is too busy to reconfirm a write after a reap round is not sent it again and again', () => {
+    const write = begin();
+    const { env, operation } = write;
+    env.replyToLead(operation, 'a');
+    vi.spyOn(env.ring, 'fence', 'get').mockReturnValue(2);
+    operation.restart(env);
+    env.refuse(operation, 'a', 'lead', 'busy');
+    expect(env.requests(3)).toEqual(['a lead']);
+    expect(failure(write)).toMatchObject([{ outcome: 'unknown' }]);
+  });
+
+  it.each(['busy', 'incomplete'] as const)(
+    'a write that needs every owner succeeds when a lead that seemed hung refuses it as %s',
+    (reason) => {
+      const write = begin({ w: 3 }, new ScriptedEnv(['a', 'b', 'c']));
+      const { env, operation } = write;
+      operation.onStuck?.(env, 'a', env.lastRequest('a', 'lead').id);
+      env.replyToLead(operation, 'b');
+      env.refuse(operation, 'a', 'lead', reason);
+      for (const node of ['a', 'c']) env.replyToMerges(operation, node);
+      expect(write.results).toMatchObject([{ kind: 'written' }]);
+    },
+  );
 });

@@ -475,12 +475,13 @@ export class WriteOperation implements Operation {
   private onLeadRefused(env: OperationEnv, attempt: Attempt, failure: RequestFailure): void {
     attempt.status = 'refused';
     attempt.failure = failure;
+    const target = this.placement.targetOf(attempt.node);
+    // A node that lacks some of what the write replaces cannot lead, but it can merge its copy. A busy owner refuses
+    // new writes long before it refuses copies, and a hint would add to the load.
+    const takesCopy = failure === 'incomplete' || (failure === 'busy' && target?.isHint === false);
     if (this.phase !== 'leading') {
       // Another node has led the write meanwhile. A node that cannot lead may still accept its copy.
-      const target = this.placement.targetOf(attempt.node);
-      const lacksCopy =
-        target?.status === 'open' ||
-        (failure === 'busy' && target?.isHint === false && target.status === 'failed');
+      const lacksCopy = target?.status === 'open' || (takesCopy && target?.status === 'failed');
       if (lacksCopy && target.unacked.length === 0) this.sendState(env, target);
       return;
     }
@@ -488,11 +489,9 @@ export class WriteOperation implements Operation {
       this.failWithFinalRefusal(env, failure);
       return;
     }
-    const target = this.placement.targetOf(attempt.node);
-    // The node lacks some of what the write replaces, so it cannot lead, but it can merge its copy later.
-    if (failure === 'incomplete' && target !== undefined) target.status = 'idle';
-    // A busy owner refuses new writes long before it refuses copies, and a hint would add to the load.
-    else if (failure === 'busy' && target?.isHint === false) target.status = 'idle';
+    // An idle original lead would be sent the write again at once, for as long as it is busy.
+    const wouldRepeat = failure === 'busy' && this.originalLead !== undefined;
+    if (takesCopy && !wouldRepeat && target !== undefined) target.status = 'idle';
     else this.failTarget(env, attempt.node);
     // Only one attempt is open at a time. If this refusal came after a timeout, the next lead was already
     // tried.
