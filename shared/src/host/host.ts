@@ -247,7 +247,9 @@ export class Host<Event, Timer, Answer> {
    */
   private shed(to: FrameHeader, { id }: ReplicaRequest): void {
     const monoMs = Math.floor(this.options.clock.now().monoMs);
-    this.outbox.add(addressOf(to), { kind: 'refused', id, reason: 'busy', monoMs });
+    // `busy` promises that the request had no effect, which this boot cannot know of an earlier one (rule 14).
+    const reason = to.toBoot === this.boot ? 'busy' : 'wrong_boot';
+    this.outbox.add(addressOf(to), { kind: 'refused', id, reason, monoMs });
     this.options.log({ level: 'debug', event: 'request_shed' });
   }
 

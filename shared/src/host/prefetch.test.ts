@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { heartbeat, merge, read, Rig } from '../../testing/host-rig.ts';
+import { bootOf, frameOf, heartbeat, merge, PEER, read, Rig } from '../../testing/host-rig.ts';
 
 /** Returns a host whose prefetch holds up to `heldMax` requests. */
 function prefetching(heldMax = 2) {
@@ -46,4 +46,11 @@ it('a host keeps half of its prefetch for the copies of writes that a lead has a
   releaseAll();
   rig.arrive(read(515));
   expect(rig.frames.flatMap(({ messages }) => messages)).toMatchObject([{ id: 513, reason: 'busy' }]);
+});
+
+// @rule 14
+it('an overloaded host refuses a request for an earlier boot as wrong_boot, because that boot may have applied it', () => {
+  const { rig } = prefetching(0);
+  rig.bus.frame(frameOf({ ...PEER, toBoot: bootOf(9) }, merge(1)));
+  expect(rig.frames.flatMap(({ messages }) => messages)).toMatchObject([{ id: 1, reason: 'wrong_boot' }]);
 });
