@@ -276,6 +276,8 @@ it.each(['one owner', 'fallbacks'])(
     const { world, p, q, A, B, C, fallbacks, applyProperties, put } = cluster(13);
     await applyProperties({ reconcile: 'lww' });
     for (const app of [p, q]) await app.request(PATH);
+    // A read that finds no value on the owners asks the hint holders, which would reveal the first attempt.
+    for (const to of fallbacks) world.tap({ from: 'q', to, kind: 'read' }, 'drop');
     if (place === 'fallbacks') world.partition(['p', ...fallbacks], [A, B, C]);
     else world.partition(['p', A, ...fallbacks], ['q', B, C]);
     world.run(3_000);
