@@ -98,6 +98,8 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
   },
   backup: {
     rows: 'in order',
+    // Reap rounds and sweeps wait for a cluster backup, so it must advance on a saturated node too.
+    rowsMin: 64,
     ...onHost('backup'),
     progress: ({ options: { backups } }) =>
       backups?.state.status === 'running'

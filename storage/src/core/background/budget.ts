@@ -6,6 +6,8 @@ export const BUDGET = {
   busyRequestsPerSecond: 20,
   /** The share of the thread that all jobs together take beside clients. */
   threadShare: 0.25,
+  /** A transfer restores redundancy, so its share falls from the whole thread to that only between these request rates. */
+  transferYields: { fromPerSecond: 175, toPerSecond: 400 },
   /** The scrub never ends, so it takes less while no other job waits. */
   endlessThreadShare: 0.08,
   /** Shares of the volume's IOPS: jobs fill it up to `total`, but take at least `min` and at most `max`. */
@@ -65,7 +67,7 @@ export class Budget {
 
   charge(job: JobCosts, beganMs: number, tookMs: number, operations: number, isEndless: boolean): void {
     const { diskShare, pauseMsMax } = BUDGET;
-    const threadShare = isEndless ? BUDGET.endlessThreadShare : BUDGET.threadShare;
+    const threadShare = isEndless ? BUDGET.endlessThreadShare : this.threadShare(job, beganMs);
     const endMs = (share: number) =>
       beganMs +
       Math.min(
@@ -84,6 +86,15 @@ export class Budget {
     const endsMs = Math.min(Math.max(backlog.endsMs, backlog.atMs) + addedMs, nowMs + BUDGET.pauseMsMax);
     this.backlog = { operations, atMs: nowMs, endsMs };
     return clamp(endsMs, pause.earliestMs, pause.latestMs);
+  }
+
+  private threadShare({ limit }: JobCosts, nowMs: number): number {
+    const {
+      threadShare,
+      transferYields: { fromPerSecond, toPerSecond },
+    } = BUDGET;
+    const idle = clamp((toPerSecond - this.requestRate(nowMs)) / (toPerSecond - fromPerSecond), 0, 1);
+    return threadShare + (limit === 'transfer' ? idle * (1 - threadShare) : 0);
   }
 
   private diskMs(operations: number, share: number, perSecondMin = 0): number {

@@ -42,6 +42,8 @@ export interface JobCosts {
   readonly isWriting?: true;
   /** It writes new pages, which lie side by side, so the kernel merges their writes. */
   readonly isAppending?: true;
+  /** The fewest rows of a step, if that is more than usual. */
+  readonly rowsMin?: number;
   /** The disk would fill if the job fell behind, so it gets at least one disk operation for each request. */
   readonly mustKeepUp?: true;
   /** Which of the operator's limits on bytes per second applies. */

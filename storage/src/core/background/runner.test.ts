@@ -87,12 +87,16 @@ it.each([0, 2])('a refill never pauses beside %i requests a second', (perSecond)
   expect(run(['transfer'], { perSecond }).threadShare).toBeGreaterThan(0.99);
 });
 
+it('a refill takes most of the thread beside a light load', () => {
+  expect(run(['transfer'], { perSecond: 130 }).threadShare).toBeGreaterThan(0.5);
+});
+
 it('a slow fsync makes steps longer, so that they still get rows done', () => {
   expect(run(['transfer'], { syncMs: 10, perSecond: 200 }).rowsPerSecond).toBeGreaterThan(2_500);
 });
 
 it('a volume with more IOPS speeds up a refill beside clients', () => {
-  const rate = (iops: number) => run(['transfer'], { iops, rowBytes: 2_000 }).rowsPerSecond;
+  const rate = (iops: number) => run(['transfer'], { iops, rowBytes: 2_000, rowMs: 0.005 }).rowsPerSecond;
   expect(rate(16_000)).toBeGreaterThan(2 * rate(3_000));
 });
 

@@ -15,9 +15,9 @@ export class StepCost {
   private lastProbeMs = 0;
   private steps = 0;
 
-  constructor({ rows, isWriting }: JobCosts) {
+  constructor({ rows, isWriting, rowsMin }: JobCosts) {
     this.isWriting = isWriting === true;
-    this.rowsMin = ROWS_MIN[rows];
+    this.rowsMin = rowsMin ?? ROWS_MIN[rows];
     this.rowOperations = rows === 'scattered' ? 1 : 0;
   }
 
