@@ -6,7 +6,7 @@ export const BUDGET = {
   busyRequestsPerSecond: 20,
   /** The share of the thread that all jobs together take beside clients. */
   threadShare: 0.25,
-  /** A transfer restores redundancy, so its share falls from the whole thread to that only between these request rates. */
+  /** A transfer restores redundancy, so it falls back to the usual shares only between these request rates. */
   transferYields: { fromPerSecond: 175, toPerSecond: 400 },
   /** The scrub never ends, so it takes less while no other job waits. */
   endlessThreadShare: 0.08,
@@ -67,14 +67,19 @@ export class Budget {
 
   charge(job: JobCosts, beganMs: number, tookMs: number, operations: number, isEndless: boolean): void {
     const { diskShare, pauseMsMax } = BUDGET;
-    const threadShare = isEndless ? BUDGET.endlessThreadShare : this.threadShare(job, beganMs);
+    const threadShare = isEndless
+      ? BUDGET.endlessThreadShare
+      : this.shareOf(job, beganMs, BUDGET.threadShare, 1);
     const endMs = (share: number) =>
       beganMs +
       Math.min(
         tookMs + pauseMsMax,
         Math.max(tookMs / threadShare, this.diskMs(operations, share, this.owedPerSecond(job))),
       );
-    this.pause = { earliestMs: endMs(diskShare.max), latestMs: endMs(diskShare.min) };
+    this.pause = {
+      earliestMs: endMs(this.shareOf(job, beganMs, diskShare.max, diskShare.total)),
+      latestMs: endMs(diskShare.min),
+    };
   }
 
   /** Returns when the next step may begin. */
@@ -88,13 +93,11 @@ export class Budget {
     return clamp(endsMs, pause.earliestMs, pause.latestMs);
   }
 
-  private threadShare({ limit }: JobCosts, nowMs: number): number {
-    const {
-      threadShare,
-      transferYields: { fromPerSecond, toPerSecond },
-    } = BUDGET;
+  /** Returns a job's share, which for a transfer rises from `usual` to `most` as requests become few. */
+  private shareOf({ limit }: JobCosts, nowMs: number, usual: number, most: number): number {
+    const { fromPerSecond, toPerSecond } = BUDGET.transferYields;
     const idle = clamp((toPerSecond - this.requestRate(nowMs)) / (toPerSecond - fromPerSecond), 0, 1);
-    return threadShare + (limit === 'transfer' ? idle * (1 - threadShare) : 0);
+    return usual + (limit === 'transfer' ? idle * (most - usual) : 0);
   }
 
   private diskMs(operations: number, share: number, perSecondMin = 0): number {
