@@ -4,9 +4,9 @@ import { cacheKiBFor } from './cache-size.ts';
 it.each([
   [0, undefined, 64, []],
   [9_000, undefined, 9_000, []],
-  [0, 256, 8, []],
-  [0, 512, 64, []],
-  [0, 4_096, 1_856, []],
+  [0, 256, 8, ['memory_limit_low', 'cache_derived']],
+  [0, 512, 64, ['cache_derived']],
+  [0, 4_096, 1_856, ['cache_derived']],
   [2_048, 4_096, 2_048, []],
   [2_048, 512, 116, ['cache_capped']],
 ])(

@@ -26,9 +26,18 @@ export function cacheKiBFor(
 ): number {
   if (limitKiB === undefined) return settingKiB || UNLIMITED_KIB;
   const spareKiB = limitKiB - REST_KIB;
-  // The other half is left to the kernel's cache, through which every read and write passes.
-  if (settingKiB === 0) return Math.max(LEAST_KIB, Math.floor(spareKiB / 2));
-  const cacheKiB = Math.max(LEAST_KIB, Math.floor(spareKiB / OVERHEAD));
+  // By default half is left to the kernel's cache, through which every read and write passes.
+  const cacheKiB = Math.max(LEAST_KIB, Math.floor(spareKiB / (settingKiB === 0 ? 2 : OVERHEAD)));
+  if (spareKiB < LEAST_KIB)
+    log({
+      level: 'warn',
+      event: 'memory_limit_low',
+      fields: { limitKiB, reason: 'an overloaded node can need 512 MiB' },
+    });
+  if (settingKiB === 0) {
+    log({ level: 'info', event: 'cache_derived', fields: { limitKiB, cacheKiB } });
+    return cacheKiB;
+  }
   if (settingKiB <= cacheKiB) return settingKiB;
   const reason = '--cache-kib does not fit the memory limit: remove the setting, or raise the limit';
   log({ level: 'warn', event: 'cache_capped', fields: { settingKiB, limitKiB, cacheKiB, reason } });

@@ -27,7 +27,7 @@ export function verdictOf({
       detail: `${outage.detail} Writes with the default quorum fail, and reads may too.`,
     };
   if (down === 0) {
-    const detail = `Every node is up. Each key is stored on ${plural(Math.min(replicas, up), 'node')}.`;
+    const detail = `Every node is up. Each write goes to ${plural(Math.min(replicas, up), 'node')}.`;
     return { tone: 'good', title: 'Serving', detail };
   }
   const least = replicasChange === undefined ? replicas : Math.min(replicasChange.from, replicasChange.to);

@@ -77,7 +77,7 @@ function NodeRow({ node }: { readonly node: Node }): VNode {
         {node.jobs?.map((job) => (
           <div key={job.name} class="muted">
             {job.name.replaceAll('_', ' ')} {Math.floor(job.percent)}%
-            {job.leftMs !== null && `, about ${formatDuration(job.leftMs)} left`}
+            {job.leftMs !== null && `, about ${formatDuration(job.leftMs, 'whole')} left`}
           </div>
         ))}
       </td>

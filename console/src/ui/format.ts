@@ -27,10 +27,10 @@ const TIME_UNITS = [
   ['s', 1_000],
 ] as const;
 
-export function formatDuration(ms: number | null | undefined): string {
+export function formatDuration(ms: number | null | undefined, rounding?: 'whole'): string {
   if (typeof ms !== 'number') return UNKNOWN;
   const [unit, size] = TIME_UNITS.find(([, each]) => ms >= each) ?? ['ms', 1];
-  return `${ROUNDED.format(ms / size)} ${unit}`;
+  return `${ROUNDED.format(rounding === 'whole' ? Math.round(ms / size) : ms / size)} ${unit}`;
 }
 
 /** Returns "1 key" or "2 keys". */

@@ -106,7 +106,7 @@ export class PodBackups implements Backups {
     if (this.current.status === 'running') return;
     const begun = new Date();
     const { store } = this.options;
-    const total = store.count('rows') + store.count('hints');
+    const total = Math.round(store.count('rows') / (store.countedShare ?? 1)) + store.count('hints');
     this.update({ status: 'running', startedMs: begun.getTime(), copied: 0, total, reason: '' });
     this.hold = group && { table: 'hints', sinceMs: performance.now() };
     void this.run(begun, topology, group);

@@ -12,8 +12,9 @@ it('the time left of a job follows from its pace since it last began', () => {
   expect(reportAfter(0.8, 0.9, 0.1, 0.2)).toEqual([{ name: 'scrub', done: 2_000, leftMs: 480_000 }]);
 });
 
-it('a job that has stood still for ten minutes has no time left to report', () => {
-  const stalled = Array.from({ length: 10 }, () => 0.5);
+it('a job that has stood still for four times its usual pause has no time left to report', () => {
+  const stalled = Array.from({ length: 5 }, () => 0.5);
+  expect(reportAfter(0, 0.5, 0.5)).toMatchObject([{ leftMs: 120_000 }]);
   expect(reportAfter(0, ...stalled)).toEqual([{ name: 'scrub', done: 5_000, leftMs: undefined }]);
 });
 

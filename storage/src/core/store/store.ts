@@ -39,6 +39,8 @@ export interface Store {
   reindex(at: Locator): void;
   /** Returns the number of entries in the table, without reading them. */
   count(table: Table): number;
+  /** The share of the ring that the count of rows covers, if the store counts them only after it has opened. */
+  readonly countedShare?: number;
   /** Returns the bytes that the contents take on disk. The file may be larger. */
   bytes(): number;
 
