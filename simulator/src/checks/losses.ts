@@ -13,6 +13,8 @@ import type { WatchOptions } from './watch-options.ts';
  * write by what was lost, and by no more.
  */
 export class Losses {
+  /** The members that were replaced as dead. */
+  private readonly replaced = new Set<string>();
   private readonly copies: Copies;
   private readonly options: WatchOptions;
   /** Pods whose disks a fault is changing right now. Data missing from them is not a violation. */
@@ -129,6 +131,7 @@ export class Losses {
     for (const { name, state } of last.topology.members) {
       if (state === 'leaving' || state === 'joining' || next.member(name) !== undefined) continue;
       const nowMs = this.options.nowMs();
+      this.replaced.add(name);
       this.diskLossMs.set(name, nowMs);
       this.options.keys().forEach((key, i) => {
         this.keyLossMs.set(latin1(key), nowMs);
@@ -136,6 +139,19 @@ export class Losses {
         if (ledger !== undefined) this.weaken(ledger, must(before[i], 'each key'), key, name, false);
       });
     }
+  }
+
+  /** A coordinator with an old `ring` can still count a member that was replaced as dead. That copy is lost. */
+  discountReplaced(key: Uint8Array, record: WriteRecord, ring: Ring): void {
+    const ledger = this.options.ledgerOf(key);
+    const replaced = ring.topology.members.filter(({ name }) => {
+      const row =
+        this.replaced.has(name) &&
+        this.copies.topologies.newest?.member(name) === undefined &&
+        this.copies.rowOf(name, key);
+      return row && ledger && closureOf(ledger, row.state).has(record.index);
+    });
+    record.lostSince.copies = Math.max(record.lostSince.copies, replaced.length);
   }
 
   private lose(pod: string, keys: readonly Uint8Array[], injectFault: () => void): void {
@@ -231,7 +247,13 @@ export class Losses {
       const { otherSide } = record;
       if (forgotten.has(record.index))
         record.otherSide = { ...otherSide, owners: Math.max(0, otherSide.owners - 1) };
-      const isOmitted = omitted.has(record.index);
+      // With N=1, the write may be left only in a hint, which no strict read sees.
+      const isOnlyHinted =
+        returnedBy.length === 1 &&
+        record.okOwners > 0 &&
+        countOf(returnedBy, record) === 0 &&
+        this.copies.ownersOf(key).includes(pod);
+      const isOmitted = omitted.has(record.index) || isOnlyHinted;
       if (has === had && !isOmitted) continue;
       record.lostSince.copies += had - has;
       record.lostSince.owners += isOmitted ? 1 : 0;

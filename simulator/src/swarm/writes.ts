@@ -217,6 +217,7 @@ export class Writes {
     const { topology, resize } = must(watch.topologies.newest, 'the cluster has a topology');
     const under = (replicas: number) => watch.resizes.guaranteeOf(quorum, rings, replicas);
     const { owners, copies } = under(topology.replicas);
+    watch.losses.discountReplaced(key.key, record, now);
     key.ledger.conclude(record, 'ok', atMs, owners, copies, resize && under(resize.replicas));
     watch.placement.checkAcknowledged(key.key, record, quorum, call.sentMs, rings);
   }
