@@ -50,6 +50,7 @@ describe.skipIf(NO_CHROMIUM)("the live updates of the console's keys", () => {
 
   it('four windows with two views each leave connections for requests, and all update', async () => {
     const notes = circlet.bucket('notes', { format: 'text' });
+    await notes.set('k', 'first');
     const pages = [await open(linkTo('bucket=notes&key=k'))];
     for (const first of Array<Page>(3).fill(pages[0] as Page)) {
       const [page] = await Promise.all([
@@ -59,8 +60,12 @@ describe.skipIf(NO_CHROMIUM)("the live updates of the console's keys", () => {
       await expect.poll(() => page.locator('.live').count(), PATIENCE).toBe(2);
       pages.push(page);
     }
+    // The views race for the streams, so any three may have them.
+    const badges = () => Promise.all(pages.map((page) => page.locator('.live').allTextContents()));
+    await expect
+      .poll(async () => (await badges()).flat().toSorted(), PATIENCE)
+      .toEqual([...Array(5).fill('every 3 s'), ...Array(3).fill('live')]);
     await notes.set('k', 'seen');
     for (const page of pages) await expectTexts(page, '.value pre', ['seen']);
-    await expectTexts(pages[3] as Page, '.live', ['every 3 s', 'every 3 s']);
   });
 });
