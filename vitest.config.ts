@@ -33,36 +33,38 @@ const plugins = mutant === undefined ? [] : [mutantPlugin(mutant)];
 /** Tests with real processes run one file at a time. */
 const ONE_BY_ONE = { fileParallelism: false, testTimeout: 180_000, hookTimeout: 120_000 };
 
-/** Pure machines and the simulator keep no state in their modules, so their test files can share a process. */
-const CORES = [
-  'simulator/src/{scenarios,checks,world,swarm}',
-  'storage/src/core',
-  'coordinator/src/core',
-  'shared/src/!(adapters)',
-].map((folder) => `${folder}/**/*.test.ts`);
+/**
+ * The quick tests share processes, which saves loading and compiling the sources for each file. These cannot,
+ * because they mock a module, or use what a process has only once: its tracer, or the client's connections.
+ */
+const ISOLATED = [
+  'cli/src/commands/import-expiry.test.ts',
+  'coordinator/src/serve.test.ts',
+  '{otel,cluster,client}/src/**/*.test.ts',
+];
+const QUICK = {
+  testTimeout: 60_000,
+  // Hooks start clusters, and a loaded machine can stall for longer than the defaults allow.
+  hookTimeout: 60_000,
+  expect: { poll: { timeout: 10_000 } },
+};
 const NOT_QUICK = [...exclude, '**/*.{cluster,long,waiting}.test.ts'];
 
 /**
- * `npm test` runs `core`, `unit` and `cluster`; `npm run test:long` runs the rest. A file with `cluster` or `waiting` in its name
+ * `npm test` runs `unit`, `isolated` and `cluster`; `npm run test:long` runs the rest. A file with `cluster` or `waiting` in its name
  * needs nats-server. `waiting` tests take long but little CPU, and run beside `cluster-long`.
  */
 const PROJECTS = {
-  core: {
-    include: CORES,
-    exclude: NOT_QUICK,
-    isolate: false,
-    restoreMocks: true,
-    testTimeout: 60_000,
-    hookTimeout: 60_000,
-  },
   unit: {
     include: ['**/*.test.ts'],
-    exclude: [...NOT_QUICK, ...CORES],
-    testTimeout: 60_000,
-    // Hooks start clusters, and a loaded machine can stall for longer than the defaults allow.
-    hookTimeout: 60_000,
-    expect: { poll: { timeout: 10_000 } },
+    exclude: [...NOT_QUICK, ...ISOLATED],
+    isolate: false,
+    restoreMocks: true,
+    unstubEnvs: true,
+    unstubGlobals: true,
+    ...QUICK,
   },
+  isolated: { include: ISOLATED, exclude: NOT_QUICK, ...QUICK },
   cluster: { include: ['**/*.cluster.test.ts'], exclude, ...ONE_BY_ONE },
   long: {
     include: ['**/*.long.test.ts'],

@@ -22,15 +22,14 @@ if (!hasNats) process.stdout.write(`SKIPPED: the tests with real processes. ${NA
 process.exitCode = (await allPass()) ? 0 : 1;
 
 async function allPass(): Promise<boolean> {
-  if (runsDefault && !(await passBeside(['core', 'unit'], 'cluster'))) return false;
+  if (runsDefault && !(await passBeside(['unit', 'isolated'], 'cluster'))) return false;
   if (!runsLong) return true;
   // The long suites all run, so that one run shows every failure.
   const results: boolean[] = [];
   if (filters.length === 0) {
     // `npm test` tries only some cases of the randomised tests (shared/testing/cases.ts).
     process.env['CIRCLET_ALL_CASES'] = '1';
-    const randomised = ['shared/src', 'storage/src', 'simulator/src'];
-    results.push(await passes(['core', 'unit'], undefined, randomised));
+    results.push(await passes(['unit'], undefined, ['related', 'shared/testing/cases.ts']));
   }
   results.push(await passes(['long']));
   // Real processes would warn about this variable as an unknown setting.
@@ -48,11 +47,15 @@ async function passBeside(projects: readonly string[], waiting: string): Promise
 }
 
 /** Runs the projects. Their output is collected in `buffered` if that is given. */
-async function passes(projects: readonly string[], buffered?: Buffer[], paths = filters): Promise<boolean> {
+async function passes(
+  projects: readonly string[],
+  buffered?: Buffer[],
+  selection = ['run', ...filters],
+): Promise<boolean> {
   const output = buffered === undefined ? 'inherit' : 'pipe';
   // An existing file belongs to one project only, so the others may be empty. A misspelt path still fails.
   const mayBeEmpty = hasPath ? ['--passWithNoTests'] : [];
-  const args = ['run', ...projects.map((name) => `--project=${name}`), ...paths, ...mayBeEmpty];
+  const args = [...selection, '--run', ...projects.map((name) => `--project=${name}`), ...mayBeEmpty];
   const tests = spawn('vitest', args, { stdio: ['inherit', output, output] });
   atExit(() => tests.kill('SIGINT'));
   for (const stream of [tests.stdout, tests.stderr])

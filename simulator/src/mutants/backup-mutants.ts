@@ -1,7 +1,7 @@
 import type { Mutant, NamedTest } from './mutant.ts';
 
 const MODEL: NamedTest = {
-  file: 'storage/src/backup/location-model.test.ts',
+  file: 'storage/src/backup/location-model.long.test.ts',
   title: 'clusters that share a backup location for months keep, list and restore only their own backups',
 };
 const OTHER_FOUNDINGS = 'simulator/src/scenarios/recovery/other-foundings.test.ts';
