@@ -22,9 +22,9 @@ export interface RefillClientOptions {
 
 /**
  * Runs the refills that a member needs: first the one that its topology calls for, after a lost disk or during a
- * move, and then one that recovers the acknowledged writes that a truncated WAL lost:
+ * move, and then one that recovers the acknowledged writes that a truncated WAL or a rolled-back disk lost:
  *
- *     WAL truncated --70 s--> refill from every other owner --complete--> authoritative again
+ *     commits lost --70 s--> refill from every other owner --complete--> authoritative again
  *
  * The wait is the same as for a corrupt row: until it ends, a write that this node acknowledged may still be in
  * flight to the other owners.
@@ -49,7 +49,7 @@ export class RefillClient {
     this.recovery = undefined;
   }
 
-  /** No topology names a node that recovers lost commits, so coordinators tell it by what is left here. */
+  /** The topology does not show that a node recovers lost commits, so coordinators infer it from `left`. */
   get progress(): Filling {
     const left = this.options.replicas.mayHaveLostCommits ? 1 : 0;
     return (this.refill ?? this.recovery)?.progress ?? { left, total: left, bytes: 0 };
