@@ -64,7 +64,9 @@ describe('a node on an older copy of its disk', () => {
     world.start(A);
     world.run(MARKED_MS);
     expect(signs()).toEqual([true, true]);
-    world.run(RECOVERY_MS + 5_000);
+    world.until(() => world.node(A).report.filling.left === 0, RECOVERY_MS);
+    expect(world.logCount('recalled')).toBe(1);
+    world.until(() => !world.node(B).isRecovering(A), RECOVERY_MS);
     expect(signs()).toEqual([false, false]);
   });
 

@@ -51,8 +51,11 @@ export class RefillClient {
 
   /** The topology does not show that a node recovers lost commits, so coordinators infer it from `left`. */
   get progress(): Filling {
-    const left = this.options.replicas.mayHaveLostCommits ? 1 : 0;
-    return (this.refill ?? this.recovery)?.progress ?? { left, total: left, bytes: 0 };
+    const fetched = (this.recovery ?? this.refill)?.progress ?? { left: 0, total: 0, bytes: 0 };
+    // Before a recovery begins, and until its end is on disk, the node has work left but nothing to fetch.
+    return fetched.left > 0 || this.isDone
+      ? fetched
+      : { ...fetched, left: 1, total: Math.max(1, fetched.total) };
   }
 
   /** Whether there is nothing left to fetch. */
