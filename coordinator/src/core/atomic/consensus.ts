@@ -1,3 +1,4 @@
+import { assert } from '@circlet/shared/assert.ts';
 import { type Bid, bidderOf, higherBid } from '@circlet/shared/atomic/ballot.ts';
 import type { ProposeReply, VoteReply } from '@circlet/shared/protocol/atomic.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
@@ -59,6 +60,7 @@ export class ConsensusOperation implements Operation {
   readonly id: number;
   readonly tracedFor: number | undefined;
   allowance: number | undefined;
+  /** It only moves forward. The client gets its one result when it leaves `deciding`. */
   private phase: 'deciding' | 'answered' | 'over' = 'deciding';
   private readonly options: ConsensusOptions;
   /** A majority of the current N. */
@@ -66,15 +68,19 @@ export class ConsensusOperation implements Operation {
   private readonly proposals = new Proposals();
   private readonly reconnect = new ReconnectWait();
   private preferences: PreferenceList = NO_PREFERENCES;
+  /** The votes on the lead's last reply. While it is set, no proposal is open and no retry is due. */
   private votes: Votes | undefined;
   /** The highest ballot of this epoch that a node has reported. */
   private rival: Bid | undefined;
   /** The owners that have refused to lead in this epoch, or did not reply. */
   private failedLeads: readonly string[] = NO_NODES;
+  /** The proposals that failed with an internal error. It is below `BROKEN_LEADS_MAX` until the operation is over. */
   private brokenLeads = 0;
+  /** It only grows, also across epochs, and sets the backoff. */
   private timesOutbid = 0;
   /** Set while the operation waits before it proposes again. */
   private retryAtMs: number | undefined;
+  /** Set from `onOversize` until `resume`. No proposal is sent meanwhile. */
   private awaitsMemory = false;
   /** A lead has found a receipt that no proposal of this operation can have left. */
   private isReplay = false;
@@ -226,6 +232,7 @@ export class ConsensusOperation implements Operation {
       else this.failForQuorum(env, 'quorum_unavailable');
       return;
     }
+    assert(this.brokenLeads < BROKEN_LEADS_MAX, 'an operation that broke two leads tries no third');
     const request = {
       kind: 'propose' as const,
       key: command.key,
@@ -361,6 +368,8 @@ export class ConsensusOperation implements Operation {
   }
 
   private evaluate(env: OperationEnv, votes: Votes): void {
+    assert(this.proposals.open === undefined, 'no proposal is open during a vote');
+    assert(this.retryAtMs === undefined, 'no retry is due during a vote');
     if (this.phase === 'deciding') {
       const { kind } = votes.voters.verdict(this.quorum);
       if (kind === 'impossible' && this.awaitsReplicas(env)) this.retryAfter(env, MEMBER_WAIT_MS);

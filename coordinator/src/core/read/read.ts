@@ -1,3 +1,4 @@
+import { assert } from '@circlet/shared/assert.ts';
 import { type Context, contextOf, isAtLeast } from '@circlet/shared/causality/context.ts';
 import { hasExpired } from '@circlet/shared/causality/expiry.ts';
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
@@ -61,7 +62,7 @@ const NO_NODES: readonly string[] = [];
  * that are behind. The remaining owners, the spares, are queried as soon as anything is amiss: a reply is
  * late, refused, suspect or different from another, or there is no value.
  *
- *    reading --R authoritative replies--> answered --the others replied, or 1 s passed--> repaired
+ *    reading --R authoritative replies--> answered --the others replied, or 1 s passed--> repair --> over
  *       |  \--R cannot be met--> escalated: query every node that may hold the key --> answered | failed
  *       \--no reply for a quarter of the timeout--> query a fallback; a late reply still counts
  *
@@ -83,9 +84,13 @@ export class ReadOperation implements Operation {
   private fallbacks: readonly string[] = [];
   /** Normally not read, but a transition replica may hold a hint from its time as a fallback. */
   private transitionReplicas: readonly (string | undefined)[] = [];
+  /** The nodes that hold hints for an owner, according to the replies of this epoch. */
   private hintHolders = NO_NODES;
+  /** The usable owners that have not been queried. There are none once the read has escalated. */
   private spares = NO_SPARES;
+  /** How long the read waits for a reply before it queries the spares. */
   private hedgeMs = 0;
+  /** An owner that was queried for its digest was also queried for its state, as a hedge. That happens at most once. */
   private hedged = false;
   /** A replica refused the read because it is overloaded. */
   private isShed = false;
@@ -93,8 +98,8 @@ export class ReadOperation implements Operation {
   private escalatedMs: number | undefined;
   /** When a node that had timed out last replied. */
   private lateReplyMs: number | undefined;
-  private answeredMs: number | undefined;
-  private isOver = false;
+  /** It only moves forward. The client gets its one result when it leaves `reading`. */
+  private phase: 'reading' | 'answered' | 'over' = 'reading';
 
   constructor(options: ReadOptions) {
     this.id = options.id;
@@ -133,7 +138,7 @@ export class ReadOperation implements Operation {
   }
 
   restart(env: OperationEnv): void {
-    if (this.answeredMs !== undefined) {
+    if (this.phase !== 'reading') {
       this.end(env);
       return;
     }
@@ -159,8 +164,8 @@ export class ReadOperation implements Operation {
   }
 
   private onOversize(env: OperationEnv, bytes: number): void {
-    if (this.isOver) return;
-    this.answeredMs ??= env.nowMs;
+    if (this.phase === 'over') return;
+    this.phase = 'answered';
     this.options.onOversize?.(bytes);
     this.end(env);
   }
@@ -173,7 +178,7 @@ export class ReadOperation implements Operation {
     if (failure === 'busy') this.isShed = true;
     if (failure === 'unreachable') env.count('read_unreachable');
     env.node(node).readShare.recordLag(env.nowMs);
-    if (this.answeredMs === undefined) this.replace(env);
+    if (this.phase === 'reading') this.replace(env);
     this.evaluate(env);
   }
 
@@ -185,9 +190,9 @@ export class ReadOperation implements Operation {
   }
 
   onTimer(env: OperationEnv): void {
-    if (this.isOver) return;
+    if (this.phase === 'over') return;
     const { deadlineMs } = this.options;
-    if (this.answeredMs !== undefined) {
+    if (this.phase !== 'reading') {
       this.repair(env);
       return;
     }
@@ -211,7 +216,7 @@ export class ReadOperation implements Operation {
 
   onNodeGone(env: OperationEnv, node: string): void {
     const contact = this.replies.contactOf(node);
-    if (this.isOver || contact === undefined) return;
+    if (this.phase === 'over' || contact === undefined) return;
     this.giveUpOn(env, contact);
     // The node crashed with the request, so stop expecting a late reply. One that arrives anyway still
     // counts.
@@ -363,9 +368,10 @@ export class ReadOperation implements Operation {
   }
 
   private evaluate(env: OperationEnv): void {
-    if (this.isOver) return;
+    if (this.phase === 'over') return;
+    assert(this.escalatedMs === undefined || !this.hasSpares, 'a read that has escalated has no spares');
     for (const { node } of this.replies.differing()) this.query(env, node, 'state');
-    if (this.answeredMs !== undefined) {
+    if (this.phase !== 'reading') {
       if (!this.replies.isRepairAwaited) this.repair(env);
       return;
     }
@@ -527,7 +533,7 @@ export class ReadOperation implements Operation {
   // ---- completion ----
 
   private answer(env: OperationEnv, state: KeyState, isDegraded = false): void {
-    this.answeredMs = env.nowMs;
+    this.markAnswered();
     this.replies.collectSingleAttemptFlags();
     const epoch = this.replies.contextEpoch() ?? env.ring.topology.epoch;
     const { generation } = env.ring.topology;
@@ -546,10 +552,15 @@ export class ReadOperation implements Operation {
       this.answer(env, this.replies.merged(), true);
       return;
     }
-    this.answeredMs = env.nowMs;
+    this.markAnswered();
     const isOverload = this.isShed && failure.code === 'quorum_unavailable';
     this.options.done(env, { kind: 'failed', failure: isOverload ? overloaded(undefined) : failure });
     this.repairSoon(env);
+  }
+
+  private markAnswered(): void {
+    assert(this.phase === 'reading', 'a read has one result');
+    this.phase = 'answered';
   }
 
   /**
@@ -570,8 +581,8 @@ export class ReadOperation implements Operation {
   }
 
   private end(env: OperationEnv): void {
-    if (this.isOver) return;
-    this.isOver = true;
+    if (this.phase === 'over') return;
+    this.phase = 'over';
     env.finish(this);
   }
 

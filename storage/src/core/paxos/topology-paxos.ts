@@ -1,4 +1,4 @@
-import { must, unreachable } from '@circlet/shared/assert.ts';
+import { assert, must, unreachable } from '@circlet/shared/assert.ts';
 import { DecodeError, equalBytes } from '@circlet/shared/codec/bytes.ts';
 import type {
   Ballot,
@@ -50,14 +50,17 @@ export class TopologyPaxos {
   private readonly store: VoteStore;
   private readonly self: string;
   private readonly random: () => number;
+  /** The voters of the current instance. It is set from the first `adopt` on. */
   private voters: Voters | undefined;
   /** A copy of the vote in the store. */
   private vote: Vote = NO_VOTE;
+  /** This node's running ballot. It has a document only after a majority has promised. */
   private attempt: Attempt | undefined;
   /** The highest ballot for which an acceptor refused one of this node's ballots. */
   private refusedFor: Ballot | undefined;
-  /** The document that this node was asked to propose. */
+  /** The document that this node was asked to propose. It is set exactly while `status` is `running`. */
   private plan: Uint8Array | undefined;
+  /** When `plan` was set. */
   private plannedMs = 0;
   private status: ProposalStatus = 'none';
   /** The number of this node's ballots in this instance that chose nothing. Drives the backoff. */
@@ -117,6 +120,7 @@ export class TopologyPaxos {
 
   /** Handles timeouts. Call it a few times a second. */
   tick(nowMs: number): PaxosOutcome {
+    this.assertInvariants();
     const out = emptyOutcome();
     if (this.attempt?.document === undefined) this.expirePlan(nowMs);
     const hasReason = this.plan !== undefined || this.vote.promised !== undefined;
@@ -140,6 +144,16 @@ export class TopologyPaxos {
     if (rejection === undefined && this.attempt?.document === undefined) this.noteAlive([from]);
     const verdict = rejection ?? this.dispatch(out, from, message, nowMs);
     return { ...out, verdict };
+  }
+
+  private assertInvariants(): void {
+    const { attempt, plan, status } = this;
+    assert((plan !== undefined) === (status === 'running'), 'a proposal runs exactly while it has a plan');
+    assert(attempt === undefined || attempt.ballot.node === this.self, 'a node runs only its own ballots');
+    assert(
+      attempt?.document === undefined || attempt.promises.size >= this.currentVoters.majority,
+      'a ballot has a document only after a majority has promised',
+    );
   }
 
   private get hasVote(): boolean {
