@@ -9,11 +9,6 @@ import { SEARCH_PATH } from './ensure-programs.ts';
 const isLong = process.argv[2] === '--long';
 const filters = process.argv.slice(isLong ? 3 : 2);
 
-/** With a path, `npm test` runs whatever tests are there, long or not. */
-const hasPath = filters.some((path) => existsSync(path));
-const runsDefault = !isLong;
-const runsLong = isLong || hasPath;
-
 process.env['PATH'] = SEARCH_PATH;
 const hasNats = findNatsServer() !== undefined;
 if (!hasNats && process.env['CI']) throw new Error(NATS_SERVER_MISSING);
@@ -22,15 +17,18 @@ if (!hasNats) process.stdout.write(`SKIPPED: the tests with real processes. ${NA
 process.exitCode = (await allPass()) ? 0 : 1;
 
 async function allPass(): Promise<boolean> {
-  if (runsDefault && !(await passBeside(['unit', 'isolated'], 'cluster'))) return false;
-  if (!runsLong) return true;
-  // The long suites all run, so that one run shows every failure.
-  const results: boolean[] = [];
-  if (filters.length === 0) {
-    // `npm test` tries only some cases of the randomised tests (shared/testing/cases.ts).
-    process.env['CIRCLET_ALL_CASES'] = '1';
-    results.push(await passes(['unit'], undefined, ['related', 'shared/testing/cases.ts']));
+  if (filters.length > 0) {
+    const quick = ['unit', 'isolated', ...(hasNats ? ['cluster'] : [])];
+    const long = ['long', ...(hasNats ? ['cluster-long', 'waiting'] : [])];
+    // With a path, `npm test` runs whatever tests are there, long or not.
+    const hasPath = filters.some((path) => existsSync(path));
+    return await passes(isLong ? long : [...quick, ...(hasPath ? long : [])]);
   }
+  if (!isLong) return await passBeside(['unit', 'isolated'], 'cluster');
+  // `npm test` tries only some cases of the randomised tests.
+  process.env['CIRCLET_ALL_CASES'] = '1';
+  // The long suites all run, so that one run shows every failure.
+  const results = [await passes(['unit'], undefined, ['related', 'shared/testing/cases.ts'])];
   results.push(await passes(['long']));
   // Real processes would warn about this variable as an unknown setting.
   delete process.env['CIRCLET_ALL_CASES'];
@@ -53,9 +51,7 @@ async function passes(
   selection = ['run', ...filters],
 ): Promise<boolean> {
   const output = buffered === undefined ? 'inherit' : 'pipe';
-  // An existing file belongs to one project only, so the others may be empty. A misspelt path still fails.
-  const mayBeEmpty = hasPath ? ['--passWithNoTests'] : [];
-  const args = [...selection, '--run', ...projects.map((name) => `--project=${name}`), ...mayBeEmpty];
+  const args = [...selection, '--run', ...projects.map((name) => `--project=${name}`)];
   const tests = spawn('vitest', args, { stdio: ['inherit', output, output] });
   atExit(() => tests.kill('SIGINT'));
   for (const stream of [tests.stdout, tests.stderr])
