@@ -1,4 +1,5 @@
 import type { EmbeddedCluster } from './embedded.ts';
+import { VERSION } from './version.ts';
 
 /**
  * Returns the text that a development cluster prints when it is ready. Every command in it works when pasted.
@@ -11,7 +12,7 @@ export function banner(
 ): string {
   const key = `${url}/v1/kv/demo/hello`;
   return `
-  Circlet is serving at ${url}   (${replicas.length} storage nodes, 1 coordinator, data in ${dataDir ?? 'memory'})
+  Circlet is serving at ${url}   (version ${VERSION}, ${replicas.length} storage nodes, 1 coordinator, data in ${dataDir ?? 'memory'})
   The console is at ${url}/console
 
     curl -i -X PUT '${key}?replace=1' -H 'Content-Type: text/plain' -d 'hello, world'
