@@ -124,8 +124,8 @@ describe.skipIf(why !== '')('the images', () => {
       .replace('0.0.0.0:8222', `127.0.0.1:${monitor}`)
       .replace('0.0.0.0:6222', `127.0.0.1:${route}`)
       .replace(/^pid_file.*$/m, '');
-    writeFileSync(join(etc, 'nats.conf'), config);
-    writeFileSync(join(etc, 'tls.conf'), '');
+    const files = { ...data('tls.conf'), ...data('routes.conf'), 'nats.conf': config };
+    for (const [name, text] of Object.entries(files)) writeFileSync(join(etc, name), text);
     others.push(
       spawn(must(findNatsServer(), 'nats-server'), ['-c', join(etc, 'nats.conf')], {
         env: { POD_NAME: 'nats-0' },
