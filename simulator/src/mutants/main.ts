@@ -60,6 +60,11 @@ const SEEDS_FILE = here('killing-seeds.json');
 const killingSeeds: Record<string, number> = JSON.parse(readFileSync(SEEDS_FILE, 'utf8'));
 let hasNewSeeds = false;
 
+/** Returns the mutant's own seed, and then the others', because a seed that reaches a rare state often kills several. */
+function promisingSeeds(mutant: string): ReadonlySet<number> {
+  return new Set([killingSeeds[mutant] ?? 1, ...Object.values(killingSeeds).toSorted((a, b) => a - b)]);
+}
+
 function rememberSeed(mutant: string, seed: number): void {
   if (killingSeeds[mutant] === seed) return;
   killingSeeds[mutant] = seed;
@@ -97,12 +102,7 @@ async function trialOf(
 
 const runMutant = ({ name }: Mutant) =>
   trialOf(
-    [
-      '--import',
-      here('inject.ts'),
-      here('trial.ts'),
-      ...[seconds, killingSeeds[name] ?? []].flat().map(String),
-    ],
+    ['--import', here('inject.ts'), here('trial.ts'), ...[seconds, ...promisingSeeds(name)].map(String)],
     {
       ...process.env,
       CIRCLET_MUTANT: name,

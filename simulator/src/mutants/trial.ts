@@ -4,7 +4,7 @@ import { drawPlan } from '../swarm/draw-plan.ts';
 import { runPlan } from '../swarm/run-plan.ts';
 
 /**
- * The result of a trial process, which `main.ts` starts. `trial.ts SECONDS [FIRST]` runs seeds until one fails or the
+ * The result of a trial process, which `main.ts` starts. `trial.ts SECONDS [FIRST...]` runs seeds until one fails or the
  * CPU budget is spent, and `trial.ts --seed SEED` runs only that seed.
  */
 export interface Trial {
@@ -16,11 +16,13 @@ export interface Trial {
   readonly violation: Violation | undefined;
 }
 
-const [first, second] = process.argv.slice(2);
+const [first, ...given] = process.argv.slice(2);
 let seeds = 0;
 let seed = 0;
-if (second !== undefined) run(Number(second));
-if (first !== '--seed') for (let next = 1; cpuSeconds() < Number(first); next++) run(next);
+const promising = new Set(given.map(Number));
+const hasTime = () => cpuSeconds() < Number(first);
+for (const next of promising) if (seeds === 0 || hasTime()) run(next);
+for (let next = 1; first !== '--seed' && hasTime(); next++) if (!promising.has(next)) run(next);
 end(undefined);
 
 /** Ends at the first violation, because a broken protocol can make the rest of a run very slow. */
