@@ -17,7 +17,8 @@ jobs:
       matrix:
         steps:
           - test:long
-          - test:kubernetes
+          - kubernetes
+          - kubernetes:upkeep
           - lint:workflows audit schemathesis generated-clients sim sim:mutants
     # As in check.yml. Nested containers also need the machine's cgroups, and a /tmp that is not on overlayfs.
     container:

@@ -1,14 +1,13 @@
-import { spawn } from 'node:child_process';
 import { randomInt } from 'node:crypto';
-import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { atExit } from '@circlet/shared/testing/at-exit.ts';
 import { markdownTable } from '../docs/markdown-table.ts';
+import { runLabelled } from './run-labelled.ts';
 
 /**
- * `npm run verify [-- STEP...]`: the checks that take too long for every change. All of them run, whatever fails.
+ * `npm run verify [-- all | STEP...]`: the checks that take too long for every change. A failure stops no other step.
  * It exits with 1 if one failed or lacked a program, and otherwise with 2 if the audit got no report.
  */
 interface Step {
@@ -16,6 +15,8 @@ interface Step {
   /** By default, the npm script of the step's name. */
   readonly command?: string;
   readonly note?: string;
+  /** It does not fit into the hour, so it runs only by its name or with `all`. */
+  readonly isExtra?: true;
 }
 
 const SEEDS = 200;
@@ -23,13 +24,18 @@ const SLOWEST_FILES = 20;
 const NOT_AUDITED = 'NOT AUDITED: the registry gave no report';
 const firstSeed = randomInt(10_000_000, 1_000_000_000);
 
-const STEPS: readonly Step[] = [
-  { name: 'programs', command: 'node tools/scripts/ensure-programs.ts --all' },
+const UPKEEP = ['7-backups', '7-upkeep', '9-access'];
+
+const PROGRAMS: Step = { name: 'programs', command: 'node tools/scripts/ensure-programs.ts --all' };
+/** It takes about as long as the other steps together, and runs beside them. */
+const LONG_TESTS: Step = { name: 'test:long' };
+const OTHERS: readonly Step[] = [
   { name: 'lint:workflows' },
   { name: 'audit' },
-  // Soak runs, models, chaos, fuzzing and the benchmarks' own checks are tests.
-  { name: 'test:long' },
-  { name: 'test:kubernetes' },
+  {
+    name: 'kubernetes',
+    command: `npm run test:kubernetes -- --exclude **/{${UPKEEP.join(',')}}.scenario.ts`,
+  },
   { name: 'schemathesis' },
   { name: 'generated-clients', command: 'node tools/generated-clients/main.ts' },
   {
@@ -38,10 +44,11 @@ const STEPS: readonly Step[] = [
     note: ` (seeds ${firstSeed} to ${firstSeed + SEEDS - 1})`,
   },
   { name: 'sim:mutants' },
+  { name: 'kubernetes:upkeep', command: `npm run test:kubernetes -- ${UPKEEP.join(' ')}`, isExtra: true },
 ];
 
-const names = STEPS.map(({ name }) => name);
-const wanted = process.argv.length > 2 ? process.argv.slice(2) : names;
+const names = [PROGRAMS, LONG_TESTS, ...OTHERS].map(({ name }) => name);
+const wanted = process.argv.slice(2).flatMap((name) => (name === 'all' ? names : name));
 const unknown = wanted.find((name) => !names.includes(name));
 if (unknown !== undefined) {
   process.stderr.write(`verify: there is no step "${unknown}". The steps are ${names.join(', ')}.\n`);
@@ -54,10 +61,8 @@ const timesFile = join(folder, 'times');
 writeFileSync(timesFile, '');
 
 const rows: [step: string, verdict: string, minutes: string][] = [];
-for (const step of STEPS.filter(({ name }) => wanted.includes(name))) {
-  const beganMs = performance.now();
-  rows.push([step.name + (step.note ?? ''), await verdictOf(step), minutesSince(beganMs)]);
-}
+await runInTurn([PROGRAMS]);
+await Promise.all([runInTurn([LONG_TESTS]), runInTurn(OTHERS)]);
 
 printSlowestFiles();
 const table = markdownTable(['Step', 'Result', 'Minutes'], [...rows, ['total', '', minutesSince(0)]]);
@@ -66,13 +71,19 @@ const verdicts = new Set(rows.map(([, verdict]) => verdict));
 if (verdicts.has('FAILED')) process.exitCode = 1;
 else if (verdicts.has(NOT_AUDITED)) process.exitCode = 2;
 
+async function runInTurn(steps: readonly Step[]): Promise<void> {
+  for (const step of steps.filter(({ name }) => wanted.length === 0 || wanted.includes(name))) {
+    const beganMs = performance.now();
+    if (step.isExtra && wanted.length === 0) rows.push([step.name, 'NOT RUN: name it, or "all"', '']);
+    else rows.push([step.name + (step.note ?? ''), await verdictOf(step), minutesSince(beganMs)]);
+  }
+}
+
 async function verdictOf({ name, command = `npm run ${name}` }: Step): Promise<string> {
   process.stdout.write(`\nverify: ${command}\n`);
-  const [program = '', ...args] = command.split(' ');
   // tools/testing/strict-reporter.ts reads both variables.
-  const env = { ...process.env, CI: 'true', VERIFY_TIMES_FILE: timesFile };
-  const child = spawn(program, args, { env, stdio: 'inherit' });
-  const [status] = await once(child, 'close').finally(atExit(() => child.kill('SIGINT')));
+  const env = { CI: 'true', VERIFY_TIMES_FILE: timesFile };
+  const status = await runLabelled(`[${name}] `, command.split(' '), env);
   if (status === 0) return 'passed';
   return name === 'audit' && status === 2 ? NOT_AUDITED : 'FAILED';
 }
