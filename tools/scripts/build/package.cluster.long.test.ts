@@ -22,7 +22,8 @@ beforeAll(async () => {
   await user.run('npm ci && test ! -e dist && npm pack && npm pack -w client', clone);
 }, 300_000);
 afterEach(() => user.interruptAll());
-afterAll(() => user.leave());
+// Deleting the installations can take minutes on a busy disk.
+afterAll(() => user.leave(), 600_000);
 
 async function projectWith(name: string, spec: string) {
   const project = join(user.home, name);
