@@ -75,3 +75,19 @@ describe('an atomic key whose slot moves', () => {
     expect([atomic.holds('n4'), atomic.read('r')]).toEqual(['before', 'X']);
   });
 });
+
+it('a write that its writer has passed has an unknown outcome if a new epoch interrupts it, and is not applied', () => {
+  const atomic = new AtomicStory();
+  const { world } = atomic;
+  const numbered = (sequence: number) => ({ idempotencyKey: 'writer', sequence });
+  atomic.written('p', put('second'), numbered(2));
+  world.addStorage('n4', 'n4');
+  world.start('n4');
+  world.run(3_000);
+  world.operator.change('n1', { verb: 'join', names: ['n4'] });
+  world.until(() => world.node(atomic.A).topology?.move !== undefined, 60_000);
+  const failure = { code: 'timeout', outcome: 'unknown' };
+  expect(atomic.run('q', put('first'), numbered(1))).toMatchObject({ failure });
+  expect(nameOf(atomic.run('q', put('first'), numbered(1)))).toBe('sequence_passed');
+  expect(atomic.read('q')).toBe('second');
+});

@@ -109,6 +109,8 @@ export class AtomicCalls {
     }
     const calm = calmOf(this.options, ledger.key, sentMs);
     if (calm?.isUp(via) !== true) return;
+    // An operation that its writer has passed cannot succeed. If a new epoch interrupts it, its outcome is unknown (rule 29).
+    if (code === 'timeout' && call.isPassed() && !calm.isSettled) return;
     if (calm.quorums.every(({ owners, replicas }) => 2 * owners > replicas) && timeoutMs >= ENOUGH_MS)
       blame('liveness', `${what} in a calm cluster`);
   }
