@@ -81,9 +81,16 @@ export function pauseArchive(): Archive {
 }
 
 /** Like the image that the manifests name, this one has nats-server and BusyBox. Its server is this machine's. */
-export function natsArchive(): Archive {
-  const manifest = readFileSync(join(ROOT, 'deploy/kustomize/base/nats/stateful-set.yaml'), 'utf8');
-  const image = must(/image: (\S+)/.exec(manifest)?.[1], 'the image of NATS');
+export function natsArchives(): readonly Archive[] {
+  const path = 'deploy/kustomize/base/nats/stateful-set.yaml';
+  // The upgrade scenario begins with the previous release's manifests, which can name another tag.
+  return [
+    readFileSync(join(ROOT, path), 'utf8'),
+    execFileSync('git', ['show', `${PREVIOUS_RELEASE}:${path}`], { cwd: ROOT, encoding: 'utf8' }),
+  ].map((manifest) => natsArchive(must(/image: (\S+)/.exec(manifest)?.[1], 'the image of NATS')));
+}
+
+function natsArchive(image: string): Archive {
   return archive(`docker.io/library/${image}`, (name) => {
     const server = must(findNatsServer(), 'nats-server is installed');
     copyInto(SCRATCH, server, '/usr/bin/nats-server');

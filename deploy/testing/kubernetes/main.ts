@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { findNatsServer, NATS_SERVER_MISSING } from '@circlet/cluster/nats-server.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { atExit } from '@circlet/shared/testing/at-exit.ts';
-import { buildah, circletArchives, natsArchive, pauseArchive, tagOfCheckout } from './archives.ts';
+import { buildah, circletArchives, natsArchives, pauseArchive, tagOfCheckout } from './archives.ts';
 import { CLIENT_NAMESPACE, CLUSTER_SH, HOME, NAMESPACE, ROOT, WORK } from './settings.ts';
 
 /** `npm run test:kubernetes [-- --keep] [VITEST ARGUMENTS]`; see README.md. Exits with 2 if it cannot run here. */
@@ -63,7 +63,7 @@ function obstacleToGivenCluster(): string | undefined {
 function startOwnCluster(): void {
   run(CLUSTER_SH, 'install');
   pauseArchive();
-  const archives = [natsArchive(), ...circletArchives(tag)];
+  const archives = [...natsArchives(), ...circletArchives(tag)];
   run(CLUSTER_SH, 'up');
   for (const { file } of archives) run(CLUSTER_SH, 'load-image', file);
 }
