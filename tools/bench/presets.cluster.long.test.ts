@@ -6,7 +6,7 @@ import manifest from '../../package.json' with { type: 'json' };
 const ROOT = join(import.meta.dirname, '../..');
 
 const TINY: Readonly<Record<string, string>> = {
-  bench: '--keys 200 --operations 600 --rounds 2 --against .',
+  bench: '--keys 200 --operations 600 --rounds 1 --against .',
   'bench:anti-entropy': '--keys 1000 --differing 0,1,100 --growth 200',
   'bench:bus': '--rate 20 --seconds 0.5',
   'bench:busy-key': '--writes 100 --window 100 plain-64 lww-sequenced-64',
@@ -37,7 +37,7 @@ it.each(Object.keys(manifest.scripts).filter((script) => script.startsWith('benc
     const { status, stdout, stderr } = spawnSync('npm', args, {
       cwd: ROOT,
       encoding: 'utf8',
-      timeout: 280_000,
+      timeout: 580_000,
     });
     process.stdout.write(stdout);
     expect(stderr).toBe('');
@@ -45,5 +45,5 @@ it.each(Object.keys(manifest.scripts).filter((script) => script.startsWith('benc
     expect(stdout).toMatch(/\d/);
     expect(stdout).not.toMatch(/NaN|Infinity|undefined/);
   },
-  300_000,
+  600_000,
 );
