@@ -20,9 +20,9 @@ const [first, ...given] = process.argv.slice(2);
 let seeds = 0;
 let seed = 0;
 const promising = new Set(given.map(Number));
-const hasTime = () => cpuSeconds() < Number(first);
+const hasTime = () => first !== '--seed' && cpuSeconds() < Number(first);
 for (const next of promising) if (seeds === 0 || hasTime()) run(next);
-for (let next = 1; first !== '--seed' && hasTime(); next++) if (!promising.has(next)) run(next);
+for (let next = 1; hasTime(); next++) if (!promising.has(next)) run(next);
 end(undefined);
 
 /** Ends at the first violation, because a broken protocol can make the rest of a run very slow. */
