@@ -1286,6 +1286,10 @@ export const MUTANTS: readonly Mutant[] = [
     file: READ,
     from: 'if (this.replies.isRepairAwaited && env.nowMs < this.options.deadlineMs) {',
     to: 'if (env.nowMs < 0) {',
+    killedBy: {
+      file: 'coordinator/src/core/read/read-late.test.ts',
+      title: 'a read repairs an owner that replies after the client was answered',
+    },
   },
   {
     name: 'busy-key-forgets-at-once',
@@ -1551,6 +1555,11 @@ export const MUTANTS: readonly Mutant[] = [
     file: PROPOSALS,
     from: 'return this.unanswered.length === 0 && !this.wasAppliedLate;',
     to: 'return true;',
+    killedBy: {
+      file: 'simulator/src/scenarios/atomic/operations.test.ts',
+      title:
+        'a create that was refused does not succeed later, when its first attempt reaches a lead after a delete',
+    },
   },
   {
     name: 'expiry-not-written',
@@ -1646,6 +1655,10 @@ export const MUTANTS: readonly Mutant[] = [
       file: 'coordinator/src/core/watch/stream.ts',
       from: '(this.unread.heldAt(node) ?? gap.poller.position)',
       to: 'gap.poller.position',
+    },
+    killedBy: {
+      file: 'coordinator/src/core/watch/watches.test.ts',
+      title: 'holds the cursor back while a read fails, but not the events of other keys',
     },
   },
   {
