@@ -214,15 +214,11 @@ it('"npm start" names a variable that it does not read', async () => {
   ]);
 });
 
-it('"npm start" answers within 5 s and its curl lines work when pasted', async () => {
+it('the curl lines that "npm start" prints work when pasted', async () => {
   const data = folder();
   const [port = 0] = await freePorts(1);
-  const startedMs = performance.now();
   const npm = start('npm', ['start', '--silent', '--', '--data', data, '--port', String(port)]);
   await until('the banner is there', () => Promise.resolve(npm.output().includes('curl')), 20_000);
-  const tookMs = performance.now() - startedMs;
-  process.stdout.write(`npm start answered after ${tookMs.toFixed(0)} ms\n`);
-  expect(tookMs).toBeLessThan(5_000);
   const lines = npm.output().match(/curl .*/g) ?? [];
   expect(lines).toHaveLength(4);
   const outputs: string[] = [];

@@ -1,5 +1,5 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { setPriority, tmpdir } from 'node:os';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { startEmbedded } from '@circlet/cluster/embedded.ts';
 import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
@@ -90,8 +90,6 @@ async function phase(
 
 process.on('uncaughtException', (error) => fail(`uncaught exception: ${error.stack ?? String(error)}`));
 process.on('unhandledRejection', (error) => fail(`unhandled rejection: ${String(error)}`));
-// Yield the CPU to other processes, such as tests that run at the same time.
-setPriority(19);
 
 await phase('requests', async ({ url }) => {
   const port = Number(new URL(url).port);

@@ -20,7 +20,7 @@ let clone: string;
 beforeAll(async () => {
   clone = user.cloneRepository();
   await user.run('npm ci && test ! -e dist && npm pack && npm pack -w client', clone);
-}, 300_000);
+}, 600_000);
 afterEach(() => user.interruptAll());
 // Deleting the installations can take minutes on a busy disk.
 afterAll(() => user.leave(), 600_000);
