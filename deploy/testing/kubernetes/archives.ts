@@ -62,7 +62,7 @@ export function circletArchives(tag: string): readonly Archive[] {
       }),
     ),
   );
-  // Only the base stays in the store: the build stage holds all of node_modules.
+  // Only the base stays in the store: the build stages are large.
   if (hasBuilt) {
     const names = buildah('images', '--format={{.Name}}:{{.Tag}}').split('\n');
     buildah('rmi', ...names.filter((name) => name.includes('/circlet-')));
