@@ -15,7 +15,7 @@ interface Step {
   /** By default, the npm script of the step's name. */
   readonly command?: string;
   readonly note?: string;
-  /** It does not fit into the hour, so it runs only by its name or with `all`. */
+  /** It adds half an hour, so it runs only by its name or with `all`. */
   readonly isExtra?: true;
 }
 
