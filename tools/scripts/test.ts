@@ -1,5 +1,4 @@
 import { existsSync } from 'node:fs';
-import { availableParallelism } from 'node:os';
 import { findNatsServer, NATS_SERVER_MISSING } from '@circlet/cluster/nats-server.ts';
 import { SEARCH_PATH } from './ensure-programs.ts';
 import { runLabelled } from './run-labelled.ts';
@@ -16,16 +15,11 @@ if (!hasNats) process.stdout.write(`SKIPPED: the tests with real processes. ${NA
 const failed: string[] = [];
 if (filters.length > 0) await runFiltered();
 else if (isLong) await Promise.all([runLongBesideClusters(), hasNats && vitest(['cluster-long'])]);
-else await Promise.all([runQuick(), hasNats && vitest(['cluster'])]);
+else await Promise.all([vitest(['unit', 'isolated']), hasNats && vitest(['cluster'])]);
 
 if (failed.length > 0) {
   process.stderr.write(`FAILED: ${failed.join('; ')}\n`);
   process.exitCode = 1;
-}
-
-/** One worker more than there are cores uses the time in which tests wait for sockets and child processes. */
-function runQuick(): Promise<void> {
-  return vitest(['unit', 'isolated'], ['run', `--maxWorkers=${availableParallelism() + 1}`]);
 }
 
 function runFiltered(): Promise<void> {
