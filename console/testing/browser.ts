@@ -34,6 +34,8 @@ export function browserForFile(): Open {
     const page = await context.newPage();
     const faults = watchForFaults(page, new URL(url).origin);
     onTestFinished(async () => {
+      // A live view can have a request in a test's route, which closing the context would make throw.
+      await page.unrouteAll({ behavior: 'ignoreErrors' });
       await context.close();
       expect(faults).toEqual([]);
     });
