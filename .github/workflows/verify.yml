@@ -17,8 +17,7 @@ jobs:
       matrix:
         steps:
           - test:long
-          - kubernetes
-          - kubernetes:upkeep
+          - test:kubernetes
           - lint:workflows audit schemathesis generated-clients sim sim:mutants
     # As in check.yml. Nested containers also need the machine's cgroups, and a /tmp that is not on overlayfs.
     container:

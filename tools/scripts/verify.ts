@@ -7,7 +7,7 @@ import { markdownTable } from '../docs/markdown-table.ts';
 import { runLabelled } from './run-labelled.ts';
 
 /**
- * `npm run verify [-- all | STEP...]`: the checks that take too long for every change. A failure stops no other step.
+ * `npm run verify [-- STEP...]`: the checks that take too long for every change. A failure stops no other step.
  * It exits with 1 if one failed or lacked a program, and otherwise with 2 if the audit got no report.
  */
 interface Step {
@@ -15,8 +15,6 @@ interface Step {
   /** By default, the npm script of the step's name. */
   readonly command?: string;
   readonly note?: string;
-  /** It adds half an hour, so it runs only by its name or with `all`. */
-  readonly isExtra?: true;
 }
 
 const SEEDS = 200;
@@ -24,18 +22,13 @@ const SLOWEST_FILES = 20;
 const NOT_AUDITED = 'NOT AUDITED: the registry gave no report';
 const firstSeed = randomInt(10_000_000, 1_000_000_000);
 
-const UPKEEP = ['7-backups', '7-upkeep', '9-access'];
-
 const PROGRAMS: Step = { name: 'programs', command: 'node tools/scripts/ensure-programs.ts --all' };
 /** It takes about as long as the other steps together, and runs beside them. */
 const LONG_TESTS: Step = { name: 'test:long' };
 const OTHERS: readonly Step[] = [
   { name: 'lint:workflows' },
   { name: 'audit' },
-  {
-    name: 'kubernetes',
-    command: `npm run test:kubernetes -- --exclude **/{${UPKEEP.join(',')}}.scenario.ts`,
-  },
+  { name: 'test:kubernetes' },
   { name: 'schemathesis' },
   { name: 'generated-clients', command: 'node tools/generated-clients/main.ts' },
   {
@@ -44,11 +37,10 @@ const OTHERS: readonly Step[] = [
     note: ` (seeds ${firstSeed} to ${firstSeed + SEEDS - 1})`,
   },
   { name: 'sim:mutants' },
-  { name: 'kubernetes:upkeep', command: `npm run test:kubernetes -- ${UPKEEP.join(' ')}`, isExtra: true },
 ];
 
 const names = [PROGRAMS, LONG_TESTS, ...OTHERS].map(({ name }) => name);
-const wanted = process.argv.slice(2).flatMap((name) => (name === 'all' ? names : name));
+const wanted = process.argv.length > 2 ? process.argv.slice(2) : names;
 const unknown = wanted.find((name) => !names.includes(name));
 if (unknown !== undefined) {
   process.stderr.write(`verify: there is no step "${unknown}". The steps are ${names.join(', ')}.\n`);
@@ -72,10 +64,9 @@ if (verdicts.has('FAILED')) process.exitCode = 1;
 else if (verdicts.has(NOT_AUDITED)) process.exitCode = 2;
 
 async function runInTurn(steps: readonly Step[]): Promise<void> {
-  for (const step of steps.filter(({ name }) => wanted.length === 0 || wanted.includes(name))) {
+  for (const step of steps.filter(({ name }) => wanted.includes(name))) {
     const beganMs = performance.now();
-    if (step.isExtra && wanted.length === 0) rows.push([step.name, 'NOT RUN: name it, or "all"', '']);
-    else rows.push([step.name + (step.note ?? ''), await verdictOf(step), minutesSince(beganMs)]);
+    rows.push([step.name + (step.note ?? ''), await verdictOf(step), minutesSince(beganMs)]);
   }
 }
 
