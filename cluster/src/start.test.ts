@@ -19,6 +19,7 @@ it('a development cluster with --memory writes no file, and its banner shows how
     rmSync(cwd, { recursive: true });
   });
   const banner = String((await once(child.stdout, 'data'))[0]);
+  expect(banner).toMatch(/\(version \d+\.\d+\.\d+/);
   expect(banner).toMatch(/data in memory.*siblings.*reconcile=lww/s);
   expect(banner).toMatch(/The console is at http:\/\/127\.0\.0\.1:\d+\/console\n/);
   const [put = '', get = '', , setLww = ''] = banner.match(/curl .*/g) ?? [];

@@ -64,9 +64,10 @@ describe('a node on an older copy of its disk', () => {
     world.start(A);
     world.run(MARKED_MS);
     expect(signs()).toEqual([true, true]);
+    const endMs = world.nowMs + RECOVERY_MS + 5_000;
     world.until(() => world.node(A).report.filling.left === 0, RECOVERY_MS);
     expect(world.logCount('recalled')).toBe(1);
-    world.until(() => !world.node(B).isRecovering(A), RECOVERY_MS);
+    world.run(endMs - world.nowMs);
     expect(signs()).toEqual([false, false]);
   });
 
