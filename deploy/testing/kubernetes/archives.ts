@@ -80,7 +80,6 @@ export function pauseArchive(): Archive {
   return archive('localhost/pause:1', make, 'pause');
 }
 
-/** Like the image that the manifests name, this one has nats-server and BusyBox. Its server is this machine's. */
 export function natsArchives(): readonly Archive[] {
   const path = 'deploy/kustomize/base/nats/stateful-set.yaml';
   // The upgrade scenario begins with the previous release's manifests, which can name another tag.
@@ -90,6 +89,7 @@ export function natsArchives(): readonly Archive[] {
   ].map((manifest) => natsArchive(must(/image: (\S+)/.exec(manifest)?.[1], 'the image of NATS')));
 }
 
+/** Like the image that the manifests name, this one has nats-server and BusyBox. Its server is this machine's. */
 function natsArchive(image: string): Archive {
   return archive(`docker.io/library/${image}`, (name) => {
     const server = must(findNatsServer(), 'nats-server is installed');
