@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { defineConfig, type Plugin } from 'vitest/config';
-import { mutatorOf } from './simulator/src/mutants/apply.ts';
+import { type Mutate, mutatorOf } from './simulator/src/mutants/apply.ts';
 import { CI_REPORTERS } from './tools/testing/strict-reporter.ts';
 
 const exclude = ['**/node_modules/**', '**/dist/**', '.tools/**'];
@@ -13,22 +13,21 @@ const resolve = {
   },
 };
 
-/** `npm run sim:mutants` runs a mutant's named test with that mutant. */
-function mutantPlugin(name: string): Plugin {
-  const mutate = mutatorOf(name);
-  return {
-    name: 'mutant',
-    enforce: 'pre',
-    transform: (source, path) => mutate(path, () => source),
-    // The cache would hand one mutant's code to the next, so the mutated files bypass it.
-    configureVitest: ({ defineCacheKeyGenerator }) =>
-      defineCacheKeyGenerator(({ id, sourceCode }) =>
-        mutate(id, () => sourceCode) === undefined ? undefined : false,
-      ),
-  };
-}
-const mutant = process.env['CIRCLET_MUTANT'];
-const plugins = mutant === undefined ? [] : [mutantPlugin(mutant)];
+/** Applies the mutant that CIRCLET_MUTANT names. `npm run sim:mutants` changes the variable between two runs. */
+const mutate: Mutate = (path, read) => {
+  const name = process.env['CIRCLET_MUTANT'];
+  return name === undefined ? undefined : mutatorOf(name)(path, read);
+};
+const mutantPlugin: Plugin = {
+  name: 'mutant',
+  enforce: 'pre',
+  transform: (source, path) => mutate(path, () => source),
+  // The cache would hand one mutant's code to the next, so the mutated files bypass it.
+  configureVitest: ({ defineCacheKeyGenerator }) =>
+    defineCacheKeyGenerator(({ id, sourceCode }) =>
+      mutate(id, () => sourceCode) === undefined ? undefined : false,
+    ),
+};
 
 /** Tests with real processes run one file at a time. */
 const ONE_BY_ONE = { fileParallelism: false, testTimeout: 180_000, hookTimeout: 120_000 };
@@ -83,7 +82,7 @@ export default defineConfig({
     ...(CI_REPORTERS.length > 0 && { reporters: ['default', ...CI_REPORTERS] }),
     projects: Object.entries(PROJECTS).map(([name, test]) => ({
       resolve,
-      plugins,
+      plugins: [mutantPlugin],
       test: { name, fsModuleCache: true, ...test },
     })),
   },

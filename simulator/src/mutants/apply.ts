@@ -1,4 +1,5 @@
 import { fileURLToPath } from 'node:url';
+import type { Mutant, Patch } from './mutant.ts';
 import { MUTANTS } from './mutants.ts';
 
 /** Returns the mutated source of a file, or undefined if the mutant leaves that file alone. */
@@ -7,10 +8,13 @@ export type Mutate = (path: string, read: () => string) => string | undefined;
 export function mutatorOf(name: string | undefined): Mutate {
   const mutant = MUTANTS.find((each) => each.name === name);
   if (mutant === undefined) throw new Error(`there is no mutant "${name}"`);
-  const edits = [mutant, mutant.and ?? []].flat();
-  const byPath = Map.groupBy(edits, ({ file }) =>
-    fileURLToPath(new URL(`../../../${file}`, import.meta.url)),
-  );
+  const byPath = editsByPath(mutant);
   return (path, read) =>
     byPath.get(path)?.reduce((text, { from, to }) => text.replace(from, () => to), read());
+}
+
+export function editsByPath(mutant: Mutant): ReadonlyMap<string, readonly Patch[]> {
+  return Map.groupBy([mutant, mutant.and ?? []].flat(), ({ file }) =>
+    fileURLToPath(new URL(`../../../${file}`, import.meta.url)),
+  );
 }

@@ -4,9 +4,9 @@ import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs, promisify } from 'node:util';
 import { atExit } from '@circlet/shared/testing/at-exit.ts';
-import type { Mutant, NamedTest } from './mutant.ts';
+import type { Mutant } from './mutant.ts';
 import { MUTANTS } from './mutants.ts';
-import { runNamedTest } from './named-test.ts';
+import { NamedTests } from './named-test.ts';
 import type { Trial } from './trial.ts';
 
 /**
@@ -80,13 +80,10 @@ process.env['NODE_COMPILE_CACHE'] ??= here('../../../.scratch/compile-cache');
 const timeout = Math.ceil(4 * seconds + 120) * 1000;
 
 /** Returns undefined if the trial had to be killed. */
-async function trialOf(
-  args: readonly string[],
-  env: NodeJS.ProcessEnv = process.env,
-): Promise<Trial | undefined> {
+async function trialOf(args: readonly string[], mutant?: string): Promise<Trial | undefined> {
   const all = [...process.execArgv, ...args];
   const running = promisify(execFile)(process.execPath, all, {
-    env,
+    env: { ...process.env, CIRCLET_MUTANT: mutant },
     maxBuffer: 2 ** 26,
     timeout,
     killSignal: 'SIGKILL',
@@ -103,10 +100,7 @@ async function trialOf(
 const runMutant = ({ name }: Mutant) =>
   trialOf(
     ['--import', here('inject.ts'), here('trial.ts'), ...[seconds, ...promisingSeeds(name)].map(String)],
-    {
-      ...process.env,
-      CIRCLET_MUTANT: name,
-    },
+    name,
   );
 
 const unmutatedSeeds = new Map<number, Promise<Trial | undefined>>();
@@ -137,43 +131,50 @@ async function verdictOfSeeds(mutant: Mutant): Promise<Verdict> {
   return { isKilled: true, text: `${cost} ${violation.invariant.padEnd(8)} ${violation.what.slice(0, 90)}` };
 }
 
-/** Many mutants name the same test, which needs to pass without them only once. */
-const unmutated = new Map<string, ReturnType<typeof runNamedTest>>();
+const survivors = new Set<string>();
+const times: { readonly name: string; readonly ms: number }[] = [];
 
-async function verdictOfTest({ name, breaks }: Mutant, test: NamedTest): Promise<Verdict> {
-  const id = test.file + test.title;
-  const run = unmutated.get(id) ?? runNamedTest(test);
-  unmutated.set(id, run);
-  const without = await run;
-  if (without !== 'passed')
-    return {
-      isKilled: false,
-      text: `DOES NOT COUNT: without the mutant, its test in ${test.file} is ${without}`,
-    };
-  const isKilled = (await runNamedTest(test, name)) === 'failed';
-  return { isKilled, text: `${'named test'.padEnd(20)} ${isKilled ? test.file : `NOT FOUND (${breaks})`}` };
+function report(name: string, { isKilled, text }: Verdict): void {
+  print(`${name.padEnd(30)} ${text}`);
+  if (!isKilled) survivors.add(name);
 }
 
-const survivors: string[] = [];
-const times: { readonly name: string; readonly ms: number }[] = [];
-const waiting = [...wanted];
-async function worker(): Promise<void> {
-  for (let mutant = waiting.shift(); mutant !== undefined; mutant = waiting.shift()) {
-    const beganMs = performance.now();
-    const { isKilled, text } = await (mutant.killedBy === undefined
-      ? verdictOfSeeds(mutant)
-      : verdictOfTest(mutant, mutant.killedBy));
-    print(`${mutant.name.padEnd(30)} ${text}`);
-    times.push({ name: mutant.name, ms: performance.now() - beganMs });
-    if (!isKilled) survivors.push(mutant.name);
+async function judge({ name }: Mutant, verdict: () => Promise<Verdict>): Promise<void> {
+  const beganMs = performance.now();
+  report(name, await verdict());
+  times.push({ name, ms: performance.now() - beganMs });
+}
+
+async function runNamedTests(): Promise<void> {
+  const named = wanted.flatMap((mutant) => (mutant.killedBy ? { mutant, test: mutant.killedBy } : []));
+  if (named.length === 0) return;
+  await using tests = await NamedTests.start();
+  for (const { mutant, test } of named)
+    await judge(mutant, async () => {
+      const isKilled = (await tests.runWith(mutant, test)) === 'failed';
+      const text = `${'named test'.padEnd(20)} ${isKilled ? test.file : `NOT FOUND (${mutant.breaks})`}`;
+      return { isKilled, text };
+    });
+  // This comes last, so that it also fails if a mutant has stayed in one of Vitest's caches.
+  print('Running the named tests without the mutants');
+  const outcomeOf = await tests.run(named.map(({ test }) => test));
+  for (const { mutant, test } of named.filter((each) => outcomeOf(each.test) !== 'passed')) {
+    const text = `DOES NOT COUNT: without the mutant, its test in ${test.file} is ${outcomeOf(test)}`;
+    report(mutant.name, { isKilled: false, text });
   }
 }
-await Promise.all(Array.from({ length: jobs }, worker));
+
+const waiting = wanted.filter(({ killedBy }) => killedBy === undefined).values();
+async function runJob(job: number): Promise<void> {
+  if (job === 0) await runNamedTests();
+  for (const mutant of waiting) await judge(mutant, () => verdictOfSeeds(mutant));
+}
+await Promise.all(Array.from({ length: jobs }, (_, job) => runJob(job)));
 
 print('\nThe slowest mutants:');
 for (const { name, ms } of times.toSorted((a, b) => b.ms - a.ms).slice(0, 10))
   print(`${Math.round(ms / 1000)} s\t${name}`);
 if (hasNewSeeds) print(`\nCommit ${SEEDS_FILE}, so that the next run need not search for these seeds.`);
-print(`\n${wanted.length - survivors.length} of ${wanted.length} found`);
-if (survivors.length > 0) print(`Survivors: ${survivors.join(', ')}`);
-process.exitCode = survivors.length === 0 ? 0 : 1;
+print(`\n${wanted.length - survivors.size} of ${wanted.length} found`);
+if (survivors.size > 0) print(`Survivors: ${[...survivors].join(', ')}`);
+process.exitCode = survivors.size === 0 ? 0 : 1;

@@ -22,4 +22,4 @@ export interface NamedTest {
   readonly title: string;
 }
 
-type Patch = Pick<Mutant, 'file' | 'from' | 'to'>;
+export type Patch = Pick<Mutant, 'file' | 'from' | 'to'>;
