@@ -64,8 +64,7 @@ function startOwnCluster(): void {
   run(CLUSTER_SH, 'install');
   pauseArchive();
   const archives = [...natsArchives(), ...circletArchives(tag)];
-  run(CLUSTER_SH, 'up');
-  for (const { file } of archives) run(CLUSTER_SH, 'load-image', file);
+  run(CLUSTER_SH, 'up', ...archives.map(({ file }) => file));
 }
 
 function giveImages(): void {

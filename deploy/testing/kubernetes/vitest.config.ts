@@ -20,6 +20,6 @@ export default defineConfig({
     reporters: ['verbose', ...CI_REPORTERS],
     testTimeout: 900_000,
     hookTimeout: 600_000,
-    expect: { poll: { timeout: 180_000, interval: 1000 } },
+    expect: { poll: { timeout: 180_000, interval: 2000 } },
   },
 });

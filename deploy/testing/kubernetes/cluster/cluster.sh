@@ -214,7 +214,6 @@ boot_node() {
 
   supervise containerd --config "$dir/containerd.toml"
   wait_for 60 containerd test -S /run/containerd/containerd.sock
-  ctr -n k8s.io images import "$KUBE_HOME/images/pause.tar"
   wait_for 180 "API server" api_is_ready
   supervise kubelet --config "$dir/kubelet.yaml" --kubeconfig "$dir/kubeconfig" --housekeeping-interval 30s \
     --node-ip "$LAN.$((10 + ${MACHINE#node-}))" --node-labels "topology.kubernetes.io/zone=$(<"$dir/zone")"
@@ -350,6 +349,47 @@ nodes_are_ready() {
     '[.items[] | select(.spec.taints == null) | .status.conditions[] | select(.type == "Ready" and .status == "True")] | length == $n'
 }
 
+# ---- Images
+
+# import_images SOCKET FILE... The archives are merged first, because the base layer is most of each.
+import_images() {
+  local file merged=$STATE/merged
+  mkdir -p "$merged"
+  for file in "${@:2}"; do tar -xf "$file" -C "$merged" --skip-old-files; done
+  for file in "${@:2}"; do tar -xOf "$file" manifest.json; done | jq -s add >"$merged.json"
+  mv "$merged.json" "$merged/manifest.json"
+  tar -cC "$merged" . | ctr --address "$1" -n k8s.io images import - >/dev/null
+  rm -r "$merged"
+}
+
+# Unpacks the images once, on the control plane. Each node gets hard links to the layers, which nothing writes to,
+# and its own copy of containerd's databases.
+share_images() {
+  local store=$STATE/control/lib/containerd socket=$STATE/control/containerd.sock node
+  printf 'version = 2\ndisabled_plugins = ["io.containerd.grpc.v1.cri", "io.containerd.internal.v1.opt"]\n' >"$store.toml"
+  cmd_on control containerd --config "$store.toml" --root "$store" --state "$store-run" --address "$socket" \
+    >>"$STATE/control/log/containerd.log" 2>&1 &
+  wait_for 60 containerd test -S "$socket"
+  import_images "$socket" "$@"
+  cmd_on control pkill -x containerd
+  wait $!
+  for node in $(nodes); do
+    mkdir -p "$STATE/$node/lib"
+    cp -al "$store" "$STATE/$node/lib"
+    (cd "$store" && cp --parents --remove-destination ./*/*.db "$STATE/$node/lib/containerd")
+  done
+}
+
+# Gives the nodes of a running cluster the archives that they lack.
+add_images() {
+  local file node
+  for file; do
+    ! grep -qxF "$file" "$STATE/archives" || continue
+    for node in $(nodes); do cmd_on "$node" ctr -n k8s.io images import - <"$file" >/dev/null; done
+    echo "$file" >>"$STATE/archives"
+  done
+}
+
 # ---- Commands
 
 # Fails, with the reason, if this machine cannot run the cluster.
@@ -368,13 +408,22 @@ cmd_check() {
 
 # Keeps a cluster that is running, and removes the remains of any other.
 cmd_up() {
-  nodes_are_ready >/dev/null 2>&1 && return
+  if nodes_are_ready >/dev/null 2>&1; then
+    add_images "$@"
+    return
+  fi
   cmd_down
   local began=$SECONDS i
+  # In memory, because containerd and all volumes would share one disk, and wait for each other's syncs.
+  mkdir -p "$STATE"
+  mount -t tmpfs tmpfs "$STATE"
   configure_control
   for ((i = 1; i <= KUBE_NODES; i++)); do configure_node $i; done
   make_network
-  for i in control $(nodes); do power_on "$i"; done
+  power_on control
+  share_images "$KUBE_HOME/images/pause.tar" "$@"
+  printf '%s\n' "$@" >"$STATE/archives"
+  for i in $(nodes); do power_on "$i"; done
   wait_for 180 "API server" cmd_kubectl get --raw /readyz
   make_storage_classes
   wait_for 180 "ready nodes" nodes_are_ready
@@ -392,6 +441,7 @@ cmd_down() {
       rm "$STATE/$machine/has-netns"
     fi
   done
+  ! mountpoint -q "$STATE" || umount --lazy "$STATE"
   rm -rf --one-file-system "$STATE"
 }
 
@@ -407,15 +457,6 @@ cmd_on() {
   nsenter --target "$pid" --mount --net --pid --uts --ipc "${@:2}"
 }
 
-# Loads an archive onto every node, unless one of that name was loaded before.
-cmd_load_image() {
-  local node loaded
-  loaded=$STATE/loaded-$(basename "$1")
-  [[ ! -e $loaded ]] || return 0
-  for node in $(nodes); do cmd_on "$node" ctr -n k8s.io images import - <"$1" >/dev/null; done
-  touch "$loaded"
-}
-
 # A power cut. The cable goes first, so that peers see silence and no closed connections.
 cmd_stop_node() {
   ip -n "$(netns control)" link set "$1" nomaster
@@ -429,7 +470,7 @@ cmd_start_node() {
 
 command=cmd_${1:-}
 command=${command//-/_}
-declare -F "$command" >/dev/null || die "usage: cluster.sh check | install | up | down | load-image FILE |
+declare -F "$command" >/dev/null || die "usage: cluster.sh check | install | up [IMAGE-ARCHIVE...] | down |
   kubectl ARGS... | run COMMAND... | on NODE COMMAND... | stop-node NODE | start-node NODE"
 "$command" "${@:2}"
 exit
