@@ -35,7 +35,8 @@ function write(path: string, text: string): void {
 
 beforeAll(async () => {
   const clone = user.cloneRepository();
-  await user.run('npm ci && npm pack', clone);
+  // Copying the dependencies is much faster than `npm ci`, which the package's own test runs.
+  await user.run(`cp -a '${MODULES}' . && npm pack`, clone);
   write('package.json', '{}');
   await run(
     `npm install --no-audit --ignore-scripts --no-bin-links ${clone}/circlet-*.tgz ${PACKAGES.join(' ')}`,

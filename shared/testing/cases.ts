@@ -1,3 +1,5 @@
+import { randomInt } from 'node:crypto';
+
 /**
  * How many cases a randomised test tries. `npm test` tries a fifth of them, and the same ones every time.
  * `npm run test:long` sets CIRCLET_ALL_CASES, and tries all.
@@ -12,6 +14,11 @@ export function cases(all: number): number {
 /** Returns the seeds from 1 on, for a test that loops over them. */
 export function seeds(all: number): readonly number[] {
   return Array.from({ length: cases(all) }, (_, i) => i + 1);
+}
+
+/** For a test whose seeds take seconds each: returns random ones in `npm run test:long`, and otherwise none. */
+export function newSeeds(count: number): readonly number[] {
+  return Array.from({ length: TRIES_ALL ? count : 0 }, () => randomInt(1_000, 1_000_000_000));
 }
 
 /** Returns the parameters for `fc.assert`. */

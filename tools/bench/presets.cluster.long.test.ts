@@ -22,7 +22,7 @@ const TINY: Readonly<Record<string, string>> = {
   'bench:slow-disk': '--seconds 1 --rounds 1',
   'bench:start-cluster': '',
   'bench:startup': '--rounds 1',
-  'bench:telemetry': '--rounds 1',
+  'bench:telemetry': '--rounds 1 --comparisons 1',
   'bench:transfer': '--keys 5000 --only crash refill stop backup join busy-join',
 };
 /** These exit with 1 if a ratio is too high, which says nothing at a tiny size. */

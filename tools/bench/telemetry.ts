@@ -1,9 +1,11 @@
 import { Command } from 'commander';
 import { BenchCluster } from './runner/cluster.ts';
 import { startCollector } from './runner/collector.ts';
-import { aboveZero, againstOption } from './runner/flags.ts';
+import { aboveZero, againstOption, positive } from './runner/flags.ts';
 import { measureAll } from './runner/load.ts';
 import { print, printTable, type Row } from './runner/report.ts';
+
+type Options = Record<'clients' | 'rounds' | 'comparisons', number> & { against?: string };
 
 interface Setup {
   readonly name: string;
@@ -35,8 +37,9 @@ export const preset = new Command('bench:telemetry')
     aboveZero,
     150,
   )
+  .option('--comparisons <n>', 'how many of the comparisons to run, from the first', positive, 4)
   .addOption(againstOption)
-  .action(async ({ clients, rounds, against }: { clients: number; rounds: number; against?: string }) => {
+  .action(async ({ clients, rounds, comparisons, against }: Options) => {
     const compare = async (times: number, setup: Setup, base = OFF): Promise<Row> => {
       const [offFirst = 0, second = 0] = await costsUs([base, setup], times, clients);
       const [first = 0, offSecond = 0] = await costsUs([setup, base], times, clients);
@@ -53,12 +56,15 @@ export const preset = new Command('bench:telemetry')
     // The 1 % case needs the most rounds: its tracing code takes longer to be optimised, and its small overhead
     // longer to measure.
     const few = Math.ceil(rounds / 4);
-    printTable('Server CPU per operation (half puts, half gets), as a ratio to the baseline', [
-      await compare(rounds, ONE_PERCENT, SAMPLED_ONLY),
-      await compare(rounds, ONE_PERCENT),
-      await compare(few, { name: '100 %', ratio: 1 }),
-      await compare(few, { name: against === undefined ? 'off again' : 'against', ratio: 0, root: against }),
-    ]);
+    const all: Parameters<typeof compare>[] = [
+      [rounds, ONE_PERCENT, SAMPLED_ONLY],
+      [rounds, ONE_PERCENT],
+      [few, { name: '100 %', ratio: 1 }],
+      [few, { name: against === undefined ? 'off again' : 'against', ratio: 0, root: against }],
+    ];
+    const rows: Row[] = [];
+    for (const comparison of all.slice(0, comparisons)) rows.push(await compare(...comparison));
+    printTable('Server CPU per operation (half puts, half gets), as a ratio to the baseline', rows);
   });
 
 /** Returns each setup's server CPU per operation, measured after the same number of warm-up rounds. */

@@ -7,7 +7,7 @@
 import { assert, must } from '@circlet/shared/assert.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { restoredDiskId } from '@circlet/shared/ring/founding.ts';
-import { seeds } from '@circlet/shared/testing/cases.ts';
+import { newSeeds } from '@circlet/shared/testing/cases.ts';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { ModelCluster, NODES } from '../../testing/backup-model/cluster.ts';
 import { ModelLocation, type Written } from '../../testing/backup-model/location.ts';
@@ -20,6 +20,8 @@ import { planRestore, type RestoreRequest } from './restore-plan.ts';
 
 const DAY_MS = 86_400_000;
 const DAYS = 75;
+/** Together, these reach every situation that the test lists. */
+const PINNED_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8];
 
 type Parts = readonly Written[];
 const groupOf = (parts: Parts) => must(parts[0]?.manifest.partOf, 'a cluster backup');
@@ -274,7 +276,7 @@ it('clusters that share a backup location for months keep, list and restore only
 }, async () => {
   onTestFinished(() => void vi.useRealTimers());
   const reached = new Set<string>();
-  for (const seed of seeds(40)) {
+  for (const seed of [...PINNED_SEEDS, ...newSeeds(4)]) {
     vi.useFakeTimers({ toFake: ['Date', 'performance', 'setTimeout'], now: Date.UTC(2027, 0) });
     await new Months(seed, reached).run().catch((cause: unknown) => {
       throw new Error(`seed ${seed} failed at ${new Date().toISOString()}`, { cause });

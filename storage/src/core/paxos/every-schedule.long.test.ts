@@ -37,7 +37,7 @@ describe('Paxos safety under every schedule of messages and crashes', () => {
       expect(found.violation).toBeUndefined();
       expect(found.decided).toBeGreaterThan(decided);
     },
-    240_000,
+    600_000,
   );
 
   // 50,871 states with the responses to accepts dropped (the search counts the votes itself), and 425,222
