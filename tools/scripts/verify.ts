@@ -23,15 +23,12 @@ const STAGES: readonly Stage[] = [
       { name: 'test:kubernetes' },
       { name: 'schemathesis' },
       { name: 'generated-clients', command: ['node', 'tools/generated-clients/main.ts'] },
-      { name: 'sim:mutants' },
-    ],
-    [
       {
         name: 'sim',
-        // Seeds run in virtual time, so they can give way to the tests that have real timeouts.
-        command: `nice -n 19 npm run sim -- --no-ledger --from ${firstSeed} --seeds ${SEEDS}`.split(' '),
+        command: `npm run sim -- --no-ledger --from ${firstSeed} --seeds ${SEEDS}`.split(' '),
         note: ` (seeds ${firstSeed} to ${firstSeed + SEEDS - 1})`,
       },
+      { name: 'sim:mutants' },
     ],
   ],
 ];

@@ -5,6 +5,8 @@ import type { Mutant, NamedTest } from './mutant.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
 
+const literally = (text: string): string => text.replaceAll(/[$()*+.?[\\\]^{|}]/g, '\\$&');
+
 /** `missing` also covers a file that fails to load. */
 export type Outcome = 'passed' | 'failed' | 'missing';
 
@@ -29,7 +31,7 @@ export class NamedTests implements AsyncDisposable {
   /** Runs the tests as they are, and returns a function that gives the outcome of each. */
   async run(tests: readonly NamedTest[]): Promise<(test: NamedTest) => Outcome> {
     const specifications = [...Map.groupBy(tests, ({ file }) => join(ROOT, file))].flatMap(([path, own]) => {
-      const testNamePattern = new RegExp(own.map(({ title }) => RegExp.escape(title)).join('|'));
+      const testNamePattern = new RegExp(own.map(({ title }) => literally(title)).join('|'));
       return this.vitest
         .getModuleSpecifications(path)
         .map(({ project }) => project.createSpecification(path, { testNamePattern }));
