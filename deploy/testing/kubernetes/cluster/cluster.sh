@@ -10,6 +10,9 @@ KUBE_NODES=${KUBE_NODES:-6}
 KUBE_VERSION=${KUBE_VERSION:-1.34}
 # What each node claims to have, so that pods with production's requests are scheduled.
 NODE_CPUS=8
+# A machine's weight in the scheduler, as a multiple of the default. If other tests starve a storage pod while
+# another one is down, requests fail.
+CPU_PRIORITY=4
 
 TOOLS=$KUBE_HOME/tools
 STATE=$KUBE_HOME/$KUBE_NAME
@@ -80,6 +83,7 @@ make_cgroups() {
     dir=/sys/fs/cgroup/$(netns "$1")
     mkdir -p "$dir"
     echo "$dir" >"$STATE/$1/cgroups"
+    echo $((100 * CPU_PRIORITY)) >"$dir/cpu.weight"
     return
   fi
   for controller in "${CONTROLLERS[@]}"; do
@@ -87,6 +91,7 @@ make_cgroups() {
     dir=/sys/fs/cgroup/$controller${parent%/}/$(netns "$1")
     echo "$dir" >>"$STATE/$1/cgroups"
     mkdir -p "$dir"
+    [[ $controller != cpu ]] || echo $((1024 * CPU_PRIORITY)) >"$dir/cpu.shares"
     if [[ $controller == cpuset ]]; then
       cat "$dir/../cpuset.cpus" >"$dir/cpuset.cpus"
       cat "$dir/../cpuset.mems" >"$dir/cpuset.mems"
