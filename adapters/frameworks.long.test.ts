@@ -35,13 +35,13 @@ function write(path: string, text: string): void {
 
 beforeAll(async () => {
   const clone = user.cloneRepository();
-  // Copying the dependencies is much faster than `npm ci`, which the package's own test runs.
-  await user.run(`cp -a '${MODULES}' . && npm pack`, clone);
+  // This saves `npm ci`, which the package's own test runs. Hard links fail between file systems.
+  await user.run(`cp -al '${MODULES}' . || cp -a '${MODULES}' .; npm pack`, clone);
   write('package.json', '{}');
   await run(
     `npm install --no-audit --ignore-scripts --no-bin-links ${clone}/circlet-*.tgz ${PACKAGES.join(' ')}`,
   );
-}, 300_000);
+}, 900_000);
 // Deleting two installations can take minutes on a busy disk.
 afterAll(() => user.leave(), 300_000);
 

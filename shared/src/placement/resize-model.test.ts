@@ -15,6 +15,8 @@ it.each(pairsUpTo(5).filter(([from, to]) => from * to <= cases(15)))(
     expect(violation).toBeUndefined();
     expect(states).toBeGreaterThan(50);
   },
+  // The largest model takes about a minute of CPU.
+  600_000,
 );
 
 const BROKEN_BY: Record<Mistake, readonly [number, number]> = {

@@ -17,6 +17,8 @@ import { openS3 } from './s3.ts';
 
 const partBytes = 5 * 2 ** 20;
 const CONTENT = randomBytes(2 * partBytes + 1000);
+/** The proxy reads all of a response before it sends any, which can take over half a second on a busy machine. */
+const SHORT_IDLE_MS = 4_000;
 
 const refusal = (status: number, code: string) => respond(status, `<Error><Code>${code}</Code></Error>`);
 const isPart2 = ({ query }: SeenRequest) => query.get('partNumber') === '2';
@@ -151,7 +153,7 @@ describe.skipIf(WEED === undefined)('with SeaweedFS', () => {
   });
 
   test('a download that is cut or stalls resumes for as long as it makes progress', async () => {
-    const { proxy, repository, direct } = await behindProxy(500);
+    const { proxy, repository, direct } = await behindProxy(SHORT_IDLE_MS);
     await direct.write('file', [CONTENT]);
     proxy.next(stall, stall, stall, cutResponse);
     expect((await buffer(repository.read('file'))).equals(CONTENT)).toBe(true);
@@ -159,11 +161,11 @@ describe.skipIf(WEED === undefined)('with SeaweedFS', () => {
   });
 
   test('a consumer that pauses for longer than the timeout reads the whole file', async () => {
-    const { repository, direct } = await behindProxy(500);
+    const { repository, direct } = await behindProxy(SHORT_IDLE_MS);
     await direct.write('file', [CONTENT]);
     const chunks = [];
     for await (const chunk of repository.read('file'))
-      if (chunks.push(chunk) <= 3) await new Promise((wake) => setTimeout(wake, 700));
+      if (chunks.push(chunk) <= 3) await new Promise((wake) => setTimeout(wake, SHORT_IDLE_MS + 200));
     expect(Buffer.concat(chunks).equals(CONTENT)).toBe(true);
   });
 
