@@ -80,7 +80,8 @@ export async function putValues(url: string, count: number, from = 0): Promise<v
     key: `k${i}`,
     value: `value ${i}`,
   }));
-  for (const result of await clientAt(url).batch(puts, { w: 'all' }))
+  // This client retries, because a busy machine answers some of the puts with 429.
+  for (const result of await connect({ url }).raw.batch(puts, { w: 'all' }))
     if (result instanceof CircletError) throw result;
 }
 

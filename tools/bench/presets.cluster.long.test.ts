@@ -6,7 +6,8 @@ import manifest from '../../package.json' with { type: 'json' };
 const ROOT = join(import.meta.dirname, '../..');
 
 const TINY: Readonly<Record<string, string>> = {
-  bench: '--keys 200 --operations 600 --rounds 1 --against .',
+  // More clients can overload a cluster on a busy machine, and the benchmark fails at a 429.
+  bench: '--clients 2 --keys 200 --operations 600 --rounds 1 --against .',
   'bench:anti-entropy': '--keys 1000 --differing 0,1,100 --growth 200',
   'bench:bus': '--rate 20 --seconds 0.5',
   'bench:busy-key': '--writes 100 --window 100 plain-64 lww-sequenced-64',

@@ -60,7 +60,7 @@ export function workloadsOf(sizes: Sizes): readonly Workload[] {
   const get = (target: Target) => (client: number) => target.get(client, randomInt(keys));
   const batchKeys = () => Array.from({ length: BATCH_OPERATIONS }, () => randomInt(keys));
   const batches = {
-    clients: BATCH_CLIENTS,
+    clients: Math.min(BATCH_CLIENTS, clients),
     operations: share(BATCH_OPERATIONS),
     operationsPerRun: BATCH_OPERATIONS,
   };
