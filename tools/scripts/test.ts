@@ -82,10 +82,13 @@ async function runLongBesideClusters(args: readonly string[]): Promise<void> {
  * every source to find them, which takes two minutes.
  */
 function randomisedTests(): readonly string[] {
-  const imports = (file: string, name: string) => readFileSync(file, 'utf8').includes(`${name}';`);
   const helpers = globSync('*/testing/*.ts').filter((file) => imports(file, '/cases.ts'));
   const names = ['cases.ts', ...helpers.map((file) => basename(file))];
   return testFiles().filter((file) => names.some((name) => imports(file, `testing/${name}`)));
+}
+
+function imports(file: string, name: string): boolean {
+  return readFileSync(file, 'utf8').includes(`${name}';`);
 }
 
 function testFiles(): readonly string[] {
