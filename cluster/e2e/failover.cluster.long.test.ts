@@ -114,7 +114,7 @@ it('requests continue within 50 ms when a storage process is killed under load, 
   // The best of up to four runs counts. A delay in Circlet would show in every run; a pause of a shared
   // machine would not.
   const added: number[] = [];
-  for (const ms of [UNDER_LOAD_MS, 3_000, 3_000, 3_000]) {
+  for (const ms of [UNDER_LOAD_MS, 9_000, 9_000, 9_000]) {
     const { after, failed, waitsMs, heldMs, usualMs } = await killUnderLoad(affected, ms);
     await bringBack();
     const share = failed.length / after.length;
