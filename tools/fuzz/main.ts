@@ -1,6 +1,7 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { startEmbedded } from '@circlet/cluster/embedded.ts';
 import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
 import type { Address } from '@circlet/shared/host/machine.ts';
@@ -17,6 +18,7 @@ import { badRequest, samples, send } from './requests.ts';
  */
 const MB_MAX = 512;
 const AT_ONCE = 64;
+const PAUSE_MS = 1_000;
 const PODS: readonly Address[] = [
   { role: 'coordinator', name: 'coordinator-0', boot: undefined },
   ...['storage-0', 'storage-1', 'storage-2'].map((name) => ({
@@ -45,6 +47,22 @@ function fail(reason: string): never {
   for (const [i, bytes] of lastInputs.entries()) writeFileSync(join(directory, `${i}`), bytes);
   process.stderr.write(`fuzz: ${reason}\nSeed ${seed}. The last inputs are in ${directory}\n`);
   process.exit(1);
+}
+
+const loopDelay = monitorEventLoopDelay();
+loopDelay.enable();
+
+/**
+ * Returns a check of whether the machine has paused this process since the call. After a pause the coordinator may take
+ * its nodes for dead, whatever the input was. Input that blocks the event loop uses CPU time, so it is no pause.
+ */
+function watchForPause(): () => boolean {
+  const before = process.cpuUsage();
+  loopDelay.reset();
+  return () => {
+    const { user, system } = process.cpuUsage(before);
+    return loopDelay.max / 1e6 > PAUSE_MS && (user + system) / 1e3 < PAUSE_MS;
+  };
 }
 
 /**
@@ -102,6 +120,7 @@ await phase('requests', async ({ url }) => {
   let bystanderHeaders = {};
   return {
     async round() {
+      const wasPaused = watchForPause();
       lastInputs = Array.from({ length: AT_ONCE }, () => badRequest(good, prng));
       const responses = await Promise.all(lastInputs.map((bytes) => send(port, bytes)));
       served += responses.filter((response) => response.startsWith('HTTP/1.1 204')).length;
@@ -110,13 +129,17 @@ await phase('requests', async ({ url }) => {
         lastInputs = lastInputs.slice(bug, bug + 1);
         fail(`a request returned 500: ${responses[bug]}`);
       }
-      const { status, headers } = await fetch(bystanderUrl, {
+      const response = await fetch(bystanderUrl, {
         method: 'PUT',
         body: 'v',
         headers: bystanderHeaders,
       });
-      bystanderHeaders = { 'circlet-context': headers.get('circlet-context') };
-      if (status !== 204) fail(`a well-formed request from another client returned ${status}`);
+      const result = `a well-formed request from another client returned ${response.status} ${await response.text()}`;
+      if (response.status === 204)
+        bystanderHeaders = { 'circlet-context': response.headers.get('circlet-context') };
+      else if ([503, 504].includes(response.status) && wasPaused())
+        process.stdout.write(`The machine paused the fuzzer, and ${result}\n`);
+      else fail(result);
       return AT_ONCE;
     },
   };
