@@ -1,12 +1,11 @@
 import { expect, it } from 'vitest';
 import { expectNoFailureDuring, fill } from '../load.ts';
 import { apply, circlet, connected, deploy, expectHealthy } from '../overlay.ts';
-import { keepDown, logged } from '../pods.ts';
-import { commands } from '../shell.ts';
+import { keepDown } from '../pods.ts';
+import { commands, kubectl } from '../shell.ts';
 
-/** Returns why the pods that a scale to three removes say that they have not left yet. */
-const drainingLogs = async () =>
-  JSON.stringify(await Promise.all([3, 4, 5].map((i) => logged(`storage-${i}`, 'draining'))));
+/** The log of the storage pods that still exist. Any pod that is scaled away may be the first to leave. */
+const storageLogs = () => kubectl('logs -l app.kubernetes.io/component=storage --tail=-1 --ignore-errors');
 
 async function changeReplicas(n: number): Promise<void> {
   const { digest } = JSON.parse(await circlet(`cluster plan replicas ${n} -o json`));
@@ -20,7 +19,7 @@ it('scaling down waits for a pod that is down, and scaling up and down fails no 
   await expectNoFailureDuring(async () => {
     const release = await keepDown('storage-0');
     await apply({ size: 3 });
-    await expect.poll(drainingLogs).toContain('waits for storage-0');
+    await expect.poll(storageLogs).toContain('waits for storage-0');
     await release();
     await expectHealthy(3);
     // These pods find the volumes that they left.
@@ -41,7 +40,7 @@ it('N goes from 3 to 5 and back without a failed request, and pods that are scal
     expect(await replicasNow()).toBe(5);
 
     await apply({ size: 3, literals });
-    await expect.poll(drainingLogs).toContain('would be left for 5 copies');
+    await expect.poll(storageLogs).toContain('would be left for 5 copies');
     await changeReplicas(3);
     await expectHealthy(3);
     expect(await replicasNow()).toBe(3);
