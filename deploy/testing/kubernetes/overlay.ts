@@ -25,13 +25,15 @@ export interface Changes {
 const SIZE = 3;
 const KUSTOMIZATION = join(OVERLAY, 'kustomization.yaml');
 const ORIGINAL = join(WORK, 'original.yaml');
+/** Exists after a failed scenario, which can leave a cluster that `apply` does not repair, such as one with N=5. */
+const FAILED = join(WORK, 'failed');
 const INIT = 'circlet kubernetes init my-cluster';
 
 /** Deletes the cluster, and returns the manual's two commands that start a new one. */
 export async function startOver(): Promise<{ readonly init: string; readonly apply: string }> {
-  describeOnFailure();
+  recordFailure();
   await sh(`kubectl delete namespace --ignore-not-found --timeout=3m ${NAMESPACE} ${CLIENT_NAMESPACE}`);
-  for (const path of [OVERLAY, ORIGINAL]) rmSync(path, { recursive: true, force: true });
+  for (const path of [OVERLAY, ORIGINAL, FAILED]) rmSync(path, { recursive: true, force: true });
   const options = `--registry ${REGISTRY} --tag ${TAG} --namespace ${NAMESPACE} ${INIT_OPTIONS}`;
   const [init = '', ...rest] = commands(INIT, { [INIT]: `${INIT} ${options}` }).split('\n');
   return { init, apply: rest.join('\n') };
@@ -39,15 +41,15 @@ export async function startOver(): Promise<{ readonly init: string; readonly app
 
 /** Brings the cluster, if there is one, into a known and healthy state. Most scenarios begin with this. */
 export async function deploy(changes: Changes = {}): Promise<void> {
-  describeOnFailure();
+  recordFailure();
   await provideOverlay();
   await apply(changes);
   await expectHealthy(changes.size);
 }
 
-/** Writes the overlay, or gives the one that exists the checkout's manifests. */
+/** Writes the overlay, or gives the one that exists the checkout's manifests. After a failure, it starts over. */
 export async function provideOverlay(): Promise<void> {
-  if (existsSync(OVERLAY)) {
+  if (existsSync(OVERLAY) && !existsSync(FAILED)) {
     rmSync(join(OVERLAY, 'upstream'), { recursive: true, force: true });
     await sh(`circlet kubernetes upgrade my-cluster --tag ${TAG}`);
   } else await sh((await startOver()).init);
@@ -108,8 +110,9 @@ export function connected(script: string): Promise<string> {
 
 export const circlet = (args: string) => connected(`circlet ${args}`);
 
-function describeOnFailure(): void {
+function recordFailure(): void {
   onTestFailed(async () => {
+    writeFileSync(FAILED, '');
     const logs = 'logs -l app.kubernetes.io/component=storage --prefix --tail=15 --ignore-errors';
     for (const args of ['get pods -o wide', logs])
       process.stdout.write(`${await kubectl(args).catch(String)}\n`);
