@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { must } from '@circlet/shared/assert.ts';
+import { atExit } from '@circlet/shared/testing/at-exit.ts';
 import { NATS_SERVERS } from '../../cli/src/kubernetes/secrets.ts';
 import { Child } from '../../cluster/src/child.ts';
 import { freePorts } from '../../cluster/src/free-ports.ts';
@@ -29,6 +30,10 @@ export class OverlayProcesses implements AsyncDisposable {
   readonly pods: Pod[] = [];
   private readonly overlay: string;
   private readonly home: string;
+  /** Ctrl-C does not reach the pods, which have their own process groups. */
+  private readonly cancelKill = atExit(() => {
+    for (const { child } of this.pods) child?.signal('SIGKILL');
+  });
 
   constructor(overlay: string, home: string) {
     this.overlay = overlay;
@@ -85,6 +90,7 @@ export class OverlayProcesses implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all(this.pods.map(async ({ child }) => await child?.stop(0)));
+    this.cancelKill();
   }
 
   private async reload(pod: Pod): Promise<void> {
