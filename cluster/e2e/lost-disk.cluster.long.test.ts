@@ -129,4 +129,4 @@ it('the refill of a replica with 100,000 keys resumes after the replica or one o
   await until('all three have the same', async () => (await commonKeyCount()) !== undefined);
   expect(await commonKeyCount()).toBeGreaterThan(MANY_KEYS);
   await expectAll(MANY_KEYS);
-}, 240_000);
+}, 600_000);

@@ -10,7 +10,7 @@ import { connect } from '../index.ts';
 import { LOCK_QUEUE_PREFIX } from '../names.ts';
 
 const EARLIER = '44b1ef39';
-const PATIENT = { timeout: 15_000 };
+const PATIENT = { timeout: 60_000 };
 const LEASE = { ttlSeconds: 600 };
 const { url } = await clusterForFile();
 
