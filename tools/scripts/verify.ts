@@ -1,6 +1,6 @@
 import { randomInt } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { atExit } from '@circlet/shared/testing/at-exit.ts';
 import { runSteps, type Stage } from './run-steps.ts';
@@ -13,24 +13,28 @@ const SEEDS = 200;
 const SLOWEST_FILES = 20;
 const firstSeed = randomInt(10_000_000, 1_000_000_000);
 
+const LANES: Stage = [
+  [{ name: 'test:long', command: ['npm', 'run', 'test:long', '--', '--except-ci'] }],
+  [
+    { name: 'lint:workflows' },
+    { name: 'audit', ifUndecided: 'NOT AUDITED: the registry gave no report' },
+    { name: 'test:kubernetes' },
+    { name: 'schemathesis' },
+    { name: 'generated-clients', command: ['node', 'tools/generated-clients/main.ts'] },
+    {
+      name: 'sim',
+      command: `npm run sim -- --no-ledger --from ${firstSeed} --seeds ${SEEDS}`.split(' '),
+      note: ` (seeds ${firstSeed} to ${firstSeed + SEEDS - 1})`,
+    },
+    { name: 'sim:mutants' },
+  ],
+];
+/** Both lanes run real processes with real timeouts, and fail each other's tests if they must share two cores. */
+const CORES_PER_LANE = 2;
+
 const STAGES: readonly Stage[] = [
   [[{ name: 'programs', command: ['node', 'tools/scripts/ensure-programs.ts', '--all'] }]],
-  [
-    [{ name: 'test:long', command: ['npm', 'run', 'test:long', '--', '--except-ci'] }],
-    [
-      { name: 'lint:workflows' },
-      { name: 'audit', ifUndecided: 'NOT AUDITED: the registry gave no report' },
-      { name: 'test:kubernetes' },
-      { name: 'schemathesis' },
-      { name: 'generated-clients', command: ['node', 'tools/generated-clients/main.ts'] },
-      {
-        name: 'sim',
-        command: `npm run sim -- --no-ledger --from ${firstSeed} --seeds ${SEEDS}`.split(' '),
-        note: ` (seeds ${firstSeed} to ${firstSeed + SEEDS - 1})`,
-      },
-      { name: 'sim:mutants' },
-    ],
-  ],
+  availableParallelism() >= CORES_PER_LANE * LANES.length ? LANES : [LANES.flat()],
 ];
 
 const names = STAGES.flat(2).map(({ name }) => name);
