@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { atExit } from '@circlet/shared/testing/at-exit.ts';
 import { Child } from '../src/child.ts';
 import { freePorts } from '../src/free-ports.ts';
 import { natsUrls } from '../src/layout.ts';
@@ -45,8 +46,10 @@ export async function startCoordinator(
     CIRCLET_METRICS_PORT: `${metricsPort}`,
     ...moreEnv,
   };
+  const cancelKill = atExit(() => child.signal('SIGKILL'));
+  const child: Child = new Child({ name, command, args, env, logFile }, cancelKill);
   return {
-    child: new Child({ name, command, args, env, logFile }, () => undefined),
+    child,
     port,
     url: `http://127.0.0.1:${port}`,
     adminUrl: `http://127.0.0.1:${adminPort}`,

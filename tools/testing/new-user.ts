@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { cpSync, existsSync, mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
+import { atExit } from '@circlet/shared/testing/at-exit.ts';
 import { vi } from 'vitest';
 
 const ROOT = join(import.meta.dirname, '../..');
@@ -69,10 +70,12 @@ export class NewUser {
     let output = '';
     for (const stream of [child.stdout, child.stderr])
       stream.setEncoding('utf8').on('data', (text: string) => (output += text));
+    const pressCtrlC = () => process.kill(-child.pid!, 'SIGINT');
+    child.once('exit', atExit(pressCtrlC));
     const running = {
       output: () => output,
       interrupt: async () => {
-        if (this.running.has(running)) process.kill(-child.pid!, 'SIGINT');
+        if (this.running.has(running)) pressCtrlC();
         await closed;
       },
     };
