@@ -3,6 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
+import { RELEASE } from '@circlet/shared/testing/releases.ts';
 import session from 'express-session';
 import { Keyv } from 'keyv';
 import { createStorage } from 'unstorage';
@@ -16,7 +17,7 @@ mkdirSync(join(ROOT, '.tools'), { recursive: true });
 const released = mkdtempSync(join(ROOT, '.tools/adapters-'));
 afterAll(() => rmSync(released, { recursive: true }));
 execFileSync('tar', ['-x', '-C', released], {
-  input: execFileSync('git', ['archive', '44b1ef39', 'adapters'], { cwd: ROOT }),
+  input: execFileSync('git', ['archive', RELEASE.format8, 'adapters'], { cwd: ROOT }),
 });
 
 async function storesOf(root: string) {
@@ -33,8 +34,8 @@ async function storesOf(root: string) {
 const [old, current] = [await storesOf(released), await storesOf(ROOT)];
 
 it.each([
-  ['the adapters read what those of 44b1ef39 stored', old, current],
-  ['the adapters of 44b1ef39 read what these store', current, old],
+  [`the adapters read what those of ${RELEASE.format8} stored`, old, current],
+  [`the adapters of ${RELEASE.format8} read what these store`, current, old],
 ])('%s', async (title, writer, reader) => {
   // With Keyv's namespace, this is the longest key that the cluster takes.
   const key = title.padEnd(1019, 'k');
@@ -48,7 +49,7 @@ it.each([
   expect(await promisify(reader.sessions.get).call(reader.sessions, key)).toMatchObject({ user: 'ada' });
 });
 
-it('a window that the limiter of 44b1ef39 began goes on, and can be reset', async () => {
+it(`a window that the limiter of ${RELEASE.format8} began goes on, and can be reset`, async () => {
   const { resetTime } = await old.hits.increment('ada');
   expect(await current.hits.increment('ada')).toEqual({ totalHits: 2, resetTime });
   await current.hits.resetKey('ada');

@@ -2,13 +2,14 @@ import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { LockBody } from '@circlet/api/locks.ts';
+import { RELEASE } from '@circlet/shared/testing/releases.ts';
 import { expect, it, onTestFinished } from 'vitest';
 import { clientAt } from '../testing/client.ts';
 import { hasHistory, previousReleaseIn } from '../testing/earlier-release.ts';
 import { startLocalCluster } from '../testing/local-cluster.ts';
 import { untilSucceeds } from '../testing/until.ts';
 
-const EARLIER = '44b1ef39';
+const EARLIER = RELEASE.format8;
 const PODS = ['coordinator-0', 'storage-0', 'storage-1', 'storage-2'];
 
 async function send(method: string, url: string, body: string | null = null, headers = {}) {

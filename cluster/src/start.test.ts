@@ -4,6 +4,7 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { RELEASE } from '@circlet/shared/testing/releases.ts';
 import { expect, it, onTestFinished } from 'vitest';
 
 const START = join(import.meta.dirname, '../bin/start.mjs');
@@ -48,7 +49,7 @@ it('a development cluster serves a released backup without its secrets, and rest
     '--port',
     '0',
     '--restore',
-    join(import.meta.dirname, '../../storage/testing/backups/3fdbc69'),
+    join(import.meta.dirname, '../../storage/testing/backups', RELEASE.format6),
   ];
   const child = spawn(process.execPath, args, { cwd, env: { ...process.env, CIRCLET_LOG_LEVEL: 'silent' } });
   onTestFinished(() => {

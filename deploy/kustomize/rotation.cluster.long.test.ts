@@ -10,6 +10,7 @@ import { text } from 'node:stream/consumers';
 import { connect as connectTls } from 'node:tls';
 import { promisify } from 'node:util';
 import { must } from '@circlet/shared/assert.ts';
+import { RELEASE } from '@circlet/shared/testing/releases.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { nkeys } from '@nats-io/transport-node';
 import { expect, it } from 'vitest';
@@ -20,7 +21,7 @@ import { CAN_RUN, OverlayProcesses, type Pod } from '../testing/overlay-processe
 
 type Files = Readonly<Record<string, string | undefined>>;
 const ROOT = join(import.meta.dirname, '../..');
-const PREVIOUS = '44b1ef39';
+const PREVIOUS = RELEASE.format8;
 if (!CAN_RUN) process.stderr.write('SKIPPED: the rotations on processes, as there are no mount namespaces\n');
 
 const circlet = (args: readonly string[], env = {}, checkout = ROOT) =>

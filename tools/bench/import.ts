@@ -1,6 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { closeSync, openSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { RELEASE } from '@circlet/shared/testing/releases.ts';
 import { Command } from 'commander';
 import { aboveZero } from './runner/flags.ts';
 import type { Measurement, ReaderName } from './import-reader.ts';
@@ -49,7 +50,7 @@ export const preset = new Command('bench:import')
     '--large [files...]',
     'instead, compare peak memory at 100 MB and 1 GB, for the named files or for all',
   )
-  .option('--before <commit>', 'a commit with the earlier readers', '47e5820')
+  .option('--before <commit>', 'a commit with the earlier readers', RELEASE.format5)
   .action(({ megabytes, large, before }: { megabytes: number; large?: true | string[]; before: string }) => {
     if (!(megabytes > 0)) throw new Error('--megabytes must be a positive number');
     using folder = scratchFolder();

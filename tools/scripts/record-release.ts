@@ -10,7 +10,7 @@ import * as fc from 'fast-check';
 
 /**
  * Records the layouts and sample frames of the messages that no earlier release has, for the compatibility tests
- * of all later releases. Run it on the release commit, and add the file to `RELEASES`.
+ * of all later releases. Run it on the release commit, and add the commit and the file to shared/testing/releases.ts.
  */
 const recorded = new Set(RELEASES.flatMap(({ frames }) => frames.map(({ kind }) => kind)));
 const kinds = Object.entries(anyKinds).filter(([kind]) => !recorded.has(kind));

@@ -4,12 +4,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { hasHistory, previousReleaseIn } from '@circlet/cluster/testing/earlier-release.ts';
 import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
+import { RELEASE } from '@circlet/shared/testing/releases.ts';
 import { afterAll, describe, it } from 'vitest';
 import { newBucket, range } from '../../testing/helpers.ts';
 import { connect } from '../index.ts';
 import { LOCK_QUEUE_PREFIX } from '../names.ts';
 
-const EARLIER = '44b1ef39';
+const EARLIER = RELEASE.format8;
 const PATIENT = { timeout: 60_000 };
 const LEASE = { ttlSeconds: 600 };
 const { url } = await clusterForFile();

@@ -4,8 +4,9 @@ import { existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync, syml
 import { join } from 'node:path';
 import { findNatsServer } from '@circlet/cluster/nats-server.ts';
 import { must } from '@circlet/shared/assert.ts';
+import { RELEASE } from '@circlet/shared/testing/releases.ts';
 import { baseOfThisMachine, buildImage, copyInto, imageOf, librariesOf, ROLES } from '../images.ts';
-import { HOME, LAST_RELEASE, PREVIOUS_RELEASE, REGISTRY, ROOT } from './settings.ts';
+import { HOME, PREVIOUS_RELEASE, REGISTRY, ROOT } from './settings.ts';
 
 /** An image in a file, which later runs reuse. */
 export interface Archive {
@@ -50,7 +51,7 @@ export function circletArchives(tag: string): readonly Archive[] {
   for (const file of globSync(join(IMAGES, '*-test-*.tar'))) if (!file.includes(tag)) rmSync(file);
   const base = 'localhost/base';
   let hasBuilt = false;
-  const archives = [PREVIOUS_RELEASE, LAST_RELEASE, tag].flatMap((version) =>
+  const archives = [PREVIOUS_RELEASE, RELEASE.format8, tag].flatMap((version) =>
     ROLES.map((role) =>
       archive(`${REGISTRY}/circlet-${role}:${version}`, (name) => {
         if (!buildah('images', '--format={{.Name}}').split('\n').includes(base))

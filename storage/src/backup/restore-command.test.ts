@@ -2,6 +2,7 @@ import { cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { identityOf } from '@circlet/shared/adapters/identity.ts';
 import { newSecrets, readSecrets } from '@circlet/shared/adapters/secrets.ts';
+import { RELEASE } from '@circlet/shared/testing/releases.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { MERGE_FOREIGN, ONLY_TO_REJOIN, originOf, RESTORED_REPLICAS } from '../core/backup/restored-store.ts';
@@ -57,15 +58,15 @@ async function run(name: string, ...args: string[]) {
 }
 
 it.each([
-  ['47e5820', 1],
-  ['3fdbc69', 5],
+  [RELEASE.format5, 1],
+  [RELEASE.format6, 5],
 ])('a backup of release %s restores its %i keys', async (commit, keys) => {
   expect(await run('a', place(commit, `a-${NAME}`))).toMatchObject({ keys });
 });
 
 it('a restore of the newest backup points to one of an earlier disk that has more keys', async () => {
-  const larger = place('3fdbc69', 'a-2026-12-16T060000Z', { founding: '01' });
-  place('47e5820', `a-${NAME}`, { founding: '01' });
+  const larger = place(RELEASE.format6, 'a-2026-12-16T060000Z', { founding: '01' });
+  place(RELEASE.format5, `a-${NAME}`, { founding: '01' });
   expect(await run('a', backups)).toMatchObject({
     keys: 1,
     said: expect.stringContaining(`${larger} is from an earlier disk and has 5 keys`),
@@ -73,7 +74,7 @@ it('a restore of the newest backup points to one of an earlier disk that has mor
 });
 
 it('with --if-any, a node that has no backup or has left the cluster stays empty', async () => {
-  place('3fdbc69', `a-${NAME}`);
+  place(RELEASE.format6, `a-${NAME}`);
   writeFileSync(join(backups, 'a.has-left'), '');
   for (const name of ['a', 'b']) expect((await run(name, `${backups}/`, '--if-any')).store).toBeUndefined();
   await expect(run('b', backups)).rejects.toThrow('has no complete backup of b');
@@ -85,14 +86,14 @@ it.each([
 ])(
   'with the founders %s, the own part of a backup of a and b is only to rejoin: %s',
   async (founders, is) => {
-    place('3fdbc69', `a-${NAME}`, { partOf });
+    place(RELEASE.format6, `a-${NAME}`, { partOf });
     const { store } = await run('a', backups, '--initial-members', founders, '--replicas', '1');
     expect(store?.readMeta(ONLY_TO_REJOIN) !== undefined).toBe(is);
   },
 );
 
 it('the founders divide the keys of a cluster backup among them, and other nodes stay empty', async () => {
-  for (const node of ['a', 'b']) place('3fdbc69', `${node}-${NAME}`, { partOf });
+  for (const node of ['a', 'b']) place(RELEASE.format6, `${node}-${NAME}`, { partOf });
   const args = [join(backups, NAME), '--initial-members', 'x,y,z', '--replicas', '2'];
   const shares = [];
   for (const name of ['x', 'y', 'z']) shares.push((await run(name, ...args)).keys ?? 0);
@@ -111,7 +112,7 @@ it.each([
 ])(
   'restoring %s, made with N=1, for the founders %s and N=%i warns with %s, and is only to rejoin: %s',
   async (backup, founders, replicas, warning, isOnlyToRejoin) => {
-    for (const node of ['a', 'b']) place('3fdbc69', `${node}-${NAME}`, { partOf });
+    for (const node of ['a', 'b']) place(RELEASE.format6, `${node}-${NAME}`, { partOf });
     const args = ['--initial-members', founders, '--replicas', `${replicas}`];
     const { warned, store } = await run('a', join(backups, backup), ...args);
     expect(warned).toMatch(warning);
@@ -120,12 +121,12 @@ it.each([
 );
 
 it('backups of single nodes restore a cluster together, unless their rows show different foundings', async () => {
-  const paths = [place('47e5820', `a-${NAME}`), place('3fdbc69', `b-${NAME}`)];
+  const paths = [place(RELEASE.format5, `a-${NAME}`), place(RELEASE.format6, `b-${NAME}`)];
   await expect(run('x', ...paths, '--initial-members', 'x')).rejects.toThrow('is from another founding');
   const { keys, store } = await run('x', ...paths, '--initial-members', 'x', '--merge-foreign');
   expect([keys, store?.readMeta(MERGE_FOREIGN)?.[0]]).toEqual([5, 1]);
   await expect(run('x', ...paths, '--merge-foreign', '--if-any')).rejects.toThrow('exclude each other');
-  paths[0] = place('3fdbc69', `c-${NAME}`);
+  paths[0] = place(RELEASE.format6, `c-${NAME}`);
   expect(await run('x', ...paths, '--initial-members', 'x')).toMatchObject({ keys: 5 });
   await expect(run('x', ...paths, backups, '--initial-members', 'x')).rejects.toThrow(
     `${backups} is not a backup`,
@@ -133,7 +134,7 @@ it('backups of single nodes restore a cluster together, unless their rows show d
 });
 
 it('with --if-any, a backup that a node made alone is only to rejoin if a node beyond the founders has backups', async () => {
-  for (const node of ['a', 'b']) place('3fdbc69', `${node}-${NAME}`);
+  for (const node of ['a', 'b']) place(RELEASE.format6, `${node}-${NAME}`);
   const isOnlyToRejoin = async () =>
     (await run('a', backups, '--if-any', '--initial-members', 'a')).store?.readMeta(ONLY_TO_REJOIN) !==
     undefined;
@@ -144,8 +145,8 @@ it('with --if-any, a backup that a node made alone is only to rejoin if a node b
 
 it('with --if-any, backups and settings from before a cluster was restored leave a new disk empty', async () => {
   const later = '2026-12-25T060000Z';
-  place('3fdbc69', `b-${NAME}`, { partOf });
-  place('3fdbc69', `a-${later}`, { partOf: { ...partOf, id: '2', name: later, nodes: ['a'] } });
+  place(RELEASE.format6, `b-${NAME}`, { partOf });
+  place(RELEASE.format6, `a-${later}`, { partOf: { ...partOf, id: '2', name: later, nodes: ['a'] } });
   const args = ['--if-any', '--initial-members', 'a'];
   expect((await run('b', backups, ...args)).said).toContain(`${later} is newer than every backup of b`);
   expect((await run('a', join(backups, NAME), ...args)).said).toMatch(/is incomplete.*stays as it is/);
@@ -155,7 +156,7 @@ it('with --if-any, backups and settings from before a cluster was restored leave
 });
 
 it('a restore takes N from the backup unless --replicas is given, and remembers the founding of its rows', async () => {
-  for (const node of ['a', 'b']) place('3fdbc69', `${node}-${NAME}`, { partOf });
+  for (const node of ['a', 'b']) place(RELEASE.format6, `${node}-${NAME}`, { partOf });
   const args = [join(backups, NAME), '--initial-members', 'a,b,c'];
   const [taken, told] = [await run('a', ...args), await run('a', ...args, '--replicas', '3')];
   expect([taken, told].map(({ store }) => store?.readMeta(RESTORED_REPLICAS)?.[0])).toEqual([1, 3]);
@@ -166,7 +167,7 @@ it('a restore takes N from the backup unless --replicas is given, and remembers 
 });
 
 it('a backup with other secrets is restored only by its name and with --new-secrets', async () => {
-  const path = place('3fdbc69', `a-${NAME}`, { clusterMark: 'ff' });
+  const path = place(RELEASE.format6, `a-${NAME}`, { clusterMark: 'ff' });
   for (const args of [[path], [backups, '--new-secrets']])
     await expect(run('a', ...args)).rejects.toThrow(/another cluster .* give both --new-secrets/);
   expect((await run('a', backups, '--if-any', '--new-secrets')).store).toBeUndefined();
@@ -174,8 +175,8 @@ it('a backup with other secrets is restored only by its name and with --new-secr
 });
 
 it('if the newest backup is unreadable, only an unattended restore takes an older one, and only to rejoin', async () => {
-  place('3fdbc69', 'a-2026-12-16T060000Z');
-  place('3fdbc69', `a-${NAME}`, { format: 3 });
+  place(RELEASE.format6, 'a-2026-12-16T060000Z');
+  place(RELEASE.format6, `a-${NAME}`, { format: 3 });
   await expect(run('a', backups)).rejects.toThrow('restore it with the version that made it');
   const { keys, store } = await run('a', backups, '--if-any', '--initial-members', 'a');
   expect([keys, store?.readMeta(ONLY_TO_REJOIN)?.[0]]).toEqual([5, 1]);
@@ -183,7 +184,7 @@ it('if the newest backup is unreadable, only an unattended restore takes an olde
 
 it('an unattended restore finds in the node’s own location that a backup from elsewhere was restored before', async () => {
   const later = '2026-12-25T060000Z';
-  place('3fdbc69', `a-${NAME}`, { partOf: { ...partOf, nodes: ['a'] } });
+  place(RELEASE.format6, `a-${NAME}`, { partOf: { ...partOf, nodes: ['a'] } });
   const args = [
     join(backups, NAME),
     '--if-any',
@@ -192,7 +193,7 @@ it('an unattended restore finds in the node’s own location that a backup from 
     '--backup-dir',
     (backups += '-own'),
   ];
-  place('3fdbc69', `a-${later}`);
+  place(RELEASE.format6, `a-${later}`);
   expect(await run('a', ...args)).toMatchObject({
     store: undefined,
     said: expect.stringContaining(`CIRCLET_DESPITE_BACKUP=${later}`),

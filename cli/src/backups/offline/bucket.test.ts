@@ -1,11 +1,12 @@
 import { join } from 'node:path';
 import { deadUrl } from '@circlet/cluster/testing/fault-proxy.ts';
+import { RELEASE } from '@circlet/shared/testing/releases.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { SqliteStore } from '@circlet/storage/sqlite/sqlite-store.ts';
 import { expect, test, vi } from 'vitest';
 import { callCli } from '../../../testing/in-process.ts';
 
-const BACKUP = join(import.meta.dirname, '../../../../storage/testing/backups/3fdbc69');
+const BACKUP = join(import.meta.dirname, '../../../../storage/testing/backups', RELEASE.format6);
 const exportIn = (TMPDIR: string) =>
   callCli(['export', 'shop', '--from-backup', BACKUP], { env: { TMPDIR } });
 

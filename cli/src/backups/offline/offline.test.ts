@@ -1,5 +1,6 @@
 import { cpSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
+import { RELEASE } from '@circlet/shared/testing/releases.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, test } from 'vitest';
 import { callCli } from '../../../testing/in-process.ts';
@@ -9,7 +10,7 @@ import { EXIT } from '../../output/exit-codes.ts';
 const released = (commit: string) => join(import.meta.dirname, '../../../../storage/testing/backups', commit);
 const folder = temporaryFolder();
 
-test.each(['47e5820', '3fdbc69'])(
+test.each([RELEASE.format5, RELEASE.format6])(
   'export reads the siblings of a key from a backup of release %s',
   async (commit) => {
     const { code, stdout, stderr } = await callCli(['export', 'carts', '--from-backup', released(commit)]);
@@ -26,7 +27,7 @@ test('export reads the atomic keys with a prefix from a backup', async () => {
     '--prefix',
     'co',
     '--from-backup',
-    released('3fdbc69'),
+    released(RELEASE.format6),
   ]);
   expect(stdout.toString()).toBe(
     '{"atomicKey":"counter","revision":"1099511627782","contentType":"application/json","value":7}\n',
@@ -34,7 +35,7 @@ test('export reads the atomic keys with a prefix from a backup', async () => {
 });
 
 test('export --all reads every bucket of a backup', async () => {
-  const { code, stdout } = await callCli(['export', '--all', '--from-backup', released('3fdbc69')]);
+  const { code, stdout } = await callCli(['export', '--all', '--from-backup', released(RELEASE.format6)]);
   const lines = stdout.toString().trim().split('\n');
   expect([code, lines.map((line) => JSON.parse(line) as unknown)]).toMatchObject([
     0,
@@ -47,7 +48,7 @@ test('export --all reads every bucket of a backup', async () => {
 
 test('verify and export refuse a truncated backup by its name, and export writes none of its keys', async () => {
   const copy = join(folder, 'storage-0-2026-12-17T060000Z');
-  cpSync(released('3fdbc69'), copy, { recursive: true });
+  cpSync(released(RELEASE.format6), copy, { recursive: true });
   expect((await callCli(['backup', 'verify', copy])).stdout.toString()).toBe(
     `${copy} is intact: a backup of storage-0 alone, with 5 rows in 1.2 KiB\n`,
   );
@@ -66,7 +67,7 @@ test('verify and export refuse a truncated backup by its name, and export writes
 
 test('backup --from tells foundings apart, lists backups of single nodes, and warns of an unreadable one', async () => {
   const location = join(folder, 'shared');
-  for (const [i, commit] of ['47e5820', '3fdbc69', '3fdbc69'].entries())
+  for (const [i, commit] of [RELEASE.format5, RELEASE.format6, RELEASE.format6].entries())
     cpSync(released(commit), join(location, `storage-0-2026-12-1${i}T060000Z`), { recursive: true });
   truncateSync(join(location, 'storage-0-2026-12-12T060000Z/backup.json'), 10);
   const { code, stdout, stderr } = await callCli(['backup', '--from', location]);

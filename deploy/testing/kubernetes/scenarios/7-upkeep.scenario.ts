@@ -1,4 +1,5 @@
 import { must } from '@circlet/shared/assert.ts';
+import { RELEASE } from '@circlet/shared/testing/releases.ts';
 import { expect, it, onTestFinished } from 'vitest';
 import { parse } from 'yaml';
 import { manifestsIn } from '../../manifests.ts';
@@ -9,7 +10,6 @@ import { expectReplaced, expectWaiting, keepDown, pod, pods } from '../pods.ts';
 import {
   CLUSTER_SH,
   IS_OWN_CLUSTER,
-  LAST_RELEASE,
   NAMESPACE,
   PREVIOUS_RELEASE,
   REGISTRY,
@@ -127,7 +127,7 @@ it('a rollback through two releases keeps the earlier backups, and makes new one
   };
   let earlier = await backUp();
   await expectNoFailureDuring(async () => {
-    for (const step of [{ tag: LAST_RELEASE }, { tag: PREVIOUS_RELEASE, entries }]) {
+    for (const step of [{ tag: RELEASE.format8 }, { tag: PREVIOUS_RELEASE, entries }]) {
       await apply({ ...INSTALLED, literals, ...step });
       await expectHealthy();
       expect((await pod('storage-0')).image).toContain(step.tag);
