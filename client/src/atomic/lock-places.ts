@@ -31,6 +31,8 @@ export class LockPlaces {
         .filter(([other, schedule]) => this.dueInMs(other) < intervalMs(schedule) / 2)
         .toSorted(([, a], [, b]) => a.dueMs - b.dueMs)
         .slice(0, PLACES_PER_WRITE);
+      // Two attempts at one acquisition share an id, and the first may have ended while this one waited.
+      if (batch.length === 0) return;
       const isKept = await write(new Map(batch.map(([other, { seconds }]) => [other, seconds])));
       // The others must not lose their order because this waiter gave up.
       if (signal?.aborted) return;
