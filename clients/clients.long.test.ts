@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import tls from 'node:tls';
 import { FaultProxy, listen } from '@circlet/cluster/testing/fault-proxy.ts';
 import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
+import { Relay } from '@circlet/cluster/testing/relay.ts';
 import { selfSigned } from '@circlet/shared/testing/certificate.ts';
 import { connect } from 'circlet/client';
 import { startCluster } from 'circlet/testing';
@@ -48,12 +49,13 @@ async function stageFor(driver: Driver, stack: AsyncDisposableStack): Promise<St
   const newProxy = async (): Promise<FaultProxy> => stack.use(await FaultProxy.start(cluster.url));
   const proxy = await newProxy();
   proxy.relay = (chunks) => chunks;
+  const newRelay = async (): Promise<Relay> => stack.use(await Relay.start(proxy.url));
   const bucket = randomUUID();
   const begin: Stage['begin'] = (op, given) =>
     start(driver, { op, client: bucket, urls: [proxy.url], token: 'secret', bucket, key: 'k', ...given });
   const call: Stage['call'] = (op, given) => begin(op, given).done;
   stack.defer(async () => void (await call('close')));
-  return { call, begin, proxy, newProxy, direct, bucket, brokenUrl: broken.url };
+  return { call, begin, proxy, newProxy, newRelay, direct, bucket, brokenUrl: broken.url };
 }
 
 /** Returns an https URL that leads to the proxy. */

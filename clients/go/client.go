@@ -185,6 +185,10 @@ func (c *Client) attempt(ctx context.Context, r request, read func(*http.Respons
 	failure := transient("unreachable", fmt.Errorf("%s: %w", out.URL.Host, err))
 	if connected.Load() {
 		failure.Code, failure.OutcomeUnknown = "no_response", true
+		// When a machine vanishes, all connections to it stay open and silent. A cancellation is no sign of that.
+		if !errors.Is(context.Cause(ctx), context.Canceled) {
+			c.transport.CloseIdleConnections()
+		}
 	}
 	return failure
 }

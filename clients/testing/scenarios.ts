@@ -10,6 +10,7 @@ import {
   withHeaders,
 } from '@circlet/cluster/testing/fault-proxy.ts';
 import { RandomFaults } from '@circlet/cluster/testing/random-faults.ts';
+import type { Relay } from '@circlet/cluster/testing/relay.ts';
 import type { Circlet } from 'circlet/client';
 import { expect, vi } from 'vitest';
 import { range } from '../../client/testing/helpers.ts';
@@ -21,6 +22,8 @@ export interface Stage {
   readonly begin: (op: Command['op'], given?: Partial<Command>) => Running;
   readonly proxy: FaultProxy;
   readonly newProxy: () => Promise<FaultProxy>;
+  /** A relay in front of `proxy`. */
+  readonly newRelay: () => Promise<Relay>;
   /** A JavaScript client that bypasses the proxy. */
   readonly direct: Circlet;
   readonly bucket: string;
@@ -65,19 +68,53 @@ async function whileAway(proxy: FaultProxy, work: () => Promise<unknown>): Promi
   proxy.next();
 }
 
+/** Gives the scenario's client ten idle connections through a relay. */
+async function withIdleConnections({ call, proxy, newRelay }: Stage): Promise<Relay> {
+  const relay = await newRelay();
+  const allArrived = Promise.withResolvers<undefined>();
+  proxy.fault = () => {
+    if (proxy.seen.length === 10) allArrived.resolve(undefined);
+    return allArrived.promise;
+  };
+  await Promise.all(range(10).map(() => call('get', { urls: [relay.url] })));
+  return relay;
+}
+
 /** What every client must do. Those that mostly wait come first. */
 export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
-  async 'a watch leaves a stream that has fallen silent'({ begin, proxy, direct, bucket }) {
-    let isSilent = false;
-    proxy.relay = async function* (chunks) {
-      const isFirst = !isSilent;
-      for await (const chunk of chunks) if (!isFirst || !isSilent) yield chunk;
-    };
-    const watch = begin('watch');
+  async 'a watch leaves a stream that has fallen silent, and reconnects over a new connection'(stage) {
+    const relay = await withIdleConnections(stage);
+    const watch = stage.begin('watch');
     await untilCurrent(watch);
-    isSilent = true;
-    await direct.bucket(bucket).set('k', 1);
+    relay.silence();
+    await stage.direct.bucket(stage.bucket).set('k', 1);
     await untilEvent(watch, ['set', 'k', 1]);
+    expect(relay.deadUsed).toBe(0);
+  },
+
+  async 'after a dead connection, a retry takes a new one'(stage) {
+    const relay = await withIdleConnections(stage);
+    relay.silence();
+    expect(await stage.call('increment', ONE)).toBe(1);
+    expect(relay.deadUsed).toBe(1);
+  },
+
+  async 'after a dead connection has used up a deadline, the next call takes a new one'(stage) {
+    const relay = await withIdleConnections(stage);
+    relay.silence();
+    await expectFailure(stage.call('get', { deadline: 0.5 }), { unknown: false });
+    expect(await stage.call('get')).toBeNull();
+    expect(relay.deadUsed).toBe(1);
+  },
+
+  async 'after a dead connection, a lock is renewed over a new one'(stage) {
+    const relay = await withIdleConnections(stage);
+    const lock = stage.begin('lock', { atomic: true, ttl: 9 });
+    await tokenOf(lock);
+    relay.silence();
+    await soon(() => expect(stage.proxy.sent('PUT').length).toBeGreaterThan(2));
+    await Promise.all([stage.call('unlock'), lock.done]);
+    expect(relay.deadUsed).toBeLessThanOrEqual(1);
   },
 
   async 'a counter, a watch and a wait for a lock are right after random faults'({

@@ -244,6 +244,7 @@ function adapted(given: Transport | undefined, now: () => number): Raw.Transport
       if (retryAtMs > 0) fields['retry-after'] = String(Math.max(0, Math.ceil((retryAtMs - now()) / 1000)));
       return { ...response, headers: fields };
     },
+    closeIdle: (base) => standard.closeIdle?.(base),
   };
 }
 

@@ -149,6 +149,8 @@ export class Attempts {
     const check = (): void => {
       const silentMs = performance.now() - Math.max(beganMs, coordinator.pool.respondedAtMs);
       if (isUrgent || coordinator.pool.respondedAtMs < beganMs || silentMs >= patienceMs) {
+        // With one URL, the hedge would take the next connection to the same machine.
+        if (!hasOther) coordinator.closeIdle();
         const before = this.#count;
         this.#begin();
         this.#hedges += this.#count - before;

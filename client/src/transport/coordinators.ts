@@ -32,7 +32,7 @@ export class Coordinators {
   #next = 0;
 
   constructor(urls: readonly string[], transport: Transport, connections = CONNECTIONS_DEFAULT) {
-    this.#all = urls.map((url) => new Coordinator(url, poolsOf(transport, url, connections)));
+    this.#all = urls.map((url) => new Coordinator(url, transport, poolsOf(transport, url, connections)));
   }
 
   order(nowMs: number): Coordinator[] {
@@ -52,10 +52,12 @@ export class Coordinator {
   readonly pool: Pool;
   readonly urgentPool: Pool;
   avoidUntilMs = 0;
+  readonly #transport: Transport;
   #failures = 0;
 
-  constructor(url: string, { pool, urgentPool }: Pools) {
+  constructor(url: string, transport: Transport, { pool, urgentPool }: Pools) {
     this.url = url;
+    this.#transport = transport;
     this.pool = pool;
     this.urgentPool = urgentPool;
   }
@@ -65,7 +67,13 @@ export class Coordinator {
     this.avoidUntilMs = 0;
   }
 
+  /** When a machine vanishes, all connections to it stay open and silent, while new ones may reach another machine. */
+  closeIdle(): void {
+    this.#transport.closeIdle?.(this.url);
+  }
+
   onFailure(nowMs: number): void {
+    this.closeIdle();
     // All requests in flight fail when a coordinator dies. They count as one failure.
     if (this.avoidUntilMs > nowMs) return;
     this.avoidUntilMs = nowMs + Math.min(AVOID_MS_MAX, AVOID_MS_FIRST * 2 ** this.#failures++);

@@ -26,6 +26,9 @@ export function nodeTransport(): Transport | undefined {
   return (ofProcess ??= {
     send: (request) => send(targetOf(request.base, load), request),
     stream: (request) => stream(targetOf(request.base, load), request),
+    closeIdle: (base) => {
+      for (const socket of Object.values(targetOf(base, load).agent.freeSockets).flat()) socket?.destroy();
+    },
   });
 }
 
@@ -49,8 +52,8 @@ const CONNECT_MS_MAX = 3_000;
 function targetOf(base: string, load: NodeJS.Process['getBuiltinModule']): Target {
   const url = new URL(base);
   const { Agent, request } = url.protocol === 'https:' ? load('node:https') : load('node:http');
-  const agent = agents.get(url.protocol) ?? new Agent({ keepAlive: true, timeout: IDLE_MS });
-  agents.set(url.protocol, agent);
+  const agent = agents.get(url.origin) ?? new Agent({ keepAlive: true, timeout: IDLE_MS });
+  agents.set(url.origin, agent);
   return { request, agent, url };
 }
 

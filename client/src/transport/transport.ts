@@ -9,6 +9,8 @@ export interface Transport {
    * also when the client has waited long enough.
    */
   stream?(request: StreamRequest): Promise<TransportStream>;
+  /** Closes the idle connections to a coordinator that has not responded, so that the next request opens a new one. */
+  closeIdle?(base: string): void;
   /**
    * Set this if one `send` can reach the server twice. Browsers, Deno and Bun repeat a `fetch` whose reused
    * connection ends before the response.

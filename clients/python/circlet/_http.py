@@ -146,6 +146,9 @@ class Http:
                     yield response, chunks
             except (httpx.RequestError, ssl.SSLError) as cause:
                 sent = not isinstance(cause, httpx.ConnectError | httpx.ConnectTimeout)
+                # When a machine vanishes, all connections to it stay open and silent.
+                if sent:
+                    await self.io.close()
                 code = "no_response" if sent else "unreachable"
                 detail = f"{outgoing.url.netloc.decode()}: {cause!r}."
                 raise CircletError(code, detail, transient=True, unknown=sent) from cause
