@@ -15,7 +15,8 @@ const FOR_CI = {
   chromium: { debian: 'chromium' },
   strace: { debian: 'strace' },
   deno: { conda: 'deno' },
-  bun: { conda: 'bun' },
+  // The manual names this version, and cli/testing/boringssl.ts needs it.
+  bun: { conda: 'bun=1.3' },
   caddy: { conda: 'caddy' },
   kubectl: { conda: 'kubernetes-client=1.34' },
 };

@@ -11,7 +11,11 @@ import { addTokenOptions, parseLifetime } from '../support/token-options.ts';
 export function addKubernetes(program: Command): void {
   const kubernetes = program
     .command('kubernetes')
-    .description('write and maintain the manifests of a cluster on Kubernetes');
+    .description('write and maintain the manifests of a cluster on Kubernetes')
+    .hook('postAction', async (_kubernetes, { args: [directory = ''] }) => {
+      const { warnOfRefusedCa } = await import('../kubernetes/refused-ca.ts');
+      warnOfRefusedCa(directory);
+    });
 
   const init = kubernetes
     .command('init')

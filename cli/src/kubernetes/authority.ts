@@ -30,7 +30,7 @@ export function newKey(): string {
   return privateKey.export({ type: 'pkcs8', format: 'pem' });
 }
 
-/** With `names`, the authority can sign only those, so that its key cannot impersonate other sites. */
+/** With `names`, the authority can sign no other DNS name, so that its key cannot impersonate other sites. */
 export async function newAuthority(namespace: string, names?: readonly string[]): Promise<Authority> {
   const key = newKey();
   // During a rotation clients trust two CAs, and some look an issuer up by its name alone.
@@ -81,17 +81,15 @@ export async function issue(
   return `${certificate.toString('pem')}\n`;
 }
 
-/** RFC 5280, 4.2.1.10, for DNS names and IPv4 addresses. It is not critical, so clients that lack it still connect. */
+/**
+ * RFC 5280, 4.2.1.10. It is not critical, so clients that lack it still connect. It leaves addresses unconstrained,
+ * because BoringSSL, as in Envoy, refuses a CA with such a constraint.
+ */
 function nameConstraints(names: readonly string[]): x509.Extension {
-  const [SEQUENCE, PERMITTED, DNS_NAME, ADDRESS] = [0x30, 0xa0, 0x82, 0x87];
-  const subtrees = names.flatMap((name) =>
-    der(
-      SEQUENCE,
-      isIP(name) === 0
-        ? der(DNS_NAME, [...Buffer.from(name)])
-        : der(ADDRESS, [...name.split('.').map(Number), 255, 255, 255, 255]),
-    ),
-  );
+  const [SEQUENCE, PERMITTED, DNS_NAME] = [0x30, 0xa0, 0x82];
+  const subtrees = names
+    .filter((name) => isIP(name) === 0)
+    .flatMap((name) => der(SEQUENCE, der(DNS_NAME, [...Buffer.from(name)])));
   return new x509.Extension('2.5.29.30', false, Uint8Array.from(der(SEQUENCE, der(PERMITTED, subtrees))));
 }
 

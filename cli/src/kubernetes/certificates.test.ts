@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { connect, createServer } from 'node:tls';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { BUN, boringSslHandshake } from '../../testing/boringssl.ts';
 import { callCli } from '../../testing/in-process.ts';
 import { filesIn, newOverlay } from '../../testing/overlay.ts';
 import { issue, newKey } from './authority.ts';
@@ -68,6 +69,15 @@ test("an overlay's certificates verify for the names and roles that the cluster 
     'INVALID_PURPOSE',
   );
 });
+
+test
+  .runIf(BUN)
+  .each(['--trial', '--ingress gateway --host kv.example.org --gateway infra/main/https', INGRESS])(
+  'BoringSSL accepts the certificate of an overlay from init %s',
+  async (flags) => {
+    expect(await boringSslHandshake(await newOverlay(flags))).toBe('ok');
+  },
+);
 
 test('kubernetes renew makes expired certificates verify again, and changes no other file', async () => {
   daysAgo(731);

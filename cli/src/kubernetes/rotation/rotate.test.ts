@@ -98,7 +98,7 @@ test('a new CA signs nothing until the applications have restarted with it, and 
   const shop = () => secret('shop-circlet', JSON.parse(read('applications/shop.json')).stringData);
   const renew = async () => (await callCli(['kubernetes', 'renew', directory])).code;
   show([shop()], [], 'web');
-  expect(await rotate('ca')).toContain('applications/shop.json');
+  expect(await rotate('ca')).toMatch(/keytool.*applications\/shop.json/s);
   expect(await renew()).toBe(0);
   show(
     ['https', 'nats-tls', 'nats-client-tls'].map((name) =>

@@ -48,6 +48,9 @@ export async function rotate(
     throw new Failure(unfinished(folder, progress), EXIT.failure);
   if ((options.applied ?? 0) > progress.step)
     throw usageFailure(`the rotation is only at step ${progress.step}.`);
+  const fresh =
+    progress.step === 1 ? await ROTATIONS[progress.what]?.replaceUnfit?.(folder, progress.fresh) : undefined;
+  if (fresh !== undefined) return await write(folder, { ...progress, fresh });
   if (options.continue === true) await awaitRollout(folder, progress, options.for);
   else if (options.applied !== progress.step) return announce(folder, progress);
 

@@ -1,8 +1,10 @@
 import { EXIT } from '../../output/exit-codes.ts';
 import { Failure, usageFailure } from '../../output/failure.ts';
+import { say } from '../../output/terminal.ts';
 import { newToken, type TokenEntry } from '../../support/new-token.ts';
 import { type Authority, issue, newAuthority, newKey } from '../authority.ts';
 import { fixedNames } from '../certificates.ts';
+import { isRefusedByBoringSsl } from '../refused-ca.ts';
 import { issuedCertificates, usesCertManager } from '../renew.ts';
 import type { Changes, SecretsFolder } from '../secrets-folder.ts';
 import { newNkey, newRoutePassword, type Nkey } from '../secrets.ts';
@@ -29,6 +31,8 @@ export interface Rotation<Fresh> {
   /** Checks that the overlay allows the rotation, and returns the new secrets. */
   begin(folder: SecretsFolder, name: string, expires: number | undefined): Fresh | Promise<Fresh>;
   steps(folder: SecretsFolder, fresh: Fresh): Step[];
+  /** Returns other secrets if an earlier release began the rotation with unfit ones. Step 1 is then repeated. */
+  replaceUnfit?(folder: SecretsFolder, fresh: Fresh): Promise<Fresh | undefined>;
 }
 
 const token: Rotation<ReturnType<typeof newToken>> = {
@@ -144,6 +148,13 @@ const routePassword: Rotation<string> = {
   ],
 };
 
+function nextAuthority(folder: SecretsFolder): Promise<Authority> {
+  return newAuthority(folder.namespace, fixedNames(issuedCertificates(folder).map(({ wanted }) => wanted)));
+}
+
+const BOTH_CERTIFICATES =
+  "The file has two certificates, and clients need both: Java's keytool imports only the first, so import the second separately.";
+
 const ca: Rotation<{ readonly old: string; readonly authority: Authority }> = {
   async begin(folder) {
     if (usesCertManager(folder))
@@ -151,11 +162,12 @@ const ca: Rotation<{ readonly old: string; readonly authority: Authority }> = {
         'cert-manager gives the pods only one CA to trust, so its CA cannot be replaced while they serve.',
         EXIT.failure,
       );
-    const names = fixedNames(issuedCertificates(folder).map(({ wanted }) => wanted));
-    return {
-      old: `${folder.read('ca.crt').trimEnd()}\n`,
-      authority: await newAuthority(folder.namespace, names),
-    };
+    return { old: `${folder.read('ca.crt').trimEnd()}\n`, authority: await nextAuthority(folder) };
+  },
+  async replaceUnfit(folder, { old, authority }) {
+    if (!isRefusedByBoringSsl(authority.certificate)) return undefined;
+    say('BoringSSL refuses the CA that this rotation began with, so step 1 is repeated with another.');
+    return { old, authority: await nextAuthority(folder) };
   },
   steps(folder, { old, authority }) {
     const trust = (bundle: string): Changes => ({
@@ -164,7 +176,10 @@ const ca: Rotation<{ readonly old: string; readonly authority: Authority }> = {
     });
     const clients = `Restart the applications after the apply, and give ${folder.path('ca.crt')} to all clients that have no Secret from "grant" before you continue.`;
     return [
-      { effect: `The pods trust a second CA. ${clients}`, changes: () => trust(old + authority.certificate) },
+      {
+        effect: `The pods trust a second CA. ${clients} ${BOTH_CERTIFICATES}`,
+        changes: () => trust(old + authority.certificate),
+      },
       {
         effect: 'The pods get new keys, and certificates from the new CA.',
         changes: async () => {
