@@ -403,9 +403,13 @@ it('a lock survives the loss of one replica, and the loss of two is reported as 
     expect(await refused).toMatchObject({ code: 'quorum_unavailable' });
 });
 
-it('a request for a lock with its terms in the body is refused, and takes no lock', async () => {
+it.each([
+  ['a body of known length', (text: string) => text],
+  ['a chunked body', (text: string) => new Blob([text]).stream()],
+])('a request for a lock with its terms in %s is refused, and takes no lock', async (_kind, bodyOf) => {
   const url = `${cluster.url}/v1/locks/${randomUUID()}/k`;
-  const post = async (body: string) => (await fetch(url, { method: 'POST', body })).json();
+  const post = async (text: string) =>
+    (await fetch(url, { method: 'POST', body: bodyOf(text), duplex: 'half' })).json();
   expect(await post('{"ttl":60}')).toMatchObject({ status: 400, reason: 'body' });
   expect(await post('{}')).toHaveProperty('lease');
 });

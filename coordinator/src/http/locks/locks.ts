@@ -33,6 +33,7 @@ export class LockHandler {
   async acquire(request: HttpRequest): Promise<Reply> {
     const beganMs = performance.now();
     const name = nameOf(request);
+    await refuseBody(request);
     const terms = termsOf(request);
     const ended = new AbortController();
     const { signal } = ended;
@@ -100,15 +101,22 @@ function authorize({ principal }: HttpRequest, bucket: string): void {
   principal.authorize('read', bucket);
 }
 
-function termsOf(
-  request: HttpRequest,
-): Pick<Acquisition, 'principal' | 'idempotencyKey' | 'ttlSeconds' | 'waitMs'> {
-  // The sender of {"ttl": 60} would count on a lease that it does not have. Some libraries send `{}` or `null` unasked.
-  if (Number(request.header('content-length')) > 'null'.length)
+/** The sender of {"ttl": 60} would count on a lease that it does not have. Some libraries send `{}` or `null` unasked. */
+async function refuseBody(request: HttpRequest): Promise<void> {
+  try {
+    await request.body('null'.length, {});
+  } catch (error) {
+    if (!(error instanceof Refused && error.problem.code === 'value_too_large')) throw error;
     throw invalidParameter(
       'body',
       'A lock takes no body. Send the header Circlet-TTL, and wait=SECONDS in the query.',
     );
+  }
+}
+
+function termsOf(
+  request: HttpRequest,
+): Pick<Acquisition, 'principal' | 'idempotencyKey' | 'ttlSeconds' | 'waitMs'> {
   // Ignoring the number would make all acquisitions of one writer the same owner.
   if (request.header('circlet-sequence'))
     throw invalidParameter(
