@@ -75,6 +75,14 @@ it('a flood of refusals is counted in few lines, and hides no other caller or ch
   ]);
 });
 
+it('malformed writes, deletes and changes of properties leave no line', async () => {
+  const { send, lines } = rig(audited(true));
+  for (const path of ['buckets/%00', 'kv/%00/k', 'atomic/%00/k', 'locks/%00/k'])
+    for (const method of ['PUT', 'PATCH', 'POST', 'DELETE']) await send('shop', method, `/v1/${path}`, {});
+  await send('shop', 'POST', '/v1/batch', { operations: [{ op: 'delete', bucket: '\0', key: 'k' }] });
+  expect(lines()).toEqual([]);
+});
+
 it('a batch logs its deletes and its refusals for each bucket', async () => {
   const { send, lines } = rig();
   const operations = ['carts', 'carts', 'users'].map((bucket) => ({ op: 'delete', bucket, key: 'secret' }));

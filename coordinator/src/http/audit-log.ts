@@ -45,8 +45,10 @@ export class AuditLog {
     if (route === undefined || route.method === 'GET' || request.caller === undefined) return;
     if (request.operations !== undefined) this.batch(served, request.operations);
     else if (ADMIN.has(route)) this.changed('audit_admin', served);
-    else if (PROPERTIES.has(route.id)) this.changed('audit_properties', served);
-    else if (this.auditsWrites || DELETES.has(route.id))
+    else if (PROPERTIES.has(route.id)) {
+      // A malformed request can fail before its rights are checked, so any token could fill the log with those.
+      if (request.change !== undefined) this.changed('audit_properties', served);
+    } else if (this.auditsWrites || DELETES.has(route.id))
       this.written(served, { op: undefined, bucket: bucketNamedBy(served), problem }, status, 1);
   }
 
