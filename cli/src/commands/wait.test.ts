@@ -53,3 +53,8 @@ test('wait exits with 5 if no coordinator responds in time, and at once if its t
   proxy.fault = () => respond(401, { type: 'urn:circlet:problem:unauthorized', code: 'unauthorized' });
   expect((await wait()).code).toBe(1);
 });
+
+test.each([401, 404])("wait questions the URL at a proxy's %i, and outlasts it", async (status) => {
+  proxy.next(respond(status));
+  expect(await wait()).toMatchObject({ code: 0, stderr: expect.stringMatching(/^waiting: .*check the URL/) });
+});

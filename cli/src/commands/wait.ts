@@ -24,6 +24,9 @@ type State =
 const POLL_MS = 500;
 /** A coordinator that hangs must not use up the whole wait. */
 const REQUEST_MS_MAX = 5_000;
+/** A proxy that has no backend yet responds as a wrong URL does, so the wait goes on. */
+const FOREIGN =
+  ' from a proxy or another server, not a coordinator. If this lasts, check the URL and the token';
 
 export function addWait(program: Command): void {
   const command = program
@@ -81,7 +84,8 @@ async function stateOf(client: RawClient, members: number | undefined): Promise<
   } catch (error) {
     if (!(error instanceof CircletError)) throw error;
     if (!isTransient(error)) throw explain('read the status', error);
-    return { kind: 'waiting', why: reasonOf(error), exit: EXIT.unavailable };
+    const isForeign4xx = error.code.startsWith('http_4');
+    return { kind: 'waiting', why: reasonOf(error) + (isForeign4xx ? FOREIGN : ''), exit: EXIT.unavailable };
   }
 }
 

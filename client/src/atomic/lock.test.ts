@@ -152,6 +152,23 @@ it.each([200, 302, 400, 403, 404, 412, 500])(
   },
 );
 
+it.each([
+  [401, 'not a coordinator'],
+  [404, 'Check that the URL'],
+])(
+  'a wait for a lock warns once if a proxy keeps responding with %i, and goes on',
+  async (status, advice) => {
+    const { near, proxy } = await setUp({ retry: false });
+    using warn = vi.spyOn(console, 'warn').mockReturnValue();
+    const now = performance.now.bind(performance);
+    // Each response seems to take two seconds.
+    using _ = vi.spyOn(performance, 'now').mockImplementation(() => now() + 2_000 * proxy.seen.length);
+    proxy.fault = () => (proxy.seen.length <= 6 ? respond(status) : undefined);
+    expect(await near.withLock('k', () => 'done', { ttlSeconds: 600 })).toBe('done');
+    expect(warn.mock.calls).toEqual([[expect.stringContaining(advice)]]);
+  },
+);
+
 it('a release whose response was lost does not report the lock as lost', async () => {
   const { near, proxy } = await setUp({ retry: false });
   proxy.failNext('DELETE', loseResponse);

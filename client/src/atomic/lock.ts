@@ -13,6 +13,7 @@ import type { Lanes } from './lanes.ts';
 import { type Claim, Lease, stopwatch } from './lease.ts';
 import { LockQueue } from './lock-queue.ts';
 import { HANDOVER_SECONDS, idIn, newId, newValueFor } from './lock-value.ts';
+import { outageWarning } from './lock-warning.ts';
 import type { LockWatch, LockWatches } from './lock-watch.ts';
 import type { LockOptions } from './types.ts';
 
@@ -35,6 +36,8 @@ interface Terms<T> {
   /** Gives a claim its whole lease. Returns undefined if the claim has expired. */
   readonly begin: (owner: Owner, claim: Claim, request: RequestOptions) => Promise<T | undefined>;
   readonly attempt?: Attempt;
+  /** Called before each further try, with the error of the last one if it failed. */
+  readonly onRetry?: (error: CircletError | undefined) => void;
 }
 
 /**
@@ -85,7 +88,8 @@ export async function acquire(target: AtomicKey, parts: LockParts, given: LockOp
       end: (etag, last) => handOver(owner, etag, last),
     });
   };
-  return await contend(target, parts, { id: newId(ttlSeconds), ttlSeconds, waitMs, begin }, request);
+  const onRetry = outageWarning(target.bucket);
+  return await contend(target, parts, { id: newId(ttlSeconds), ttlSeconds, waitMs, begin, onRetry }, request);
 }
 
 export async function contend<T extends object>(
@@ -168,6 +172,7 @@ class Contender<T extends object> {
           ? new CircletError(message, { code: 'lock_held', retryable: true, cause: result })
           : result;
       }
+      this.#terms.onRetry?.(result);
       if (result === undefined) await this.#untilNews(attempt, leftMs);
       else await pause(Math.min(leftMs, backoffMs(attempt) + pauseMsAfter(result)), signal);
       result = await this.#try(() => this.#look());
