@@ -1,4 +1,4 @@
-import { respond } from '@circlet/cluster/testing/fault-proxy.ts';
+import { edit, respond } from '@circlet/cluster/testing/fault-proxy.ts';
 import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
 import { connect } from 'circlet/client';
 import express from 'express';
@@ -59,6 +59,41 @@ it('limiters count apart, also with equal settings, and each counts with its lik
   expect(await hitEach(two, [700_000, 3], [500_000, 3], [900_000, 3], [900_000, 3])).toEqual([1, 2, 2, 2]);
   // Some applications create their limiter for each request.
   expect(await hitEach(one, [900_000, 3])).toEqual([3]);
+});
+
+it("a script's store reads and resets the counters of all limiters that have no prefix", async () => {
+  const client = connect({ url });
+  const storeOf = (prefix?: string) => new CircletStore({ client, bucket: 'scripted', prefix });
+  const [login, api, prefixed] = [storeOf(), storeOf(), storeOf('hits/own:')];
+  for (const [limit, store] of [login, api, prefixed].entries()) store.init({ windowMs: 900_000, limit });
+  for (const store of [login, api, api, prefixed])
+    for (const key of ['::1', 'bob']) await store.increment(key);
+  const hitsOf = (key: string) =>
+    Promise.all([login, api, prefixed].map(async (store) => (await store.get(key))?.totalHits));
+
+  const script = storeOf();
+  expect(await script.get('::1')).toMatchObject({ totalHits: 2 });
+  await script.resetKey('::1');
+  expect(await hitsOf('::1')).toEqual([undefined, undefined, 1]);
+  await login.resetKey('bob');
+  expect(await hitsOf('bob')).toEqual([undefined, 2, 1]);
+  script.init({ windowMs: 900_000 });
+  await script.resetAll();
+  expect(await hitsOf('bob')).toEqual([undefined, undefined, 1]);
+});
+
+it("a script's reset warns if it may not list the limiters, and fails if the listing is incomplete", async () => {
+  using warn = vi.spyOn(console, 'warn').mockReturnValue();
+  const proxy = await proxyTo(url);
+  const script = new CircletStore({ url: proxy.url, bucket: 'unlisted' });
+  const limiter = new CircletStore({ url, bucket: 'unlisted', prefix: 'hits:' });
+  await limiter.increment('ada');
+  proxy.next(respond(403, { code: 'forbidden' }));
+  await script.resetKey('ada');
+  expect(await limiter.get('ada')).toBeUndefined();
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('the right "list"')]]);
+  proxy.next(edit<object>((page) => ({ ...page, complete: false, missing: [1] })));
+  await expect(script.resetKey('ada')).rejects.toThrow('too few replicas');
 });
 
 it('a burst that arrives during a request takes one more request, even if the first fails', async () => {

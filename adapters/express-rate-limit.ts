@@ -1,7 +1,7 @@
 import type { AtomicBucket, Circlet } from 'circlet/client';
 import type { ClientRateLimitInfo, Options, Store } from 'express-rate-limit';
 import { Counters } from './limiter/counters.ts';
-import { defaultPrefix, restartNumbering } from './limiter/prefixes.ts';
+import { defaultPrefix, prefixesInUse, restartNumbering } from './limiter/prefixes.ts';
 import { nameOf } from './names.ts';
 import { checked, clientOf, type StoreOptions, ttlSecondsOf } from './options.ts';
 
@@ -36,6 +36,8 @@ export class CircletStore implements Store {
   /** When the windows that an earlier release began have ended, by `performance.now()`. */
   #oldWindowsEndMs = 0;
   #mayHaveOldCounters: Promise<boolean> | undefined;
+  /** A store without a prefix, a limit or hits of its own is a script's, which asks about the application's limiters. */
+  #isOfScript: boolean;
 
   constructor(given: RateLimitStoreOptions) {
     const { prefix, ...options } = checked('CircletStore', given, ['prefix']);
@@ -43,10 +45,12 @@ export class CircletStore implements Store {
     this.#hits = this.#client.atomic(options.bucket ?? 'rate-limits');
     this.#counters = new Counters(this.#hits, this.#windowMs);
     this.#keyPrefix = prefix;
+    this.#isOfScript = prefix === undefined;
     this.prefix = `${this.#hits.name}/${prefix ?? OLD_PREFIX}`;
   }
 
   init({ windowMs, limit }: Pick<Options, 'windowMs'> & Partial<Pick<Options, 'limit'>>): void {
+    if (limit !== undefined) this.#isOfScript = false;
     this.#windowMs = windowMs;
     this.#counters = new Counters(this.#hits, windowMs);
     if (this.#keyPrefix !== undefined) return;
@@ -56,10 +60,14 @@ export class CircletStore implements Store {
   }
 
   async get(key: string): Promise<ClientRateLimitInfo | undefined> {
-    return await this.#counters.get(await this.#counterOf(key));
+    const ofOthers = (await this.#otherPrefixes()).map((prefix) => nameOf(prefix + key));
+    const names = [this.#counterOf(key), ...ofOthers];
+    const found = await Promise.all(names.map(async (name) => await this.#counters.get(await name)));
+    return found.filter((each) => each !== undefined).toSorted((a, b) => b.totalHits - a.totalHits)[0];
   }
 
   async increment(key: string): Promise<ClientRateLimitInfo> {
+    this.#isOfScript = false;
     restartNumbering();
     const batch = this.#nextBatch(key);
     const place = ++batch.increments;
@@ -74,14 +82,19 @@ export class CircletStore implements Store {
   }
 
   async resetKey(key: string): Promise<void> {
-    for (const prefix of await this.#prefixes()) await this.#hits.delete(await nameOf(prefix + key));
+    for (const prefix of [...(await this.#prefixes()), ...(await this.#otherPrefixes())])
+      await this.#hits.delete(await nameOf(prefix + key));
   }
 
   async resetAll(): Promise<void> {
-    const prefix = this.#keyPrefix ?? OLD_PREFIX;
-    await this.#hits.deleteAll(prefix === '' ? {} : { prefix });
+    for (const prefix of [this.#keyPrefix ?? OLD_PREFIX, ...(await this.#otherPrefixes())])
+      await this.#hits.deleteAll(prefix === '' ? {} : { prefix });
     // The old counters may be another limiter's, so this store leaves them and stops using them.
     this.#oldWindowsEndMs = 0;
+  }
+
+  async #otherPrefixes(): Promise<string[]> {
+    return this.#isOfScript ? await prefixesInUse(this.#client, this.#hits.name) : [];
   }
 
   /** A call waits for one batch at most. If each had its own request, a burst would queue until the deadline. */

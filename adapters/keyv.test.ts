@@ -74,3 +74,14 @@ it('Keyv 5 emits the error of a get that it reports as a miss', async () => {
   const keyv = new Keyv(new KeyvCirclet({ url: proxy.url })).on('error', (error) => errors.push(error));
   expect([await keyv.get('a'), errors]).toMatchObject([undefined, [{ code: 'forbidden' }]]);
 });
+
+it('a subclass whose namespace is a field clears only that namespace', async () => {
+  class Pages extends KeyvCirclet {
+    // @ts-expect-error -- JavaScript allows a field in place of an accessor.
+    override namespace = 'pages';
+  }
+  const store = new Pages({ client, bucket: 'subclassed' });
+  for (const key of ['pages:a', 'users:a']) await store.set(key, 'value');
+  await store.clear();
+  expect(await store.getMany(['pages:a', 'users:a'])).toEqual([undefined, 'value']);
+});

@@ -42,9 +42,12 @@ export class KeyvCirclet {
     return this;
   }
 
-  async get<Value = string>(key: string): Promise<Value | undefined> {
+  get<Value = string>(key: string): Promise<Value | undefined>;
+  /** The signatures without a type parameter let a subclass override a method for strings alone. */
+  get(key: string): Promise<string | undefined>;
+  async get(key: string): Promise<unknown> {
     try {
-      return (await this.#items.get(key))?.value as Value | undefined;
+      return (await this.#items.get(key))?.value;
     } catch (error) {
       // Keyv 5 turns this error into a miss, and emits nothing.
       if (this.#namespaces.size > 0) for (const listener of this.#errorListeners) listener(error);
@@ -52,8 +55,10 @@ export class KeyvCirclet {
     }
   }
 
-  async getMany<Value = string>(keys: string[]): Promise<(Value | undefined)[]> {
-    return (await this.#items.getMany(keys)) as (Value | undefined)[];
+  getMany<Value = string>(keys: string[]): Promise<(Value | undefined)[]>;
+  getMany(keys: string[]): Promise<(string | undefined)[]>;
+  async getMany(keys: string[]): Promise<unknown[]> {
+    return await this.#items.getMany(keys);
   }
 
   async set(key: string, value: string, ttlMs?: number): Promise<void> {
@@ -62,7 +67,7 @@ export class KeyvCirclet {
 
   setMany(entries: KeyvEntry[]): Promise<boolean[]>;
   /** Keyv 5 declares no result, but returns it to its caller. */
-  setMany(entries: KeyvEntry[]): Promise<void>;
+  setMany<Result = void>(entries: KeyvEntry[]): Promise<Result>;
   async setMany(entries: KeyvEntry[]): Promise<unknown> {
     await this.#items.set(entries.map(({ key, value, ttl }) => ({ key, value, ttlSeconds: ttlOf(ttl) })));
     return entries.map(() => true);
@@ -74,7 +79,8 @@ export class KeyvCirclet {
 
   async clear(): Promise<void> {
     if (this.#isShared()) throw new Error(SHARED);
-    await this.#items.clear(prefixOf(this.#namespace));
+    // A subclass may have made `namespace` a field.
+    await this.#items.clear(prefixOf(this.namespace));
   }
 
   iterator(namespace?: string): AsyncGenerator<[string, string], void, undefined> {
