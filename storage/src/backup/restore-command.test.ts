@@ -1,4 +1,4 @@
-import { cpSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { identityOf } from '@circlet/shared/adapters/identity.ts';
 import { newSecrets, readSecrets } from '@circlet/shared/adapters/secrets.ts';
@@ -141,6 +141,19 @@ it('with --if-any, a backup that a node made alone is only to rejoin if a node b
   expect(await isOnlyToRejoin()).toBe(true);
   writeFileSync(join(backups, 'b.has-left'), '');
   expect(await isOnlyToRejoin()).toBe(false);
+});
+
+it("a restored cluster is founded again from a named backup, or from the newest once its predecessor's are deleted", async () => {
+  const predecessors = place(RELEASE.format6, 'a-2026-12-16T060000Z', { founding: '01' });
+  const own = place(RELEASE.format6, `a-${NAME}`, { founding: '02' });
+  const restored = async (path: string) => {
+    const { store, said } = await run('a', path, '--initial-members', 'a');
+    return { said, mayFound: store?.readMeta(ONLY_TO_REJOIN) === undefined };
+  };
+  expect(await restored(backups)).toEqual({ said: expect.stringContaining('founds none'), mayFound: false });
+  expect(await restored(own)).toMatchObject({ mayFound: true });
+  rmSync(predecessors, { recursive: true });
+  expect(await restored(backups)).toMatchObject({ mayFound: true });
 });
 
 it('with --if-any, backups and settings from before a cluster was restored leave a new disk empty', async () => {

@@ -129,7 +129,7 @@ async function planNewest(catalog: Catalog, request: RestoreRequest): Promise<Re
   const notes: string[] = [];
   if (ofFounding.length < ofCluster.length)
     notes.push(
-      'the location has backups of several foundings, so the node keeps these keys only if the running cluster made this backup. To found a cluster, name the backup',
+      'the location has backups of several foundings, so the node keeps these keys only if the running cluster made this backup, and founds none. To found a cluster, empty the data directory, and name a backup that "circlet backup --from LOCATION" lists, or first delete the backups of the other foundings',
     );
   if (newer !== undefined)
     notes.push(
