@@ -1,0 +1,10 @@
+/** A test of the last release that expects a wrong result, which today's code corrects. */
+interface Exception {
+  /** The test's title, or a part that no other title has. */
+  readonly title: string;
+  /** `clients` runs the test on today's clients and servers, and `servers` on the release's clients and today's servers. */
+  readonly runs: readonly ('clients' | 'servers')[];
+  readonly wrongResult: string;
+}
+
+export const EXCEPTIONS: readonly Exception[] = [];

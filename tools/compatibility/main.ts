@@ -1,0 +1,87 @@
+import { spawnSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { parseArgs } from 'node:util';
+import { LAST_RELEASE, RELEASE } from '@circlet/shared/testing/releases.ts';
+import { SEARCH_PATH } from '../scripts/ensure-programs.ts';
+import { runLabelled } from '../scripts/run-labelled.ts';
+import { EXCEPTIONS } from './exceptions.ts';
+import { Release, ROOT } from './release.ts';
+
+/** Checks that released programs keep working; docs/internals/testing.md says how. Usage: `[--only RUN] [PATH...]`. */
+const { values, positionals: paths } = parseArgs({
+  options: { only: { type: 'string' } },
+  allowPositionals: true,
+});
+const RUNS: Readonly<Record<string, () => boolean | Promise<boolean>>> = {
+  types: () => [...new Set([RELEASE.format8, RELEASE.v020, LAST_RELEASE])].map(compiles).every(Boolean),
+  clients: () => passes('clients'),
+  servers: () => passes('servers'),
+};
+
+/** These tests build or unpack another commit, and so are not about the code that the release's entry points lead to. */
+const NEEDS_GIT = /earlier-release|'archive'|cloneRepository/;
+/** The tests with this title lint the Python and Go sources. */
+const LINT = 'sources pass';
+
+async function passes(run: 'clients' | 'servers'): Promise<boolean> {
+  const release = new Release(LAST_RELEASE);
+  if (run === 'clients') release.useTodaysClients();
+  const tests = release
+    .files('{adapters,cli,client,clients}/**/*.test.ts')
+    .filter((test) => paths.length === 0 || paths.some((path) => test.startsWith(path)))
+    .filter((test) => !NEEDS_GIT.test(release.read(test)))
+    .filter((test) =>
+      run === 'clients'
+        ? release.isOfPublicCode(test)
+        : /(use|start)Cluster|lusterForFile/.test(release.read(test)),
+    );
+  if (tests.length === 0) throw new Error(`the run "${run}" has no test below ${paths.join(', ')}`);
+  const excepted = EXCEPTIONS.filter(({ runs }) => runs.includes(run));
+  for (const { title, wrongResult } of excepted) say(`[${run}] left out: ${title}\n  ${wrongResult}`);
+  const titles = [LINT, ...excepted.map(({ title }) => title.replaceAll(/\W/g, '\\$&'))];
+  // A released test that depends on timing cannot be mended, so it gets a second try.
+  const vitest = ['vitest', 'run', '--retry=1', `--testNamePattern=^(?!.*(${titles.join('|')}))`, ...tests];
+  const env = { PATH: `${join(ROOT, 'node_modules/.bin')}:${SEARCH_PATH}` };
+  return (await runLabelled(`[${run}] `, ['env', '-C', release.root, ...vitest], env)) === 0;
+}
+
+const PUBLIC_OR_HELPER = /\/testing\/|\/(index|client|express-[\w-]+|keyv|unstorage)\.ts$/;
+/** Keyv's suite is no longer among the dependencies. */
+const LIBRARY = /^(?!\.|@circlet\/|@keyv\/test-suite)/;
+
+/** Compiles a release's examples, and those of its tests that import no non-public module, against today's types. */
+function compiles(commit: string): boolean {
+  const release = new Release(commit);
+  release.useTodaysClients();
+  const importsOf = (test: string): string[] => release.read(test).match(/(?<= from ').+(?=';)/g) ?? [];
+  const tests = release
+    .files('{adapters,client/src,cli/src/client}/**/*.test.ts')
+    .filter((test) => importsOf(test).every((from) => PUBLIC_OR_HELPER.test(from) || LIBRARY.test(from)));
+  const files = [...release.files('examples/{leader,recipes,shop}/*.ts'), ...tests];
+  // The release's workspaces may have the names and versions of today's.
+  const config = { extends: './tsconfig.base.json', compilerOptions: { deduplicatePackages: false }, files };
+  writeFileSync(join(release.root, 'tsconfig.json'), JSON.stringify(config));
+  const { stdout, status, error } = spawnSync(join(ROOT, 'node_modules/.bin/tsc'), ['--pretty', 'false'], {
+    cwd: release.root,
+    encoding: 'utf8',
+  });
+  if (error) throw error;
+  say(`[types] ${files.length} files of ${commit}\n${stdout}`.trimEnd());
+  return status === 0;
+}
+
+function say(text: string): void {
+  process.stdout.write(`${text}\n`);
+}
+
+const failed: string[] = [];
+for (const name of values.only === undefined ? Object.keys(RUNS) : [values.only]) {
+  const run = RUNS[name];
+  if (run === undefined) throw new Error(`--only takes one of ${Object.keys(RUNS).join(', ')}`);
+  if (!(await run())) failed.push(name);
+}
+if (failed.length > 0) {
+  process.stderr.write(`FAILED: ${failed.join(', ')}\n`);
+  process.exitCode = 1;
+}

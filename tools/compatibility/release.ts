@@ -1,0 +1,69 @@
+import { cpSync, globSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
+import { previousReleaseIn } from '@circlet/cluster/testing/earlier-release.ts';
+import { atExit } from '@circlet/shared/testing/at-exit.ts';
+
+export const ROOT: string = join(import.meta.dirname, '../..');
+
+/** What tests start a cluster with. */
+const SERVERS = ['cluster/src/testing.ts', 'cluster/src/embedded.ts'];
+/** The public modules, and the helper that runs the CLI in a test's process. */
+const CLIENTS = [
+  'client/src/index.ts',
+  'client/src/errors.ts',
+  'cli/src/client/client.ts',
+  'cli/testing/in-process.ts',
+  'reconcile/src/contract.ts',
+  ...['express-rate-limit', 'express-session', 'keyv', 'unstorage'].map((name) => `adapters/${name}.ts`),
+];
+
+/** An unpacked release whose entry points lead to today's code. Its tests, helpers and other modules stay as they were. */
+export class Release {
+  readonly root: string;
+
+  constructor(commit: string) {
+    const folder = mkdtempSync(join(tmpdir(), 'circlet-release-'));
+    atExit(() => rmSync(folder, { recursive: true }));
+    this.root = previousReleaseIn(folder, commit);
+    this.#redirect(SERVERS);
+  }
+
+  useTodaysClients(): void {
+    this.#redirect(CLIENTS);
+    rmSync(join(this.root, 'cli/bin/circlet.mjs'));
+    symlinkSync(join(ROOT, 'cli/bin/circlet.mjs'), join(this.root, 'cli/bin/circlet.mjs'));
+    const sources = ['clients/python/{circlet,pyproject.toml}', 'clients/go/{*.go,go.mod}'];
+    for (const path of this.files(...sources)) rmSync(join(this.root, path), { recursive: true });
+    for (const path of globSync(sources, { cwd: ROOT }))
+      cpSync(join(ROOT, path), join(this.root, path), { recursive: true });
+  }
+
+  files(...patterns: string[]): string[] {
+    return globSync(patterns, { cwd: this.root }).toSorted();
+  }
+
+  read(path: string): string {
+    return readFileSync(join(this.root, path), 'utf8');
+  }
+
+  /** A test is about a non-public module if it mocks one, or imports the one of its own name and never runs the CLI. */
+  isOfPublicCode(test: string): boolean {
+    const text = this.read(test);
+    const module = test.replace(/(\.long)?\.test\.ts$/, '.ts');
+    if (text.includes('vi.mock(')) return false;
+    return (
+      !text.includes(`'./${basename(module)}'`) || CLIENTS.includes(module) || /(call|run)Cli/.test(text)
+    );
+  }
+
+  #redirect(modules: readonly string[]): void {
+    for (const path of modules) {
+      const todays = JSON.stringify(join(ROOT, path));
+      const ofDefault = /^export default/m.test(this.read(path))
+        ? `export { default } from ${todays};\n`
+        : '';
+      writeFileSync(join(this.root, path), `export * from ${todays};\n${ofDefault}`);
+    }
+  }
+}
