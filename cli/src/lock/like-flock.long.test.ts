@@ -95,6 +95,10 @@ const CASES: [string, ...Step[]][] = [
     [CTRL_C, 'prompt:'],
     ['echo is $?', 'is 130'],
   ],
+  [
+    'under setsid, a command that signals its process group spares the calling script',
+    [`bash -c '$L setsid -w sh -c "trap \\"\\" TERM; kill 0; exit 42"; echo is $?'`, 'is 42'],
+  ],
   ['Ctrl-C reaches the command once', ['$L $APP', 'ready'], [CTRL_C, 'signals: 1']],
   [
     "a script's program gets one SIGTERM, and stops before the next owner begins",
