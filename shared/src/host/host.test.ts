@@ -262,6 +262,31 @@ describe('a machine that throws', () => {
     expect(rig.boots).toHaveLength(2);
   });
 
+  it.each([
+    { logged: 'machine_discarded', mutations: 1 },
+    { logged: 'event_dropped', mutations: 0 },
+  ])('$logged has the stack and the kind of event, and nothing of its key', ({ logged, mutations }) => {
+    const rig = new Rig().started();
+    rig.script = function faultyHandler(event, machine) {
+      if (event.kind !== 'message') return [];
+      machine.mutations += mutations;
+      throw new TypeError('poison');
+    };
+    rig.arrive(read(1));
+    rig.settle();
+    const fields = {
+      error: 'TypeError: poison',
+      stack: expect.stringMatching(/faultyHandler.*host\.test\.ts:\d+/),
+      during: 'message read',
+    };
+    expect(rig.logEvents).toEqual([{ level: 'alarm', event: logged, fields }]);
+
+    failCommits(rig, 1);
+    rig.host.deliver({ kind: 'asked', id: 1 });
+    rig.settle();
+    expect(rig.logEvents.at(-1)).toMatchObject({ fields: { during: 'commit' } });
+  });
+
   it('a fatal error discards the machine even without a mutation', () => {
     const rig = new Rig().started();
     rig.isFatal = () => true;

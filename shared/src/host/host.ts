@@ -4,6 +4,7 @@ import { addressOf, type FrameHeader, readHeader, readMessages } from '../protoc
 import { publicNameOf } from '../protocol/public-names.ts';
 import { isReplicaRequest, type Message, type ReplicaRequest } from '../protocol/message.ts';
 import { type Channel, mayPublishOn } from '../protocol/subjects.ts';
+import { describeError, describeFailure } from './describe-failure.ts';
 import { GroupLimit } from './group-limit.ts';
 import { HeldGroup } from './held-group.ts';
 import type { CommitGroup, HostObserver } from './observer.ts';
@@ -127,6 +128,8 @@ export class Host<Event, Timer, Answer> {
   private busUp = false;
   /** Consecutive commit groups that failed. */
   private failures = 0;
+  /** The event on which the machine threw, until the machine has been discarded. */
+  private failedEvent: unknown;
 
   constructor(options: HostOptions<Event, Timer, Answer>) {
     this.options = options;
@@ -440,8 +443,11 @@ export class Host<Event, Timer, Answer> {
       const produced = this.machine.handle(event, now);
       for (const effect of produced) effects.push(effect);
     } catch (error) {
-      if (this.machine.mutations !== before || this.options.isFatal(error)) throw error;
-      this.options.log({ level: 'alarm', event: 'event_dropped', fields: { error: describe(error) } });
+      if (this.machine.mutations !== before || this.options.isFatal(error)) {
+        this.failedEvent = event;
+        throw error;
+      }
+      this.options.log({ level: 'alarm', event: 'event_dropped', fields: describeFailure(error, event) });
       this.options.dropped?.(event);
       const refusal = internalError(event, now);
       if (refusal !== undefined) effects.push(refusal);
@@ -455,7 +461,9 @@ export class Host<Event, Timer, Answer> {
     const { log, isFatal, fatal, transaction, build, newBoot } = this.options;
     const isFull = this.options.isDiskFull?.(error) === true;
     if (isFull) log({ level: 'alarm', event: 'disk_full' });
-    log({ level: isFull ? 'warn' : 'alarm', event: 'machine_discarded', fields: { error: describe(error) } });
+    const fields = describeFailure(error, this.failedEvent);
+    this.failedEvent = undefined;
+    log({ level: isFull ? 'warn' : 'alarm', event: 'machine_discarded', fields });
     this.outbox.discard();
     this.failures++;
     if (isFatal(error) || this.failures > FAILURES_MAX) {
@@ -513,7 +521,7 @@ export class Host<Event, Timer, Answer> {
     try {
       this.outbox.add(to, message, this.options.observer?.traceFor(message));
     } catch (error) {
-      const fields = { kind: publicNameOf(message.kind), to: to.name, error: describe(error) };
+      const fields = { kind: publicNameOf(message.kind), to: to.name, ...describeError(error) };
       this.options.log({ level: 'alarm', event: 'message_unsendable', fields });
       if (to.role !== 'coordinator' || !('id' in message)) return;
       this.outbox.add(to, {
@@ -583,8 +591,4 @@ function internalError(event: unknown, now: Now): Send<Message> | undefined {
     to: addressOf(from),
     message: { kind: 'refused', id: message.id, reason: 'internal', monoMs },
   };
-}
-
-function describe(error: unknown): string {
-  return error instanceof Error ? `${error.name}: ${error.message}` : String(error);
 }
