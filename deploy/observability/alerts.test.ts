@@ -91,6 +91,12 @@ const CASES: readonly Case[] = [
       'circlet_request_duration_bucket{circlet_operation="get",le="+Inf"}': ['0+10x90', '0+100000x90'],
     },
   },
+  {
+    alert: 'CircletStoreMissing',
+    when: 'a node has lost its files',
+    series: { circlet_store_missing: ['1x90', '0x90'] },
+    labels: POD_LABELS,
+  },
   { alert: 'CircletMemberDown', when: 'a member is down', series: { [DOWN]: ['1x90', '0x90'] } },
   {
     alert: 'CircletMajorityLost',

@@ -333,6 +333,13 @@ export const ALERTS: Readonly<Record<string, Alert>> = {
     severity: 'ticket',
     summary: 'Hints are over an hour old although no node is down.',
   },
+  CircletStoreMissing: {
+    expr: 'circlet_store_missing == 1',
+    for: '0m',
+    severity: 'page',
+    summary:
+      'A storage node’s files were deleted or replaced. Do not restart it before you have saved its data.',
+  },
   CircletDiskFull: {
     expr: 'circlet_disk_available < 1e9',
     for: '1m',

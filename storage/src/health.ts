@@ -17,6 +17,7 @@ export function readinessReport(
   node: Node,
   isStrict: boolean,
   freeBytes = Number.POSITIVE_INFINITY,
+  isStoreMissing = false,
 ): HealthReport {
   const checks = Object.fromEntries(
     Object.entries(node.readiness.checks).map(([check, holds]) => [check, holds ? OK : failureOf(check)]),
@@ -24,12 +25,13 @@ export function readinessReport(
   const report = { ...(node.draining !== undefined && { draining: node.draining }), checks };
   if (!isStrict) return report;
   const { writable, members: gossiped } = node.report;
+  const obstacle = isStoreMissing ? 'its files were deleted or replaced' : 'the disk is full';
   return {
     ...report,
     checks: {
       ...checks,
       refilled: node.isRefilling ? 'not yet' : OK,
-      writable: writable && freeBytes >= FREE_BYTES_MIN ? OK : 'the disk is full',
+      writable: writable && freeBytes >= FREE_BYTES_MIN ? OK : obstacle,
     },
     members: (node.topology?.members ?? []).map(({ name, state }) => ({
       name,

@@ -150,7 +150,7 @@ async function main(): Promise<void> {
     },
   });
   // Only now does the process hold the lock on its data directory.
-  if (hasDisk) keepEvents(events, options.dataDir, log);
+  if (hasDisk) keepEvents(events, options.dataDir, log, () => !pod.isStoreMissing);
   const text = `${options.name} started, with version ${VERSION}.`;
   events.record({ atMs: Date.now(), topic: 'start', process: options.name, kind: 'node_started', text });
   transport.followMajority(secrets.clusterKey, () =>

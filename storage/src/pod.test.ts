@@ -1,5 +1,5 @@
-import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { copyFileSync, existsSync, mkdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { Telemetry } from '@circlet/otel/metrics/telemetry.ts';
@@ -17,10 +17,12 @@ import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
 import { copyOf, KEY, leadOf, writes } from '../testing/one-key.ts';
 import { configOf } from '../testing/pods.ts';
+import { StoreMissing } from './engines/engine.ts';
 import { sqliteEngine } from './engines/sqlite.ts';
 import { StoragePod, type StoragePodOptions } from './pod.ts';
 import { fill, keysOf } from '../testing/rows.ts';
 import { SqliteStore } from './sqlite/sqlite-store.ts';
+import { CommitPath } from './sqlite/commit-path.ts';
 import { STORE_FILE } from './sqlite/store-file.ts';
 import { works } from '../testing/sqlite/programs.ts';
 
@@ -30,6 +32,7 @@ let running: StoragePod[] = [];
 
 afterEach(() => {
   vi.useRealTimers();
+  vi.restoreAllMocks();
   for (const pod of running) pod.stop();
   running = [];
 });
@@ -131,12 +134,26 @@ class FakeCoordinator {
     return found.kind === 'readReply' && found.content === 'state' ? writes(decodeState(found.state)) : [];
   }
 
+  /** Sends a write, and returns whether the pod has responded to it by the time that `signal` resolves. */
+  async respondsToLeadBefore(n: number, signal: Promise<unknown>): Promise<boolean> {
+    const id = ++this.lastId;
+    const deadlineMs = must(this.clockMs, 'a heartbeat was exchanged') + 5000;
+    this.send({ kind: 'lead', ...leadOf(copyOf(n), undefined, { id, deadlineMs }) });
+    await signal;
+    await this.handshake();
+    return this.received.some(({ message }) => 'id' in message && message.id === id);
+  }
+
   private clockMs: number | undefined;
 
-  private async request(message: Message & { readonly id: number }): Promise<Message> {
+  private send(message: Message): void {
     if (this.pod !== undefined) this.outbox.setEpoch(this.pod.epoch, this.pod.topology);
     this.outbox.add({ role: 'storage', name: 'a', boot: this.pod?.boot }, message);
     this.outbox.flush();
+  }
+
+  private async request(message: Message & { readonly id: number }): Promise<Message> {
+    this.send(message);
     const reply = () => this.received.find((each) => 'id' in each.message && each.message.id === message.id);
     await vi.waitUntil(() => reply() !== undefined, { timeout: 5000, interval: 1 });
     const { header, message: response } = must(reply(), 'waited for');
@@ -267,6 +284,111 @@ describe.skipIf(!canMount)('a storage node whose disk is full', () => {
     expect(await node.coordinator.lead(202)).toMatchObject({ kind: 'leadReply', outcome: 'minted' });
     expect(await node.coordinator.writes()).toEqual([...acked, 202]);
   });
+});
+
+describe('a storage node whose files are gone', () => {
+  const storeIn = (dataDir: string) => join(dataDir, STORE_FILE);
+  const alarmsOf = ({ logged }: StartedPod) => logged.filter(({ level }) => level === 'alarm');
+  const removeAll = (dataDir: string) => rmSync(dataDir, { recursive: true });
+  let pods = 0;
+
+  /** Leaves one write in the WAL. The engine's timer fires only when a test advances it. */
+  async function podWithOneWrite() {
+    vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+    const dataDir = join(directory, `gone-${pods++}`);
+    const node = await startPod(dataDir);
+    await node.coordinator.handshake();
+    expect(await node.coordinator.lead(1)).toMatchObject({ outcome: 'minted' });
+    return { node, dataDir };
+  }
+
+  it.each([
+    { slip: 'its directory is deleted', make: removeAll },
+    { slip: 'its directory is deleted on a slow disk', make: removeAll, isSlow: true },
+    { slip: 'its store is deleted', make: (dataDir: string) => rmSync(storeIn(dataDir)) },
+    { slip: 'its WAL is deleted', make: (dataDir: string) => rmSync(`${storeIn(dataDir)}-wal`) },
+    {
+      slip: 'its store is replaced',
+      make: (dataDir: string) => {
+        copyFileSync(storeIn(dataDir), join(dataDir, 'copy'));
+        renameSync(join(dataDir, 'copy'), storeIn(dataDir));
+      },
+    },
+  ])(
+    'a node acknowledges no write after $slip, and the file that it names has all others',
+    async ({ make, isSlow = false }) => {
+      const { node, dataDir } = await podWithOneWrite();
+      vi.spyOn(CommitPath.prototype, 'isDiskSlow', 'get').mockReturnValue(isSlow);
+      make(dataDir);
+      expect(await node.coordinator.respondsToLeadBefore(2, discarded(node))).toBe(false);
+      await vi.waitUntil(() => node.pod.readiness.ready, { timeout: 5000, interval: 5 });
+      vi.advanceTimersByTime(60_000);
+      expect(await node.coordinator.handshake()).toMatchObject({ ready: true, writable: false });
+      expect(await node.coordinator.lead(3)).toMatchObject({ kind: 'refused', reason: 'read_only' });
+      expect(await node.coordinator.writes()).toContain(1);
+      expect(node.pod.metrics).toContainEqual({ name: 'circlet.store.missing', value: 1 });
+      expect(node.pod.health(true).checks['writable']).toBe('its files were deleted or replaced');
+      expect(alarmsOf(node)).toMatchObject([{ event: 'store_missing' }]);
+      expect(node.fatal).toEqual([]);
+
+      const savedDir = `${dataDir}-saved`;
+      mkdirSync(savedDir);
+      copyFileSync(String(alarmsOf(node)[0]?.fields?.['copyFrom']), storeIn(savedDir));
+      stop(node);
+      const saved = await startPod(savedDir);
+      await saved.coordinator.handshake();
+      expect(await saved.coordinator.writes()).toContain(1);
+      expect(alarmsOf(saved)).toEqual([]);
+    },
+  );
+
+  it('a node that has written nothing since its start does not exit when its directory is deleted', async () => {
+    const { node: first, dataDir } = await podWithOneWrite();
+    stop(first);
+    const engine = sqliteEngine({ dataDir, cacheKiB: 1024 })(() => undefined);
+    removeAll(dataDir);
+    engine.store.begin();
+    engine.store.writeMeta('epoch_vote', Uint8Array.of(1));
+    expect(() => engine.commit(false)).toThrow(StoreMissing);
+    engine.close();
+  });
+
+  const moves = [
+    {
+      slip: 'moved',
+      make: (dataDir: string) => renameSync(dataDir, `${dataDir}-moved`),
+      undo: (dataDir: string) => renameSync(`${dataDir}-moved`, dataDir),
+    },
+    {
+      slip: 'mounted over',
+      make: (dataDir: string) => execFileSync('mount', ['-t', 'tmpfs', 'tmpfs', dataDir]),
+      undo: (dataDir: string) => execFileSync('umount', [dataDir]),
+    },
+  ];
+
+  it.each(canMount ? moves : moves.slice(0, 1))(
+    'an idle node notices within a second that its directory was $slip, and takes writes again when that is undone',
+    async ({ make, undo }) => {
+      const { node, dataDir } = await podWithOneWrite();
+      make(dataDir);
+      try {
+        vi.advanceTimersByTime(1_000);
+        expect(alarmsOf(node)).toMatchObject([{ event: 'store_missing' }]);
+        expect(await node.coordinator.lead(2)).toMatchObject({ kind: 'refused', reason: 'read_only' });
+      } finally {
+        undo(dataDir);
+      }
+      vi.advanceTimersByTime(1_000);
+      expect(await node.coordinator.lead(3)).toMatchObject({ outcome: 'minted' });
+
+      const crashedDir = `${dataDir}-crashed`;
+      execFileSync('cp', ['-r', dataDir, crashedDir]);
+      const crashed = await startPod(crashedDir);
+      await crashed.coordinator.handshake();
+      expect(await crashed.coordinator.writes()).toEqual([1, 3]);
+      expect(alarmsOf(crashed)).toEqual([]);
+    },
+  );
 });
 
 /** Resolves when the pod has discarded its machine. The request that caused this gets no reply. */

@@ -27,9 +27,10 @@ import type { StorageEvent, StorageTimer } from './core/effects.ts';
 import { StorageNode } from './core/node.ts';
 import { Overtaking } from './core/replica/overtaking.ts';
 import { decodeRow, stateOf } from './core/store/row.ts';
-import type { Engine, OpenEngine } from './engines/engine.ts';
+import { type Engine, type OpenEngine, StoreMissing } from './engines/engine.ts';
 import { Turns } from './engines/turns.ts';
 import { readinessReport } from './health.ts';
+import { storeEventOf } from './store-events.ts';
 import { nodeMetrics } from './telemetry/metrics.ts';
 import { ReplicaTraces } from './telemetry/replica-traces.ts';
 
@@ -98,7 +99,11 @@ export class StoragePod {
   constructor(options: StoragePodOptions) {
     const { name, cluster, secrets, transport, events: eventLog = new EventLog() } = options;
     const { clusterKey } = secrets;
-    const engine = options.engine(options.log);
+    const engine = options.engine((entry) => {
+      options.log(entry);
+      const event = storeEventOf(name, entry, Date.now());
+      if (event !== undefined) eventLog.record(event);
+    });
     this.engine = engine;
     this.transport = transport;
     const { store } = engine;
@@ -190,6 +195,7 @@ export class StoragePod {
       },
       isFatal: (error) => engine.isFatal(error),
       isDiskFull: (error) => engine.isDiskFull?.(error) === true,
+      isStoreMissing: (error) => error instanceof StoreMissing,
       fatal,
     });
     engine.startMaintenance(this.turns, fatal);
@@ -199,9 +205,14 @@ export class StoragePod {
     return this.node.readiness;
   }
 
+  get isStoreMissing(): boolean {
+    return this.engine.isStoreMissing;
+  }
+
   /** The body of `/healthz/ready`. */
   health(isStrict: boolean): HealthReport {
-    return readinessReport(this.node, isStrict, isStrict ? this.engine.availableBytes() : undefined);
+    const freeBytes = isStrict ? this.engine.availableBytes() : undefined;
+    return readinessReport(this.node, isStrict, freeBytes, this.isStoreMissing);
   }
 
   get topology(): StorageNode['topology'] {
@@ -239,6 +250,7 @@ export class StoragePod {
         backups: this.backups?.last,
         diskAvailable: this.engine.availableBytes(),
       }),
+      { name: 'circlet.store.missing', value: Number(this.isStoreMissing) },
       { name: 'circlet.commit.duration', value: this.commits.durations },
       { name: 'circlet.commit.events', value: this.commits.events },
       busMetric(this.readiness.checks['bus'] === true, this.transport.fault),
@@ -278,8 +290,7 @@ export class StoragePod {
       return undefined;
     }
     const beganMs = performance.now();
-    if (!mayDefer) engine.store.commit();
-    const unsynced = mayDefer ? engine.commitWithoutWaiting() : undefined;
+    const unsynced = engine.commit(mayDefer);
     if (unsynced === undefined) {
       this.recordCommit(beganMs, events);
       return undefined;

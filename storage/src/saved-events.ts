@@ -12,7 +12,12 @@ import { STORE_FILE } from './sqlite/store-file.ts';
  * every node has a copy. It is named after the store, so that a node that leaves deletes both. The checksum of
  * gzip keeps a damaged file from spreading to the other processes.
  */
-export function keepEvents(events: EventLog, dataDir: string, log: (entry: LogEvent) => void): void {
+export function keepEvents(
+  events: EventLog,
+  dataDir: string,
+  log: (entry: LogEvent) => void,
+  isDirectoryOwn = (): boolean => true,
+): void {
   const file = join(dataDir, `${STORE_FILE}-events`);
   try {
     if (existsSync(file))
@@ -21,6 +26,7 @@ export function keepEvents(events: EventLog, dataDir: string, log: (entry: LogEv
     log({ level: 'warn', event: 'events_unreadable', fields: { reason: String(error) } });
   }
   events.onChange = (encoded) => {
+    if (!isDirectoryOwn()) return;
     try {
       // On a full disk, writing in place would empty the file.
       writeFileSync(`${file}.new`, gzipSync(encoded));

@@ -1,4 +1,5 @@
 import { causeOf, consequencesOf } from '@circlet/api/availability.ts';
+import { MISSING_STORE_ADVICE, withMissingStores, type WithStore } from '@circlet/api/missing-stores.ts';
 import { unevenZones } from '@circlet/api/zones.ts';
 import type { ClusterInfo, NodeInfo } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
@@ -18,6 +19,8 @@ import { majorityLossWarnings } from '../output/majority-loss.ts';
 import { reapLine } from '../output/reap-line.ts';
 import { recentOf, recentTables } from '../support/recent.ts';
 
+type Node = WithStore<NodeInfo>;
+
 export function addStatus(program: Command): void {
   const command = program
     .command('status')
@@ -25,7 +28,7 @@ export function addStatus(program: Command): void {
     .description(
       'Show what is unavailable, the nodes, and recent failures and events. STATE is two letters: U up, W waiting to be ready, S suspect, D down or ? unknown, and ' +
         'N normal, J joining, L leaving or R refilling a lost disk. KEYS leaves out deleted and expired keys. A line below the nodes shows how much deleted data awaits reaping, and what blocks it. ' +
-        'Exits with 6 when keys are unavailable, or a node is down, not ready or has a full disk; standard error says why. ' +
+        'Exits with 6 when keys are unavailable, or a node is down, not ready or read-only; standard error says why. ' +
         'Exits with 5 when the coordinator does not respond, or has not received the topology since it started.',
     );
   command.action(async () => {
@@ -40,8 +43,11 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
     Promise.all([client.cluster(), client.nodes()]),
   );
   const isBusDown = busOutageOf(cluster) !== undefined;
-  const nodes = listed.map((node) => ({ ...node, status: isBusDown ? 'unknown' : statusOf(node) }));
   const recent = await recentOf(client);
+  const nodes = withMissingStores(
+    listed.map((node) => ({ ...node, status: isBusDown ? 'unknown' : statusOf(node) })),
+    recent.events,
+  );
   if (options.o === 'json') await writeJson({ ...documentOf(cluster, nodes), ...recent });
   else {
     const table =
@@ -55,7 +61,7 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
     );
     await writeData(recentTables(recent, Date.now()));
   }
-  const problems = [...outageOf(cluster), ...(isBusDown ? [] : nodeProblemsOf(nodes))];
+  const problems = [...outageOf(cluster, nodes), ...(isBusDown ? [] : nodeProblemsOf(nodes))];
   for (const line of [...busSplitWarnings(cluster), ...problems, ...majorityLossWarnings(nodes, Date.now())])
     sayWarning(line);
   if (problems.length === 0 && nodes.length < cluster.replicas)
@@ -74,13 +80,20 @@ function unavailableLines({ unavailable }: ClusterInfo, nodes: readonly NodeInfo
   return `${paint('red', lines.map(printable).join('\n'))}\n\n`;
 }
 
-function outageOf({ outage, unavailable }: ClusterInfo): string[] {
-  if (outage !== undefined) return [`Writes fail (${printable(outage.reason)}). ${printable(outage.detail)}`];
+function outageOf({ outage, unavailable }: ClusterInfo, nodes: readonly Node[]): string[] {
+  const isMisnamed = outage?.reason === 'disk_full' && nodes.some(({ storeMissing }) => storeMissing);
+  if (outage !== undefined && !isMisnamed)
+    return [`Writes fail (${printable(outage.reason)}). ${printable(outage.detail)}`];
   return unavailable === undefined ? [] : consequencesOf(unavailable).slice(0, 1);
 }
 
 /** The node conditions that make the cluster degraded, each with advice for the operator. */
 const NODE_PROBLEMS = [
+  {
+    holds: ({ storeMissing }: Node) => storeMissing === true,
+    is: 'running on files that were deleted or replaced',
+    advice: ` ${MISSING_STORE_ADVICE}`,
+  },
   { holds: ({ status }: NodeInfo) => status === 'down', is: 'down', advice: '' },
   {
     holds: ({ status }: NodeInfo) => status === 'unready',
@@ -96,7 +109,7 @@ const NODE_PROBLEMS = [
   },
 ];
 
-function nodeProblemsOf(nodes: readonly NodeInfo[]): string[] {
+function nodeProblemsOf(nodes: readonly Node[]): string[] {
   return NODE_PROBLEMS.flatMap(({ holds, is, advice }) => {
     const names = nodes.filter(holds).map(({ name }) => printable(name));
     if (names.length === 0) return [];
@@ -190,7 +203,7 @@ function colourOf({ status, state }: NodeInfo): 'green' | 'yellow' | 'red' {
   return status === 'alive' && state === 'active' ? 'green' : 'yellow';
 }
 
-function documentOf(cluster: ClusterInfo, nodes: readonly NodeInfo[]): object {
+function documentOf(cluster: ClusterInfo, nodes: readonly Node[]): object {
   return {
     cluster: {
       clusterId: cluster.clusterId,
@@ -214,6 +227,7 @@ function documentOf(cluster: ClusterInfo, nodes: readonly NodeInfo[]): object {
       state: node.state,
       status: node.status,
       diskFull: node.diskFull === true,
+      storeMissing: node.storeMissing,
       freeBytes: node.freeBytes,
       obstacle: node.obstacle,
       majorityLost: node.majorityLost,

@@ -1,3 +1,4 @@
+import type { WithStore } from '@circlet/api/missing-stores.ts';
 import type { ClusterInfo, NodeInfo } from '@circlet/client/index.ts';
 import { formatDuration } from './duration.ts';
 import { plural, printable } from './human.ts';
@@ -42,9 +43,10 @@ const STATUS_TEXTS: Readonly<Record<string, string>> = { down: 'down', unready: 
  * Returns why a node blocks the next round. An unreachable node's last report is stale, so its status takes
  * precedence.
  */
-function obstacleOf({ status, state, reaping }: NodeInfo): string | undefined {
+function obstacleOf({ status, state, reaping, storeMissing }: WithStore<NodeInfo>): string | undefined {
   const waitsFor = reaping.waitsFor ?? 'nothing';
   if (status !== 'alive') return STATUS_TEXTS[status] ?? 'not reachable by all nodes';
+  if (storeMissing) return 'its files are missing';
   if (state !== 'active') return printable(state);
   return waitsFor === 'nothing' ? undefined : (OBSTACLES[waitsFor] ?? printable(waitsFor));
 }

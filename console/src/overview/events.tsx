@@ -8,8 +8,8 @@ import { Badge, Card, Table, type Tone } from '../ui/parts.tsx';
 import { Empty, Loaded } from '../ui/states.tsx';
 
 const FIRST_ROWS = 12;
-const TROUBLES = new Set(['alarm', 'bus_down', 'disk_full', 'node_down', 'unavailable']);
-const RECOVERIES = new Set(['available', 'bus_up', 'disk_has_room', 'node_up', 'refilled']);
+const TROUBLES = new Set(['alarm', 'bus_down', 'disk_full', 'node_down', 'store_missing', 'unavailable']);
+const RECOVERIES = new Set(['available', 'bus_up', 'disk_has_room', 'node_up', 'refilled', 'store_found']);
 
 function toneOf(kind: string): Tone {
   if (TROUBLES.has(kind)) return 'bad';

@@ -1,9 +1,10 @@
 import { causeOf, consequencesOf, formatPercent } from '@circlet/api/availability.ts';
 import type { ClusterSummary, NodeList } from '@circlet/api/cluster.ts';
+import { MISSING_STORE_ADVICE, type WithStore } from '@circlet/api/missing-stores.ts';
 import { unevenZones } from '@circlet/api/zones.ts';
 import { formatDuration, formatTime, listOf, plural } from '../ui/format.ts';
 
-export type Node = NodeList['nodes'][number];
+export type Node = WithStore<NodeList['nodes'][number]>;
 
 /** A conclusion about the cluster, and the reason or advice that goes with it. */
 export interface Finding {
@@ -19,12 +20,15 @@ export function verdictOf(
   { outage, unavailable, nodes: { up, down }, replicas, replicasChange }: ClusterSummary,
   nodes: readonly Node[] = [],
 ): Finding {
-  if (outage !== undefined)
+  if (outage !== undefined) {
+    const isMisnamed = outage.reason === 'disk_full' && nodes.some(({ storeMissing }) => storeMissing);
+    const cause = isMisnamed ? causeOf(nodes).join('') : outage.detail;
     return {
       tone: 'bad',
       title: 'Not serving writes',
-      detail: `${outage.detail} Writes with the default quorum fail, and reads may too.`,
+      detail: `${cause} Writes with the default quorum fail, and reads may too.`,
     };
+  }
   if (unavailable !== undefined) {
     const { write, quorumRead, atomic } = unavailable;
     return {
@@ -70,6 +74,12 @@ export function warningsOf(nodes: readonly Node[], replicas: number): readonly F
       : [{ tone, title: `${listOf(names)} ${names.length === 1 ? one : many}.`, detail }];
   };
   return [
+    ...about(
+      ({ storeMissing }) => storeMissing === true,
+      'bad',
+      ['runs on files that were deleted or replaced', 'run on files that were deleted or replaced'],
+      MISSING_STORE_ADVICE,
+    ),
     ...lostMajority(nodes),
     ...about(
       ({ diskFull }) => diskFull === true,

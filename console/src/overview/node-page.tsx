@@ -1,4 +1,3 @@
-import type { NodeList } from '@circlet/api/cluster.ts';
 import type { VNode } from 'preact';
 import { href, Link } from '../shell/router.tsx';
 import { useSession } from '../shell/session.ts';
@@ -8,12 +7,13 @@ import { Card, Notice, PageHeader } from '../ui/parts.tsx';
 import { Empty, Loaded } from '../ui/states.tsx';
 import { EventsCard } from './events.tsx';
 import type { Node } from './findings.ts';
+import { loadNodes } from './load-nodes.ts';
 import { Liveness } from './nodes.tsx';
 
 export function NodePage({ name, everyMs }: { readonly name: string; readonly everyMs: number }): VNode {
   const { getJson } = useSession();
-  const load = useLoad((signal) => getJson<NodeList>('/v1/cluster/nodes', signal), [getJson], { everyMs });
-  const node = load.data?.nodes.find((each) => each.name === name);
+  const load = useLoad((signal) => loadNodes(getJson, signal), [getJson], { everyMs });
+  const node = load.data?.find((each) => each.name === name);
   return (
     <>
       <PageHeader title={name}>

@@ -9,8 +9,8 @@ import { isNotReady, type Node } from './findings.ts';
 const FILTER_FROM = 10;
 const BY_NAME = new Intl.Collator('en', { numeric: true });
 
-const isTroubled = ({ status, state, diskFull }: Node): boolean =>
-  status !== 'alive' || state !== 'active' || diskFull === true;
+const isTroubled = ({ status, state, diskFull, storeMissing }: Node): boolean =>
+  status !== 'alive' || state !== 'active' || diskFull === true || storeMissing === true;
 
 export function NodesCard({ nodes }: { readonly nodes: readonly Node[] }): VNode {
   const filter = useRoute().params.get('nodes') ?? '';
@@ -75,6 +75,7 @@ function NodeRow({ node }: { readonly node: Node }): VNode {
       <td>
         <Liveness node={node} /> {state !== 'active' && <Badge tone="info">{state}</Badge>}{' '}
         {diskFull && <Badge tone="bad">disk full</Badge>}
+        {node.storeMissing && <Badge tone="bad">files missing</Badge>}
         {node.downSince !== undefined && (
           <span title={formatFromNow(node.downSince)}>since {formatTime(node.downSince)}</span>
         )}

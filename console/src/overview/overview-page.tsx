@@ -1,6 +1,6 @@
 import { formatPercent } from '@circlet/api/availability.ts';
 import type { ChangeStatus } from '@circlet/api/changes.ts';
-import type { ClusterSummary, NodeList } from '@circlet/api/cluster.ts';
+import type { ClusterSummary } from '@circlet/api/cluster.ts';
 import { CircletError } from '@circlet/client/index.ts';
 import type { VNode } from 'preact';
 import { ESTIMATES, useUsage } from '../keys/usage.ts';
@@ -13,6 +13,7 @@ import { Loading, reasonOf } from '../ui/states.tsx';
 import { ChangeCard } from './change.tsx';
 import { EventsCard } from './events.tsx';
 import { backupWarningsOf, type Finding, type Node, verdictOf, warningsOf } from './findings.ts';
+import { loadNodes } from './load-nodes.ts';
 import { NodePage } from './node-page.tsx';
 import { NodesCard } from './nodes.tsx';
 import { TrafficCard } from './traffic.tsx';
@@ -37,12 +38,12 @@ function Overview(): VNode {
   const { getJson, isOperator } = useSession();
   const { data, error } = useLoad(
     async (signal): Promise<Snapshot> => {
-      const [summary, list, change] = await Promise.all([
+      const [summary, nodes, change] = await Promise.all([
         getJson<ClusterSummary>('/v1/cluster', signal),
-        isOperator ? getJson<NodeList>('/v1/cluster/nodes', signal) : undefined,
+        isOperator ? loadNodes(getJson, signal) : undefined,
         isOperator ? getJson<ChangeStatus>('/v1/cluster/change', signal) : undefined,
       ]);
-      return { atMs: Date.now(), summary, nodes: list?.nodes, change };
+      return { atMs: Date.now(), summary, nodes, change };
     },
     [getJson],
     { everyMs: POLL_MS },

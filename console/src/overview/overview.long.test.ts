@@ -1,10 +1,12 @@
 import type { ChangePlan, ChangeStatus } from '@circlet/api/changes.ts';
 import type { ClusterSummary, NodeList } from '@circlet/api/cluster.ts';
+import type { EventList } from '@circlet/api/diagnostics.ts';
 import { embeddedClusterForFile } from '@circlet/cluster/testing/fixtures.ts';
 import type { Page } from 'playwright-core';
 import { describe, expect, it } from 'vitest';
 import { browserForFile, expectToFit, NO_CHROMIUM, PATIENCE } from '../../testing/browser.ts';
-import type { Node } from './findings.ts';
+
+type Node = NodeList['nodes'][number];
 
 const cluster = await embeddedClusterForFile({ members: 4, spares: 1, version: '0.1.0' });
 const { url } = cluster;
@@ -125,10 +127,11 @@ describe.skipIf(NO_CHROMIUM)('the overview', () => {
     await expectToFit(page, 'overview-backup');
   });
 
-  it('the overview lists and filters 64 nodes, with a lost majority, a full disk and a refill', async () => {
+  it('the overview lists and filters 64 nodes, with a lost majority, a full disk, deleted files and a refill', async () => {
     const page = await open(`${url}/console`);
     const troubles: Readonly<Record<number, Partial<Node>>> = {
       7: { diskFull: true },
+      8: { diskFull: true },
       40: {
         state: 'refilling',
         jobs: [{ name: 'tree_build', percent: 25.5, leftMs: 200_000 }],
@@ -149,6 +152,9 @@ describe.skipIf(NO_CHROMIUM)('the overview', () => {
         ...troubles[i],
       })),
     }));
+    await alter<EventList>(page, '/v1/cluster/events', () => ({
+      events: [{ at: '2026-03-01T12:00:00Z', kind: 'store_missing', process: 'storage-8', text: 'Gone.' }],
+    }));
     await alter<ChangeStatus>(page, '/v1/cluster/change', (real) => ({
       ...real,
       phase: 'refilling',
@@ -159,6 +165,7 @@ describe.skipIf(NO_CHROMIUM)('the overview', () => {
     await page.getByText(/lost data on 2026-03-01 at 12:30 UTC/).waitFor();
     await page.getByText(/tree build 25%, about 3.* left/).waitFor();
     await page.getByText('storage-7 has a full disk.').waitFor();
+    await page.getByText('storage-8 runs on files that were deleted or replaced.').waitFor();
     await region(page, 'Refill in progress')
       .getByText('25%, 2 KiB · 12 vnodes from the other owners')
       .waitFor();

@@ -204,6 +204,15 @@ data:
               summary: "Hints are over an hour old although no node is down."
               runbook: docs/operations/alerts.md#circlethintsold
               runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circlethintsold
+          - alert: CircletStoreMissing
+            expr: "circlet_store_missing == 1"
+            for: 0m
+            labels:
+              severity: page
+            annotations:
+              summary: "A storage node’s files were deleted or replaced. Do not restart it before you have saved its data."
+              runbook: docs/operations/alerts.md#circletstoremissing
+              runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletstoremissing
           - alert: CircletDiskFull
             expr: "circlet_disk_available < 1e9"
             for: 1m

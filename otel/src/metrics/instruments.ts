@@ -253,6 +253,13 @@ export const INSTRUMENTS = {
     worry: 'It is less than hints may still take (`--hint-mib-max`). A full node serves reads only.',
     of: 'storage nodes',
   },
+  'circlet.store.missing': {
+    kind: 'gauge',
+    unit: '1',
+    description: '1 while the files that the node has open are deleted or replaced, and otherwise 0.',
+    worry: 'It is 1. The node refuses writes, and loses its data if it stops.',
+    of: 'storage nodes',
+  },
   'circlet.store.size': {
     kind: 'gauge',
     unit: 'By',

@@ -186,6 +186,14 @@ describe('a failed commit', () => {
     expect(rig.log.at(-1)).toBe('fatal Error: disk is full');
   });
 
+  it('a host never ends the process because its store has lost its files', () => {
+    const rig = new Rig({ isStoreMissing: () => true });
+    failCommits(rig, 30);
+    rig.settle();
+    expect(rig.log.at(-1)).toBe('commit');
+    expect(rig.logEvents.filter(({ level }) => level === 'alarm')).toEqual([]);
+  });
+
   it('a successful commit resets the failure count', () => {
     const rig = new Rig().started();
     for (let i = 0; i < 30; i++) {

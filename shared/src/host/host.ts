@@ -69,6 +69,8 @@ export interface HostOptions<Event, Timer, Answer> {
   readonly isFatal: (error: unknown) => boolean;
   /** A full disk is no bug, so it has an alarm of its own. */
   readonly isDiskFull?: (error: unknown) => boolean;
+  /** Nor is a store that has lost its files. Its engine raises the alarm, and an exit would destroy its data. */
+  readonly isStoreMissing?: (error: unknown) => boolean;
   readonly fatal: (error: unknown) => void;
   /**
    * Called when the machine threw on an event and the host dropped it, so that a waiting caller can be
@@ -460,12 +462,13 @@ export class Host<Event, Timer, Answer> {
   private discard(error: unknown): void {
     const { log, isFatal, fatal, transaction, build, newBoot } = this.options;
     const isFull = this.options.isDiskFull?.(error) === true;
+    const isMissing = this.options.isStoreMissing?.(error) === true;
     if (isFull) log({ level: 'alarm', event: 'disk_full' });
     const fields = describeFailure(error, this.failedEvent);
     this.failedEvent = undefined;
-    log({ level: isFull ? 'warn' : 'alarm', event: 'machine_discarded', fields });
+    log({ level: isFull || isMissing ? 'warn' : 'alarm', event: 'machine_discarded', fields });
     this.outbox.discard();
-    this.failures++;
+    if (!isMissing) this.failures++;
     if (isFatal(error) || this.failures > FAILURES_MAX) {
       this.stopped = true;
       fatal(error);

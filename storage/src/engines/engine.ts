@@ -16,12 +16,14 @@ export interface Engine {
   readonly disk?: { reads(): number; readonly checkpointWrites: number };
   /** Whether the open transaction has written anything. */
   readonly isWriting: boolean;
+  /** Whether the store's files were deleted or replaced while it was open. It is then read-only. */
+  readonly isStoreMissing: boolean;
   /**
-   * Commits like `store.commit`, but on a slow disk it may return before the sync, and leave that to the
-   * caller.
+   * Commits a group that has written something. With `mayDefer`, on a slow disk it may return before the sync, and
+   * leave that to the caller. Fails with {@link StoreMissing} unless the next start would find the commit.
    */
-  commitWithoutWaiting(): UnsyncedCommit | undefined;
-  /** Free space on the engine's disk, in bytes; undefined if it uses no disk. */
+  commit(mayDefer: boolean): UnsyncedCommit | undefined;
+  /** Free space on the engine's disk, in bytes; undefined if it uses no disk, or has lost it. */
   availableBytes(): number | undefined;
   /**
    * Classifies an error thrown in a commit group. Returns true if the store can no longer be trusted and the
@@ -37,6 +39,11 @@ export interface Engine {
   /** Starts background maintenance, which runs between commit groups until `close`. */
   startMaintenance(turns: Turns, fatal: (error: unknown) => void): void;
   close(): void;
+}
+
+/** The error of a commit that must not be acknowledged, because the store's files are no longer at their paths. */
+export class StoreMissing extends Error {
+  override name = 'StoreMissing';
 }
 
 /** Opens an engine for one run of a pod. */

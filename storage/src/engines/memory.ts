@@ -18,7 +18,8 @@ export function memoryEngine(): OpenEngine {
       get isWriting() {
         return store.isWriting;
       },
-      commitWithoutWaiting: () => {
+      isStoreMissing: false,
+      commit: () => {
         store.commit();
         return undefined;
       },

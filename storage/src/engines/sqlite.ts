@@ -7,12 +7,14 @@ import type { UnsyncedCommit } from '../core/store/store.ts';
 import { isDiskFull, isFatalStoreError, quotaAsFull } from '../sqlite/errors.ts';
 import { availableBytes } from '../sqlite/disk-space.ts';
 import { openOrQuarantine, markIfCorrupt } from '../sqlite/integrity/quarantine.ts';
+import { walPathOf } from '../sqlite/integrity/wal-watermark.ts';
+import { OpenFiles } from '../sqlite/open-files.ts';
 import { PageFile } from '../sqlite/prefetch/page-file.ts';
 import { RowPages } from '../sqlite/prefetch/row-pages.ts';
 import { RowPrefetch } from '../sqlite/prefetch/row-prefetch.ts';
 import { PAGE_BYTES, SqliteStore } from '../sqlite/sqlite-store.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
-import type { Engine, OpenEngine } from './engine.ts';
+import { type Engine, type OpenEngine, StoreMissing } from './engine.ts';
 import type { Turns } from './turns.ts';
 
 export interface SqliteEngineOptions {
@@ -27,6 +29,8 @@ const UPKEEP_PER_SECOND = 256;
 /** How often pending changes of the key index are applied, if there are too few to start that by themselves. */
 const TIDY_EVERY_SECONDS = 3_600;
 const SYNCS_PER_CHECKPOINT = 4;
+const MISSING_ADVICE =
+  'The node refuses writes. Do not stop it before you have saved its data: see "Deleted files" in docs/operations/recovery.md.';
 
 /**
  * Returns the default engine: one SQLite file in `dataDir`. Opening it throws `StoreUnusable` if the file is
@@ -45,7 +49,9 @@ class SqliteEngine implements Engine {
     reads: (): number => (process.resourceUsage().fsRead * 512) / PAGE_BYTES,
     checkpointWrites: 0,
   };
+  isStoreMissing = false;
   private readonly pageFile: PageFile;
+  private readonly files: OpenFiles;
   private readonly dataDir: string;
   private readonly path: string;
   private readonly log: (entry: LogEvent) => void;
@@ -63,6 +69,7 @@ class SqliteEngine implements Engine {
       (to, reason) => log({ level: 'alarm', event: 'store_set_aside', fields: { to, reason } }),
     );
     this.pageFile = new PageFile(path, PAGE_BYTES);
+    this.files = new OpenFiles([path, walPathOf(path)]);
     const pages = new RowPages(this.pageFile, this.store.rootOfRows, (1024 * cacheKiB) / PAGE_BYTES);
     this.store.commits.onCheckpoint = (written) => {
       pages.forget(written);
@@ -76,15 +83,36 @@ class SqliteEngine implements Engine {
     return this.store.isWriting;
   }
 
-  commitWithoutWaiting(): UnsyncedCommit | undefined {
+  commit(mayDefer: boolean): UnsyncedCommit | undefined {
+    // An operator may be copying the file.
+    if (this.isStoreMissing) throw new StoreMissing('the store refuses writes');
     const { commits } = this.store;
-    if (commits.isDiskSlow) return commits.commitUnsynced();
-    commits.commit();
-    return undefined;
+    const unsynced = mayDefer && commits.isDiskSlow ? commits.commitUnsynced() : undefined;
+    if (unsynced === undefined) {
+      commits.commit();
+      this.confirmFiles();
+      return undefined;
+    }
+    return {
+      prefixes: unsynced.prefixes,
+      sync: () => {
+        unsynced.sync();
+        this.confirmFiles();
+      },
+      syncInBackground: (done) =>
+        unsynced.syncInBackground((error) => done(error ?? errorOf(() => this.confirmFiles()))),
+    };
   }
 
-  availableBytes(): number {
-    return availableBytes(statfsSync(this.dataDir));
+  availableBytes(): number | undefined {
+    if (this.isStoreMissing) return undefined;
+    try {
+      return availableBytes(statfsSync(this.dataDir));
+    } catch (error) {
+      // The next check of the files raises the alarm.
+      if (this.files.findMissing() !== undefined) return undefined;
+      throw error;
+    }
   }
 
   isFatal(thrown: unknown): boolean {
@@ -101,7 +129,8 @@ class SqliteEngine implements Engine {
   onFatalError(error: unknown): void {
     // A step of maintenance would commit the transaction that has just failed.
     this.isStopped = true;
-    markIfCorrupt(this.path, error);
+    // The marker would condemn whichever store has this one's path.
+    if (this.files.findMissing() === undefined) markIfCorrupt(this.path, error);
   }
 
   startMaintenance(turns: Turns, fatal: (error: unknown) => void): void {
@@ -122,7 +151,7 @@ class SqliteEngine implements Engine {
     ) => {
       for (let left = quota; left > 0 && !turns.isWaiting(name) && isDue(); ) {
         const { rows } = await turns.next(name, name === 'row_count' ? store.countedShare : undefined);
-        if (this.isStopped) return;
+        if (this.isStopped || !isDue()) return;
         step(Math.min(rows, left));
         left -= rows;
       }
@@ -131,6 +160,7 @@ class SqliteEngine implements Engine {
     this.intervals = [
       every(FULL_RETRY_MS, () => this.probeSpace()),
       every(1_000, () => {
+        this.checkFiles();
         if (++seconds % TIDY_EVERY_SECONDS === 0) store.tidyNames(true, 1);
         run(
           'key_index',
@@ -141,7 +171,7 @@ class SqliteEngine implements Engine {
         run(
           'vacuum',
           UPKEEP_PER_SECOND,
-          () => store.canShrink,
+          () => !this.isStoreMissing && store.canShrink,
           (pages) => store.shrink(pages),
         ).catch(fatal);
       }),
@@ -159,7 +189,8 @@ class SqliteEngine implements Engine {
     for (const timer of this.intervals) clearInterval(timer);
     this.isStopped = true;
     try {
-      this.store.close();
+      // A WAL that stays behind would be replayed over a copy of the store.
+      this.store.close(this.files.findMissing() !== undefined);
     } catch (error) {
       // Finishing the key index can be the first work to meet a corrupt page.
       this.onFatalError(error);
@@ -169,9 +200,37 @@ class SqliteEngine implements Engine {
     }
   }
 
+  /** Runs after the sync, so that no write is acknowledged once the files have gone. */
+  private confirmFiles(): void {
+    this.checkFiles();
+    if (this.isStoreMissing)
+      throw new StoreMissing('the commit is in a file that the next start will not find');
+  }
+
+  /** Refuses writes while the files are away from their paths. Must not be called inside a commit group. */
+  private checkFiles(): void {
+    const reason = this.files.findMissing();
+    const isMissing = reason !== undefined;
+    if (isMissing === this.isStoreMissing) return;
+    this.isStoreMissing = isMissing;
+    this.store.readOnly = isMissing;
+    if (!isMissing) return this.log({ level: 'info', event: 'store_found' });
+    const copy = this.store.commits.emptyWal() && { copyFrom: this.pageFile.lastingPath };
+    this.log({ level: 'alarm', event: 'store_missing', fields: { reason, ...copy, advice: MISSING_ADVICE } });
+  }
+
   private probeSpace(): void {
-    if (!this.store.readOnly || !this.store.hasRoom()) return;
+    if (this.isStoreMissing || !this.store.readOnly || !this.store.hasRoom()) return;
     this.store.readOnly = false;
     this.log({ level: 'info', event: 'disk_has_room' });
+  }
+}
+
+function errorOf(work: () => void): unknown {
+  try {
+    work();
+    return undefined;
+  } catch (error) {
+    return error;
   }
 }

@@ -73,7 +73,6 @@ export class CommitPath {
     this.committed = committed;
     this.isTruncationUnrecorded = isWalTruncated;
     this.mirror = file === undefined ? undefined : new MetaMirror(mirrorPathOf(file));
-    this.walSync = file === undefined ? undefined : new WalSync(walPathOf(file));
     this.meta = new MetaTable(database);
     this.statementBegin = database.prepare('BEGIN IMMEDIATE');
     this.statementCommit = database.prepare('COMMIT');
@@ -81,12 +80,15 @@ export class CommitPath {
     this.tryWrite();
     // Checked after a transaction, because only then does `synchronous` report the mode in effect.
     this.assertDurable();
+    this.walSync = file === undefined ? undefined : new WalSync(walPathOf(file));
   }
 
   /** Reconciles the mirror and starts to track the WAL. */
   start(isNew: boolean, checkpointFrames?: number): void {
     this.syncMirror();
     if (this.file === undefined) return;
+    // By the next change of the topology, its path could lead into another store.
+    this.mirror?.open();
     this.watermark = new WalWatermark(
       this.file,
       this.database,
@@ -268,6 +270,22 @@ export class CommitPath {
     } catch (error) {
       // Vacuuming writes to the WAL and the watermark, either of which can fail on a full disk.
       if (!isDiskFull(asStoreError(error, this.file))) throw error;
+    }
+  }
+
+  /**
+   * Moves every commit into the database file, and empties the WAL, which would corrupt any other file that gets this
+   * one's name. Returns false if there is no room for that. Must not be called inside a commit group.
+   */
+  emptyWal(): boolean {
+    try {
+      if (this.isUnsynced) this.sync();
+      if (this.isWatermarkEvidence || this.watermark?.checkpoint() !== true) return false;
+      this.database.exec('PRAGMA wal_checkpoint(TRUNCATE)');
+      return true;
+    } catch (error) {
+      if (!isDiskFull(asStoreError(error, this.file))) throw error;
+      return false;
     }
   }
 

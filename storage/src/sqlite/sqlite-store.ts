@@ -50,7 +50,7 @@ export interface SqliteOptions {
  */
 export class SqliteStore implements Store {
   readonly disk: string;
-  /** Set by the engine when a write finds the disk full. */
+  /** Set by the engine when a write finds the disk full, or the files are missing. */
   readOnly = false;
   readonly commits: CommitPath;
   readonly slowReads = new SlowReads();
@@ -299,10 +299,11 @@ export class SqliteStore implements Store {
     Object.assign(this.counts, this.countsAtBegin);
   }
 
-  close(): void {
+  /** With `isAsItIs`, it commits nothing more. */
+  close(isAsItIs = false): void {
     if (this.isWriting) this.rollback();
     try {
-      if (this.bytes() <= BYTES_FINISHED_ON_CLOSE) this.unlessFull(() => this.finishNames());
+      if (!isAsItIs && this.bytes() <= BYTES_FINISHED_ON_CLOSE) this.unlessFull(() => this.finishNames());
     } finally {
       this.commits.close();
       this.lock?.release();

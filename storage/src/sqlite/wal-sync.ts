@@ -8,15 +8,16 @@ import { asFailedSync } from './errors.ts';
  * syncs on a shared one, one would succeed although the data is lost.
  */
 export class WalSync {
-  private readonly path: string;
-  private blockingFile: number | undefined;
-  private backgroundFile: number | undefined;
+  private readonly blockingFile: number;
+  private readonly backgroundFile: number;
   private isInBackground = false;
   private isClosed = false;
   private slowInARow = 0;
 
+  /** SQLite must have opened the WAL. By the first sync, its path could lead elsewhere. */
   constructor(path: string) {
-    this.path = path;
+    this.blockingFile = openSync(path, 'r+');
+    this.backgroundFile = openSync(path, 'r+');
   }
 
   /** Whether a sync takes long enough to be worth handing to another thread. */
@@ -27,8 +28,6 @@ export class WalSync {
   blocking(): void {
     const beganMs = performance.now();
     try {
-      this.blockingFile ??= openSync(this.path, 'r+');
-      this.backgroundFile ??= openSync(this.path, 'r+');
       fdatasyncSync(this.blockingFile);
     } catch (error) {
       throw asFailedSync(error);
@@ -39,20 +38,19 @@ export class WalSync {
   /** Runs one sync at a time. `done` is not called after `close`. */
   inBackground(done: (error: unknown) => void): void {
     const beganMs = performance.now();
-    const file = (this.backgroundFile ??= openSync(this.path, 'r+'));
     this.isInBackground = true;
-    fdatasync(file, (error) => {
+    fdatasync(this.backgroundFile, (error) => {
       this.isInBackground = false;
       this.recordDuration(beganMs);
-      if (this.isClosed) closeSync(file);
+      if (this.isClosed) closeSync(this.backgroundFile);
       else done(error === null ? undefined : asFailedSync(error));
     });
   }
 
   close(): void {
     this.isClosed = true;
-    if (this.blockingFile !== undefined) closeSync(this.blockingFile);
-    if (this.backgroundFile !== undefined && !this.isInBackground) closeSync(this.backgroundFile);
+    closeSync(this.blockingFile);
+    if (!this.isInBackground) closeSync(this.backgroundFile);
   }
 
   private recordDuration(beganMs: number): void {

@@ -8,7 +8,7 @@ import type { FullKey } from '@circlet/shared/ring/key.ts';
 export interface Store {
   /** The disk id: 128 random bits drawn when the store was created, in lower-case hex. */
   readonly disk: string;
-  /** True while the disk is full: reads work, and writes would fail. */
+  /** True while the disk is full or the store's files are missing: reads work, and writes would fail. */
   readonly readOnly: boolean;
 
   get(table: Table, at: Locator): Lookup;

@@ -43,15 +43,21 @@ export class MetaMirror {
     this.lastCommitted = this.records;
     if (this.written === this.records) return;
     this.written = undefined;
-    this.file ??= openSync(this.path, constants.O_RDWR | constants.O_CREAT, 0o600);
+    const file = this.open();
     const text = Buffer.from(JSON.stringify(this.records));
     const bytes = Buffer.alloc(HEADER_BYTES + text.length);
     bytes.writeUInt32BE(crc32(text), 0);
     bytes.writeUInt32BE(text.length, 4);
     text.copy(bytes, HEADER_BYTES);
-    for (let at = 0; at < bytes.length; ) at += writeSync(this.file, bytes, at, bytes.length - at, at);
-    fdatasyncSync(this.file);
+    for (let at = 0; at < bytes.length; ) at += writeSync(file, bytes, at, bytes.length - at, at);
+    fdatasyncSync(file);
     this.written = this.records;
+  }
+
+  /** Opens the file for writing, and creates it if necessary. */
+  open(): number {
+    this.file ??= openSync(this.path, constants.O_RDWR | constants.O_CREAT, 0o600);
+    return this.file;
   }
 
   close(): void {

@@ -3,10 +3,10 @@ import {
   constants,
   existsSync,
   fdatasyncSync,
+  fstatSync,
   openSync,
   readSync,
   rmSync,
-  statSync,
   writeSync,
 } from 'node:fs';
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
@@ -31,9 +31,8 @@ import { readSynced } from './read-synced.ts';
  * check. The other two states are synced before SQLite acts on them.
  */
 export class WalWatermark {
-  private readonly walPath: string;
   private readonly file: number;
-  private wal: number | undefined;
+  private readonly wal: number;
   private readonly checkpointStatement: StatementSync;
   private readonly schedule: CheckpointSchedule;
   private readonly onCheckpoint: (pages: readonly number[]) => void;
@@ -89,12 +88,12 @@ export class WalWatermark {
     schedule: CheckpointSchedule,
     onCheckpoint: (pages: readonly number[]) => void,
   ) {
-    this.walPath = walPathOf(path);
     this.schedule = schedule;
     this.onCheckpoint = onCheckpoint;
     this.checkpointStatement = database.prepare('PRAGMA wal_checkpoint');
     this.file = openSync(watermarkPathOf(path), constants.O_RDWR | constants.O_CREAT, 0o600);
-    if (!existsSync(this.walPath) || statSync(this.walPath).size === 0) this.state = CHECKPOINTED;
+    this.wal = openSync(walPathOf(path), 'r');
+    if (fstatSync(this.wal).size === 0) this.state = CHECKPOINTED;
   }
 
   /**
@@ -103,7 +102,6 @@ export class WalWatermark {
    */
   findCommit(): boolean {
     if (this.state === undefined) return false;
-    this.wal ??= openSync(this.walPath, 'r');
     if (this.state === CHECKPOINTED && !this.hasRestarted(this.wal)) return false;
     if (!this.hasGrown(this.wal)) return false;
     this.isEndUnrecorded = true;
@@ -129,10 +127,10 @@ export class WalWatermark {
     else this.writeState(GROWING);
   }
 
-  /** Copies the whole WAL, which must be synced, into the database. */
-  checkpoint(): void {
+  /** Copies the whole WAL, which must be synced, into the database. Returns false if only a part was copied. */
+  checkpoint(): boolean {
     if (this.state === undefined) {
-      const { end, frame, salts } = scanWal(this.walPath);
+      const { end, frame, salts } = scanOpenWal(this.wal);
       salts.copy(this.record);
       this.end = end;
       this.frame = frame;
@@ -140,12 +138,13 @@ export class WalWatermark {
     const beganMs = performance.now();
     this.writeState(CHECKPOINTING);
     fdatasyncSync(this.file);
-    if (!this.tryCheckpoint()) return;
+    if (!this.tryCheckpoint()) return false;
     this.schedule.record(this.pages.length, beganMs, performance.now());
     this.onCheckpoint(this.pages);
     this.pages = [];
     this.isCheckpointUnrecorded = true;
     this.beforeCommit();
+    return true;
   }
 
   /** Records a completed checkpoint. This must be durable before the next commit, which restarts the WAL. */
@@ -158,7 +157,7 @@ export class WalWatermark {
 
   close(): void {
     closeSync(this.file);
-    if (this.wal !== undefined) closeSync(this.wal);
+    closeSync(this.wal);
   }
 
   private tryCheckpoint(): boolean {
@@ -247,19 +246,23 @@ function scanWal(path: string): CommittedWal & { readonly salts: Buffer } {
   if (!existsSync(path)) return { end: 0, frame: 0, salts: Buffer.alloc(0) };
   const wal = openSync(path, 'r');
   try {
-    fdatasyncSync(wal);
-    const piece = Buffer.allocUnsafe(PIECE_BYTES);
-    let [from, length] = [0, 0];
-    const read = (at: number, bytes: number) => {
-      if (at < from || at + bytes > from + length) {
-        from = at;
-        length = readSync(wal, piece, 0, PIECE_BYTES, at);
-      }
-      return piece.subarray(at - from, Math.min(at - from + bytes, length));
-    };
-    const salts = Buffer.from(read(SALTS_AT, 8));
-    return { ...readCommittedWal(read), salts };
+    return scanOpenWal(wal);
   } finally {
     closeSync(wal);
   }
+}
+
+function scanOpenWal(wal: number): ReturnType<typeof scanWal> {
+  fdatasyncSync(wal);
+  const piece = Buffer.allocUnsafe(PIECE_BYTES);
+  let [from, length] = [0, 0];
+  const read = (at: number, bytes: number) => {
+    if (at < from || at + bytes > from + length) {
+      from = at;
+      length = readSync(wal, piece, 0, PIECE_BYTES, at);
+    }
+    return piece.subarray(at - from, Math.min(at - from + bytes, length));
+  };
+  const salts = Buffer.from(read(SALTS_AT, 8));
+  return { ...readCommittedWal(read), salts };
 }

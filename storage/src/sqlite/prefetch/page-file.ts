@@ -18,6 +18,11 @@ export class PageFile {
     this.pageBytes = pageBytes;
   }
 
+  /** A path that leads other processes to the open file, even after it has been deleted. */
+  get lastingPath(): string {
+    return `/proc/${process.pid}/fd/${this.file}`;
+  }
+
   /** A page that cannot be read is empty. SQLite reports the error when it reads that page itself. */
   read(number: number): Promise<TablePage> {
     let page = this.pending.get(number);
