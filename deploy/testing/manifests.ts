@@ -36,7 +36,7 @@ export interface Setting {
   };
 }
 export interface Probe {
-  readonly httpGet: { readonly port: string };
+  readonly httpGet: { readonly port: string; readonly path: string };
 }
 export interface Reference {
   readonly name: string;

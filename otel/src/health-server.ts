@@ -1,5 +1,6 @@
-import { createServer, type Server } from 'node:http';
+import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { listen } from './listen.ts';
 import type { Telemetry } from './metrics/telemetry.ts';
 
 /** The result of a health probe. */
@@ -91,7 +92,7 @@ export async function serveHealth(
   });
   server.headersTimeout = 5_000;
   server.requestTimeout = 5_000;
-  await listen(server, host, port);
+  await listen(server, { host, port });
   return {
     port: (server.address() as AddressInfo).port,
     close: () => {
@@ -99,11 +100,4 @@ export async function serveHealth(
       server.closeAllConnections();
     },
   };
-}
-
-function listen(server: Server, host: string, port: number): Promise<void> {
-  return new Promise((resolve, reject) => {
-    server.once('error', reject);
-    server.listen(port, host, () => resolve());
-  });
 }

@@ -10,6 +10,7 @@ import { createServer as createSecureServer } from 'node:https';
 import type { Socket } from 'node:net';
 import { promisify } from 'node:util';
 import { getRequestListener, RequestError } from '@hono/node-server';
+import { listen } from '@circlet/otel/listen.ts';
 import { newTraceId } from '@circlet/otel/traces/span.ts';
 import { assert } from '@circlet/shared/assert.ts';
 import { HOST_NOT_ALLOWED, isAllowedHost } from '@circlet/shared/config/allowed-hosts.ts';
@@ -89,7 +90,7 @@ export interface HttpServer {
  * Serves an app on a socket. Node's defaults wait five minutes for a request and accept any number of
  * connections. This server bounds everything that a client could hold open or send without end.
  */
-export function serveHttp(app: App, options: ServeOptions): Promise<HttpServer> {
+export async function serveHttp(app: App, options: ServeOptions): Promise<HttpServer> {
   const bounds = { ...DEFAULT_SERVER_BOUNDS, ...options.bounds };
   const { tls } = options;
   const server = tls === undefined ? createServer(nodeOptions(bounds)) : secureServer(tls, bounds);
@@ -100,22 +101,15 @@ export function serveHttp(app: App, options: ServeOptions): Promise<HttpServer> 
   server.maxHeadersCount = 0;
   listenTo(server, app, options, bounds);
   if (!IS_NODE) enforceBounds(server, bounds);
-  return new Promise((resolve, reject) => {
-    server.once('error', reject);
-    // Beyond Node's backlog of 511, the kernel drops connection attempts, and clients retry after 1, 3, 7 and
-    // 15 seconds.
-    server.listen(
-      { port: options.port, host: options.host, backlog: Math.max(511, bounds.connectionsMax) },
-      () => {
-        server.off('error', reject);
-        resolve({
-          port: portOf(server),
-          close: (graceMs) => close(server, graceMs),
-          connections: () => promisify(server.getConnections.bind(server))(),
-        });
-      },
-    );
-  });
+  // Beyond Node's backlog of 511, the kernel drops connection attempts, and clients retry after 1, 3, 7 and
+  // 15 seconds.
+  const backlog = Math.max(511, bounds.connectionsMax);
+  await listen(server, { port: options.port, host: options.host, backlog });
+  return {
+    port: portOf(server),
+    close: (graceMs) => close(server, graceMs),
+    connections: () => promisify(server.getConnections.bind(server))(),
+  };
 }
 
 function secureServer(certificate: Certificate, bounds: ServerBounds): Server {
