@@ -6,7 +6,7 @@ import { readSecrets, SecretsError } from '@circlet/shared/adapters/secrets.ts';
 import { exitOnSignal, failWhenIdle, stopOnSignal } from '@circlet/shared/adapters/signals.ts';
 import { foundingConfig, natsCredentials } from '@circlet/shared/config/cluster-options.ts';
 import { metricsHostCheck } from '@circlet/shared/config/allowed-hosts.ts';
-import { ignoredLogEvent } from '@circlet/shared/config/ignored-settings.ts';
+import { type Ignored, ignoredLogEvent } from '@circlet/shared/config/ignored-settings.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { givenOptions, helpText, OptionError, readOptions } from '@circlet/shared/config/options.ts';
 import { type HealthReport, OK, serveHealth } from '@circlet/otel/health-server.ts';
@@ -64,7 +64,11 @@ async function main(): Promise<void> {
   if (options.backupDir !== '' && options.backupUrl !== '')
     throw new OptionError('--backup-dir and --backup-url exclude each other: give one');
   const location = hasDisk ? options.backupDir || options.backupUrl : '';
-  const repository = location === '' ? undefined : await openRepository(location);
+  const ignoredForBackups: Ignored[] = [];
+  const repository =
+    location === ''
+      ? undefined
+      : await openRepository(location, process.env, (each) => ignoredForBackups.push(each));
   const credentials = natsCredentials(options);
   const secrets = readSecrets(options.secretsFile);
   const founders = foundingConfig(options.cluster, options.initialMembers, options.vnodes, options.replicas);
@@ -84,7 +88,8 @@ async function main(): Promise<void> {
     events.recordAlarm(options.name, entry, Date.now());
   };
   const given = givenOptions(storageOptions, process.argv.slice(2), process.env);
-  for (const ignored of ignoredAtStart(options, given, process.env)) log(ignoredLogEvent(ignored));
+  for (const ignored of [...ignoredAtStart(options, given, process.env), ...ignoredForBackups])
+    log(ignoredLogEvent(ignored));
   let hasTopology = false;
   const nats = {
     servers: options.natsServers,

@@ -125,7 +125,7 @@ function settingsOf(service: 'S3' | 'STS', env: NodeJS.ProcessEnv, idleMs: numbe
   const variable = [`AWS_ENDPOINT_URL_${service}`, 'AWS_ENDPOINT_URL'].find((name) => env[name]);
   const endpoint = variable && endpointIn(env, variable);
   // The agent's timeout closes a connection on which a proxy never opens the tunnel.
-  const agent = { ...agentOptionsOf(env, !endpoint?.startsWith('http:')), timeout: idleMs };
+  const agent = { ...agentOptionsOf(env, endpoint), timeout: idleMs };
   return {
     region,
     ...(endpoint === undefined ? {} : { endpoint }),

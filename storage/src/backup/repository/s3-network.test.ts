@@ -7,6 +7,7 @@ import { selfSigned } from '@circlet/shared/testing/certificate.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, onTestFinished, test } from 'vitest';
 import { virtualClock } from '../../../testing/s3-server.ts';
+import { openRepository } from './open.ts';
 import { agentOptionsOf } from './s3-network.ts';
 import { openS3 } from './s3.ts';
 
@@ -59,8 +60,10 @@ test.each([
 });
 
 test('an AWS_CA_BUNDLE that is missing or holds no certificate is refused', () => {
-  expect(() => agentOptionsOf({ AWS_CA_BUNDLE: `${certFile}-missing` }, true)).toThrow('unreadable (ENOENT)');
-  expect(() => agentOptionsOf({ AWS_CA_BUNDLE: keyFile }, true)).toThrow('a file of PEM certificates');
+  expect(() => agentOptionsOf({ AWS_CA_BUNDLE: `${certFile}-missing` }, undefined)).toThrow(
+    'unreadable (ENOENT)',
+  );
+  expect(() => agentOptionsOf({ AWS_CA_BUNDLE: keyFile }, undefined)).toThrow('a file of PEM certificates');
 });
 
 test.each([
@@ -78,12 +81,29 @@ test.each(['HTTP_PROXY', 'http_proxy'])('requests to S3 without TLS go through %
   expect(await list({ ...KEYS, AWS_ENDPOINT_URL: await deadUrl(), [variable]: proxy })).toEqual(['a']);
 });
 
+test.each([
+  'socks5://me:passw0rd@127.0.0.1:1',
+  'http://me:passw0rd/b@127.0.0.1:1',
+  'http://me:passw0rd%@127.0.0.1:1',
+])('the unusable proxy %s is ignored, with a warning that does not quote it', async (HTTPS_PROXY) => {
+  const { env } = await network();
+  const warnings: unknown[] = [];
+  const repository = await openRepository('s3://bucket', { ...env, ...KEYS, HTTPS_PROXY }, (each) =>
+    warnings.push(each),
+  );
+  expect(await repository.list('')).toEqual(['a']);
+  expect(warnings).toMatchObject([{ setting: 'HTTPS_PROXY' }]);
+  expect(inspect(warnings)).not.toContain('passw0rd');
+});
+
 // The end of the address stands in for a parent domain, which would need DNS.
 test.each([
   ['NO_PROXY', 'other, 127.0.0.1', 0],
   ['no_proxy', '*', 0],
   ['NO_PROXY', '0.0.1', 0],
   ['NO_PROXY', '27.0.0.1', 1],
+  ['NO_PROXY', 'fd00::/8,127.0.0.0/8', 0],
+  ['NO_PROXY', '10.0.0.0/8,127.0.0.0/33', 1],
 ])('with %s=%s, S3 at 127.0.0.1 is reached through %i tunnels', async (variable, hosts, count) => {
   const { env, proxy, tunnels } = await network();
   await list({ ...env, ...KEYS, HTTPS_PROXY: proxy, [variable]: hosts });

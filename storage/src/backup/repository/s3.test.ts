@@ -48,9 +48,6 @@ test.each([
   [{ AWS_ACCESS_KEY_ID: 'key' }, 'AWS_ACCESS_KEY_ID is set, but AWS_SECRET_ACCESS_KEY is not'],
   [{ AWS_ROLE_ARN: 'role' }, 'AWS_ROLE_ARN is set, but AWS_WEB_IDENTITY_TOKEN_FILE is not'],
   [{ ...KEYS, AWS_ENDPOINT_URL_S3: '127.0.0.1:9000' }, 'AWS_ENDPOINT_URL_S3 must be an http:// or https://'],
-  [{ ...KEYS, HTTP_PROXY: 'socks5://127.0.0.1:1' }, 'HTTP_PROXY must be an http:// or https:// URL'],
-  [{ ...KEYS, http_proxy: 'http://me:a/b@127.0.0.1:1' }, /^http_proxy must be [^@]*$/],
-  [{ ...KEYS, http_proxy: 'http://me:5%@127.0.0.1:1' }, /^http_proxy must be [^@]*$/],
   [{ ...KEYS, AWS_REGION: 'eu west' }, 'AWS_REGION must be the name of a region'],
 ])('S3 does not open with the variables %j', async (variables, message) => {
   const env = { AWS_ENDPOINT_URL: await deadUrl(), ...variables };
