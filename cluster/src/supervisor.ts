@@ -31,6 +31,8 @@ const READY_WITHIN_MS = 60_000;
  */
 const USABLE_WITHIN_MS = 2_000;
 const POLL_MS = 25;
+/** By itself, each node would size its cache as if it had the container's whole memory limit. */
+const CACHE_KIB = 64 * 1024;
 
 /** A command named a pod that does not exist, or that is in the wrong state for the command. */
 export class CommandRefused extends Error {
@@ -328,7 +330,7 @@ export class Supervisor {
   }
 }
 
-function specsOf(layout: Layout, natsServer: string): readonly ChildSpec[] {
+export function specsOf(layout: Layout, natsServer: string): readonly ChildSpec[] {
   return [
     ...layout.nats.map(({ name, configFile }) => ({
       name,
@@ -362,7 +364,10 @@ function storageSpec(
   { name, zone, dataDir, metricsPort }: StoragePlan,
   members: string,
 ): ChildSpec {
+  const given = storageEnvOf(layout);
+  const needsCacheSize = !given['CIRCLET_CACHE_KIB'] && given['CIRCLET_ENGINE'] !== 'memory';
   return podSpec(layout, 'storage', name, {
+    ...(needsCacheSize && { CIRCLET_CACHE_KIB: String(CACHE_KIB) }),
     CIRCLET_DATA_DIR: dataDir,
     CIRCLET_ZONE: zone,
     CIRCLET_METRICS_PORT: String(metricsPort),
@@ -374,8 +379,13 @@ function storageSpec(
   });
 }
 
-function backupUrlOf({ shape }: Layout): string | undefined {
-  return { ...process.env, ...shape.env, ...shape.envOfRole?.storage }['CIRCLET_BACKUP_URL'];
+/** The variables that the caller gives to storage nodes. */
+function storageEnvOf({ shape }: Layout): NodeJS.ProcessEnv {
+  return { ...process.env, ...shape.env, ...shape.envOfRole?.storage };
+}
+
+function backupUrlOf(layout: Layout): string | undefined {
+  return storageEnvOf(layout)['CIRCLET_BACKUP_URL'];
 }
 
 export function backupsOf(layout: Layout): string {
