@@ -24,6 +24,12 @@ export const problemSchema = z
     need: z.int().optional().describe('The number of replicas that were needed.'),
     got: z.int().optional().describe('The number of replicas that were available.'),
     from: z.enum(['any', 'owners']).optional().describe('Whether only owners of the key count.'),
+    ownersDown: z
+      .literal(true)
+      .optional()
+      .describe(
+        'For a read without a strict quorum: the owners that did not reply are down, and not just late. No reachable replica has a value.',
+      ),
     outcome: z
       .enum(['none', 'unknown'])
       .optional()

@@ -165,10 +165,11 @@ async function start(
     replicas: replicas.all.map(({ name }) => name),
     stopReplica: async (name) => {
       replicaNamed(name).stop();
-      // Any undeliverable message shows the coordinator that the pod is down. Waiting for its next heartbeat
-      // would take up to a second.
-      pod.backUp(name);
-      await until(`the coordinator to find ${name} unreachable`, () => !pod.cluster.node(name).reachable);
+      // A message that the replica sent before it stopped may still be on its way, and would undo one call.
+      await until(`the coordinator to find ${name} unreachable`, () => {
+        pod.onNodeStopped(name);
+        return !pod.cluster.node(name).reachable;
+      });
     },
     startReplica: async (name) => {
       const replica = replicaNamed(name);

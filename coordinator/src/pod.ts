@@ -284,6 +284,11 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
     this.deliver({ kind: 'backup', node });
   }
 
+  /** Lets requests go on at once without a node that the caller has stopped. */
+  onNodeStopped(node: string): void {
+    this.deliver({ kind: 'nodeStopped', node });
+  }
+
   listBackups(node: string): Promise<BackupsResponse> {
     return this.submitOther<BackupsResponse>({ kind: 'listBackups', request: { id: ++this.lastId, node } });
   }

@@ -53,7 +53,7 @@ export class MemoryPort implements CoordinatorPort {
   readonly atomicSubmitted: Omit<AtomicRequest, 'id'>[] = [];
   readonly listed: Omit<ListRequest, 'id'>[] = [];
   readonly watches: ScriptedWatch[] = [];
-  /** The number of reachable replicas, of N = 3. */
+  /** The number of reachable replicas, of N = 3. The others count as down. */
   up = 3;
   siblingsMax = 1_000;
   /** Vnodes that every listing reports as missing. */
@@ -75,6 +75,14 @@ export class MemoryPort implements CoordinatorPort {
     if (isFromClient) this.submitted.push(request);
     if (isFromClient) await this.hold?.();
     const failure = (isFromClient ? this.failures.shift() : undefined) ?? this.quorumFailure(request);
+    if (
+      failure?.code === 'quorum_unavailable' &&
+      request.kind === 'get' &&
+      request.quorum.isBestEffort === true
+    ) {
+      const found = this.get(request.key, undefined, request.atMs);
+      return found.kind === 'read' ? { ...found, read: { ...found.read, isPartial: true } } : found;
+    }
     if (failure !== undefined) return { kind: 'failed', failure };
     if (request.kind === 'touch') return this.touch(request.key, request.atMs, request.expiresAtMs);
     return request.kind === 'get'

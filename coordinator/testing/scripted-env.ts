@@ -81,9 +81,11 @@ export class ScriptedEnv implements OperationEnv {
   /** Every request sent so far. */
   readonly sent: RecordedRequest[] = [];
   readonly counted: string[] = [];
+  isAnyAnswering = true;
   hedges = 10;
   finishedAtMs: number | undefined;
   private readonly views = new Map<string, NodeView>();
+  private readonly muted = new Set<string>();
   private wakeMs = Number.POSITIVE_INFINITY;
 
   constructor(up: readonly string[] = [...OWNERS, ...FALLBACKS, ...TRANSITION_REPLICAS]) {
@@ -92,7 +94,9 @@ export class ScriptedEnv implements OperationEnv {
       this.views.set(name, view);
       view.recordMessage(`boot-${name}`.padEnd(11, '0'), 0);
       view.recordHeartbeatAck(nodeReport(), 0);
-      if (!up.includes(name)) view.markMissing();
+      if (up.includes(name)) continue;
+      view.markMissing();
+      view.absentSinceMs = Number.NEGATIVE_INFINITY;
     }
   }
 
@@ -103,12 +107,14 @@ export class ScriptedEnv implements OperationEnv {
   node(name: string): NodeView {
     const view = must(this.views.get(name), name);
     // Simulate regular heartbeat acks from every node.
-    view.heardMs = Math.max(view.heardMs, this.nowMs - 2_000);
+    if (!this.muted.has(name)) view.heardMs = Math.max(view.heardMs, this.nowMs - 2_000);
     return view;
   }
 
   sendRequest(_: Operation, node: string, request: OutgoingRequest, deadlineMs: number): number {
     const id = this.sent.length + 1;
+    const view = this.node(node);
+    view.absentSinceMs = Math.min(view.absentSinceMs, this.nowMs);
     this.sent.push({ id, node, request, deadlineMs });
     return id;
   }
@@ -134,8 +140,15 @@ export class ScriptedEnv implements OperationEnv {
 
   // ---- scripting ----
 
+  /** Stops a node's heartbeats. */
+  mute(name: string): void {
+    this.muted.add(name);
+  }
+
   /** Brings up a node that was down. */
   bringUp(name: string): void {
+    this.muted.delete(name);
+    this.node(name).absentSinceMs = Number.POSITIVE_INFINITY;
     this.node(name).recordHeartbeatAck(nodeReport(), this.nowMs);
   }
 
@@ -229,6 +242,7 @@ export class ScriptedEnv implements OperationEnv {
   }
 
   private reply(operation: Operation, node: string, reply: Reply): void {
+    this.node(node).absentSinceMs = Number.POSITIVE_INFINITY;
     operation.onReply(this, node, reply.id, reply);
   }
 }

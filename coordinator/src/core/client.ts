@@ -20,7 +20,9 @@ export interface Quorum {
   /** Whether a fallback counts in place of an unreachable owner. */
   readonly sloppy: boolean;
   readonly timeoutMs: number;
-  /** The read precedes a replace. If R is not met in time, it returns what it has, even nothing. */
+  /** Set if `timeoutMs` is only a part of the request's timeout. See `patienceOf`. */
+  readonly patienceMs?: number | undefined;
+  /** If so many owners are down that R cannot be met, the read returns what it has, even nothing. */
   readonly isBestEffort?: boolean;
   /** The counts that were given as `quorum` or `all`. They follow N if it changes during the request (rule 38). */
   readonly levels?: QuorumLevels | undefined;
@@ -90,7 +92,9 @@ export interface WriteRequest extends RequestBase {
   /** Respond like a get whose result is at least as new as the write. */
   readonly returnValue: boolean;
   /** For a put without a context: it replaces whatever a read finds (rule 43). Its write id is not keyed. */
-  readonly replace?: { readonly marker: Marker | undefined } | undefined;
+  readonly replace?:
+    | { readonly marker: Marker | undefined; readonly isRetry?: boolean | undefined }
+    | undefined;
 }
 
 /** What a client is told about a successful write. */
@@ -131,6 +135,8 @@ export interface ReadResult {
   readonly laterCopies?: readonly Sibling[] | undefined;
   /** The state that R owners have reported alike, if there is one. */
   readonly agreed?: KeyState | undefined;
+  /** Fewer than R owners have replied. */
+  readonly isPartial?: boolean;
 }
 
 /**
@@ -151,6 +157,8 @@ export type Failure =
       readonly outcome: Outcome | undefined;
       /** A lead refused the write, but an earlier attempt got no reply, so a 4xx would promise too much. */
       readonly refusal?: FinalRefusal;
+      /** For a read that is not strict: every owner that has not replied is down (rule 44). */
+      readonly ownersDown?: true;
     }
   /**
    * No replica has caught up with the request's context: a read's result is too old, or a write found no

@@ -226,9 +226,10 @@ describe('startup', () => {
     expect(rig.coordinator.clusterState.ring?.topology).toEqual(TOPOLOGY);
   });
 
-  it('a coordinator refuses requests while the bus is down', () => {
+  it('a coordinator refuses requests at once when the bus has been down for as long as their timeout', () => {
     const rig = Rig.up();
     rig.handle({ kind: 'bus', up: false });
+    rig.advance(get.quorum.timeoutMs);
     expect(rig.responses.get(rig.request(get))).toMatchObject({ failure: { code: 'quorum_unavailable' } });
     expect(rig.sent).toEqual([]);
   });

@@ -56,6 +56,12 @@ export interface BackupEvent {
   readonly node: string;
 }
 
+/** The process that runs a storage node beside this coordinator has stopped it. */
+export interface NodeStoppedEvent {
+  readonly kind: 'nodeStopped';
+  readonly node: string;
+}
+
 /** An operator asks which cluster backups a node can see. */
 export interface ListBackupsEvent {
   readonly kind: 'listBackups';
@@ -99,6 +105,7 @@ export type ApiEvent =
   | ChangeEvent
   | HintDiscardEvent
   | BackupEvent
+  | NodeStoppedEvent
   | ListBackupsEvent
   | ReleaseEvent
   | InquiryEvent
@@ -220,6 +227,10 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
       case 'backup':
         this.step.send(this.clusterState.node(event.node).address, { kind: 'backupRequest' });
         break;
+      case 'nodeStopped':
+        this.operations.onUndelivered(event.node, []);
+        this.clusterState.absences.onStopped(this.clusterState.node(event.node));
+        break;
       case 'message':
         this.receive(event.from, event.message);
         break;
@@ -231,6 +242,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         break;
       case 'bus':
         this.clusterState.onBusChange(event.up);
+        if (event.up) this.operations.resend(undefined);
         this.watches.onFramesLost(undefined);
         break;
       case 'rerouted':

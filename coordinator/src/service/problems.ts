@@ -14,6 +14,8 @@ export interface Problem {
   readonly need?: number;
   readonly got?: number;
   readonly from?: 'any' | 'owners';
+  /** For a read: every owner that has not replied is down. */
+  readonly ownersDown?: true;
   /** For a write: whether it may still take effect. */
   readonly outcome?: Outcome;
   readonly etag?: string;
@@ -98,7 +100,7 @@ function describeFailure(failure: Failure): Problem {
   switch (failure.code) {
     case 'quorum_unavailable':
     case 'timeout': {
-      const { code, need, got, from, outcome, refusal } = failure;
+      const { code, need, got, from, outcome, refusal, ownersDown } = failure;
       const [s, were] = need === 1 ? ['', 'was'] : ['s', 'were'];
       const replicas = from === 'owners' ? `owner${s} of this key` : `replica${s}`;
       const shortfall =
@@ -115,6 +117,7 @@ function describeFailure(failure: Failure): Problem {
         need,
         got,
         from,
+        ...(ownersDown && outcome === undefined && { ownersDown }),
         ...outcomeField(outcome),
       };
     }

@@ -8,6 +8,7 @@ import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { TopologySightings } from '@circlet/shared/ring/topology-sightings.ts';
 import { type PreferenceList, PreferenceLists } from '@circlet/shared/ring/preference-list.ts';
 import { decodeTopology, type Member, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
+import { Absences } from './absences.ts';
 import { HangDetector } from './hang-detector.ts';
 import { NodeView } from './node-view.ts';
 import { Reconnections } from './reconnections.ts';
@@ -30,11 +31,13 @@ export class ClusterState {
   private readonly smallBytesMax: number;
   private readonly clusterKey: SipKey;
   private readonly nodes = new Map<string, NodeView>();
+  readonly absences = new Absences(this.nodes);
   private readonly hangs = new HangDetector();
   private lists: PreferenceLists | undefined;
   /** When the last message from any member arrived. */
   private readonly bus = { heardMs: Number.NEGATIVE_INFINITY };
   private settling = new Settling();
+  /** When `isConnected` last changed. */
   private connectedMs = Number.NEGATIVE_INFINITY;
   private readonly sightings = new TopologySightings();
   /** When a topology request was last broadcast to all storage nodes. */
@@ -111,10 +114,28 @@ export class ClusterState {
   // ---- heartbeats ----
 
   onBusChange(isUp: boolean): void {
+    const { nowMs } = this.step;
+    // The transport may report a failed attempt to reconnect.
+    if (!isUp && !this.isConnected) return;
     this.isConnected = isUp;
-    this.connectedMs = this.step.nowMs;
+    this.connectedMs = nowMs;
     this.settling = new Settling();
-    if (isUp) this.sendHeartbeats();
+    if (isUp) {
+      this.reconnections.onReconnected(nowMs);
+      for (const view of this.members) this.sendHeartbeat(view);
+      this.sendHeartbeats();
+      return;
+    }
+    for (const view of this.members) {
+      if (view.isUsable(nowMs)) this.reconnections.onCutOff(view.name, view.boot, nowMs);
+      this.absences.onRequest(view, nowMs);
+      view.markMissing();
+    }
+  }
+
+  /** Whether to begin a request. One that arrives just after the bus was lost waits for it, as for absent owners. */
+  takesRequests(patienceMs: number): boolean {
+    return this.ring !== undefined && (this.isConnected || this.step.nowMs - this.connectedMs < patienceMs);
   }
 
   /**
@@ -127,6 +148,7 @@ export class ClusterState {
     const isRestarted = view.boot !== undefined && view.boot !== boot;
     this.bus.heardMs = this.step.nowMs;
     view.recordMessage(boot, this.step.nowMs);
+    if (!isHeartbeatAck && view.lastReport?.ready === true) this.absences.onAnswer(view, this.step.nowMs);
     // A restarted node is unusable until it has acknowledged a heartbeat, so send one now.
     if (isRestarted && !isHeartbeatAck) this.sendHeartbeat(view);
     return view;
@@ -177,6 +199,7 @@ export class ClusterState {
     const { step } = this;
     const { name } = view;
     view.heartbeatSentMs = step.nowMs;
+    this.absences.onRequest(view, step.nowMs);
     // A node gets reads only after it has acknowledged a heartbeat, so it knows the allowance by then.
     step.send({ role: 'storage', name }, { kind: 'allowance', readId: undefined, bytes: this.smallBytesMax });
     step.send(
@@ -201,7 +224,10 @@ export class ClusterState {
     if (!message.ready && view.isUsable(step.nowMs))
       this.reconnections.onLeft(from.name, from.boot, step.nowMs);
     if (view.recordHeartbeatAck(message, step.nowMs)) step.log('alarm', 'clock_jump', { node: from.name });
-    if (message.ready) this.reconnections.onUsable(from.name, from.boot);
+    if (message.ready) {
+      this.reconnections.onUsable(from.name, from.boot);
+      this.absences.onAnswer(view, step.nowMs);
+    }
     this.settle();
     if (from.topology === current?.digest) {
       // A node reports ready only if its topology names its disk.

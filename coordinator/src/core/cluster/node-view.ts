@@ -4,6 +4,7 @@ import type { JobReport } from '@circlet/shared/protocol/jobs.ts';
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
 import type { LastBackups } from '@circlet/shared/protocol/backup.ts';
 import type { MajorityLoss } from '@circlet/shared/protocol/majority-loss.ts';
+import type { Absentee } from './absences.ts';
 import { ClockOffset, type Offset } from './clock-offset.ts';
 import { Latencies } from './latency.ts';
 import { ReadShare } from './read-share.ts';
@@ -17,7 +18,7 @@ import { WriteWindow } from './write-window.ts';
  * stop. None means that the node is dead, only that the coordinator should use other nodes until this one
  * responds again.
  */
-export class NodeView {
+export class NodeView implements Absentee {
   readonly name: string;
   readonly reads = new Latencies();
   readonly writes = new Latencies();
@@ -45,6 +46,7 @@ export class NodeView {
   isHung = false;
   heardMs = Number.NEGATIVE_INFINITY;
   heartbeatSentMs = Number.NEGATIVE_INFINITY;
+  absentSinceMs = Number.POSITIVE_INFINITY;
   /**
    * The bus found no subscriber. This detects a crash within milliseconds, but is a false alarm just after a
    * start.
@@ -84,6 +86,11 @@ export class NodeView {
    */
   get isInDoubt(): boolean {
     return Number.isFinite(this.unansweredMs) && this.bus.heardMs < this.unansweredMs + UNANSWERED_MS / 2;
+  }
+
+  /** Whether a request with this patience has waited long enough for the node (rule 44). */
+  isGivenUp(patienceMs: number, nowMs: number): boolean {
+    return nowMs - this.absentSinceMs >= patienceMs;
   }
 
   isWritable(nowMs: number): boolean {

@@ -15,6 +15,21 @@ export class Reconnections {
   /** The number of each node's last return. */
   private readonly returns = new Map<string, number>();
 
+  /** The nodes that left the bus together with this process. They are expected for as long as it is away. */
+  private readonly cutOff = new Set<string>();
+
+  /** Records that this process has lost the bus, and with it a node that was usable. */
+  onCutOff(name: string, boot: string | undefined, nowMs: number): void {
+    this.onLeft(name, boot, nowMs);
+    this.cutOff.add(name);
+  }
+
+  /** Records that this process is back. The nodes that it had lost get their time to reconnect from now on. */
+  onReconnected(nowMs: number): void {
+    for (const name of this.cutOff) this.onLeft(name, this.absent.get(name)?.boot, nowMs);
+    this.cutOff.clear();
+  }
+
   /** Records that a usable node has become unusable. It may have crashed, so an earlier return no longer counts. */
   onLeft(name: string, boot: string | undefined, nowMs: number): void {
     this.absent.set(name, { sinceMs: nowMs, boot });
@@ -25,6 +40,7 @@ export class Reconnections {
   onUsable(name: string, boot: string): void {
     const absence = this.absent.get(name);
     this.absent.delete(name);
+    this.cutOff.delete(name);
     if (absence?.boot === boot) this.returns.set(name, ++this.count);
   }
 
@@ -34,7 +50,10 @@ export class Reconnections {
   }
 
   isExpected(name: string, nowMs: number): boolean {
-    return nowMs - (this.absent.get(name)?.sinceMs ?? Number.NEGATIVE_INFINITY) < RECONNECT_MS;
+    return (
+      this.cutOff.has(name) ||
+      nowMs - (this.absent.get(name)?.sinceMs ?? Number.NEGATIVE_INFINITY) < RECONNECT_MS
+    );
   }
 
   hasReturned(name: string, afterCount: number): boolean {
@@ -42,6 +61,7 @@ export class Reconnections {
   }
 
   forget(name: string): void {
+    this.cutOff.delete(name);
     this.absent.delete(name);
     this.returns.delete(name);
   }

@@ -3,10 +3,10 @@ import { compareBytes } from '@circlet/shared/codec/bytes.ts';
 import { ListOrder } from '@circlet/shared/protocol/list-order.ts';
 import { isGone, type ListedName } from '@circlet/shared/protocol/listing.ts';
 import type { OperationEnv, Operation, OutgoingRequest, Reply, RequestFailure } from '../rpc/operation.ts';
+import { OWNER_POLL_MS, patienceFor } from '../cluster/absences.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Operations } from '../rpc/operations.ts';
 import { countFor } from '../request/quorum.ts';
-import { ReconnectWait } from '../rpc/reconnect-wait.ts';
 import type { Step } from '../step.ts';
 import type { ListRequest, ListResponse, ListedKey } from './page.ts';
 
@@ -40,8 +40,9 @@ const NO_DELIMITER = new Uint8Array(0);
  *                         |
  *    page  apple banana cherry?  not until b has passed it
  *
- * If an owner does not reply, another continues from the page's next key. If none is left, its vnodes are
- * reported as missing. "Before" and "after" follow the listing's direction.
+ * If an owner does not reply, another continues from the page's next key. If none is left, the page waits
+ * until one is back, or until they are down (rule 44), and then reports its vnodes as missing.
+ * "Before" and "after" follow the listing's direction.
  */
 export class ListOperation implements Operation {
   readonly id: number;
@@ -59,8 +60,9 @@ export class ListOperation implements Operation {
   private nextKey: Uint8Array;
   private readonly missing = new Set<number>();
   private readonly unlisted = new Set<number>();
-  private readonly reconnect = new ReconnectWait();
-  /** The page has gone on without the missing vnodes, so a node that reconnects can no longer complete it. */
+  /** The nodes that were absent or did not reply, and when the listing gave up on each. */
+  private readonly silent = new Map<string, number>();
+  /** The page has gone on without the missing vnodes, so a node that comes back can no longer complete it. */
   private isIncomplete = false;
   private isOver = false;
 
@@ -75,11 +77,8 @@ export class ListOperation implements Operation {
 
   begin(env: OperationEnv): void {
     this.r = countFor(this.request.r, this.request.rLevel, env.ring.topology.replicas);
-    this.reconnect.reset(env);
-    if (!this.isIncomplete) {
-      this.missing.clear();
-      this.unlisted.clear();
-    }
+    this.silent.clear();
+    this.forgetMissing();
     this.scans = [];
     this.tried = new Map();
     const all = Array.from({ length: env.ring.vnodes }, (_, vnode) => vnode);
@@ -105,9 +104,10 @@ export class ListOperation implements Operation {
     this.advance(env);
   }
 
-  onFailure(env: OperationEnv, _node: string, requestId: number, _why: RequestFailure): void {
+  onFailure(env: OperationEnv, node: string, requestId: number, why: RequestFailure): void {
     const scan = this.scans.find(({ pending }) => pending?.id === requestId);
     if (scan === undefined) return;
+    if (why === 'unreachable') this.silent.set(node, env.nowMs);
     this.replace(env, scan);
     this.advance(env);
   }
@@ -116,6 +116,7 @@ export class ListOperation implements Operation {
   markPossiblyDone(): void {}
 
   onNodeGone(env: OperationEnv, node: string): void {
+    this.silent.set(node, env.nowMs);
     for (const scan of this.scans.filter((each) => each.node === node)) this.replace(env, scan);
     this.advance(env);
   }
@@ -124,19 +125,45 @@ export class ListOperation implements Operation {
     if (this.isOver) return;
     if (env.nowMs >= this.deadlineMs) {
       // The page is complete up to this key, and the next page continues from it.
+      this.forgetMissing();
       this.end(env, this.nextKey);
       return;
     }
-    if (this.reconnect.end(env)) {
+    if (this.awaitedOwners(env).some((name) => this.isBack(env, name))) {
       this.restart(env);
       return;
     }
     const silent = this.scans.filter(
       ({ pending }) => pending !== undefined && env.nowMs >= pending.sentMs + this.nodeTimeoutMs,
     );
-    for (const scan of silent) this.replace(env, scan);
+    for (const scan of silent) {
+      this.silent.set(scan.node, env.nowMs);
+      this.replace(env, scan);
+    }
     env.wake(this, Math.min(this.deadlineMs, env.nowMs + this.nodeTimeoutMs));
     this.advance(env);
+  }
+
+  /** Forgets the missing vnodes, unless the page has already gone on without them. */
+  private forgetMissing(): void {
+    if (this.isIncomplete) return;
+    this.missing.clear();
+    this.unlisted.clear();
+  }
+
+  /** Returns the silent owners of the missing vnodes that are not down. */
+  private awaitedOwners(env: OperationEnv): readonly string[] {
+    if (this.isIncomplete) return [];
+    const patienceMs = patienceFor(this.request.timeoutMs);
+    const owners = new Set([...this.missing].flatMap((vnode) => env.preferences(vnode).owners));
+    return [...owners].filter(
+      (name) => this.silent.has(name) && !env.node(name).isGivenUp(patienceMs, env.nowMs),
+    );
+  }
+
+  private isBack(env: OperationEnv, name: string): boolean {
+    const view = env.node(name);
+    return view.isUsable(env.nowMs) && view.heardMs > (this.silent.get(name) ?? env.nowMs);
   }
 
   private get nodeTimeoutMs(): number {
@@ -152,7 +179,11 @@ export class ListOperation implements Operation {
     const left = new Set(vnodes);
     for (const vnode of left) {
       for (const owner of env.preferences(vnode).owners) {
-        if (this.tried.get(vnode)?.has(owner) === true || !env.node(owner).isUsable(env.nowMs)) continue;
+        if (this.tried.get(vnode)?.has(owner) === true) continue;
+        if (!env.node(owner).isUsable(env.nowMs)) {
+          this.silent.set(owner, env.nowMs);
+          continue;
+        }
         const owned = byNode.get(owner);
         if (owned === undefined) byNode.set(owner, new Set([vnode]));
         else owned.add(vnode);
@@ -209,8 +240,10 @@ export class ListOperation implements Operation {
     const { order } = this;
     const { limit } = this.request;
     if (this.missing.size > 0 && !this.isIncomplete) {
-      const members = env.ring.topology.members.map(({ name }) => name);
-      if (this.reconnect.begin(env, this, members, this.deadlineMs)) return;
+      if (this.awaitedOwners(env).length > 0) {
+        env.wake(this, Math.min(this.deadlineMs, env.nowMs + OWNER_POLL_MS));
+        return;
+      }
       this.isIncomplete = true;
     }
     while (!this.isOver) {
@@ -340,13 +373,13 @@ const LISTINGS_MAX = 16;
 /** Admits list requests and starts a {@link ListOperation} for each. */
 export class Listings {
   private readonly step: Step;
-  private readonly clusterState: Pick<ClusterState, 'ring' | 'isConnected'>;
+  private readonly clusterState: Pick<ClusterState, 'takesRequests'>;
   private readonly operations: Pick<Operations, 'begin' | 'recordIn'>;
   private active = 0;
 
   constructor(
     step: Step,
-    clusterState: Pick<ClusterState, 'ring' | 'isConnected'>,
+    clusterState: Pick<ClusterState, 'takesRequests'>,
     operations: Pick<Operations, 'begin' | 'recordIn'>,
   ) {
     this.step = step;
@@ -356,7 +389,7 @@ export class Listings {
 
   begin(request: ListRequest): void {
     const { step, clusterState } = this;
-    const isKnown = clusterState.ring !== undefined && clusterState.isConnected;
+    const isKnown = clusterState.takesRequests(patienceFor(request.timeoutMs));
     if (!isKnown || this.active >= LISTINGS_MAX) {
       step.respond(request.id, { kind: 'noResponse', why: isKnown ? 'overloaded' : 'not_ready' });
       return;

@@ -1,5 +1,6 @@
 import type { Context } from '@circlet/shared/causality/context.ts';
 import { historyOf } from '@circlet/shared/causality/history.ts';
+import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { describe, expect, it } from 'vitest';
 import type { Quorum } from '../client.ts';
 import {
@@ -16,10 +17,12 @@ import { dotOf, FALLBACKS, OWNERS, ScriptedEnv, sibling } from '../../../testing
 const ALL = [...OWNERS, ...FALLBACKS];
 const TIMEOUT_MS = 4_000;
 const NODE_TIMEOUT_MS = 1_000;
+const PATIENCE_MS = 3_600;
 
 /** Returns a read whose requests to all five nodes have timed out. */
 function allTimedOut(quorum: Partial<Quorum> = {}, atLeast?: Context): ScriptedRead {
   const read = begin(quorum, new ScriptedEnv(), atLeast);
+  for (const node of ALL) read.env.mute(node);
   read.env.advance(read.operation, 2.5 * NODE_TIMEOUT_MS);
   expect(read.env.requests().filter((request) => request.endsWith('state'))).toHaveLength(4);
   expect(read.env.counted.filter((event) => event === 'read_unanswered')).toHaveLength(5);
@@ -32,7 +35,7 @@ describe('reads with slow replicas', () => {
     for (const rIsExplicit of [false, true]) {
       const read = allTimedOut({ rIsExplicit });
       const { env, operation } = read;
-      env.advance(operation, 1_400);
+      env.advance(operation, 1_000);
       env.replyToRead(operation, 'a', X);
       expect(answers(read)).toEqual([]);
       env.replyToRead(operation, 'c', X);
@@ -47,6 +50,7 @@ describe('reads with slow replicas', () => {
     env.replyToRead(operation, 'e', X);
     expect(answers(read)).toEqual([]);
     env.replyToRead(operation, 'c', X);
+    env.advance(operation, PATIENCE_MS - env.nowMs);
     expect(answers(read)).toEqual(['X']);
   });
 
@@ -99,16 +103,6 @@ describe('reads with slow replicas', () => {
     expect(repaired(read)).toEqual(['c X']);
     expect(env.finishedAtMs).toBe(env.nowMs);
   });
-
-  it('a read restarted by a topology change forgets earlier late replies', () => {
-    const read = allTimedOut();
-    const { env, operation } = read;
-    env.replyToRead(operation, 'a', X);
-    operation.restart(env);
-    for (const node of ['b', 'c', 'd', 'e']) env.refuse(operation, node, 'read', 'unreachable');
-    env.replyToRead(operation, 'a', X);
-    expect(answers(read)).toEqual(['X']);
-  });
 });
 
 describe('reads with too few replies', () => {
@@ -136,14 +130,14 @@ describe('reads with too few replies', () => {
   });
 
   // @rule 7
-  it('a read fails as soon as the last node that could reply leaves the bus', () => {
-    const read = allTimedOut();
+  it('a read with an explicit R fails as soon as the last node that could reply leaves the bus', () => {
+    const read = allTimedOut({ r: 1, rIsExplicit: true });
     const { env, operation } = read;
     for (const node of ALL) {
       expect(answers(read)).toEqual([]);
       operation.onNodeGone(env, node);
     }
-    expect(failures(read)).toMatchObject([{ code: 'quorum_unavailable', need: 2, got: 0 }]);
+    expect(failures(read)).toMatchObject([{ code: 'quorum_unavailable', need: 1, got: 0 }]);
   });
 
   it('a read fails as soon as the last node that could reply sends a late refusal', () => {
@@ -208,53 +202,57 @@ describe('retried read requests', () => {
   });
 });
 
-describe('degrading a default R', () => {
-  it('a default R degrades as soon as the other owners have timed out and the fallbacks have replied', () => {
-    const read = begin();
+// @rule 7, 44
+describe('a default read to which one owner has replied', () => {
+  function oneReplied(state: KeyState | undefined, quorum: Partial<Quorum> = {}): ScriptedRead {
+    const read = begin(quorum);
     const { env, operation } = read;
-    env.replyToRead(operation, 'a', X);
-    env.advance(operation, NODE_TIMEOUT_MS + 100);
+    env.replyToRead(operation, 'a', state);
+    for (const node of ['b', 'c']) {
+      env.mute(node);
+      env.refuse(operation, node, 'read', 'unreachable');
+    }
     for (const node of FALLBACKS) env.replyToRead(operation, node, undefined);
+    env.advance(operation, PATIENCE_MS - 1);
+    expect(answers(read)).toEqual([]);
+    return read;
+  }
+
+  it('a default R degrades once the other owners are down, and no sooner', () => {
+    const read = oneReplied(X);
+    read.env.advance(read.operation, 25);
     expect(answers(read)).toEqual(['X']);
   });
 
-  it('a read with a default R waits for a node that may have a value, even if R cannot be met', () => {
-    const read = begin();
+  it('a waiting read queries an owner that has come back', () => {
+    const read = oneReplied(X);
     const { env, operation } = read;
-    for (const node of ['a', 'b']) env.refuse(operation, node, 'read', 'unreachable');
-    for (const node of FALLBACKS) env.replyToRead(operation, node, undefined);
-    env.advance(operation, 3 * NODE_TIMEOUT_MS);
-    expect(answers(read)).toEqual([]);
-    env.replyToRead(operation, 'c', X);
-    expect(answers(read)).toEqual(['X']);
-  });
-
-  // @rule 7
-  it('a default R does not degrade on the first late reply, and the other nodes get one more node timeout', () => {
-    const read = allTimedOut();
-    const { env, operation } = read;
-    env.replyToRead(operation, 'a', X);
-    env.advance(operation, NODE_TIMEOUT_MS - 1);
-    expect(answers(read)).toEqual([]);
+    env.bringUp('b');
+    env.advance(operation, 25);
     env.replyToRead(operation, 'b', Y);
     expect(answers(read)).toEqual(['XY']);
   });
 
-  it('a default R degrades one node timeout after a late reply, or at the deadline', () => {
-    for (const [cameMs, answeredMs] of [
-      [2_500, 3_500],
-      [3_600, TIMEOUT_MS],
-    ] as const) {
-      const read = allTimedOut();
-      const { env, operation } = read;
-      env.advance(operation, cameMs - env.nowMs);
-      env.replyToRead(operation, 'a', X);
-      env.advance(operation, answeredMs - env.nowMs - 1);
-      expect(answers(read)).toEqual([]);
-      env.advance(operation, 1);
-      expect(answers(read)).toEqual(['X']);
-    }
-  });
+  it.each([
+    { others: 'answer', quorum: {}, ownersDown: true },
+    { others: 'are silent too', quorum: {}, ownersDown: undefined },
+    { others: 'answer', quorum: { pr: 1 }, ownersDown: undefined },
+  ])(
+    'a read with $quorum that finds no value while other nodes $others has ownersDown $ownersDown',
+    (each) => {
+      const read = oneReplied(undefined, each.quorum);
+      read.env.isAnyAnswering = each.others === 'answer';
+      read.env.advance(read.operation, 25);
+      const failure = {
+        code: 'quorum_unavailable',
+        need: 2,
+        got: 1,
+        from: 'any',
+        ownersDown: each.ownersDown,
+      };
+      expect(failures(read)).toEqual([failure]);
+    },
+  );
 });
 
 describe('reads whose replies are not acceptable yet', () => {
@@ -282,7 +280,7 @@ describe('reads whose replies are not acceptable yet', () => {
     expect(answers(read)).toEqual(['stale_replicas']);
   });
 
-  it('a read waits for R owners before it reports "not found", and times out if they do not reply', () => {
+  it('a read waits for R owners before it reports "not found", and fails if they are down', () => {
     const tombstone = { ...sibling('T', 'a'), deleted: true };
     const dead = { siblings: [tombstone], history: historyOf([dotOf('a')]), supersededIds: [] };
     const reads = [1, 2].map(() => {
@@ -299,6 +297,6 @@ describe('reads whose replies are not acceptable yet', () => {
     late.env.replyToRead(late.operation, 'c', undefined);
     expect(answers(late)).toEqual(['T']);
     never.env.advance(never.operation, TIMEOUT_MS);
-    expect(failures(never)).toMatchObject([{ code: 'timeout', need: 2, got: 1, from: 'owners' }]);
+    expect(failures(never)).toMatchObject([{ need: 2, got: 1, from: 'owners', ownersDown: true }]);
   });
 });

@@ -5,10 +5,24 @@ import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { type Failure, overloaded, type Quorum, type ReadResult } from '../client.ts';
-import type { OperationEnv, Operation, Reply, RequestFailure } from '../rpc/operation.ts';
+import { OWNER_POLL_MS, RECALL_MS } from '../cluster/absences.ts';
+import {
+  isPassing,
+  type OperationEnv,
+  type Operation,
+  type Reply,
+  type RequestFailure,
+} from '../rpc/operation.ts';
 import { ReconnectWait } from '../rpc/reconnect-wait.ts';
 import { issuedIn } from '../request/issued-context.ts';
-import { quorumFor, readVerdict, type Shortfall } from '../request/quorum.ts';
+import {
+  ownersAwaited,
+  patienceOf,
+  quorumFor,
+  readVerdict,
+  type Shortfall,
+  type Tally,
+} from '../request/quorum.ts';
 import { readRepair, planRepair } from './read-repair.ts';
 import { type Contact, Replies, settle } from './replies.ts';
 import { NO_SPARES, planRead } from './read-plan.ts';
@@ -66,9 +80,9 @@ const NO_NODES: readonly string[] = [];
  *       |  \--R cannot be met--> escalated: query every node that may hold the key --> answered | failed
  *       \--no reply for a quarter of the timeout--> query a fallback; a late reply still counts
  *
- * A timeout is not a refusal. A read that has an answer does not wait for nodes that timed out. A read that
- * would fail waits until the deadline if a late reply could still make it succeed, and otherwise fails at
- * once.
+ * A timeout is not a refusal. A read counts fallbacks, or degrades, only once a majority of the owners has replied or
+ * the others are down (rule 44). A read that would fail waits until the deadline if a late reply could still make it
+ * succeed, and otherwise fails at once.
  */
 export class ReadOperation implements Operation {
   readonly id: number;
@@ -96,8 +110,6 @@ export class ReadOperation implements Operation {
   private isShed = false;
   /** When the read escalated to every node that may hold the key. */
   private escalatedMs: number | undefined;
-  /** When a node that had timed out last replied. */
-  private lateReplyMs: number | undefined;
   /** It only moves forward. The client gets its one result when it leaves `reading`. */
   private phase: 'reading' | 'answered' | 'over' = 'reading';
 
@@ -145,7 +157,6 @@ export class ReadOperation implements Operation {
     this.replies.contacts = [];
     this.hintHolders = NO_NODES;
     this.escalatedMs = undefined;
-    this.lateReplyMs = undefined;
     this.begin(env);
   }
 
@@ -155,7 +166,7 @@ export class ReadOperation implements Operation {
     if (contact === undefined || reply.kind !== 'readReply') return;
     const bytes = reply.stateParts?.reduce((sum, part) => sum + part.length, 0) ?? reply.state.length;
     this.stateBytes = Math.max(this.stateBytes, bytes);
-    if (settle(contact) === 'late') this.lateReplyMs = env.nowMs;
+    settle(contact);
     this.replies.recordReply(contact, reply);
     if (reply.hintHolders.length > 0) this.hintHolders = [...this.hintHolders, ...reply.hintHolders];
     if (reply.content === 'suspect') env.node(node).readShare.recordLag(env.nowMs);
@@ -175,6 +186,7 @@ export class ReadOperation implements Operation {
     if (contact === undefined) return;
     settle(contact);
     contact.failed = true;
+    contact.hasRefused = !isPassing(failure);
     if (failure === 'busy') this.isShed = true;
     if (failure === 'unreachable') env.count('read_unreachable');
     env.node(node).readShare.recordLag(env.nowMs);
@@ -297,7 +309,6 @@ export class ReadOperation implements Operation {
     };
     for (const { open, sentMs } of this.replies.contacts) if (open > 0) sooner(sentMs + this.nodeTimeoutMs);
     if (this.escalatedMs !== undefined) sooner(this.escalatedMs + HOLDER_WAIT_MS);
-    if (this.lateReplyMs !== undefined) sooner(this.lateReplyMs + this.nodeTimeoutMs);
     return nextWakeMs;
   }
 
@@ -307,8 +318,7 @@ export class ReadOperation implements Operation {
     contact.failed = true;
     contact.late += contact.open;
     contact.open = 0;
-    if (this.options.isInternal !== true && this.requested.isBestEffort !== true)
-      env.node(contact.node).recordTimeout(contact.sentMs, env.nowMs);
+    if (this.options.isInternal !== true) env.node(contact.node).recordTimeout(contact.sentMs, env.nowMs);
     env.count('read_unanswered');
     this.replace(env);
     this.retry(env, contact);
@@ -375,12 +385,39 @@ export class ReadOperation implements Operation {
       if (!this.replies.isRepairAwaited) this.repair(env);
       return;
     }
-    const verdict = readVerdict(this.options.quorum, this.replies.tally());
-    if (verdict.kind === 'met' && this.isFirstOwnerAwaited) return;
+    const tally = this.replies.tally();
+    const verdict = readVerdict(this.options.quorum, tally);
+    const couldGoOn = verdict.kind === 'met' || (verdict.kind === 'impossible' && this.mayDegrade);
+    if (couldGoOn && this.lacksOwners(env, tally) && !this.areSilentOwnersGivenUp(env)) {
+      this.awaitOwners(env);
+      return;
+    }
     if (verdict.kind === 'met' && this.isReporterAwaited) return;
     if (verdict.kind === 'met') this.answerIfAcceptable(env);
     else if (verdict.kind === 'impossible')
       this.degradeOrFail(env, quorumFailure('quorum_unavailable', verdict));
+  }
+
+  private lacksOwners(env: OperationEnv, { owners }: Tally): boolean {
+    const { r, isBestEffort } = this.options.quorum;
+    return owners < (isBestEffort === true ? r : ownersAwaited(r, env.ring.topology.replicas));
+  }
+
+  private areSilentOwnersGivenUp(env: OperationEnv): boolean {
+    const patienceMs = patienceOf(this.requested);
+    return this.replies.silentOwners.every((name) => env.node(name).isGivenUp(patienceMs, env.nowMs));
+  }
+
+  /** Queries the silent owners that have come back, and looks again soon. */
+  private awaitOwners(env: OperationEnv): void {
+    this.querySpares(env, 'state');
+    for (const name of this.replies.silentOwners) {
+      const view = env.node(name);
+      const { open = 0, sentMs = Number.NEGATIVE_INFINITY } = this.replies.contactOf(name) ?? {};
+      const isBack = view.isUsable(env.nowMs) && view.heardMs > sentMs;
+      if (isBack && open === 0 && env.nowMs >= sentMs + RECALL_MS) this.query(env, name, 'state');
+    }
+    env.wake(this, Math.min(this.options.deadlineMs, env.nowMs + OWNER_POLL_MS));
   }
 
   private answerIfAcceptable(env: OperationEnv): void {
@@ -397,7 +434,7 @@ export class ReadOperation implements Operation {
       const { owners } = this.replies.tally();
       if (owners < quorum.r) {
         const failure = quorumFailure('quorum_unavailable', { need: quorum.r, got: owners, from: 'owners' });
-        this.escalateThen(env, () => this.failUnlessLateReply(env, failure));
+        this.escalateThen(env, () => this.endWithoutOwners(env, failure));
         return;
       }
       const holders = quorum.sloppy ? this.holders(env) : NO_NODES;
@@ -423,11 +460,12 @@ export class ReadOperation implements Operation {
    * Handles an R that cannot be met. A default R degrades to all reachable replicas, provided they have a
    * value (rule 7).
    */
-  private degradeOrFail(env: OperationEnv, failure: Failure): void {
+  private degradeOrFail(env: OperationEnv, failure: QuorumFailure): void {
     this.escalateThen(env, () => {
       const state = this.replies.merged();
-      if (!this.isAcceptableDegraded(state)) this.failUnlessLateReply(env, failure);
-      else if (!this.mayOthersFollow(env)) this.answer(env, state, true);
+      if (this.requested.isBestEffort !== true && this.isAcceptableDegraded(state))
+        this.answer(env, state, true);
+      else this.endWithoutOwners(env, failure);
     });
   }
 
@@ -448,30 +486,21 @@ export class ReadOperation implements Operation {
     return sloppy && !rIsExplicit && !this.isShed;
   }
 
-  /**
-   * Whether to wait before degrading. If one node that timed out has replied, the others may only be slow
-   * too, so they get one more node timeout. Degrading is meant for nodes that hang, not for settling on the
-   * first late reply.
-   */
-  private mayOthersFollow(env: OperationEnv): boolean {
-    if (this.isFirstOwnerAwaited) return true;
-    if (this.lateReplyMs === undefined || env.nowMs >= this.lateReplyMs + this.nodeTimeoutMs) return false;
-    return readVerdict(this.options.quorum, this.replies.tally('late')).kind !== 'impossible';
-  }
-
-  /**
-   * Whether no owner has replied but one still can. The read waits for it however slow it is, because the
-   * owners may have replaced the value in a fallback's hint.
-   */
-  private get isFirstOwnerAwaited(): boolean {
-    const { owners, ownersOpen } = this.replies.tally('late');
-    return owners === 0 && ownersOpen > 0;
-  }
-
   private get isReporterAwaited(): boolean {
     const { reportedBy } = this.options;
     const contact = reportedBy === undefined ? undefined : this.replies.contactOf(reportedBy);
     return contact !== undefined && contact.open > 0 && !contact.isOverdue;
+  }
+
+  /** Ends a read that has too few owners. If the others are down, the failure says so, and a client can do without them. */
+  private endWithoutOwners(env: OperationEnv, failure: QuorumFailure): void {
+    const { r, pr, sloppy, rIsExplicit, isBestEffort } = this.options.quorum;
+    const isStrict = !sloppy || pr > 0 || (rIsExplicit && r > 1);
+    const areDown = env.isAnyAnswering && this.replies.hasAny && this.areSilentOwnersGivenUp(env);
+    if (this.isShed || !areDown) this.failUnlessLateReply(env, failure);
+    else if (isBestEffort === true && this.replies.tally().owners >= pr)
+      this.answer(env, this.replies.merged(), true);
+    else this.fail(env, isStrict ? failure : { ...failure, ownersDown: true });
   }
 
   /** Fails the read, unless a late reply or an owner that reconnects could still make it succeed. */
@@ -493,7 +522,8 @@ export class ReadOperation implements Operation {
     const state = this.replies.merged();
     const isMet = readVerdict(this.options.quorum, this.replies.tally()).kind === 'met';
     const isFound = isMet && this.coversContext(state) && this.hasValue(state);
-    if (isFound || this.isAbsent(state)) this.answer(env, state);
+    if (this.requested.isBestEffort === true) this.fail(env, this.deadlineFailure(state));
+    else if (isFound || this.isAbsent(state)) this.answer(env, state);
     else if (this.isAcceptableDegraded(state)) this.answer(env, state, true);
     else this.fail(env, this.deadlineFailure(state));
   }
@@ -539,19 +569,14 @@ export class ReadOperation implements Operation {
     const { generation } = env.ring.topology;
     const agreed = this.replies.stateOfOwners(this.options.quorum.r);
     const context = issuedIn(contextOf(state, this.replies.singleAttempt), epoch, generation);
-    this.options.done(env, {
-      kind: 'read',
-      read: { state, context, atMs: this.options.atMs, laterCopies: this.replies.laterCopies(state), agreed },
-      isDegraded,
-    });
+    const { atMs, quorum } = this.options;
+    const isPartial = agreed === undefined && this.replies.tally().owners < quorum.r;
+    const read = { state, context, atMs, laterCopies: this.replies.laterCopies(state), agreed, isPartial };
+    this.options.done(env, { kind: 'read', read, isDegraded });
     this.repairSoon(env);
   }
 
   private fail(env: OperationEnv, failure: Failure): void {
-    if (this.requested.isBestEffort === true && !this.isShed) {
-      this.answer(env, this.replies.merged(), true);
-      return;
-    }
     this.markAnswered();
     const isOverload = this.isShed && failure.code === 'quorum_unavailable';
     this.options.done(env, { kind: 'failed', failure: isOverload ? overloaded(undefined) : failure });
@@ -590,14 +615,19 @@ export class ReadOperation implements Operation {
     const { r, pr, sloppy } = this.options.quorum;
     const { owners, others } = this.replies.tally();
     const got = owners + (sloppy ? others : 0);
-    if (got < r) return quorumFailure('timeout', { need: r, got, from: sloppy ? 'any' : 'owners' });
+    // A read that has waited only for owners to come back has no request that timed out.
+    const late = this.replies.tally('late');
+    const code = late.ownersOpen + late.othersOpen > 0 ? 'timeout' : 'quorum_unavailable';
+    if (got < r) return quorumFailure(code, { need: r, got, from: sloppy ? 'any' : 'owners' });
     if (owners >= pr && !this.coversContext(state)) return { code: 'stale_replicas' };
     // Enough nodes replied, but too few of them are owners to meet `pr` or to report "not found".
-    return quorumFailure('timeout', { need: owners < pr ? pr : r, got: owners, from: 'owners' });
+    return quorumFailure(code, { need: owners < pr ? pr : r, got: owners, from: 'owners' });
   }
 }
 
+type QuorumFailure = Extract<Failure, { readonly need: number }>;
+
 /** Builds a quorum failure. It has no outcome, because a read changes nothing. */
-function quorumFailure(code: 'quorum_unavailable' | 'timeout', { need, got, from }: Shortfall): Failure {
+function quorumFailure(code: QuorumFailure['code'], { need, got, from }: Shortfall): QuorumFailure {
   return { code, need, got, from, outcome: undefined };
 }

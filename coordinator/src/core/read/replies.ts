@@ -23,6 +23,8 @@ export interface Contact {
   late: number;
   sentMs: number;
   failed: boolean;
+  /** The node has refused the read, and would do so again. */
+  hasRefused: boolean;
   wasRetried: boolean;
   /** The node had not replied when the hedge delay passed. */
   isOverdue: boolean;
@@ -70,6 +72,7 @@ export class Replies {
         late: 0,
         sentMs: 0,
         failed: false,
+        hasRefused: false,
         wasRetried: false,
         isOverdue: false,
         reply: undefined,
@@ -125,6 +128,16 @@ export class Replies {
     return tally;
   }
 
+  /** The owners that have neither refused the read nor shown what they hold. */
+  get silentOwners(): readonly string[] {
+    return this.owners.filter((name) => {
+      const { hasRefused = false, reply } = this.contactOf(name) ?? {};
+      const isUnmatched =
+        reply?.content === 'digest' && reply.isAuthoritative && !this.hasStateWith(reply.digest);
+      return !hasRefused && (reply === undefined || isUnmatched);
+    });
+  }
+
   private isStateAwaited(awaited: Waiting): boolean {
     return this.contacts.some((contact) => contact.wants === 'state' && isAwaited(contact, awaited));
   }
@@ -144,6 +157,10 @@ export class Replies {
         return true;
     }
     return false;
+  }
+
+  get hasAny(): boolean {
+    return this.contacts.some(({ reply }) => reply !== undefined);
   }
 
   get isAnyOpen(): boolean {
@@ -320,12 +337,8 @@ function isDigestOnly({ content, digest, state }: ReplicaReply): boolean {
   return content === 'digest' || (content === 'suspect' && state === undefined && digest !== NO_DIGEST);
 }
 
-/** Marks one request to the node as replied to or refused, and returns whether that request had timed out. */
-export function settle(contact: Contact): 'open' | 'late' {
-  if (contact.late > 0) {
-    contact.late--;
-    return 'late';
-  }
-  contact.open = Math.max(0, contact.open - 1);
-  return 'open';
+/** Marks one request to the node as replied to or refused. */
+export function settle(contact: Contact): void {
+  if (contact.late > 0) contact.late--;
+  else contact.open = Math.max(0, contact.open - 1);
 }

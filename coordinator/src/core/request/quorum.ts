@@ -1,4 +1,5 @@
 import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
+import { patienceFor } from '../cluster/absences.ts';
 import type { Quorum, QuorumLevel, QuorumLevels } from '../client.ts';
 
 /** Whether a quorum is met. This file only counts; the read and write operations decide what to respond. */
@@ -58,14 +59,36 @@ export function fromOwners(quorum: Quorum): Quorum {
 }
 
 /**
- * Returns the quorum for a read that finds what a put should replace. It asks a majority even if R is lower, but
- * degrades to the reachable replicas.
+ * Returns the quorum for a read that finds what a put should replace. It asks a majority even if R is lower. It does
+ * without owners that are down, unless the client has asked for a strict quorum or named R.
  */
-export function beforeOverwrite(quorum: Quorum, replicas: number, timeoutMs: number): Quorum {
+export function beforeOverwrite(quorum: Quorum, replicas: number): Quorum {
+  const { pr, levels } = !quorum.sloppy || quorum.rIsExplicit ? fromOwners(quorum) : quorum;
   const majority = majorityOf(replicas);
-  const r = Math.max(quorum.r, majority);
-  const levels: QuorumLevels = { r: quorum.r > majority ? quorum.levels?.r : 'quorum' };
-  return { ...quorum, timeoutMs, r, rIsExplicit: false, pr: 0, sloppy: true, levels };
+  return {
+    ...quorum,
+    r: Math.max(quorum.r, majority),
+    rIsExplicit: false,
+    pr,
+    sloppy: true,
+    isBestEffort: true,
+    levels: { r: quorum.r > majority ? levels?.r : 'quorum', pr: levels?.pr },
+  };
+}
+
+/** Returns how long an owner must have been absent before the request goes on without it (rule 44). */
+export function patienceOf({ patienceMs, timeoutMs }: Quorum): number {
+  return patienceMs ?? patienceFor(timeoutMs);
+}
+
+/** Returns the quorum for a part of a request. It takes no owner for down sooner than the whole request would. */
+export function withTimeout(quorum: Quorum, timeoutMs: number): Quorum {
+  return { ...quorum, patienceMs: patienceOf(quorum), timeoutMs };
+}
+
+/** Returns how many of R or W must be owners until those are down: enough for reads and writes to overlap. */
+export function ownersAwaited(count: number, replicas: number): number {
+  return Math.min(count, majorityOf(replicas));
 }
 
 export function writeVerdict({ w, pw, sloppy }: Quorum, tally: Tally): Verdict {

@@ -23,7 +23,7 @@ import type { Operation } from '../rpc/operation.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Operations } from '../rpc/operations.ts';
 import { checkCondition } from './precondition.ts';
-import { beforeOverwrite, fromOwners } from './quorum.ts';
+import { beforeOverwrite, fromOwners, patienceOf } from './quorum.ts';
 import { ReadOperation, type ReadOperationResult } from '../read/read.ts';
 import type { Step } from '../step.ts';
 import { WriteOperation, type WriteOperationResult, type Written } from '../write/write.ts';
@@ -37,9 +37,6 @@ export interface RequestLimits {
    */
   readonly smallBytesMax?: number | undefined;
 }
-
-/** The write keeps enough of the timeout to pass three silent nodes, for each of which it waits a quarter. */
-const REPLACE_READ_SHARE = 0.2;
 
 /** One read for a request. It takes several operations if the row turns out to be larger than expected. */
 interface PendingRead {
@@ -57,7 +54,7 @@ interface PendingRead {
  *    get                                          read
  *    put, delete                                  write
  *    conditional write, delete without context    read, then write over the result
- *    replace                                      read what can be read, then write over the result
+ *    replace                                      read the owners that are not down, then write over the result
  *    write that returns the value                 ..., then read a state at least as new as the write
  *    touch                                        read, then replicate the result with the new expiry
  */
@@ -104,7 +101,6 @@ export class RequestExecutor {
     const context = this.withoutForeignEpoch(request.context);
     const write = context === request.context ? request : { ...request, context };
     if (readsFirst(write)) this.readThenWrite(write, deadlineMs);
-    else if (write.replace !== undefined) this.readThenReplace(write, deadlineMs);
     else this.write(write, write.context ?? emptyContext, deadlineMs);
   }
 
@@ -128,7 +124,7 @@ export class RequestExecutor {
   ): Failure | undefined {
     const { admission } = this;
     const outcome = writeBytes === undefined ? undefined : ('none' as const);
-    if (this.clusterState.ring === undefined || !this.clusterState.isConnected) {
+    if (!this.clusterState.takesRequests(patienceOf(quorum))) {
       const need = writeBytes === undefined ? quorum.r : quorum.w;
       const from = quorum.sloppy ? 'any' : 'owners';
       return { code: 'quorum_unavailable', need, got: 0, from, outcome };
@@ -168,30 +164,17 @@ export class RequestExecutor {
     this.read(request, atLeast, deadlineMs, (result) => this.respond(request, result));
   }
 
-  /** Reads the key first, to check a condition or to find what a delete without context must replace. */
+  /** Reads the key first, to check a condition or to find what a write without context must replace. */
   private readThenWrite(request: WriteRequest, deadlineMs: number): void {
-    const { quorum } = request;
-    // A delete without context must replace what R owners hold. Otherwise it could be acknowledged and leave
-    // the value in place.
-    const readQuorum = isBlindDelete(request) ? fromOwners(quorum) : quorum;
-    this.readFirst(request, readQuorum, deadlineMs, (read) =>
-      request.replace === undefined
-        ? this.writeOver(read, request, deadlineMs)
-        : this.replace(read, request, deadlineMs),
+    this.readFirst(
+      request,
+      quorumBefore(request, this.operations.ring.topology.replicas),
+      deadlineMs,
+      (read) =>
+        request.replace === undefined
+          ? this.writeOver(read, request, deadlineMs)
+          : this.replace(read, request, deadlineMs),
     );
-  }
-
-  /** Reads for part of the timeout. Only overload stops the write, because siblings would add to the load. */
-  private readThenReplace(request: WriteRequest, deadlineMs: number): void {
-    const readMs = Math.ceil(request.quorum.timeoutMs * REPLACE_READ_SHARE);
-    const { replicas } = this.operations.ring.topology;
-    const quorum: Quorum = { ...beforeOverwrite(request.quorum, replicas, readMs), isBestEffort: true };
-    this.read({ ...request, quorum }, undefined, this.step.nowMs + readMs, (result) => {
-      if (this.step.nowMs >= deadlineMs) this.failUnsent(request);
-      else if (result.kind === 'read') this.replace(result.read, request, deadlineMs);
-      else if (result.failure.code === 'overloaded') this.fail(request, asWriteFailure(result.failure));
-      else this.write(request, { ...emptyContext, marker: request.replace?.marker }, deadlineMs);
-    });
   }
 
   /** Writes over what was read. If that shows an earlier attempt, it is only brought to W replicas (rule 43). */
@@ -489,7 +472,20 @@ function isBlindDelete({ context, write }: WriteRequest): boolean {
 }
 
 function readsFirst(request: WriteRequest): boolean {
-  return request.condition !== undefined || isBlindDelete(request);
+  return request.condition !== undefined || request.replace !== undefined || isBlindDelete(request);
+}
+
+/** Returns the quorum of the read before a write. */
+function quorumBefore(request: WriteRequest, replicas: number): Quorum {
+  // A delete without context must replace what R owners hold. Otherwise it could be acknowledged and leave
+  // the value in place.
+  if (isBlindDelete(request)) return fromOwners(request.quorum);
+  if (request.condition !== undefined) return request.quorum;
+  const quorum = beforeOverwrite(request.quorum, replicas);
+  // The first attempt may be on its lead alone. Unless the retry finds it, it outlives the writes that follow (rule 43).
+  return request.replace?.isRetry === true
+    ? { ...quorum, r: replicas, levels: { ...quorum.levels, r: 'all' } }
+    : quorum;
 }
 
 /**

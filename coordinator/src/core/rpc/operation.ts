@@ -21,6 +21,8 @@ export interface OperationEnv {
    * moment.
    */
   readonly awaitsMembers: boolean;
+  /** Some ready node has answered a moment ago, so the bus has not stalled. */
+  readonly isAnyAnswering: boolean;
   readonly reconnections: Reconnections;
   preferences(vnode: number): PreferenceList;
   node(name: string): NodeView;
@@ -81,6 +83,19 @@ export type Reply =
 
 /** Why a request will get no reply. `unreachable`: the bus has no subscriber for the node. */
 export type RequestFailure = RefusalReason | 'sequence_passed' | 'unreachable';
+
+/** Whether the failure says only that the node cannot take part at the moment, and nothing about the request. */
+export function isPassing(failure: RequestFailure): boolean {
+  return PASSING.includes(failure);
+}
+
+const PASSING: readonly RequestFailure[] = [
+  'unreachable',
+  'not_ready',
+  'expired',
+  'wrong_boot',
+  'wrong_epoch',
+];
 
 /** A state machine for one read or write of a key, or for one page of a listing. */
 export interface Operation {

@@ -148,6 +148,10 @@ export class Operations implements OperationEnv {
     return this.clusterState.awaitsMembers;
   }
 
+  get isAnyAnswering(): boolean {
+    return this.clusterState.absences.isAnyAnswering(this.nowMs);
+  }
+
   get reconnections(): Reconnections {
     return this.clusterState.reconnections;
   }
@@ -223,6 +227,7 @@ export class Operations implements OperationEnv {
       outcome: undefined,
     };
     this.outstanding.set(sent);
+    this.clusterState.absences.onRequest(view, sentMs);
     if (isWrite(request)) view.writeWindow.pending++;
     const entry = this.active.get(operation.id);
     entry?.sent.push(sent);

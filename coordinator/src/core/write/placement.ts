@@ -10,6 +10,8 @@ export interface Target extends Copy {
   sentMs: number;
   /** The ids of the merge requests, one per state part, that the node has not acknowledged yet. */
   unacked: readonly number[];
+  /** The node has refused its copy, and would do so again. */
+  hasRefused: boolean;
 }
 
 export interface PlacementEnv extends Pick<OperationEnv, 'ring' | 'nowMs' | 'count'> {
@@ -43,6 +45,7 @@ export class Placement {
       status: 'idle',
       sentMs: 0,
       unacked: NO_REQUESTS,
+      hasRefused: false,
     };
     this.targets.push(target);
     return target;
@@ -54,6 +57,13 @@ export class Placement {
    */
   useFallback(env: PlacementEnv, slot: number, role: Copy['role']): Target | undefined {
     if (!isCounted(slot, this.preferences)) return undefined;
+    // An owner that was sent its copy again can fail a second time.
+    if (
+      this.targets.some(
+        (each) => each.isHint && each.slot === slot && each.role === role && each.status !== 'failed',
+      )
+    )
+      return undefined;
     const next = this.preferences.fallbacks.find(
       (name) => this.targetOf(name) === undefined && env.node(name).isWritable(env.nowMs),
     );
@@ -87,6 +97,14 @@ export class Placement {
       writeVerdict(quorum, current.tally).kind === 'met' ||
       writeVerdict(other.quorum, other.tally).kind === 'impossible';
     return isOtherDecisive ? other : current;
+  }
+
+  /** How many owners have the write. */
+  get ownersAcked(): number {
+    let count = 0;
+    for (const { role, isHint, isRefilling, status } of this.targets)
+      if (role === 'owner' && !isHint && !isRefilling && status === 'acked') count++;
+    return count;
   }
 
   /** Whether every copy and hint that counts has been acknowledged or has failed. */

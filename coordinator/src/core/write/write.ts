@@ -25,6 +25,7 @@ import {
 } from '../client.ts';
 import type { Copy } from './copies.ts';
 import {
+  isPassing,
   type Operation,
   type OperationEnv,
   type Reply,
@@ -37,7 +38,8 @@ import { ReconnectWait, replicasOf } from '../rpc/reconnect-wait.ts';
 import { MintedWrite } from './minted.ts';
 import { nodeTimeoutMs } from './node-timeout.ts';
 import { Placement, hintSlotsOf, NO_REQUESTS, type Target } from './placement.ts';
-import { quorumFor, type Shortfall, shortfall } from '../request/quorum.ts';
+import { ownersAwaited, patienceOf, quorumFor, type Shortfall, shortfall } from '../request/quorum.ts';
+import { OWNER_POLL_MS, RECALL_MS } from '../cluster/absences.ts';
 import type { NodeView } from '../cluster/node-view.ts';
 import { pickFastest } from '../cluster/snitch.ts';
 
@@ -97,7 +99,7 @@ const BACKOFF_MS_MAX = 1_000;
  * already has a dot.
  *
  * A fallback stores a hint for each unreachable owner. The hint counts towards W in sloppy mode, but never
- * towards `pw`. While a slot moves, its transition replica is treated like its owner ({@link Copy}). Two
+ * towards `pw`, and only once a majority of the owners has the write or the others are down (rule 44). While a slot moves, its transition replica is treated like its owner ({@link Copy}). Two
  * leads may mint two dots for one write (design principle 5), so acknowledgements are counted per write and
  * by distinct slot (rule 14).
  */
@@ -255,7 +257,7 @@ export class WriteOperation implements Operation {
     if (this.isOver) return;
     const attempt = this.attempts.find((each) => each.requestId === requestId);
     if (attempt !== undefined) this.onLeadRefused(env, attempt, failure);
-    else this.onCopyRefused(env, node, requestId);
+    else this.onCopyRefused(env, node, requestId, failure);
     this.evaluate(env);
   }
 
@@ -271,7 +273,7 @@ export class WriteOperation implements Operation {
       return;
     }
     if (env.nowMs >= this.options.deadlineMs) {
-      if (!this.isAnswered) this.failAtDeadline(env);
+      if (!this.isAnswered) this.decideAtDeadline(env);
       this.end(env);
       return;
     }
@@ -289,7 +291,7 @@ export class WriteOperation implements Operation {
       this.leadNext(env);
     }
     if (this.isOver) return;
-    this.wakeAfter(env, this.options.quorum.timeoutMs / 8);
+    this.wakeAfter(env, this.isHeld ? OWNER_POLL_MS : this.options.quorum.timeoutMs / 8);
   }
 
   onSiblingLeft(): void {
@@ -488,8 +490,8 @@ export class WriteOperation implements Operation {
     target.unacked = target.unacked.filter((id) => id !== requestId);
     if (target.unacked.length > 0) return;
     // An older node acknowledges a touch but keeps its expiry. It would ignore a hint too, so it gets no fallback.
-    if (this.isTouch && !env.node(node).knowsTouches) target.status = 'failed';
-    else this.markAcked(node);
+    target.hasRefused = this.isTouch && !env.node(node).knowsTouches;
+    target.status = target.hasRefused ? 'failed' : 'acked';
     this.evaluate(env);
   }
 
@@ -507,6 +509,7 @@ export class WriteOperation implements Operation {
     // A node that lacks some of what the write replaces cannot lead, but it can merge its copy. A busy owner refuses
     // new writes long before it refuses copies, and a hint would add to the load.
     const takesCopy = failure === 'incomplete' || (failure === 'busy' && target?.isHint === false);
+    if (target !== undefined) target.hasRefused = !takesCopy && !isPassing(failure);
     if (this.phase !== 'leading') {
       // Another node has led the write meanwhile. A node that cannot lead may still accept its copy.
       const lacksCopy = target?.status === 'open' || (takesCopy && target?.status === 'failed');
@@ -526,10 +529,11 @@ export class WriteOperation implements Operation {
     if (!this.attempts.some((each) => each.status === 'open')) this.leadNext(env);
   }
 
-  private onCopyRefused(env: OperationEnv, node: string, requestId: number): void {
+  private onCopyRefused(env: OperationEnv, node: string, requestId: number, failure: RequestFailure): void {
     const target = this.placement.targetOf(node);
     if (target === undefined || !target.unacked.includes(requestId)) return;
     target.unacked = NO_REQUESTS;
+    target.hasRefused = !isPassing(failure);
     this.failTarget(env, node);
   }
 
@@ -584,7 +588,10 @@ export class WriteOperation implements Operation {
     if (this.phase === 'replicating') {
       assert(this.minted.state !== undefined, 'a replicating write has a state');
       const verdict = this.placement.verdict(this.quorum, this.options.quorum);
-      if (verdict.kind === 'met') {
+      if (verdict.kind === 'met' && this.awaitsOwners(env)) {
+        this.recallOwners(env);
+        this.wakeAfter(env, OWNER_POLL_MS);
+      } else if (verdict.kind === 'met') {
         this.succeed(env);
       } else if (verdict.kind === 'impossible' && !this.awaitsReplicas(env) && !this.mayGetLateReply()) {
         const { need, got, from } = verdict;
@@ -593,6 +600,41 @@ export class WriteOperation implements Operation {
       }
     }
     if (this.phase === 'answered' && this.placement.isSettled) this.end(env);
+  }
+
+  /** Whether W replicas have the write, and the client has not been told because too few of them are owners. */
+  private get isHeld(): boolean {
+    return (
+      this.phase === 'replicating' && this.placement.verdict(this.quorum, this.options.quorum).kind === 'met'
+    );
+  }
+
+  /** Whether a read of the owners could miss the write, although an owner that lacks it may be back in a moment. */
+  private awaitsOwners(env: OperationEnv): boolean {
+    const { placement, quorum } = this;
+    if (placement.ownersAcked >= ownersAwaited(quorum.w, env.ring.topology.replicas)) return false;
+    return placement.preferences.owners.some((name) => {
+      const target = placement.targetOf(name);
+      const view = env.node(name);
+      const isFull = view.isUsable(env.nowMs) && !view.isWritable(env.nowMs);
+      const hasAnswered = target?.status === 'acked' || target?.hasRefused === true || isFull;
+      return !hasAnswered && !view.isGivenUp(patienceOf(quorum), env.nowMs);
+    });
+  }
+
+  /** Sends the write to the owners that were absent and have come back. */
+  private recallOwners(env: OperationEnv): void {
+    for (const [slot, name] of this.placement.preferences.owners.entries()) {
+      const view = env.node(name);
+      if (!view.isWritable(env.nowMs)) continue;
+      const target = this.placement.targetOf(name);
+      if (target === undefined) {
+        this.sendState(env, this.placement.add(env, name, slot, 'owner', 'row'));
+      } else if (target.status === 'failed' && !target.hasRefused) {
+        const isBack = view.heardMs > target.sentMs && env.nowMs >= target.sentMs + RECALL_MS;
+        if (isBack) this.sendState(env, target);
+      }
+    }
   }
 
   /** Whether a node that timed out could still reply before the deadline. */
@@ -635,7 +677,12 @@ export class WriteOperation implements Operation {
     }
   }
 
-  private failAtDeadline(env: OperationEnv): void {
+  private decideAtDeadline(env: OperationEnv): void {
+    // The write is on W disks, and a sloppy quorum promises no more once the owners have had the whole timeout.
+    if (this.isHeld) {
+      this.succeed(env);
+      return;
+    }
     const outcome = this.outcome();
     if (this.backoffMs > 0 && outcome === 'none') {
       this.fail(env, { code: 'stale_replicas', outcome });

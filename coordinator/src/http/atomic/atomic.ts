@@ -21,7 +21,7 @@ import {
   DELETION,
 } from '../../service/atomic-service.ts';
 import { take } from '../../service/atomic-take.ts';
-import type { BucketRules, Buckets } from '../../service/buckets/buckets.ts';
+import { type BucketRules, type Buckets, timeLeftAfter } from '../../service/buckets/buckets.ts';
 import type { HttpLimits } from '../../service/limits.ts';
 import { invalidParameter } from '../../service/problems.ts';
 import { checkedIdempotency } from '../../service/write-id.ts';
@@ -34,7 +34,7 @@ import {
   valueHeaders,
 } from '../kv/value-headers.ts';
 import { booleanOf } from '../parse/query.ts';
-import { metaWarning, withWarning } from '../kv/warnings.ts';
+import { metaWarning, ttlWarning, withWarning } from '../kv/warnings.ts';
 import { atomicKeyOf, bucketOf, keyInPath } from '../parse/key-path.ts';
 import { checkedContentType, metaOf, ttlOf, ttlOfTouch } from '../parse/object-headers.ts';
 import {
@@ -86,11 +86,11 @@ export class AtomicHandler {
     const meta = metaOf(request);
     const prefix = encodeBodyHead(checkedContentType(request.header('content-type')), meta);
     const { ttlSeconds, keepsTtl } = ttlOf(request);
-    const rules = buckets.cachedRulesFor(name) ?? (await buckets.rulesFor(name));
+    const rules = buckets.cachedRulesFor(name) ?? (await buckets.rulesFor(name, 'write', head.timeoutMs));
     const valueBytesMax = this.valueBytesMax(rules);
     const content = await request.body(valueBytesMax, { prefix });
     const defaultTtlSeconds = rules.ttlSeconds;
-    const result = await service.write(head, {
+    const result = await service.write(afterWait(head, rules), {
       kind: 'put',
       content,
       ttlSeconds,
@@ -98,7 +98,8 @@ export class AtomicHandler {
       defaultTtlSeconds,
       valueBytesMax,
     });
-    return withWarning(metaWarning(meta), writeResponse(request, name, head, result));
+    const response = withWarning(metaWarning(meta), writeResponse(request, name, head, result));
+    return result.kind === 'failed' ? response : withWarning(ttlWarning(rules, ttlSeconds), response);
   }
 
   async patch(request: HttpRequest): Promise<HandlerResult> {
@@ -110,8 +111,8 @@ export class AtomicHandler {
       throw invalidParameter('meta', 'A PATCH keeps the metadata of the value. To change it, use PUT.');
     const { ttlSeconds, keepsTtl } = ttlOf(request);
     const content = await patchOf(request);
-    const rules = buckets.cachedRulesFor(name) ?? (await buckets.rulesFor(name));
-    const result = await service.write(head, {
+    const rules = buckets.cachedRulesFor(name) ?? (await buckets.rulesFor(name, 'write', head.timeoutMs));
+    const result = await service.write(afterWait(head, rules), {
       kind: 'patch',
       content,
       ttlSeconds,
@@ -119,7 +120,8 @@ export class AtomicHandler {
       defaultTtlSeconds: rules.ttlSeconds,
       valueBytesMax: this.valueBytesMax(rules),
     });
-    return writeResponse(request, name, head, result);
+    const response = writeResponse(request, name, head, result);
+    return result.kind === 'failed' ? response : withWarning(ttlWarning(rules, ttlSeconds), response);
   }
 
   async delete(request: HttpRequest): Promise<HandlerResult> {
@@ -207,6 +209,13 @@ function parseWriteHead(request: HttpRequest, name: FullKey): WithReturnValue<At
     retryForMs,
     returnValue,
   };
+}
+
+/** Takes the wait for the rules from the timeout. The receipt lasts as long as it would have. */
+function afterWait(head: AtomicWriteHead, rules: BucketRules): AtomicWriteHead {
+  if (rules.waitedMs === 0) return head;
+  const timeoutMs = timeLeftAfter(rules, head.timeoutMs);
+  return { ...head, timeoutMs, retryForMs: head.retryForMs && head.retryForMs + head.timeoutMs - timeoutMs };
 }
 
 function isRetryOf(request: HttpRequest, hasIdempotencyKey: boolean): boolean {

@@ -13,6 +13,7 @@ import type { Principal, Right } from '../../auth/principal.ts';
 import type { BucketRules, Buckets } from '../../service/buckets/buckets.ts';
 import type { WallClock } from '../../service/buckets/wall-clock.ts';
 import type { Quorum } from '../../core/client.ts';
+import { withTimeout } from '../../core/request/quorum.ts';
 import { encodeBodyHead } from '../../core/request/body.ts';
 import type { Admission } from '../../core/admission/admission.ts';
 import { BudgetShare } from '../../core/admission/byte-budget.ts';
@@ -30,10 +31,10 @@ import {
   batchBytesMax,
   type HttpLimits,
 } from '../../service/limits.ts';
-import { checkedContentType, META_FIELDS_MAX, metaOfFields } from '../parse/object-headers.ts';
+import { checkedContentType, isRetry, META_FIELDS_MAX, metaOfFields } from '../parse/object-headers.ts';
 import type { ObjectService } from '../../service/object-service.ts';
 import type { ObjectResult } from '../../service/objects/contract.ts';
-import { siblingWarning, TTL_WARNING } from './warnings.ts';
+import { siblingWarning, ttlWarning } from './warnings.ts';
 import { checkBodyEncoding } from '../parse/preconditions.ts';
 import {
   NO_ROOM_FOR_RESPONSE,
@@ -122,7 +123,7 @@ export class BatchHandler {
     const run = new BatchRun(
       this.options,
       share,
-      request.principal,
+      request,
       quorumFor,
       monotonicMs() + quorumFor(NO_QUORUM_DEFAULTS).timeoutMs,
     );
@@ -184,6 +185,7 @@ class BatchRun {
   private readonly options: BatchOptions;
   private readonly share: BudgetShare;
   private readonly principal: Principal;
+  private readonly isRetry: boolean;
   private readonly quorumFor: (bucketDefaults: QuorumDefaults) => Quorum;
   private readonly deadlineMs: number;
   private responseBytes = 0;
@@ -199,13 +201,14 @@ class BatchRun {
   constructor(
     options: BatchOptions,
     share: BudgetShare,
-    principal: Principal,
+    request: HttpRequest,
     quorumFor: (bucketDefaults: QuorumDefaults) => Quorum,
     deadlineMs: number,
   ) {
     this.options = options;
     this.share = share;
-    this.principal = principal;
+    this.principal = request.principal;
+    this.isRetry = isRetry(request);
     this.quorumFor = quorumFor;
     this.deadlineMs = deadlineMs;
   }
@@ -254,25 +257,30 @@ class BatchRun {
   private async runTask(task: Task): Promise<OperationResult> {
     const { buckets, monotonicMs } = this.options;
     const { operation } = task;
-    const takesTtl = operation.op === 'put' && operation.ttlSeconds === undefined;
-    const isTtlKnown = !takesTtl || buckets.isConfirmed || (await buckets.confirm());
-    const rules = buckets.cachedRulesFor(task.key) ?? (await buckets.rulesFor(task.key));
-    const leftMs = Math.floor(this.deadlineMs - monotonicMs());
-    if (leftMs < TIMEOUT_MS_MIN) return new Failed(OUT_OF_TIME[task.operation.op]);
     try {
+      const rules = buckets.cachedRulesFor(task.key) ?? (await this.rulesFor(task));
+      const leftMs = Math.floor(this.deadlineMs - monotonicMs());
+      if (leftMs < TIMEOUT_MS_MIN) return new Failed(OUT_OF_TIME[operation.op]);
       const result = await this.start(task, this.quorumWithin(rules.quorumDefaults, leftMs), rules);
       return result.kind === 'failed'
         ? new Failed(this.filterReports(task, result.problem))
-        : this.resultOf(task, result, rules, isTtlKnown ? undefined : TTL_WARNING);
+        : this.resultOf(task, result, rules);
     } catch (error) {
       return new Failed(problemIn(error));
     }
   }
 
+  private rulesFor({ key, operation }: Task): Promise<BucketRules> {
+    // Otherwise each further operation would wait for a whole timeout.
+    if (this.options.monotonicMs() >= this.deadlineMs) throw new Refused(OUT_OF_TIME[operation.op]);
+    const { timeoutMs } = this.quorumFor(NO_QUORUM_DEFAULTS);
+    return this.options.buckets.rulesFor(key, operation.op === 'get' ? 'read' : 'write', timeoutMs);
+  }
+
   private quorumWithin(defaults: QuorumDefaults, leftMs: number): Quorum {
     if (this.last?.defaults === defaults && this.last.quorum.timeoutMs === leftMs) return this.last.quorum;
     const full = this.quorumFor(defaults);
-    this.last = { defaults, quorum: { ...full, timeoutMs: Math.min(leftMs, full.timeoutMs) } };
+    this.last = { defaults, quorum: withTimeout(full, Math.min(leftMs, full.timeoutMs)) };
     return this.last.quorum;
   }
 
@@ -306,6 +314,7 @@ class BatchRun {
       ttlSeconds: put?.ttlSeconds,
       keepsTtl: put?.keepTtl,
       replaces: put?.replace,
+      isRetry: this.isRetry,
       defaultTtlSeconds: put && rules.ttlSeconds,
       clientContext,
       idempotency,
@@ -342,7 +351,6 @@ class BatchRun {
     { operation, key }: Task,
     result: Exclude<ObjectResult, { kind: 'failed' }>,
     rules: BucketRules,
-    warning: string | undefined,
   ): OperationResult {
     if (result.kind === 'done') {
       const superseded = result.isSuperseded === true ? (true as const) : undefined;
@@ -351,7 +359,9 @@ class BatchRun {
           ? undefined
           : result.existed;
       const reconcile = operation.op === 'put' && rules.mayOverwrite ? LAST_WRITE_WINS : undefined;
-      const sibling = siblingWarning(result, rules, this.principal, key);
+      const put = operation.op === 'put' ? operation : undefined;
+      const warning = put && ttlWarning(rules, put.ttlSeconds);
+      const sibling = siblingWarning(result, rules, this.principal, key, put?.replace);
       const done = {
         status: 204,
         context: result.token,

@@ -419,8 +419,7 @@ describe('last-write-wins buckets', () => {
     const beganMs = test.clock.ms;
     await put(test, 'first', { 'if-none-match': '*' }, '?timeout=1300');
     const left = test.port.submitted.slice(-5).map(({ quorum }) => quorum.timeoutMs);
-    // The read before the last write gets half of the remaining time.
-    expect([test.clock.ms - beganMs, left]).toEqual([1_500, [1_300, 1_000, 700, 200, 100]]);
+    expect([test.clock.ms - beganMs, left]).toEqual([1_500, [1_300, 1_000, 700, 400, 100]]);
   });
 
   it('If-Match: * fails when a delete has won in an lww bucket', async () => {
@@ -452,7 +451,7 @@ describe('last-write-wins buckets', () => {
     let isRegistryUnreadable = false;
     const other = otherCoordinator(test, async (request) =>
       isRegistryUnreadable && request.key[1] === 0
-        ? { kind: 'failed', failure: { code: 'stale_replicas' } }
+        ? { kind: 'failed', failure: { code: 'internal', outcome: undefined } }
         : await test.port.submit(request),
     );
     await get(other);
@@ -497,12 +496,11 @@ describe('last-write-wins buckets', () => {
     expect(puts.map(({ status }) => status)).toEqual(puts.map(() => 204));
   });
 
-  it('an lww put succeeds when the preceding read fails at the replicas', async () => {
+  it('an lww put writes nothing when the preceding read times out', async () => {
     const test = await lastWins();
-    await put(test, 'a');
-    test.port.failures.push({ code: 'stale_replicas' });
-    expect((await put(test, 'b')).status).toBe(204);
-    expect(test.port.stateOf(test.port.submitted.at(-1)?.key ?? new Uint8Array()).siblings).toHaveLength(2);
+    test.port.failures.push({ code: 'timeout', need: 2, got: 0, from: 'any', outcome: undefined });
+    expect(await problemOfResponse(await put(test, 'a'))).toMatchObject({ status: 503, outcome: 'none' });
+    expect((await get(test)).status).toBe(404);
   });
 
   it('a coordinator whose clock is off rejects lww writes, and serves reads and other buckets', async () => {

@@ -32,7 +32,8 @@ export function objectKeySpace(service: ObjectService, buckets: Buckets): KeySpa
     storedBucket: (bucket) => bucket,
     params: listParams,
     read: async (key, quorum) => {
-      const { reconcile } = await buckets.rulesFor(key);
+      const { reconcile } =
+        buckets.cachedRulesFor(key) ?? (await buckets.rulesFor(key, 'read', quorum.timeoutMs));
       const bytesMax = batchBytesMax(reconcile);
       const result = await service.get({ key, quorum, clientContext: undefined, bytesMax, reconcile });
       if (result.kind === 'failed') return result;

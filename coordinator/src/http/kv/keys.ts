@@ -3,6 +3,7 @@ import { ListOrder, type ListRange } from '@circlet/shared/protocol/list-order.t
 import { SMALL_BYTES_MAX, TIMEOUT_MS_MIN, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { type FullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
+import { withTimeout } from '../../core/request/quorum.ts';
 import type { ListedKey } from '../../core/list/page.ts';
 import type { Admission } from '../../core/admission/admission.ts';
 import { BudgetShare } from '../../core/admission/byte-budget.ts';
@@ -241,7 +242,7 @@ class Page {
     const { ring } = port.cluster;
     const vnode = ring && vnodeOf(positionOf(key), ring.vnodes);
     const quorum = vnode !== undefined && this.missing.has(vnode) ? degradedQuorum : readQuorum;
-    const result = await this.space.read(key, { ...quorum, timeoutMs: this.leftMs });
+    const result = await this.space.read(key, withTimeout(quorum, this.leftMs));
     if (result.kind === 'absent') return undefined;
     if (result.kind === 'failed') {
       if (result.problem.code === 'overloaded') return 'overloaded';

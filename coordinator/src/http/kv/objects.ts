@@ -3,19 +3,21 @@ import type { Siblings } from '@circlet/api/objects.ts';
 import type { Context } from '@circlet/shared/causality/context.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Right } from '../../auth/principal.ts';
-import type { BucketRules, Buckets } from '../../service/buckets/buckets.ts';
+import { type BucketRules, type Buckets, timeLeftAfter } from '../../service/buckets/buckets.ts';
 import type { WallClock } from '../../service/buckets/wall-clock.ts';
 import { prefersJson } from '../parse/accept.ts';
 import { nonEmptyContext } from '../parse/empty-context.ts';
 import { parseQuery } from '../parse/query.ts';
 import type { HttpRequest } from '../request.ts';
+import type { Quorum } from '../../core/client.ts';
+import { withTimeout } from '../../core/request/quorum.ts';
 import { encodeBodyHead } from '../../core/request/body.ts';
 import { CONFLICT_HEADER, conflictOf } from './conflict.ts';
 import { filterReports, withExplanation } from './explained.ts';
 import { bucketOf, keyInPath } from '../parse/key-path.ts';
 import { type HttpLimits, SIBLINGS_RESPONSE_BYTES_MAX } from '../../service/limits.ts';
 import { multipart } from './multipart.ts';
-import { checkedContentType, metaOf, ttlOf, ttlOfTouch } from '../parse/object-headers.ts';
+import { checkedContentType, isRetry, metaOf, ttlOf, ttlOfTouch } from '../parse/object-headers.ts';
 import type { ObjectService } from '../../service/object-service.ts';
 import type { ObjectResult, ObjectWrite } from '../../service/objects/contract.ts';
 import {
@@ -30,7 +32,6 @@ import {
 import { invalidParameter, NOTHING_STORED } from '../../service/problems.ts';
 import type { HandlerResult } from '../problem-response.ts';
 import { type ObjectParams, objectParams } from '../parse/quorum-params.ts';
-import type { QuorumDefaults } from '../../service/buckets/quorum-defaults.ts';
 import type { HeaderFields, Reply } from '../reply.ts';
 import type { Representation } from '../../service/representation.ts';
 import { OBJECTS_PREFIX, TOUCH_OBJECT_PREFIX } from '../routes.ts';
@@ -43,7 +44,7 @@ import {
   VALUE_CACHING,
   valueHeaders,
 } from './value-headers.ts';
-import { metaWarning, siblingWarning, TTL_WARNING, withWarning } from './warnings.ts';
+import { metaWarning, siblingWarning, ttlWarning, withWarning } from './warnings.ts';
 import { checkedIdempotency } from '../../service/write-id.ts';
 
 export interface ObjectHandlerOptions {
@@ -85,8 +86,9 @@ export class ObjectHandler {
     const key = keyInPath(request.path, OBJECTS_PREFIX);
     authorize(request, 'read', key);
     const { buckets } = this.options;
-    const { quorumDefaults, reconcile } = buckets.cachedRulesFor(key) ?? (await buckets.rulesFor(key));
-    const { quorum, isExplained, isSingle } = this.params(request, quorumDefaults);
+    const rules = buckets.cachedRulesFor(key) ?? (await this.rulesFor(request, key, 'read'));
+    const { reconcile } = rules;
+    const { quorum, isExplained, isSingle } = this.params(request, rules);
     if (isExplained) authorize(request, 'admin', key);
     const reports = isExplained ? [] : undefined;
     const conditions = readConditions(request);
@@ -116,7 +118,7 @@ export class ObjectHandler {
     const key = keyInPath(request.path, OBJECTS_PREFIX);
     authorize(request, 'write', key);
     const { buckets, limits, clock, service } = this.options;
-    const rules = buckets.cachedRulesFor(key) ?? (await buckets.rulesFor(key));
+    const rules = buckets.cachedRulesFor(key) ?? (await this.rulesFor(request, key, 'write'));
     const head = this.parseWriteHead(request, key, rules);
     checkBodyEncoding(request);
     const contentType = checkedContentType(request.header('content-type'));
@@ -124,14 +126,13 @@ export class ObjectHandler {
     const { ttlSeconds, keepsTtl } = ttlOf(request);
     const prefix = encodeBodyHead(contentType, meta);
     const body = await request.body(Math.min(limits.valueBytes, rules.valueBytesMax), { prefix });
-    const isTtlKnown = ttlSeconds !== undefined || buckets.isConfirmed || (await buckets.confirm());
     // Look the bucket up again: its properties may have changed while a slow body arrived.
-    const latest = buckets.cachedRulesFor(key) ?? (await buckets.rulesFor(key));
+    const latest = buckets.cachedRulesFor(key) ?? (await this.rulesFor(request, key, 'write'));
     if (latest.isLastWriteWins) clock.check();
     const result = await service.write({
       principal: head.principal,
       key,
-      quorum: head.quorum,
+      quorum: afterWait(head.quorum, latest),
       method: 'PUT',
       body,
       ttlSeconds,
@@ -145,16 +146,16 @@ export class ObjectHandler {
       reconcile: latest.reconcile,
       mayOverwrite: latest.mayOverwrite,
       replaces: head.replaces,
+      isRetry: head.replaces && isRetry(request),
       reports: head.reports,
     });
     const response = this.respond(request, key, result);
     if (latest.mayOverwrite && result.kind === 'done')
       response.headers['Circlet-Reconcile'] = LAST_WRITE_WINS;
     const warned = withWarning(metaWarning(meta), withExplanation(request, head.reports, response));
-    const ttlWarning = isTtlKnown || result.kind === 'failed' ? undefined : TTL_WARNING;
     return withWarning(
-      siblingWarning(result, latest, request.principal, key),
-      withWarning(ttlWarning, warned),
+      siblingWarning(result, latest, request.principal, key, head.replaces),
+      withWarning(result.kind === 'failed' ? undefined : ttlWarning(latest, ttlSeconds), warned),
     );
   }
 
@@ -164,7 +165,7 @@ export class ObjectHandler {
     const key = keyInPath(request.path, OBJECTS_PREFIX);
     authorize(request, 'write', key);
     const { buckets, service } = this.options;
-    const rules = buckets.cachedRulesFor(key) ?? (await buckets.rulesFor(key));
+    const rules = buckets.cachedRulesFor(key) ?? (await this.rulesFor(request, key, 'write'));
     const head = this.parseWriteHead(request, key, rules);
     const result = await service.write({
       ...head,
@@ -184,8 +185,9 @@ export class ObjectHandler {
     // The response reveals whether the key has a value.
     authorize(request, 'read', key);
     const { buckets, service } = this.options;
-    const { quorumDefaults, reconcile } = buckets.cachedRulesFor(key) ?? (await buckets.rulesFor(key));
-    const { quorum, isExplained } = this.params(request, quorumDefaults);
+    const rules = buckets.cachedRulesFor(key) ?? (await this.rulesFor(request, key, 'write'));
+    const { reconcile } = rules;
+    const { quorum, isExplained } = this.params(request, rules);
     if (isExplained) authorize(request, 'admin', key);
     if (writeCondition(request) !== undefined)
       throw invalidParameter('condition', 'A touch of an ordinary key takes no If-Match or If-None-Match.');
@@ -195,12 +197,8 @@ export class ObjectHandler {
   }
 
   /** Validates the query and headers that puts and deletes share, before any of the body is read. */
-  private parseWriteHead(
-    request: HttpRequest,
-    key: FullKey,
-    { quorumDefaults, isLastWriteWins }: BucketRules,
-  ): WriteHead {
-    const { quorum, returnValue, replaces, isExplained } = this.params(request, quorumDefaults);
+  private parseWriteHead(request: HttpRequest, key: FullKey, rules: BucketRules): WriteHead {
+    const { quorum, returnValue, replaces, isExplained } = this.params(request, rules);
     const condition = writeCondition(request);
     // A condition reveals what is stored, so it needs the `read` right too.
     if (returnValue || condition !== undefined) authorize(request, 'read', key);
@@ -213,13 +211,20 @@ export class ObjectHandler {
       request.header('idempotency-key'),
       request.header('circlet-sequence'),
     );
-    if (isLastWriteWins) this.options.clock.check();
+    if (rules.isLastWriteWins) this.options.clock.check();
     const principal = request.principal.name;
     return { key, quorum, clientContext, condition, idempotency, returnValue, replaces, reports, principal };
   }
 
-  private params(request: HttpRequest, quorumDefaults: QuorumDefaults): ObjectParams {
-    return objectParams(request.query, this.options.replicas(), quorumDefaults, request.method);
+  private rulesFor(request: HttpRequest, key: FullKey, use: 'read' | 'write'): Promise<BucketRules> {
+    const { buckets, replicas } = this.options;
+    const { quorum } = objectParams(request.query, replicas(), undefined, request.method);
+    return buckets.rulesFor(key, use, quorum.timeoutMs);
+  }
+
+  private params(request: HttpRequest, rules: BucketRules): ObjectParams {
+    const params = objectParams(request.query, this.options.replicas(), rules.quorumDefaults, request.method);
+    return rules.waitedMs === 0 ? params : { ...params, quorum: afterWait(params.quorum, rules) };
   }
 
   /** Returns the 412 or 304 that replaces the response to a conditional get, if any. */
@@ -285,6 +290,10 @@ export class ObjectHandler {
 
 function authorize({ principal }: HttpRequest, right: Right, key: FullKey): void {
   principal.authorize(right, bucketOf(key));
+}
+
+function afterWait(quorum: Quorum, rules: BucketRules): Quorum {
+  return rules.waitedMs === 0 ? quorum : withTimeout(quorum, timeLeftAfter(rules, quorum.timeoutMs));
 }
 
 function conflictHeader(unmerged: Representation['unmerged']): string {

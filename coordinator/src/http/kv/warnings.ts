@@ -15,11 +15,19 @@ const WARNING_HEADER = 'Circlet-Warning';
 /** Python's `http.client` reads at most 100 headers, and a response has others beside its metadata. */
 const PORTABLE_META_NAMES_MAX = 64;
 
-export const TTL_WARNING =
+const TTL_WARNING =
   'bucket_ttl: the properties of the bucket could not be read, so the value may lack its default TTL';
 
 const SIBLING_WARNING =
   'sibling: the value was stored beside another value or a delete, so a GET returns 300. To overwrite, PUT with replace=1, or with the Circlet-Context of a GET';
+
+/** Warns a write that takes its bucket's TTL, if the coordinator may not know that TTL. */
+export function ttlWarning({ isConfirmed }: BucketRules, ttlSeconds: number | undefined): string | undefined {
+  return isConfirmed || ttlSeconds !== undefined ? undefined : TTL_WARNING;
+}
+
+const REPLACE_WARNING =
+  'sibling: the value was stored beside one that was written at the same time or could not be read, so a GET returns 300 until the next write replaces both';
 
 /** Warns of a sibling that readers will see. That reveals what is stored, so it needs the `read` right. */
 export function siblingWarning(
@@ -27,9 +35,11 @@ export function siblingWarning(
   { reconcile }: Pick<BucketRules, 'reconcile'>,
   principal: Principal,
   key: FullKey,
+  replaces = false,
 ): string | undefined {
   const isVisible = result.kind !== 'failed' && result.hasSibling === true && reconcile === undefined;
-  return isVisible && principal.may('read', bucketOf(key)) ? SIBLING_WARNING : undefined;
+  if (!isVisible || !principal.may('read', bucketOf(key))) return undefined;
+  return replaces ? REPLACE_WARNING : SIBLING_WARNING;
 }
 
 export function metaWarning(meta: Body['meta']): string | undefined {

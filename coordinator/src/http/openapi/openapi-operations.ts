@@ -90,7 +90,7 @@ export const HEADERS = {
   'Circlet-Reconcile':
     '`lww` if the coordinator has confirmed that the bucket lets the last write win, so that a put needs no context.',
   'Circlet-Retry':
-    '`true` if an earlier attempt at this write, with the same `Idempotency-Key`, has an unknown outcome. A refusal is then recorded, and marked with `Circlet-Final`.',
+    '`true` if an earlier attempt at this write, with the same `Idempotency-Key`, has an unknown outcome. A put with `replace=1` then looks for that attempt on every owner. On an atomic key, a refusal is recorded, and marked with `Circlet-Final`.',
   'Circlet-Idempotency-TTL':
     'For how many seconds, from 1 to 600 (the default), a retry with this `Idempotency-Key` is recognised. With 10, an atomic key takes over 50 fresh `Idempotency-Key`s a second instead of three.',
   'Circlet-Final':
@@ -348,6 +348,7 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
       'Circlet-TTL',
       'Idempotency-Key',
       'Circlet-Sequence',
+      'Circlet-Retry',
       'If-Match',
       'If-None-Match',
       'traceparent',
@@ -444,7 +445,7 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     description:
       'Operations on the same key run in order, and others run concurrently. A batch is not atomic: each operation has its own result.',
     query: 'batch',
-    requestHeaders: ['traceparent'],
+    requestHeaders: ['Circlet-Retry', 'traceparent'],
     requestBody: batchSchema,
     responses: {
       200: { description: 'One result for each operation, in order.', content: batchAnswerSchema },

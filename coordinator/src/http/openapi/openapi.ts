@@ -160,7 +160,8 @@ function headerParameters({ method, path }: Route, names: readonly HeaderName[])
 function responsesOf({ responses: documented, problems, requestHeaders = [] }: OperationDoc): Json {
   const responses: Json = {};
   for (const [status, doc] of Object.entries(documented)) responses[status] = response(doc);
-  const recordsRefusals = requestHeaders.includes('Circlet-Retry');
+  // Only atomic keys have receipts.
+  const recordsRefusals = requestHeaders.includes('Circlet-Idempotency-TTL');
   for (const [status, codes] of Object.entries(byStatus(problems)))
     responses[status] = problemResponse(codes, recordsRefusals);
   return responses;

@@ -1,5 +1,6 @@
 import { CONTENT_TYPE_BYTES_MAX, META_BYTES_MAX, TTL_SECONDS_MAX } from '@circlet/shared/protocol/limits.ts';
 import { type Body, NO_META } from '../../core/request/body.ts';
+import { booleanOf } from './query.ts';
 import type { HttpRequest } from '../request.ts';
 import { invalidParameter } from '../../service/problems.ts';
 
@@ -115,4 +116,9 @@ function checkHeaderText(text: string, reason: string): void {
       'A content type or metadata value must be valid header text: Latin-1 without control characters.',
     );
   }
+}
+
+/** Whether a put of an ordinary key, or a batch, says that an earlier attempt has an unknown outcome. */
+export function isRetry(request: HttpRequest): boolean {
+  return booleanOf(request.header('circlet-retry') ?? 'false') === true;
 }

@@ -53,7 +53,7 @@ export class ChangeEvents {
       if (shown.kind === 'failed') throw new Refused(shown.problem);
       return atomicJson(shown.part);
     }
-    const { reconcile } = buckets.cachedRulesFor(key) ?? (await buckets.rulesFor(key));
+    const { reconcile } = buckets.cachedRulesFor(key) ?? (await buckets.rulesFor(key, 'read'));
     const bytesMax = batchBytesMax(reconcile);
     const shown = await service.resultOfRead({ key, bytesMax, reconcile }, result.read, 'get');
     if (shown.kind === 'failed') throw new Refused(shown.problem);

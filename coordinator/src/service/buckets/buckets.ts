@@ -2,13 +2,14 @@ import type { BucketProperties } from '@circlet/api/buckets.ts';
 import { LAST_WRITE_WINS, SIBLINGS } from '@circlet/api/codes.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
-import { TIMEOUT_MS_DEFAULT, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
+import { TIMEOUT_MS_DEFAULT, TIMEOUT_MS_MIN, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
+import { PATIENCE_MS_MIN, patienceFor } from '../../core/cluster/absences.ts';
 import { CLOCK_UNKNOWN } from '../clock-unknown.ts';
-import { Refused } from '../problems.ts';
+import { type Problem, Refused } from '../problems.ts';
 import { NO_QUORUM_DEFAULTS, type QuorumDefaults } from './quorum-defaults.ts';
 import { withEntry } from './registry-room.ts';
-import { StoredRegistry, type StoredRegistryOptions } from './stored-registry.ts';
+import { type RegistryRead, StoredRegistry, type StoredRegistryOptions } from './stored-registry.ts';
 import { MISSING_RECONCILER, type Reconcilers, type Resolution } from './reconcile.ts';
 import {
   EMPTY_REGISTRY,
@@ -35,6 +36,15 @@ export interface BucketRules {
    * A put may replace unread values. Set only while a recent majority read confirms that the bucket is `lww`.
    */
   readonly mayOverwrite: boolean;
+  /** False while most owners of the properties are down or overloaded, so that the rules may be outdated. */
+  readonly isConfirmed: boolean;
+  /** How much of the request's timeout went into waiting for the rules. */
+  readonly waitedMs: number;
+}
+
+/** Returns what is left of a request's timeout after its wait for the rules. */
+export function timeLeftAfter({ waitedMs }: BucketRules, timeoutMs: number): number {
+  return Math.max(TIMEOUT_MS_MIN, Math.floor(timeoutMs - waitedMs));
 }
 
 const NO_RULES: BucketRules = {
@@ -44,6 +54,8 @@ const NO_RULES: BucketRules = {
   reconcile: undefined,
   isLastWriteWins: false,
   mayOverwrite: false,
+  isConfirmed: true,
+  waitedMs: 0,
 };
 
 /** After this age, the next request refreshes the cache in the background. */
@@ -55,10 +67,8 @@ const REFRESH_MS = 2_000;
 const STALE_MS = 4_000;
 /** The delay before a failed refresh is retried. */
 const RETRY_MS = 250;
-/** The timeout of a refresh, which requests may be waiting for. */
-const READ_TIMEOUT_MS = 250;
-/** A put that takes its bucket's TTL waits longer, because a value that misses it stays for ever. */
-const CONFIRM_TIMEOUT_MS = TIMEOUT_MS_DEFAULT / 2;
+/** A request may wait this long for a refresh before its own timeout begins. */
+const GRACE_MS = 250;
 
 export type BucketReader = Pick<Buckets, 'readAll'>;
 
@@ -72,8 +82,9 @@ export interface BucketsOptions extends StoredRegistryOptions {
 }
 
 /**
- * Caches the bucket properties, which are stored in the cluster itself (rule 23). While they cannot be read,
- * the cached properties stay in force, with one exception: a put no longer replaces unread values.
+ * Caches the bucket properties, which are stored in the cluster itself (rule 23). A request that finds the cache stale
+ * waits for their owners, or fails. Once those are down, the cached properties stay in force (rule 44), with one
+ * exception: a put no longer replaces unread values.
  */
 export class Buckets {
   private readonly options: BucketsOptions;
@@ -81,20 +92,17 @@ export class Buckets {
   private registry = EMPTY_REGISTRY;
   /** Keyed by the bucket name's bytes, as they appear in full keys. */
   private rules: ReadonlyMap<string, BucketRules> = new Map();
-  private hasRead = false;
   /** Start time of the newest read that a majority of the owners answered. */
   private lastMajorityReadMs = Number.NEGATIVE_INFINITY;
-  /** Start time of the last refresh that has ended, successfully or not. */
+  /** Start time of the newest refresh that has let requests go on, with or without a majority. */
   private lastRefreshMs = Number.NEGATIVE_INFINITY;
   /** The cluster's `bucketChanges` at the start of that refresh. */
   private refreshedChanges: number | undefined;
+  /** Start time of the newest refresh, whatever became of it. */
+  private lastAttemptMs = Number.NEGATIVE_INFINITY;
   private hasFailed = false;
-  private refreshing: Promise<void> | undefined;
-  private confirming: Promise<void> | undefined;
-  /** Start time of the last read for {@link confirm}. */
-  private lastConfirmMs = Number.NEGATIVE_INFINITY;
-  /** Puts have waited in vain since the last majority read, so further ones do not wait. */
-  private hasWaitedInVain = false;
+  /** The running refreshes, by their timeout. Each resolves to the problem for the requests that wait for it, if any. */
+  private readonly refreshes = new Map<number, Promise<Problem | undefined>>();
   /** For each bucket with changes in progress, the one that came last. */
   private readonly lastChanges = new Map<string, Promise<BucketEntry>>();
 
@@ -103,23 +111,27 @@ export class Buckets {
     this.stored = new StoredRegistry(options);
   }
 
-  /** Returns the rules of the key's bucket, refreshing the cache when it is due. */
-  async rulesFor(key: FullKey): Promise<BucketRules> {
-    const cached = this.cachedRulesFor(key);
-    if (cached !== undefined) return cached;
-    await this.refreshing;
+  /** Returns the rules of the key's bucket. Throws Refused if the cache is stale and cannot be refreshed in time. */
+  async rulesFor(key: FullKey, use: 'read' | 'write', timeoutMs = TIMEOUT_MS_DEFAULT): Promise<BucketRules> {
+    const { monotonicMs } = this.options;
+    const beganMs = monotonicMs();
+    let problem = this.isStale ? await this.refreshWithin(timeoutMs) : undefined;
     // That refresh may have begun before the change.
-    if (this.isOutdated) await (this.refreshing ??= this.refresh());
+    if (problem === undefined && this.isOutdated) problem = await this.refreshWithin(timeoutMs);
+    if (problem !== undefined) throw new Refused(withoutProperties(problem, use));
+    return { ...this.lookUp(key), waitedMs: Math.max(0, monotonicMs() - beganMs - GRACE_MS) };
+  }
+
+  /** Returns the rules without a promise, or undefined if the caller must wait for {@link rulesFor}. */
+  cachedRulesFor(key: FullKey): BucketRules | undefined {
+    if (this.isStale) return undefined;
+    const isDue = this.options.monotonicMs() - this.lastAttemptMs > (this.hasFailed ? RETRY_MS : REFRESH_MS);
+    if (isDue) void this.refreshWithin(TIMEOUT_MS_DEFAULT);
     return this.lookUp(key);
   }
 
-  /** Does the same without a promise. Returns undefined if the cache is stale, so that the caller must wait. */
-  cachedRulesFor(key: FullKey): BucketRules | undefined {
-    const ageMs = this.options.monotonicMs() - this.lastRefreshMs;
-    // Until a read has succeeded, every request starts a refresh, but only the first waits for it.
-    if (ageMs > (this.hasFailed ? RETRY_MS : REFRESH_MS) || !this.hasRead || this.isOutdated)
-      this.refreshing ??= this.refresh();
-    return ageMs > STALE_MS || this.isOutdated ? undefined : this.lookUp(key);
+  private get isStale(): boolean {
+    return this.options.monotonicMs() - this.lastRefreshMs > STALE_MS || this.isOutdated;
   }
 
   private get isOutdated(): boolean {
@@ -127,48 +139,27 @@ export class Buckets {
   }
 
   /** Whether a majority has confirmed the cache so recently that it has every change that must apply by now. */
-  get isConfirmed(): boolean {
+  private get isConfirmed(): boolean {
     return this.options.monotonicMs() - this.lastMajorityReadMs <= STALE_MS;
   }
 
-  /** Gives slow owners more time than a refresh does, and returns whether the cache is confirmed then. */
-  async confirm(): Promise<boolean> {
-    if (!this.hasRead || this.options.monotonicMs() - this.lastConfirmMs > RETRY_MS)
-      this.confirming ??= this.readPatiently();
-    if (!this.hasWaitedInVain) await this.confirming;
-    return this.isConfirmed;
-  }
-
-  private async readPatiently(): Promise<void> {
-    const { monotonicMs } = this.options;
-    this.lastConfirmMs = monotonicMs();
-    try {
-      await this.read(CONFIRM_TIMEOUT_MS, true);
-    } catch (error) {
-      this.recordFailure(error);
-      this.hasWaitedInVain ||= monotonicMs() - this.lastConfirmMs > READ_TIMEOUT_MS;
-    }
-    this.confirming = undefined;
-  }
-
   private lookUp(key: FullKey): BucketRules {
-    if (this.rules.size === 0) return NO_RULES;
-    const rules = this.rules.get(latin1(key, 1, 1 + (key[0] ?? 0))) ?? NO_RULES;
-    const isOutdated = rules.mayOverwrite && !this.isConfirmed;
-    return isOutdated ? { ...rules, mayOverwrite: false } : rules;
+    const name = this.rules.size === 0 ? '' : latin1(key, 1, 1 + (key[0] ?? 0));
+    const rules = this.rules.get(name) ?? NO_RULES;
+    return this.isConfirmed ? rules : { ...rules, mayOverwrite: false, isConfirmed: false };
   }
 
   /**
    * Reads all buckets that have properties, ordered by name. Throws Refused if the cluster cannot be read.
    */
   async readAll(): Promise<readonly BucketEntry[]> {
-    const { registry } = await this.read(TIMEOUT_MS_DEFAULT, true);
+    const { registry } = await this.read(TIMEOUT_MS_DEFAULT);
     return [...registry.values()].filter((entry) => !isEmpty(entry));
   }
 
   /** Reads one bucket's entry, or undefined if it has none. Throws Refused if the cluster cannot be read. */
   async readOne(bucket: string): Promise<BucketEntry | undefined> {
-    return (await this.read(TIMEOUT_MS_DEFAULT, true)).registry.get(bucket);
+    return (await this.read(TIMEOUT_MS_DEFAULT)).registry.get(bucket);
   }
 
   /**
@@ -187,7 +178,7 @@ export class Buckets {
   }
 
   private async apply(bucket: string, change: BucketChange): Promise<BucketEntry> {
-    const { registry, clientContext } = await this.read(TIMEOUT_MS_DEFAULT, true).catch(nothingWritten);
+    const { registry, clientContext } = await this.read(TIMEOUT_MS_DEFAULT).catch(nothingWritten);
     const nowMs = this.options.nowMs();
     if (nowMs === undefined) throw new Refused(CLOCK_UNKNOWN);
     const before = registry.get(bucket) ?? { bucket, version: 0, changedAtMs: 0, properties: {} };
@@ -199,36 +190,48 @@ export class Buckets {
     return entry;
   }
 
-  /** Never rejects: after a failure, the cached properties stay in force. */
-  private async refresh(): Promise<void> {
+  private refreshWithin(timeoutMs: number): Promise<Problem | undefined> {
+    const running = this.refreshes.get(timeoutMs);
+    if (running !== undefined) return running;
+    const refresh = this.refresh(timeoutMs).finally(() => this.refreshes.delete(timeoutMs));
+    this.refreshes.set(timeoutMs, refresh);
+    return refresh;
+  }
+
+  /** Never rejects. Returns the problem if requests must not go on with the cache. */
+  private async refresh(timeoutMs: number): Promise<Problem | undefined> {
     const beganMs = this.options.monotonicMs();
     const { bucketChanges } = this.options.port.cluster;
-    const knowsTime = this.options.nowMs() !== undefined;
+    this.lastAttemptMs = beganMs;
+    // All requests depend on these few owners. If no change is known, they are given up on before the cache is stale.
+    const hasKnownChange = this.isOutdated;
+    const patienceMs = hasKnownChange ? patienceFor(timeoutMs) : PATIENCE_MS_MIN;
     try {
-      await this.read(READ_TIMEOUT_MS, true);
-      this.hasFailed = false;
+      const { isPartial } = await this.read(Math.max(timeoutMs, GRACE_MS), patienceMs);
+      this.recordOutcome(isPartial ? 'quorum_unavailable' : undefined);
     } catch (error) {
-      this.recordFailure(error);
-      // A read from fewer replicas may be older than the cache, so use one only while the cache is empty.
-      if (!this.hasRead) await this.read(READ_TIMEOUT_MS, false).catch(() => undefined);
+      const problem = error instanceof Refused ? error.problem : undefined;
+      this.recordOutcome(problem?.code ?? 'unreadable');
+      // Waiting would not mend a damaged value, and would spread the overload of a few nodes to all requests.
+      const isAnswer = problem === undefined || problem.code === 'internal';
+      if (!isAnswer && (problem.code !== 'overloaded' || hasKnownChange)) return problem;
     }
-    // Without the time, no read was sent. The first request that can run must still wait for the properties.
-    if (knowsTime) this.lastRefreshMs = beganMs;
+    if (beganMs < this.lastRefreshMs) return undefined;
+    this.lastRefreshMs = beganMs;
     this.refreshedChanges = bucketChanges;
-    this.refreshing = undefined;
+    return undefined;
   }
 
-  private recordFailure(error: unknown): void {
-    const code = error instanceof Refused ? error.problem.code : 'unreadable';
-    if (!this.hasFailed)
-      this.options.log({ level: 'warn', event: 'bucket_properties_unread', fields: { code } });
-    this.hasFailed = true;
+  private recordOutcome(failure: string | undefined): void {
+    if (failure !== undefined && !this.hasFailed)
+      this.options.log({ level: 'warn', event: 'bucket_properties_unread', fields: { code: failure } });
+    this.hasFailed = failure !== undefined;
   }
 
-  private async read(timeoutMs: number, needsMajority: boolean) {
+  private async read(timeoutMs: number, patienceMs?: number): Promise<RegistryRead> {
     const beganMs = this.options.monotonicMs();
-    const result = await this.stored.read(timeoutMs, needsMajority);
-    this.adopt(result.registry, beganMs, needsMajority);
+    const result = await this.stored.read(timeoutMs, patienceMs);
+    this.adopt(result.registry, beganMs, !result.isPartial);
     return result;
   }
 
@@ -236,14 +239,10 @@ export class Buckets {
    * Updates the cache, unless it holds the result of a read that started later and is therefore at least as
    * new.
    */
-  private adopt(registry: Registry, beganMs: number, needsMajority: boolean): void {
-    // A majority read also outranks a later one from fewer replicas.
-    if (needsMajority ? beganMs < this.lastMajorityReadMs : this.hasRead) return;
-    this.hasRead = true;
-    if (needsMajority) {
-      this.lastMajorityReadMs = beganMs;
-      this.hasWaitedInVain = false;
-    }
+  private adopt(registry: Registry, beganMs: number, isFromMajority: boolean): void {
+    // A read from fewer replicas may be older than any earlier majority read.
+    if (isFromMajority ? beganMs < this.lastMajorityReadMs : Number.isFinite(this.lastMajorityReadMs)) return;
+    if (isFromMajority) this.lastMajorityReadMs = beganMs;
     if (registry === this.registry) return;
     this.registry = registry;
     const rules = [...registry.values()].map(
@@ -268,6 +267,8 @@ export class Buckets {
       reconcile: isLastWriteWins ? LAST_WRITE_WINS : module,
       isLastWriteWins,
       mayOverwrite: isLastWriteWins,
+      isConfirmed: true,
+      waitedMs: 0,
     };
   }
 }
@@ -281,6 +282,17 @@ function quorumDefaultsOf(
     ? NO_QUORUM_DEFAULTS
     : Object.fromEntries(defined.map(([name, value]) => [name, `${value}`]));
 }
+
+/** Returns the problem of a request that was not begun, because the read of the properties had this problem. */
+function withoutProperties(problem: Problem, use: 'read' | 'write'): Problem {
+  const isQuorum = problem.code === 'timeout' || problem.code === 'quorum_unavailable';
+  const detail = isQuorum ? UNREAD_DETAIL : problem.detail;
+  if (use === 'read') return { ...problem, detail };
+  return { ...problem, code: isQuorum ? 'quorum_unavailable' : problem.code, detail, outcome: 'none' };
+}
+
+const UNREAD_DETAIL =
+  'Too few replicas responded when the coordinator read the bucket properties. Nothing was changed, so it is safe to retry.';
 
 /** A change fails before it is sent if the read that precedes it fails. */
 function nothingWritten(error: unknown): never {

@@ -1,3 +1,4 @@
+import { assert } from '@circlet/shared/assert.ts';
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import type { Quorum } from '../../core/client.ts';
 import { SIBLINGS_RESPONSE_BYTES_MAX } from '../limits.ts';
@@ -21,6 +22,8 @@ export const REGISTRY_KEY = fullKey(Buffer.from('\0circlet'), Buffer.from('bucke
 export interface RegistryRead {
   readonly registry: Registry;
   readonly clientContext: ClientContext | undefined;
+  /** Most owners are down, so the registry may be outdated or empty. */
+  readonly isPartial: boolean;
 }
 
 export interface StoredRegistryOptions {
@@ -40,28 +43,29 @@ export class StoredRegistry {
   }
 
   /**
-   * Throws Refused if the read fails. With `needsMajority`, a majority of the owners must respond; otherwise any
-   * reachable replicas do.
+   * Throws Refused if the read fails. It needs a majority of the owners, unless it is given a `patienceMs` after which
+   * to do without absent ones.
    */
-  async read(timeoutMs: number, needsMajority: boolean): Promise<RegistryRead> {
+  async read(timeoutMs: number, patienceMs?: number): Promise<RegistryRead> {
     const { service } = this.options;
     const result = await service.get({
       key: REGISTRY_KEY,
-      quorum: this.quorum(timeoutMs, needsMajority),
+      quorum: this.quorum(timeoutMs, patienceMs),
       clientContext: undefined,
       bytesMax: SIBLINGS_RESPONSE_BYTES_MAX,
       reconcile: undefined,
     });
     if (result.kind === 'failed') throw refusalWithoutReports(result.problem);
-    if (result.kind !== 'representation') return { registry: EMPTY_REGISTRY, clientContext: undefined };
+    assert(result.kind === 'representation', 'a get has a representation');
+    const isPartial = result.isPartial === true;
     const { parts, token, etag } = result.representation;
     const clientContext = service.verifyContext(REGISTRY_KEY, token);
     if (etag !== undefined && etag === this.last?.etag)
-      return { registry: this.last.registry, clientContext };
+      return { registry: this.last.registry, clientContext, isPartial };
     const found = parts.filter(({ deleted }) => !deleted).map(({ value }) => decodeRegistry(value));
     const registry = found.reduce(mergeRegistries, EMPTY_REGISTRY);
     if (etag !== undefined) this.last = { etag, registry };
-    return { registry, clientContext };
+    return { registry, clientContext, isPartial };
   }
 
   /** Throws Refused, whose `outcome` says whether the write may still take effect. */
@@ -74,7 +78,7 @@ export class StoredRegistry {
     const result = await this.options.service.write({
       principal: 'circlet',
       key: REGISTRY_KEY,
-      quorum: this.quorum(timeoutMs, true),
+      quorum: this.quorum(timeoutMs, undefined),
       method: 'PUT',
       ttlSeconds: undefined,
       body: encodeBody({ contentType: 'application/json', meta: NO_META, value }),
@@ -89,10 +93,18 @@ export class StoredRegistry {
   }
 
   /** A majority read counts only owners, because a fallback's hint can be older than what every owner has. */
-  private quorum(timeoutMs: number, needsMajority: boolean): Quorum {
+  private quorum(timeoutMs: number, patienceMs: number | undefined): Quorum {
     const majority = { ...majorityOfOwners(this.options.replicas(), timeoutMs), sloppy: true };
-    if (needsMajority) return majority;
-    return { ...majority, rIsExplicit: false, pr: 0, pw: 0, levels: { r: 'quorum', w: 'quorum' } };
+    if (patienceMs === undefined) return majority;
+    return {
+      ...majority,
+      rIsExplicit: false,
+      pr: 0,
+      pw: 0,
+      levels: { r: 'quorum', w: 'quorum' },
+      isBestEffort: true,
+      patienceMs,
+    };
   }
 }
 

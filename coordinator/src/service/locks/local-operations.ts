@@ -79,7 +79,8 @@ export function localOperations({
     async patch(bucket, key, operations, options) {
       assert(!(operations instanceof Uint8Array), 'a queue does not encode its patches');
       const name = fullKey(Buffer.from(bucket), Buffer.from(key));
-      const rules = buckets.cachedRulesFor(name) ?? (await buckets.rulesFor(name));
+      const rules =
+        buckets.cachedRulesFor(name) ?? (await buckets.rulesFor(name, 'write').catch(asClientError));
       const valueBytesMax = Math.min(limits.valueBytes, rules.valueBytesMax);
       return await write(
         bucket,
@@ -118,6 +119,10 @@ const NO_VERSION = { context: undefined, etag: undefined, traceId: undefined };
 function errorOf(problem: Problem): CircletError {
   const { detail, code, outcome } = problem;
   return new CircletError(detail, { code, outcome, cause: new Refused(problem) });
+}
+
+function asClientError(error: unknown): never {
+  throw error instanceof Refused ? errorOf(error.problem) : error;
 }
 
 function storedKey(bucket: string, key: string): FullKey {

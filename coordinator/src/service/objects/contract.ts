@@ -62,6 +62,8 @@ export interface ObjectWrite extends Explainable {
   readonly mayOverwrite?: boolean;
   /** The put replaces whatever the coordinator can read. It has no context. */
   readonly replaces?: boolean | undefined;
+  /** The client says that an earlier attempt has an unknown outcome. */
+  readonly isRetry?: boolean | undefined;
 }
 
 export interface ObjectTouch extends Explainable {
@@ -79,7 +81,12 @@ export interface ClientContext {
 }
 
 export type ObjectResult =
-  | (WriteRemarks & { readonly kind: 'representation'; readonly representation: Representation })
+  | (WriteRemarks & {
+      readonly kind: 'representation';
+      readonly representation: Representation;
+      /** For a get: fewer than R owners have replied. */
+      readonly isPartial?: true;
+    })
   | (WriteRemarks & {
       readonly kind: 'done';
       readonly token: string | undefined;

@@ -22,8 +22,11 @@ export async function getObject(options: ObjectServiceOptions, get: ObjectGet): 
   const found = resultOfRead(options, get, read, 'get');
   const result = found instanceof Promise ? await found : found;
   const ownersOnly = isNotFound(result) ? quorumToConfirmAbsence(quorum, read) : undefined;
-  if (ownersOnly === undefined) return result;
-  return await getObject(options, { ...get, quorum: withTimeLeft(options, ownersOnly, beganMs) });
+  if (ownersOnly !== undefined)
+    return await getObject(options, { ...get, quorum: withTimeLeft(options, ownersOnly, beganMs) });
+  return read.isPartial === true && result.kind === 'representation'
+    ? { ...result, isPartial: true }
+    : result;
 }
 
 /** Decodes a client's context token. Throws Refused unless the token was issued for this key. */

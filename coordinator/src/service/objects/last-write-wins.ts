@@ -1,6 +1,6 @@
 import { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
+import { assert } from '@circlet/shared/assert.ts';
 import { findWrite } from '@circlet/shared/causality/key-state.ts';
-import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
 import {
   contextOfLosers,
   isAllOnOwners,
@@ -8,8 +8,8 @@ import {
   laterThan,
   touchOfSpared,
 } from '../buckets/last-write.ts';
-import { overloaded, type Quorum } from '../../core/client.ts';
 import { beforeOverwrite, fromOwners } from '../../core/request/quorum.ts';
+import { asWriteFailure } from '../../core/request/request-executor.ts';
 import type { ClientResponse } from '../../core/responses.ts';
 import type { Submission, WriteSubmission } from '../port.ts';
 import { submit, withTimeLeft } from './submit.ts';
@@ -78,9 +78,8 @@ export async function submitLastWriteWins(
 }
 
 /**
- * Reads the key first, so that the write wins over every readable sibling. If replicas fail the read, the
- * write proceeds and its timestamp decides. If this coordinator is too busy for the read, the write is
- * rejected.
+ * Reads the key first, so that the write wins over every sibling that it finds. Against those of owners that are
+ * down, its timestamp decides.
  */
 async function readThenWrite(
   options: ObjectServiceOptions,
@@ -90,24 +89,23 @@ async function readThenWrite(
 ): Promise<WriteOutcome> {
   const { key, quorum, write } = request;
   const readMs = options.monotonicMs();
-  const timeoutMs = Math.max(TIMEOUT_MS_MIN, Math.floor(quorum.timeoutMs / 2));
-  const majority = beforeOverwrite(quorum, options.port.cluster.replicas, timeoutMs);
-  const readQuorum: Quorum = objectWrite.replaces === true ? { ...majority, isBestEffort: true } : majority;
+  const majority = beforeOverwrite(quorum, options.port.cluster.replicas);
   const get = {
     kind: 'get' as const,
     key,
-    quorum: readQuorum,
+    quorum: majority,
     atMs: write.writtenAtMs,
     atLeast: undefined,
   };
   const ofAll =
     write.keyed && replacesUnread(objectWrite) ? await readAllOwners(options, get, objectWrite) : undefined;
-  const found = ofAll ?? (await submit(options, get, objectWrite));
+  const found =
+    ofAll ??
+    (await submit(options, { ...get, quorum: withTimeLeft(options, majority, readMs) }, objectWrite));
   const isWhole = ofAll?.read.agreed !== undefined;
-  if (found.kind === 'failed' && found.failure.code === 'overloaded')
-    return { kind: 'failed', failure: overloaded('none') };
+  if (found.kind === 'failed') return { ...found, failure: asWriteFailure(found.failure) };
+  assert(found.kind === 'read', 'a get reads or fails');
   const remaining = { ...request, quorum: withTimeLeft(options, quorum, readMs) };
-  if (found.kind !== 'read') return await submit(options, remaining, objectWrite);
   const mayReplace = mayStillReplace(options, objectWrite, beganMs);
   const context = mayReplace ? contextOfLosers(found.read, write, isWhole) : request.context;
   // Another attempt at a retryable write may not replace what this one does.
@@ -123,7 +121,7 @@ async function readThenWrite(
         ...touch,
         kind: 'touch',
         key,
-        quorum: withTimeLeft(options, majority, readMs),
+        quorum: withTimeLeft(options, { ...majority, isBestEffort: false }, readMs),
         atMs: write.writtenAtMs,
       },
       objectWrite,

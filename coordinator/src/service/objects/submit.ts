@@ -1,5 +1,6 @@
 import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
 import type { Quorum } from '../../core/client.ts';
+import { withTimeout } from '../../core/request/quorum.ts';
 import type { ClientResponse } from '../../core/responses.ts';
 import { problemWithoutClock } from '../clock-unknown.ts';
 import type { Submission } from '../port.ts';
@@ -49,5 +50,5 @@ export function withoutClock(
 /** Returns the quorum with the time that is left: one timeout covers all reads and writes of a request. */
 export function withTimeLeft(options: ObjectServiceOptions, quorum: Quorum, beganMs: number): Quorum {
   const leftMs = Math.floor(quorum.timeoutMs - (options.monotonicMs() - beganMs));
-  return { ...quorum, timeoutMs: Math.max(TIMEOUT_MS_MIN, leftMs) };
+  return withTimeout(quorum, Math.max(TIMEOUT_MS_MIN, leftMs));
 }

@@ -20,7 +20,7 @@ export async function submitWrite(options: ObjectServiceOptions, write: ObjectWr
   if (kept !== undefined && 'kind' in kept) return kept;
   const body = write.body ?? NO_BODY;
   const { writeId, complete } = ticketFor(options, write);
-  const replace = isCausalReplace(write) ? { marker: markerOf(write) } : undefined;
+  const replace = isCausalReplace(write) ? { marker: markerOf(write), isRetry: write.isRetry } : undefined;
   const request = writeRequest(kept ?? write, body, writeId, atMs, replace);
   const response = needsLastWriteRead(write)
     ? await submitLastWriteWins(options, write, request)

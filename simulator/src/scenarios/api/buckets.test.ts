@@ -2,6 +2,7 @@
 // These scenarios show that stale or changed properties never lose a write, fake a "not found" or change an
 // expiry.
 
+import { atomicKey } from '@circlet/shared/atomic/key.ts';
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import { describe, expect, it, vi } from 'vitest';
 import { SimulatedHttp } from '../simulated-http.ts';
@@ -200,12 +201,13 @@ describe('retries of a write whose TTL comes from the bucket', () => {
   });
 
   it("a retry through a coordinator that cannot read the bucket's properties leaves the expiry unchanged", async () => {
-    const { story, world, p, applyProperties, put } = cluster(8);
+    const { world, p, q, A, B, C, applyProperties, put } = cluster(8, BUCKETS);
     await applyProperties({ ttlSeconds: 60 });
     expect((await put(p, 'v', repeated, '?w=all')).status).toBe(204);
-    const lost = world.tap({ to: 'q', kind: 'readReply' }, 'drop');
-    expect((await put(new SimulatedHttp(story, 'q'), 'v', repeated, '?w=all')).status).toBe(204);
-    lost.stop();
+    world.partition('q', [A, B, C]);
+    world.run(6_000);
+    expect((await put(q, 'v', repeated)).status).toBe(204);
+    world.heal();
     world.run(600_000);
     expect((await p.request(PATH)).status).toBe(404);
   });
@@ -241,9 +243,9 @@ it.each(['all owners', 'one owner'])(
     await applyProperties({ reconcile: 'lww' });
     await put(p, 'lasting', { 'idempotency-key': '1' }, '?w=all');
     if (reach === 'one owner') world.partition('p', [B, C]);
-    world.run(3_000);
-    await p.request(PATH);
-    expect((await put(p, 'brief', { 'idempotency-key': '2', 'circlet-ttl': '30' })).status).toBe(204);
+    world.run(6_000);
+    const headers = { 'idempotency-key': '2', 'circlet-ttl': '30' };
+    expect((await put(p, 'brief', headers, '?replace=1')).status).toBe(204);
     world.heal();
     world.run(31_000);
     await applyProperties({});
@@ -308,7 +310,7 @@ it('two last-write-wins puts that are retried on each other’s replica do not r
     for (const app of [p, q]) await app.request('/v1/kv/b/other');
     world.partition('p', [ofQ, C, ...fallbacks]);
     world.partition('q', [ofP, C, ...fallbacks]);
-    world.run(600);
+    world.run(2_800);
     expect((await put(p, 'X', { 'idempotency-key': 'X' }, '?w=1&timeout=800')).status).toBe(204);
     expect((await put(q, 'Y', { 'idempotency-key': 'Y' }, '?w=1&timeout=800')).status).toBe(204);
   }
@@ -367,20 +369,60 @@ describe('a put through a coordinator that has not read the bucket properties', 
     expect((await p.request(PATH)).headers.get('circlet-ttl')).toBe('60');
   });
 
-  it('puts that may lack the TTL of their bucket have a warning, and only the first one waits', async () => {
-    const { world, q, applyProperties, put } = cluster(15);
-    await applyProperties({ ttlSeconds: 60 });
-    world.tap({ to: 'q', kind: 'readReply' }, 'drop');
-    expect((await put(q, 'v')).headers.get('circlet-warning')).toMatch(/^bucket_ttl/);
+  const WRITES = [
+    ['PUT', PATH, '1'],
+    ['PUT', '/v1/atomic/b/k', '1'],
+    ['PATCH', '/v1/atomic/b/k', '{"operations":[{"op":"increment","path":[]}]}'],
+  ];
+
+  // @rule 44
+  it.each(WRITES)(
+    'a %s of %s fails and writes nothing while the owners of the properties are silent',
+    async (method, path, body) => {
+      const { world, p, q, applyProperties } = cluster(15);
+      await applyProperties({ ttlSeconds: 60 });
+      world.tap({ to: 'q', kind: 'readReply' }, 'drop');
+      const beganMs = world.nowMs;
+      const response = await q.request(`${path}?timeout=1000`, { method, body, headers: JSON_BODY });
+      expect(await response.json()).toMatchObject({ status: 503, outcome: 'none' });
+      expect(world.nowMs - beganMs).toBeLessThan(1_100);
+      expect((await p.request(path)).status).toBe(404);
+    },
+  );
+
+  // @rule 44
+  it('writes have a warning once the owners of the properties are down, and only the first one waits', async () => {
+    const story = new Story({ seed: 15, storage: 9 });
+    const { world } = story;
+    const q = new SimulatedHttp(story, 'q');
+    const down = story.preferences(BUCKETS).owners;
+    const isServed = (key: Uint8Array) => !story.preferences(key).owners.some((name) => down.includes(name));
+    const name = Array.from({ length: 999 }, (_, i) => Buffer.from(`k${i}`)).find(
+      (key) => isServed(fullKey(Buffer.from('b'), key)) && isServed(atomicKey(Buffer.from('b'), key)),
+    );
+    for (const node of down) world.crash(node);
+    world.run(1_200);
+    await q.request(`/v1/kv/b/${name}`);
     const beganMs = world.nowMs;
-    const body = JSON.stringify({ operations: [{ op: 'put', bucket: 'b', key: 'k', valueBase64: '' }] });
-    const batch = await q.request('/v1/batch', { method: 'POST', headers: JSON_BODY, body });
+    for (const [method = '', path = '', body = ''] of WRITES) {
+      const { headers } = await q.request(path.replace(/k$/, `${name}`), {
+        method,
+        body,
+        headers: JSON_BODY,
+      });
+      expect(headers.get('circlet-warning')).toMatch(/^bucket_ttl/);
+    }
+    const operations = [{ op: 'put', bucket: 'b', key: `${name}`, valueBase64: '' }];
+    const batch = await q.request('/v1/batch', {
+      method: 'POST',
+      headers: JSON_BODY,
+      body: JSON.stringify({ operations }),
+    });
     expect(await batch.json()).toMatchObject({
       results: [{ status: 204, warning: expect.stringMatching(/^bucket_ttl/) }],
     });
-    expect(world.nowMs - beganMs).toBeLessThan(2_500);
-    expect((await put(q, 'v', { 'circlet-ttl': '5' })).headers.get('circlet-warning')).not.toContain(
-      'bucket_ttl',
-    );
+    expect(world.nowMs - beganMs).toBeLessThan(100);
+    const withTtl = await q.request(`/v1/kv/b/${name}`, { method: 'PUT', headers: { 'circlet-ttl': '5' } });
+    expect(withTtl.headers.get('circlet-warning')).not.toContain('bucket_ttl');
   });
 });

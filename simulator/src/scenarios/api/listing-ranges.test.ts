@@ -144,19 +144,15 @@ it.each([0, 1])(
   },
 );
 
-it('a reverse listing uses other owners than those of an earlier release, and is incomplete without any', async () => {
+it('a reverse listing uses other owners than those of an earlier release, and times out without enough', async () => {
   const names = numbered('k', 20);
   const cluster = new Cluster(3, names);
   const { world } = cluster.story;
   // An earlier release skips the message.
-  world.tap({ to: ['n1', 'n2'], kind: 'browse' }, 'drop');
+  world.tap({ to: 'n1', kind: 'browse' }, 'drop');
   for (let i = 0; i < 3; i++) expect((await cluster.list({ reverse: 1 })).keys).toEqual(names.toReversed());
-  expect(await cluster.page({ reverse: 1, r: 2 })).toMatchObject({
-    keys: names.toReversed(),
-    complete: false,
-  });
-  world.tap({ to: 'n3', kind: 'browse' }, 'drop');
-  expect(await cluster.page({ reverse: 1, timeout: 200 })).toMatchObject({ keys: [], complete: false });
+  world.tap({ to: 'n2', kind: 'browse' }, 'drop');
+  expect((await cluster.http.request('/v1/kv/bucket?reverse=1')).status).toBe(504);
   expect((await cluster.list({ start: 'k118', r: 3 })).keys).toEqual(['k118', 'k119']);
 });
 

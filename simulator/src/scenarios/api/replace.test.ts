@@ -132,6 +132,21 @@ describe('PUT with replace=1', () => {
     expect(story.owners.map((node) => story.holds(node))).toEqual([['X'], ['X'], ['X']]);
   });
 
+  it('a retry waits for the lead that alone has its first attempt, which would otherwise outlive the next replace', async () => {
+    const { story, world, p, q, values } = await cluster();
+    // The first attempt's coordinator is cut off as soon as the lead has the request.
+    const cutOff = () => (world.time.after(0, () => world.isolate('p')), false);
+    const watch = world.tap({ from: 'p', kind: 'lead', where: cutOff }, 'watch');
+    expect(await replace(p, 'X', numbered(1), '&timeout=200')).toBe('504');
+    watch.stop();
+    const [lead = ''] = story.owners.filter((node) => story.holds(node).length > 0);
+    world.crash(lead);
+    world.time.after(2_000, () => world.start(lead));
+    expect(await replace(q, 'X', { ...numbered(1), 'circlet-retry': 'true' })).toBe('204 replayed');
+    await replace(q, 'Y', numbered(2));
+    expect(values()).toEqual(['Y']);
+  });
+
   it.each([2, 3])('with %i owners down, replaces create a key and leave one value', async (down) => {
     const { story, world, p } = await cluster();
     for (const node of story.owners.slice(0, down)) world.crash(node);
@@ -160,19 +175,33 @@ describe('PUT with replace=1', () => {
     const { story, world, p } = await cluster();
     await replace(p, 'old', {}, '&w=all');
     for (const node of [story.A, story.C]) world.freeze(node);
-    expect(await replace(p, 'new', { ...ONCE, 'circlet-ttl': '0' }, '&timeout=400')).toBe('204');
+    expect(await replace(p, 'new', { ...ONCE, 'circlet-ttl': '0' }, '&timeout=2000')).toBe('204');
     expect(story.holds(story.B)).toEqual(['new']);
   });
 
-  it('a replace whose read gets no reply still writes, and its retry is recognised', async () => {
+  // @rule 44
+  it('a replace whose read gets no reply writes nothing', async () => {
     const { world, p, values } = await cluster();
+    await replace(p, 'old');
     const lost = world.tap({ kind: 'readReply' }, 'drop');
-    const headers = { ...ONCE, 'circlet-ttl': '0' };
-    expect(await replace(p, 'X', headers, '&timeout=500')).toBe('204');
-    expect(await replace(p, 'X', headers, '&timeout=500')).toBe('204 replayed');
+    expect(await (await put(p, 'X', ONCE, '?replace=1&timeout=500')).json()).toMatchObject({
+      outcome: 'none',
+    });
     lost.stop();
-    expect(values()).toEqual(['X']);
+    expect(values()).toEqual(['old']);
   });
+
+  // @rule 44
+  it.each(['sloppy=false&w=1', 'r=quorum', 'pr=2'])(
+    'a replace with %s fails while two owners are down',
+    async (query) => {
+      const { story, world, p } = await cluster();
+      for (const node of [story.A, story.B]) world.crash(node);
+      world.run(10_000);
+      expect(await replace(p, 'X', {}, `&${query}`)).toBe('503');
+      expect(story.holds(story.C)).toEqual([]);
+    },
+  );
 
   it.each([{}, { reconcile: 'lww' }])(
     'in a bucket with %j, a replace obeys conditions, keeps a TTL and refuses a context',

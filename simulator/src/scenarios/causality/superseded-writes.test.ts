@@ -299,7 +299,7 @@ describe('a put with a truncated context', () => {
       const read = story.found(story.get('q'));
       const late = world.tap({ from: 'q', to: B, kind: 'merge' }, 'hold');
       const noLead = world.tap({ to: B, kind: 'lead' }, 'drop');
-      const context = story.written(story.put('q', 'W', { context: read.context, w: 2, timeoutMs: 60_000 }));
+      const context = story.written(story.put('q', 'W', { context: read.context, w: 1, timeoutMs: 60_000 }));
       noLead.stop();
       const repartition = () => {
         world.heal();

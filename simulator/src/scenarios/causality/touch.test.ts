@@ -62,7 +62,7 @@ describe('a slow touch (rule 33)', () => {
     const { world, A, B, C, D, E } = story;
     story.written(story.put('p', 'X', { w: 3, ttlSeconds: 30 }));
     const reads = world.tap({ from: 'p', kind: 'read' }, 'hold');
-    const slow = story.touch('p', 30);
+    const slow = story.touch('p', 30, { r: 1, w: 1 });
     world.run(800);
     story.found(story.touch('q', 30, { w: 3 }));
     world.partition([A, D, 'p'], [B, C, E, 'q']);

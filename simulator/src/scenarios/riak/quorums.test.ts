@@ -195,7 +195,7 @@ describe('timeouts', () => {
     world.run(6_000);
     expect(read.isDone).toBe(false);
     for (const node of [A, B, C]) world.crash(node);
-    world.run(1_500);
+    world.run(12_100);
     expect(read.response).toMatchObject({ failure: { code: 'quorum_unavailable', need: 2, got: 0 } });
   });
 });

@@ -1,0 +1,105 @@
+import { describe, expect, it } from 'vitest';
+import { SimulatedHttp } from '../simulated-http.ts';
+import { Story } from '../story.ts';
+
+const PATH = '/v1/kv/bucket/key';
+
+async function cluster() {
+  const story = new Story({ seed: 1, skew: () => ({ monoMs: 0, wallMs: 1.8e12 }) });
+  const p = new SimulatedHttp(story, 'p');
+  const replace = async (body: string) =>
+    (await p.request(`${PATH}?replace=1`, { method: 'PUT', body })).status;
+  await replace('old');
+  story.world.run(100);
+  return { story, world: story.world, p, replace };
+}
+
+/** Each begins an outage, and returns the function that ends it. */
+const OUTAGES: Record<string, (story: Story) => () => void> = {
+  'NATS stalls': ({ world }) => {
+    world.bus.freeze();
+    return () => world.bus.thaw();
+  },
+  'NATS restarts': ({ world }) => {
+    world.bus.killServer();
+    world.run(1);
+    return () => world.bus.restartServer(() => true);
+  },
+  'two owners stall': ({ world, A, B }) => {
+    for (const node of [A, B]) world.freeze(node);
+    return () => [A, B].forEach((node) => world.thaw(node));
+  },
+  'all owners restart': ({ world, owners }) => {
+    for (const node of owners) world.crash(node);
+    return () => owners.forEach((node) => world.start(node));
+  },
+};
+
+// @rule 44
+describe.each(Object.entries(OUTAGES))('while %s for three seconds', (_, begin) => {
+  it('a replace waits, and leaves its value alone on a majority of the owners', async () => {
+    const { story, world, replace } = await cluster();
+    world.time.after(3_000, begin(story));
+    expect(await replace('new')).toBe(204);
+    expect(story.owners.filter((node) => story.holds(node).join() === 'new').length).toBeGreaterThan(1);
+  });
+
+  it('a put is acknowledged only when a majority of the owners has it', async () => {
+    const { story, world, p } = await cluster();
+    world.time.after(3_000, begin(story));
+    expect((await p.request(PATH, { method: 'PUT', body: 'new' })).status).toBe(204);
+    expect(story.owners.filter((node) => story.holds(node).includes('new')).length).toBeGreaterThan(1);
+  });
+
+  it('a get waits, and finds the value that one owner has missed', async () => {
+    const { story, world, p, replace } = await cluster();
+    const lost = world.tap({ to: story.C, kind: ['lead', 'merge'] }, 'drop');
+    await replace('new');
+    lost.stop();
+    world.time.after(3_000, begin(story));
+    expect(await (await p.request(PATH)).text()).toBe('new');
+  });
+
+  it('a listing is whole', async () => {
+    const { story, world, p } = await cluster();
+    world.time.after(3_000, begin(story));
+    const page: unknown = await (await p.request('/v1/kv/bucket?timeout=10000')).json();
+    expect(page).toEqual({ bucket: 'bucket', keys: ['key'], cursor: null, complete: true, missing: [] });
+  });
+});
+
+// @rule 44
+describe('owners that stay away', () => {
+  it.each(['crash', 'freeze'] as const)(
+    'after a %s of two owners, a get of a new key says within its timeout that they are down',
+    async (fault) => {
+      const { story, world, p } = await cluster();
+      await p.request(PATH, { method: 'DELETE' });
+      for (const node of [story.A, story.B]) world[fault](node);
+      expect(await (await p.request(PATH)).json()).toMatchObject({ status: 503, got: 1, ownersDown: true });
+      const knownMs = world.nowMs;
+      expect((await p.request(`${PATH}?r=1`)).status).toBe(404);
+      expect((await p.request(PATH, { method: 'PUT', body: 'new' })).status).toBe(204);
+      expect(world.nowMs - knownMs).toBeLessThan(100);
+    },
+  );
+
+  it('a put with a short timeout is acknowledged at its deadline if W nodes have it', async () => {
+    const { story, world, p } = await cluster();
+    for (const node of [story.A, story.B]) world.crash(node);
+    expect((await p.request(`${PATH}?timeout=300`, { method: 'PUT', body: 'new' })).status).toBe(204);
+  });
+
+  it('a long outage of NATS takes no owner down, although other nodes are back first', async () => {
+    const { story, world, p } = await cluster();
+    world.bus.killServer();
+    world.run(20_000);
+    const beganMs = world.nowMs;
+    expect(await (await p.request(PATH)).json()).not.toHaveProperty('ownersDown');
+    expect(world.nowMs - beganMs).toBeLessThan(100);
+    world.bus.restartServer((pod) => !story.owners.includes(pod));
+    world.run(2_000);
+    world.time.after(1_000, () => story.owners.forEach((node) => world.bus.plug(node)));
+    expect(await (await p.request(PATH)).text()).toBe('old');
+  });
+});
