@@ -116,7 +116,7 @@ function printFailure(
   if (first === undefined) return;
   const also = others.length === 0 ? '' : ` (and ${others.map(({ invariant }) => invariant).join(', ')})`;
   print(
-    `seed ${first.seed} violates ${first.invariant}${also}: ${first.what}\n  npm run sim -- --seed ${first.seed}`,
+    `seed ${first.seed} ${first.invariant === 'unfinished' ? 'could not run' : `violates ${first.invariant}`}${also}: ${first.what}\n  npm run sim -- --seed ${first.seed}`,
   );
 }
 

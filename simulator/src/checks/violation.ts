@@ -1,5 +1,5 @@
 /**
- * The property that a run violated: `I1` to `I17` are the numbered invariants of docs/internals/protocol.md.
+ * The property that a run violated: `I1` to `I18` are the numbered invariants of docs/internals/protocol.md.
  */
 export type Invariant =
   | 'I1'
@@ -19,6 +19,7 @@ export type Invariant =
   | 'I15'
   | 'I16'
   | 'I17'
+  | 'I18'
   /** A guarantee of the bucket properties: `lww`, a TTL, or that a change takes effect in time. */
   | 'bucket'
   /** A node's counts of live keys differ from its rows. */
@@ -28,7 +29,9 @@ export type Invariant =
   /** A state machine hit an internal error, or raised an alarm without cause. */
   | 'sound'
   /** The run proved nothing: too few operations succeeded, or no fault took effect. */
-  | 'vacuous';
+  | 'vacuous'
+  /** The run could not be finished in the real time that it is given, so it proves nothing either way. */
+  | 'unfinished';
 
 export interface Violation {
   readonly invariant: Invariant;

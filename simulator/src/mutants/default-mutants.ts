@@ -6,8 +6,8 @@ export const DEFAULT_MUTANTS: readonly Mutant[] = [
     name: 'older-nodes-count-for-touches',
     breaks: 'rule 33: a node that ignores a touch counts towards its W',
     file: 'coordinator/src/core/write/write.ts',
-    from: "knowsTouches) target.status = 'failed';",
-    to: "knowsTouches) target.status = 'acked';",
+    from: 'this.isTouch && !env.node(node).knowsTouches;',
+    to: 'false;',
     killedBy: {
       file: 'simulator/src/scenarios/causality/touch.test.ts',
       title:
@@ -63,8 +63,8 @@ export const DEFAULT_MUTANTS: readonly Mutant[] = [
     name: 'puts-do-not-await-properties',
     breaks: 'rule 23: a put misses the TTL of its bucket while owners are slow',
     file: 'coordinator/src/service/buckets/buckets.ts',
-    from: 'if (!this.hasWaitedInVain) await',
-    to: 'if (this.hasWaitedInVain) await',
+    from: 'if (this.isStale) return undefined;',
+    to: '',
     killedBy: {
       file: 'simulator/src/scenarios/api/buckets.test.ts',
       title: 'a put waits for slow owners of the properties, and gets the TTL of its bucket',

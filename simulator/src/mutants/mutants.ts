@@ -4,6 +4,7 @@ import { EXPIRY_MUTANTS } from './expiry-mutants.ts';
 import { GUARD_MUTANTS } from './guard-mutants.ts';
 import { LATENCY_MUTANTS } from './latency-mutants.ts';
 import { REPLACE_MUTANTS } from './replace-mutants.ts';
+import { SILENCE_MUTANTS } from './silence-mutants.ts';
 import { LOCK_MUTANTS } from './lock-mutants.ts';
 import type { Mutant } from './mutant.ts';
 
@@ -674,8 +675,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'spares-count-as-replies',
     breaks: 'I6: a read that queries R owners counts the others as if they had agreed',
     file: READ,
-    from: 'const verdict = readVerdict(this.options.quorum, this.replies.tally());',
-    to: 'const tally = this.replies.tally();\n    const assumed = this.replies.hasState ? this.spares.length : 0;\n    const verdict = readVerdict(this.options.quorum, { ...tally, owners: tally.owners + assumed });',
+    from: 'const verdict = readVerdict(this.options.quorum, tally);\n    const couldGoOn',
+    to: 'const assumed = this.replies.hasState ? this.spares.length : 0;\n    const verdict = readVerdict(this.options.quorum, { ...tally, owners: (tally.owners += assumed) });\n    const couldGoOn',
   },
   {
     name: 'heals-at-once',
@@ -1435,7 +1436,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: BUCKETS,
     from: 'const REFRESH_MS = 2_000;',
     to: 'const REFRESH_MS = 60_000;',
-    and: { file: BUCKETS, from: '!this.isConfirmed', to: 'false' },
+    and: { file: BUCKETS, from: 'return this.isConfirmed ? rules', to: 'return true ? rules' },
     killedBy: {
       file: 'simulator/src/scenarios/api/buckets.test.ts',
       title:
@@ -1789,6 +1790,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...EXPIRY_MUTANTS,
   ...LATENCY_MUTANTS,
   ...REPLACE_MUTANTS,
+  ...SILENCE_MUTANTS,
   ...LOCK_MUTANTS,
   ...GUARD_MUTANTS,
 ];

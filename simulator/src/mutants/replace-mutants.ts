@@ -39,9 +39,21 @@ export const REPLACE_MUTANTS: readonly Mutant[] = [
     },
   },
   {
+    name: 'retry-asks-only-a-majority',
+    breaks: 'rule 43: a first attempt that only its lead has outlives later writes',
+    file: 'coordinator/src/core/request/request-executor.ts',
+    from: 'request.replace?.isRetry === true',
+    to: 'false',
+    killedBy: {
+      file: SCENARIOS,
+      title:
+        'a retry waits for the lead that alone has its first attempt, which would otherwise outlive the next replace',
+    },
+  },
+  {
     name: 'replace-needs-a-quorum-read',
     breaks: 'rule 43: a replace ignores what fewer than R owners report',
-    file: 'coordinator/src/core/request/request-executor.ts',
+    file: 'coordinator/src/core/request/quorum.ts',
     from: 'isBestEffort: true',
     to: 'isBestEffort: false',
     killedBy: { file: SCENARIOS, title: 'a replace takes the place of a delete that only fallbacks hold' },

@@ -12,7 +12,7 @@ export interface Trial {
   /** The seed that failed, or the last one. */
   readonly seed: number;
   readonly cpuSeconds: number;
-  /** The first violation, if any. A vacuous run does not count. */
+  /** The first violation, if any. A vacuous or unfinished run does not count. */
   readonly violation: Violation | undefined;
 }
 
@@ -33,7 +33,7 @@ function run(next: number): void {
 }
 
 function onViolation(violation: Violation): void {
-  if (violation.invariant !== 'vacuous') end(violation);
+  if (violation.invariant !== 'vacuous' && violation.invariant !== 'unfinished') end(violation);
 }
 
 function end(violation: Violation | undefined): never {

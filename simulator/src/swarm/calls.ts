@@ -1,15 +1,18 @@
 import { WINDOW_BYTES } from '@circlet/coordinator/core/admission/transfers.ts';
 import { must } from '@circlet/shared/assert.ts';
+import { ownersIn } from '../checks/topologies.ts';
 import type { ClientCall } from '../world/call.ts';
 import type { RequestOptions } from '../scenarios/story.ts';
 import { responseName } from './describe.ts';
 import { hasManyRequests, isShortOfReplicas, mustSucceed } from './must-succeed.ts';
-import type { ClientsOptions, Operation } from './operation.ts';
+import type { ClientsOptions, Operation, PlanKey } from './operation.ts';
 import { type ClientStep, hasRoomForHints, type Plan } from './plan.ts';
 import type { Tally } from './tally.ts';
 
 /** How long a client waits beyond the request's timeout before it gives up. */
 const GRACE_MS = 200;
+/** A coordinator pushes back above 32 queued writes, of which some may not have reached the bus yet. */
+const QUEUE_MIN = 16;
 /** Failures that no run may produce: no state machine throws, and no key has that many superseded writes. */
 const IMPOSSIBLE_RESULTS = /^(?:internal|history_full)/;
 
@@ -98,8 +101,7 @@ export class Calls {
       result.startsWith('overloaded') &&
       hasManyRequests(shape) &&
       hasRoomForHints(shape) &&
-      // Even a few clients can queue many copies at a slow replica that they do not wait for.
-      this.options.story.world.logCount('write_window_full') === 0 &&
+      !this.hasQueueAtOwner(key, call) &&
       !canFillWindow(plan)
     )
       blame('liveness', `${call.coordinator} reported overload with only ${this.inFlight + 1} requests`);
@@ -114,6 +116,15 @@ export class Calls {
         `${key.name}: ${client.name}'s ${step.verb} ${step.id} failed with "${result}" in a calm cluster`,
       );
     this.narrate(operation, `${step.verb} ${step.id}: ${result}`);
+  }
+
+  /** Even a few clients can queue many copies at a slow owner that they do not wait for. Only writes are refused for that. */
+  private hasQueueAtOwner({ key }: PlanKey, { request, coordinator, ring }: ClientCall): boolean {
+    const { queued, story } = this.options;
+    if (request.kind === 'get' || ring === undefined) return false;
+    return ownersIn(ring, key).some(
+      (owner) => queued.count(coordinator, owner, story.world.nowMs) >= QUEUE_MIN,
+    );
   }
 }
 

@@ -4,6 +4,7 @@ import { Draw } from './draw.ts';
 import { avoidSparesOnly, crashesInSync, oldBackups, strandedHints, themeAt } from './draw-faults.ts';
 import { changesReplicas, drawFoundingReplicas, drawResizes } from './draw-resizes.ts';
 import type { BucketWorkload, ClientStep, FaultStep, Network, Plan, Shape, Verb } from './plan.ts';
+import { drawVariables } from './variables/draw-variables.ts';
 import { withWatchers } from './watch/draw-watchers.ts';
 
 /**
@@ -47,10 +48,11 @@ export function drawUnwatchedPlan(seed: number): Plan {
   const allFaults = [...faults, ...replays, ...stranded, ...backups, ...crashes, ...resizes];
   const untouched = drawAtomic(new Draw(seed ^ 0xa703c), shape, workload.busyMs, allFaults);
   const touched = withTouchedKey(new Draw(seed ^ 0xa70e1), shape, workload.busyMs, untouched);
-  const atomic = withShortReceipts(new Draw(seed ^ 0x5ec1d), touched);
+  const atomic = withShortReceipts(new Draw(seed ^ 0x5ec1d), touched, allFaults);
   const steps = [...operations, ...allFaults, ...(atomic?.steps ?? [])].toSorted((a, b) => a.atMs - b.atMs);
   const network = { ...drawNetwork(draw), ...theme.network?.(draw) };
   const buckets = drawBuckets(new Draw(seed ^ 0xb0c4e7), workload.busyMs);
+  const variables = drawVariables(new Draw(seed ^ 0x1a71ab), shape);
   const admission = new Draw(seed ^ 0xad317).chance(0.2) && { smallBytesMax: 150 };
   return {
     seed,
@@ -59,6 +61,7 @@ export function drawUnwatchedPlan(seed: number): Plan {
     steps,
     busyMs: workload.busyMs,
     ...(buckets && { buckets }),
+    ...(variables && { variables }),
   };
 }
 

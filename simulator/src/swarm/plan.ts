@@ -17,6 +17,15 @@ export interface Plan {
   readonly busyMs: number;
   /** If set, the plan is run a second time through the HTTP layer (`buckets/run.ts`). */
   readonly buckets?: BucketWorkload;
+  /** If set, keys with one writer are run through short outages in another cluster (`variables/run.ts`). */
+  readonly variables?: VariableWorkload;
+}
+
+export interface VariableWorkload {
+  readonly faults: readonly FaultStep[];
+  readonly busyMs: number;
+  /** The longest pause of a writer between two calls. */
+  readonly pauseMsMax: number;
 }
 
 export interface BucketWorkload {
@@ -209,6 +218,8 @@ export interface AtomicStep {
   readonly repeatMs?: number;
   /** Circlet-Idempotency-TTL, if the write has an Idempotency-Key without a sequence number. */
   readonly retryForMs?: number;
+  /** The part of that time which the client leaves for an attempt to arrive, and in which it therefore sends none. */
+  readonly arrivalMs?: number;
   readonly ttlSeconds?: number;
 }
 

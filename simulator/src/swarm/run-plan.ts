@@ -8,6 +8,7 @@ import { Voters } from '../checks/atomic/voters.ts';
 import { BusWatch, REPLIES } from '../checks/bus-watch.ts';
 import { ChangeReports } from '../checks/change-reports.ts';
 import { KeyLedger } from '../checks/key-ledger.ts';
+import { QueuedWrites, WRITE_REQUESTS } from '../checks/queued-writes.ts';
 import { ReplicaWatch } from '../checks/replica-watch.ts';
 import { TRANSFER_KINDS, StateTransfers } from '../checks/state-transfers.ts';
 import type { Invariant, Violation } from '../checks/violation.ts';
@@ -19,7 +20,7 @@ import type { Frame, Match } from '../world/tap.ts';
 import type { World } from '../world/world.ts';
 import { AtomicClients } from './atomic/clients.ts';
 import { AtomicFinale } from './atomic/finale.ts';
-import { runBucketsInThread } from './buckets/in-thread.ts';
+import { type HttpWorkload, runInThread } from './buckets/in-thread.ts';
 import { Clients } from './clients.ts';
 import { drawHopMs, drawSkew } from './conditions.ts';
 import type { DiskFaults } from './disk-faults.ts';
@@ -36,7 +37,7 @@ export interface RunOptions {
   readonly story?: (line: string) => void;
   /** Whether the plan was shrunk from another one, in which case it may be vacuous. */
   readonly isPart?: boolean;
-  /** Called as soon as a check fails. The bucket workload reports its violations only in the outcome. */
+  /** Called as soon as a check fails. The workloads over HTTP report their violations only in the outcome. */
   readonly onViolation?: (violation: Violation) => void;
   /** For tests: runs the world beside the plan's steps, to inject a fault at a moment that a plan cannot name. */
   readonly script?: (run: ClientsOptions) => void;
@@ -58,20 +59,21 @@ const WRITES_MIN = 20;
 export function runPlan(plan: Plan, options: RunOptions = {}): Outcome {
   const disks: SqliteDisk[] = [];
   try {
-    const outcome = new Run(plan, options, disks).outcome();
-    return plan.buckets === undefined ? outcome : withBuckets(outcome, plan, options);
+    const workloads = (['buckets', 'variables'] as const).filter((name) => plan[name] !== undefined);
+    const first = new Run(plan, options, disks).outcome();
+    return workloads.reduce((outcome, name) => withWorkload(outcome, name, plan, options), first);
   } finally {
     for (const disk of disks) disk.remove();
   }
 }
 
 /**
- * Runs the bucket workload and appends it in time to the first run, so that the story and the violations stay
+ * Runs a workload over HTTP and appends it in time to the earlier runs, so that the story and the violations stay
  * in order.
  */
-function withBuckets(outcome: Outcome, plan: Plan, { story }: RunOptions): Outcome {
-  const { violations, answered, trace, story: lines } = runBucketsInThread(plan);
-  story?.(lineOf(outcome.virtualMs, 'the plan is run again, over HTTP'));
+function withWorkload(outcome: Outcome, workload: HttpWorkload, plan: Plan, { story }: RunOptions): Outcome {
+  const { violations, answered, trace, story: lines } = runInThread(workload, plan);
+  story?.(lineOf(outcome.virtualMs, `a new cluster runs the workload of ${workload}, over HTTP`));
   for (const { atMs, line } of lines) story?.(lineOf(outcome.virtualMs + atMs, line));
   const later = violations
     .slice(0, VIOLATIONS_MAX)
@@ -183,7 +185,11 @@ class Run {
       );
       observe({ kind: ['changes', 'changed'] }, (message, frame) => reports.onMessage(message, frame));
     }
-    this.listen(world, watch, transfers);
+    const queued = new QueuedWrites();
+    observe({ from: world.coordinators, kind: WRITE_REQUESTS }, (message, frame) => {
+      if ('id' in message) queued.onRequest(message.id, frame, world.nowMs);
+    });
+    this.listen(world, watch, transfers, queued);
     this.keys = Array.from({ length: shape.keys }, (_, i) => {
       const name = `key-${i}`;
       const key = keyNamed(name);
@@ -212,6 +218,7 @@ class Run {
       keys: this.keys,
       watch,
       transfers,
+      queued,
       faults,
       blame: (invariant, what) => this.blame(invariant, what),
       narrate,
@@ -233,7 +240,7 @@ class Run {
    * Feeds the nodes' readiness reports and state transfers to the checks. Frames between nodes are decoded
    * only during a move, refill or repair.
    */
-  private listen(world: World, watch: ReplicaWatch, transfers: StateTransfers): void {
+  private listen(world: World, watch: ReplicaWatch, transfers: StateTransfers, queued: QueuedWrites): void {
     const lagMs = IN_FLIGHT_MS + frozenMs(this.plan);
     const onReadyReport = (message: Message, { from, header }: Frame) => {
       if (message.kind === 'moved' && message.isDone)
@@ -248,6 +255,7 @@ class Run {
       const isBetweenNodes = nodes.has(frame.from) && nodes.has(frame.to);
       if ((!isBetweenNodes || watch.isAnyoneFilling) && frame.carries(TRANSFER_KINDS))
         transfers.onDelivery(frame, world.nowMs);
+      if (!isBetweenNodes) queued.onDelivery(frame);
       onDelivery(frame);
     };
   }

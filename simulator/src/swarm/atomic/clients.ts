@@ -66,18 +66,14 @@ export class AtomicClients {
     };
     const { world } = this.options.story;
     const sentMs = world.nowMs;
-    // Every attempt must reach a coordinator within a short receipt's time, and a frozen one reads it later.
-    const isPrompt = (count: number) => !world.isFrozen(this.coordinator(step.via + count));
-    const wasPrompt = isPrompt(0);
-    const mayRepeat = (count: number) =>
-      writer?.retryForMs === undefined ||
-      (wasPrompt && isPrompt(count) && world.nowMs - sentMs < writer.retryForMs);
+    const mayRepeat = () =>
+      writer?.retryForMs === undefined || world.nowMs - sentMs < writer.retryForMs - (step.arrivalMs ?? 0);
     this.operations++;
     const attempt = (count: number) =>
       this.calls.send(call, this.coordinator(step.via + count), (answer) => {
         const isDefinite = answer.kind !== 'unknown' && answer.kind !== 'none';
         if (!isDefinite && count < step.retries) {
-          this.calls.later(RETRY_MS, () => (mayRepeat(count + 1) ? attempt(count + 1) : done(answer)));
+          this.calls.later(RETRY_MS, () => (mayRepeat() ? attempt(count + 1) : done(answer)));
           return;
         }
         if (writer?.sequence !== undefined) session.isWriting = false;
@@ -91,7 +87,7 @@ export class AtomicClients {
     attempt(0);
     if (writer === undefined || step.repeatMs === undefined) return;
     this.calls.later(step.repeatMs, () => {
-      if (mayRepeat(1)) this.calls.send(call, this.coordinator(step.via + 1), () => undefined);
+      if (mayRepeat()) this.calls.send(call, this.coordinator(step.via + 1), () => undefined);
     });
   }
 

@@ -1,3 +1,4 @@
+import { RECEIPT_MS } from '@circlet/shared/atomic/receipts.ts';
 import type { Draw } from '../draw.ts';
 import type { AtomicStep, AtomicVerb, FaultStep, Shape } from '../plan.ts';
 
@@ -143,12 +144,22 @@ export function withTouchedKey(
   return { shape: { ...part.shape, atomicKeys: key + 1 }, steps: [...part.steps, ...steps] };
 }
 
-/** Gives half of the retried writes of some seeds a short receipt, which their copy only just meets. */
-export function withShortReceipts(draw: Draw, part: AtomicPart | undefined): AtomicPart | undefined {
-  if (part === undefined || !draw.chance(0.5)) return part;
+/**
+ * Gives half of the retried writes of some seeds a short receipt, which their copy only just meets. As the manual
+ * asks, the receipt also outlasts the longest delay of an attempt, which here is a frozen coordinator's.
+ */
+export function withShortReceipts(
+  draw: Draw,
+  part: AtomicPart | undefined,
+  faults: readonly FaultStep[],
+): AtomicPart | undefined {
+  const isDelay = (step: FaultStep) => step.fault === 'freeze' && !step.pod.startsWith('n');
+  const arrivalMs = Math.ceil(faults.filter(isDelay).reduce((sum, { forMs }) => sum + forMs, 0));
+  if (part === undefined || !draw.chance(0.5) || arrivalMs > (part.shape.receiptMs ?? RECEIPT_MS) / 2)
+    return part;
   const steps = part.steps.map((step) =>
     step.kind === 'atomic' && step.retries > 0 && draw.chance(0.5)
-      ? { ...step, retryForMs: 1_000 * Math.ceil((step.repeatMs ?? 1) / 1_000) }
+      ? { ...step, arrivalMs, retryForMs: 1_000 * Math.ceil(((step.repeatMs ?? 1) + arrivalMs) / 1_000) }
       : step,
   );
   return { ...part, steps };

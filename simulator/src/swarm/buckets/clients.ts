@@ -1,8 +1,7 @@
 import { must } from '@circlet/shared/assert.ts';
-import type { Blame } from '../../checks/key-ledger.ts';
-import type { World } from '../../world/world.ts';
 import { type BucketWorkload, type ClientStep, clockErrorMs, type Plan } from '../plan.ts';
-import type { Exchange, Gateways } from './gateways.ts';
+import type { Exchange } from './gateways.ts';
+import type { HttpRun } from './http-run.ts';
 import { type HttpRead, type HttpWrite, KeyHistory } from './history.ts';
 
 /**
@@ -26,10 +25,7 @@ interface BucketKey {
 export interface BucketClientsOptions {
   readonly plan: Plan;
   readonly workload: BucketWorkload;
-  readonly world: World;
-  readonly gateways: Gateways;
-  readonly blame: Blame;
-  readonly narrate: (line: string) => void;
+  readonly run: HttpRun;
 }
 
 /** Caps timeouts, because a plan's longest one would outlast the run. */
@@ -45,8 +41,6 @@ const CLOSE_CLOCKS_MS = 480;
  * Performs the client steps of a plan over HTTP, and checks every response against the history of its key.
  */
 export class BucketClients {
-  /** The number of responses by status or problem code. */
-  readonly answered: Record<string, number> = {};
   private readonly options: BucketClientsOptions;
   private readonly keys: readonly BucketKey[];
   private readonly areClocksClose: boolean;
@@ -55,7 +49,7 @@ export class BucketClients {
 
   constructor(options: BucketClientsOptions) {
     this.options = options;
-    const { plan, blame } = options;
+    const { plan, run } = options;
     const skewMs = 2 * clockErrorMs(plan) + 2;
     this.areClocksClose = skewMs < CLOSE_CLOCKS_MS;
     this.keys = Array.from({ length: plan.shape.keys }, (_, i) => {
@@ -63,7 +57,7 @@ export class BucketClients {
       const history = new KeyHistory(
         `${bucket}/key-${i}`,
         this.areClocksClose ? skewMs : Number.POSITIVE_INFINITY,
-        blame,
+        run.blame,
       );
       return { name: `key-${i}`, bucket, history, contexts: new Map() };
     });
@@ -72,16 +66,16 @@ export class BucketClients {
   /** Creates the buckets concurrently, so that the registry has siblings to merge. */
   async createBuckets(): Promise<void> {
     await Promise.all([
-      this.setProperties('last', { reconcile: 'lww' }, 0),
-      this.setProperties('timed', { ttlSeconds: this.options.workload.ttlSeconds }, 1),
-      this.setProperties('switched', { reconcile: 'lww' }, 2),
+      this.options.run.setProperties('last', { reconcile: 'lww' }, 0),
+      this.options.run.setProperties('timed', { ttlSeconds: this.options.workload.ttlSeconds }, 1),
+      this.options.run.setProperties('switched', { reconcile: 'lww' }, 2),
     ]);
-    this.options.gateways.outdateBuckets();
+    this.options.run.gateways.outdateBuckets();
   }
 
   async switchBucket(): Promise<void> {
-    await this.setProperties('switched', {}, 0);
-    this.switchedMs = this.options.world.nowMs;
+    await this.options.run.setProperties('switched', {}, 0);
+    this.switchedMs = this.options.run.gateways.world.nowMs;
   }
 
   async act(step: ClientStep): Promise<void> {
@@ -97,7 +91,8 @@ export class BucketClients {
     const step = { id: -1, client: 0, via: 0, quorum: { sloppy: false, timeoutMs: TIMEOUT_MS_MAX } };
     for (const key of this.keys) {
       const read = await this.get(key, step);
-      if (read === undefined) this.options.blame('liveness', `${key.name}: the last read over HTTP failed`);
+      if (read === undefined)
+        this.options.run.blame('liveness', `${key.name}: the last read over HTTP failed`);
       else if (key.bucket === 'switched') key.history.checkKeepsAll(read, this.switchedMs + IN_FORCE_MS);
       else if (key.bucket === 'replaced') {
         // A majority can miss a failed write that only one owner has.
@@ -111,7 +106,7 @@ export class BucketClients {
         );
         const after = await this.send(key, step, 'get final', 0, {});
         if (response?.status !== 204 || after.response?.text !== 'final')
-          this.options.blame(
+          this.options.run.blame(
             'bucket',
             `${key.name}: a replace in a calm cluster did not leave just its value`,
           );
@@ -132,28 +127,11 @@ export class BucketClients {
     await this.get(key, step);
   }
 
-  private async setProperties(bucket: string, properties: object, first: number): Promise<void> {
-    const { gateways, narrate } = this.options;
-    const init = { method: 'PUT', body: JSON.stringify(properties) };
-    for (let attempt = first; ; attempt++) {
-      const { response } = await gateways.request(
-        this.via(attempt),
-        '',
-        `/v1/buckets/${bucket}`,
-        init,
-        12_000,
-      );
-      narrate(`the operator sets ${bucket} to ${init.body}: ${response?.status ?? 'no response'}`);
-      if (response?.status === 200) return;
-      await gateways.wait(500);
-    }
-  }
-
   private async get(
     key: BucketKey,
     step: Pick<ClientStep, 'id' | 'client' | 'via' | 'quorum'>,
   ): Promise<HttpRead | undefined> {
-    const { world } = this.options;
+    const { world } = this.options.run.gateways;
     const beganMs = world.nowMs;
     const name = `get ${step.id}`;
     const { response, knewBuckets, couldRead } = await this.send(key, step, name, 0, {
@@ -169,7 +147,7 @@ export class BucketClients {
   }
 
   private async touch(key: BucketKey, step: ClientStep): Promise<void> {
-    const { world } = this.options;
+    const { world } = this.options.run.gateways;
     const { ttlSeconds = 0 } = step;
     const ttlMs = ttlSeconds === 0 ? Number.POSITIVE_INFINITY : ttlSeconds * 1000;
     const touch = { ttlMs, beganMs: world.nowMs, endedMs: Number.POSITIVE_INFINITY };
@@ -181,7 +159,9 @@ export class BucketClients {
   }
 
   private async write(key: BucketKey, step: ClientStep): Promise<void> {
-    const { world, workload, plan, blame } = this.options;
+    const { workload, plan, run } = this.options;
+    const { blame, gateways } = run;
+    const { world } = gateways;
     const init = requestOf(key, step);
     const ttlSeconds =
       key.bucket === 'switched'
@@ -229,10 +209,10 @@ export class BucketClients {
     const replace = key.bucket === 'replaced' && init.method === 'PUT' ? '&replace=1' : '';
     const path = `/v1/${init.method === 'POST' ? 'touch/' : ''}kv/${key.bucket}/${key.name}?sloppy=${quorum.sloppy}&timeout=${timeoutMs}${replace}${query}`;
     const coordinator = this.via(via + attempt);
-    this.options.narrate(
+    this.options.run.narrate(
       `c${client + 1} ${label} ${path} through ${coordinator} ${Object.keys(init.headers ?? {}).join(' ')}`,
     );
-    const exchange = await this.options.gateways.request(
+    const exchange = await this.options.run.gateways.request(
       coordinator,
       key.name,
       path,
@@ -241,9 +221,9 @@ export class BucketClients {
     );
     const { response, couldRead } = exchange;
     const result = `http ${problemIn(exchange)?.code ?? response?.status ?? 'no response'}`;
-    this.answered[result] = (this.answered[result] ?? 0) + 1;
+    this.options.run.count(result);
     const shown = response?.status === 200 ? ` ${response.text}` : '';
-    this.options.narrate(
+    this.options.run.narrate(
       `c${client + 1} ${label}: ${result}${shown}${couldRead ? '' : ', with a degraded read'}`,
     );
     const context = response?.headers.get('circlet-context') ?? undefined;
@@ -252,7 +232,7 @@ export class BucketClients {
   }
 
   private via(index: number): string {
-    const { coordinators } = this.options.world;
+    const { coordinators } = this.options.run.gateways.world;
     return must(coordinators[index % coordinators.length], 'there is a coordinator');
   }
 }

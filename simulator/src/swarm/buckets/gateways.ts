@@ -1,4 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
+import type { NoResponse } from '@circlet/coordinator/core/admin/operator-requests.ts';
+import type { ListRequest, ListResponse } from '@circlet/coordinator/core/list/page.ts';
 import type { ClientResponse } from '@circlet/coordinator/core/responses.ts';
 import { createApp } from '@circlet/coordinator/http/app.ts';
 import { clusterView } from '@circlet/coordinator/service/cluster-view.ts';
@@ -110,7 +112,7 @@ export class Gateways {
         cluster: clusterView('simulated', '0', () => membership),
         submit: (request) => this.submit(via, gateway, request),
         atomic: () => Promise.reject(new Error('this workload has no atomic keys')),
-        list: () => Promise.reject(new Error('this workload lists no keys')),
+        list: (request) => this.list(via, gateway, request),
         watch: () => {
           throw new Error('this workload watches no keys');
         },
@@ -130,6 +132,20 @@ export class Gateways {
     return gateway;
   }
 
+  private list(
+    via: string,
+    gateway: Gateway,
+    request: Omit<ListRequest, 'id'>,
+  ): Promise<ListResponse | NoResponse> {
+    return new Promise((resolve) => {
+      if (this.world.deathsOf(via) !== gateway.deaths) return;
+      this.world.list(via, request, (response) => {
+        this.hasContinuations = true;
+        resolve(response);
+      });
+    });
+  }
+
   private submit(via: string, gateway: Gateway, request: Submission): Promise<ClientResponse> {
     const { world } = this;
     const hinted = world.logCount('write_hinted');
@@ -144,7 +160,7 @@ export class Gateways {
         const hasRead =
           request.kind === 'write' || (response.kind === 'read' && response.isDegraded !== true);
         if (request.isInternal === true)
-          gateway.knowsBuckets ||= response.kind === 'read' && request.quorum.rIsExplicit;
+          gateway.knowsBuckets ||= response.kind === 'read' && response.read.isPartial !== true;
         else if (!hasRead || !isClear)
           gateway.degradedReads.set(key, (gateway.degradedReads.get(key) ?? 0) + 1);
         this.hasContinuations = true;

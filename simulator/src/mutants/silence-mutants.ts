@@ -1,0 +1,55 @@
+import type { Mutant } from './mutant.ts';
+
+const READ = 'coordinator/src/core/read/read.ts';
+const SCENARIOS = 'simulator/src/scenarios/api/silence.test.ts';
+
+/** Bugs that take silence for absence. */
+export const SILENCE_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'reads-go-on-without-silent-owners',
+    breaks: 'I18: a read does without owners that are only restarting',
+    file: READ,
+    from: 'env.node(name).isGivenUp(patienceMs, env.nowMs)',
+    to: 'env.node(name).isGivenUp(0, env.nowMs)',
+  },
+  {
+    name: 'hints-count-at-once',
+    breaks: 'I18: a write is acknowledged from hints while its owners are only restarting',
+    file: 'coordinator/src/core/write/write.ts',
+    from: "verdict.kind === 'met' && this.awaitsOwners(env)",
+    to: 'false',
+  },
+  {
+    name: 'stalls-count-as-absence',
+    breaks: 'rule 44: after an outage of NATS, the nodes that reconnect last are down',
+    file: 'coordinator/src/core/cluster/absences.ts',
+    from: 'if (silenceMs <= STALL_MS) return;',
+    to: 'return;',
+    killedBy: {
+      file: SCENARIOS,
+      title: 'a long outage of NATS takes no owner down, although other nodes are back first',
+    },
+  },
+  {
+    name: 'owners-are-down-while-nobody-answers',
+    breaks: 'rule 44: a stall of the bus lets a client start from an empty value',
+    file: READ,
+    from: 'env.isAnyAnswering && this.replies.hasAny &&',
+    to: '',
+    killedBy: {
+      file: SCENARIOS,
+      title: 'a long outage of NATS takes no owner down, although other nodes are back first',
+    },
+  },
+  {
+    name: 'strict-replaces-do-without-owners',
+    breaks: 'rule 44: a replace ignores that its client asked for a strict quorum',
+    file: 'coordinator/src/core/request/quorum.ts',
+    from: '!quorum.sloppy || quorum.rIsExplicit ?',
+    to: 'false ?',
+    killedBy: {
+      file: 'simulator/src/scenarios/api/replace.test.ts',
+      title: 'a replace with r=quorum fails while two owners are down',
+    },
+  },
+];
