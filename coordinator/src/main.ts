@@ -90,6 +90,10 @@ async function main(): Promise<void> {
     reportSources: { settings: options, metrics: () => telemetry.prometheus() },
     transport,
     log,
+    fatal: (error) => {
+      logger.fatal({ error: String(error) }, 'machine_failed');
+      process.exit(70);
+    },
     requestsMax: options.requestsMax,
     bytesMax: options.bytesMax,
     siblingsMax: options.siblingsMax,

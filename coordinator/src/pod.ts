@@ -73,6 +73,11 @@ export interface CoordinatorPodOptions
   readonly events?: EventLog;
   readonly reportSources?: ReportSources;
   readonly log: (event: LogEvent) => void;
+  /**
+   * Called when rebuilt machines keep failing. The pod then responds to nothing, and the process must exit. By default
+   * the error is thrown, and nothing catches it.
+   */
+  readonly fatal?: (error: unknown) => void;
 }
 
 interface PendingRequest {
@@ -161,7 +166,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
       log: options.log,
       newBoot,
       isFatal: () => false,
-      fatal: () => undefined,
+      fatal: options.fatal ?? rethrow,
       dropped: (event) => {
         if (event.kind === 'request' || event.kind === 'atomic') this.abort(event.request.id, 'none');
         if (
@@ -451,6 +456,10 @@ function clientRequestOf(
 
 /** Makes the compiler reject a copy that drops an optional field. */
 type AllFields<Request> = Record<keyof Request | 'id' | 'isTraced' | 'traceBuffer', unknown>;
+
+function rethrow(error: unknown): never {
+  throw error;
+}
 
 function failed(failure: Failure): ClientResponse {
   return { kind: 'failed', failure };
