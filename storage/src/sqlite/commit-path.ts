@@ -298,12 +298,17 @@ export class CommitPath {
       // On a full disk, leave the checkpoint to the next boot.
       if (!isDiskFull(asStoreError(error, this.file))) throw error;
     }
-    this.walSync?.close();
-    this.watermark?.close();
-    this.mirror?.close();
+    this.closeSideFiles();
     this.database.close();
     // On closing, SQLite may have completed a checkpoint for which there was no space a moment ago.
     if (this.file !== undefined && !this.isWatermarkEvidence) WalWatermark.afterClose(this.file);
+  }
+
+  /** Closes every file but the database, and writes nothing. */
+  closeSideFiles(): void {
+    this.walSync?.close();
+    this.watermark?.close();
+    this.mirror?.close();
   }
 
   /**

@@ -116,6 +116,7 @@ export class SqliteStore implements Store {
       if (formatOf(this.database) === FORMATS.withJournal) this.emptyJournal(path);
       this.countMoreRows(COUNTED_ON_OPEN);
     } catch (error) {
+      commits?.closeSideFiles();
       this.database.close();
       if (isFile && !(commits?.isWatermarkEvidence ?? isWalTruncated)) WalWatermark.afterClose(path);
       this.lock?.release();
