@@ -31,6 +31,48 @@ test.each([
   expect(result.stdout.toString()).toContain(EXIT_CODES_HELP);
 });
 
+test.each([
+  { args: ['export', 'b', '--prefix', 'a', '--prefix=b'], message: '--prefix is given twice' },
+  { args: ['import', 'b', '-', '--key', 'title', '--key', 'year'], message: '--key is given twice' },
+  { args: ['put', 'b', 'k', '--file', 'a', '--file', 'b'], message: '--file is given twice' },
+  { args: ['hints', 'lose-data', '--holder', 'a', '--holder', 'b'], message: '--holder is given twice' },
+  {
+    args: ['export', 'b', '--atomic', '--no-atomic'],
+    message: '--atomic and --no-atomic exclude each other',
+  },
+])(
+  '$args is refused before any request, because the last option would select other data',
+  async ({ args, message }) => {
+    const { code, stderr } = await callCli([...args, '--url', proxy.url]);
+    expect({ code, requests: proxy.seen }).toEqual({ code: EXIT.usage, requests: [] });
+    expect(stderr).toContain(message);
+  },
+);
+
+test('circlet dev refuses two data directories', async () => {
+  const { stderr } = await runCli(['dev', '--data', 'a', '--data', 'b', '--memory']);
+  expect(stderr).toContain('--data is given twice');
+});
+
+test('a repeated setting overrides the earlier one, and a selector may be repeated with the same value', async () => {
+  const repeats = [
+    '--timeout',
+    '1s',
+    '--timeout',
+    '7s',
+    '--r',
+    '1',
+    '--r',
+    '3',
+    '--prefix',
+    'a',
+    '--prefix',
+    'a',
+  ];
+  expect((await callCli(['ls', bucket, ...repeats, '--url', proxy.url])).code).toBe(EXIT.ok);
+  expect(proxy.seen[0]?.query.get('r')).toBe('3');
+});
+
 test('--help and docs/reference/cli.md list every exit code', () => {
   const page = readFileSync(join(import.meta.dirname, '../../docs/reference/cli.md'), 'utf8');
   for (const code of Object.values(EXIT)) {

@@ -1,3 +1,4 @@
+import { refuseRepeatedSelectors } from '@circlet/api/repeated-options.ts';
 import { Command } from 'commander';
 import manifest from '../package.json' with { type: 'json' };
 import { addBackup } from './commands/backup.ts';
@@ -77,5 +78,6 @@ export function createProgram(): Command {
     addKubernetes,
   ])
     add(program);
+  refuseRepeatedSelectors(program);
   return program;
 }

@@ -1,6 +1,7 @@
 import { mkdirSync, rmSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { Command } from 'commander';
+import { refuseRepeatedSelectors } from '@circlet/api/repeated-options.ts';
 import { type Command as ControlCommand, isUp, sendControl, serveControl } from './control.ts';
 import { untilJoinable } from './joinable.ts';
 import { planLayout, PortTaken } from './layout.ts';
@@ -109,6 +110,7 @@ for (const [verb, description] of Object.entries(verbs)) {
     });
 }
 
+refuseRepeatedSelectors(program);
 program.parseAsync().catch((error: unknown) => {
   process.stderr.write(`cluster: ${error instanceof Error ? error.message : String(error)}\n`);
   process.exit(error instanceof PortTaken ? 69 : 1);

@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import { Command, Option } from 'commander';
 import { coordinatorOptions } from '@circlet/coordinator/options.ts';
 import { ignoredLogEvent, unknownVariables } from '@circlet/shared/config/ignored-settings.ts';
+import { refuseRepeatedSelectors } from '@circlet/api/repeated-options.ts';
 import { stopOnSignal } from '@circlet/shared/adapters/signals.ts';
 import { sendLastSpans } from '@circlet/otel/traces/tracing.ts';
 import { createLogger, writeLog, terminalDestination } from '@circlet/otel/log.ts';
@@ -49,6 +50,7 @@ const program = new Command('circlet dev')
       .env('CIRCLET_LOG_LEVEL')
       .default('warn'),
   );
+refuseRepeatedSelectors(program);
 
 interface StartOptions {
   readonly data: string;

@@ -45,7 +45,7 @@ export function addDelete(program: Command): void {
     )
     .argument('<bucket>')
     .argument('[key]')
-    .option('--prefix <text>', 'delete every key with this prefix', onlyOnce)
+    .option('--prefix <text>', 'delete every key with this prefix')
     .option('--all', 'delete every key of the bucket')
     .option('--yes', 'with --prefix or --all: skip the confirmation')
     .option('--context <token>', 'delete exactly the values that this context covers', parseHeaderText)
@@ -65,12 +65,6 @@ export function addDelete(program: Command): void {
       command.getOptionValueSource('retryFor') === 'default' ? BULK_RETRY_FOR_MS : options.retryFor;
     process.exitCode = await deleteInBulk(checkedBucket(bucket), { ...options, retryFor });
   });
-}
-
-function onlyOnce(text: string, earlier: string | undefined): string {
-  if (earlier !== undefined)
-    throw usageFailure('--prefix is given twice. Run the command once for each prefix.');
-  return text;
 }
 
 function checkScope(key: string | undefined, options: Options): void {
