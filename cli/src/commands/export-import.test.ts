@@ -325,6 +325,7 @@ test.each([
   [{ ...text, expiresAt: '2026-12-17T06:00:00' }, '"expiresAt" is not'],
   [{ ...text, note: 1 }, 'field "note"'],
   [{ id: 1 }, 'give --key'],
+  [{ key: 'k', valueBase64: '' }, 'the field "contentType" is missing'],
 ])('the line %j of an export fails alone, and the import says why', async (line, why) => {
   const result = await run('import', bucket, fileOf({ ...text, key: 'good' }, line));
   expect([result.code, result.stderr]).toEqual([1, expect.stringContaining(why)]);

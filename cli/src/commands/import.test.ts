@@ -113,6 +113,40 @@ test('import reads stdin and stores one field with --value', async () => {
   expect(result.stdout.toString()).toMatch(/^records +3 read from -\n/);
 });
 
+test.each([
+  {
+    stdin: '{"k":"a","v":"x","base64":true}\n{"k":"b","v":"x","expiration_ttl":60}',
+    options: ['--key', 'k', '--value', 'v'],
+    dropped: 'fields "base64", "expiration_ttl"',
+  },
+  {
+    stdin: '{"a":{"id":1,"b":{"v":{"c":1},"ttl":9}}}\n',
+    options: ['--format', 'ndjson', '--key', '/a/id', '--value', '/a/b/v'],
+    dropped: 'field "/a/b/ttl"',
+  },
+  { stdin: '{"a":{"v":1,"ttl":9}}', options: ['--format', 'map', '--value', 'v'], dropped: 'field "ttl"' },
+  { stdin: 'K,V,TTL\na,x,9\n', options: ['--key', 'k', '--value', 'v'], dropped: 'field "TTL"' },
+  {
+    stdin: `k,v,${Array.from({ length: 30 }, (_, i) => `c${i}`).join()}\na,x${',1'.repeat(30)}\n`,
+    options: ['--key', 'k', '--value', 'v'],
+    dropped: `fields ${Array.from({ length: 20 }, (_, i) => `"c${i}"`).join(', ')}, and others`,
+  },
+  { stdin: '{"k":"a","v":{"b":1}}', options: ['--key', 'k', '--value', 'v'], dropped: undefined },
+])('an import with $options names the $dropped as dropped', async ({ stdin, options, dropped }) => {
+  const { code, stderr } = await callCli(['import', bucket, '-', ...options, '--url', proxy.url], {
+    stdin,
+  });
+  expect(code).toBe(0);
+  expect(/--value dropped the (.*?)\. /.exec(stderr)?.[1]).toBe(dropped);
+});
+
+test('an import whose first line lacks contentType names that field', async () => {
+  const stdin = '{"key":"a","valueBase64":"AA=="}\n';
+  const { code, stderr } = await callCli(['import', bucket, '-', '--url', proxy.url], { stdin });
+  expect(code).toBe(2);
+  expect(stderr).toContain('line 1 lacks the field "contentType"');
+});
+
 test('importing the same file again stores nothing twice, even with repeated records', async () => {
   const file = input('people.ndjson', [...people(10), ...people(5), '{"id":"p0","name":"someone else"}']);
   expect(reportIn(await importFile(file, '-o', 'json'))).toMatchObject({

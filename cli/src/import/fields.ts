@@ -46,6 +46,16 @@ export function fieldAt(record: unknown, path: FieldPath): unknown {
   return value;
 }
 
+/** Returns the outermost fields of a record that are in none of the `kept` ones, and contain none. */
+export function fieldsBeside(record: unknown, kept: readonly FieldPath[], at: FieldPath = []): string[] {
+  if (typeof record !== 'object' || record === null || kept.some((path) => path.length === at.length))
+    return [];
+  return Object.entries(record).flatMap(([name, field]) => {
+    const within = kept.filter((path) => path[at.length] === name);
+    return within.length === 0 ? formatFieldPath([...at, name]) : fieldsBeside(field, within, [...at, name]);
+  });
+}
+
 export function isIndex(name: string): boolean {
   return /^(0|[1-9]\d*)$/.test(name);
 }

@@ -32,6 +32,8 @@ export class CsvTable implements RecordReader {
   readonly #toJson: (fields: readonly string[]) => string;
   readonly #keyAt: number;
   readonly #valueAt: number | undefined;
+  /** The columns that `--value` leaves out. */
+  readonly #dropped: readonly string[];
   /** The columns up to the last one that has a name. */
   readonly #namedWidth: number;
   readonly #warnOfSpaces: boolean;
@@ -53,6 +55,7 @@ export class CsvTable implements RecordReader {
     const strayQuotes = mayHaveStrays ? new StrayQuotes(names, this.#keyAt, isHeaderQuoted) : undefined;
     this.#splitter = new Splitter({ dialect, bytesMax, firstLine: headerLine, strayQuotes });
     this.#valueAt = value === undefined ? undefined : names.indexOf(value);
+    this.#dropped = names.filter((name) => ![key, value, ''].includes(name));
     this.#namedWidth = names.findLastIndex((name) => name !== '') + 1;
     this.#warnOfSpaces = trim === undefined && !dialect.trim;
   }
@@ -151,7 +154,8 @@ export class CsvTable implements RecordReader {
     this.#hasRecord = true;
     const source = Buffer.from(this.#toJson(fields));
     if (this.#valueAt === undefined) return { key, value: source, contentType: JSON_TYPE, source };
-    return { key, value: Buffer.from(fields[this.#valueAt] ?? ''), contentType: TEXT_TYPE, source };
+    const value = Buffer.from(fields[this.#valueAt] ?? '');
+    return { key, value, contentType: TEXT_TYPE, source, dropped: this.#dropped };
   }
 
   #noteUnnamed(): void {

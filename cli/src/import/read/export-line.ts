@@ -14,6 +14,7 @@ export const EXPORT_LINE_BYTES_MAX = 64 * 1024 * 1024;
 
 /** The reason given for a record of another kind of file. */
 export const NOT_AN_EXPORT = 'not a line that "circlet export" wrote; for other records, give --key';
+export const NO_CONTENT_TYPE = `the field "contentType" is missing, which the export format needs; for other records, give --key`;
 
 type Fields = Readonly<Record<string, unknown>>;
 type ParsedLine = Pick<ImportRecord, 'bucket' | 'key' | 'value' | 'contentType' | 'exported' | 'atomic'>;
@@ -47,7 +48,7 @@ export function readExportLine(bytes: Buffer): ParsedLine | PropertiesLine | str
     if (isAtomicLine(line))
       return keyFault(line.atomicKey) ?? { ...atomicRecordOf(line, text), ...bucketFieldOf(line) };
     if (isExportLine(line)) return keyFault(line.key) ?? { ...recordOf(line, text), ...bucketFieldOf(line) };
-    if (!isPropertiesLine(line)) return NOT_AN_EXPORT;
+    if (!isPropertiesLine(line)) return lacksOnlyContentType(line) ? NO_CONTENT_TYPE : NOT_AN_EXPORT;
     return nameFault('bucket', line.bucket) ?? line;
   } catch (error) {
     if (error instanceof Malformed) return error.message;
@@ -56,12 +57,12 @@ export function readExportLine(bytes: Buffer): ParsedLine | PropertiesLine | str
 }
 
 /**
- * Lists what an exported line loses if only its `value` is stored. The list is empty for any other record.
+ * Lists what an exported line loses if only its `value` is stored. Returns undefined for any other record.
  */
-export function lostWithValueAlone(bytes: Buffer): string[] {
+export function lostWithValueAlone(bytes: Buffer): string[] | undefined {
   const line = parsed(bytes.toString());
   if (isAtomicLine(line)) return ['atomic keys'];
-  if (!isExportLine(line)) return [];
+  if (!isExportLine(line)) return undefined;
   const { value, contentType, meta, ttlSeconds, valueText, valueBase64, siblings } = line;
   if (siblings !== undefined) return ['siblings'];
   if (valueBase64 !== undefined) return ['binary values'];
@@ -82,6 +83,11 @@ function isExportLine(line: unknown): line is Fields & { readonly key: string } 
 
 function isAtomicLine(line: unknown): line is Fields & { readonly atomicKey: string } {
   return isObject(line) && typeof line['atomicKey'] === 'string' && typeof line['contentType'] === 'string';
+}
+
+function lacksOnlyContentType(line: unknown): boolean {
+  if (!isObject(line) || typeof (line['key'] ?? line['atomicKey']) !== 'string') return false;
+  return 'value' in line || 'valueBase64' in line;
 }
 
 function isPropertiesLine(line: unknown): line is PropertiesLine {

@@ -1,5 +1,11 @@
 import { usageFailure } from '../../output/failure.ts';
-import { EXPORT_LINE_BYTES_MAX, NOT_AN_EXPORT, type PropertiesLine, readExportLine } from './export-line.ts';
+import {
+  EXPORT_LINE_BYTES_MAX,
+  NO_CONTENT_TYPE,
+  NOT_AN_EXPORT,
+  type PropertiesLine,
+  readExportLine,
+} from './export-line.ts';
 import type { KeylessReader } from './json-reader.ts';
 
 /**
@@ -14,6 +20,10 @@ export function exportReader(onProperties: ((line: PropertiesLine) => void) | un
     read: (source, position) => {
       const parsed = readExportLine(source);
       const fails = (reason: string) => ({ kind: 'malformed' as const, ...position, reason, source });
+      if (parsed === NO_CONTENT_TYPE && position.number === 1)
+        throw usageFailure(
+          `line ${position.line} lacks the field "contentType" of the export format. Add it, or read other records with '--key <field>'.`,
+        );
       if (typeof parsed === 'string' && parsed !== NOT_AN_EXPORT) return fails(parsed);
       if (typeof parsed === 'string' && !isAll) {
         if (position.number === 1) throw usageFailure(NO_KEY);

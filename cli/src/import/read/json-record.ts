@@ -1,4 +1,12 @@
-import { type FieldPath, fieldAt, formatFieldPath, parseFieldPath, rawField, respelled } from '../fields.ts';
+import {
+  type FieldPath,
+  fieldAt,
+  fieldsBeside,
+  formatFieldPath,
+  parseFieldPath,
+  rawField,
+  respelled,
+} from '../fields.ts';
 import type { Remarks } from '../report/remarks.ts';
 import { arraysWithKey } from './json-layout.ts';
 import { JSON_TYPE, TEXT_TYPE, keyFault } from './record.ts';
@@ -7,6 +15,7 @@ interface KeyAndValue {
   readonly key: string;
   readonly value: Buffer;
   readonly contentType: string;
+  readonly dropped?: readonly string[];
 }
 
 const ARRAY_ADVICE = '; if the records are in this array, give --format json';
@@ -83,12 +92,13 @@ export class JsonFields {
   #valueOf(key: string, record: unknown, bytes: Buffer, path: FieldPath): KeyAndValue | string {
     const text = fieldAt(record, path);
     const what = (): string => (path.length === 0 ? 'the value' : `field "${formatFieldPath(path)}"`);
+    const dropped = fieldsBeside(record, this.#keyPath === undefined ? [path] : [path, this.#keyPath]);
     if (typeof text === 'string') {
       if (!text.isWellFormed()) return `${what()} is not valid Unicode`;
-      return { key, value: Buffer.from(text), contentType: TEXT_TYPE };
+      return { key, value: Buffer.from(text), contentType: TEXT_TYPE, dropped };
     }
     const value = rawField(bytes, path);
-    return value === undefined ? `${what()} is missing` : { key, value, contentType: JSON_TYPE };
+    return value === undefined ? `${what()} is missing` : { key, value, contentType: JSON_TYPE, dropped };
   }
 
   /** The first record decides for all: in a later one, a field in another case may mean something else. */

@@ -14,6 +14,8 @@ export interface ImportRecord {
   readonly contentType: string;
   /** The record as JSON, which the errors file repeats so that it can be imported again. */
   readonly source: Buffer;
+  /** The fields that `--value` leaves out. */
+  readonly dropped?: readonly string[];
   /** For a line of an export, all siblings of the key. `value` and `contentType` are those of the first. */
   readonly exported?: { readonly puts: readonly Put[]; readonly deletes: number };
   /** Present for an atomic key. Only an exported one has a revision. */

@@ -19,11 +19,15 @@ export interface WarningsOptions {
   readonly restartTtls: boolean;
 }
 
+/** Records can have any number of different fields. */
+const DROPPED_NAMED_MAX = 20;
+
 /** Finds what an import did that its user may not expect, though every record was stored. */
 export class Warnings {
   readonly #options: WarningsOptions;
   readonly #sample = new Sample();
   readonly #lost = new Map<string, number>();
+  readonly #dropped = new Set<string>();
   readonly #withSiblings = new Map<Destination, number>();
   #withTtlAlone = 0;
 
@@ -45,10 +49,23 @@ export class Warnings {
     if (record.kind === 'malformed') this.#countLost(record);
   }
 
-  #countLost({ source }: AnyRecord): void {
-    if (!this.#options.isValueAlone) return;
-    for (const aspect of lostWithValueAlone(source))
-      this.#lost.set(aspect, (this.#lost.get(aspect) ?? 0) + 1);
+  /** The fields of an export mean nothing to its user, so their effects are named instead. */
+  #countLost(record: AnyRecord): void {
+    const aspects = this.#options.isValueAlone ? lostWithValueAlone(record.source) : undefined;
+    for (const aspect of aspects ?? []) this.#lost.set(aspect, (this.#lost.get(aspect) ?? 0) + 1);
+    if (aspects !== undefined || record.kind === 'malformed') return;
+    for (const name of record.dropped ?? [])
+      if (this.#dropped.size <= DROPPED_NAMED_MAX) this.#dropped.add(name);
+  }
+
+  #droppedFields(): string | false {
+    const names = Array.from(this.#dropped, (name, i) =>
+      i < DROPPED_NAMED_MAX ? JSON.stringify(name) : 'and others',
+    );
+    return (
+      names.length > 0 &&
+      `--value dropped the ${names.length === 1 ? 'field' : 'fields'} ${names.join(', ')}. To keep another store's expiry and binary values, see docs/migrating.md.`
+    );
   }
 
   /** Only an import that has finished spends a request on reading a sample of its keys. */
@@ -73,6 +90,7 @@ export class Warnings {
         `--skip skipped all ${plural(tally.read, 'record')}, so nothing was imported.`,
       lost.length > 0 &&
         `this is an export, and --key key --value value drops its ${lost.join(', ')}. Leave out both options to import all of it.`,
+      this.#droppedFields(),
       tally.expiredValues > 0 &&
         `left out ${plural(tally.expiredValues, 'value that has', 'values that have')} expired. --restart-ttls stores every value with the time that it had left in the export.`,
       this.#withTtlAlone > 0 &&
