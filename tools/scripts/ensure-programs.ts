@@ -27,14 +27,17 @@ const FOR_VERIFY = {
   buildah: { debian: 'buildah' },
   podman: { debian: 'podman' },
   runc: { debian: 'runc' },
+  jq: { debian: 'jq' },
+  'redis-server': { debian: 'redis-server' },
+  etcd: { debian: 'etcd-server' },
+  etcdctl: { debian: 'etcd-client' },
   weed: { conda: 'seaweedfs' },
   actionlint: { conda: 'actionlint' },
   'jaeger-all-in-one': { conda: 'jaeger' },
 };
 const CONDA_PREFIX = join(import.meta.dirname, '../../.tools');
 
-/** Optional: the benchmark compares Circlet with etcd. */
-type Program = keyof typeof FOR_CI | keyof typeof FOR_VERIFY | 'etcd';
+type Program = keyof typeof FOR_CI | keyof typeof FOR_VERIFY;
 
 /** The PATH, then /usr/sbin (where Debian puts servers), then the programs that this script installed. */
 export const SEARCH_PATH: string = [process.env['PATH'], '/usr/sbin', join(CONDA_PREFIX, 'bin')].join(
