@@ -87,8 +87,7 @@ export class CommitPath {
   start(isNew: boolean, checkpointFrames?: number): void {
     this.syncMirror();
     if (this.file === undefined) return;
-    // By the next change of the topology, its path could lead into another store.
-    this.mirror?.open();
+    this.mirror?.openIfPresent();
     this.watermark = new WalWatermark(
       this.file,
       this.database,

@@ -1,4 +1,4 @@
-import { closeSync, constants, fdatasyncSync, openSync, writeSync } from 'node:fs';
+import { closeSync, constants, existsSync, fdatasyncSync, openSync, writeSync } from 'node:fs';
 import { crc32 } from 'node:zlib';
 import { readSynced } from './read-synced.ts';
 
@@ -43,21 +43,20 @@ export class MetaMirror {
     this.lastCommitted = this.records;
     if (this.written === this.records) return;
     this.written = undefined;
-    const file = this.open();
+    this.file ??= openSync(this.path, constants.O_RDWR | constants.O_CREAT, 0o600);
     const text = Buffer.from(JSON.stringify(this.records));
     const bytes = Buffer.alloc(HEADER_BYTES + text.length);
     bytes.writeUInt32BE(crc32(text), 0);
     bytes.writeUInt32BE(text.length, 4);
     text.copy(bytes, HEADER_BYTES);
-    for (let at = 0; at < bytes.length; ) at += writeSync(file, bytes, at, bytes.length - at, at);
-    fdatasyncSync(file);
+    for (let at = 0; at < bytes.length; ) at += writeSync(this.file, bytes, at, bytes.length - at, at);
+    fdatasyncSync(this.file);
     this.written = this.records;
   }
 
-  /** Opens the file for writing, and creates it if necessary. */
-  open(): number {
-    this.file ??= openSync(this.path, constants.O_RDWR | constants.O_CREAT, 0o600);
-    return this.file;
+  /** Opens the file now. By the next change of the topology, its path could lead into another store. */
+  openIfPresent(): void {
+    if (existsSync(this.path)) this.file ??= openSync(this.path, 'r+');
   }
 
   close(): void {
