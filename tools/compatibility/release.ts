@@ -51,7 +51,7 @@ export class Release {
   isOfPublicCode(test: string): boolean {
     const text = this.read(test);
     const module = test.replace(/(\.long)?\.test\.ts$/, '.ts');
-    if (text.includes('vi.mock(')) return false;
+    if (/vi\.mock\(|spyOn\(\w+\.prototype/.test(text)) return false;
     return (
       !text.includes(`'./${basename(module)}'`) || CLIENTS.includes(module) || /(call|run)Cli/.test(text)
     );
