@@ -83,7 +83,7 @@ export default defineConfig({
     projects: Object.entries(PROJECTS).map(([name, test]) => ({
       resolve,
       plugins: [mutantPlugin],
-      test: { name, fsModuleCache: true, ...test },
+      test: { name, fsModuleCache: true, setupFiles: ['cluster/testing/fail-on-logged-errors.ts'], ...test },
     })),
   },
 });

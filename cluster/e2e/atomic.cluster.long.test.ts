@@ -10,6 +10,7 @@ import { nodes } from '../testing/client.ts';
 import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 import { freeze, kill, type ProcessFault } from '../testing/process-faults.ts';
 import { until } from '../testing/until.ts';
+import { allowLoggedErrors } from '../testing/logged-errors.ts';
 
 const CLIENTS = 64;
 const STORAGE = ['storage-0', 'storage-1', 'storage-2'];
@@ -186,6 +187,7 @@ it('atomic keys and their receipts survive when every process is killed', async 
 });
 
 it('restoring one node from an older backup undoes no write to an atomic key, and causes no warning', async () => {
+  allowLoggedErrors('disk_not_in_topology');
   await call({ method: 'PUT', key: 'one/value', body: 'old' });
   await call({ method: 'PUT', key: 'one/deleted', body: 'old' });
   await circletOutput(cluster, 'backup', 'storage-0');
@@ -202,6 +204,7 @@ it('restoring one node from an older backup undoes no write to an atomic key, an
 });
 
 it('a cluster founded on backups has the atomic keys as they were backed up, and warns that they may have gone back', async () => {
+  allowLoggedErrors('majority_lost');
   const check = await writeSamples('all');
   await circletOutput(cluster, 'backup', '--all');
   await call({ method: 'PUT', key: 'all/value', body: 'after the backups' });

@@ -21,6 +21,7 @@ import {
 } from '../testing/client.ts';
 import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
+import { allowLoggedErrors } from '../testing/logged-errors.ts';
 
 /**
  * Background recovery on real processes: corrupt files, a cancelled join and full hint storage. The tests
@@ -104,6 +105,7 @@ function flipBits(name: string, rows: readonly Entry[]): number {
 }
 
 it("bit flips in one replica's file change no response, and every corrupt row is repaired, even if no client reads it", async () => {
+  allowLoggedErrors('row_suspect');
   await cluster.supervisor.stop(SCRUBBED);
   const rows = rowsOf(SCRUBBED);
   const before = contentOf(rows);
@@ -126,6 +128,7 @@ function flipBit(path: string, at: number): void {
 }
 
 it('a pod with a flipped bit in its store header quarantines the file and gets every row back', async () => {
+  allowLoggedErrors('store_set_aside', 'disk_not_in_topology');
   const before = contentOf(rowsOf(SCRUBBED));
   await cluster.supervisor.stop(SCRUBBED);
   flipBit(fileOf(SCRUBBED), 18);
@@ -208,6 +211,7 @@ it('a fallback at its hint limit rejects further writes, and delivers every hint
 }, 60_000);
 
 it('a pod with a flipped bit in its WAL gets every row back', async () => {
+  allowLoggedErrors('log_cut_short');
   let keys = KEYS;
   await until('a row is in the WAL only', async () => {
     await putValues(url, keys + 1, keys);

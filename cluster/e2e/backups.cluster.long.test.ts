@@ -8,6 +8,9 @@ import { backupsOf } from '../src/supervisor.ts';
 import { clientAt, failureOf, nodes, putValues, textsOf } from '../testing/client.ts';
 import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
+import { allowLoggedErrors } from '../testing/logged-errors.ts';
+
+allowLoggedErrors('disk_not_in_topology', 'majority_lost');
 
 const KEYS = 2_000;
 const CLI = join(import.meta.dirname, '../../cli/bin/circlet.mjs');

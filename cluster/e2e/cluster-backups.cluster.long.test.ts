@@ -11,6 +11,9 @@ import { Supervisor } from '../src/supervisor.ts';
 import { putValues } from '../testing/client.ts';
 import { startLocalCluster } from '../testing/local-cluster.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
+import { allowLoggedErrors } from '../testing/logged-errors.ts';
+
+allowLoggedErrors('founding_refused', 'majority_lost');
 
 const KEYS = 500;
 const withoutTtls = (text: string) => text.replaceAll(/"ttlSeconds":\d+/g, 'TTL');

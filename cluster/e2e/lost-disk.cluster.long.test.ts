@@ -8,6 +8,9 @@ import { changeStatus, clientAt, nodes, putValues, textAt } from '../testing/cli
 import { Load } from '../testing/load.ts';
 import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
+import { allowLoggedErrors } from '../testing/logged-errors.ts';
+
+allowLoggedErrors('disk_not_in_topology', 'rows_vanished');
 
 const KEYS = 5_000;
 const MANY_KEYS = 100_000;

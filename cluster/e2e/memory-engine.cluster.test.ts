@@ -3,6 +3,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { clientAt, nodes, putValues, textsOf } from '../testing/client.ts';
 import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
+import { allowLoggedErrors } from '../testing/logged-errors.ts';
 
 const KEYS = 40;
 const PODS = ['storage-0', 'storage-1', 'storage-2'];
@@ -32,6 +33,7 @@ async function restart(names: readonly string[]): Promise<void> {
 }
 
 it('a restarted memory pod is refilled, and never reuses a dot', async () => {
+  allowLoggedErrors('disk_not_in_topology');
   await putValues(url, KEYS);
   await restart(['storage-1']);
   await until('each pod has every key', async () =>
@@ -48,6 +50,7 @@ it('a restarted memory pod is refilled, and never reuses a dot', async () => {
 });
 
 it('a cluster whose memory pods all restart at once comes back empty, and has written no data directory', async () => {
+  allowLoggedErrors('topology_replaced');
   await restart(PODS);
   await until('the key is gone', async () => (await clientAt(url).get('b', 'up')).siblings.length === 0);
   await clientAt(url).put('b', 'up', 'again');

@@ -12,6 +12,9 @@ import { circlet, circletOutput } from '../testing/circlet.ts';
 import { clientAt, nodes, putValues, textsOf } from '../testing/client.ts';
 import { type LocalCluster, startLocalCluster } from '../testing/local-cluster.ts';
 import { until } from '../testing/until.ts';
+import { allowLoggedErrors } from '../testing/logged-errors.ts';
+
+allowLoggedErrors('disk_not_in_topology', 'majority_lost');
 
 const KEYS = 500;
 const NAMES = Array.from({ length: 5 }, (_, i) => `storage-${i}`);

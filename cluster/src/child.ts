@@ -1,5 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
+import { announce } from './log-channel.ts';
 
 /** How to run a pod or a NATS server as an operating system process. */
 export interface ChildSpec {
@@ -21,6 +22,7 @@ export class Child {
   constructor(spec: ChildSpec, onExit: () => void) {
     this.spec = spec;
     const log = openSync(spec.logFile, 'a');
+    announce({ pod: spec.name, logFile: spec.logFile });
     // The child gets its own process group, so Ctrl-C in the terminal reaches only the supervisor, which
     // stops the pods in order.
     this.process = spawn(spec.command, spec.args, {

@@ -15,6 +15,7 @@ import { isHealthy } from '@circlet/otel/health-server.ts';
 import { EventLog } from '@circlet/shared/diagnostics/event-log.ts';
 import { EmbeddedReplica } from './embedded-replica.ts';
 import { EmbeddedReplicas, type NewReplica } from './embedded-replicas.ts';
+import { announce } from './log-channel.ts';
 
 /** A whole cluster in one process: the storage nodes and the coordinator that run in production, over an in-process bus instead of NATS. */
 export interface EmbeddedOptions {
@@ -87,6 +88,7 @@ async function start(
   const events = new EventLog();
   const logOf = (name: string) => (event: LogEvent) => {
     events.recordAlarm(name, event, Date.now());
+    if (event.level === 'alarm') announce({ pod: name, event: event.event, fields: event.fields });
     options.log(name, event);
   };
   const log = logOf(COORDINATOR);

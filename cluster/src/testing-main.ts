@@ -3,6 +3,7 @@ import { coordinatorOptions } from '@circlet/coordinator/options.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { OptionError } from '@circlet/shared/config/options.ts';
 import { type EmbeddedCluster, startEmbedded } from './embedded.ts';
+import { logChannel } from './log-channel.ts';
 import type { Command, Reply } from './testing-messages.ts';
 import { VERSION } from './version.ts';
 
@@ -46,6 +47,7 @@ function checked(option: 'corsOrigins' | 'allowedHosts', list: readonly string[]
   });
 }
 
+logChannel.subscribe((logged) => process.stdout.write(`${JSON.stringify({ logged })}\n`));
 // The pipe closes when the parent ends, however it ends.
 process.stdin.on('end', () => process.exit());
 for await (const line of createInterface({ input: process.stdin })) {

@@ -1,3 +1,5 @@
+import type { LoggedError } from './log-channel.ts';
+
 /** What `startCluster` (testing.ts) sends to its child process (testing-main.ts). */
 export type Command =
   | {
@@ -12,3 +14,6 @@ export type Command =
   | { readonly kind: 'stopReplica' | 'startReplica'; readonly name: string };
 
 export type Reply = { readonly result?: unknown } | { readonly error: string };
+
+/** A line of the child's output. */
+export type Output = Reply | { readonly logged: LoggedError };

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type ClusterOptions, startCluster, type TestCluster } from './testing.ts';
+import { allowLoggedErrors } from '../testing/logged-errors.ts';
 
 const RECONCILERS = new URL('../../examples/reconcilers/', import.meta.url);
 const ORIGIN = 'http://localhost:5173';
@@ -99,6 +100,7 @@ it.each([
 });
 
 it('startCluster rejects when a reconciler is refused', async () => {
+  allowLoggedErrors('reconciler_refused');
   const reconcilers = mkdtempSync(join(tmpdir(), 'circlet-reconcilers-'));
   onTestFinished(() => rmSync(reconcilers, { recursive: true }));
   writeFileSync(join(reconcilers, 'broken.ts'), 'export default {');

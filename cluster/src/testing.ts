@@ -3,7 +3,8 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { resolve as resolvePath } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { findNode } from '@circlet/shared/find-node';
-import type { Command, Reply } from './testing-messages.ts';
+import { announce } from './log-channel.ts';
+import type { Command, Output, Reply } from './testing-messages.ts';
 
 // This file runs in the caller's test process, which may be Node 20, Bun or Deno and may have fake timers. It therefore uses no timer and
 // imports no pod code: the cluster runs in a child process (testing-main.ts).
@@ -104,7 +105,11 @@ class ClusterProcess {
     child.stdout.setEncoding('utf8').on('data', (text: string) => {
       const lines = (partial + text).split('\n');
       partial = lines.pop() ?? '';
-      for (const line of lines) this.waiting.shift()?.(JSON.parse(line) as Reply);
+      for (const line of lines) {
+        const output = JSON.parse(line) as Output;
+        if ('logged' in output) announce(output.logged);
+        else this.waiting.shift()?.(output);
+      }
       this.holdProcess(this.waiting.length > 0 || this.endReason !== undefined);
     });
     let stderr = '';

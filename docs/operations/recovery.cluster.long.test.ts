@@ -8,9 +8,12 @@ import { clientAt, putValues, textAt } from '@circlet/cluster/testing/client.ts'
 import { Load } from '@circlet/cluster/testing/load.ts';
 import { startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
 import { until, untilSucceeds } from '@circlet/cluster/testing/until.ts';
+import { allowLoggedErrors } from '@circlet/cluster/testing/logged-errors.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, it, onTestFinished } from 'vitest';
+
+allowLoggedErrors('store_missing');
 
 const ROOT = join(import.meta.dirname, '../..');
 const PAGE = readFileSync(join(import.meta.dirname, 'recovery.md'), 'utf8');

@@ -1,6 +1,7 @@
 import type { HintList, HintDiscardStatus } from '@circlet/api/hints.ts';
 import { type Fault, respond } from '@circlet/cluster/testing/fault-proxy.ts';
 import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
+import { allowLoggedErrors } from '@circlet/cluster/testing/logged-errors.ts';
 import { expect, test } from 'vitest';
 import { type CliResult, jsonOf } from '../../testing/cli.ts';
 import { bucket, cluster, problem, proxy, useCluster } from '../../testing/cluster.ts';
@@ -166,6 +167,7 @@ test('lose-data reports its progress when the holder invalidates the preview', a
 });
 
 test('hints for a stopped replica are listed, and lose-data discards them', async () => {
+  allowLoggedErrors('hints_discarded');
   await cluster.stopReplica('storage-1');
   for (let i = 0; i < 8; i++)
     await fetch(`${cluster.url}/v1/kv/${bucket}/k${i}?w=all`, { method: 'PUT', body: 'v' });
