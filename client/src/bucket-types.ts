@@ -15,7 +15,8 @@ import type { KeyChange, Mirror, MirrorOptions, WatchOptions } from './watch/typ
 
 /**
  * Makes one value of concurrent ones. `values` holds at least one, oldest first by the coordinators' clocks. `deleted` says that
- * a delete was concurrent with them; return undefined to let it win.
+ * a delete was concurrent with them; return undefined to let it win. Beside `update`, it must keep the changes of every value:
+ * while a key's owners are down, the newest can be one that `update` made from no value.
  */
 export type Merge<T> = (
   values: T[],

@@ -110,7 +110,8 @@ export class ConflictError<T = unknown> extends CircletError {
     const count = values.length === 1 ? 'a value' : `${values.length} concurrent values`;
     const advice = problem?.reason?.startsWith('reconciler_')
       ? problem.detail
-      : 'Pass a merge function to bucket(), replace the values with set(), or give the bucket the property reconcile=lww.';
+      : 'Pass bucket() a merge function that keeps the changes of every value, overwrite them all with set(), or use atomic keys, which never conflict. ' +
+        'Keeping only the newest value, as reconcile=lww does, loses updates.';
     super(
       `A key in bucket ${JSON.stringify(at.bucket)} has ${count}${deleted ? ' and a concurrent delete' : ''} (see error.values). ${advice}`,
       { code: 'conflict', traceId: at.traceId, problem },

@@ -27,7 +27,7 @@ type Error struct {
 // These errors are for [errors.Is], which compares the codes.
 var (
 	ErrNotFound   = &Error{Code: "not_found", Detail: "The key has no value."}
-	ErrConflict   = &Error{Code: "conflict", Detail: "The key has concurrent writes. Pass a merge, or set the key."}
+	ErrConflict   = &Error{Code: "conflict", Detail: "The key has concurrent writes. Pass a merge that keeps the changes of every value, overwrite them all with Set, or use atomic keys, which never conflict. Keeping only the newest value loses updates."}
 	ErrOutOfRange = &Error{Code: "out_of_range", Detail: "The counter would pass its bound."}
 	ErrLockHeld   = &Error{Code: "lock_held", Detail: "The lock has another owner."}
 	ErrLockLost   = &Error{Code: "lock_lost", Detail: "The lease may have ended."}

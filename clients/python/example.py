@@ -4,7 +4,7 @@ from circlet import Circlet
 
 circlet = Circlet()
 
-users = circlet.bucket("users")
+users = circlet.atomic("users")
 users.set("ada", {"city": "Bern"})
 print(users.get("ada")["city"])
 

@@ -107,7 +107,7 @@ function suggestResolutions(bucket: string, key: string, connection: readonly st
   say('A put without a context adds a value and replaces none. To get back to one value:');
   say(`  replace them all:     ${replace}`);
   say(`  merge them yourself:  ${merge}  (-o json has the values and the token)`);
-  say(`  let the last write win, for every key of the bucket:  ${lww}`);
+  say(`  lose all but the last write, for every key of the bucket:  ${lww}`);
 }
 
 /** Builds the JSON output. It has one shape for any number of values, so a script always reads `siblings`. */

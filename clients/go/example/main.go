@@ -40,7 +40,7 @@ func main() {
 	client := must(circlet.New(circlet.Config{}))
 	defer client.Close()
 
-	users := circlet.NewBucket[User](client, "users", nil)
+	users := circlet.NewAtomic[User](client, "users")
 	check(users.Set(ctx, "ada", User{City: "Bern"}))
 	fmt.Println(must(users.Get(ctx, "ada")).City)
 

@@ -13,6 +13,10 @@ Merge = Callable[[list[Any]], Any]
 State = dict[str, Any]
 """A key as listings and watches describe it."""
 META = "circlet-meta-"
+CONFLICT = (
+    "The key has concurrent writes. Pass a merge that keeps the changes of every value, overwrite them all "
+    "with set, or use atomic keys, which never conflict. Keeping only the newest value loses updates."
+)
 
 
 @dataclass(frozen=True)
@@ -92,7 +96,7 @@ class Codec:
         elif self.merge or (len(set(bodies)) == 1 and len(live) == len(siblings)):
             value = self._decode(bodies[0])
         else:
-            raise CircletError("conflict", "The key has concurrent writes. Pass a merge, or set the key.")
+            raise CircletError("conflict", CONFLICT)
         ttls: list[Any] = [each.get("ttlSeconds") for each in live]
         headers = {META + name: text for name, text in live[-1].get("meta", {}).items()}
         headers["Content-Type"] = live[-1]["contentType"]

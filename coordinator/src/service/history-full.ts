@@ -32,7 +32,7 @@ export function atomicHistoryFullDetail(action: AtomicAction): string {
   if (identity.sequence !== undefined) return `${cause} ${KEEP_WRITERS}`;
   const shorten =
     identity.retryForMs === undefined
-      ? 'A fresh Idempotency-Key per write allows about three writes a second, or over 50 with "Circlet-Idempotency-TTL: 10" if your retries end within ten seconds.'
-      : 'A lower Circlet-Idempotency-TTL or timeout ends receipts sooner.';
+      ? 'A fresh Idempotency-Key per write allows about three writes a second, or over 50 with "Circlet-Idempotency-TTL: 60", but an attempt that arrives over a minute late is then applied again.'
+      : 'A lower Circlet-Idempotency-TTL or timeout ends receipts sooner, but an attempt that arrives after its receipt has ended is applied again.';
   return `${cause} ${shorten} ${NUMBER_WRITES}`;
 }

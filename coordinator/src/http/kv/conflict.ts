@@ -10,7 +10,7 @@ const HOW_TO_RESOLVE = 'Merge the values and PUT the result with the Circlet-Con
 
 const CONCURRENT_WRITES: Conflict = {
   reason: 'concurrent_writes',
-  detail: `Each write was made without the context of the others, so all were kept. ${HOW_TO_RESOLVE}, or give the bucket reconcile=lww (the last write wins) or a reconciler.`,
+  detail: `Each write was made without the context of the others, so all were kept. ${HOW_TO_RESOLVE}, or give the bucket a reconciler. Keeping only the newest value, as reconcile=lww does, loses the changes in the others. Keys under /v1/atomic never conflict.`,
 };
 
 const RECONCILER_MISSING: Conflict = {

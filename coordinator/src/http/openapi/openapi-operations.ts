@@ -92,7 +92,7 @@ export const HEADERS = {
   'Circlet-Retry':
     '`true` if an earlier attempt at this write, with the same `Idempotency-Key`, has an unknown outcome. A put with `replace=1` then looks for that attempt on every owner. On an atomic key, a refusal is recorded, and marked with `Circlet-Final`.',
   'Circlet-Idempotency-TTL':
-    'For how many seconds, from 1 to 600 (the default), a retry with this `Idempotency-Key` is recognised. With 10, an atomic key takes over 50 fresh `Idempotency-Key`s a second instead of three.',
+    'For how many seconds, from 1 to 600 (the default), the key keeps the receipt of this `Idempotency-Key`. With 60, an atomic key takes over 50 fresh `Idempotency-Key`s a second instead of three. An attempt that arrives later is applied again, and no client controls when one arrives, so use `Circlet-Sequence` for exact counts.',
   'Circlet-Final':
     '`true` if this refusal is recorded, so that every other attempt at the write gets it too, even an earlier one that is still on its way.',
   'Circlet-Revision':

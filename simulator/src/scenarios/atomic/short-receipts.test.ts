@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { AtomicStory, increment } from './atomic-story.ts';
 
@@ -17,6 +18,21 @@ describe('a receipt with a short lifetime', () => {
     world.run(11_000);
     atomic.written('q', increment());
     expect(atomic.written('q', increment(), once).counter).toBe(5);
+  });
+
+  it('keeps the counter of docs/http.md from counting a first attempt that arrives 20 s after its retry', () => {
+    const page = readFileSync(new URL('../../../../docs/http.md', import.meta.url), 'utf8');
+    const seconds = Number(/^visit\(\).*Circlet-Idempotency-TTL: (\d+)/m.exec(page)?.[1]);
+    const visit = (id: string) => ({ idempotencyKey: id, retryForMs: seconds * 1_000 });
+    const atomic = new AtomicStory();
+    atomic.written('q', increment(), visit('late'));
+    // Receipts age only while the key is written.
+    for (let second = 0; second < 20; second++) {
+      atomic.world.run(1_000);
+      atomic.written('q', increment(), visit(`other-${second}`));
+    }
+    expect(atomic.written('p', increment(), visit('late'))).toMatchObject({ counter: 1, isReplay: true });
+    expect(atomic.read('r')).toBe(21);
   });
 
   it("outlasts the coordinator's own retries, which are not reported as replays", () => {
