@@ -90,3 +90,11 @@ it('a watch that the cluster refuses warns, and still reports its own writes', a
   await storage.setItem('a', 1);
   expect([seen, warn.mock.calls]).toEqual([['a'], [[expect.stringContaining("only this process's")]]]);
 });
+
+it("an update through the driver's instance never starts from nothing, because the newest value wins", async () => {
+  const proxy = await proxyTo(url);
+  proxy.fault = ({ method }) =>
+    method === 'GET' ? respond(503, { code: 'quorum_unavailable', got: 0, ownersDown: true }) : undefined;
+  const instance = circletDriver({ url: proxy.url, retry: false }).getInstance?.();
+  await expect(instance?.update('k', (text = '') => `${text}!`)).rejects.toMatchObject({ outcome: 'none' });
+});

@@ -1,5 +1,5 @@
 import { BATCH_OPERATIONS_MAX } from '@circlet/client/limits.ts';
-import type { BatchError, Bucket, Circlet, EntryToSet, Sibling } from 'circlet/client';
+import type { BatchError, Bucket, Circlet, EntryToSet, Sibling, WriteOptions } from 'circlet/client';
 import { isHashed, nameOf, rangeOf } from '../names.ts';
 import { codeOf } from '../options.ts';
 import { decode, encode, type Item } from './encoding.ts';
@@ -20,7 +20,11 @@ export class Items {
 
   constructor(client: Circlet, bucket: string) {
     this.#keepNewest = (name) => keepNewest(client.raw, bucket, name);
-    this.texts = client.bucket(bucket, { format: 'text', merge: (values: string[]) => values.at(-1) });
+    const texts = client.bucket(bucket, { format: 'text', merge: (values: string[]) => values.at(-1) });
+    // The newest value wins, so an update that went on without the key's owners would erase what they hold.
+    const update: Bucket<string>['update'] = (key: string, change: never, options?: WriteOptions) =>
+      texts.update(key, change, { ...options, r: options?.r ?? 'quorum' });
+    this.texts = { ...texts, update };
     this.#bytes = client.bucket(bucket, {
       format: 'bytes',
       // The choice needs the siblings' metadata, and so a raw read. A key that has been deleted since was live at this read.

@@ -1,6 +1,7 @@
 import type * as wire from '@circlet/api/objects.ts';
 import { bodyBytes, toBase64, toUtf8 } from './bytes.ts';
 import { asCircletError, CircletError, invalidParameter, withOutcome } from './errors.ts';
+import type { SendOptions } from './transport/call.ts';
 import type { Http } from './transport/http.ts';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX } from './limits.ts';
 import { keyPath } from './names.ts';
@@ -172,7 +173,7 @@ async function runWithContexts(
 async function runChunk(
   http: Http,
   tasks: readonly Task[],
-  options: CallOptions,
+  options: CallOptions & SendOptions,
   results: BatchResult[],
 ): Promise<void> {
   for (const task of tasks) {
@@ -190,7 +191,7 @@ async function runChunk(
       for (const [at, task] of pending.entries()) {
         const result = replies[at] as BatchResult;
         results[task.index] = result instanceof CircletError ? errorOf(task, result) : result;
-        if (!(result instanceof CircletError)) continue;
+        if (!(result instanceof CircletError) || options.isFinal?.(result)) continue;
         const isSafe = !task.mayBeApplied || task.identity?.idempotent === true;
         if (result.retryable && isSafe) retryAfterMs = result.retryAfterMs ?? 0;
         if ((result.retryable && isSafe) || didNotFit(result)) again.push(task);

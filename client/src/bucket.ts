@@ -299,17 +299,17 @@ export class BucketHandle<T> implements Bucket<T> {
   async #replaceBatch(contents: ReadonlyMap<string, Content>, options: CallOptions): Promise<Errors> {
     const { session } = this.#client;
     const keys = [...contents.keys()];
-    const reads = await session.readMany(this.name, keys, options);
+    const isSet = ![...contents.values()].includes(undefined);
+    const readMethod = isSet ? 'readForSet' : 'read';
+    const isFinal = (error: CircletError): boolean => isSet && session.maySettleForOne(error, options);
+    const reads = await session.readMany(this.name, keys, { ...options, isFinal });
     const errors: Errors = new Map();
     const writes: Write[] = [];
     for (const [at, key] of keys.entries()) {
       const read = reads[at] as ReadResult | CircletError;
       const content = contents.get(key);
-      const readMethod = content === undefined ? 'read' : 'readForSet';
       const needsOwnRead =
-        read instanceof CircletError
-          ? readMethod === 'readForSet' && session.maySetDespite(read, options)
-          : read.omitted > 0;
+        read instanceof CircletError ? isSet && session.maySetDespite(read, options) : read.omitted > 0;
       try {
         if (needsOwnRead) {
           await this.#replace(key, options, () => content, readMethod);

@@ -42,6 +42,8 @@ export interface Problem {
   readonly need?: number | undefined;
   readonly got?: number | undefined;
   readonly from?: string | undefined;
+  /** After a failed get: each owner of the key has either replied or is down. Any other failure says nothing about the key. */
+  readonly ownersDown?: true | undefined;
   /** The current ETag, when a condition failed. */
   readonly etag?: string | undefined;
   /** The index of the operation for which a patch was refused. */

@@ -50,6 +50,7 @@ export function problemError(
       need: count('need'),
       got: count('got'),
       from: text('from'),
+      ...(fields['ownersDown'] === true && { ownersDown: true }),
       etag: text('etag'),
       operation: count('operation'),
       ttlSeconds: count('ttlSeconds'),

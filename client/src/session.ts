@@ -46,34 +46,55 @@ export class Session {
   }
 
   /**
-   * Reads before a `set`. It degrades to one owner's reply, so that new keys can be written while the other
-   * owners are down. Writing over an old state is safe: a value that the read has missed becomes a sibling.
+   * Reads before a `set`. It settles for one owner's reply if the others are down, so that new keys can still be
+   * written. A value that the read has missed becomes a sibling.
    */
-  async readForSet(bucket: string, key: string, options: CallOptions): Promise<ReadResult> {
-    const isFinal = (error: unknown): boolean => this.#mayDegradeToOne(error, options);
-    try {
-      return await this.#readEvenIfStale(bucket, key, { ...options, isFinal });
-    } catch (error) {
-      if (!isFinal(error)) throw error;
-      return await this.#readEvenIfStale(bucket, key, { ...options, r: 1 });
-    }
+  readForSet(bucket: string, key: string, options: CallOptions): Promise<ReadResult> {
+    const isFinal = (error: CircletError): boolean => this.maySettleForOne(error, options);
+    return this.#readOrAskOne(bucket, key, { ...options, isFinal });
   }
 
-  /** Reads before an `update` with a `merge`. If no owner replies, the key counts as missing, and a later read merges. */
+  /** Reads before an `update` with a `merge`. If all owners are down, the key counts as missing, and a later read merges. */
   async readForMerge(bucket: string, key: string, options: CallOptions): Promise<ReadResult> {
     // An `lww` bucket would not merge a value that the read has missed, but lose it.
     if (this.wasLastWriteWins(bucket)) return await this.read(bucket, key, options);
+    const isFinal = (error: CircletError): boolean => this.#mayGoOn(error, options);
     try {
-      return await this.readForSet(bucket, key, options);
-    } catch (error) {
-      if (!this.#lacksDefaultQuorum(error, options)) throw error;
+      return await this.#readOrAskOne(bucket, key, { ...options, isFinal });
+    } catch (thrown) {
+      const error = asCircletError(thrown);
+      if (!isFinal(error)) throw error;
       return { siblings: [], omitted: 0, context: undefined, etag: undefined, traceId: error.traceId };
     }
   }
 
   /** Returns whether `readForSet` may succeed where a plain read has failed with this error. */
   maySetDespite(error: CircletError, options: CallOptions): boolean {
-    return isStale(error) || this.#mayDegradeToOne(error, options);
+    return isStale(error) || this.maySettleForOne(error, options);
+  }
+
+  /** Returns whether a read failed although an owner replied, and a write may go on without the others. */
+  maySettleForOne(error: CircletError, options: CallOptions): boolean {
+    return this.#mayGoOn(error, options) && (error.problem?.got ?? 0) > 0;
+  }
+
+  /** Silence is not absence: only owners that are down may be left out, and only if the caller has not insisted on them. */
+  #mayGoOn({ problem }: CircletError, options: CallOptions): boolean {
+    if (problem?.ownersDown !== true) return false;
+    const { r, pr, pw = 0, sloppy } = withDefaults(this.#defaults, options);
+    // A write that needs more owners than have replied would be retried until they return.
+    const ownersToWrite = pw === 'one' ? 1 : pw;
+    const canWrite = typeof ownersToWrite === 'number' && ownersToWrite <= (problem.got ?? 0);
+    return r === undefined && pr === undefined && sloppy !== false && canWrite;
+  }
+
+  async #readOrAskOne(bucket: string, key: string, options: CallOptions & SendOptions): Promise<ReadResult> {
+    try {
+      return await this.#readEvenIfStale(bucket, key, options);
+    } catch (error) {
+      if (!this.maySettleForOne(asCircletError(error), options)) throw error;
+      return await this.#readEvenIfStale(bucket, key, { ...options, r: 1 });
+    }
   }
 
   /** After one retry, it does without this client's last write, which a restore of the cluster may have undone. */
@@ -93,22 +114,10 @@ export class Session {
     }
   }
 
-  /** Returns whether a read failed because some owners replied, but too few for a 404. */
-  #mayDegradeToOne(error: unknown, options: CallOptions): boolean {
-    return this.#lacksDefaultQuorum(error, options) && (error.problem?.got ?? 0) > 0;
-  }
-
-  /** A read quorum that the caller set explicitly never degrades. */
-  #lacksDefaultQuorum(error: unknown, options: CallOptions): error is CircletError {
-    if (!(error instanceof CircletError) || error.problem?.got === undefined) return false;
-    const { r, pr, sloppy } = withDefaults(this.#defaults, options);
-    return r === undefined && pr === undefined && sloppy !== false;
-  }
-
   async readMany(
     bucket: string,
     keys: readonly string[],
-    options: CallOptions,
+    options: CallOptions & SendOptions,
   ): Promise<(ReadResult | CircletError)[]> {
     const gets = keys.map((key) => ({
       op: 'get' as const,

@@ -3,9 +3,7 @@ package circlet
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
-	"time"
 )
 
 // Bucket has ordinary keys, which keep concurrent writes as siblings. Values are JSON, unless T is []byte.
@@ -71,19 +69,20 @@ func (b *Bucket[T]) Delete(ctx context.Context, key string) (existed bool, err e
 	return existed, err
 }
 
-// With a merge, readForUpdate settles for one owner and then for none: a missed value becomes a sibling.
+// With a merge, readForUpdate goes on without owners that are down: a value that they hold becomes a sibling.
 func (b *Bucket[T]) readForUpdate(ctx context.Context, key string) (state, error) {
 	r := b.request("GET", key)
 	if b.merge == nil || b.isLastWriteWins.Load() {
 		return b.read(ctx, r)
 	}
-	r.isFinal = func(e *Error) bool { return e.lacksQuorum }
-	end, _ := ctx.Deadline()
-	for _, quorum := range []string{"", "1"} {
-		r.query = fields{"r": quorum, "timeout": fmt.Sprint(max(10, min(5000, time.Until(end).Milliseconds()/4)))}
-		if s, err := b.read(ctx, r); !details(err).lacksQuorum {
-			return s, err
-		}
+	r.isFinal = func(e *Error) bool { return e.ownersDown }
+	s, err := b.read(ctx, r)
+	if failure := details(err); failure.ownersDown && failure.got > 0 {
+		r.query["r"] = "1"
+		s, err = b.read(ctx, r)
 	}
-	return state{Status: http.StatusNotFound}, nil
+	if details(err).ownersDown {
+		return state{Status: http.StatusNotFound}, nil
+	}
+	return s, err
 }

@@ -20,8 +20,9 @@ type Error struct {
 	// OutcomeUnknown says that the write may have been applied, or may still be.
 	OutcomeUnknown bool
 
-	lacksQuorum bool
-	cause       error
+	ownersDown bool // Each owner of the key is down, or is among those that replied.
+	got        int  // How many replied.
+	cause      error
 }
 
 // These errors are for [errors.Is], which compares the codes.
@@ -67,7 +68,8 @@ func problemError(status int, body []byte) *Error {
 	var problem struct {
 		Error
 		Type, Outcome string
-		Got           *int
+		OwnersDown    bool
+		Got           int
 	}
 	if json.Unmarshal(body, &problem) != nil || !strings.HasPrefix(problem.Type, "urn:circlet:problem:") {
 		detail := fmt.Sprintf("A proxy or another server responded with status %d, not a coordinator.", status)
@@ -76,7 +78,7 @@ func problemError(status int, body []byte) *Error {
 	e := &problem.Error
 	e.Transient = e.Status == http.StatusRequestTimeout || e.Status == http.StatusTooManyRequests || e.Status >= 500
 	e.OutcomeUnknown = problem.Outcome == "unknown"
-	e.lacksQuorum = problem.Got != nil
+	e.ownersDown, e.got = problem.OwnersDown, problem.Got
 	if e.Code == ErrLockHeld.Code {
 		e.Detail = ErrLockHeld.Detail // The coordinator's advice is for HTTP callers.
 	}

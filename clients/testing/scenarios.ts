@@ -37,17 +37,16 @@ export const LISTED_KEYS = range(1005).map((i) => `day ${1000 + i}`);
 const ATOMIC = { atomic: true };
 const ONE = { atomic: true, value: 1 };
 const ODD_KEY = 'a b+c/../%2F?#&=ü\u2028\u0085😀';
-const FORBIDDEN = respond(
-  403,
-  {
-    type: 'urn:circlet:problem:forbidden',
-    code: 'forbidden',
-    status: 403,
-    detail: 'Revoked.',
-    outcome: 'none',
-  },
-  { 'content-type': 'application/problem+json', 'circlet-trace-id': '1' },
-);
+const problem = (status: number, code: string, fields: object): Fault =>
+  respond(
+    status,
+    { type: `urn:circlet:problem:${code}`, code, status, detail: 'Made up.', ...fields },
+    { 'content-type': 'application/problem+json', 'circlet-trace-id': '1' },
+  );
+const FORBIDDEN = problem(403, 'forbidden', { outcome: 'none' });
+/** A get to which only `got` owners replied. */
+const unanswered = (got: number, fields?: object): Fault =>
+  problem(504, 'timeout', { need: 2, got, ...fields });
 
 const soon = (check: () => unknown) => vi.waitFor(check, { timeout: 40_000, interval: 20 });
 const untilCurrent = (watch: Running) => soon(() => expect(watch.current).toBe(true));
@@ -372,6 +371,29 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     for (const sum of [1, 2, 3])
       expect(await call('increment', { ...ONE, urls: proxies.map(({ url }) => url) })).toBe(sum);
     expect(hung?.seen.length).toBeLessThan(3);
+  },
+
+  async 'an update never takes a read that met silence for a missing value'({ call, proxy }) {
+    await call('set', { value: [1] });
+    proxy.failNext('GET', unanswered(0), unanswered(1), unanswered(0));
+    expect(await call('add', { merge: true, value: [2] })).toEqual([1, 2]);
+    proxy.fault = ({ method }) => (method === 'GET' ? unanswered(0) : undefined);
+    await expectFailure(call('add', { merge: true, value: [3] }), { code: 'timeout', unknown: false });
+    expect(proxy.sent('PUT')).toHaveLength(2);
+    expect(proxy.sent('GET').filter(({ query }) => query.size > 0)).toEqual([]);
+  },
+
+  async 'an update with a merge asks one owner if the others are down, and starts anew if all are'({
+    call,
+    proxy,
+  }) {
+    await call('set', { value: [1] });
+    proxy.failNext('GET', unanswered(1, { ownersDown: true }), unanswered(0));
+    expect(await call('add', { merge: true, value: [2] })).toEqual([1, 2]);
+    expect(proxy.sent('GET').at(-1)?.query.get('r')).toBe('1');
+    proxy.failNext('GET', unanswered(0, { ownersDown: true }));
+    expect(await call('add', { merge: true, value: [3] })).toEqual([3]);
+    expect(await call('get', { merge: true })).toEqual([1, 2, 3]);
   },
 
   async 'without a read quorum, an update with a merge writes and a listing fails'({

@@ -200,18 +200,19 @@ class AsyncBucket(_Keys):
         return existed
 
     async def _read_for_update(self, key: str, end: float) -> State:
-        """With a merge, settles for one owner and then for none: a missed value becomes a sibling."""
+        """With a merge, goes on without owners that are down: a value that they hold becomes a sibling."""
         if not self._codec.merge or self._is_last_write_wins:
             return await self._read(key, end)
         for quorum in (None, 1):
-            timeout_ms = int(max(10, min(5000, (end - monotonic()) * 1000 / 4)))
-            request = Request("GET", self._path(key), {"r": quorum, "timeout": timeout_ms})
-            request.is_final = lambda error: "got" in error.problem
+            request = Request("GET", self._path(key), {"r": quorum})
+            request.is_final = lambda error: error.problem.get("ownersDown") is True
             try:
                 return state_of(await self._send(request, end))
             except CircletError as error:
                 if not request.is_final(error):
                     raise
+                if not error.problem.get("got"):
+                    break
         return {"status": 404}
 
 

@@ -1,0 +1,59 @@
+import { edit, type Fault, respond } from '@circlet/cluster/testing/fault-proxy.ts';
+import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
+import { expect, it } from 'vitest';
+import { failureOf, newBucket, QUICK_RETRY, union } from '../testing/helpers.ts';
+import { connect, type QuorumOptions } from './index.ts';
+
+const cluster = await clusterForFile();
+
+const problemOf = (fields: object) => ({ code: 'timeout', status: 504, need: 2, ...fields });
+
+/** Every read without `r=1` fails with these fields, also in a batch. */
+async function failingReads(fields: object, options?: QuorumOptions) {
+  const proxy = await proxyTo(cluster.url);
+  const failBatch: Fault = edit(() => ({ results: [{ status: 504, problem: problemOf(fields) }] }));
+  proxy.fault = ({ method, query, body }) => {
+    if (method === 'GET' && query.get('r') !== '1') return respond(504, problemOf(fields));
+    return body.includes('"op":"get"') ? failBatch : undefined;
+  };
+  const client = connect({ url: proxy.url, retry: QUICK_RETRY, ...options });
+  const lists = client.bucket<number[]>(newBucket(), { merge: union });
+  const writes = {
+    set: () => lists.set('k', [1]),
+    setMany: () => lists.setMany([['k', [1]]]),
+    update: () => lists.update('k', () => [1]),
+  };
+  return { proxy, writes };
+}
+
+it.each([0, 1])(
+  'no write goes on after a read to which %i owners replied while the others were silent',
+  async (got) => {
+    const { proxy, writes } = await failingReads({ got });
+    for (const write of Object.values(writes)) expect((await failureOf(write())).outcome).toBe('none');
+    expect(proxy.sent('PUT')).toEqual([]);
+  },
+);
+
+it.each([{ r: 'quorum' }, { pr: 2 }, { pw: 2 }, { pw: 'quorum' }, { sloppy: false }] as const)(
+  'with %j, no write goes on without owners that are down',
+  async (options) => {
+    const { proxy, writes } = await failingReads({ got: 1, ownersDown: true }, options);
+    for (const write of Object.values(writes)) expect((await failureOf(write())).outcome).toBe('none');
+    expect(proxy.sent('PUT')).toEqual([]);
+  },
+);
+
+it.each([{}, { pw: 1 }])('with %j, every write settles for the owner that is not down', async (options) => {
+  const { proxy, writes } = await failingReads({ got: 1, ownersDown: true }, options);
+  for (const write of Object.values(writes)) await write();
+  expect(proxy.sent('PUT')).toHaveLength(3);
+  // The batch's read is not repeated first.
+  expect(proxy.sent('POST')).toHaveLength(1);
+});
+
+it('an update that must reach an owner does not start anew when all are down', async () => {
+  const { proxy, writes } = await failingReads({ got: 0, ownersDown: true }, { pw: 1 });
+  expect((await failureOf(writes.update())).problem?.ownersDown).toBe(true);
+  expect(proxy.sent('PUT')).toEqual([]);
+});
