@@ -225,11 +225,14 @@ function errorOf(task: Task, error: CircletError): CircletError {
 }
 
 async function send(http: Http, tasks: readonly Task[], options: CallOptions): Promise<BatchResult[]> {
+  const replacing = tasks.filter(({ operation }) => operation.op === 'put' && operation.replace === true);
+  const isRetry = replacing.some(({ mayBeApplied }) => mayBeApplied);
   const response = await http.send(
     {
       method: 'POST',
       path: `/v1/batch${quorumQuery(options)}`,
-      headers: { 'content-type': 'application/json' },
+      headers: { 'content-type': 'application/json', 'circlet-retry': isRetry ? 'true' : undefined },
+      replaces: replacing.length > 0,
       body: toUtf8(`{"operations":[${tasks.map(jsonWithIdentity).join(',')}]}`),
       isWrite: tasks.some(({ identity }) => identity !== undefined),
       idempotent: tasks.every(({ identity }) => identity?.idempotent ?? true),

@@ -3,6 +3,7 @@ import {
   afterForwarding,
   cutResponse,
   deadUrl,
+  edit,
   loseResponse,
   respond,
   silence,
@@ -57,6 +58,19 @@ describe.each([
     await raw.batch(['a', 'b'].map((key) => ({ op: 'put', bucket: name, key, value: key })));
     expect(count('POST')).toBe(2);
     expect([await valuesOf(name, 'a'), await valuesOf(name, 'b')]).toEqual([['a'], ['b']]);
+  });
+
+  it('the retry of a put with replace says that it is one, also in a batch', async () => {
+    const { proxy, raw, name } = await setUp();
+    const timedOut = { status: 504, problem: { code: 'timeout', outcome: 'unknown' } };
+    const failsInside = edit(() => ({ results: [timedOut] }));
+    proxy.next(loseResponse, undefined, loseResponse, undefined, failsInside);
+    await raw.put(name, 'k', '1', { replace: true });
+    for (const value of ['2', '3'])
+      await raw.batch([{ op: 'put', bucket: name, key: 'k', value, replace: true }]);
+    const marked = proxy.seen.map(({ headers }) => headers['circlet-retry'] === 'true');
+    expect(marked).toEqual([false, true, false, true, false, true]);
+    expect(await valuesOf(name, 'k')).toEqual(['3']);
   });
 
   it('a conditional put whose response is lost succeeds on its retry', async () => {

@@ -183,6 +183,7 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
         idempotent: identity.idempotent || isRenewal,
         neverHedges: identity.idempotencyKey === undefined && !isRenewal,
         hasReceipt: options.atomic && identity.idempotencyKey !== undefined,
+        replaces: options.replace && identity.idempotencyKey !== undefined,
       };
       return await http.send(call, options);
     } finally {

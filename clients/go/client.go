@@ -234,7 +234,7 @@ func (c *Client) send(ctx context.Context, r request) (response, error) {
 		// The refusal of a retry says nothing about earlier attempts, unless the key has recorded it.
 		unknown = (unknown || failure.OutcomeUnknown) && in.header.Get("Circlet-Final") != "true" && r.method != "GET"
 		failure.OutcomeUnknown = unknown
-		if unknown && r.route == "atomic" {
+		if unknown && (r.route == "atomic" || r.query["replace"] != "") {
 			r.headers = with(r.headers, fields{"Circlet-Retry": "true"})
 		}
 		if asked, err := strconv.Atoi(in.header.Get("Retry-After")); err == nil && pause > 0 {

@@ -311,6 +311,10 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
       await call(op, { value: 'earlier' });
       expect(await call('get')).toBe(op);
     }
+    // JavaScript sends a context instead of `replace`.
+    const [first, retry] = proxy.sent('PUT');
+    expect(first?.headers['circlet-retry']).toBeUndefined();
+    expect(retry?.headers['circlet-retry']).toBe(retry?.query.has('replace') ? 'true' : undefined);
   },
 
   async 'compare-and-set tells its own lost attempt from a rival'({ call, proxy, direct, bucket }) {

@@ -15,6 +15,8 @@ export interface Call {
   readonly neverHedges?: boolean;
   /** A write of an atomic key, which recognises a repeat by its receipt. */
   readonly hasReceipt?: boolean | undefined;
+  /** A put with `replace`, or a batch with one. On a retry, the coordinator must look for the earlier attempt on every owner. */
+  readonly replaces?: boolean | undefined;
   /** A 404 is a result, not an error. */
   readonly mayBeMissing?: boolean;
 }

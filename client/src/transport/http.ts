@@ -109,8 +109,8 @@ export class Http {
       const pool = options.isUrgent ? attempt.coordinator.urgentPool : attempt.coordinator.pool;
       const { signal } = attempt.controller;
       const headers = { ...fixedHeaders, ...(await this.#authorization(signal)) };
-      // The key then keeps a receipt of a refusal too, so that another attempt cannot be applied later.
-      if (call.hasReceipt && attempt.isRetry) headers['circlet-retry'] = 'true';
+      // An atomic key then keeps a receipt of a refusal too, so that another attempt cannot be applied later.
+      if ((call.hasReceipt || call.replaces) && attempt.isRetry) headers['circlet-retry'] = 'true';
       return await pool.run(signal, timeoutMs, () => {
         attempt.onSend();
         return this.#options.transport.send({ method, base, path, headers, body, timeoutMs, signal });

@@ -181,7 +181,9 @@ class Http:
             # The refusal of a retry says nothing about earlier attempts, unless the key has recorded it.
             unknown = (unknown or error.outcome_unknown) and headers.get("circlet-final") != "true"
             error.outcome_unknown = unknown and request.method != "GET"
-            if error.outcome_unknown and request.path.startswith("/v1/atomic/"):
+            if error.outcome_unknown and (
+                request.path.startswith("/v1/atomic/") or "replace" in request.query
+            ):
                 request.headers["Circlet-Retry"] = "true"
             asked = headers.get("retry-after", "")
             pause = 0 if untried else backoff(failures) + (min(int(asked), 10) if asked.isdecimal() else 0)
