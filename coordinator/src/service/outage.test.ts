@@ -45,7 +45,7 @@ it.each<[string, string, (cluster: MemoryCluster) => unknown]>([
   ['nodes_not_ready', '4 are not ready', ({ status }) => NODES.map((name) => status.set(name, STARTING))],
   [
     'disk_full',
-    '2 have full disks and 1 does not answer',
+    '2 have full or missing disks and 1 does not answer',
     ({ status }) => status.set('node-1', FULL).set('node-2', FULL).delete('node-3'),
   ],
 ])('a failed write and /v1/cluster both give the reason %s and say "%s"', async (reason, words, breakIt) => {

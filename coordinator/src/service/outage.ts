@@ -69,7 +69,7 @@ export function busOutage({ connected, busFault }: ClusterView): Outage | undefi
 const OBSTACLES = [
   { reason: 'nodes_down', one: 'does not answer', many: 'do not answer' },
   { reason: 'nodes_not_ready', one: 'is not ready', many: 'are not ready' },
-  { reason: 'disk_full', one: 'has a full disk', many: 'have full disks' },
+  { reason: 'disk_full', one: 'has a full or missing disk', many: 'have full or missing disks' },
 ] as const;
 
 function obstacleOf(view: ClusterView, name: string, isWrite: boolean): Outage['reason'] | undefined {

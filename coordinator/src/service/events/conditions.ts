@@ -55,8 +55,8 @@ function ofNode(view: ClusterView, ring: Ring, name: string): Condition[] {
       'disk',
       name,
       lastReport.writable,
-      ['disk_has_room', 'has disk space again.'],
-      ['disk_full', 'ran out of disk space.'],
+      ['disk_has_room', 'can write to its disk again.'],
+      ['disk_full', 'cannot write: its disk is full, or its files are gone.'],
     ),
     either(
       'refill',
