@@ -676,7 +676,7 @@ export const MUTANTS: readonly Mutant[] = [
     breaks: 'I6: a read that queries R owners counts the others as if they had agreed',
     file: READ,
     from: 'const verdict = readVerdict(this.options.quorum, tally);\n    const couldGoOn',
-    to: 'const assumed = this.replies.hasState ? this.spares.length : 0;\n    const verdict = readVerdict(this.options.quorum, { ...tally, owners: (tally.owners += assumed) });\n    const couldGoOn',
+    to: 'const assumed = this.replies.hasState ? this.spares.length : 0;\n    const verdict = readVerdict(this.options.quorum, Object.assign(tally, { owners: tally.owners + assumed }));\n    const couldGoOn',
   },
   {
     name: 'heals-at-once',

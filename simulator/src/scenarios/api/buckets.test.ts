@@ -397,22 +397,23 @@ describe('a put through a coordinator that has not read the bucket properties', 
     const q = new SimulatedHttp(story, 'q');
     const down = story.preferences(BUCKETS).owners;
     const isServed = (key: Uint8Array) => !story.preferences(key).owners.some((name) => down.includes(name));
-    const name = Array.from({ length: 999 }, (_, i) => Buffer.from(`k${i}`)).find(
-      (key) => isServed(fullKey(Buffer.from('b'), key)) && isServed(atomicKey(Buffer.from('b'), key)),
-    );
+    const name =
+      Array.from({ length: 999 }, (_, i) => `k${i}`).find((key) =>
+        [fullKey, atomicKey].every((keyOf) => isServed(keyOf(Buffer.from('b'), Buffer.from(key)))),
+      ) ?? '';
     for (const node of down) world.crash(node);
     world.run(1_200);
     await q.request(`/v1/kv/b/${name}`);
     const beganMs = world.nowMs;
     for (const [method = '', path = '', body = ''] of WRITES) {
-      const { headers } = await q.request(path.replace(/k$/, `${name}`), {
+      const { headers } = await q.request(path.replace(/k$/, name), {
         method,
         body,
         headers: JSON_BODY,
       });
       expect(headers.get('circlet-warning')).toMatch(/^bucket_ttl/);
     }
-    const operations = [{ op: 'put', bucket: 'b', key: `${name}`, valueBase64: '' }];
+    const operations = [{ op: 'put', bucket: 'b', key: name, valueBase64: '' }];
     const batch = await q.request('/v1/batch', {
       method: 'POST',
       headers: JSON_BODY,

@@ -153,8 +153,8 @@ export function withShortReceipts(
   part: AtomicPart | undefined,
   faults: readonly FaultStep[],
 ): AtomicPart | undefined {
-  const isDelay = (step: FaultStep) => step.fault === 'freeze' && !step.pod.startsWith('n');
-  const arrivalMs = Math.ceil(faults.filter(isDelay).reduce((sum, { forMs }) => sum + forMs, 0));
+  const delays = faults.filter((step) => step.fault === 'freeze' && !step.pod.startsWith('n'));
+  const arrivalMs = Math.ceil(delays.reduce((sum, { forMs }) => sum + forMs, 0));
   if (part === undefined || !draw.chance(0.5) || arrivalMs > (part.shape.receiptMs ?? RECEIPT_MS) / 2)
     return part;
   const steps = part.steps.map((step) =>
