@@ -216,12 +216,16 @@ func (c *Client) send(ctx context.Context, r request) (response, error) {
 	ctx, cancel := bounded(ctx)
 	defer cancel()
 	end, _ := ctx.Deadline()
-	unknown := false
+	unknown, replaces := false, r.query["replace"] != ""
 	for failures := 0; ; failures++ {
 		limit, pause := attemptTime, backoff(failures)
 		// A hung coordinator gets little time while others are untried.
 		if untried := len(c.urls) - 1 - failures; untried > 0 {
 			limit, pause = min(time.Second, time.Until(end)/time.Duration(untried+1)), 0
+		}
+		// But it may only be waiting for the nodes, and two attempts at a replace that overlap can both store their value.
+		if replaces {
+			limit = attemptTime
 		}
 		in := response{sent: time.Now()}
 		attempt, stop := context.WithTimeout(ctx, r.waits+limit)
@@ -234,7 +238,7 @@ func (c *Client) send(ctx context.Context, r request) (response, error) {
 		// The refusal of a retry says nothing about earlier attempts, unless the key has recorded it.
 		unknown = (unknown || failure.OutcomeUnknown) && in.header.Get("Circlet-Final") != "true" && r.method != "GET"
 		failure.OutcomeUnknown = unknown
-		if unknown && (r.route == "atomic" || r.query["replace"] != "") {
+		if unknown && (replaces || r.route == "atomic") {
 			r.headers = with(r.headers, fields{"Circlet-Retry": "true"})
 		}
 		if asked, err := strconv.Atoi(in.header.Get("Retry-After")); err == nil && pause > 0 {

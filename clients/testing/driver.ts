@@ -34,6 +34,8 @@ export interface Command {
   readonly key: string;
   readonly atomic?: boolean;
   readonly merge?: boolean;
+  /** Makes JavaScript's `set` a put with `replace`, as the others' always is. */
+  readonly replace?: boolean;
   readonly value?: unknown;
   readonly ttl?: number;
   readonly deadline?: number;

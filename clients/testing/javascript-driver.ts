@@ -25,7 +25,10 @@ async function perform(command: Command, reply: (reply: Reply) => void): Promise
     : client.bucket<number[]>(bucket, { ...options, merge: command.merge ? union : undefined });
   const calls: Record<Command['op'], () => unknown> = {
     get: () => keys.get(key),
-    set: async () => void (await keys.set(key, value)),
+    set: async () =>
+      void (await (command.replace
+        ? client.raw.put(bucket, key, JSON.stringify(value), { replace: true })
+        : keys.set(key, value))),
     delete: () => keys.delete(key),
     touch: () => keys.touch(key),
     ttl: async () => (await keys.getEntry(key))?.ttlSeconds,

@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import {
   afterForwarding,
   cutResponse,
@@ -114,6 +115,18 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     await soon(() => expect(stage.proxy.sent('PUT').length).toBeGreaterThan(2));
     await Promise.all([stage.call('unlock'), lock.done]);
     expect(relay.deadUsed).toBeLessThanOrEqual(1);
+  },
+
+  async 'a put with replace is not repeated while a coordinator may still be working on it'({
+    call,
+    proxy,
+    newProxy,
+  }) {
+    const proxies = [proxy, await newProxy()];
+    const slow: Fault = (forward) => delay(2_000).then(forward);
+    for (const each of proxies) each.failNext('PUT', slow);
+    await call('set', { value: 1, replace: true, urls: proxies.map(({ url }) => url) });
+    expect(proxies.flatMap((each) => each.sent('PUT'))).toHaveLength(1);
   },
 
   async 'a counter, a watch and a wait for a lock are right after random faults'({

@@ -142,7 +142,8 @@ export class Attempts {
     const { order } = this.#parts;
     const { isUrgent } = this.#options;
     const hasOther = this.#inFlight.size < order.length;
-    if (!this.#call.idempotent || this.#call.neverHedges || !(isUrgent || hasOther)) return;
+    const { idempotent, neverHedges, replaces } = this.#call;
+    if (!idempotent || neverHedges || replaces || !(isUrgent || hasOther)) return;
     const usualMs = hasOther ? HEDGE_MS_FIRST / 2 ** (this.#inFlight.size - 1) : URGENT_HEDGE_MS;
     const patienceMs = Math.max(HEDGE_MS_MIN, Math.min(usualMs, this.#leftMs() / 4));
     // A coordinator that responds to other requests is only busy, and hedges would add to the cluster's load.

@@ -15,7 +15,10 @@ export interface Call {
   readonly neverHedges?: boolean;
   /** A write of an atomic key, which recognises a repeat by its receipt. */
   readonly hasReceipt?: boolean | undefined;
-  /** A put with `replace`, or a batch with one. On a retry, the coordinator must look for the earlier attempt on every owner. */
+  /**
+   * A put with `replace`, or a batch with one. Each attempt stores a value unless it finds an earlier one, so two must
+   * not overlap, and a retry asks the coordinator to look on every owner.
+   */
   readonly replaces?: boolean | undefined;
   /** A 404 is a result, not an error. */
   readonly mayBeMissing?: boolean;

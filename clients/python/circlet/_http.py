@@ -161,16 +161,16 @@ class Http:
     async def send(self, request: Request, end: float) -> httpx.Response:
         """Retries a request that is safe to repeat. The response is a success, a 300, or a key's 404."""
         error = CircletError("deadline_exceeded", "The deadline passed before the request.", transient=True)
-        unknown = False
+        unknown, replaces = False, "replace" in request.query
         attempts = max(ATTEMPTS, len(self.urls))
         for failures in range(attempts):
             if (left := end - monotonic()) <= 0:
                 break
-            # A hung coordinator gets little time while others are untried.
+            # A hung coordinator gets little time while others are untried. But it may only be waiting for
+            # the nodes, and two attempts at a replace that overlap can both store their value.
             untried = max(0, len(self.urls) - 1 - failures)
-            seconds = min(
-                left, request.waits + (min(1, left / (untried + 1)) if untried else ATTEMPT_SECONDS)
-            )
+            patience = min(1, left / (untried + 1)) if untried and not replaces else ATTEMPT_SECONDS
+            seconds = min(left, request.waits + patience)
             headers, request.sent = httpx.Headers(), monotonic()
             try:
                 async with self.attempt(request, seconds) as stream:
@@ -181,9 +181,7 @@ class Http:
             # The refusal of a retry says nothing about earlier attempts, unless the key has recorded it.
             unknown = (unknown or error.outcome_unknown) and headers.get("circlet-final") != "true"
             error.outcome_unknown = unknown and request.method != "GET"
-            if error.outcome_unknown and (
-                request.path.startswith("/v1/atomic/") or "replace" in request.query
-            ):
+            if error.outcome_unknown and (replaces or request.path.startswith("/v1/atomic/")):
                 request.headers["Circlet-Retry"] = "true"
             asked = headers.get("retry-after", "")
             pause = 0 if untried else backoff(failures) + (min(int(asked), 10) if asked.isdecimal() else 0)
