@@ -223,8 +223,8 @@ func (c *Client) send(ctx context.Context, r request) (response, error) {
 		if untried := len(c.urls) - 1 - failures; untried > 0 {
 			limit, pause = min(time.Second, time.Until(end)/time.Duration(untried+1)), 0
 		}
-		// But it may only be waiting for the nodes, and two attempts at a replace that overlap can both store their value.
-		if replaces {
+		// Two attempts at a replace can both store their value, and a late touch changes a later value.
+		if replaces || strings.HasPrefix(r.route, "touch/") {
 			limit = attemptTime
 		}
 		in := response{sent: time.Now()}

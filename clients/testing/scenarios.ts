@@ -117,16 +117,17 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     expect(relay.deadUsed).toBeLessThanOrEqual(1);
   },
 
-  async 'a put with replace is not repeated while a coordinator may still be working on it'({
+  async 'a replace or a touch is not repeated while a coordinator may still be working on it'({
     call,
     proxy,
     newProxy,
   }) {
     const proxies = [proxy, await newProxy()];
     const slow: Fault = (forward) => delay(2_000).then(forward);
-    for (const each of proxies) each.failNext('PUT', slow);
+    for (const each of proxies) each.fault = () => slow;
     await call('set', { value: 1, replace: true, urls: proxies.map(({ url }) => url) });
-    expect(proxies.flatMap((each) => each.sent('PUT'))).toHaveLength(1);
+    await call('touch', { ttl: 60 });
+    expect(proxies.flatMap(({ seen }) => seen)).toHaveLength(2);
   },
 
   async 'a counter, a watch and a wait for a lock are right after random faults'({

@@ -162,14 +162,15 @@ class Http:
         """Retries a request that is safe to repeat. The response is a success, a 300, or a key's 404."""
         error = CircletError("deadline_exceeded", "The deadline passed before the request.", transient=True)
         unknown, replaces = False, "replace" in request.query
+        # Two attempts at a replace can both store their value, and a late touch changes a later value.
+        may_overlap = not replaces and not request.path.startswith("/v1/touch/")
         attempts = max(ATTEMPTS, len(self.urls))
         for failures in range(attempts):
             if (left := end - monotonic()) <= 0:
                 break
-            # A hung coordinator gets little time while others are untried. But it may only be waiting for
-            # the nodes, and two attempts at a replace that overlap can both store their value.
+            # A hung coordinator gets little time while others are untried.
             untried = max(0, len(self.urls) - 1 - failures)
-            patience = min(1, left / (untried + 1)) if untried and not replaces else ATTEMPT_SECONDS
+            patience = min(1, left / (untried + 1)) if untried and may_overlap else ATTEMPT_SECONDS
             seconds = min(left, request.waits + patience)
             headers, request.sent = httpx.Headers(), monotonic()
             try:
