@@ -3,10 +3,10 @@ import { compareBytes } from '@circlet/shared/codec/bytes.ts';
 import { ListOrder } from '@circlet/shared/protocol/list-order.ts';
 import { isGone, type ListedName } from '@circlet/shared/protocol/listing.ts';
 import type { OperationEnv, Operation, OutgoingRequest, Reply, RequestFailure } from '../rpc/operation.ts';
-import { OWNER_POLL_MS, patienceFor } from '../cluster/absences.ts';
+import { OWNER_POLL_MS } from '../cluster/absences.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Operations } from '../rpc/operations.ts';
-import { countFor } from '../request/quorum.ts';
+import { countFor, patienceOf } from '../request/quorum.ts';
 import type { Step } from '../step.ts';
 import type { ListRequest, ListResponse, ListedKey } from './page.ts';
 
@@ -49,6 +49,8 @@ export class ListOperation implements Operation {
   private readonly request: ListRequest;
   private readonly order: ListOrder;
   private readonly deadlineMs: number;
+  /** A page that has advanced ends at this time, which leaves time to read the keys that it is unsure about. */
+  private halfTimeMs = 0;
   private readonly done: (response: ListResponse) => void;
   /** The owners to query for each vnode, under the current N. */
   private r = 0;
@@ -77,6 +79,7 @@ export class ListOperation implements Operation {
 
   begin(env: OperationEnv): void {
     this.r = countFor(this.request.r, this.request.rLevel, env.ring.topology.replicas);
+    this.halfTimeMs = (env.nowMs + this.deadlineMs) / 2;
     this.silent.clear();
     this.forgetMissing();
     this.scans = [];
@@ -123,7 +126,8 @@ export class ListOperation implements Operation {
 
   onTimer(env: OperationEnv): void {
     if (this.isOver) return;
-    if (env.nowMs >= this.deadlineMs) {
+    const hasAdvanced = this.order.compare(this.nextKey, this.order.first) > 0;
+    if (env.nowMs >= (hasAdvanced ? this.halfTimeMs : this.deadlineMs)) {
       // The page is complete up to this key, and the next page continues from it.
       this.forgetMissing();
       this.end(env, this.nextKey);
@@ -154,7 +158,7 @@ export class ListOperation implements Operation {
   /** Returns the silent owners of the missing vnodes that are not down. */
   private awaitedOwners(env: OperationEnv): readonly string[] {
     if (this.isIncomplete) return [];
-    const patienceMs = patienceFor(this.request.timeoutMs);
+    const patienceMs = patienceOf(this.request);
     const owners = new Set([...this.missing].flatMap((vnode) => env.preferences(vnode).owners));
     return [...owners].filter(
       (name) => this.silent.has(name) && !env.node(name).isGivenUp(patienceMs, env.nowMs),
@@ -167,7 +171,7 @@ export class ListOperation implements Operation {
   }
 
   private get nodeTimeoutMs(): number {
-    return this.request.timeoutMs / 4;
+    return this.request.timeoutMs / 8;
   }
 
   /**
@@ -245,6 +249,7 @@ export class ListOperation implements Operation {
         return;
       }
       this.isIncomplete = true;
+      this.halfTimeMs = (env.nowMs + this.deadlineMs) / 2;
     }
     while (!this.isOver) {
       let first: Uint8Array | undefined;
@@ -389,7 +394,7 @@ export class Listings {
 
   begin(request: ListRequest): void {
     const { step, clusterState } = this;
-    const isKnown = clusterState.takesRequests(patienceFor(request.timeoutMs));
+    const isKnown = clusterState.takesRequests(patienceOf(request));
     if (!isKnown || this.active >= LISTINGS_MAX) {
       step.respond(request.id, { kind: 'noResponse', why: isKnown ? 'overloaded' : 'not_ready' });
       return;

@@ -13,6 +13,8 @@ export interface ListRequest extends ListRange {
   /** The time against which expiry is judged, in milliseconds since 1970. */
   readonly atMs: number;
   readonly timeoutMs: number;
+  /** Set if the listing is a part of a request with a longer timeout (rule 44). */
+  readonly patienceMs?: number | undefined;
   readonly traceBuffer?: TraceBuffer | undefined;
 }
 

@@ -77,7 +77,7 @@ export function beforeOverwrite(quorum: Quorum, replicas: number): Quorum {
 }
 
 /** Returns how long an owner must have been absent before the request goes on without it (rule 44). */
-export function patienceOf({ patienceMs, timeoutMs }: Quorum): number {
+export function patienceOf({ patienceMs, timeoutMs }: Pick<Quorum, 'patienceMs' | 'timeoutMs'>): number {
   return patienceMs ?? patienceFor(timeoutMs);
 }
 

@@ -3,7 +3,7 @@ import { ListOrder, type ListRange } from '@circlet/shared/protocol/list-order.t
 import { SMALL_BYTES_MAX, TIMEOUT_MS_MIN, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { type FullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import { withTimeout } from '../../core/request/quorum.ts';
+import { patienceOf, withTimeout } from '../../core/request/quorum.ts';
 import type { ListedKey } from '../../core/list/page.ts';
 import type { Admission } from '../../core/admission/admission.ts';
 import { BudgetShare } from '../../core/admission/byte-budget.ts';
@@ -179,11 +179,10 @@ class Page {
       ...order.rest(from),
       limit: values ? Math.min(limit, this.concurrency) : limit,
     };
-    // Leave half of the time for reading the keys that the listing is unsure about.
-    const timeoutMs = Math.max(TIMEOUT_MS_MIN, Math.floor(this.leftMs / 2));
+    const times = { timeoutMs: this.leftMs, patienceMs: patienceOf(quorum) };
     const atMs = nowMs();
     if (atMs === undefined) throw new Refused(port.cluster.ring === undefined ? NOT_READY : CLOCK_UNKNOWN);
-    const listing = await port.list({ ...range, r: quorum.r, rLevel: quorum.levels?.r, atMs, timeoutMs });
+    const listing = await port.list({ ...range, r: quorum.r, rLevel: quorum.levels?.r, atMs, ...times });
     if (listing.kind === 'noResponse') throw new Refused(LISTING_PROBLEMS[listing.why]);
     for (const vnode of listing.missing) this.belowQuorum.add(vnode);
     for (const vnode of quorum.rIsExplicit ? listing.missing : listing.unlisted) this.missing.add(vnode);

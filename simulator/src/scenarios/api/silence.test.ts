@@ -63,7 +63,7 @@ describe.each(Object.entries(OUTAGES))('while %s for three seconds', (_, begin) 
   it('a listing is whole', async () => {
     const { story, world, p } = await cluster();
     world.time.after(3_000, begin(story));
-    const page: unknown = await (await p.request('/v1/kv/bucket?timeout=10000')).json();
+    const page: unknown = await (await p.request('/v1/kv/bucket')).json();
     expect(page).toEqual({ bucket: 'bucket', keys: ['key'], cursor: null, complete: true, missing: [] });
   });
 });
