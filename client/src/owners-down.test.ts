@@ -57,3 +57,10 @@ it('an update that must reach an owner does not start anew when all are down', a
   expect((await failureOf(writes.update())).problem?.ownersDown).toBe(true);
   expect(proxy.sent('PUT')).toEqual([]);
 });
+
+it('in an lww bucket, a set settles for the owner that is not down, but an update does not', async () => {
+  const { proxy, writes } = await failingReads({ got: 1, reason: 'lww_owners_down' });
+  expect((await failureOf(writes.update())).outcome).toBe('none');
+  await writes.set();
+  expect(proxy.sent('PUT')).toHaveLength(1);
+});

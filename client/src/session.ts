@@ -56,9 +56,8 @@ export class Session {
 
   /** Reads before an `update` with a `merge`. If all owners are down, the key counts as missing, and a later read merges. */
   async readForMerge(bucket: string, key: string, options: CallOptions): Promise<ReadResult> {
-    // An `lww` bucket would not merge a value that the read has missed, but lose it.
-    if (this.wasLastWriteWins(bucket)) return await this.read(bucket, key, options);
-    const isFinal = (error: CircletError): boolean => this.#mayGoOn(error, options);
+    const isFinal = (error: CircletError): boolean =>
+      error.problem?.ownersDown === true && this.#mayGoOn(error, options);
     try {
       return await this.#readOrAskOne(bucket, key, { ...options, isFinal });
     } catch (thrown) {
@@ -80,7 +79,8 @@ export class Session {
 
   /** Silence is not absence: only owners that are down may be left out, and only if the caller has not insisted on them. */
   #mayGoOn({ problem }: CircletError, options: CallOptions): boolean {
-    if (problem?.ownersDown !== true) return false;
+    // An `lww` bucket would lose a value that the read has missed, which only `set` intends.
+    if (problem?.ownersDown !== true && problem?.reason !== 'lww_owners_down') return false;
     const { r, pr, pw = 0, sloppy } = withDefaults(this.#defaults, options);
     // A write that needs more owners than have replied would be retried until they return.
     const ownersToWrite = pw === 'one' ? 1 : pw;
@@ -92,7 +92,8 @@ export class Session {
     try {
       return await this.#readEvenIfStale(bucket, key, options);
     } catch (error) {
-      if (!this.maySettleForOne(asCircletError(error), options)) throw error;
+      const failure = asCircletError(error);
+      if (options.isFinal?.(failure) !== true || !this.maySettleForOne(failure, options)) throw error;
       return await this.#readEvenIfStale(bucket, key, { ...options, r: 1 });
     }
   }

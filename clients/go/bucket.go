@@ -72,7 +72,7 @@ func (b *Bucket[T]) Delete(ctx context.Context, key string) (existed bool, err e
 // With a merge, readForUpdate goes on without owners that are down: a value that they hold becomes a sibling.
 func (b *Bucket[T]) readForUpdate(ctx context.Context, key string) (state, error) {
 	r := b.request("GET", key)
-	if b.merge == nil || b.isLastWriteWins.Load() {
+	if b.merge == nil {
 		return b.read(ctx, r)
 	}
 	r.isFinal = func(e *Error) bool { return e.ownersDown }

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 )
 
@@ -47,10 +46,9 @@ type Range struct {
 
 // keys has the calls that ordinary and atomic keys share.
 type keys[T any] struct {
-	client          *Client
-	kind, name      string
-	merge           func([]T) T
-	isLastWriteWins atomic.Bool
+	client     *Client
+	kind, name string
+	merge      func([]T) T
 }
 
 // Get returns the value, or [ErrNotFound].
@@ -191,7 +189,6 @@ func (k *keys[T]) put(ctx context.Context, r request, value T, headers fields) (
 	if err != nil {
 		return err
 	}
-	k.isLastWriteWins.Store(in.header.Get("Circlet-Reconcile") == "lww")
 	minute := time.Now().Unix() / 60
 	if strings.Contains(in.header.Get("Circlet-Warning"), "bucket_ttl") && k.client.warnedIn.Swap(minute) != minute {
 		slog.Warn("circlet: a value may lack its bucket's TTL", "bucket", k.name)

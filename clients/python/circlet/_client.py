@@ -53,7 +53,6 @@ class _Keys:
 
     def __init__(self, http: Http, name: str, codec: Codec) -> None:
         self._http, self._name, self._codec = http, escape(name), codec
-        self._is_last_write_wins = False
 
     async def get(self, key: str, default: Any = None, *, deadline: float | None = None) -> Any:
         """Returns the value, or `default` if the key has none."""
@@ -144,8 +143,6 @@ class _Keys:
             with process().writer(request.path) as numbered:
                 request.headers |= numbered
                 response = await self._send(request, end)
-        if request.method == "PUT":
-            self._is_last_write_wins = response.headers.get("circlet-reconcile") == "lww"
         if "bucket_ttl" in response.headers.get("circlet-warning", ""):
             self._http.warn(f"A value in bucket {self._name} may lack the bucket's TTL.")
         return response
@@ -201,7 +198,7 @@ class AsyncBucket(_Keys):
 
     async def _read_for_update(self, key: str, end: float) -> State:
         """With a merge, goes on without owners that are down: a value that they hold becomes a sibling."""
-        if not self._codec.merge or self._is_last_write_wins:
+        if not self._codec.merge:
             return await self._read(key, end)
         for quorum in (None, 1):
             request = Request("GET", self._path(key), {"r": quorum})

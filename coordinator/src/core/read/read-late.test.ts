@@ -233,15 +233,20 @@ describe('a default read to which one owner has replied', () => {
     expect(answers(read)).toEqual(['XY']);
   });
 
+  it('a read that finds no value goes on waiting while the other nodes are silent too', () => {
+    const read = oneReplied(undefined);
+    read.env.isAnyAnswering = false;
+    read.env.advance(read.operation, 25);
+    expect([...answers(read), ...failures(read)]).toEqual([]);
+  });
+
   it.each([
-    { others: 'answer', quorum: {}, ownersDown: true },
-    { others: 'are silent too', quorum: {}, ownersDown: undefined },
-    { others: 'answer', quorum: { pr: 1 }, ownersDown: undefined },
+    { quorum: {}, ownersDown: true },
+    { quorum: { pr: 1 }, ownersDown: undefined },
   ])(
-    'a read with $quorum that finds no value while other nodes $others has ownersDown $ownersDown',
+    'a read with $quorum that finds no value while other nodes answer has ownersDown $ownersDown',
     (each) => {
       const read = oneReplied(undefined, each.quorum);
-      read.env.isAnyAnswering = each.others === 'answer';
       read.env.advance(read.operation, 25);
       const failure = {
         code: 'quorum_unavailable',

@@ -405,7 +405,11 @@ export class ReadOperation implements Operation {
 
   private areSilentOwnersGivenUp(env: OperationEnv): boolean {
     const patienceMs = patienceOf(this.requested);
-    return this.replies.silentOwners.every((name) => env.node(name).isGivenUp(patienceMs, env.nowMs));
+    // The owners may have come back during a stall that began after the other replies.
+    const isStalled = this.replies.hasAny && !env.isAnyAnswering;
+    return this.replies.silentOwners.every(
+      (name) => !isStalled && env.node(name).isGivenUp(patienceMs, env.nowMs),
+    );
   }
 
   /** Queries the silent owners that have come back, and looks again soon. */
@@ -496,7 +500,7 @@ export class ReadOperation implements Operation {
   private endWithoutOwners(env: OperationEnv, failure: QuorumFailure): void {
     const { r, pr, sloppy, rIsExplicit, isBestEffort } = this.options.quorum;
     const isStrict = !sloppy || pr > 0 || (rIsExplicit && r > 1);
-    const areDown = env.isAnyAnswering && this.replies.hasAny && this.areSilentOwnersGivenUp(env);
+    const areDown = this.replies.hasAny && this.areSilentOwnersGivenUp(env);
     if (this.isShed || !areDown) this.failUnlessLateReply(env, failure);
     else if (isBestEffort === true && this.replies.tally().owners >= pr)
       this.answer(env, this.replies.merged(), true);

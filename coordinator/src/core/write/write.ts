@@ -618,7 +618,8 @@ export class WriteOperation implements Operation {
       const view = env.node(name);
       const isFull = view.isUsable(env.nowMs) && !view.isWritable(env.nowMs);
       const hasAnswered = target?.status === 'acked' || target?.hasRefused === true || isFull;
-      return !hasAnswered && !view.isGivenUp(patienceOf(quorum), env.nowMs);
+      const isDown = env.isAnyAnswering && view.isGivenUp(patienceOf(quorum), env.nowMs);
+      return !hasAnswered && !isDown;
     });
   }
 

@@ -17,6 +17,7 @@ import {
   type BucketEntry,
   entryAfter,
   isEmpty,
+  mergeRegistries,
   propertiesOf,
   type Registry,
 } from './registry.ts';
@@ -186,7 +187,7 @@ export class Buckets {
     if (before.version === 0 && isEmpty(entry)) return before;
     const changed = withEntry(registry, entry);
     await this.stored.write(changed, clientContext, TIMEOUT_MS_DEFAULT);
-    this.adopt(changed, this.options.monotonicMs(), true);
+    this.adopt(changed, this.options.monotonicMs());
     return entry;
   }
 
@@ -231,7 +232,9 @@ export class Buckets {
   private async read(timeoutMs: number, patienceMs?: number): Promise<RegistryRead> {
     const beganMs = this.options.monotonicMs();
     const result = await this.stored.read(timeoutMs, patienceMs);
-    this.adopt(result.registry, beganMs, !result.isPartial);
+    // Fewer replicas than a majority may be behind the cache, or ahead of it.
+    if (result.isPartial) this.cache(mergeRegistries(this.registry, result.registry));
+    else this.adopt(result.registry, beganMs);
     return result;
   }
 
@@ -239,10 +242,13 @@ export class Buckets {
    * Updates the cache, unless it holds the result of a read that started later and is therefore at least as
    * new.
    */
-  private adopt(registry: Registry, beganMs: number, isFromMajority: boolean): void {
-    // A read from fewer replicas may be older than any earlier majority read.
-    if (isFromMajority ? beganMs < this.lastMajorityReadMs : Number.isFinite(this.lastMajorityReadMs)) return;
-    if (isFromMajority) this.lastMajorityReadMs = beganMs;
+  private adopt(registry: Registry, beganMs: number): void {
+    if (beganMs < this.lastMajorityReadMs) return;
+    this.lastMajorityReadMs = beganMs;
+    this.cache(registry);
+  }
+
+  private cache(registry: Registry): void {
     if (registry === this.registry) return;
     this.registry = registry;
     const rules = [...registry.values()].map(

@@ -59,6 +59,17 @@ export async function keepingTtl(
   );
   if (found.kind === 'failed')
     return resultOfOutcome(options, key, { ...found, failure: asWriteFailure(found.failure) }, 'write');
+  // At its deadline a read returns what it has, which may predate a touch.
+  if (options.monotonicMs() - beganMs >= quorum.timeoutMs) {
+    const failure = {
+      code: 'quorum_unavailable',
+      need: quorum.w,
+      got: 0,
+      from: 'any',
+      outcome: 'none',
+    } as const;
+    return resultOfOutcome(options, key, { kind: 'failed', failure }, 'write');
+  }
   const values = found.kind === 'read' ? await valuesShown(options, write, found.read) : [];
   const inTime = { ...write, quorum: withTimeLeft(options, quorum, beganMs) };
   if (values.length === 0) return inTime;

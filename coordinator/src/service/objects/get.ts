@@ -1,3 +1,4 @@
+import { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
 import type { Context } from '@circlet/shared/causality/context.ts';
 import { asOf } from '@circlet/shared/causality/expiry.ts';
 import { union } from '@circlet/shared/causality/history.ts';
@@ -17,7 +18,10 @@ export async function getObject(options: ObjectServiceOptions, get: ObjectGet): 
   if (atMs === undefined) return withoutClock(options, 'get', quorum);
   const request = { kind: 'get' as const, key, quorum, atMs, atLeast: both(clientContext?.context, seen) };
   const response = await submit(options, request, get);
-  if (response.kind !== 'read') return resultOfOutcome(options, key, response, 'get');
+  if (response.kind !== 'read') {
+    const failed = resultOfOutcome(options, key, response, 'get');
+    return get.reconcile === LAST_WRITE_WINS ? withoutOwnersDown(failed) : failed;
+  }
   const { read } = response;
   const found = resultOfRead(options, get, read, 'get');
   const result = found instanceof Promise ? await found : found;
@@ -27,6 +31,13 @@ export async function getObject(options: ObjectServiceOptions, get: ObjectGet): 
   return read.isPartial === true && result.kind === 'representation'
     ? { ...result, isPartial: true }
     : result;
+}
+
+/** `ownersDown` invites a write from an empty value, which an `lww` bucket would keep instead of the unread one. */
+function withoutOwnersDown(result: ObjectResult): ObjectResult {
+  if (result.kind !== 'failed') return result;
+  const { ownersDown, ...problem } = result.problem;
+  return ownersDown ? { ...result, problem: { ...problem, reason: 'lww_owners_down' } } : result;
 }
 
 /** Decodes a client's context token. Throws Refused unless the token was issued for this key. */

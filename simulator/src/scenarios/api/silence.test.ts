@@ -1,6 +1,7 @@
+import { REGISTRY_KEY } from '@circlet/coordinator/service/buckets/stored-registry.ts';
 import { describe, expect, it } from 'vitest';
 import { SimulatedHttp } from '../simulated-http.ts';
-import { Story } from '../story.ts';
+import { keyNamed, Story } from '../story.ts';
 
 const PATH = '/v1/kv/bucket/key';
 
@@ -101,5 +102,61 @@ describe('owners that stay away', () => {
     world.run(2_000);
     world.time.after(1_000, () => story.owners.forEach((node) => world.bus.plug(node)));
     expect(await (await p.request(PATH)).text()).toBe('old');
+  });
+});
+
+// @rule 44
+describe('when silences overlap', () => {
+  const put = (body: string, headers = {}) => ({ method: 'PUT', body, headers });
+  const properties = (value: object) => put(JSON.stringify(value), { 'content-type': 'application/json' });
+  const ttlOf = (response: Response) => Number(response.headers.get('circlet-ttl'));
+
+  it('a coordinator that missed a change of properties learns it from the one owner that responds', async () => {
+    const { story, world, p } = await cluster();
+    const q = new SimulatedHttp(story, 'q');
+    await q.request(PATH);
+    world.bus.unplug('q');
+    await p.request('/v1/buckets/bucket', properties({ ttlSeconds: 600 }));
+    world.run(300);
+    world.bus.plug('q');
+    world.run(60_000);
+    const down = story.ownersOf(REGISTRY_KEY).slice(0, 2);
+    const hasMajority = (name: string) =>
+      !down.every((node) => story.ownersOf(keyNamed(name)).includes(node));
+    const path = `/v1/kv/bucket/${['a', 'b', 'c', 'd', 'e'].find(hasMajority)}`;
+    for (const node of down) world.crash(node);
+    expect((await q.request(path, put('new'))).status).toBe(204);
+    expect(ttlOf(await p.request(path))).toBeGreaterThan(500);
+  });
+
+  it('a put does not give up on owners that come back while NATS stalls', async () => {
+    const { story, world, p } = await cluster();
+    const { A, B } = story;
+    for (const node of [A, B]) world.crash(node);
+    await p.request(`${PATH}?r=1`);
+    world.time.after(2_000, () => world.bus.freeze());
+    world.time.after(2_100, () => [A, B].forEach((node) => world.start(node)));
+    world.time.after(5_500, () => world.bus.thaw());
+    world.run(1_900);
+    expect((await p.request(PATH, put('new'))).status).toBe(204);
+    expect(story.owners.filter((node) => story.holds(node).includes('new')).length).toBeGreaterThan(1);
+  });
+
+  it('a put that keeps the TTL fails if its read of the TTL used up the timeout', async () => {
+    const { story, world, p } = await cluster();
+    for (const node of [story.A, story.B]) world.crash(node);
+    const response = await p.request(`${PATH}?timeout=1000`, put('new', { 'circlet-ttl': 'keep' }));
+    expect(await response.json()).toMatchObject({ code: 'quorum_unavailable', outcome: 'none' });
+  });
+
+  it('a get in an lww bucket does not invite a write from an empty value while the owners are down', async () => {
+    const { story, world, p } = await cluster();
+    await p.request('/v1/buckets/bucket', properties({ reconcile: 'lww' }));
+    await p.request(PATH, { method: 'DELETE' });
+    for (const node of [story.A, story.B]) world.crash(node);
+    world.run(6_000);
+    const problem: unknown = await (await p.request(PATH)).json();
+    expect(problem).toMatchObject({ status: 503, reason: 'lww_owners_down' });
+    expect(problem).not.toHaveProperty('ownersDown');
   });
 });
