@@ -7,7 +7,8 @@ import { pollThroughOutage } from '../support/with-retry.ts';
 /** The admin calls that `makeBackups` needs. */
 export interface BackupPort {
   backups(): Promise<readonly Backup[]>;
-  backUp(name: string): Promise<void>;
+  /** Returns the node's state before the backup. */
+  backUp(name: string): Promise<Backup>;
 }
 
 /** A backup's final state. `lost`: its node disappeared or restarted. `ignored`: the node never started it. */
@@ -35,8 +36,12 @@ export async function makeBackups(
   const ended = new Map<string, BackupResult>();
   const isAnyStarted = starts.some(({ status }) => status === 'fulfilled');
   for (const [i, start] of starts.entries()) {
-    if (start.status === 'fulfilled') continue;
     const state = before.get(names[i] ?? '');
+    if (start.status === 'fulfilled') {
+      // Otherwise, the earlier backup of a node that has just returned would count as the requested one.
+      if (state?.status === 'unknown') before.set(state.name, start.value);
+      continue;
+    }
     if (!isAnyStarted || state === undefined || !(start.reason instanceof CircletError)) throw start.reason;
     ended.set(state.name, { ...state, outcome: 'refused', refusal: reasonOf(start.reason) });
   }

@@ -86,6 +86,32 @@ describe('backup', () => {
     ]);
   });
 
+  test('backup --all waits while NATS restarts, and does not take an earlier backup for the new one', async () => {
+    const refusal = respond(409, {
+      code: 'backup_refused',
+      status: 409,
+      reason: 'bus_down',
+      detail: 'No NATS.',
+    });
+    const silent = backupList(node('a', { status: 'unknown' }));
+    const earlier = node('a', { status: 'done', begun: EARLIER });
+    proxy.next(
+      silent,
+      refusal,
+      clusterList([]),
+      silent,
+      refusal,
+      respond(202, earlier),
+      backupList(earlier),
+      backupList(done('a')),
+      refusal,
+      clusterList([], []),
+    );
+    const result = await run('--all', '--require-complete', '-o', 'json');
+    expect(result).toMatchObject({ code: 0, stderr: '' });
+    expect(jsonOf(result)).toMatchObject({ nodes: [done('a')], backups: [{ name: '2026-12-11T060000Z' }] });
+  });
+
   test('backup --all with a node down waits for the degraded backup, says what it holds, and fails', async () => {
     const before = backupList(node('a'), node('b', { status: 'unknown' }));
     const degraded = {

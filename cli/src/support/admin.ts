@@ -5,6 +5,7 @@ import { CircletError, connect, type RawClient, type RawRequest } from '@circlet
 import { RETRYABLE_STATUS } from '@circlet/client/problems.ts';
 import { jsonOf } from '@circlet/client/responses.ts';
 import type { Shape } from '@circlet/client/shape.ts';
+import { repeat } from '@circlet/client/transport/retry.ts';
 import { type GlobalOptions, tokenFrom } from './settings.ts';
 
 /** The options of commands that use the admin listener. */
@@ -23,6 +24,11 @@ export type DiscardPreview = HintDiscardStatus & { readonly oldestAgeMs: number 
  * to this.
  */
 const TIMEOUT_MS = 23_000;
+
+/** NATS restarts within this time, and the nodes find it again. */
+const RECONNECT_MS_MAX = 10_000;
+/** Nodes wait only 2.5 s for each other's backups, so each must be asked soon after it is back. */
+const RECONNECT_POLL_MS = 200;
 
 const TRANSFERS: Shape = [{ 'from?': 'string', to: 'string', vnodes: 'number', 'bytes?': 'number' }];
 const REPLICAS_CHANGE: Shape = { from: 'number', to: 'number' };
@@ -124,13 +130,16 @@ export class AdminClient {
   }
 
   async clusterBackups(): Promise<readonly ClusterBackup[]> {
-    return (await this.#call<ClusterBackupList>('GET', '/v1/cluster-backups', { backups: [CLUSTER_BACKUP] }))
-      .backups;
+    const list = (): Promise<ClusterBackupList> =>
+      this.#call('GET', '/v1/cluster-backups', { backups: [CLUSTER_BACKUP] });
+    return (await throughBusOutage(list)).backups;
   }
 
-  /** Starts a backup on the node, unless one is running. {@link backups} shows the result. */
-  async backUp(name: string): Promise<void> {
-    await this.#call('POST', `/v1/backups/${encodeURIComponent(name)}`, BACKUP);
+  /** Starts a backup on the node, unless one is running, and returns the state before that. {@link backups} shows the result. */
+  async backUp(name: string): Promise<Backup> {
+    return await throughBusOutage(() =>
+      this.#call('POST', `/v1/backups/${encodeURIComponent(name)}`, BACKUP),
+    );
   }
 
   async #call<T>(method: RawRequest['method'], path: string, shape: Shape, body?: unknown): Promise<T> {
@@ -149,6 +158,13 @@ export class AdminClient {
       throw new CircletError(error.message, { code, status, traceId, retryAfterMs, problem, retryable });
     }
   }
+}
+
+/** Repeats a call that is refused because NATS has stalled or is restarting. */
+async function throughBusOutage<T>(call: () => Promise<T>): Promise<T> {
+  const endsMs = performance.now() + RECONNECT_MS_MAX;
+  const delayMs = (): number | undefined => (performance.now() < endsMs ? RECONNECT_POLL_MS : undefined);
+  return await repeat(call, delayMs, undefined, ({ problem }) => problem?.reason === 'bus_down');
 }
 
 /** Rejects an unknown status, on which a caller that polls for `done` would never stop. */

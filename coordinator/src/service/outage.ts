@@ -66,6 +66,11 @@ export function busOutage({ connected, busFault }: ClusterView): Outage | undefi
   return busFault === 'stalled' ? BUS_DOWN : undefined;
 }
 
+/** Like `busOutage`, but also while the nodes may still be reconnecting. */
+export function recentBusOutage(view: ClusterView): Outage | undefined {
+  return busOutage(view) ?? (view.busFault === 'recovering' ? BUS_RECOVERING : undefined);
+}
+
 const OBSTACLES = [
   { reason: 'nodes_down', one: 'does not answer', many: 'do not answer' },
   { reason: 'nodes_not_ready', one: 'is not ready', many: 'are not ready' },

@@ -96,6 +96,21 @@ describe('POST /v1/backups/{node}', () => {
     expect(test.backedUp).toEqual([]);
   });
 
+  it.each([
+    { busFault: 'stalled', reason: 'bus_down' },
+    { busFault: 'recovering', reason: 'bus_down' },
+    { busFault: undefined, reason: undefined },
+  ] as const)(
+    'a refusal for a silent pod has the reason $reason if the fault of the bus is $busFault',
+    async ({ busFault, reason }) => {
+      const test = withBackups();
+      test.cluster.busFault = busFault;
+      const start = await problemOfResponse(await test.send('POST', '/v1/backups/node-3'));
+      const list = await problemOfResponse(await test.send('GET', '/v1/cluster-backups'));
+      expect({ start: start.reason, list: list.reason }).toEqual({ start: reason, list: reason });
+    },
+  );
+
   it('a backup request gets 409 for a refilling pod, whose data is incomplete', async () => {
     const test = withBackups();
     const by = { name: 'node-9', disk: 'f'.repeat(32), zone: 'z', weight: 1 };

@@ -5,12 +5,14 @@ import { ringOf } from '../cluster/cluster.ts';
 import { isoTimeOf } from '../parse/http-date.ts';
 import { livenessOf } from '../cluster/node-stats.ts';
 import { checkOrigin } from './changes.ts';
+import { recentBusOutage } from '../../service/outage.ts';
 import type { AdminPort } from '../../service/port.ts';
 import type { HandlerResult } from '../problem-response.ts';
 import { invalidParameter } from '../../service/problems.ts';
 import { uncachedReply, type Reply } from '../reply.ts';
 
 const PREFIX = '/v1/backups/';
+const UNREACHABLE = 'is down, not ready or unreachable: retry when it is serving';
 
 /**
  * Handles `/v1/backups`. Each storage node makes its own backup; this class only triggers it and shows the
@@ -53,28 +55,35 @@ export class BackupHandler {
           ? `${name} cannot read the backups: ${response.reason}.`
           : `${name} did not list the backups in time: ${reason ?? 'it may not reach the backup location, or run an earlier release'}.`;
     }
-    return { problem: { code: 'backup_refused', detail }, headers: {} };
+    return { problem: { code: 'backup_refused', ...this.withBusCause(detail) }, headers: {} };
   }
 
   begin(request: HttpRequest): HandlerResult {
     checkOrigin(request);
     const name = request.path.slice(PREFIX.length);
     const reason = this.refusalReason(ringOf(this.port.cluster), name);
-    if (reason !== undefined)
-      return {
-        problem: { code: 'backup_refused', detail: `${name} ${reason}.`, outcome: 'none' },
-        headers: {},
-      };
+    if (reason !== undefined) {
+      const detail = `${name} ${reason}.`;
+      const cause = reason === UNREACHABLE ? this.withBusCause(detail) : { detail };
+      return { problem: { code: 'backup_refused', ...cause, outcome: 'none' }, headers: {} };
+    }
     request.change = { node: name };
     this.port.backUp(name);
     return uncachedReply(202, this.stateOf(name));
   }
 
+  /** Tells the caller if a node may be silent only because of NATS, and so may return within seconds. */
+  private withBusCause(detail: string): { readonly detail: string; readonly reason?: string } {
+    const outage = recentBusOutage(this.port.cluster);
+    return outage === undefined
+      ? { detail }
+      : { reason: outage.reason, detail: `${outage.detail} ${detail}` };
+  }
+
   private refusalReason(ring: Ring, name: string): string | undefined {
     const member = ring.member(name);
     if (member === undefined) throw invalidParameter('node', 'No storage node has this name.');
-    if (livenessOf(this.port.cluster, ring, name) !== 'alive')
-      return 'is down, not ready or unreachable: retry when it is serving';
+    if (livenessOf(this.port.cluster, ring, name) !== 'alive') return UNREACHABLE;
     if (member.state === 'refilling')
       return 'is refilling and does not have all its data yet: retry when it is active';
     if (this.stateOf(name).status === 'off')
