@@ -103,21 +103,9 @@ func (k *keys[T]) Entries(ctx context.Context, within Range) iter.Seq2[Entry[T],
 func (k *keys[T]) list(ctx context.Context, within Range, values string, yield func(state) bool) error {
 	query := fields{"prefix": within.Prefix, "start": within.Start, "end": within.End, "reverse": strconv.FormatBool(within.Reverse), "values": values}
 	for {
-		in, err := k.send(ctx, request{method: "GET", route: k.kind, names: []string{k.name}, query: query})
+		page, err := k.completePage(ctx, query)
 		if err != nil {
 			return err
-		}
-		var page struct {
-			Keys               []string
-			Objects            []state
-			Cursor             string
-			Complete, Degraded bool
-		}
-		if err := parse(in.body, &page); err != nil {
-			return err
-		}
-		if !page.Complete || page.Degraded {
-			return &Error{Code: "incomplete_listing", Detail: "Too few replicas replied.", Transient: true}
 		}
 		for _, key := range page.Keys {
 			page.Objects = append(page.Objects, state{Key: key})
@@ -129,6 +117,31 @@ func (k *keys[T]) list(ctx context.Context, within Range, values string, yield f
 		}
 		if query["cursor"] = page.Cursor; page.Cursor == "" {
 			return nil
+		}
+	}
+}
+
+type keyPage struct {
+	Keys               []string
+	Objects            []state
+	Cursor             string
+	Complete, Degraded bool
+}
+
+func (k *keys[T]) completePage(ctx context.Context, query fields) (keyPage, error) {
+	ctx, cancel := bounded(ctx)
+	defer cancel()
+	for failures := 0; ; failures++ {
+		var page keyPage
+		in, err := k.send(ctx, request{method: "GET", route: k.kind, names: []string{k.name}, query: query})
+		if err == nil {
+			err = parse(in.body, &page)
+		}
+		if err != nil || page.Complete && !page.Degraded {
+			return page, err
+		}
+		if failures+1 == attempts || !sleep(ctx, backoff(failures)) {
+			return page, &Error{Code: "incomplete_listing", Detail: "Too few replicas replied.", Transient: true, cause: ctx.Err()}
 		}
 	}
 }

@@ -427,6 +427,13 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     await expectFailure(call('keys'), { code: 'incomplete_listing' });
   },
 
+  async 'a listing requests an incomplete page again'({ call, proxy, bucket }) {
+    await call('set', { value: 1 });
+    const page = { bucket, keys: [], cursor: null, complete: false, missing: [0] };
+    proxy.failNext('GET', respond(200, page, { 'circlet-trace-id': '1' }));
+    expect(await call('keys')).toEqual(['k']);
+  },
+
   async 'a listing follows its pages and bounds'({ call }) {
     const bucket = 'listed';
     expect(await call('keys', { bucket })).toEqual(LISTED_KEYS);

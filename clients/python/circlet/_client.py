@@ -12,7 +12,7 @@ from typing import Any, Literal, Self, Unpack
 import httpx
 
 from ._errors import CircletError
-from ._http import Http, Options, Request, backoff, escape
+from ._http import ATTEMPTS, Http, Options, Request, backoff, escape
 from ._lock import Lock, Mutex
 from ._process import process
 from ._values import Codec, Entry, Format, Merge, State, state_of
@@ -106,14 +106,22 @@ class _Keys:
         query = {name: value for name, value in given.items() if value}
         request = Request("GET", f"/v1/{self._kind}/{self._name}", query)
         while True:
-            page = (await self._send(request, self._http.end(None))).json()
-            if not page["complete"] or page.get("degraded"):
-                raise CircletError("incomplete_listing", "Too few replicas replied.", transient=True)
+            page = await self._complete_page(request, self._http.end(None))
             for item in page[field]:
                 yield item
             if page["cursor"] is None:
                 return
             query["cursor"] = page["cursor"]
+
+    async def _complete_page(self, request: Request, end: float) -> Any:
+        for failures in count():
+            page = (await self._send(request, end)).json()
+            if page["complete"] and not page.get("degraded"):
+                return page
+            pause = backoff(failures)
+            if failures + 1 == ATTEMPTS or monotonic() + pause >= end:
+                raise CircletError("incomplete_listing", "Too few replicas replied.", transient=True)
+            await self._http.io.sleep(pause)
 
     async def _resolve(self, key: str, state: State) -> Entry | None:
         # A get has room for more siblings than a page or an event has.
