@@ -21,6 +21,7 @@ export const changeSchema = z.discriminatedUnion('verb', [
     /** Accepts the loss of the hints that the plan lists in `givenUp`. */
     loseData: z.literal(true).optional(),
   }),
+  z.strictObject({ verb: z.literal('remove'), names, loseData: z.literal(true).optional() }),
   z.strictObject({
     verb: z.literal('weight'),
     names: names.length(1),
@@ -64,8 +65,9 @@ export const planSchema = z.object({
   waitsFor: z.array(z.string()),
   /** What an operator may not expect of the result, in sentences. Absent if there is nothing. */
   warnings: z.array(z.string()).optional(),
-  /** These two are present only for a change of N. */
+  /** Present only for a change of N. */
   replicasChange: replicasChangeSchema.optional(),
+  /** Present for a change of N, and for a removal. */
   disk: z.array(diskSchema).optional(),
 });
 

@@ -107,6 +107,10 @@ export const nodesSchema = z
           .describe(
             'False if the node responds but cannot serve requests: it has just started, or its disk is not the one in the topology. Its status is then `suspect`.',
           ),
+        removed: z
+          .literal(true)
+          .optional()
+          .describe('An operator has removed the dead node, and others are taking over its vnodes.'),
         downSince: z.iso
           .datetime()
           .optional()

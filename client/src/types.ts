@@ -355,6 +355,8 @@ export interface NodeInfo {
   readonly ready: boolean | null;
   /** When a node that the coordinator cannot reach last answered it, in ISO 8601. */
   readonly downSince?: string | undefined;
+  /** An operator has removed the dead node, and others are taking over its vnodes. */
+  readonly removed?: true | undefined;
   readonly diskFull?: true | undefined;
   readonly freeBytes?: number | undefined;
   /** Present while keys are unavailable because of this node: `down`, `not_ready`, `disk_full` or `refilling`. */

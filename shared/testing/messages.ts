@@ -472,6 +472,17 @@ export function kindsOf(any: Ingredients): Kinds {
       weight: fc.nat({ max: 255 }),
       commits: fc.option(digest, { nil: undefined }),
     }),
+    removeRequest: fc.record({
+      kind: fc.constant('removeRequest'),
+      id,
+      names: fc.array(any.name, { maxLength: 3 }),
+      commits: fc.option(digest, { nil: undefined }),
+    }),
+    removalSupport: fc.record({
+      kind: fc.constant('removalSupport'),
+      earlierCoordinators: fc.array(any.name, { maxLength: 3 }),
+    }),
+    draining: fc.record({ kind: fc.constant('draining') }),
     replicasRequest: fc.record({
       kind: fc.constant('replicasRequest'),
       id,

@@ -7,4 +7,10 @@ interface Exception {
   readonly wrongResult: string;
 }
 
-export const EXCEPTIONS: readonly Exception[] = [];
+export const EXCEPTIONS: readonly Exception[] = [
+  {
+    title: 'the change ["explode","n4"] is a one-line usage error',
+    runs: ['clients'],
+    wrongResult: 'The list of the allowed changes lacks `remove`.',
+  },
+];

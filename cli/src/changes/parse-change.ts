@@ -5,7 +5,7 @@ import { usageFailure } from '../output/failure.ts';
  * Parses and validates a topology change given on the command line: `join n4 n5`, `replace n1 n4`,
  * `weight n2=3`, `replicas 5`.
  */
-export const VERBS = ['join', 'leave', 'replace', 'weight', 'replicas'] as const;
+export const VERBS = ['join', 'leave', 'remove', 'replace', 'weight', 'replicas'] as const;
 export type Verb = (typeof VERBS)[number];
 
 const NAME = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/;

@@ -69,6 +69,8 @@ function replicasText(plan: ChangePlan): string {
 /** Warns that a leaving node deletes its store. The plan is the operator's last chance to learn that. */
 export function leaveText(change: ChangeRequest): string {
   const consequence = 'deletes its store and exits once the other nodes have all its data.\n';
+  if (change.verb === 'remove')
+    return `Make sure that ${change.names.join(', ')} can never come back. The cluster refuses a removed disk for good.\n`;
   if (change.verb === 'replace') return `If it is up, ${change.names[0]} ${consequence}`;
   return change.verb === 'leave' ? change.names.map((name) => `${name} ${consequence}`).join('') : '';
 }

@@ -137,7 +137,7 @@ describe('cluster plan', () => {
   test.each([
     [
       ['explode', 'n4'],
-      /'explode' is invalid for argument 'change'\. Allowed choices are join, leave, replace, weight, replicas\./,
+      /'explode' is invalid for argument 'change'\. Allowed choices are join, leave, remove, replace, weight, replicas\./,
     ],
     [['join'], /join takes the names of the nodes/],
     [['replicas'], /replicas takes the new N, a whole number from 1 to 7/],

@@ -69,8 +69,8 @@ function addCommit(cluster: Command): void {
     if (!/^[0-9a-f]{32}$/.test(digest))
       throw usageFailure('a digest is 32 hexadecimal digits: copy the command that the plan printed.');
     const change = changeFrom(verb, words);
-    if (options.loseData === true && verb !== 'replace')
-      throw usageFailure('--lose-data applies only to replace: no other change loses data.');
+    if (options.loseData === true && verb !== 'replace' && verb !== 'remove')
+      throw usageFailure('--lose-data applies only to replace and remove: no other change loses data.');
     warnOnSignal(() => sayError(`interrupted. ${STILL_PENDING_ADVICE}`));
     const client = new AdminClient(options);
     await printChosen(
@@ -115,7 +115,10 @@ function addCancel(cluster: Command): void {
 function addChange(command: Command): void {
   command
     .addArgument(new Argument('<change>', 'the kind of change').choices(VERBS))
-    .argument('[args...]', 'join and leave: NAME...; replace: OLD NEW; weight: NAME=N; replicas: N');
+    .argument(
+      '[args...]',
+      'join, leave and remove (of a dead node): NAME...; replace: OLD NEW; weight: NAME=N; replicas: N',
+    );
 }
 
 async function commitUntilChosen(

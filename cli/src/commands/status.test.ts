@@ -126,6 +126,14 @@ test('status gives the progress of each kind of background work, on the node tha
   expect(jsonOf(await run('status', '-o', 'json'))).toMatchObject({ nodes: [{ jobs }, {}] });
 });
 
+test('status names the command that removes a down node, if enough nodes would remain', async () => {
+  const others = ['a', 'b', 'c'].map((name) => node(name, 'z'));
+  show([...others, node('d', 'z', { status: 'down' })]);
+  expect((await run('status')).stdout.toString()).toContain('"circlet cluster plan remove d"');
+  show([...others.slice(1), node('d', 'z', { status: 'down' })]);
+  expect((await run('status')).stdout.toString()).not.toContain('remove');
+});
+
 test('status exits with 6 when a node is down', async () => {
   show([
     node('storage-0', 'a'),

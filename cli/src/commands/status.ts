@@ -57,7 +57,11 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
     await writeData(
       isBusDown
         ? table
-        : table + jobLines(nodes) + backupLine(cluster, Date.now()) + reapLine(cluster, nodes, Date.now()),
+        : table +
+            removalLine(cluster, nodes) +
+            jobLines(nodes) +
+            backupLine(cluster, Date.now()) +
+            reapLine(cluster, nodes, Date.now()),
     );
     await writeData(recentTables(recent, Date.now()));
   }
@@ -80,6 +84,15 @@ function unavailableLines({ unavailable }: ClusterInfo, nodes: readonly NodeInfo
   return `${paint('red', lines.map(printable).join('\n'))}\n\n`;
 }
 
+/** Names the command for nodes that will not come back. */
+function removalLine({ replicas }: ClusterInfo, nodes: readonly NodeInfo[]): string {
+  const down = nodes.filter(({ status, removed }) => status === 'down' && removed !== true);
+  const alive = nodes.filter(({ status }) => status !== 'down');
+  if (down.length === 0 || alive.length < replicas) return '';
+  const names = down.map(({ name }) => printable(name)).join(' ');
+  return `If down for good, "circlet cluster plan remove ${names}" restores the missing copies on the other nodes.\n`;
+}
+
 function outageOf({ outage, unavailable }: ClusterInfo, nodes: readonly Node[]): string[] {
   const isMisnamed = outage?.reason === 'disk_full' && nodes.some(({ storeMissing }) => storeMissing);
   if (outage !== undefined && !isMisnamed)
@@ -94,7 +107,16 @@ const NODE_PROBLEMS = [
     is: 'running on files that were deleted or replaced',
     advice: ` ${MISSING_STORE_ADVICE}`,
   },
-  { holds: ({ status }: NodeInfo) => status === 'down', is: 'down', advice: '' },
+  {
+    holds: ({ status, removed }: NodeInfo) => status === 'down' && removed !== true,
+    is: 'down',
+    advice: '',
+  },
+  {
+    holds: ({ removed }: NodeInfo) => removed === true,
+    is: 'being removed',
+    advice: ' "circlet cluster watch" shows when all keys have their copies again.',
+  },
   {
     holds: ({ status }: NodeInfo) => status === 'unready',
     is: 'up but not ready',

@@ -306,9 +306,16 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         case 'releaseResponse': {
           if (view !== undefined) view.knowsTouches = true;
           const { id, ...fields } = message;
-          this.forwarder.onResponse(from.name, id, { ...fields, kind: 'release' });
+          this.forwarder.onResponse(from.name, id, {
+            ...fields,
+            kind: 'release',
+            removal: view?.removalSupport,
+          });
           break;
         }
+        case 'removalSupport':
+          if (view !== undefined) view.removalSupport = message;
+          break;
         case 'usageResponse': {
           const { id, ...fields } = message;
           this.usageForwarder.onResponse(from.name, id, { ...fields, kind: 'usage' });

@@ -71,7 +71,8 @@ export class Outbox {
       addBoth(pending.builder, message, ahead);
     }
     this.traffic.add(message, pending.builder.size - before);
-    if ('id' in message) pending.ids.push(message.id);
+    // A heartbeat's id names a release, and may equal that of a request.
+    if ('id' in message && message.kind !== 'heartbeat') pending.ids.push(message.id);
   }
 
   flush(): void {

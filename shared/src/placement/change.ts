@@ -2,8 +2,12 @@ import { assert, must, unreachable } from '../assert.ts';
 import { NODES_MAX, REPLICAS_MAX } from '../protocol/limits.ts';
 import { planPlacement } from './planner.ts';
 import {
+  isRemoved,
+  lacksData,
   validateTopology,
   type Member,
+  type Move,
+  NO_DISK,
   NO_NODE,
   successorOf,
   type Topology,
@@ -21,11 +25,13 @@ import { heirsOf, nextWave } from './waves.ts';
  *                               +--> stable
  *
  * Replacing a dead member needs no such steps: as with a lost disk, the old member is no longer read or
- * written (rules 10 and 13). It is therefore allowed at any time.
+ * written (rules 10 and 13). It is therefore allowed at any time. So is removing one, which fences it at once, and
+ * makes it leave as soon as no other change is under way (rule 45).
  */
 export type Change =
   | { readonly kind: 'join'; readonly members: readonly Candidate[] }
   | { readonly kind: 'leave'; readonly names: readonly string[] }
+  | { readonly kind: 'remove'; readonly names: readonly string[] }
   | { readonly kind: 'replace'; readonly name: string; readonly by: Candidate; readonly isDead: boolean }
   | { readonly kind: 'weight'; readonly name: string; readonly weight: number }
   | { readonly kind: 'replicas'; readonly replicas: number }
@@ -46,14 +52,8 @@ export class ChangeRefused extends Error {
 export function beginChange(topology: Topology, change: Change): Topology {
   // Allowed during another change, which may be blocked on the dead member until it is replaced.
   if (change.kind === 'replace' && change.isDead) return replaceDead(topology, change);
-  const { move, members } = topology;
-  if (move?.phase === 'filling') refuse('another change is under way: wait until it is done, or cancel it');
-  if (move !== undefined)
-    refuse(
-      'another change is under way: wait until it is done, and replace any member that is permanently down',
-    );
-  const refilling = members.find(({ state }) => state === 'refilling');
-  if (refilling !== undefined) refuse(`${refilling.name} is being refilled: wait until it is done`);
+  if (change.kind === 'remove') return removeDead(topology, change.names);
+  checkIdle(topology);
   switch (change.kind) {
     case 'join':
       return beginJoin(topology, change.members);
@@ -70,6 +70,25 @@ export function beginChange(topology: Topology, change: Change): Topology {
     default:
       return unreachable(change);
   }
+}
+
+/** Throws {@link ChangeRefused} unless a move can begin. */
+function checkIdle(topology: Topology): void {
+  const { move, members } = topology;
+  checkNoRemoval(topology);
+  if (move?.phase === 'filling') refuse('another change is under way: wait until it is done, or cancel it');
+  if (move !== undefined)
+    refuse(
+      'another change is under way: wait until it is done, and replace any member that is permanently down',
+    );
+  const refilling = members.find(({ state }) => state === 'refilling');
+  if (refilling !== undefined) refuse(`${refilling.name} is being refilled: wait until it is done`);
+}
+
+/** Throws the {@link ChangeRefused} that a leave would get, without the cost of planning it. */
+export function checkLeave(topology: Topology, names: readonly string[]): void {
+  checkIdle(topology);
+  checkEnoughStay(topology, names);
 }
 
 /** Switches reads to the new owners, once they have all their data. The old owners still receive writes. */
@@ -108,7 +127,7 @@ export function finishChange(topology: Topology): Topology {
   const weights = members.map(({ weight }, i) => move.weights[i] || weight);
   // The slots that a lower N removed go with this wave.
   const heirs = move.later.map((row) => row.slice(0, topology.owners[0]?.length));
-  return beginWave(topology, heirs, weights);
+  return withoutGainsOfRemoved(beginWave(topology, heirs, weights));
 }
 
 /** Returns whether this member handed over all its data and left in the step from `before` to `after`. */
@@ -129,7 +148,9 @@ export function hasLeft(name: string, before: Topology, after: Topology): boolea
  * where they are, and the next change rebalances them. Throws {@link ChangeRefused}.
  */
 export function cancelChange(topology: Topology): Topology {
-  const { move, members } = topology;
+  const { move } = topology;
+  // The copies on a removed member's heirs have counted towards quorums.
+  checkNoRemoval(topology);
   if (move === undefined) return refuse('no change is under way');
   if (move.phase === 'switching')
     refuse(
@@ -138,7 +159,11 @@ export function cancelChange(topology: Topology): Topology {
   const lost = ownerWithoutCopy(topology);
   if (lost !== undefined)
     refuse(`${lost} lost its disk, and only the new owners have some of its keys: wait until it is refilled`);
-  const before = members.map((member, i) => ({
+  return undoWave(topology, move);
+}
+
+function undoWave(topology: Topology, move: Move): Topology {
+  const before = topology.members.map((member, i) => ({
     ...member,
     weight: must(move.weights[i], 'each member has a weight'),
     state: member.state === 'leaving' ? ('active' as const) : member.state,
@@ -262,13 +287,17 @@ function beginLeave(topology: Topology, names: readonly string[]): Topology {
   const members = topology.members.map((member) =>
     names.includes(member.name) ? { ...member, state: 'leaving' as const } : member,
   );
-  const rest = members.filter(({ state }) => state !== 'leaving').length;
-  const copies = topology.owners[0]?.length ?? 0;
+  checkEnoughStay(topology, names);
+  return beginMove(topology, members, planOwners(topology, members));
+}
+
+function checkEnoughStay({ members, owners }: Topology, leaving: readonly string[]): void {
+  const rest = members.length - leaving.length;
+  const copies = owners[0]?.length ?? 0;
   if (rest < copies)
     refuse(
       `${rest === 1 ? '1 member' : `${rest === 0 ? 'no' : rest} members`} would be left for ${copies === 1 ? '1 copy' : `${copies} copies`} of each key: add other nodes first${rest > 0 ? ', or lower N' : ''}`,
     );
-  return beginMove(topology, members, planOwners(topology, members));
 }
 
 function beginReplace(topology: Topology, { name, by }: Change & { readonly kind: 'replace' }): Topology {
@@ -317,6 +346,83 @@ function replaceDead(topology: Topology, { name, by }: Change & { readonly kind:
   });
 }
 
+/** Fences dead members, and begins their leave if it can. Their heirs fetch from the other owners. */
+function removeDead(topology: Topology, names: readonly string[]): Topology {
+  if (names.length === 0) refuse('name the members to remove');
+  checkDistinct(names);
+  const marked = { ...names.reduce(fence, topology), epoch: topology.epoch + 1 };
+  // The copies on the heirs of an earlier removal have counted towards quorums, so their wave must finish.
+  const fenced = isFillingHeirs(topology) ? marked : withoutGainsOfRemoved(marked);
+  checkRemovalEnds(fenced);
+  // A move that was cancelled for the removal must have an epoch to end in.
+  const leaving = topology.move === undefined ? leaveOfRemoved(fenced) : undefined;
+  return leaving?.move === undefined ? fenced : inEpoch(leaving, leaving.move, fenced.epoch);
+}
+
+function isFillingHeirs({ members, owners, move }: Topology): boolean {
+  const hasHeir = (vnode: number, slot: number) =>
+    (move?.transitionReplicas[vnode]?.[slot] ?? NO_NODE) !== NO_NODE;
+  return owners.some((row, vnode) => row.some((i, slot) => isRemoved(members[i]) && hasHeir(vnode, slot)));
+}
+
+/** Plays the refills and the move that are under way to their end, and refuses if the leave could not follow. */
+function checkRemovalEnds(topology: Topology): void {
+  const { members, owners, move } = topology;
+  // Otherwise the former owners would drop the last copy when the wave ends.
+  if (owners.some((row) => row.every((i) => isRemoved(members[i]))))
+    refuse('some keys would be left without an owner: start a new node, and use replace');
+  const refilling = members.find(({ state }) => state === 'refilling');
+  if (refilling !== undefined) return checkRemovalEnds(markRefilled(topology, refilling.name));
+  if (move !== undefined)
+    return checkRemovalEnds(move.phase === 'filling' ? switchReads(topology) : finishChange(topology));
+  const staying = members.filter((member) => !isRemoved(member)).length;
+  const copies = owners[0]?.length ?? 0;
+  if (staying < copies)
+    refuse(
+      `${staying} members would be left for ${copies} copies of each key: start a new node, and use replace`,
+    );
+}
+
+function fence(topology: Topology, name: string): Topology {
+  const member = memberOf(topology, name);
+  if (isRemoved(member)) refuse(`${name} is being removed already`);
+  if (hasOnlyCopy(topology, indexOf(topology.members, name)))
+    refuse(`${name} has the only copy of some keys: start it, and let it leave`);
+  const settled = member.state === 'refilling' ? markRefilled(topology, name) : topology;
+  return withMember(settled, name, (each) => ({ ...each, disk: NO_DISK }));
+}
+
+/** Returns the topology that begins to move the slots of the removed members, if they have any and it is time. */
+export function leaveOfRemoved(topology: Topology): Topology | undefined {
+  const { move, members } = topology;
+  const names = members.filter(isRemoved).map(({ name }) => name);
+  const isRefilling = members.some(({ state }) => state === 'refilling');
+  return names.length === 0 || move !== undefined || isRefilling ? undefined : beginLeave(topology, names);
+}
+
+/** Cancels, within the same epoch, a wave that changes N or would give a removed member more slots. */
+function withoutGainsOfRemoved(topology: Topology): Topology {
+  const { members, move, epoch } = topology;
+  if (move?.phase !== 'filling' || !members.some(isRemoved)) return topology;
+  const heirs = new Set([...move.transitionReplicas, ...move.later].flat());
+  const isGaining = members.some(
+    (member, i) => isRemoved(member) && (heirs.has(i) || member.state === 'joining'),
+  );
+  const mayCancel = ownerWithoutCopy(topology) === undefined;
+  return (isGaining || move.resize !== undefined) && mayCancel
+    ? { ...undoWave(topology, move), epoch }
+    : topology;
+}
+
+function inEpoch(topology: Topology, move: Move, epoch: number): Topology {
+  return { ...topology, epoch, move: { ...move, since: epoch } };
+}
+
+function checkNoRemoval({ members }: Topology): void {
+  const removed = members.find(isRemoved);
+  if (removed !== undefined) refuse(`${removed.name} is being removed: wait until it is done`);
+}
+
 function hasOnlyCopy(topology: Topology, index: number): boolean {
   return nodesWithDataOf(topology).some(
     (nodes) => nodes.includes(index) && !hasOther(topology, nodes, index),
@@ -332,9 +438,9 @@ function nodesWithDataOf({ owners, move }: Topology): readonly (readonly number[
   return owners.map((row, vnode) => [...row, ...(move.transitionReplicas[vnode] ?? [])]);
 }
 
-/** Returns whether another of these nodes has a complete copy. A refilling member does not. */
+/** Returns whether another of these nodes has a complete copy. A refilling or removed member does not. */
 function hasOther({ members }: Topology, nodes: readonly number[], index: number): boolean {
-  return nodes.some((i) => i !== index && i !== NO_NODE && members[i]?.state !== 'refilling');
+  return nodes.some((i) => i !== index && i !== NO_NODE && !lacksData(members[i]));
 }
 
 /**
@@ -342,7 +448,7 @@ function hasOther({ members }: Topology, nodes: readonly number[], index: number
  * replicas.
  */
 function ownerWithoutCopy({ members, owners, move }: Topology): string | undefined {
-  const isLost = (i: number) => members[i]?.state === 'refilling';
+  const isLost = (i: number) => lacksData(members[i]);
   const vnode = owners.findIndex(
     (row, at) => row.every(isLost) && move?.transitionReplicas[at]?.some((i) => i !== NO_NODE) === true,
   );
@@ -474,7 +580,7 @@ function checkDistinct(names: readonly string[]): void {
 }
 
 function checkReplacement(topology: Topology, name: string, by: Candidate): void {
-  memberOf(topology, name);
+  if (isRemoved(memberOf(topology, name))) refuse(`${name} is being removed: wait until it is done`);
   if (by.name === name) refuse(`${name} cannot replace itself`);
   checkCandidate(topology, by);
 }

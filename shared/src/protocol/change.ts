@@ -10,10 +10,13 @@ import { DOCUMENT_BYTES_MAX } from './paxos.ts';
  *     node -> member         volunteer       the same, but join me without an operator; from a member: my zone changed
  *     coordinator -> member  changeRequest   plan this change, or commit it if the plan is still the same
  *     coordinator -> member  replicasRequest the same for a change of N
+ *     coordinator -> member  removeRequest   the same for the removal of dead members
  *     member -> coordinator  changeResponse  the topology that would begin it
  *     member -> member       moved           whether I am ready for the next phase of the move
+ *     member -> member       draining        I want to leave, so let us do that in one move
  *     coordinator -> member  releaseRequest  can you, and the coordinators that use you, follow a change of N?
  *     member -> coordinator  releaseResponse I can, and have this much room; these coordinators cannot
+ *     member -> coordinator  removalSupport  comes first: I can follow a removal too; these coordinators cannot
  */
 export const candidate = struct({ disk: diskId, zone: zoneName, weight: u8 });
 
@@ -32,6 +35,14 @@ export const changeRequest = struct({
 });
 
 export const replicasRequest = struct({ id: varint, replicas: u8, commits: optional(topologyDigest) });
+
+export const removeRequest = struct({
+  id: varint,
+  names: list(nodeName, CHANGED_MAX),
+  commits: optional(topologyDigest),
+});
+
+export const draining = struct({});
 
 export const changeResponse = struct({
   id: varint,
@@ -58,6 +69,8 @@ export const releaseResponse = struct({
   freeBytes: optional(varint),
 });
 
+export const removalSupport = struct({ earlierCoordinators: list(nodeName, CHANGED_MAX) });
+
 /** The sender's progress in the move of the topology that its frame names. */
 export const moved = struct({
   /** The sender has all its data and holds no hints that must be delivered before the next phase. */
@@ -76,5 +89,6 @@ export const filling = struct({
 export type Candidate = Infer<typeof candidate>;
 export type ChangeRequestMessage = Infer<typeof changeRequest>;
 export type ReplicasRequestMessage = Infer<typeof replicasRequest>;
+export type RemoveRequestMessage = Infer<typeof removeRequest>;
 export type ChangeResponse = Infer<typeof changeResponse>;
 export type Filling = Infer<typeof filling>;

@@ -18,8 +18,9 @@ export const heartbeat = struct({
   sentMs: varint,
 });
 
-/** The `id` of a coordinator's heartbeats. Releases that cannot follow a change of N send 0. */
-export const COORDINATOR_HEARTBEAT_ID = 1;
+/** The `id` of a coordinator's heartbeats tells nodes which changes its release can follow. The first releases send 0. */
+export const FOLLOWS = { resize: 1, removal: 3 } as const;
+export const COORDINATOR_HEARTBEAT_ID = FOLLOWS.removal;
 
 /** The name under which a process's scout sends heartbeats, with the role of that process. */
 export const scoutName = (eightBytes: Uint8Array): string => `scout-${toHex(eightBytes)}`;

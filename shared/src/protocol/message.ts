@@ -35,6 +35,9 @@ import {
   moved,
   releaseRequest,
   releaseResponse,
+  draining,
+  removalSupport,
+  removeRequest,
   replicasRequest,
 } from './change.ts';
 import { changed, changes } from './changes.ts';
@@ -162,6 +165,9 @@ const schemas = {
   eventsResponse: [121, eventsResponse],
   reportRequest: [122, reportRequest],
   reportResponse: [123, reportResponse],
+  removeRequest: [124, removeRequest],
+  removalSupport: [125, removalSupport],
+  draining: [126, draining],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;

@@ -167,7 +167,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '8a1af0d703bb529dea1e15c8833c2c0fa67a9dcf74b659bc2fe70e0bbc35cdf5',
+      '5242d25f4a50fdda4a126ebc7def2fbb898c40104c497c79acc4fa2206d25267',
     );
   });
 
@@ -307,6 +307,9 @@ describe('message tags', () => {
       '121 eventsResponse',
       '122 reportRequest',
       '123 reportResponse',
+      '124 removeRequest',
+      '125 removalSupport',
+      '126 draining',
     ]);
   });
 });

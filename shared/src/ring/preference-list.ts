@@ -16,6 +16,8 @@ export interface PreferenceList {
   /** For each slot, the node that also takes its writes while it moves. Empty when nothing moves. */
   readonly transitionReplicas: readonly (string | undefined)[];
   readonly fallbacks: readonly string[];
+  /** The owners and transition replicas that an operator has removed (rule 45). Usually undefined. */
+  readonly removed?: readonly string[] | undefined;
   /** While N changes: the other N, and its slots as a bit mask. A write needs a quorum of those too (rule 38). */
   readonly resize?: { readonly replicas: number; readonly slots: number } | undefined;
 }
@@ -46,7 +48,9 @@ export class PreferenceLists {
     const writeReplicas = ring.writeReplicas(vnode);
     const fallbacks = ring.topology.members
       // A joining member takes no hints: they would be lost if the join were cancelled.
-      .filter(({ name, state }) => state !== 'joining' && !writeReplicas.includes(name))
+      .filter(
+        ({ name, state }) => state !== 'joining' && !writeReplicas.includes(name) && !ring.isRemoved(name),
+      )
       .map(({ name, state }) => ({
         name,
         leaving: Number(state === 'leaving'),
@@ -54,7 +58,9 @@ export class PreferenceLists {
       }))
       // Leaving members come last, so that they get as few hints as possible.
       .toSorted((a, b) => a.leaving - b.leaving || a.rank[0] - b.rank[0] || a.rank[1] - b.rank[1]);
+    const removed = writeReplicas.filter((name) => ring.isRemoved(name));
     return {
+      removed: removed.length === 0 ? undefined : removed,
       owners: ring.owners(vnode),
       lead: must(this.leads[vnode], 'a vnode has a lead'),
       transitionReplicas: ring.transitionReplicas(vnode),

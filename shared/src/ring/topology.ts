@@ -22,12 +22,15 @@ const DISK_ID = /^[0-9a-f]{32}$/;
  */
 export const RESTORED_DISK = '5afec0b1';
 
+/** The disk id of a dead member that an operator has removed (rule 45). No store has it, so the member's disk is fenced. */
+export const NO_DISK = 'dead'.repeat(8);
+
 export const clusterId = ascii(32, CLUSTER_ID);
 export const diskId = ascii(32, DISK_ID);
 export const zoneName = ascii(63, ZONE);
 export const WEIGHT_MAX = 64;
 
-const member = struct({
+const memberCodec = struct({
   name: nodeName,
   disk: diskId,
   zone: zoneName,
@@ -117,7 +120,7 @@ const document = struct({
   /** N, the number of copies of every key. A cluster with fewer members keeps one copy on each of them. */
   replicas: u8,
   /** Sorted by name. */
-  members: list(member, NODES_MAX),
+  members: list(memberCodec, NODES_MAX),
   /** For each vnode the indices of its owners among the members, in slot order. */
   owners: list(list(u8, REPLICAS_MAX), VNODES_MAX),
   move: optional(moveFields),
@@ -131,7 +134,7 @@ const document = struct({
   lost: list(varint, VNODES_MAX),
 });
 
-export type Member = Infer<typeof member>;
+export type Member = Infer<typeof memberCodec>;
 export type Resize = Infer<typeof resizeFields>;
 export type Move = Infer<typeof moveFields> & { readonly resize?: Resize };
 export type Topology = Omit<Infer<typeof document>, 'move'> & { readonly move: Move | undefined };
@@ -275,12 +278,22 @@ function validateLosses({ epoch, owners, lost }: Topology): string | undefined {
     : 'loss epochs do not match the vnodes or the epoch';
 }
 
+/** Whether the member is only a name on slots that other members are about to take over. It does nothing, and has no data. */
+export function isRemoved(member: Member | undefined): boolean {
+  return member?.disk === NO_DISK;
+}
+
+/** Whether the member may lack writes that it has acknowledged. */
+export function lacksData(member: Member | undefined): boolean {
+  return member?.state === 'refilling' || isRemoved(member);
+}
+
 /**
  * Returns the members that vote on the next topology. A refilling member votes as its new disk, which has
  * made no promises.
  */
 export function votersOf({ members }: Topology): readonly Member[] {
-  return members.filter(({ state }) => state !== 'joining');
+  return members.filter((member) => member.state !== 'joining' && !isRemoved(member));
 }
 
 /**
@@ -318,6 +331,10 @@ export class Ring {
   member(name: string): Member | undefined {
     const i = this.index.get(name);
     return i === undefined ? undefined : this.topology.members[i];
+  }
+
+  isRemoved(name: string): boolean {
+    return isRemoved(this.member(name));
   }
 
   /** Returns the epoch with which the vnode's last reap round began, or 0 if it had none. */

@@ -5,7 +5,7 @@ import { decodeRow, stampOf, stateOf } from '@circlet/storage/core/store/row.ts'
 import type { Table } from '@circlet/storage/core/store/store.ts';
 import { Bits } from './bits.ts';
 import type { KeyLedger, WriteRecord } from './key-ledger.ts';
-import { isReplicaOf, targetSlotsOf, Topologies } from './topologies.ts';
+import { isPresent, isReplicaOf, slotsOf, targetSlotsOf, Topologies } from './topologies.ts';
 import type { WatchOptions } from './watch-options.ts';
 
 /** A row or hint as it is stored on a disk. */
@@ -67,13 +67,17 @@ export class Copies {
   slots(key: Uint8Array): readonly Bits[] {
     const ledger = this.ledgerOf(key);
     const owners = this.ownersOf(key);
-    const slots = owners.map(() => ledger?.reaped.copy() ?? new Bits());
-    if (ledger === undefined) return slots;
+    if (ledger === undefined) return owners.map(() => new Bits());
     const { newest } = this.topologies;
     const name = latin1(key);
+    // The heir of a removed owner holds the slot's copy, although it is not read yet.
+    const holders = owners.map((owner, slot) =>
+      newest?.isRemoved(owner) === true ? slotsOf(newest, key)[slot]?.transitionReplica : owner,
+    );
+    const slots = holders.map((holder) => (holder === undefined ? new Bits() : ledger.reaped.copy()));
     for (const [pod, { rows, hints }] of this.memberDisks()) {
       const row = rows.get(name);
-      const slot = owners.indexOf(pod);
+      const slot = holders.indexOf(pod);
       if (row !== undefined && slot >= 0) slots[slot]?.addAll(closureOf(ledger, row.state));
       const hint = hints.get(name);
       if (hint === undefined || newest === undefined) continue;
@@ -123,7 +127,7 @@ export class Copies {
   }
 
   *memberDisks(): Iterable<readonly [string, DiskMirror]> {
-    for (const disk of this.disks) if (this.topologies.newest?.member(disk[0]) !== undefined) yield disk;
+    for (const disk of this.disks) if (isPresent(this.topologies.newest, disk[0])) yield disk;
   }
 }
 

@@ -1,7 +1,7 @@
 import { fromLatin1, latin1 } from '@circlet/shared/codec/bytes.ts';
 import { type Copies, type StoredEntry, isCovered } from './copies.ts';
 import type { Losses } from './losses.ts';
-import { slotsOf, targetSlotsOf } from './topologies.ts';
+import { isPresent, slotsOf, targetSlotsOf } from './topologies.ts';
 import type { WatchOptions } from './watch-options.ts';
 
 /**
@@ -28,7 +28,7 @@ export class Hints {
   get held(): number {
     const { newest } = this.copies.topologies;
     return [...this.copies.disks].reduce((sum, [pod, { hints }]) => {
-      const isRolledBack = newest?.member(pod) === undefined && this.losses.hasDiskLoss(pod);
+      const isRolledBack = !isPresent(newest, pod) && this.losses.hasDiskLoss(pod);
       return sum + (isRolledBack ? 0 : hints.size);
     }, 0);
   }
@@ -50,8 +50,13 @@ export class Hints {
     if (slots === 0) return;
     slotsOf(ring, key).forEach(({ owner, transitionReplica }, slot) => {
       if ((slots & (1 << slot)) === 0) return;
-      for (const node of [owner, transitionReplica]) {
-        if (node === undefined) continue;
+      const present = (node: string | undefined): node is string =>
+        node !== undefined && !ring.isRemoved(node);
+      const nodes = [owner, transitionReplica].filter(present);
+      // The hint of a slot without a node goes to the other replicas, so that copy is gone (rule 45).
+      if (nodes.length === 0) this.losses.loseCopy(key, hint.state);
+      const others = slotsOf(ring, key).filter((_, each) => (slotsLeft & (1 << each)) === 0);
+      for (const node of nodes.length > 0 ? nodes : others.map((each) => each.owner).filter(present)) {
         const row = this.copies.rowOf(node, key);
         if (row !== undefined && isCovered(hint.state, row.state)) continue;
         if (this.losses.hadState(node, key, hint.state)) this.losses.loseCopy(key, hint.state);
@@ -73,7 +78,7 @@ export class Hints {
       if ((this.targetAddedMs.get(`${pod}/${name}`) ?? Number.POSITIVE_INFINITY) > sinceMs) continue;
       if (isLeaving) this.options.blame('I7', `${pod} reported that it can leave, but holds a hint`);
       const lacks = (node: string | undefined): node is string =>
-        node !== undefined && !covered.includes(ring.member(node)?.disk ?? '');
+        node !== undefined && !ring.isRemoved(node) && !covered.includes(ring.member(node)?.disk ?? '');
       const target = slotsOf(ring, fromLatin1(name))
         .filter((_, slot) => (hintSlots & (1 << slot)) !== 0)
         .map(({ transitionReplica }) => transitionReplica)

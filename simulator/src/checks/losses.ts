@@ -5,7 +5,7 @@ import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { Bits } from './bits.ts';
 import { closureOf, type Copies, copiesOf, countOf, isCovered, NO_NODE, type Spread } from './copies.ts';
 import type { KeyLedger, WriteRecord } from './key-ledger.ts';
-import { slotsOf } from './topologies.ts';
+import { isGivenUp, isPresent, slotsOf } from './topologies.ts';
 import type { WatchOptions } from './watch-options.ts';
 
 /**
@@ -124,12 +124,11 @@ export class Losses {
   }
 
   /**
-   * Treats the disk of a dead member as lost when it is replaced, because the replacement starts empty (rule
-   * 13).
+   * Treats the disk of a dead member as lost when it is replaced or removed (rules 13 and 45).
    */
   loseReplaced(last: Ring, next: Ring, before: readonly Spread[]): void {
-    for (const { name, state } of last.topology.members) {
-      if (state === 'leaving' || state === 'joining' || next.member(name) !== undefined) continue;
+    for (const { name } of last.topology.members) {
+      if (!isGivenUp(last, next, name)) continue;
       const nowMs = this.options.nowMs();
       this.replaced.add(name);
       this.diskLossMs.set(name, nowMs);
@@ -147,7 +146,8 @@ export class Losses {
     const replaced = ring.topology.members.filter(({ name }) => {
       const row =
         this.replaced.has(name) &&
-        this.copies.topologies.newest?.member(name) === undefined &&
+        !isPresent(this.copies.topologies.newest, name) &&
+        !ring.isRemoved(name) &&
         this.copies.rowOf(name, key);
       return row && ledger && closureOf(ledger, row.state).has(record.index);
     });
@@ -188,6 +188,7 @@ export class Losses {
     const transitionWrites = (newest === undefined ? [] : slotsOf(newest, key)).map(
       ({ transitionReplica }) => {
         if (transitionReplica === undefined || !isRequired(transitionReplica)) return undefined;
+        if (newest?.isRemoved(transitionReplica) === true) return undefined;
         const row = this.copies.rowOf(transitionReplica, key);
         return row === undefined ? new Bits() : closureOf(ledger, row.state);
       },

@@ -1,5 +1,5 @@
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import type { Ring } from '@circlet/shared/ring/topology.ts';
+import { lacksData, type Ring } from '@circlet/shared/ring/topology.ts';
 import type { StateTransfers } from './state-transfers.ts';
 import { ownersIn } from './topologies.ts';
 
@@ -33,7 +33,7 @@ export class NewOwners {
     // A smaller quorum must find every write, so each remaining owner counts as new (rule 38).
     const isLowered = after.topology.replicas < before.topology.replicas;
     for (const key of keys()) {
-      const previousReaders = readersOf(before, key);
+      const previousReaders = readersOf(before, key).filter((name) => !after.isRemoved(name));
       for (const reader of readersOf(after, key)) {
         if (previousReaders.includes(reader) && !isLowered) continue;
         const sinceMs = Math.max(this.movesSinceMs, this.diskAddedMs.get(reader) ?? 0);
@@ -48,5 +48,5 @@ export class NewOwners {
 }
 
 function readersOf(ring: Ring, key: FullKey): readonly string[] {
-  return ownersIn(ring, key).filter((name) => ring.member(name)?.state !== 'refilling');
+  return ownersIn(ring, key).filter((name) => !lacksData(ring.member(name)));
 }

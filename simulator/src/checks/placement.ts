@@ -7,6 +7,7 @@ import type { WriteRecord } from './key-ledger.ts';
 import type { Losses } from './losses.ts';
 import { needOf } from './resizes.ts';
 import {
+  isPresent,
   isReplicaOf,
   type QuorumConfig,
   jointConfigsOf,
@@ -56,7 +57,7 @@ export class Placement {
     const name = latin1(key);
     const holdersFor = (ring: Ring, slot: number) =>
       [...this.copies.disks].flatMap(([pod, { hints }]) => {
-        if (ring.member(pod) === undefined) return [];
+        if (!isPresent(ring, pod)) return [];
         const hint = hints.get(name);
         const isHeld =
           hint !== undefined &&
@@ -64,10 +65,16 @@ export class Placement {
         return isHeld && closureOf(ledger, hint.state).has(record.index) ? [pod] : [];
       });
     const shortfallOf = (ring: Ring, { replicas, slots }: QuorumConfig) => {
-      const byOwners = slots.filter(({ nodes }) => nodes.every(has));
+      const byOwners = slots.filter(({ nodes }) => nodes.every((node) => has(node) && !ring.isRemoved(node)));
       const others = slots
         .filter((each) => !byOwners.includes(each))
-        .map(({ slot }) => holdersFor(ring, slot));
+        .map(({ slot, nodes }) => {
+          // Beside a removed node, the slot's other node counts like a holder (rule 45).
+          const heirs = nodes.some((node) => ring.isRemoved(node))
+            ? nodes.filter((node) => !ring.isRemoved(node))
+            : [];
+          return [...holdersFor(ring, slot), ...heirs.filter(has)];
+        });
       const copies =
         byOwners.length +
         distinct(

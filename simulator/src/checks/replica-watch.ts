@@ -77,6 +77,7 @@ export class ReplicaWatch implements WorldWatch {
     const isUnrepaired = (pod: string, key: Uint8Array) =>
       this.corruptRows.isSuspectSince(pod, key, options.nowMs()) ||
       this.refills.isRefilling(pod) ||
+      this.topologies.newest?.isRemoved(pod) === true ||
       this.isRecovering(pod);
     this.excuses = new Excuses(this.copies, options.atomicKeys ?? [], isUnrepaired);
     this.resizes = new Resizes(this.copies, this.losses, options, isUnrepaired);

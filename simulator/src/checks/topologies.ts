@@ -1,7 +1,7 @@
 import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import { decodeTopology, type Member, Ring, slotsIn } from '@circlet/shared/ring/topology.ts';
+import { decodeTopology, isRemoved, type Member, Ring, slotsIn } from '@circlet/shared/ring/topology.ts';
 
 /**
  * The nodes of one slot: the owner, which serves reads, and the transition replica, which also takes writes
@@ -43,7 +43,7 @@ export class Topologies {
   get isMoving(): boolean {
     const { newest } = this;
     if (newest === undefined) return false;
-    if (newest.isMoving) return true;
+    if (newest.isMoving || newest.topology.members.some(isRemoved)) return true;
     return newest.topology.members.some(({ name }) => this.byPod.get(name)?.digest !== newest.digest);
   }
 
@@ -64,6 +64,17 @@ export class Topologies {
     this.rings.set(ring.digest, ring);
     return ring;
   }
+}
+
+/** Whether the pod's disk counts: the topology names the pod, and it has not been removed. */
+export function isPresent(ring: Ring | undefined, pod: string): boolean {
+  return ring?.member(pod) !== undefined && !ring.isRemoved(pod);
+}
+
+/** Whether the pod was given up as dead in this step, by a replacement or a removal. */
+export function isGivenUp(last: Ring, next: Ring, pod: string): boolean {
+  if (!isPresent(last, pod) || isPresent(next, pod)) return false;
+  return next.isRemoved(pod) || !['leaving', 'joining'].includes(last.member(pod)?.state ?? '');
 }
 
 export function ownersIn(ring: Ring, key: Uint8Array): readonly string[] {

@@ -4,6 +4,7 @@ import { EXPIRY_MUTANTS } from './expiry-mutants.ts';
 import { GUARD_MUTANTS } from './guard-mutants.ts';
 import { LATENCY_MUTANTS } from './latency-mutants.ts';
 import { REPLACE_MUTANTS } from './replace-mutants.ts';
+import { REMOVAL_MUTANTS } from './removal-mutants.ts';
 import { SILENCE_MUTANTS } from './silence-mutants.ts';
 import { LOCK_MUTANTS } from './lock-mutants.ts';
 import type { Mutant } from './mutant.ts';
@@ -576,8 +577,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'counted-by-node',
     breaks: 'I6: an owner and its fallback count as two copies',
     file: COPIES,
-    from: 'nodes.transitionReplicas[slot] !== undefined));',
-    to: "nodes.transitionReplicas[slot] !== undefined));\n  for (const { isHint, status } of copies) if (isHint && status === 'acked') tally.others++;",
+    from: 'count(tally, slotStatus(slot, copies, nodes));',
+    to: "count(tally, slotStatus(slot, copies, nodes));\n  for (const { isHint, status } of copies) if (isHint && status === 'acked') tally.others++;",
   },
   {
     name: 'sent-is-acked',
@@ -886,7 +887,11 @@ export const MUTANTS: readonly Mutant[] = [
     file: WRITE,
     from: "this.addTargets(env, preferences.transitionReplicas, 'transition');",
     to: '',
-    and: { file: COPIES, from: 'if (!isMoving) return owner;', to: 'if (slot >= 0) return owner;' },
+    and: {
+      file: COPIES,
+      from: 'if (transitionReplica === undefined) return owner;',
+      to: 'if (transitionReplica === undefined || slot >= 0) return owner;',
+    },
   },
   {
     name: 'owners-to-be-vouch',
@@ -911,8 +916,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'one-is-enough-to-go-on',
     breaks: 'rule 10: a move advances when one member is ready instead of all',
     file: MOVE_PROGRESS,
-    from: "if (!topology.members.every((each) => each.state !== 'refilling' && isReady(each.name))) return undefined;",
-    to: 'if (!topology.members.some((each) => isReady(each.name))) return undefined;',
+    from: "if (!members.every((each) => each.state !== 'refilling' && isReady(each.name))) return undefined;",
+    to: 'if (!members.some((each) => isReady(each.name))) return undefined;',
   },
   {
     name: 'filled-from-one',
@@ -1791,6 +1796,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...LATENCY_MUTANTS,
   ...REPLACE_MUTANTS,
   ...SILENCE_MUTANTS,
+  ...REMOVAL_MUTANTS,
   ...LOCK_MUTANTS,
   ...GUARD_MUTANTS,
 ];

@@ -2,6 +2,7 @@ import { DAY_MS } from '../world/world.ts';
 import { drawAtomic, withShortReceipts, withTouchedKey } from './atomic/draw-atomic.ts';
 import { Draw } from './draw.ts';
 import { avoidSparesOnly, crashesInSync, oldBackups, strandedHints, themeAt } from './draw-faults.ts';
+import { drawRemovals } from './draw-removals.ts';
 import { changesReplicas, drawFoundingReplicas, drawResizes } from './draw-resizes.ts';
 import type { BucketWorkload, ClientStep, FaultStep, Network, Plan, Shape, Verb } from './plan.ts';
 import { drawVariables } from './variables/draw-variables.ts';
@@ -45,7 +46,8 @@ export function drawUnwatchedPlan(seed: number): Plan {
   const runs = new Draw(seed ^ 0x10c5).chance(0.4) && { mergesNames: true };
   const crashes = slowDisks ? crashesInSync(disks, shape, workload.busyMs) : [];
   const resizes = resizing ? drawResizes(resizing, shape, workload.busyMs) : [];
-  const allFaults = [...faults, ...replays, ...stranded, ...backups, ...crashes, ...resizes];
+  const removals = drawRemovals(new Draw(seed ^ 0x4e30fe), shape, workload.busyMs);
+  const allFaults = [...faults, ...replays, ...stranded, ...backups, ...crashes, ...resizes, ...removals];
   const untouched = drawAtomic(new Draw(seed ^ 0xa703c), shape, workload.busyMs, allFaults);
   const touched = withTouchedKey(new Draw(seed ^ 0xa70e1), shape, workload.busyMs, untouched);
   const atomic = withShortReceipts(new Draw(seed ^ 0x5ec1d), touched, allFaults);

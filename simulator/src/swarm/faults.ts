@@ -13,7 +13,7 @@ import { drop } from './watch/drops.ts';
  */
 export class Faults {
   /** Faults that took effect, by kind. */
-  readonly fired: Partial<Record<FaultName, number>> = {};
+  readonly fired: Partial<Record<FaultName | 'remove', number>> = {};
   readonly disks: DiskFaults;
   private readonly world: World;
   private readonly plan: Plan;
@@ -101,6 +101,8 @@ export class Faults {
     if (step.fault === 'change' && step.verb === 'leave') return disks.canLeave(step.names.length);
     // A dead member may hold the last copy of what a refilling disk had.
     if (step.fault === 'change' && step.verb === 'replace') return disks.areComplete;
+    if (step.fault === 'change' && step.verb === 'remove')
+      return disks.areComplete && disks.canLeave(step.names.length);
     if (step.fault === 'drain') return disks.canLeave(1) && world.isRunning(step.pod);
     if (step.fault === 'slow' || step.fault === 'freeze' || step.fault === 'clockStep')
       return world.isRunning(step.pod);
@@ -393,7 +395,8 @@ export class Faults {
   private count(step: FaultStep): void {
     const { fault } = step;
     if (fault !== 'change' && fault !== 'resize' && 'pod' in step && this.isSpare(step.pod)) return;
-    this.fired[fault] = (this.fired[fault] ?? 0) + 1;
+    const name = fault === 'change' && step.verb === 'remove' ? 'remove' : fault;
+    this.fired[name] = (this.fired[name] ?? 0) + 1;
   }
 
   /** Returns whether the cluster uses the link. */

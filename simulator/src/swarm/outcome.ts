@@ -16,7 +16,7 @@ export interface Outcome {
   /** The number of responses of each kind. */
   readonly answered: Readonly<Record<string, number>>;
   /** Faults that took effect, by kind. */
-  readonly faults: Readonly<Partial<Record<FaultName, number>>>;
+  readonly faults: Readonly<Partial<Record<FaultName | 'remove', number>>>;
   readonly virtualMs: number;
   /** The virtual time from the end of all faults until all owners were equal. */
   readonly convergedMs: number;

@@ -328,7 +328,7 @@ export type Fault =
   /** Changes the topology as an operator would. `names` are pods, and empty for `cancel`. */
   | {
       readonly fault: 'change';
-      readonly verb: 'join' | 'leave' | 'replace' | 'weight' | 'cancel';
+      readonly verb: 'join' | 'leave' | 'remove' | 'replace' | 'weight' | 'cancel';
       readonly names: readonly string[];
       readonly weight: number;
       /** The node that gets the request. */

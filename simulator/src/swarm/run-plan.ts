@@ -324,6 +324,7 @@ class Run {
       this.convergedMs = finale.play();
       const hadOneReplica = this.plan.shape.replicas === 1 || watch.resizes.hadOneReplica;
       for (const { pod, notice, atMs } of world.alarms) {
+        if (notice.event === 'majority_lost' && faults.fired.remove !== undefined) continue;
         if (isExpected(pod, notice.event, faults.disks, hadOneReplica)) continue;
         this.add({ invariant: 'sound', atMs, what: `alarm at ${pod}: ${JSON.stringify(notice)}` });
       }

@@ -4,8 +4,16 @@ import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Match, Tap, TapAction } from './tap.ts';
 
 type ChangeResponseMessage = MessageOf<'changeResponse'>;
-type Change = Omit<ChangeRequestMessage, 'id' | 'commits'> | Pick<ReplicasRequestMessage, 'replicas'>;
+type MemberChange = Pick<ChangeRequestMessage, 'names' | 'weight'> & {
+  readonly verb: ChangeRequestMessage['verb'] | 'remove';
+};
+type Change = MemberChange | Pick<ReplicasRequestMessage, 'replicas'>;
 type ChangeRequest = Change & Pick<ChangeRequestMessage, 'commits'>;
+type Request =
+  | MessageOf<'changeRequest'>
+  | MessageOf<'replicasRequest'>
+  | MessageOf<'removeRequest'>
+  | MessageOf<'discardRequest'>;
 
 const RESPONSE_MS_MAX = 5_000;
 const RETRY_MS = 200;
@@ -36,7 +44,7 @@ export class Operator {
    */
   change(
     node: string,
-    change: Pick<ChangeRequestMessage, 'verb' | 'names'> & { readonly weight?: number },
+    change: Pick<MemberChange, 'verb' | 'names'> & { readonly weight?: number },
   ): string | undefined {
     return this.planAndCommit(node, { weight: 0, ...change });
   }
@@ -64,9 +72,11 @@ export class Operator {
     onResponse: (response: ChangeResponseMessage) => void,
   ): void {
     const id = ++this.lastId;
-    if ('replicas' in request)
-      this.send(node, { kind: 'replicasRequest', id, ...request }, 'changeResponse', onResponse);
-    else this.send(node, { kind: 'changeRequest', id, ...request }, 'changeResponse', onResponse);
+    const send = (message: Request) => this.send(node, message, 'changeResponse', onResponse);
+    if ('replicas' in request) send({ kind: 'replicasRequest', id, ...request });
+    else if (request.verb === 'remove')
+      send({ kind: 'removeRequest', id, names: request.names, commits: request.commits });
+    else send({ kind: 'changeRequest', id, ...request, verb: request.verb });
   }
 
   private awaitChangeResponse(node: string, request: ChangeRequest): ChangeResponseMessage {
@@ -85,7 +95,7 @@ export class Operator {
 
   private send<K extends 'changeResponse' | 'discardResponse'>(
     node: string,
-    request: MessageOf<'changeRequest'> | MessageOf<'replicasRequest'> | MessageOf<'discardRequest'>,
+    request: Request,
     kind: K,
     onResponse: (response: MessageOf<K>) => void,
   ): void {

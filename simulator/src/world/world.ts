@@ -92,7 +92,9 @@ export class World {
         cluster: CLUSTER,
         vnodes: options.vnodes ?? 16,
         replicas: options.replicas ?? 3,
-        members: founders.map((name, i) => ({ name, zone: zoneOf(i, options.zones ?? 1), weight: 1 })),
+        members: founders
+          .toSorted()
+          .map((name) => ({ name, zone: zoneOf(founders.indexOf(name), options.zones ?? 1), weight: 1 })),
       },
       options,
       onLog: (pod, notice) => this.onLog(pod, notice),

@@ -226,7 +226,8 @@ export class Components {
     const vnodes = lost.filter((lostIn) => lostIn === epoch).length;
     if (vnodes > 0) step.effects.push(log('alarm', 'all_copies_lost', { vnodes, restore: 'backups' }));
     this.majorityLoss.adopt(step, ring, isMember);
-    if (entry === undefined) step.effects.push(log('warn', 'not_a_member', { epoch }));
+    if (entry === undefined || ring.isRemoved(name))
+      step.effects.push(log('warn', 'not_a_member', { epoch }));
     else if (!isMember) step.effects.push(log('alarm', 'disk_not_in_topology', { epoch }));
     // If our name belongs to another disk, do not gossip as that member: peers must see it go down.
     this.gossip.adopt(

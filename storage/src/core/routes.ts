@@ -269,6 +269,11 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     requires: [peer, noSplitBrain],
     handle: (node, step, from, { isDone }) => node.reconfiguration?.onMoveReport(step, from.name, isDone),
   },
+  draining: {
+    from: 'storage',
+    requires: [peer, senderIsMember],
+    handle: (node, step, from) => node.drain.onPeerDraining(from.name, step.now.monoMs),
+  },
   reapRequest: reaping,
   reapReady: reaping,
   reapBusy: reaping,
@@ -307,14 +312,19 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   // Operators' commands, which coordinators forward.
   changeRequest: change,
   replicasRequest: change,
+  removeRequest: change,
   releaseRequest: {
     from: 'coordinator',
     requires: [],
     isUncounted: true,
     handle: (node, step, from, { id }) => {
-      const earlierCoordinators = node.coordinators.ofEarlierRelease;
+      const earlierCoordinators = node.coordinators.unableToFollow('resize');
       const freeBytes = node.options.freeBytes?.();
       step.effects.push(
+        send(addressOf(from), {
+          kind: 'removalSupport',
+          earlierCoordinators: node.coordinators.unableToFollow('removal'),
+        }),
         send(addressOf(from), { kind: 'releaseResponse', id, earlierCoordinators, freeBytes }),
       );
     },
@@ -394,6 +404,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   majorityLost: undefined,
   changeResponse: undefined,
   releaseResponse: undefined,
+  removalSupport: undefined,
   discardResponse: undefined,
   backupListResponse: undefined,
   clusterBackups: undefined,

@@ -1,4 +1,5 @@
 import type { ChangeResponse } from '@circlet/shared/protocol/change.ts';
+import type { Message } from '@circlet/shared/protocol/message.ts';
 import { decodeTopology } from '@circlet/shared/ring/topology.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Step } from '../step.ts';
@@ -96,14 +97,7 @@ export class TopologyChanges {
     if (next !== undefined) {
       pending.tried.add(next);
       pending.awaited.add(next);
-      const { change, commits } = pending.request;
-      const id = pending.messageId;
-      step.send(
-        { role: 'storage', name: next },
-        change.verb === 'replicas'
-          ? { kind: 'replicasRequest', id, replicas: change.replicas, commits }
-          : { kind: 'changeRequest', id, ...change, commits },
-      );
+      step.send({ role: 'storage', name: next }, messageOf(pending.messageId, pending.request));
     }
     step.wake(Math.min(MEMBER_TIMEOUT_MS, leftMs), { kind: 'change', number: ++this.timer });
   }
@@ -112,4 +106,10 @@ export class TopologyChanges {
     this.pending = undefined;
     this.step.respond(request.id, response);
   }
+}
+
+function messageOf(id: number, { change, commits }: TopologyChangeRequest): Message {
+  if (change.verb === 'replicas') return { kind: 'replicasRequest', id, replicas: change.replicas, commits };
+  if (change.verb === 'remove') return { kind: 'removeRequest', id, names: change.names, commits };
+  return { kind: 'changeRequest', id, ...change, commits };
 }

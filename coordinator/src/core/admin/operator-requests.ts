@@ -8,6 +8,7 @@ import type { EventExchange } from '@circlet/shared/protocol/diagnostics.ts';
 /** A change of the member set or of N, as an operator requests it. */
 export type TopologyChange =
   | Pick<ChangeRequestMessage, 'verb' | 'names' | 'weight'>
+  | { readonly verb: 'remove'; readonly names: readonly string[] }
   | { readonly verb: 'replicas'; readonly replicas: number };
 
 export interface TopologyChangeRequest {
@@ -71,6 +72,8 @@ export type ReleaseResponse =
       readonly kind: 'release';
       readonly earlierCoordinators: readonly string[];
       readonly freeBytes?: number | undefined;
+      /** Undefined if the node cannot follow a removal. */
+      readonly removal?: { readonly earlierCoordinators: readonly string[] } | undefined;
     }
   | NoResponse;
 

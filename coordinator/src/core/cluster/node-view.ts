@@ -34,6 +34,8 @@ export class NodeView implements Absentee {
   liveKeys: number | undefined;
   /** This boot has sent a message that came in the same release as touches. An older node may ignore a touch. */
   knowsTouches = false;
+  /** What this boot has said about removals, if its release knows them. */
+  removalSupport: { readonly earlierCoordinators: readonly string[] } | undefined;
   jobs: readonly JobReport[] | undefined;
   freeBytes: number | undefined;
   lastBackups: LastBackups | undefined;
@@ -152,6 +154,7 @@ export class NodeView implements Absentee {
     this.address = { role: 'storage', name: this.name, boot };
     this.clock.reset();
     this.knowsTouches = false;
+    this.removalSupport = undefined;
     this.freeBytes = undefined;
     this.lastReport = undefined;
   }

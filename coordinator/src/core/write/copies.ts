@@ -27,13 +27,12 @@ export interface Copy {
   status: 'idle' | 'open' | 'acked' | 'failed';
 }
 
-type Nodes = Pick<PreferenceList, 'owners' | 'transitionReplicas' | 'resize'>;
+type Nodes = Pick<PreferenceList, 'owners' | 'transitionReplicas' | 'resize' | 'removed'>;
 
 /** Counts the slots that have acknowledged the write and the slots that still can. */
 export function tallyOf(copies: readonly Copy[], nodes: Nodes): Tally {
   const tally = { owners: 0, others: 0, ownersOpen: 0, othersOpen: 0 };
-  for (let slot = 0; slot < nodes.owners.length; slot++)
-    count(tally, slotStatus(slot, copies, nodes.transitionReplicas[slot] !== undefined));
+  for (let slot = 0; slot < nodes.owners.length; slot++) count(tally, slotStatus(slot, copies, nodes));
   return tally;
 }
 
@@ -68,16 +67,21 @@ type SlotStatus = keyof Tally;
  * slot's owner while others read its transition replica. A moving slot therefore has the write only when both
  * nodes have it (rules 10 and 13).
  */
-function slotStatus(slot: number, copies: readonly Copy[], isMoving: boolean): SlotStatus | undefined {
+function slotStatus(slot: number, copies: readonly Copy[], nodes: Nodes): SlotStatus | undefined {
   const owner = bestOf(slot, 'owner', copies);
-  if (!isMoving) return owner;
+  const transitionReplica = nodes.transitionReplicas[slot];
+  if (transitionReplica === undefined) return owner;
   const transition = bestOf(slot, 'transition', copies);
+  // A coordinator that has not learned of a removal may still read the removed disk (rule 45).
+  if (nodes.removed?.includes(transitionReplica) === true) return asHint(owner);
+  if (nodes.removed?.includes(nodes.owners[slot] ?? '') === true) return asHint(transition);
   if (owner === transition) return owner;
   if (owner === undefined || transition === undefined) return undefined;
   if (!isOpen(owner) && !isOpen(transition)) return 'others';
   return isOfOwner(owner) && isOfOwner(transition) ? 'ownersOpen' : 'othersOpen';
 }
 
+const asHint = (status: SlotStatus | undefined) => status && (isOpen(status) ? 'othersOpen' : 'others');
 const isOpen = (status: SlotStatus) => status === 'ownersOpen' || status === 'othersOpen';
 const isOfOwner = (status: SlotStatus) => status === 'owners' || status === 'ownersOpen';
 

@@ -56,7 +56,7 @@ export class Placement {
    * write.
    */
   useFallback(env: PlacementEnv, slot: number, role: Copy['role']): Target | undefined {
-    if (!isCounted(slot, this.preferences)) return undefined;
+    if (!isCounted(slot, this.preferences) || !this.needsHint(slot, role)) return undefined;
     // An owner that was sent its copy again can fail a second time.
     if (
       this.targets.some(
@@ -70,6 +70,14 @@ export class Placement {
     if (next === undefined) return undefined;
     env.count('write_hinted');
     return this.add(env, next, slot, role, 'hint');
+  }
+
+  /** A removed member needs none, unless its slot has no other node yet (rule 45). */
+  private needsHint(slot: number, role: Copy['role']): boolean {
+    const { owners, transitionReplicas, removed } = this.preferences;
+    const isPresent = (name: string | undefined) => name !== undefined && removed?.includes(name) !== true;
+    if (role === 'transition') return isPresent(transitionReplicas[slot]);
+    return isPresent(owners[slot]) || !isPresent(transitionReplicas[slot]);
   }
 
   /**

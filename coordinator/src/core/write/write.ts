@@ -318,7 +318,8 @@ export class WriteOperation implements Operation {
     for (let slot = 0; slot < names.length; slot++) {
       const name = names[slot];
       if (name === undefined) continue;
-      if (env.node(name).isWritable(env.nowMs)) this.placement.add(env, name, slot, role, 'row');
+      if (env.node(name).isWritable(env.nowMs) && !env.ring.isRemoved(name))
+        this.placement.add(env, name, slot, role, 'row');
       else this.useFallback(env, slot, role);
     }
   }

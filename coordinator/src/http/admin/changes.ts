@@ -2,7 +2,13 @@ import { unevenZones } from '@circlet/api/zones.ts';
 import { changeSchema, type ChangePlan, type ChangeProgress } from '@circlet/api/changes.ts';
 import { assert, unreachable } from '@circlet/shared/assert.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
-import { replicasChangeOf, type Topology, type TopologyDigest } from '@circlet/shared/ring/topology.ts';
+import {
+  isRemoved,
+  lacksData,
+  replicasChangeOf,
+  type Topology,
+  type TopologyDigest,
+} from '@circlet/shared/ring/topology.ts';
 import type { TopologyChange, TopologyChangeResponse } from '../../core/admin/operator-requests.ts';
 import type { HttpRequest } from '../request.ts';
 import { ringOf } from '../cluster/cluster.ts';
@@ -14,7 +20,7 @@ import { uncachedReply, type Reply } from '../reply.ts';
 import { changeStatus, membersNotAlive } from '../cluster/change-status.ts';
 import { diskStats, transferStats } from '../cluster/transfer-stats.ts';
 import type { BucketReader } from '../../service/buckets/buckets.ts';
-import { type Checked, checkReplicas, checkRoom, type Passed } from './replicas-checks.ts';
+import { type Checked, checkRemoval, checkReplicas, checkRoom, type Passed } from './replicas-checks.ts';
 
 export const CHANGE_BYTES_MAX = 64 * 1024;
 const DIGEST_PREFIX = '/v1/changes/';
@@ -46,7 +52,7 @@ export class ChangeHandler {
     const digest = parseDigest(request.path);
     const { change, losesData } = await parseChange(request);
     request.change = change;
-    if (change.verb === 'replace' && !losesData) {
+    if ((change.verb === 'replace' || change.verb === 'remove') && !losesData) {
       const planned = await this.port.change(change, undefined);
       if (planned.kind === 'noResponse') return this.respond(planned, digest);
       // No document means that the change can no longer be planned, for example because it was already
@@ -62,6 +68,7 @@ export class ChangeHandler {
   /** It comes before the request to a member, because one of an earlier release would not respond to that. */
   private async check(change: TopologyChange): Promise<Checked> {
     const { ring } = this.port.cluster;
+    if (change.verb === 'remove' && ring !== undefined) return await checkRemoval(this.port, change.names);
     // In the other cases the member refuses the change, or reports that it was already committed.
     const mayBegin =
       change.verb === 'replicas' && ring?.isMoving === false && ring.topology.replicas !== change.replicas;
@@ -94,7 +101,8 @@ export class ChangeHandler {
   private givenUp({ members }: Topology): ChangePlan['givenUp'] {
     const { cluster } = this.port;
     return ringOf(cluster)
-      .topology.members.filter(({ name }) => members.every((member) => member.name !== name))
+      .topology.members.filter((member) => !isRemoved(member))
+      .filter(({ name }) => members.every((member) => member.name !== name || isRemoved(member)))
       .map(({ name }) => {
         const held = cluster.node(name).lastReport?.hintsHeld;
         const sum = (field: 'keys' | 'bytes') => held?.reduce((all, each) => all + each[field], 0) ?? null;
@@ -119,16 +127,27 @@ export class ChangeHandler {
         const ring = ringOf(this.port.cluster);
         // A replacement during a change of N is not itself one.
         const replicasChange = ring.resize === undefined ? replicasChangeOf(document) : undefined;
-        const uneven = unevenZones(document.members, replicasChangeOf(document)?.to ?? document.replicas);
+        const present = document.members.filter((member) => !isRemoved(member));
+        const isRemoval =
+          present.length < document.members.length && !ring.isMoving && document.move !== undefined;
+        const uneven = unevenZones(present, replicasChangeOf(document)?.to ?? document.replicas);
         const disk =
-          replicasChange &&
-          diskStats(document, this.bytesOf).map((each) => ({
-            ...each,
-            freeBytes: checked.freeBytes?.get(each.node),
-          }));
+          replicasChange === undefined && !isRemoval
+            ? undefined
+            : diskStats(document, this.bytesOf)
+                .filter(({ node }) => present.some(({ name }) => name === node))
+                .map((each) => ({
+                  ...each,
+                  freeBytes: checked.freeBytes?.get(each.node),
+                }));
         const room = checkRoom(disk ?? []);
         if ('refusal' in room) return { problem: refused(room.refusal), headers: {} };
-        const warnings = [...room.warnings, ...checked.warnings, ...(uneven === undefined ? [] : [uneven])];
+        const warnings = [
+          ...room.warnings,
+          ...checked.warnings,
+          ...removalWarnings(ring.topology, document),
+          ...(uneven === undefined ? [] : [uneven]),
+        ];
         return uncachedReply(200, {
           status,
           digest: hexOf(response.digest),
@@ -140,10 +159,11 @@ export class ChangeHandler {
           waitsFor: membersNotAlive(
             this.port.cluster,
             ring,
-            document.members.filter(({ name }) => ring.member(name) !== undefined),
+            present.filter(({ name }) => ring.member(name) !== undefined),
           ),
           ...(warnings.length > 0 && { warnings }),
-          ...(replicasChange !== undefined && { replicasChange, disk }),
+          ...(replicasChange !== undefined && { replicasChange }),
+          ...(disk !== undefined && { disk }),
         } satisfies ChangePlan);
       case 'proposed':
         return uncachedReply(202, {
@@ -162,6 +182,25 @@ export class ChangeHandler {
   }
 }
 
+/** Says what a removal costs beyond the removed disks. */
+function removalWarnings(before: Topology, after: Topology): readonly string[] {
+  const { members, owners, replicas } = after;
+  if (members.filter(isRemoved).length === before.members.filter(isRemoved).length) return [];
+  const warnings = [];
+  const lost = owners.filter((row) => row.filter((i) => lacksData(members[i])).length > replicas / 2).length;
+  if (lost > 0)
+    warnings.push(
+      `${lost} of ${owners.length} vnodes lose most of their owners. Writes that only those had are lost, and atomic keys can go back to older values. Start one of the nodes if you can.`,
+    );
+  if (before.move !== undefined)
+    warnings.push(
+      after.move === undefined
+        ? 'The change that is under way is cancelled.'
+        : 'The change that is under way finishes first.',
+    );
+  return warnings;
+}
+
 async function parseChange(
   request: HttpRequest,
 ): Promise<{ readonly change: TopologyChange; readonly losesData: boolean }> {
@@ -170,12 +209,15 @@ async function parseChange(
   if (parsed.success) {
     if (parsed.data.verb === 'replicas') return { change: parsed.data, losesData: false };
     const { loseData = false, ...change } = { loseData: undefined, ...parsed.data };
-    return { change: { names: [], weight: 0, ...change }, losesData: loseData };
+    return {
+      change: change.verb === 'remove' ? change : { names: [], weight: 0, ...change },
+      losesData: loseData,
+    };
   }
   const [field] = parsed.error.issues[0]?.path ?? [];
   throw invalidParameter(
     field === 'names' || field === 'weight' || field === 'replicas' || field === 'verb' ? field : 'body',
-    'A change is {"verb": "join" | "leave", "names": [1 to 32 different names]}, {"verb": "replace", "names": [old, new], "loseData": true?}, {"verb": "weight", "names": [name], "weight": 1 to 64}, {"verb": "replicas", "replicas": 1 to 7} or {"verb": "cancel"}. Other fields are not allowed.',
+    'A change is {"verb": "join" | "leave", "names": [1 to 32 different names]}, {"verb": "replace", "names": [old, new], "loseData": true?}, {"verb": "remove", "names": [1 to 32 different names], "loseData": true?}, {"verb": "weight", "names": [name], "weight": 1 to 64}, {"verb": "replicas", "replicas": 1 to 7} or {"verb": "cancel"}. Other fields are not allowed.',
   );
 }
 

@@ -122,3 +122,52 @@ it('the plan of a replacement during a change of N is not shown as one, and esti
   const { replicasChange, disk } = planSchema.parse(await response.json());
   expect([replicasChange, disk]).toEqual([undefined, undefined]);
 });
+
+const REMOVAL = { verb: 'remove', names: ['node-1'] };
+
+function withDeadNode(): AdminTest {
+  const test = cluster();
+  test.cluster.status.set('node-1', {
+    reachable: false,
+    lastReport: nodeReport({ bytes: 6_000, hintsHeld: [] }),
+  });
+  for (const { name } of STABLE.members)
+    test.releases.set(name, {
+      kind: 'release',
+      earlierCoordinators: [],
+      removal: { earlierCoordinators: [] },
+    });
+  return test;
+}
+
+// @rule 45
+it('the plan of a removal estimates the disks of the members that stay, and waits for none', async () => {
+  const test = withDeadNode();
+  const document = beginChange(STABLE, { kind: 'remove', names: ['node-1'] });
+  test.changeResponses.push(changeResponse('planned', { document }));
+  const { disk, waitsFor } = planSchema.parse(await (await test.send('POST', '/v1/changes', REMOVAL)).json());
+  expect(disk?.map(({ node, afterBytes }) => `${node} ${afterBytes}`)).toEqual([
+    'node-2 8000',
+    'node-3 8000',
+    'node-4 8000',
+  ]);
+  expect(waitsFor).toEqual([]);
+});
+
+// @rule 45
+it.each([
+  { reason: 'these members run an earlier release, or did not respond: node-2.', removal: undefined },
+  {
+    reason: 'these coordinators run an earlier release: old-0.',
+    removal: { earlierCoordinators: ['old-0'] },
+  },
+])('a removal is refused if $reason', async ({ reason, removal }) => {
+  const test = withDeadNode();
+  test.releases.set('node-2', { kind: 'release', earlierCoordinators: [], removal });
+  const response = await test.send('POST', COMMIT, { ...REMOVAL, loseData: true });
+  expect(await response.json()).toMatchObject({
+    code: 'change_refused',
+    detail: expect.stringContaining(reason),
+  });
+  expect(test.changeRequests).toEqual([]);
+});

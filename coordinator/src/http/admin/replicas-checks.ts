@@ -1,12 +1,14 @@
 import type { DiskStats } from '@circlet/api/changes.ts';
 import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
-import type { Ring } from '@circlet/shared/ring/topology.ts';
+import { isRemoved, type Member } from '@circlet/shared/ring/topology.ts';
+import type { ReleaseResponse } from '../../core/admin/operator-requests.ts';
 import type { BucketReader } from '../../service/buckets/buckets.ts';
 import type { AdminPort } from '../../service/port.ts';
 import { ringOf } from '../cluster/cluster.ts';
 import { membersNotAlive } from '../cluster/change-status.ts';
 import { countOf } from '../parse/quorum-params.ts';
 
+type Release = Extract<ReleaseResponse, { readonly kind: 'release' }>;
 type Refusal = { readonly refusal: string };
 type FreeBytes = ReadonlyMap<string, number | undefined>;
 export type Passed = { readonly warnings: readonly string[]; readonly freeBytes?: FreeBytes };
@@ -15,7 +17,9 @@ export type Checked = Refusal | Passed;
 /** Checks what the member that plans a change of N cannot know: the releases, and the buckets' quorums. */
 export async function checkReplicas(port: AdminPort, buckets: BucketReader, to: number): Promise<Checked> {
   const ring = ringOf(port.cluster);
-  const asked = await askMembers(port, ring);
+  const down = membersNotAlive(port.cluster, ring, ring.topology.members);
+  if (down.length > 0) return { refusal: `every member must be up, and these are not: ${listed(down)}` };
+  const asked = await askMembers(port, ring.topology.members, (response) => response);
   if (typeof asked === 'string') return { refusal: asked };
   const { members, replicas: from } = ring.topology;
   // Such a cluster can neither read nor store properties.
@@ -47,6 +51,17 @@ export async function checkReplicas(port: AdminPort, buckets: BucketReader, to: 
   if (to <= 2 && from > 2)
     warnings.push(`With N=${to}, an atomic key is unavailable whenever an owner is down.`);
   return { warnings, freeBytes: asked };
+}
+
+/** Checks that the members which stay, and their coordinators, can follow a removal. Those that are down delay it anyway. */
+export async function checkRemoval(port: AdminPort, names: readonly string[]): Promise<Checked> {
+  const ring = ringOf(port.cluster);
+  const absent = [...names, ...membersNotAlive(port.cluster, ring, ring.topology.members)];
+  const present = ring.topology.members.filter(
+    (member) => !absent.includes(member.name) && !isRemoved(member),
+  );
+  const asked = await askMembers(port, present, ({ removal }) => removal);
+  return typeof asked === 'string' ? { refusal: asked } : { warnings: [], freeBytes: asked };
 }
 
 /** Whether every read of the bucket reaches a replica that acknowledged the last write. */
@@ -99,12 +114,13 @@ const mebibytes = (bytes: number): string =>
 
 /**
  * Returns the members' free space, or the reason for a refusal. A process of an earlier release cannot decode the
- * topologies that change N, and would stop serving.
+ * topologies that change N, and would wait for a removed member for ever.
  */
-async function askMembers(port: AdminPort, ring: Ring): Promise<FreeBytes | string> {
-  const { members } = ring.topology;
-  const down = membersNotAlive(port.cluster, ring, members);
-  if (down.length > 0) return `every member must be up, and these are not: ${listed(down)}`;
+async function askMembers(
+  port: AdminPort,
+  members: readonly Member[],
+  supportOf: (response: Release) => Pick<Release, 'earlierCoordinators'> | undefined,
+): Promise<FreeBytes | string> {
   const earlierMembers = [];
   const freeBytes = new Map<string, number | undefined>();
   const earlierCoordinators = new Set<string>();
@@ -114,7 +130,9 @@ async function askMembers(port: AdminPort, ring: Ring): Promise<FreeBytes | stri
     for (const response of responses) {
       if (response.kind === 'release') {
         freeBytes.set(response.name, response.freeBytes);
-        for (const name of response.earlierCoordinators) earlierCoordinators.add(name);
+        const support = supportOf(response);
+        if (support === undefined) earlierMembers.push(response.name);
+        for (const name of support?.earlierCoordinators ?? []) earlierCoordinators.add(name);
       } else if (response.why === 'silent') earlierMembers.push(response.name);
       else return `${response.name} could not be asked for its release: try again in a few seconds`;
     }

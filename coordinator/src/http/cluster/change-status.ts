@@ -1,5 +1,11 @@
 import type { ChangeStatus } from '@circlet/api/changes.ts';
-import { NO_NODE, replicasChangeOf, type Ring, type Topology } from '@circlet/shared/ring/topology.ts';
+import {
+  isRemoved,
+  NO_NODE,
+  replicasChangeOf,
+  type Ring,
+  type Topology,
+} from '@circlet/shared/ring/topology.ts';
 import type { ClusterView } from '../../service/port.ts';
 import { livenessOf } from './node-stats.ts';
 import { transferStats } from './transfer-stats.ts';
@@ -8,7 +14,8 @@ import { transferStats } from './transfer-stats.ts';
 export function changeStatus(cluster: ClusterView, ring: Ring): ChangeStatus {
   const { epoch, move, members } = ring.topology;
   const isRefilling = members.some(({ state }) => state === 'refilling');
-  const phase = move?.phase ?? (isRefilling ? 'refilling' : null);
+  // The leave of a removed member begins within a second of the change before it.
+  const phase = move?.phase ?? (isRefilling ? 'refilling' : members.some(isRemoved) ? 'filling' : null);
   const transfers = transferStats(ring.topology, (name) => cluster.node(name).lastReport?.bytes);
   const replicasChange = replicasChangeOf(ring.topology);
   // Under a lower N, the remaining owners receive no new vnode, but they fetch what they have missed.
@@ -39,5 +46,6 @@ export function changeStatus(cluster: ClusterView, ring: Ring): ChangeStatus {
 
 /** Returns the members that are not alive. No change can finish without them. */
 export function membersNotAlive(cluster: ClusterView, ring: Ring, members: Topology['members']): string[] {
-  return members.map(({ name }) => name).filter((name) => livenessOf(cluster, ring, name) !== 'alive');
+  const awaited = members.filter((member) => !isRemoved(member)).map(({ name }) => name);
+  return awaited.filter((name) => livenessOf(cluster, ring, name) !== 'alive');
 }

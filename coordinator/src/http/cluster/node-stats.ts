@@ -26,6 +26,7 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
       status: livenessOf(view, ring, name),
       // The last report of an unreachable node is out of date.
       ready: reachable ? (lastReport?.ready ?? null) : null,
+      ...(ring.isRemoved(name) && { removed: true as const }),
       ...(downSince !== null && { downSince }),
       ...(reachable && lastReport?.writable === false && { diskFull: true as const }),
       ...(majorityLoss && { majorityLost: majorityLostOf(majorityLoss) }),

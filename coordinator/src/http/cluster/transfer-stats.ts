@@ -1,6 +1,6 @@
 import type { DiskStats, TransferStats } from '@circlet/api/changes.ts';
 import { finishChange, switchReads, transfersOf } from '@circlet/shared/placement/change.ts';
-import { NO_NODE, type Topology } from '@circlet/shared/ring/topology.ts';
+import { isRemoved, NO_NODE, type Topology } from '@circlet/shared/ring/topology.ts';
 
 /**
  * Estimates the transfers of a change for each pair of nodes, assuming that all vnodes of a source are
@@ -71,7 +71,11 @@ function copiesOf(topology: Topology): readonly VnodeCopy[] {
       )
       .map((to) => ({ vnode, from: undefined, to })),
   );
-  return [...refills, ...transfersOf(topology)];
+  const removed = new Set<string | undefined>(topology.members.filter(isRemoved).map(({ name }) => name));
+  const moves = transfersOf(topology).map((each) =>
+    removed.has(each.from) ? { ...each, from: undefined } : each,
+  );
+  return [...refills, ...moves];
 }
 
 /** Returns the owners of each vnode before the move. */

@@ -1,7 +1,7 @@
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { replicasChangeOf, type Ring } from '@circlet/shared/ring/topology.ts';
 import { type Copies, isCovered } from '../copies.ts';
-import { type QuorumConfig, jointConfigsOf, slotsOf } from '../topologies.ts';
+import { isGivenUp, type QuorumConfig, jointConfigsOf, slotsOf } from '../topologies.ts';
 import type { AtomicLedger } from './ledger.ts';
 
 /**
@@ -62,27 +62,28 @@ export class Excuses {
     if (last.topology.move?.phase === 'filling' && next.topology.move === undefined)
       for (const { pod, ledger, lost } of this.forgotten)
         if (!this.has(pod, ledger.key, lost)) this.onLost(ledger, next, pod, lost);
-    const isReplaced = (node: string) =>
-      next.member(node) === undefined && !['leaving', 'joining'].includes(last.member(node)?.state ?? '');
+    const isReplaced = (node: string) => isGivenUp(last, next, node);
     for (const ledger of this.ledgers) {
       const slots = nodesBySlot(last, ledger.key);
       // Replaced members that still run can go on choosing values under the old topology.
       if (isMajority(last, ledger.key, isReplaced)) ledger.excuse('majority replaced');
       for (const pod of slots.flat().filter(isReplaced)) {
         const lost = this.copies.rowOf(pod, ledger.key)?.state;
-        if (lost !== undefined) this.onLost(ledger, last, pod, lost);
+        if (lost !== undefined) this.onLost(ledger, last, pod, lost, next.isRemoved(pod));
       }
     }
   }
 
   /** A node that knows of its loss recovers from all other owners, so one remaining copy is enough. */
-  private onLost(ledger: AtomicLedger, ring: Ring, pod: string, lost: KeyState): void {
+  private onLost(ledger: AtomicLedger, ring: Ring, pod: string, lost: KeyState, isRemoval = false): void {
     const { key } = ledger;
     const slots = nodesBySlot(ring, key);
     // A new owner may already have reported that it is filled. The move then ends before the loss is known,
     // and the previous owner drops its row.
     const isSwitching = ring.topology.move?.phase === 'switching';
-    const remaining = slots.filter(([owner]) => !isSwitching || owner !== pod).flat();
+    const kept = slots.filter(([owner]) => !isSwitching || owner !== pod);
+    // No refill follows a removal, so all previous owners drop their rows before the heir fetches.
+    const remaining = kept.flatMap((nodes) => (isSwitching && isRemoval ? nodes.slice(0, 1) : nodes));
     const change = replicasChangeOf(ring.topology);
     for (const config of jointConfigsOf(ring, key)) {
       // For the same reason, the owners that remain when N falls cannot rely on the others.

@@ -46,7 +46,7 @@ describe('a member that is down (rule 10)', () => {
     world.crash('n2');
     world.run(20_000);
     const leave = () => world.operator.change('n1', { verb: 'leave', names: ['n2'] });
-    expect(leave()).toMatch(/^n2 is down, .*: start it, or replace it/);
+    expect(leave()).toMatch(/^n2 is down, .*: start it or, if it is dead for good, use remove or replace/);
     // A node that has just restarted has no confirmed status for n2 yet.
     world.restart('n1');
     world.run(500);

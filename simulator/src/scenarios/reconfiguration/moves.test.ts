@@ -211,7 +211,7 @@ describe('membership changes (rule 10)', () => {
     expect(world.newest).toEqual(newest);
     world.start('n3');
     world.run(30_000);
-    expect(world.node('n1').draining).toBe('waits for n4: start the members that are down');
+    expect(world.node('n1').draining).toBe('waits for n4: start or remove the members that are down');
     world.start('n4');
     expect(world.until(() => !world.isRunning('n1'), MOVE_MS_MAX)).toBeDefined();
   });

@@ -58,6 +58,6 @@ const STEPS_AFTER_PAUSE = 8;
 /** Leaves out the faults that destroy data, and everything about atomic keys and watchers. */
 function isRepeated(step: Step): boolean {
   if (step.kind !== 'fault') return step.kind === 'client';
-  if (step.fault === 'change') return step.verb !== 'replace';
+  if (step.fault === 'change') return step.verb !== 'replace' && step.verb !== 'remove';
   return !['wipe', 'restore', 'rot', 'flipRow', 'flipLog', 'scramble', 'drop'].includes(step.fault);
 }

@@ -389,7 +389,7 @@ export class AntiEntropy {
       const { vnode } = rangeOf(prefix, 0, ring.vnodes);
       if (ring.slotOf(vnode, name) < 0) return undefined;
       // Include transition replicas: one of them may have the only remaining copy.
-      return ring.writeReplicas(vnode).filter((replica) => replica !== name);
+      return ring.writeReplicas(vnode).filter((replica) => replica !== name && !ring.isRemoved(replica));
     };
     for (const { prefix, id, others } of this.repairs.due(step.now.monoMs, othersOf)) {
       for (const other of others)

@@ -25,7 +25,7 @@ it('a coordinator counts as an earlier release until it is upgraded or has been 
   for (const name of ['upgraded', 'gone', scoutName(new Uint8Array(8)), 'earlier'])
     coordinators.onHeartbeat(name, 0, 0);
   coordinators.onHeartbeat('upgraded', 1, 1_000);
-  expect(coordinators.ofEarlierRelease).toEqual(['gone', 'earlier']);
+  expect(coordinators.unableToFollow('resize')).toEqual(['gone', 'earlier']);
   coordinators.onHeartbeat('earlier', 0, 10_000);
-  expect(coordinators.ofEarlierRelease).toEqual(['earlier']);
+  expect(coordinators.unableToFollow('resize')).toEqual(['earlier']);
 });

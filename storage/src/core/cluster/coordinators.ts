@@ -1,5 +1,5 @@
 import { CHANGED_MAX } from '@circlet/shared/protocol/change.ts';
-import { COORDINATOR_HEARTBEAT_ID, isScout } from '@circlet/shared/protocol/heartbeat.ts';
+import { FOLLOWS, isScout } from '@circlet/shared/protocol/heartbeat.ts';
 import { send, type Step } from '../effects.ts';
 
 /**
@@ -31,9 +31,9 @@ export class Coordinators {
     return [...this.lastHeartbeats.keys()].at(-1);
   }
 
-  /** The coordinators whose release cannot follow a change of N. */
-  get ofEarlierRelease(): readonly string[] {
-    const earlier = [...this.lastHeartbeats].filter(([, { id }]) => id < COORDINATOR_HEARTBEAT_ID);
+  /** Returns the coordinators whose release cannot follow this kind of change. */
+  unableToFollow(change: keyof typeof FOLLOWS): readonly string[] {
+    const earlier = [...this.lastHeartbeats].filter(([, { id }]) => id < FOLLOWS[change]);
     return earlier.slice(0, CHANGED_MAX).map(([name]) => name);
   }
 

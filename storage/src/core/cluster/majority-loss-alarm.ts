@@ -1,6 +1,6 @@
 import { Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import { type MajorityLoss, majorityLost } from '@circlet/shared/protocol/majority-loss.ts';
-import type { Ring } from '@circlet/shared/ring/topology.ts';
+import { lacksData, type Ring } from '@circlet/shared/ring/topology.ts';
 import { log, type Step, toPeer } from '../effects.ts';
 import type { Store } from '../store/store.ts';
 
@@ -107,7 +107,7 @@ export function lostMajorities(
   truncated: readonly string[],
 ): Map<number, readonly string[]> {
   const { members, replicas, move } = ring.topology;
-  const refilling = new Set(members.filter(({ state }) => state === 'refilling').map(({ name }) => name));
+  const refilling = new Set(members.filter(lacksData).map(({ name }) => name));
   const incomplete = new Set([...refilling, ...truncated]);
   const lost = new Map<number, readonly string[]>();
   if (incomplete.size === 0) return lost;

@@ -203,7 +203,10 @@ export class TopologyPaxos {
     if (request.kind === 'epochAccept') this.currentVoters.successor(request.document);
     if (!this.hasVote || this.store.readOnly) return 'abstained';
     // Abstaining is always safe, and a node does not vote for a document that presumes it dead.
-    if (request.kind === 'epochAccept' && this.currentVoters.replacedMember(request.document) === this.self)
+    if (
+      request.kind === 'epochAccept' &&
+      this.currentVoters.presumedDead(request.document).includes(this.self)
+    )
       return 'abstained';
     const { vote } = this;
     const next =
@@ -327,8 +330,8 @@ export class TopologyPaxos {
    * Abandons a plan to replace a member if that member is among the senders, because it is evidently alive.
    */
   private noteAlive(names: readonly string[]): void {
-    const dead = this.plan && this.currentVoters.replacedMember(this.plan);
-    if (dead !== undefined && names.includes(dead)) this.giveUpPlan();
+    const dead = this.plan && this.currentVoters.presumedDead(this.plan);
+    if (dead?.some((name) => names.includes(name)) === true) this.giveUpPlan();
   }
 
   private giveUpPlan(): void {

@@ -169,7 +169,7 @@ describe('invalid successor documents', () => {
         continue;
       }
       // This document replaces the acceptor's own disk, so the acceptor abstains.
-      if (new Voters(ringOf(BASE)).replacedMember(document) === 'c') continue;
+      if (new Voters(ringOf(BASE)).presumedDead(document).includes('c')) continue;
       valid++;
       const { document: stored } = must(node.vote().accepted, 'the document was accepted');
       expect(stored).toEqual(document);

@@ -4,6 +4,8 @@ import type { PaxosInstance } from '@circlet/shared/protocol/paxos.ts';
 import {
   decodeTopology,
   encodeTopology,
+  isRemoved,
+  type Member,
   validateTopology,
   type Ring,
   successorOf,
@@ -77,13 +79,17 @@ export class Voters {
     return this.documentOf(successorOf(this.ring.topology));
   }
 
-  /** Returns the member whose disk the document replaces, and which it therefore presumes dead. */
-  replacedMember(document: Uint8Array): string | undefined {
+  /** Returns the members whose disks the document replaces or fences, and which it therefore presumes dead. */
+  presumedDead(document: Uint8Array): readonly string[] {
     const next = this.successor(document).members;
     const { members } = this.ring.topology;
+    const isGone = ({ disk }: Member) => next.every((member) => member.disk !== disk);
+    const isFenced = ({ name }: Member) => isRemoved(next.find((member) => member.name === name));
     // A member that leaves voluntarily shrinks the list, and is not presumed dead.
-    if (next.length !== members.length) return undefined;
-    return members.find(({ disk }) => next.every((member) => member.disk !== disk))?.name;
+    const isReplacement = next.length === members.length;
+    return members
+      .filter((each) => isGone(each) && (isReplacement || isFenced(each)))
+      .map(({ name }) => name);
   }
 
   /** Encodes a topology. Throws {@link DecodeError} if it is not a valid successor of the current one. */

@@ -4,6 +4,7 @@ import type { Liveness } from '@circlet/shared/swim/member.ts';
 import type {
   ChangeRequestMessage,
   ChangeResponse,
+  RemoveRequestMessage,
   ReplicasRequestMessage,
 } from '@circlet/shared/protocol/change.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
@@ -18,7 +19,11 @@ import {
 import { NO_TOPOLOGY, Ring, type Topology, type TopologyDigest } from '@circlet/shared/ring/topology.ts';
 
 export type Announcement = MessageOf<'candidate'> | MessageOf<'volunteer'>;
-export type PlanRequest = MessageOf<'changeRequest'> | MessageOf<'replicasRequest'>;
+export type PlanRequest =
+  | MessageOf<'changeRequest'>
+  | MessageOf<'replicasRequest'>
+  | MessageOf<'removeRequest'>;
+type Requested = ChangeRequestMessage | ReplicasRequestMessage | RemoveRequestMessage;
 
 /**
  * Plans topology changes: those that an operator requests, and automatic joins and zone corrections. A node
@@ -95,7 +100,7 @@ export class ChangePlanner {
 
   /** Returns the response to an operator's request, and the topology to propose, if any. */
   planRequested(
-    request: ChangeRequestMessage | ReplicasRequestMessage,
+    request: Requested,
     nowMs: number,
     status: StatusOf,
     isProposing: boolean,
@@ -126,13 +131,12 @@ export class ChangePlanner {
     }
   }
 
-  private plan(
-    topology: Topology,
-    request: ChangeRequestMessage | ReplicasRequestMessage,
-    nowMs: number,
-    status: StatusOf,
-  ): Topology {
+  private plan(topology: Topology, request: Requested, nowMs: number, status: StatusOf): Topology {
     if ('replicas' in request) return beginChange(topology, { kind: 'replicas', replicas: request.replicas });
+    if (!('verb' in request)) {
+      checkDown(request.names, status);
+      return beginChange(topology, { kind: 'remove', names: request.names });
+    }
     const { verb, names, weight } = request;
     switch (verb) {
       case 'cancel':
@@ -210,8 +214,18 @@ function checkUp(names: readonly string[], status: StatusOf): void {
   const dead = names.find((name) => status(name) === 'down');
   if (dead === undefined) return;
   throw new ChangeRefused(
-    `${dead} is down, and must hand over its data before it leaves: start it, or replace it with a node that has an empty disk`,
+    `${dead} is down, and must hand over its data before it leaves: start it or, if it is dead for good, use remove or replace`,
   );
+}
+
+function checkDown(names: readonly string[], status: StatusOf): void {
+  const suspect = names.find((name) => status(name) === 'suspect');
+  if (suspect !== undefined) throw mayBeDown(suspect);
+  const alive = names.find((name) => status(name) === 'alive');
+  if (alive !== undefined)
+    throw new ChangeRefused(
+      `${alive} is up, and only a dead member can be removed: use leave, which hands over its data`,
+    );
 }
 
 function responseOf(status: ChangeResponse['status']): Omit<ChangeResponse, 'id'> {

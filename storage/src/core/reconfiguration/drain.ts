@@ -1,5 +1,5 @@
 import type { Liveness } from '@circlet/shared/swim/member.ts';
-import { ChangeRefused } from '@circlet/shared/placement/change.ts';
+import { ChangeRefused, checkLeave } from '@circlet/shared/placement/change.ts';
 import type { Ring, Topology, TopologyDigest } from '@circlet/shared/ring/topology.ts';
 import { log, toPeer, type Step } from '../effects.ts';
 import type { Reconfiguration } from './reconfiguration.ts';
@@ -12,7 +12,7 @@ export interface DrainView {
 
 /**
  * Removes this node from the cluster permanently. The node proposes the same `leave` change as an operator
- * would, serves until the move is complete, and logs `drained`, at which its process exits.
+ * would, together with the members that are draining too, so that none hands data to another. It serves until the move is complete, and logs `drained`, at which its process exits.
  *
  * It is not enough that the node knows it has left: without it, fewer than a majority of the voters who chose
  * the last topology may remain. So it waits until most members have adopted that topology.
@@ -23,6 +23,10 @@ export class Drain {
   private readonly name: string;
   private readonly informed = new Set<string>();
   private isOver = false;
+  /** When each other member last said that it is draining. */
+  private readonly peersMs = new Map<string, number>();
+  /** When this node began to drain, or last learned that another has. */
+  private newestMs: number | undefined;
 
   constructor(name: string) {
     this.name = name;
@@ -30,6 +34,15 @@ export class Drain {
 
   begin(): void {
     this.status ??= 'begins';
+  }
+
+  onPeerDraining(name: string, nowMs: number): void {
+    if (!this.isPeerDraining(name, nowMs) && this.newestMs !== undefined) this.newestMs = nowMs;
+    this.peersMs.set(name, nowMs);
+  }
+
+  private isPeerDraining(name: string, nowMs: number): boolean {
+    return nowMs - (this.peersMs.get(name) ?? Number.NEGATIVE_INFINITY) < ANNOUNCEMENT_MS;
   }
 
   /** Runs once a second. Returns a topology that was chosen and must be adopted. */
@@ -42,7 +55,9 @@ export class Drain {
       return undefined;
     }
     this.informed.clear();
-    const down = members.map(({ name }) => name).filter((name) => view.status(name) === 'down');
+    const down = members
+      .map(({ name }) => name)
+      .filter((name) => view.status(name) === 'down' && !view.ring.isRemoved(name));
     if (2 * down.length >= members.length) {
       this.report(
         step,
@@ -53,10 +68,10 @@ export class Drain {
         move?.phase === 'filling' ? 'the new owners are fetching its data' : 'the new owners are taking over';
       this.report(
         step,
-        down.length === 0 ? phase : `waits for ${down.join(', ')}: start the members that are down`,
+        down.length === 0 ? phase : `waits for ${down.join(', ')}: start or remove the members that are down`,
       );
     } else {
-      return this.propose(step, reconfiguration);
+      return this.propose(step, view.ring, reconfiguration);
     }
     return undefined;
   }
@@ -69,9 +84,23 @@ export class Drain {
     if (topology === ring?.digest) this.informed.add(name);
   }
 
-  private propose(step: Step, reconfiguration: Reconfiguration | undefined): Topology | undefined {
+  private propose(
+    step: Step,
+    { topology }: Ring,
+    reconfiguration: Reconfiguration | undefined,
+  ): Topology | undefined {
+    const { monoMs } = step.now;
+    const names = topology.members.map(({ name }) => name);
+    for (const name of names) if (name !== this.name) step.effects.push(toPeer(name, { kind: 'draining' }));
+    this.newestMs ??= monoMs;
+    // If not all can leave, as many go as can. The others then learn why they cannot.
+    const draining = names.filter((name) => name === this.name || this.isPeerDraining(name, monoMs));
+    const leaving = draining.slice(-Math.max(1, names.length - topology.replicas));
+    // One proposes for all, but each checks the change, so that it can report a refusal.
+    const isProposer = monoMs - this.newestMs >= GATHER_MS && leaving.at(-1) === this.name;
     try {
-      const chosen = reconfiguration?.leave(step);
+      if (!isProposer) checkLeave(topology, [this.name]);
+      const chosen = isProposer ? reconfiguration?.leave(step, leaving) : undefined;
       this.report(step, 'asks the members to let it leave');
       return chosen;
     } catch (error) {
@@ -107,3 +136,8 @@ export class Drain {
     step.effects.push(log('info', 'draining', { step: status }));
   }
 }
+
+/** Pods that are scaled away together get their signals within seconds of each other. */
+const GATHER_MS = 3_000;
+/** A draining node says so every second. */
+const ANNOUNCEMENT_MS = 2_500;

@@ -1,6 +1,6 @@
 import type { Liveness } from '@circlet/shared/swim/member.ts';
 import { finishChange, switchReads } from '@circlet/shared/placement/change.ts';
-import type { Ring, Topology } from '@circlet/shared/ring/topology.ts';
+import { isRemoved, type Ring, type Topology, votersOf } from '@circlet/shared/ring/topology.ts';
 import { toPeer, type Step } from '../effects.ts';
 
 /**
@@ -8,7 +8,8 @@ import { toPeer, type Step } from '../effects.ts';
  *
  * Once a second, every member reports whether it is ready to the first live voter, which proposes the next
  * topology when all are. A report travels in a frame that names the sender's topology, which the sender has
- * on disk, so it also acknowledges the previous phase. A member that is down delays the move but no write.
+ * on disk, so it also acknowledges the previous phase. A member that is down delays the move but no write,
+ * until an operator removes it.
  */
 export class MoveProgress {
   private readonly name: string;
@@ -27,6 +28,12 @@ export class MoveProgress {
     else this.readyMs.delete(from);
   }
 
+  /** Returns the first live voter, which proposes the steps that follow from the topology. */
+  leader(status: (name: string) => Liveness | undefined): string {
+    const isLive = (name: string) => name === this.name || status(name) === 'alive';
+    return votersOf(this.ring.topology).find(({ name }) => isLive(name))?.name ?? this.name;
+  }
+
   /**
    * Runs once a second. Returns the topology to propose, if this node leads the move and all members are
    * ready.
@@ -35,11 +42,9 @@ export class MoveProgress {
     const { name, ring } = this;
     const { topology } = ring;
     if (topology.move === undefined) return undefined;
-    const first = topology.members.find(
-      (member) => member.state !== 'joining' && (member.name === name || status(member.name) === 'alive'),
-    );
-    if (first !== undefined && first.name !== name) {
-      step.effects.push(toPeer(first.name, { kind: 'moved', isDone }));
+    const leader = this.leader(status);
+    if (leader !== name) {
+      step.effects.push(toPeer(leader, { kind: 'moved', isDone }));
       return undefined;
     }
     const { monoMs } = step.now;
@@ -47,7 +52,8 @@ export class MoveProgress {
     const isReady = (each: string) =>
       monoMs - (this.readyMs.get(each) ?? Number.NEGATIVE_INFINITY) < READY_MS;
     // A lost disk is refilled first, because its slots rely on the other replicas until then.
-    if (!topology.members.every((each) => each.state !== 'refilling' && isReady(each.name))) return undefined;
+    const members = topology.members.filter((each) => !isRemoved(each));
+    if (!members.every((each) => each.state !== 'refilling' && isReady(each.name))) return undefined;
     return topology.move.phase === 'filling' ? switchReads(topology) : finishChange(topology);
   }
 }

@@ -1,6 +1,12 @@
-import { beginChange, ChangeRefused, markRefilled, withDisk } from '@circlet/shared/placement/change.ts';
+import {
+  beginChange,
+  ChangeRefused,
+  leaveOfRemoved,
+  markRefilled,
+  withDisk,
+} from '@circlet/shared/placement/change.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
-import type { Member, Ring, Topology } from '@circlet/shared/ring/topology.ts';
+import { isRemoved, type Member, type Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { AntiEntropy } from '../anti-entropy/anti-entropy.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
 import type { Gossip } from '../cluster/gossip.ts';
@@ -103,17 +109,18 @@ export class Reconfiguration {
   onReplaceRequest(step: Step, name: string, disk: string): Topology | undefined {
     const { proposer, gossip } = this.node;
     const member = this.ring.member(name);
-    if (member === undefined || member.disk === disk || proposer.isBusy) return undefined;
+    if (member === undefined || isRemoved(member) || member.disk === disk || proposer.isBusy)
+      return undefined;
     if (gossip.status(name) !== 'down') return undefined;
     step.effects.push(log('warn', 'disk_replaced', { member: name }));
     return proposer.propose(step, withDisk(this.ring.topology, name, disk));
   }
 
-  /** Proposes that this node leaves. Throws {@link ChangeRefused}. */
-  leave(step: Step): Topology | undefined {
-    const { proposer, name } = this.node;
+  /** Proposes that these members leave. Throws {@link ChangeRefused}. */
+  leave(step: Step, names: readonly string[]): Topology | undefined {
+    const { proposer } = this.node;
     if (proposer.isBusy) return undefined;
-    return proposer.propose(step, beginChange(this.ring.topology, { kind: 'leave', names: [name] }));
+    return proposer.propose(step, beginChange(this.ring.topology, { kind: 'leave', names }));
   }
 
   /** Whether the next phase of a move must wait for hints held here, or for rows to be verified or repaired. */
@@ -125,15 +132,18 @@ export class Reconfiguration {
   }
 
   /**
-   * Plans joins and zone corrections. Only the first member by name does so, to avoid competing proposals, and
-   * only while all members are alive, because the move could not finish otherwise.
+   * Plans the leave of removed members, and otherwise joins and zone corrections. Only one member does so, to avoid
+   * competing proposals. Joins wait until all members are alive, because the move could not finish otherwise.
    */
   private planAutomatic(step: Step): Topology | undefined {
     const { gossip, planner } = this.node;
-    const [first, ...others] = this.ring.topology.members;
-    if (first?.name !== this.self.name || others.some(({ name }) => gossip.status(name) !== 'alive'))
-      return undefined;
+    const { topology } = this.ring;
+    const [first, ...others] = topology.members;
     try {
+      if (topology.members.some(isRemoved))
+        return this.move.leader(gossip.status) === this.self.name ? leaveOfRemoved(topology) : undefined;
+      if (first?.name !== this.self.name || others.some(({ name }) => gossip.status(name) !== 'alive'))
+        return undefined;
       return planner.planAutomatic(step.now.monoMs);
     } catch (error) {
       // Another change is in progress. The volunteers keep announcing themselves.

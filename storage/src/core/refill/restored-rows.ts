@@ -1,4 +1,4 @@
-import { RESTORED_DISK, type Ring } from '@circlet/shared/ring/topology.ts';
+import { lacksData, RESTORED_DISK, type Ring } from '@circlet/shared/ring/topology.ts';
 import { prefixesOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
 import { BEFORE_ALL_ROUNDS, MERGE_FOREIGN, originOf } from '../backup/restored-store.ts';
 import type { Step } from '../effects.ts';
@@ -136,7 +136,7 @@ export class RestoredRows {
     // While a move is switching, the previous owner still has everything.
     const isSwitching = ring.topology.move?.phase === 'switching';
     const owners = isSwitching ? ring.writeReplicas(vnode) : ring.owners(vnode);
-    return owners.filter((owner) => owner !== this.name && ring.member(owner)?.state !== 'refilling');
+    return owners.filter((owner) => owner !== this.name && !lacksData(ring.member(owner)));
   }
 }
 
