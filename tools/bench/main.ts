@@ -9,6 +9,7 @@ const PRESETS: Readonly<Record<string, () => Promise<{ readonly preset: Command 
   peers: () => import('./peers/main.ts'),
   'anti-entropy': () => import('./anti-entropy/main.ts'),
   bus: () => import('./bus.ts'),
+  busy: () => import('./busy.ts'),
   'busy-key': () => import('./busy-key.ts'),
   churn: () => import('./churn.ts'),
   client: () => import('./client.ts'),

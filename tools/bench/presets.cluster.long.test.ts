@@ -10,6 +10,7 @@ const TINY: Readonly<Record<string, string>> = {
   bench: '--clients 2 --keys 200 --operations 600 --rounds 1 --against .',
   'bench:anti-entropy': '--keys 1000 --differing 0,1,100 --growth 200',
   'bench:bus': '--rate 20 --seconds 0.5',
+  'bench:busy': '--keys 2000 --missed 500 --rates 100 --only trees refill repair join hints',
   'bench:busy-key': '--writes 100 --window 100 plain-64 lww-sequenced-64',
   'bench:churn': '--seconds 2',
   'bench:client': '--calls 50 --rounds 1',

@@ -142,14 +142,14 @@ describe('full frames', () => {
 });
 
 describe('undelivered frames', () => {
-  it("an outbox looks up a sent frame's receiver and request ids by its number", () => {
+  it("an outbox looks up a sent frame's receiver and request ids by its number, and a heartbeat is no request", () => {
     const { box, frames } = outbox('coordinator');
     const b = { role: 'storage' as const, name: 'b', boot: 'BBBBBBBBBBB' };
     for (const id of [7, 8]) box.add(b, merge(id, 600_000));
     box.add(toP, heartbeat(9));
     box.flush();
     const found = frames.map(({ token }) => box.sent(token));
-    expect(found.map((sent) => sent?.ids)).toEqual([[7], [8], [9]]);
+    expect(found.map((sent) => sent?.ids)).toEqual([[7], [8], []]);
     expect(found[0]?.to).toEqual(b);
   });
 
@@ -190,7 +190,7 @@ describe('undelivered frames', () => {
   it('an outbox forgets a frame after 4096 later ones and never confuses it with them', () => {
     const { box, frames } = outbox();
     const one = () => {
-      box.add(toP, heartbeat(frames.length));
+      box.add(toP, merge(frames.length, 1));
       box.flush();
     };
     for (let i = 0; i < 4096; i++) one();

@@ -109,14 +109,14 @@ export class Losses {
    * Accounts for a loss that takes effect late: a hint is deleted because its target acknowledged it before
    * losing its disk, or a row restored from a backup is removed.
    */
-  loseCopy(key: Uint8Array, copy: KeyState): void {
+  loseCopy(key: Uint8Array, copy: KeyState, copiesMin = 0): void {
     const ledger = this.options.ledgerOf(key);
     if (ledger === undefined) return;
     const spread = this.copies.spreadOf(key);
     for (const index of closureOf(ledger, copy).members()) {
       const record = ledger.writes[index];
       if (record?.outcome !== 'ok') continue;
-      const copies = Math.min(record.copies, copiesOf(spread, record));
+      const copies = Math.min(record.copies, Math.max(copiesMin, copiesOf(spread, record)));
       if (copies === record.copies) continue;
       record.lostSince.copies += record.copies - copies;
       ledger.weaken(record, { copies, owners: record.okOwners, lost: copies === 0 });
@@ -127,6 +127,7 @@ export class Losses {
    * Treats the disk of a dead member as lost when it is replaced or removed (rules 13 and 45).
    */
   loseReplaced(last: Ring, next: Ring, before: readonly Spread[]): void {
+    if (last.topology.move?.phase === 'switching') this.losePreviousOwners(last);
     for (const { name } of last.topology.members) {
       if (!isGivenUp(last, next, name)) continue;
       const nowMs = this.options.nowMs();
@@ -138,6 +139,16 @@ export class Losses {
         if (ledger !== undefined) this.weaken(ledger, must(before[i], 'each key'), key, name, false);
       });
     }
+  }
+
+  /** A previous owner stands in for a removed successor only until its wave ends, but never takes the last copy along. */
+  private losePreviousOwners(last: Ring): void {
+    for (const key of this.options.keys())
+      for (const { owner, transitionReplica } of slotsOf(last, key)) {
+        if (owner === undefined || transitionReplica === undefined || !last.isRemoved(owner)) continue;
+        const row = this.copies.rowOf(transitionReplica, key);
+        if (row !== undefined) this.loseCopy(key, row.state, 1);
+      }
   }
 
   /** A coordinator with an old `ring` can still count a member that was replaced as dead. That copy is lost. */

@@ -506,8 +506,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'hint-gone-when-sent',
     breaks: 'rule 6: a hint is deleted before its owner has acknowledged it',
     file: HINT_EXCHANGE,
-    from: "step.effects.push(toPeer(from, { kind: 'hintPage', id: message.id, ...page }));",
-    to: "step.effects.push(toPeer(from, { kind: 'hintPage', id: message.id, ...page }));\n          for (const { key, digest } of page.entries) this.hints?.markDelivered(from, key, digest);",
+    from: "step.effects.push(toPeer(target, { kind: 'hintPage', id, ...page }));",
+    to: "step.effects.push(toPeer(target, { kind: 'hintPage', id, ...page }));\n      for (const { key, digest } of pages.flatMap(({ entries }) => entries)) this.hints.markDelivered(target, key, digest);",
   },
   {
     name: 'hint-acked-unmerged',

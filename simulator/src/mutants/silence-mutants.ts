@@ -34,8 +34,8 @@ export const SILENCE_MUTANTS: readonly Mutant[] = [
     name: 'owners-are-down-while-nobody-answers',
     breaks: 'rule 44: a stall of the bus lets a client start from an empty value',
     file: READ,
-    from: 'env.isAnyAnswering && this.replies.hasAny &&',
-    to: '',
+    from: 'const areDown = this.replies.hasAny && ',
+    to: 'const areDown = ',
     killedBy: {
       file: SCENARIOS,
       title: 'a long outage of NATS takes no owner down, although other nodes are back first',

@@ -138,7 +138,7 @@ export class Components {
     const replicas = (this.replicas = new Replicas(options, pruner, this.changes));
     this.majorityLoss = new MajorityLossAlarm(name, store, replicas);
     this.diskMarks = new DiskMarks(options, replicas, this.gossip, this.markWait);
-    this.handoff = new HintExchange(store, replicas, Math.floor(random() * 2 ** 40));
+    this.handoff = new HintExchange(store, replicas, runner, Math.floor(random() * 2 ** 40));
     this.hintDiscard = new HintDiscard(store, Math.floor(discardRandom() * 2 ** 40));
     this.replicaServer = new ReplicaServer(options, replicas, this.handoff, this.topologies, this.readiness);
     this.antiEntropy = new AntiEntropy(options, replicas, pruner, runner, random);

@@ -35,12 +35,13 @@ const onHost = (name: HostJobName): Omit<Job, 'rows'> => ({
 /** All background work of a storage node. `background/runner.ts` runs it within one budget. */
 export const JOBS: Readonly<Record<JobName, Job>> = {
   // Refills and moves: the receiver lists what it has, an owner responds, and the receiver merges the rows.
-  transfer_request: { rows: 'in order', limit: 'transfer' },
-  transfer_response: { rows: 'in order', limit: 'transfer' },
+  transfer_request: { rows: 'in order', restoresCopies: true, limit: 'transfer' },
+  transfer_response: { rows: 'in order', restoresCopies: true, limit: 'transfer' },
   transfer: {
     rows: 'in order',
     isWriting: true,
     isAppending: true,
+    restoresCopies: true,
     limit: 'transfer',
     progress: ({ refillClient: { progress } }) => shareDone(progress.left, progress.total),
   },
@@ -59,17 +60,22 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
     progress: ({ antiEntropy }) => shareDone(antiEntropy.unverifiedVnodes, antiEntropy.vnodesToVerify),
   },
 
+  // Hinted handoff: the holder reads a page, and the owner merges it.
+  hint_page: { rows: 'in order', restoresCopies: true, mustKeepUp: true },
+  hint_merge: { rows: 'scattered', isWriting: true, restoresCopies: true, mustKeepUp: true },
+
   // Repair. The scrub reads rows in order, but looks each one up in the key index.
   tree_build: {
     rows: 'in order',
+    restoresCopies: true,
     isDue: (node) => node.readiness.ready && !node.antiEntropy.areTreesBuilt,
     run: (node, step, size) => node.antiEntropy.build(step, size),
     progress: (node) => node.antiEntropy.buildProgress,
   },
-  anti_entropy: { rows: 'scattered', limit: 'repair' },
+  anti_entropy: { rows: 'scattered', restoresCopies: true, mustKeepUp: true, limit: 'repair' },
+  repair_merge: { rows: 'scattered', isWriting: true, restoresCopies: true, mustKeepUp: true },
   scrub: {
     rows: 'scattered',
-    isEndless: true,
     isDue: (node) => node.antiEntropy.isScrubDue,
     run: (node, step, size) => node.antiEntropy.scrubNext(step, size),
     progress: (node) => node.antiEntropy.scrubProgress,

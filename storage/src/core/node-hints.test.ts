@@ -413,15 +413,21 @@ function pulling(): {
 } {
   const net = readyNet(FIVE);
   const a = net.pod('a');
+  net.loses = (_, __, { kind }) => kind === 'hintPull';
   const [pull] = net.fromPeer(a, { name: 'e', ...headerLike(a) }, { kind: 'hintOffer', keys: 1 });
   const id = pull?.kind === 'hintPull' ? pull.id : -1;
   const page = (entries: MessageOf<'hintPage'>['entries']) =>
-    net.fromPeer(
-      a,
-      { name: 'e', ...headerLike(a) },
-      { kind: 'hintPage', id, entries, more: true, next: new Uint8Array(0) },
-    );
+    responsesTo(net, a, { kind: 'hintPage', id, entries, more: true, next: new Uint8Array(0) });
   return { net, a, page };
+}
+
+/** Delivers a message from e, lets the runner take its steps, and returns what the pod has sent about hints. */
+function responsesTo(net: Net, pod: Pod, message: Message): readonly Message[] {
+  const before = net.sent.length;
+  net.fromPeer(pod, { name: 'e', ...headerLike(pod) }, message);
+  net.run(5);
+  const sent = net.sent.slice(before).filter(({ from }) => from === 'a');
+  return sent.map((each) => each.message).filter(({ kind }) => kind.startsWith('hint'));
 }
 
 function entry(net: Net, key = KEY, n = 1): MessageOf<'hintPage'>['entries'][number] {
@@ -508,7 +514,7 @@ describe('invalid hint messages', () => {
     expect(net.fromPeer(a, from, { kind: 'hintOffer', keys: 0 })).toEqual([]);
     expect(net.fromPeer(a, from, { kind: 'hintPull', id: 7, after: Uint8Array.of(1, 2) })).toEqual([]);
     expect(net.events('a')).toEqual(['bad_message']);
-    expect(net.fromPeer(a, from, { kind: 'hintPull', id: 7, after: keyOf('zzz') })).toMatchObject([
+    expect(responsesTo(net, a, { kind: 'hintPull', id: 7, after: keyOf('zzz') })).toMatchObject([
       { kind: 'hintPage', id: 7, entries: [] },
     ]);
   });

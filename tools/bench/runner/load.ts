@@ -132,6 +132,24 @@ export async function sendUntil(
   return arrivals;
 }
 
+export type Load = Readonly<Record<'p99Ms' | 'failures', number>>;
+
+/** Sends Poisson arrivals until `end` settles. Latency counts from the time at which a request was due. */
+export async function loadUntil(
+  end: Promise<unknown>,
+  perSecond: number,
+  send: (n: number) => Promise<unknown>,
+): Promise<Load> {
+  let [sent, failures] = [0, 0];
+  const arrivals = await sendUntil(
+    end,
+    () => poissonGapMs(perSecond),
+    () => send(sent++).catch(() => failures++),
+  );
+  const latencies = arrivals.map(({ dueMs, doneMs }) => doneMs - dueMs);
+  return { p99Ms: quantile(latencies, 0.99), failures };
+}
+
 export interface BenchResponse {
   readonly status: number;
   readonly headers: Record<string, string | string[] | undefined>;

@@ -191,11 +191,11 @@ describe('a read while all owners hang and fallbacks hold an older value (rule 7
     const story = new Story({ seed: 1 });
     const { world, owners } = story;
     const late = owners.slice(0, away);
+    world.tap({ to: late, kind: 'hintOffer' }, 'drop');
     for (const owner of late) world.freeze(owner);
     if (away > 1) world.run(3_000);
     const context = story.written(story.put('p', 'V1'));
     world.run(100);
-    world.tap({ to: late, kind: 'hintOffer' }, 'drop');
     for (const owner of late) world.thaw(owner);
     world.until(() => late.every((owner) => world.usable('p').includes(owner)), 2_000);
     story.written(story.put('p', 'V2', { context, w: 3, sloppy: false }));

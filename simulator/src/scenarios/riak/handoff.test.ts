@@ -4,7 +4,7 @@
 import { describe, expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 
-const filler = 'x'.repeat(20_000);
+const filler = 'x'.repeat(40_000);
 const keys = Array.from({ length: 300 }, (_, i) => keyNamed(`key ${i}`));
 const beginsWith = (value: string) => (held: string) => held.startsWith(`${value} `);
 

@@ -9,6 +9,7 @@ import { log, send, toPeer, type Step } from '../effects.ts';
 import type { Pruner } from '../reaping/pruner.ts';
 import type { Replicas, RowObserver } from '../replica/replicas.ts';
 import { RING_END, type Store, valueBytes } from '../store/store.ts';
+import { Inbox } from '../background/inbox.ts';
 import type { StepSize, Work } from '../background/job.ts';
 import type { RateLimits, Runner } from '../background/runner.ts';
 import { rowsAt } from '../transfer/positions.ts';
@@ -64,6 +65,8 @@ interface TopologyState {
   /** An extra pass of the scrub, before a lower N takes effect. */
   readonly verifier: Scrub | undefined;
   readonly exchange: MerkleExchange;
+  /** The pushed rows that wait to be merged. */
+  readonly inbox: Inbox;
 }
 
 /**
@@ -131,7 +134,15 @@ export class AntiEntropy {
     const isKept = ring.topology.owners.some((_, vnode) => ring.outlastsShrinking(vnode, name));
     const mustVerify = isKept && ring.topology.move?.phase === 'filling';
     const verifier = mustVerify ? new Scrub(store, trees, ring.vnodes, () => false) : undefined;
-    this.state = { ring, trees, usage, scrub, verifier, exchange };
+    this.state = {
+      ring,
+      trees,
+      usage,
+      scrub,
+      verifier,
+      exchange,
+      inbox: new Inbox(this.runner, 'repair_merge'),
+    };
     return trees;
   }
 
@@ -253,12 +264,19 @@ export class AntiEntropy {
     if (!this.pruner.isDone && isTreeMessage(message)) return;
     // Sending rows would bring it back too. The requester retries.
     if (this.pruner.isRunning && message.kind === 'rowsRequest') return;
-    if (message.kind === 'rowsResponse') {
+    if (message.kind === 'rowsResponse' && message.requestId !== 0) {
       this.mergeRows(step, peer, state, message);
+    } else if (message.kind === 'rowsResponse') {
+      state.inbox.add(step, message.entries, (later, entries) => {
+        this.mergeRows(later, peer, state, { ...message, entries });
+        this.scheduleSlice(later, state);
+      });
     } else if (message.kind === 'pushRequest') {
-      // The rows that were pushed before this request are committed by the time that the grant is sent.
-      const room = this.options.store.readOnly ? 0 : windowAmong(state.ring.topology.members.length);
-      step.effects.push(send(addressOf(from), { kind: 'pushGrant', limit: message.pushed + room }));
+      // The grant queues behind the rows that were pushed before, so they are committed by the time that it is sent.
+      state.inbox.add(step, [], (later) => {
+        const room = this.options.store.readOnly ? 0 : windowAmong(state.ring.topology.members.length);
+        later.effects.push(send(addressOf(from), { kind: 'pushGrant', limit: message.pushed + room }));
+      });
     } else if (message.kind === 'pushGrant') {
       this.credits.onGrant(peer, message.limit);
       state.exchange.resume(peer);

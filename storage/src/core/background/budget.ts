@@ -2,20 +2,16 @@ import type { JobCosts, StepSize, Work } from './job.ts';
 
 /** All that decides how much background work clients meet. */
 export const BUDGET = {
-  /** Below this many requests a second, jobs run without pauses. A probe must not slow a refill. */
-  busyRequestsPerSecond: 20,
-  /** The share of the thread that all jobs together take beside clients. */
-  threadShare: 0.15,
-  /** A transfer restores redundancy, so it falls back to the usual shares only between these request rates. */
-  transferYields: { fromPerSecond: 175, toPerSecond: 400 },
-  /** The share of an endless job, such as the scrub, while no other job waits. */
-  endlessThreadShare: 0.08,
-  /** Shares of the volume's IOPS: jobs fill it up to `total`, but take at least `min` and at most `max`. */
-  diskShare: { total: 0.7, min: 0.1, max: 0.3 },
+  /** Jobs pause only for this long after a request, so that a probe hardly slows them. */
+  protectMs: 50,
+  /** Shares of the volume's IOPS: jobs fill what requests leave of `total`, but take at least `min`. */
+  diskShare: { total: 0.7, min: 0.1 },
+  /** The most that jobs take together if they restore no copies. The others take all the room that is left. */
+  routineShare: { thread: 0.15, disk: 0.3 },
   /** The disk operations of one step beside clients. */
   stepOperations: 24,
   /** The work in one step, right after a request and at most. Shorter steps would mostly be commits. */
-  stepMs: { min: 1.5, max: 40 },
+  stepMs: { routine: 1.5, restoring: 4, max: 40 },
   /** A step may take a hundredth of the time since the last request, so few requests meet a long one. */
   quietPerWork: 100,
   /** A step that is due lets requests go first for this long, so a saturated node still gives jobs some time. */
@@ -31,8 +27,12 @@ export interface Volume {
   writes(): number;
 }
 
+/** The end of a pause if the volume has room, and if it has none. */
+type Pause = Readonly<Record<'earliestMs' | 'latestMs', number>>;
+const NO_PAUSE: Pause = { earliestMs: Number.NEGATIVE_INFINITY, latestMs: Number.NEGATIVE_INFINITY };
+
 /**
- * Decides how long all jobs pause after a step, so that they keep to their shares of the thread and the volume. It
+ * Decides how long jobs pause after a step, so that they keep to their shares of the thread and the volume. It
  * counts disk operations, because a volume with a limit is fast until it stalls, and so time gives no warning.
  */
 export class Budget {
@@ -40,8 +40,8 @@ export class Budget {
   private lastRequestMs = Number.NEGATIVE_INFINITY;
   /** A moving average, as of the last request. */
   private requestsPerSecond = 0;
-  /** The end of the pause if the volume has room, and if it has none. */
-  private pause = { earliestMs: Number.NEGATIVE_INFINITY, latestMs: Number.NEGATIVE_INFINITY };
+  /** Jobs that restore copies do not sit out the pauses of the others. */
+  private readonly pauses = { restoring: NO_PAUSE, routine: NO_PAUSE };
   /** When the volume, at its total share, would have finished the `operations` that it had been given by `atMs`. */
   private backlog = { operations: 0, atMs: Number.NEGATIVE_INFINITY, endsMs: Number.NEGATIVE_INFINITY };
 
@@ -50,54 +50,48 @@ export class Budget {
   }
 
   onRequest(nowMs: number): void {
-    this.requestsPerSecond = this.requestRate(nowMs) + 1;
+    this.requestsPerSecond = 1 + this.requestsPerSecond * Math.exp((this.lastRequestMs - nowMs) / 1000);
     this.lastRequestMs = nowMs;
   }
 
   /** Returns the time that a step may work, and the disk operations that it may cause. */
   allowance(job: JobCosts, nowMs: number): { readonly ms: number; readonly operations: number } {
     const { stepMs, quietPerWork, stepOperations } = BUDGET;
-    const isLimited = this.volume !== undefined && this.isBusy(nowMs);
+    const isLimited = this.volume !== undefined && nowMs < this.protectedUntilMs;
     const owed = (this.owedPerSecond(job) * 2 * BUDGET.yieldMs) / 1000;
     return {
-      ms: clamp((nowMs - this.lastRequestMs) / quietPerWork, stepMs.min, stepMs.max),
+      ms: clamp((nowMs - this.lastRequestMs) / quietPerWork, stepMs[kindOf(job)], stepMs.max),
       operations: isLimited ? Math.max(stepOperations, owed) : Number.POSITIVE_INFINITY,
     };
   }
 
-  charge(job: JobCosts, beganMs: number, tookMs: number, operations: number, isEndless: boolean): void {
-    const { diskShare, pauseMsMax } = BUDGET;
-    const threadShare = isEndless
-      ? BUDGET.endlessThreadShare
-      : this.shareOf(job, beganMs, BUDGET.threadShare, 1);
-    const endMs = (share: number) =>
-      beganMs +
-      Math.min(
-        tookMs + pauseMsMax,
-        Math.max(tookMs / threadShare, this.diskMs(operations, share, this.owedPerSecond(job))),
-      );
-    this.pause = {
-      earliestMs: endMs(this.shareOf(job, beganMs, diskShare.max, diskShare.total)),
-      latestMs: endMs(diskShare.min),
+  charge(job: JobCosts, beganMs: number, tookMs: number, operations: number): void {
+    const { diskShare, routineShare, pauseMsMax } = BUDGET;
+    const most = job.restoresCopies ? { thread: 1, disk: diskShare.total } : routineShare;
+    const endMs = (share: number) => {
+      const diskMs = this.diskMs(operations, share, this.owedPerSecond(job));
+      return beganMs + Math.min(tookMs + pauseMsMax, Math.max(tookMs / most.thread, diskMs));
     };
+    this.pauses[kindOf(job)] = { earliestMs: endMs(most.disk), latestMs: endMs(diskShare.min) };
   }
 
-  /** Returns when the next step may begin. */
-  nextStepMs(nowMs: number): number {
-    if (!this.isBusy(nowMs)) return nowMs;
-    const { volume, backlog, pause } = this;
+  /** Adds the operations since the last call to the volume's backlog. */
+  observe(nowMs: number): void {
+    const { volume, backlog } = this;
     const operations = volume === undefined ? 0 : volume.reads() + volume.writes();
     const addedMs = this.diskMs(operations - backlog.operations, BUDGET.diskShare.total);
     const endsMs = Math.min(Math.max(backlog.endsMs, backlog.atMs) + addedMs, nowMs + BUDGET.pauseMsMax);
     this.backlog = { operations, atMs: nowMs, endsMs };
-    return clamp(endsMs, pause.earliestMs, pause.latestMs);
   }
 
-  /** Returns a job's share, which for a transfer rises from `usual` to `most` as requests become few. */
-  private shareOf({ limit }: JobCosts, nowMs: number, usual: number, most: number): number {
-    const { fromPerSecond, toPerSecond } = BUDGET.transferYields;
-    const idle = clamp((toPerSecond - this.requestRate(nowMs)) / (toPerSecond - fromPerSecond), 0, 1);
-    return usual + (limit === 'transfer' ? idle * (most - usual) : 0);
+  /** Returns when the job's next step may begin. */
+  nextStepMs(job: JobCosts): number {
+    const { earliestMs, latestMs } = this.pauses[kindOf(job)];
+    return Math.min(this.protectedUntilMs, clamp(this.backlog.endsMs, earliestMs, latestMs));
+  }
+
+  private get protectedUntilMs(): number {
+    return this.lastRequestMs + BUDGET.protectMs;
   }
 
   private diskMs(operations: number, share: number, perSecondMin = 0): number {
@@ -109,15 +103,9 @@ export class Budget {
   private owedPerSecond(job: JobCosts): number {
     return job.mustKeepUp ? this.requestsPerSecond : 0;
   }
-
-  private isBusy(nowMs: number): boolean {
-    return this.requestRate(nowMs) >= BUDGET.busyRequestsPerSecond;
-  }
-
-  private requestRate(nowMs: number): number {
-    return this.requestsPerSecond * Math.exp((this.lastRequestMs - nowMs) / 1000);
-  }
 }
+
+const kindOf = ({ restoresCopies }: JobCosts) => (restoresCopies ? 'restoring' : 'routine');
 
 /**
  * Returns the disk operations of a step's rows. Writes are estimated, because they reach the volume only with a later

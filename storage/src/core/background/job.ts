@@ -7,12 +7,15 @@ export type JobName =
   | 'transfer'
   | 'transfer_request'
   | 'transfer_response'
+  | 'hint_page'
+  | 'hint_merge'
   | 'verify'
   | 'own_hints'
   | 'restored_hints'
   | 'cleanup'
   | 'tree_build'
   | 'anti_entropy'
+  | 'repair_merge'
   | 'scrub'
   | 'prune'
   | 'sweep'
@@ -44,10 +47,10 @@ export interface JobCosts {
   readonly isAppending?: true;
   /** The fewest rows of a step, if that is more than usual. */
   readonly rowsMin?: number;
-  /** The disk would fill if the job fell behind, so it gets at least one disk operation for each request. */
+  /** Requests add to the job's work, so it gets at least one disk operation for each request. */
   readonly mustKeepUp?: true;
-  /** The job never ends, so it takes less of the thread while no other job waits. */
-  readonly isEndless?: true;
+  /** Keys lack copies until the job ends, so it takes all the room that requests leave. */
+  readonly restoresCopies?: true;
   /** Which of the operator's limits on bytes per second applies. */
   readonly limit?: RateLimit;
 }

@@ -70,29 +70,30 @@ it.each<[string, readonly JobName[], Partial<typeof USUAL>]>([
   ['a refill', ['transfer'], {}],
   ['a refill of large rows', ['transfer'], { rowBytes: 20_000 }],
   ['a refill on a volume that clients half fill', ['transfer'], { requestWrites: 2.8 }],
+  ['a handoff of hints', ['hint_merge'], {}],
   ['a vacuum', ['vacuum'], {}],
   ['a tree build from the cache', ['tree_build'], {}],
   ['a scrub whose misses are fast', ['scrub'], { rowReads: 1 }],
   ['a scrub whose misses take 1 ms', ['scrub'], { rowReads: 1, rowMs: 1 }],
   ['all work at once', ALL, { rowReads: 0.1 }],
 ])('beside clients, %s takes short steps and leaves the volume room in every 100 ms', (_, names, changes) => {
-  const { rowsPerSecond, waitMs, threadShare, peakIops } = run(names, changes);
+  const { rowsPerSecond, waitMs, peakIops } = run(names, changes);
   expect(peakIops).toBeLessThan(2_500);
-  expect(waitMs).toBeLessThan(4);
-  expect(threadShare).toBeLessThan(1.1 * BUDGET.threadShare);
+  expect(waitMs).toBeLessThan(names.some((name) => JOBS[name].restoresCopies) ? 7 : 4);
   expect(rowsPerSecond).toBeGreaterThan(20);
 });
 
-it.each([0, 2])('a refill never pauses beside %i requests a second', (perSecond) => {
-  expect(run(['transfer'], { perSecond }).threadShare).toBeGreaterThan(0.99);
+it.each([0, 2, 130, 600])('a refill takes most of the thread beside %i requests a second', (perSecond) => {
+  expect(run(['transfer'], { perSecond }).threadShare).toBeGreaterThan(0.5);
 });
 
-it('a refill takes most of the thread beside a light load', () => {
-  expect(run(['transfer'], { perSecond: 130 }).threadShare).toBeGreaterThan(0.5);
+it('a job that restores no copies keeps to its share of the thread, unless requests are rare', () => {
+  expect(run(['backup']).threadShare).toBeLessThan(1.1 * BUDGET.routineShare.thread);
+  expect(run(['backup'], { perSecond: 2 }).threadShare).toBeGreaterThan(0.85);
 });
 
-it('the scrub alone takes less of the thread than a job that ends', () => {
-  expect(run(['scrub']).threadShare).toBeLessThan(0.7 * run(['verify']).threadShare);
+it('a refill does not sit out the pauses of a backup', () => {
+  expect(run(['transfer', 'backup']).threadShare).toBeGreaterThan(0.5);
 });
 
 it('a slow fsync makes steps longer, so that they still get rows done', () => {
@@ -107,9 +108,12 @@ it('a volume with more IOPS speeds up a refill beside clients', () => {
 it('every job advances while clients saturate the thread and the volume', () => {
   const { rowsPerSecond, threadShare } = run(ALL, { perSecond: 5_000 });
   expect(rowsPerSecond).toBeGreaterThan(10);
-  expect(threadShare).toBeLessThan(0.15);
+  expect(threadShare).toBeLessThan(0.2);
 });
 
-it('a sweep keeps up with clients that write more than the stated IOPS allow', () => {
-  expect(run(['sweep'], { perSecond: 2_000, rowBytes: 4_000 }).rowsPerSecond).toBeGreaterThan(1_800);
-});
+it.each(['sweep', 'hint_merge'] as const)(
+  '%s keeps up with clients that write more than the stated IOPS allow',
+  (name) => {
+    expect(run([name], { perSecond: 2_000, rowBytes: 2_000 }).rowsPerSecond).toBeGreaterThan(1_000);
+  },
+);

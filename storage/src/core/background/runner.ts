@@ -85,8 +85,9 @@ export class Runner {
     this.timer = this.measure = undefined;
     this.hasNewRequests = false;
     const waiting = [...this.waiting];
-    const pauseMs = timerMs(this.budget.nextStepMs(monoMs) - monoMs);
-    const waits = waiting.map(([, { name }]) => Math.max(pauseMs, this.waitMs(name, monoMs)));
+    this.budget.observe(monoMs);
+    const pauseMs = (name: JobName) => timerMs(this.budget.nextStepMs(this.jobs[name]) - monoMs);
+    const waits = waiting.map(([, { name }]) => Math.max(pauseMs(name), this.waitMs(name, monoMs)));
     if (waits.length > 0) this.wakeIn(step, Math.min(...waits));
     const next = waiting[waits.indexOf(0)];
     if (next && hasNewRequests && monoMs - (this.yieldingSinceMs ??= monoMs) < BUDGET.yieldMs) return;
@@ -119,14 +120,7 @@ export class Runner {
       const tookMs = isBesideRequests ? Math.min(allowed.ms, endedMs - monoMs) : endedMs - monoMs;
       if (!isBesideRequests) cost.record(rows, handled, tookMs);
       cost.recordOperations(handled, operations);
-      const isEndless = job.isEndless === true && this.waiting.size <= 1;
-      this.budget.charge(
-        job,
-        monoMs,
-        tookMs,
-        operations + (job.isWriting ? OPERATIONS_PER_COMMIT : 0),
-        isEndless,
-      );
+      this.budget.charge(job, monoMs, tookMs, operations + (job.isWriting ? OPERATIONS_PER_COMMIT : 0));
     };
   }
 

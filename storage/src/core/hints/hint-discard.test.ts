@@ -97,14 +97,14 @@ describe('discarding hints', () => {
     const { previewId } = request(net, e);
     net.loses = (_, __, { kind }) => kind === 'hintAck';
     const { boot } = net.start('a', { store: storeWith('a', FIVE) });
-    while (net.messages('hintAck', 'a').length === 0) net.run(1);
-    const [ack] = net.messages('hintAck', 'a');
+    const acked = () => net.messages('hintAck', 'a').flatMap(({ entries }) => entries);
+    while (acked().length < 10) net.run(1);
     const { epoch, topology } = e;
     const a = { name: 'a', boot, epoch, topology };
-    const half = ack?.entries.slice(0, 4) ?? [];
+    const half = acked().slice(0, 4);
     net.fromPeer(e, a, { kind: 'hintAck', entries: half });
     expect(discardAll(net, e, previewId)).toMatchObject({ status: 'lost', keys: 6 });
-    net.fromPeer(e, a, { kind: 'hintAck', entries: ack?.entries ?? [] });
+    net.fromPeer(e, a, { kind: 'hintAck', entries: acked() });
     expect([hintCount(e), discarded(net)]).toEqual([0, [6]]);
   });
 });

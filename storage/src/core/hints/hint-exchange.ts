@@ -1,6 +1,8 @@
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { checkFullKey } from '@circlet/shared/ring/key.ts';
+import { Inbox } from '../background/inbox.ts';
+import type { JobStep, Runner } from '../background/runner.ts';
 import { log, toPeer, type Step } from '../effects.ts';
 import type { HintLedger } from './hint-ledger.ts';
 import { HintPulls } from './hint-pull.ts';
@@ -23,6 +25,8 @@ export type HintMessage =
 export class HintExchange {
   private readonly store: Store;
   private readonly replicas: Replicas;
+  private readonly runner: Runner;
+  private inbox: Inbox;
   private readonly pulls: HintPulls;
   private readonly errors = new HintDeliveryErrors();
   /**
@@ -32,14 +36,17 @@ export class HintExchange {
   private readonly pulledBy = new Map<string, string>();
   private hints: HintLedger | undefined;
 
-  constructor(store: Store, replicas: Replicas, firstPullId: number) {
+  constructor(store: Store, replicas: Replicas, runner: Runner, firstPullId: number) {
     this.store = store;
     this.replicas = replicas;
+    this.runner = runner;
+    this.inbox = new Inbox(runner, 'hint_merge');
     this.pulls = new HintPulls(firstPullId);
   }
 
   adopt(hints: HintLedger): void {
     this.hints = hints;
+    this.inbox = new Inbox(this.runner, 'hint_merge');
   }
 
   /** Returns the peers that hold hints for this node. */
@@ -96,12 +103,13 @@ export class HintExchange {
         this.errors.onPull(from);
         this.pulledBy.set(from, boot);
         if (message.after.length > 0) checkFullKey(message.after);
-        for (const page of this.hints?.page(from, message.after) ?? []) {
-          step.effects.push(toPeer(from, { kind: 'hintPage', id: message.id, ...page }));
-        }
+        this.runner.submit(step, 'hint_page', this.respondTo(from, message), from);
         return;
       case 'hintPage':
-        this.onPage(step, from, message);
+        if (!this.pulls.expects(from, message)) return;
+        this.inbox.add(step, message.entries, (later, entries, isLast) =>
+          this.onPage(later, from, { ...message, entries, more: message.more || !isLast }),
+        );
         return;
       case 'hintAck':
         // Recording a delivery is a write. On a full disk it would fail the commit and interrupt reads, so
@@ -114,6 +122,15 @@ export class HintExchange {
       case 'hintRefused':
         if ((this.hints?.countFor(from) ?? 0) > 0) this.errors.record(from, message.why, step.now.monoMs);
     }
+  }
+
+  private respondTo(target: string, { id, after }: MessageOf<'hintPull'>): JobStep {
+    return (step, size) => {
+      if (this.hints === undefined) return undefined;
+      const { pages, work } = this.hints.page(target, after, size);
+      for (const page of pages) step.effects.push(toPeer(target, { kind: 'hintPage', id, ...page }));
+      return work;
+    };
   }
 
   private onPage(step: Step, from: string, page: MessageOf<'hintPage'>): void {

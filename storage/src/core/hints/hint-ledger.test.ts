@@ -74,11 +74,15 @@ class Holder {
     inTransaction(this.store, () => this.ledger.markDelivered(target, key, digest));
   }
 
+  page(target: string, after: FullKey): readonly Omit<HintPage, 'id'>[] {
+    return this.ledger.page(target, after, { rows: 2_000, bytes: 200_000 }).pages;
+  }
+
   /** Returns all pages for a target, without acknowledging any. */
   pages(target: string): readonly Omit<HintPage, 'id'>[] {
     const all: Omit<HintPage, 'id'>[] = [];
     for (let after: FullKey = NO_KEY; ; ) {
-      const frames = this.ledger.page(target, after);
+      const frames = this.page(target, after);
       all.push(...frames);
       after = must(frames.at(-1), 'a response has at least one frame').next;
       if (after.length === 0) return all;
@@ -208,21 +212,21 @@ describe('hint pages', () => {
 
   it('a target without hints gets one empty, final page', () => {
     const holder = new Holder();
-    expect(holder.ledger.page('a', NO_KEY)).toEqual([{ entries: [], more: false, next: NO_KEY }]);
+    expect(holder.page('a', NO_KEY)).toEqual([{ entries: [], more: false, next: NO_KEY }]);
     holder.take(KEY, 0b001);
-    expect(holder.ledger.page('e', NO_KEY)).toEqual([{ entries: [], more: false, next: NO_KEY }]);
-    expect(holder.ledger.page('unknown', NO_KEY)).toEqual([{ entries: [], more: false, next: NO_KEY }]);
+    expect(holder.page('e', NO_KEY)).toEqual([{ entries: [], more: false, next: NO_KEY }]);
+    expect(holder.page('unknown', NO_KEY)).toEqual([{ entries: [], more: false, next: NO_KEY }]);
   });
 
   it('paging resumes after the cursor even if the hint at the cursor has been delivered', () => {
     const holder = new Holder();
     const keys = keysOwnedBy(RING, ['a'], 8);
     for (const key of keys) holder.take(key, 0b001, large(1, 100_000));
-    const [first] = holder.ledger.page('a', NO_KEY);
+    const [first] = holder.page('a', NO_KEY);
     expect(first?.entries).toHaveLength(2);
     expect(first?.next).toEqual(first?.entries[1]?.key);
     for (const { key, digest } of first?.entries ?? []) holder.acknowledge('a', key, digest);
-    const [second] = holder.ledger.page('a', first?.next ?? NO_KEY);
+    const [second] = holder.page('a', first?.next ?? NO_KEY);
     expect(second?.entries).toHaveLength(2);
     expect(holder.sent('a')).toHaveLength(6);
   });
@@ -233,7 +237,7 @@ describe('hint pages', () => {
     const onlyOne = keysOwnedBy(RING, ['a'], 1);
     for (const key of onlyOne) holder.take(key, 0b001);
     expect(holder.sent('a')).toEqual(onlyOne);
-    expect(holder.ledger.page('a', NO_KEY)[0]?.next.length).toBeGreaterThan(0);
+    expect(holder.page('a', NO_KEY)[0]?.next.length).toBeGreaterThan(0);
   });
 
   it('a state larger than a page is sent in parts, which merge back into the same state', () => {
@@ -266,7 +270,7 @@ describe('hint pages', () => {
     const holder = new Holder();
     for (let n = 1; n <= 6; n++) holder.take(KEY, 0b001, large(n));
     holder.take(OTHER, 0b001, large(7));
-    const frames = holder.ledger.page('a', NO_KEY);
+    const frames = holder.page('a', NO_KEY);
     expect(frames.length).toBeGreaterThan(1);
     frames.forEach(({ more, next }, i) => {
       const isLast = i === frames.length - 1;
@@ -523,7 +527,7 @@ describe('the age of the oldest hint', () => {
     const reads = readsOf(holder.store);
     for (let call = 0; call < 6; call++) holder.ledger.scanSlice();
     expect(holder.oldestAtMs).toBe(1);
-    holder.ledger.page('a', NO_KEY);
+    holder.page('a', NO_KEY);
     expect(reads.mostAtOnce).toBeLessThan(1_200_000);
   });
 });

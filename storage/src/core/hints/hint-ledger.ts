@@ -4,6 +4,7 @@ import { positionOf, prefixOf, vnodeOf } from '@circlet/shared/ring/position.ts'
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { HintPage } from '@circlet/shared/protocol/hint.ts';
 import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
+import type { StepSize, Work } from '../background/job.ts';
 import {
   addressOfHint,
   type HintAddress,
@@ -16,7 +17,7 @@ import { HintTargets } from './hint-targets.ts';
 import type { StoredRow } from '../replica/replica.ts';
 import { decodeRow, encodeRow, type Row } from '../store/row.ts';
 import { paginate, partsOfRow } from '../transfer/state-parts.ts';
-import type { Locator, ScanResult, Store } from '../store/store.ts';
+import { type Locator, type ScanResult, type Store, valueBytes } from '../store/store.ts';
 
 /**
  * Limits on the hints that a node holds. They apply only at admission: an acknowledged hint is never evicted
@@ -143,33 +144,27 @@ export class HintLedger {
     this.tally.remove(this.tallyEntry(at.key, row));
   }
 
-  /**
-   * Returns the next hints for `target` after the key `after`: about `PAGE_BYTES` of states, or one larger
-   * state.
-   */
-  page(target: string, after: FullKey): readonly Omit<HintPage, 'id'>[] {
+  /** Returns the hints for `target` among the next ones after the key `after`, which add up to about `size`. */
+  page(target: string, after: FullKey, size: StepSize): { readonly pages: Pages; readonly work: Work } {
     const entries: WireStatePart[] = [];
-    let bytes = 0;
+    const work = { rows: 0, bytes: 0 };
     let cursor: Locator | undefined = after.length === 0 ? undefined : locate(after);
     // The key at which the target resumes. A corrupt entry has no usable key.
     let reached: FullKey = NO_KEY;
-    for (let scanned = 0; scanned < PAGE_SCAN_MAX || reached.length === 0; scanned += PAGE_SCAN_ROWS) {
-      const limits = { entries: PAGE_SCAN_ROWS, bytes: PAGE_BYTES };
-      const { entries: found } = this.store.scanWithin('hints', cursor, limits);
-      if (found.length === 0) return inPages(entries, NO_KEY);
-      for (const entry of found) {
+    while (reached.length === 0) {
+      const found = this.store.scanWithin('hints', cursor, { entries: size.rows, bytes: size.bytes });
+      work.rows += found.entries.length;
+      work.bytes += valueBytes(found.entries);
+      for (const entry of found.entries) {
         cursor = entry.at;
         if (entry.kind === 'corrupt') continue;
         const row = decodeRow(entry.value);
-        if (this.isFor(entry.at.key, row, target)) {
-          if (entries.length > 0 && bytes + row.state.length > PAGE_BYTES) return inPages(entries, reached);
-          entries.push(...partsOfRow(entry.at.key, row));
-          bytes += row.state.length + entry.at.key.length;
-        }
+        if (this.isFor(entry.at.key, row, target)) entries.push(...partsOfRow(entry.at.key, row));
         reached = entry.at.key;
       }
+      if (found.isAll) return { pages: inPages(entries, NO_KEY), work };
     }
-    return inPages(entries, reached);
+    return { pages: inPages(entries, reached), work };
   }
 
   /**
@@ -333,7 +328,9 @@ export function locate(key: FullKey): Locator {
   return { prefix: prefixOf(positionOf(key)), key };
 }
 
-function inPages(entries: readonly WireStatePart[], next: FullKey): readonly Omit<HintPage, 'id'>[] {
+type Pages = readonly Omit<HintPage, 'id'>[];
+
+function inPages(entries: readonly WireStatePart[], next: FullKey): Pages {
   return paginate(entries).map(({ page, pages, entries: frame }) => {
     const more = page < pages - 1;
     return { entries: frame, more, next: more ? NO_KEY : next };
@@ -342,10 +339,6 @@ function inPages(entries: readonly WireStatePart[], next: FullKey): readonly Omi
 
 const NO_NODE: readonly string[] = [];
 export const NO_KEY = new Uint8Array(0);
-/** Small enough that merging a page in one step does not stall a loaded target. */
-const PAGE_BYTES = 256 * 1024;
-const PAGE_SCAN_ROWS = 200;
-const PAGE_SCAN_MAX = 2000;
 const EMPTY_SCAN: ScanResult = { entries: [], isAll: true };
 const SLICE_ROWS = 500;
 const SLICE_BYTES = 1024 * 1024;

@@ -1,0 +1,57 @@
+import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
+import type { Step } from '../effects.ts';
+import { partBytes } from '../transfer/state-parts.ts';
+import type { JobName, StepSize, Work } from './job.ts';
+import type { Runner } from './runner.ts';
+
+/** Handles the next entries of a message. It is called once even for a message without entries. */
+type OnEntries = (step: Step, entries: readonly WireStatePart[], isLast: boolean) => void;
+
+/**
+ * Holds rows that peers have sent, and hands them on in order, in steps of the size that the {@link Runner} allows.
+ * To the protocol, the wait is like a delay on the bus. An instance lasts for one topology.
+ */
+export class Inbox {
+  private readonly runner: Runner;
+  private readonly job: JobName;
+  private readonly messages: { entries: readonly WireStatePart[]; readonly onEntries: OnEntries }[] = [];
+  private bytes = 0;
+
+  constructor(runner: Runner, job: JobName) {
+    this.runner = runner;
+    this.job = job;
+  }
+
+  /** Drops the message if too much waits. Its sender tries again, as after a lost frame. */
+  add(step: Step, entries: readonly WireStatePart[], onEntries: OnEntries): void {
+    if (this.bytes > BYTES_MAX || this.messages.length >= MESSAGES_MAX) return;
+    for (const entry of entries) this.bytes += partBytes(entry);
+    this.messages.push({ entries, onEntries });
+    this.runner.repeat(step, this.job, (later, size) => this.take(later, size));
+  }
+
+  private take(step: Step, size: StepSize): Work | undefined {
+    if (this.messages.length === 0) return undefined;
+    const work = { rows: 0, bytes: 0 };
+    const hasRoom = () => work.rows < size.rows && work.bytes < size.bytes;
+    for (let [message] = this.messages; message !== undefined && hasRoom(); [message] = this.messages) {
+      const taken = [];
+      for (const entry of message.entries) {
+        if (!hasRoom()) break;
+        taken.push(entry);
+        work.rows++;
+        work.bytes += partBytes(entry);
+      }
+      message.entries = message.entries.slice(taken.length);
+      const isLast = message.entries.length === 0;
+      if (isLast) this.messages.shift();
+      message.onEntries(step, taken, isLast);
+    }
+    this.bytes -= work.bytes;
+    return work;
+  }
+}
+
+/** Flow control keeps peers below these, unless they run an earlier release. */
+const BYTES_MAX = 16 * 1024 * 1024;
+const MESSAGES_MAX = 4_096;
