@@ -11,22 +11,14 @@ import { selfSigned } from '@circlet/shared/testing/certificate.ts';
 import { connect } from 'circlet/client';
 import { startCluster } from 'circlet/testing';
 import { afterAll, expect, it, vi } from 'vitest';
-import { type Driver, programDriver, start } from './testing/driver.ts';
-import {
-  GO_PROGRAMS,
-  GO_SOURCES,
-  installGo,
-  installPython,
-  PYTHON,
-  PYTHON_SOURCES,
-  run,
-} from './testing/install.ts';
-import { javascriptDriver } from './testing/javascript-driver.ts';
+import { type Driver, start } from './testing/driver.ts';
+import { installDrivers } from './testing/drivers.ts';
+import { GO_PROGRAMS, GO_SOURCES, PYTHON, PYTHON_SOURCES, run } from './testing/install.ts';
 import { LISTED_KEYS, SCENARIOS, type Stage } from './testing/scenarios.ts';
 
 vi.setConfig({ maxConcurrency: 24 });
 
-await Promise.all([installPython(), installGo()]);
+const DRIVERS = await installDrivers();
 const [cluster, broken] = await Promise.all([clusterForFile(), startCluster({ replicaCount: 5 })]);
 afterAll(() => broken.stop());
 const direct = connect({ url: cluster.url });
@@ -37,13 +29,6 @@ await Promise.all([
 const folder = mkdtempSync(join(tmpdir(), 'circlet-clients-'));
 afterAll(() => rmSync(folder, { recursive: true }));
 const certificate = selfSigned(folder);
-
-const DRIVERS = {
-  JavaScript: javascriptDriver,
-  Python: programDriver(PYTHON, join(PYTHON_SOURCES, 'testing/driver.py')),
-  asyncio: programDriver(PYTHON, join(PYTHON_SOURCES, 'testing/driver.py'), 'async'),
-  Go: programDriver(join(GO_PROGRAMS, 'driver')),
-};
 
 async function stageFor(driver: Driver, stack: AsyncDisposableStack): Promise<Stage> {
   const newProxy = async (): Promise<FaultProxy> => stack.use(await FaultProxy.start(cluster.url));
