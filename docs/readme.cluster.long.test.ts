@@ -3,12 +3,7 @@ import { join } from 'node:path';
 import { isFree } from '@circlet/cluster/free-ports.ts';
 import { expect, it, onTestFinished } from 'vitest';
 import { NewUser } from '../tools/testing/new-user.ts';
-
-const read = (path: string) => readFileSync(join(import.meta.dirname, '..', path), 'utf8');
-/** The README's shell commands. A trailing comment can say that a command "keeps running", or what it "prints:". */
-const lines = [...read('README.md').matchAll(/^```sh\n(.*?)\n^```/gms)].flatMap(([, block = '']) =>
-  block.split('\n'),
-);
+import { README_COMMANDS, runReadmeCommand } from './readme-commands.ts';
 
 it('every README command works in a fresh clone, in the order given', { timeout: 600_000 }, async ({
   skip,
@@ -18,22 +13,16 @@ it('every README command works in a fresh clone, in the order given', { timeout:
   const user = new NewUser();
   onTestFinished(() => user.leave(), 60_000);
   const clone = user.cloneRepository();
-  expect(lines.length).toBeGreaterThan(10);
+  expect(README_COMMANDS.length).toBeGreaterThan(10);
 
-  for (const line of lines) {
-    const [command = '', comment = ''] = line.split(/ +# /);
+  for (const line of README_COMMANDS) {
+    const { command } = line;
     if (command === 'npm test') {
       // Running the tests from here would recurse, so check that CI runs the command instead.
-      expect(read('.ci/run')).toContain(`${command}\n`);
-    } else if (comment.startsWith('keeps running')) {
+      expect(readFileSync(join(import.meta.dirname, '../.ci/run'), 'utf8')).toContain(`${command}\n`);
+    } else if (line.keepsRunning) {
       await user.interruptAll();
       await user.start(command, clone, /serving at/);
-    } else {
-      const strictCurl = 'curl() { command curl -sS --fail-with-body "$@"; }';
-      const { stdout, stderr } = await user.run(`${strictCurl}; ${command}`, clone);
-      if (comment.startsWith('prints: '))
-        expect(stdout.trim(), command).toBe(comment.slice('prints: '.length));
-      expect(stderr, command).not.toMatch(/EBADENGINE|Warning/);
-    }
+    } else await runReadmeCommand(user, clone, line);
   }
 });

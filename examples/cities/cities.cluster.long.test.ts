@@ -4,7 +4,7 @@ import { runCities } from './run.ts';
 
 allowLoggedErrors('disk_not_in_topology', 'majority_lost');
 
-it('5,000 records survive a killed pod, a frozen pod, a restarted NATS server, a drill and a lost disk, byte for byte', async () => {
+it('5,000 records survive a killed pod, a frozen pod, stalls and restarts of NATS, a drill and a lost disk, byte for byte', async () => {
   const report = await runCities({
     records: 5_000,
     feedMs: 14_000,
@@ -13,6 +13,7 @@ it('5,000 records survive a killed pod, a frozen pod, a restarted NATS server, a
   });
   expect(report.import.stored).toBe(5_000);
   expect(report.import.failed).toBe(0);
+  expect(report.natsFaults).toBeGreaterThan(3);
   expect(report.hintsAtPeak).toBeGreaterThan(0);
   expect(report.hintsLeft).toBe(0);
   expect(report.drill).toEqual({ restored: 5_000, left: 0, hasDroppedForeignRows: true });

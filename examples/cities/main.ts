@@ -21,7 +21,7 @@ function format(report: CitiesReport): string {
   return `# Cities
 
 ${report.records} records into 5 storage nodes and 2 coordinators over one nats-server; storage-1 killed with SIGKILL,
-storage-3 frozen with SIGSTOP, the NATS server restarted in the middle.
+storage-3 frozen with SIGSTOP, the NATS server stalled or restarted ${report.natsFaults} times.
 
 | | |
 | --- | --- |

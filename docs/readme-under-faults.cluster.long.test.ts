@@ -1,0 +1,68 @@
+import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { sendControl } from '@circlet/cluster/control.ts';
+import { freePorts } from '@circlet/cluster/free-ports.ts';
+import { announce } from '@circlet/cluster/log-channel.ts';
+import { allowLoggedErrors } from '@circlet/cluster/testing/logged-errors.ts';
+import { type Processes, ShortFaults } from '@circlet/cluster/testing/short-faults.ts';
+import { expect, it, onTestFinished } from 'vitest';
+import { NewUser } from '../tools/testing/new-user.ts';
+import { README_COMMANDS, runReadmeCommand } from './readme-commands.ts';
+
+// The restored node has a new disk, and says so until its peers have accepted it.
+allowLoggedErrors('disk_not_in_topology');
+
+const ROOT = join(import.meta.dirname, '..');
+
+interface ClusterFile {
+  readonly nats: readonly [{ readonly pid: number }];
+  readonly coordinators: readonly [{ readonly adminUrl: string }];
+}
+
+it("the README's commands print what it says while NATS stalls and restarts", {
+  timeout: 600_000,
+}, async () => {
+  const user = new NewUser();
+  onTestFinished(() => user.leave(), 60_000);
+  const data = join(user.home, 'cluster');
+  mkdirSync(data);
+  const [port] = await freePorts(1);
+  const commands = README_COMMANDS.map(({ command, ...rest }) => ({
+    command: command.replace('.circlet/cluster', data).replace(':8080', `:${port}`),
+    ...rest,
+  }));
+  // `npm start` has no NATS, so the first commands also go to the cluster of "Try a failure".
+  const requests = commands.filter(({ command }) => command.startsWith('curl'));
+  const [up, ...failure] = commands.slice(commands.findIndex(({ command }) => command.includes(' up ')));
+  await user.start(`${up?.command} --port ${port}`, ROOT, /^ready$/m);
+  for (const file of readdirSync(join(data, 'logs')))
+    announce({ pod: file, logFile: join(data, 'logs', file) });
+  const clusterFile = () => JSON.parse(readFileSync(join(data, 'cluster.json'), 'utf8')) as ClusterFile;
+  Object.assign(user.env, {
+    PATH: `${dirname(process.execPath)}:${user.env['PATH']}`,
+    CIRCLET_URL: `http://127.0.0.1:${port}`,
+    CIRCLET_ADMIN: clusterFile().coordinators[0].adminUrl,
+  });
+  const processes: Processes = {
+    pidOf: () => clusterFile().nats[0].pid,
+    kill: (name) => sendControl(data, 'kill', name),
+    start: (name) => sendControl(data, 'start', name),
+  };
+  const faults = new ShortFaults(processes, { names: ['nats-0'], seed: Date.now() % 2 ** 31 });
+  try {
+    // Each round has another value, because equal siblings would look like one.
+    for (let round = 0; faults.history.length < 8 && !faults.hasFailed; round++)
+      for (const { command, prints } of requests) {
+        const ofRound = (text: string): string => text.replace('world', `world ${round}`);
+        await runReadmeCommand(user, ROOT, { command: ofRound(command), prints: prints && ofRound(prints) });
+      }
+    // The README's first cluster and its second do not share a key.
+    const key = (text: string): string => text.replace('demo hello', 'other hello');
+    for (const { command, prints } of failure)
+      await runReadmeCommand(user, ROOT, { command: key(command), prints });
+  } finally {
+    await faults.stop();
+  }
+  expect(requests).toHaveLength(2);
+  expect(failure.at(-1)?.prints).toBe('still here');
+});
