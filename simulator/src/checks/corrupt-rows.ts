@@ -3,7 +3,7 @@ import { fromLatin1, latin1 } from '@circlet/shared/codec/bytes.ts';
 import { TIMEOUT_MS_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { Locator, Table } from '@circlet/storage/core/store/store.ts';
 import { closureOf, type Copies } from './copies.ts';
-import { ownersIn } from './topologies.ts';
+import { ownersIn, slotsOf } from './topologies.ts';
 import type { WatchOptions } from './watch-options.ts';
 
 /**
@@ -39,10 +39,15 @@ export class CorruptRows {
 
   /** Returns whether any owner's row has been suspect at some time since `sinceMs`. */
   wasAnySuspectSince(key: Uint8Array, sinceMs: number): boolean {
-    return this.copies.ownersOf(key).some((owner) => {
-      const id = `${owner}/${latin1(key)}`;
-      return this.suspectSinceMs.has(id) || (this.clearedMs.get(id) ?? Number.NEGATIVE_INFINITY) >= sinceMs;
-    });
+    const { newest } = this.copies.topologies;
+    // A slot that moves needs both of its nodes.
+    const slots = newest === undefined ? [] : slotsOf(newest, key);
+    return slots
+      .flatMap(({ owner, transitionReplica }) => [owner, transitionReplica])
+      .some((node) => {
+        const id = `${node}/${latin1(key)}`;
+        return this.suspectSinceMs.has(id) || (this.clearedMs.get(id) ?? Number.NEGATIVE_INFINITY) >= sinceMs;
+      });
   }
 
   /** Returns whether any pod's row of the key was ever suspect. */
@@ -117,7 +122,8 @@ export class CorruptRows {
     const oldestReadMs = this.options.nowMs() - TIMEOUT_MS_MAX - 1_000;
     for (const owner of this.copies.ownersOf(key)) {
       const row = this.copies.rowOf(owner, key);
-      if (owner === pod || row === undefined) continue;
+      if (owner === pod || row === undefined || this.copies.topologies.newest?.isRemoved(owner) === true)
+        continue;
       const missing = closureOf(ledger, row.state).removeAll(own);
       const arrivals = this.arrivalsMs.get(`${owner}/${latin1(key)}`);
       const hasSentWrite = (index: number) =>
@@ -153,7 +159,10 @@ export class CorruptRows {
     const waitEndMs = (sinceMs ?? 0) + 0.99 * TIMEOUT_MS_MAX;
     const key = fromLatin1(name);
     const ring = this.copies.topologies.of(pod);
-    const others = ring === undefined ? [] : ownersIn(ring, key).filter((owner) => owner !== pod);
+    const others =
+      ring === undefined
+        ? []
+        : ownersIn(ring, key).filter((owner) => owner !== pod && !ring.isRemoved(owner));
     const silentTo = (receiver: string) =>
       others.find((owner) => !transfers.hasSent(owner, receiver, key, waitEndMs));
     if ([pod, ...coordinators()].every((receiver) => silentTo(receiver) !== undefined))

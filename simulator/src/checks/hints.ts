@@ -54,7 +54,7 @@ export class Hints {
         node !== undefined && !ring.isRemoved(node);
       const nodes = [owner, transitionReplica].filter(present);
       // The hint of a slot without a node goes to the other replicas, so that copy is gone (rule 45).
-      if (nodes.length === 0) this.losses.loseCopy(key, hint.state);
+      if (nodes.length === 0) this.losses.loseStandIn(key, hint.state);
       const others = slotsOf(ring, key).filter((_, each) => (slotsLeft & (1 << each)) === 0);
       for (const node of nodes.length > 0 ? nodes : others.map((each) => each.owner).filter(present)) {
         const row = this.copies.rowOf(node, key);

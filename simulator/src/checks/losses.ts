@@ -141,13 +141,24 @@ export class Losses {
     }
   }
 
-  /** A previous owner stands in for a removed successor only until its wave ends, but never takes the last copy along. */
+  /** Accounts for dropping a copy that stood in for a removed member. It must never be the last one (rule 45). */
+  loseStandIn(key: Uint8Array, copy: KeyState): void {
+    this.loseCopy(key, copy, 1);
+    const ledger = this.options.ledgerOf(key);
+    if (ledger === undefined) return;
+    for (const index of closureOf(ledger, copy).members()) {
+      const record = ledger.writes[index];
+      if (record !== undefined && record.outcome !== 'ok') record.lostSince.copies++;
+    }
+  }
+
+  /** A previous owner stands in for a removed successor only until its wave ends. */
   private losePreviousOwners(last: Ring): void {
     for (const key of this.options.keys())
       for (const { owner, transitionReplica } of slotsOf(last, key)) {
         if (owner === undefined || transitionReplica === undefined || !last.isRemoved(owner)) continue;
         const row = this.copies.rowOf(transitionReplica, key);
-        if (row !== undefined) this.loseCopy(key, row.state, 1);
+        if (row !== undefined) this.loseStandIn(key, row.state);
       }
   }
 

@@ -1,3 +1,4 @@
+import { hasExpired } from '@circlet/shared/causality/expiry.ts';
 import { covers } from '@circlet/shared/causality/history.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
@@ -37,7 +38,7 @@ export class ReapRounds {
       ({ name, state }) => state === 'active' && last.member(name)?.state === 'refilling',
     );
     for (const { name, state } of next.topology.members)
-      if (isRefilled && state !== 'refilling') this.checkNothingReaped(name);
+      if (isRefilled && state !== 'refilling') this.checkNothingReaped(name, next);
   }
 
   private checkEqual(ring: Ring): void {
@@ -62,12 +63,14 @@ export class ReapRounds {
     }
   }
 
-  private checkNothingReaped(name: string): void {
+  private checkNothingReaped(name: string, { topology }: Ring): void {
     for (const key of this.options.keys()) {
       const ledger = this.options.ledgerOf(key);
-      for (const { writeId, deleted } of this.copies.rowOf(name, key)?.state.siblings ?? []) {
-        const record = ledger?.find(writeId);
-        if (!deleted && record !== undefined && ledger?.reaped.has(record.index) === true)
+      for (const sibling of this.copies.rowOf(name, key)?.state.siblings ?? []) {
+        const record = ledger?.find(sibling.writeId);
+        // An owner whose row changed during the round has not pruned it, and can give an expired value back.
+        const isDead = sibling.deleted || hasExpired(sibling, topology.reaped?.expiredMs ?? 0);
+        if (!isDead && record !== undefined && ledger?.reaped.has(record.index) === true)
           this.options.blame('I8', `${name} has ${record.name}, whose tombstone has been reaped`);
       }
     }

@@ -115,7 +115,8 @@ export class Writer {
     const hasOutlastedTtl = seconds > 0 && response.endedMs - response.beganMs > 1_000 * (seconds - 1);
     if (!hasOutlastedTtl) this.checkExists('a touch', response.status === 204, response);
     if (response.status === 204) this.variable.expireAfter(seconds, response);
-    else this.variable.delete();
+    // Otherwise the value may only just have expired, and still be there by another coordinator's clock.
+    else if (hasOutlastedTtl) this.variable.delete();
   }
 
   /** Deletes with the context of a read, as the clients do, or without one. */
