@@ -12,7 +12,8 @@ const { raw } = connect({ url: cluster.url, w: 'all', r: 'all' });
 const clock = vi.hoisted(() => ({ aheadMs: 0 }));
 vi.mock(import('../import/expiry.ts'), async (original) => {
   const real = await original();
-  const unexpired: typeof real.unexpired = (item, nowMs) => real.unexpired(item, nowMs + clock.aheadMs);
+  const unexpired: typeof real.unexpired = (item, nowMs, restarts) =>
+    real.unexpired(item, nowMs + clock.aheadMs, restarts);
   return { ...real, unexpired };
 });
 afterEach(() => void (clock.aheadMs = 0));
@@ -101,6 +102,12 @@ test('the time that an import waits for the cluster counts against each TTL', as
 test('import --restart-ttls stores expired values with the time that they had left', async () => {
   expect(await load(mixed(), '--restart-ttls')).toMatchObject({ stored: 6, expired: 0, warnings: [] });
   expect([await ttls('gone'), await ttls('gone', true)]).toEqual([[about(3600)], [about(3600)]]);
+});
+
+test('import --restart-ttls does not make a value permanent that has only "expiresAt"', async () => {
+  const lines = [-1, 600].map((left) => ({ key: `k${left}`, ...expiring('a', left), ttlSeconds: undefined }));
+  expect(await load(lines, '--restart-ttls')).toMatchObject({ stored: 1, expired: 1 });
+  expect([await ttls('k-1'), await ttls('k600')]).toEqual([[], [about(600)]]);
 });
 
 test('an importer whose clock is behind gives no more time than the export states', async () => {

@@ -4,12 +4,15 @@ import type { Item } from './sender.ts';
 
 /**
  * Returns the item without the values that have expired, and with the time that the others have left. That is rounded
- * down, because a put takes whole seconds. Returns undefined if no value remains.
+ * down, because a put takes whole seconds. Returns undefined if no value remains. With `restartsTtls`, a value that has
+ * a TTL keeps all of it.
  */
-export function unexpired(item: Item, nowMs: number): Item | undefined {
+export function unexpired(item: Item, nowMs: number, restartsTtls = false): Item | undefined {
   const { record, idempotencyKeys } = item;
   if (record.exported === undefined || !hasExpiry(record)) return item;
-  const all = record.exported.puts.map((put) => withTimeLeft(put, nowMs));
+  const all = record.exported.puts.map((put) =>
+    restartsTtls && put.ttlSeconds ? put : withTimeLeft(put, nowMs),
+  );
   const puts = all.filter((put) => put !== undefined);
   if (puts.length === 0) return undefined;
   return {

@@ -204,8 +204,8 @@ export class Importer {
    * errors.
    */
   async #attempt(unit: readonly Item[]): Promise<Pending[]> {
-    const { tally, send, restartTtls } = this.#options;
-    const items = restartTtls === true ? unit : this.#withoutExpired(unit);
+    const { tally, send } = this.#options;
+    const items = this.#withoutExpired(unit);
     const startedMs = performance.now();
     const results = await resultsOf(send, items);
     const retryable: Pending[] = [];
@@ -241,10 +241,10 @@ export class Importer {
 
   /** Counts the values that have expired, and settles the records that have no others. */
   #withoutExpired(items: readonly Item[]): Item[] {
-    const { tally } = this.#options;
+    const { tally, restartTtls } = this.#options;
     const nowMs = Date.now();
     return items.flatMap((item) => {
-      const rest = unexpired(item, nowMs);
+      const rest = unexpired(item, nowMs, restartTtls);
       tally.expiredValues += item.idempotencyKeys.length - (rest?.idempotencyKeys.length ?? 0);
       if (rest !== undefined) return [rest];
       tally.expired++;

@@ -92,7 +92,7 @@ export class Warnings {
         `this is an export, and --key key --value value drops its ${lost.join(', ')}. Leave out both options to import all of it.`,
       this.#droppedFields(),
       tally.expiredValues > 0 &&
-        `left out ${plural(tally.expiredValues, 'value that has', 'values that have')} expired. --restart-ttls stores every value with the time that it had left in the export.`,
+        `left out ${plural(tally.expiredValues, 'value that has', 'values that have')} expired. --restart-ttls stores those that have a "ttlSeconds", with that much time.`,
       this.#withTtlAlone > 0 &&
         !restartTtls &&
         `the TTL of ${plural(this.#withTtlAlone, 'value')} began again, because the export has no "expiresAt". A value that has expired since the export is valid again.`,
