@@ -284,6 +284,17 @@ test('put --replace creates a key, and replaces one value, siblings or a tombsto
   });
 });
 
+test.each([
+  { ownersDown: true as const, code: 0 },
+  { ownersDown: undefined, code: 5 },
+])(
+  'put --replace exits with $code if its read fails with ownersDown $ownersDown',
+  async ({ ownersDown, code }) => {
+    proxy.failNext('GET', problem('quorum_unavailable', { need: 2, got: 1, ownersDown }));
+    expect((await put([bucket, 'k', 'v', '--replace'])).code).toBe(code);
+  },
+);
+
 test('put --replace repeats while siblings are omitted, and succeeds only when none remain', async () => {
   const omitOne: Fault = async (forward) => {
     const reply = await withHeaders({ 'circlet-siblings-omitted': '1' })(forward);

@@ -1,4 +1,4 @@
-import type { RawClient, WriteResult } from '@circlet/client/index.ts';
+import { CircletError, type RawClient, type ReadResult, type WriteResult } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { Failure, explaining, usageFailure } from '../output/failure.ts';
@@ -157,7 +157,7 @@ async function replace(client: RawClient, entry: Put, options: Options): Promise
     `${bucket}/${key} has the new value, but ${plural(remaining, 'older value')} may remain. Run it again.`;
   for (let round = 0; round < SIBLING_ROUNDS_MAX; round++) {
     try {
-      const read = withRetry(async () => await client.get(bucket, key), options.retryFor);
+      const read = withRetry(async () => await readToReplace(client, entry), options.retryFor);
       const found = await explaining(`read ${bucket}/${key} to replace it`, read);
       if (found.siblings.length > 0 && found.context === undefined)
         throw new Failure(
@@ -174,6 +174,18 @@ async function replace(client: RawClient, entry: Put, options: Options): Promise
     }
   }
   throw new Failure(partialText(), EXIT.unavailable);
+}
+
+/** Settles for one owner if the others are down. A value that only those have becomes a sibling. */
+async function readToReplace(client: RawClient, { bucket, key }: Put): Promise<ReadResult> {
+  try {
+    return await client.get(bucket, key);
+  } catch (error) {
+    const problem = error instanceof CircletError ? error.problem : undefined;
+    const areDown = problem?.ownersDown === true || problem?.reason === 'lww_owners_down';
+    if (!areDown || !problem.got) throw error;
+    return await client.get(bucket, key, { r: 1 });
+  }
 }
 
 async function write(client: RawClient, { bucket, key, value }: Put, options: Options): Promise<Written> {
