@@ -25,6 +25,10 @@ export const REMOVAL_MUTANTS: readonly Mutant[] = [
     file: 'storage/src/core/hints/hint-targets.ts',
     from: '(isForAll || lacksNode)',
     to: 'isForAll',
+    killedBy: {
+      file: 'storage/src/core/hints/hint-targets.test.ts',
+      title: 'a hint for a removed member without an heir is for the other owners',
+    },
   },
   {
     name: 'moves-wait-for-the-removed',

@@ -18,6 +18,7 @@ export const SILENCE_MUTANTS: readonly Mutant[] = [
     file: 'coordinator/src/core/write/write.ts',
     from: "verdict.kind === 'met' && this.awaitsOwners(env)",
     to: 'false',
+    killedBy: { file: SCENARIOS, title: 'a put does not give up on owners that come back while NATS stalls' },
   },
   {
     name: 'stalls-count-as-absence',
@@ -34,11 +35,11 @@ export const SILENCE_MUTANTS: readonly Mutant[] = [
     name: 'owners-are-down-while-nobody-answers',
     breaks: 'rule 44: a stall of the bus lets a client start from an empty value',
     file: READ,
-    from: 'const areDown = this.replies.hasAny && ',
-    to: 'const areDown = ',
+    from: '!isStalled && env.node(name)',
+    to: 'env.node(name)',
     killedBy: {
-      file: SCENARIOS,
-      title: 'a long outage of NATS takes no owner down, although other nodes are back first',
+      file: 'coordinator/src/core/read/read-late.test.ts',
+      title: 'a read that finds no value goes on waiting while the other nodes are silent too',
     },
   },
   {
