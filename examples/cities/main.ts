@@ -6,7 +6,7 @@ import { type CitiesReport, runCities } from './run.ts';
 /** `npm run example:cities` */
 const { records, report: reportFile } = new Command('cities')
   .description(
-    'Import 138,000 places into a cluster while faults are injected, lose a disk after a restore drill, and verify that nothing is lost',
+    'Import 135,000 places into a cluster while faults are injected, lose a disk after a restore drill, and verify that nothing is lost',
   )
   .option('--records <n>', 'only the first n places', Number)
   .option('--report <file>', 'where the report goes', '.reports/cities.md')
