@@ -6,7 +6,7 @@ export const BUDGET = {
   protectMs: 50,
   /** Shares of the volume's IOPS: jobs fill what requests leave of `total`, but take at least `min`. */
   diskShare: { total: 0.7, min: 0.1 },
-  /** The most that jobs take together if they restore no copies. The others take all the room that is left. */
+  /** The most that routine jobs take together. Jobs that restore copies take all the room that requests leave. */
   routineShare: { thread: 0.15, disk: 0.3 },
   /** The disk operations of one step beside clients. */
   stepOperations: 24,
