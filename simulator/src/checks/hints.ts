@@ -1,7 +1,8 @@
 import { fromLatin1, latin1 } from '@circlet/shared/codec/bytes.ts';
+import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { type Copies, type StoredEntry, isCovered } from './copies.ts';
 import type { Losses } from './losses.ts';
-import { isPresent, slotsOf, targetSlotsOf } from './topologies.ts';
+import { isPresent, isReplicaOf, slotsOf, targetSlotsOf } from './topologies.ts';
 import type { WatchOptions } from './watch-options.ts';
 
 /**
@@ -53,8 +54,7 @@ export class Hints {
       const present = (node: string | undefined): node is string =>
         node !== undefined && !ring.isRemoved(node);
       const nodes = [owner, transitionReplica].filter(present);
-      // The hint of a slot without a node goes to the other replicas, so that copy is gone (rule 45).
-      if (nodes.length === 0) this.losses.loseStandIn(key, hint.state);
+      if (nodes.length === 0) this.giveUpStandIn(ring, pod, key, hint);
       const others = slotsOf(ring, key).filter((_, each) => (slotsLeft & (1 << each)) === 0);
       for (const node of nodes.length > 0 ? nodes : others.map((each) => each.owner).filter(present)) {
         const row = this.copies.rowOf(node, key);
@@ -63,6 +63,14 @@ export class Hints {
         else this.options.blame('I7', `${pod} dropped a hint whose writes ${node} does not have`);
       }
     });
+  }
+
+  /** The hint for a slot without a node is a copy, which only a holder that takes part in a move may give up (rule 45). */
+  private giveUpStandIn(ring: Ring, pod: string, key: Uint8Array, hint: StoredEntry): void {
+    const isMoving = ring.member(pod)?.state === 'leaving' || isReplicaOf(ring, key, pod);
+    const isForAll = ring.resize !== undefined || hint.hintSlots >= 2 ** ring.slots;
+    if (isMoving || isForAll) this.losses.loseStandIn(key, hint.state);
+    else this.options.blame('I7', `${pod} dropped a hint before the removed member had an heir`);
   }
 
   /**

@@ -75,7 +75,7 @@ export class Placement {
             : [];
           return [...holdersFor(ring, slot), ...heirs.filter(has)];
         });
-      // The hint for a slot without a node may have been handed to the other replicas already (rule 45).
+      // A holder that takes part in a move may have given up the hint for a slot without a node already (rule 45).
       const vacant = slots.filter(({ nodes }) => nodes.every((node) => ring.isRemoved(node))).length;
       const copies =
         Math.min(vacant, record.lostSince.copies) +

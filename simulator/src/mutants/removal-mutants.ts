@@ -23,11 +23,11 @@ export const REMOVAL_MUTANTS: readonly Mutant[] = [
     name: 'hints-of-the-removed-are-dropped',
     breaks: 'rule 45: a hint for a removed member is dropped before its heir is known',
     file: 'storage/src/core/hints/hint-targets.ts',
-    from: '(isForAll || lacksNode)',
-    to: 'isForAll',
+    from: 'lacksHeir(nodes) ? nodes :',
+    to: 'lacksHeir(nodes) ? [] :',
     killedBy: {
       file: 'storage/src/core/hints/hint-targets.test.ts',
-      title: 'a hint for a removed member without an heir is for the other owners',
+      title: 'a hint for a removed member without an heir stays with its holder',
     },
   },
   {

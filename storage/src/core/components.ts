@@ -189,7 +189,7 @@ export class Components {
     const self = entry?.disk === store.disk ? entry : undefined;
     const isMember = self !== undefined;
     this.ring = ring;
-    if (this.hints === undefined) this.hints = new HintLedger(store, ring);
+    if (this.hints === undefined) this.hints = new HintLedger(name, store, ring);
     else this.hints.adopt(ring);
     const trees = antiEntropy.adopt(ring, step.now.wallMs, (at, row) => this.sweeper?.onRow(at, row));
     // The reaper snapshots the trees as they are when a round's epoch begins, before any row can change.

@@ -329,3 +329,27 @@ it('if more nodes drain than can leave, N of them stay and go on serving', () =>
   expect(namesOf(world)).toEqual(['n1', 'n2', 'n3']);
   expect(copyCounts(story)).toEqual(new Set([3]));
 });
+
+it('a write keeps its three copies while the removed member has no heir yet', () => {
+  const story = new Story({ seed: 45, storage: 6 });
+  const { world, A, B, C } = story;
+  const [refilling] = story.fallbacks.slice(-1);
+  // A refill that cannot end delays the leave.
+  const delay = world.tap({ to: refilling, kind: 'refillResponse' }, 'drop');
+  world.crash(must(refilling, 'a third fallback'));
+  world.wipe(must(refilling, 'a third fallback'));
+  world.start(must(refilling, 'a third fallback'));
+  world.crash(A);
+  world.run(DOWN_MS);
+  expect(remove(world, B, A)).toBeUndefined();
+  world.run(3_000);
+  story.written(story.put('p', 'V', { w: 3 }));
+  world.run(10_000);
+  expect(world.newest?.move).toBeUndefined();
+  expect(namesOf(world).filter((name) => story.holds(name).includes('V'))).toEqual(
+    [B, C, story.D].toSorted(),
+  );
+  delay.stop();
+  untilGone(world, A);
+  expect(story.hints()).toBe(0);
+});

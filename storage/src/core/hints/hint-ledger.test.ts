@@ -32,9 +32,9 @@ class Holder {
   private readonly self = new Replica('f');
   private writes = 0;
 
-  constructor(store: Store = new MemoryStore(), ring = RING) {
+  constructor(store: Store = new MemoryStore(), ring = RING, name = 'f') {
     this.store = store;
-    this.ledger = new HintLedger(store, ring);
+    this.ledger = new HintLedger(name, store, ring);
   }
 
   row(key: FullKey): Row | undefined {
@@ -63,7 +63,7 @@ class Holder {
   }
 
   restart(ring = RING): void {
-    this.ledger = new HintLedger(this.store, ring);
+    this.ledger = new HintLedger('f', this.store, ring);
   }
 
   adopt(ring: Ring): void {
@@ -307,10 +307,10 @@ it('hints that a new owner holds for other slots block a move, and hints for its
   const at = must(key, 'a owns a key');
   const own = ownersOf(RING, at).indexOf('a');
   const holds = (hintSlots: number, self: string) => {
-    const holder = new Holder();
+    const holder = new Holder(new MemoryStore(), RING, self);
     holder.take(at, hintSlots);
     holder.adopt(new Ring(switchReads(FILLING), DIGEST_KEY));
-    return holder.ledger.blocksMove(self);
+    return holder.ledger.blocksMove;
   };
   // The old owner may have no room for the hint until this very move frees some.
   expect(holds(1 << own, 'g')).toBe(false);
@@ -367,7 +367,7 @@ describe('hint totals after a restart', () => {
       }
       // A scan finds the corrupt hints.
       holder.ledger.scanSlice();
-      expect(sums(holder.ledger)).toEqual(sums(new HintLedger(store, ring)));
+      expect(sums(holder.ledger)).toEqual(sums(new HintLedger('f', store, ring)));
     });
     fc.assert(check, runs(200));
   });
@@ -457,10 +457,10 @@ describe('hints for a moving slot (rule 10)', () => {
       const targets = replicas === 5 ? ['a', 'b', 'c', 'd', 'e'] : ownersOf(RING, key).toSorted();
       for (const [i, target] of targets.entries()) {
         expect(holder.backlogs).toEqual(targets.slice(i).map((name) => ({ target: name, keys: 1 })));
-        expect(holder.ledger.blocksMove('f')).toBe(true);
+        expect(holder.ledger.blocksMove).toBe(true);
         holder.acknowledge(target, key, digest);
       }
-      expect([holder.backlogs, holder.ledger.blocksMove('f')]).toEqual([[], false]);
+      expect([holder.backlogs, holder.ledger.blocksMove]).toEqual([[], false]);
     },
   );
 
@@ -485,7 +485,7 @@ describe('hint totals after a topology change', () => {
     const next = ringOf(['b', 'c', 'd', 'e', 'x', 'y']);
     holder.adopt(next);
     expect(reads.mostAtOnce).toBe(0);
-    expect(sums(holder.ledger)).toEqual(sums(new HintLedger(holder.store, next)));
+    expect(sums(holder.ledger)).toEqual(sums(new HintLedger('f', holder.store, next)));
     expect(holder.backlogs.reduce((sum, backlog) => sum + backlog.keys, 0)).toBe(2400);
   });
 
@@ -496,7 +496,7 @@ describe('hint totals after a topology change', () => {
     const halved = owners.filter((_, vnode) => vnode % 2 === 1);
     const other = new Ring({ ...rest, generation: 'incarnation-0002', owners: halved }, DIGEST_KEY);
     holder.adopt(other);
-    expect(sums(holder.ledger)).toEqual(sums(new HintLedger(holder.store, other)));
+    expect(sums(holder.ledger)).toEqual(sums(new HintLedger('f', holder.store, other)));
   });
 });
 

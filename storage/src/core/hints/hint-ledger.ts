@@ -41,6 +41,7 @@ export interface HintObserver {
  * acknowledge (rule 10).
  */
 export class HintLedger {
+  private readonly name: string;
   private readonly store: Store;
   private ring: Ring;
   private nodes: HintTargets;
@@ -53,10 +54,11 @@ export class HintLedger {
   private needsRecount = false;
   observer: HintObserver | undefined;
 
-  constructor(store: Store, ring: Ring) {
+  constructor(name: string, store: Store, ring: Ring) {
+    this.name = name;
     this.store = store;
     this.ring = ring;
-    this.nodes = new HintTargets(ring);
+    this.nodes = new HintTargets(ring, this.name);
     this.recount();
   }
 
@@ -67,7 +69,7 @@ export class HintLedger {
   adopt(ring: Ring): void {
     const isOfSameCluster = ring.topology.generation === this.ring.topology.generation;
     this.ring = ring;
-    this.nodes = new HintTargets(ring);
+    this.nodes = new HintTargets(ring, this.name);
     this.cursor = undefined;
     // Vnode numbers and epochs are comparable only within one cluster generation.
     if (isOfSameCluster) this.tally.reassign(this.nodes.of);
@@ -89,8 +91,8 @@ export class HintLedger {
    * taken over a slot: once the old owner drops its row, two of the write's copies would be on this one disk.
    * A change of N waits for every hint.
    */
-  blocksMove(self: string): boolean {
-    const { ring } = this;
+  get blocksMove(): boolean {
+    const { ring, name: self } = this;
     const { members, move } = ring.topology;
     if (move === undefined) return false;
     if (move.resize !== undefined) return this.held > 0;
@@ -103,7 +105,9 @@ export class HintLedger {
     };
     if (move.phase === 'switching') return this.tally.addresses.some(isSecondCopy);
     const transitionMembers = new Set(move.transitionReplicas.flat());
-    return members.some(({ name }, i) => transitionMembers.has(i) && this.countFor(name) > 0);
+    return members.some(
+      ({ name }, i) => transitionMembers.has(i) && !ring.isRemoved(name) && this.countFor(name) > 0,
+    );
   }
 
   /** The vnodes for which this node holds hints. */

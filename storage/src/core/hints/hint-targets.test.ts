@@ -1,16 +1,32 @@
 import { NO_DISK, Ring } from '@circlet/shared/ring/topology.ts';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { DIGEST_KEY } from '../../../testing/one-key.ts';
 import { topologyOf } from '../../../testing/ring.ts';
 import { addressOfHint } from './hint-tally.ts';
 import { HintTargets } from './hint-targets.ts';
 
 // @rule 45
-it('a hint for a removed member without an heir is for the other owners', () => {
+describe('a hint for a removed member without an heir', () => {
   const topology = topologyOf(['a', 'b', 'c', 'd']);
   const [removed, ...others] = new Ring(topology, DIGEST_KEY).owners(0);
-  const members = topology.members.map((each) => (each.name === removed ? { ...each, disk: NO_DISK } : each));
-  expect(new HintTargets(new Ring({ ...topology, members }, DIGEST_KEY)).of(addressOfHint(0, 0b001))).toEqual(
-    others,
-  );
+  const fallback = topology.members.find(({ name }) => name !== removed && !others.includes(name))?.name;
+
+  function targetsAt(holder = '', state: 'active' | 'leaving' = 'active') {
+    const members = topology.members.map((each) => {
+      if (each.name === removed) return { ...each, disk: NO_DISK };
+      return each.name === holder ? { ...each, state } : each;
+    });
+    return new HintTargets(new Ring({ ...topology, members }, DIGEST_KEY), holder).of(
+      addressOfHint(0, 0b001),
+    );
+  }
+
+  it('stays with its holder', () => {
+    expect(targetsAt(fallback)).toEqual([removed]);
+  });
+
+  it('goes to the other owners if its holder leaves, or has become a replica', () => {
+    expect(targetsAt(fallback, 'leaving')).toEqual(others);
+    expect(targetsAt(others[0])).toEqual(others);
+  });
 });

@@ -128,7 +128,7 @@ export class Reconfiguration {
     const { hints, self } = this;
     const wouldStrandHints = self.state === 'leaving' && hints.held > 0;
     const { needsPreviousOwner, unverifiedVnodes } = this.node.antiEntropy;
-    return hints.blocksMove(self.name) || wouldStrandHints || needsPreviousOwner || unverifiedVnodes > 0;
+    return hints.blocksMove || wouldStrandHints || needsPreviousOwner || unverifiedVnodes > 0;
   }
 
   /**
