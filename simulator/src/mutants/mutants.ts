@@ -255,8 +255,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'refill-merges-part-of-a-page',
     breaks: 'rule 13: a page counts as merged after the first of its steps',
     file: REFILL,
-    from: 'if (page.merged < message.entries.length) continue;',
-    to: '',
+    from: 'if (merged === message.entries.length) this.onPageMerged',
+    to: 'if (merged > 0) this.onPageMerged',
     killedBy: {
       file: 'simulator/src/scenarios/recovery/pacing.test.ts',
       title: 'an idle cluster refills a node without pauses, and sends each row once',
@@ -952,8 +952,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'hint-goes-with-one-half',
     breaks: 'rule 6: a hint for a moving slot is deleted when only one of its two nodes has it',
     file: HINT_TARGETS,
-    from: '[owners[slot], transitionReplicas[slot]].filter',
-    to: '[owners[slot]].filter',
+    from: ', ring.transitionReplicas(vnode)[slot]].filter',
+    to: '].filter',
   },
   {
     name: 'hints-left-behind',
@@ -989,7 +989,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'hints-for-seconds-ignored',
     breaks: 'rule 10: reads switch to new owners while hints for them are undelivered',
     file: RECONFIGURATION,
-    from: 'hints.blocksMove(self.name) || ',
+    from: 'hints.blocksMove || ',
     to: '',
   },
   {

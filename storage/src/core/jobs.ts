@@ -23,6 +23,17 @@ const cleanup = (kind: 'drop' | 'hint'): Job => ({
   progress: (node) => (trusted(node)?.cleanup.pending === kind ? trusted(node)?.cleanup.progress : undefined),
 });
 
+const pruning = (isUrgent: boolean): Job => ({
+  rows: 'in order',
+  isWriting: true,
+  isDue: ({ readiness, pruner }) => readiness.ready && pruner.isRunning && pruner.isUrgent === isUrgent,
+  run: ({ pruner, replicas }, _step, size) => {
+    const before = replicas.mutations;
+    const work = pruner.runSlice(size, (at, value) => replicas.pruneIfDue(at, value));
+    return work && { ...work, rowsWritten: replicas.mutations - before };
+  },
+});
+
 const onHost = (name: HostJobName): Omit<Job, 'rows'> => ({
   isDue: (node) => node.options.hostJobs?.isWaiting(name) === true,
   run: (node, _step, size) => {
@@ -82,17 +93,8 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
   },
 
   // Deleted and expired data. A sweep writes its rows once the other owners have agreed.
-  prune: {
-    rows: 'in order',
-    isWriting: true,
-    isDue: (node) => node.readiness.ready && node.pruner.isRunning,
-    run: ({ pruner, replicas }, _step, size) => {
-      const before = replicas.mutations;
-      const work = pruner.runSlice(size, (at, value) => replicas.pruneIfDue(at, value));
-      return work && { ...work, rowsWritten: replicas.mutations - before };
-    },
-    progress: (node) => node.pruner.progress,
-  },
+  prune: { ...pruning(false), progress: (node) => node.pruner.progress },
+  urgent_prune: { ...pruning(true), restoresCopies: true },
   sweep: { rows: 'in order', mustKeepUp: true },
 
   // Reads for clients and operators.

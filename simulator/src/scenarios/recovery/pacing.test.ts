@@ -4,8 +4,9 @@ import type { NodeList } from '@circlet/api/cluster.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import type { RepairOptions } from '@circlet/storage/core/anti-entropy/anti-entropy.ts';
+import { JOBS } from '@circlet/storage/core/jobs.ts';
 import { encodeRow } from '@circlet/storage/core/store/row.ts';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { SimulatedHttp } from '../simulated-http.ts';
 import { keyNamed, Story } from '../story.ts';
 
@@ -129,6 +130,22 @@ describe('the pace of a refill', () => {
     expect(runUntil(story, 'idle', refill.isDone)).toBeLessThan(5_000);
     expect(story.world.memberState(story.A)).toBe('refilling');
   });
+});
+
+it('a refill makes its sources finish their pruning at full pace, because it must wait for that', () => {
+  const story = filled(ROWS, { ...DEFAULTS, scrubRowsPerSecond: 1_000, reapEveryMs: 60_000 });
+  const { world, A, B } = story;
+  story.written(story.remove('p', { context: story.found(story.get('p')).context, w: 3 }));
+  // Routine pruning makes no progress, as on a large and busy node.
+  vi.spyOn(JOBS.prune, 'run').mockImplementation(() => undefined);
+  onTestFinished(() => void vi.restoreAllMocks());
+  expect(world.until(() => world.newest?.reaped !== undefined, 300_000)).toBeDefined();
+  world.run(10_000);
+  expect(world.node(B).report.reaping.waitsFor).toBe('start');
+  world.crash(A);
+  world.wipe(A);
+  world.start(A);
+  expect(world.until(() => world.memberState(A) === 'active', 30_000)).toBeDefined();
 });
 
 describe('the pace of a tree build', () => {

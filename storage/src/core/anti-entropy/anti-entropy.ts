@@ -260,6 +260,8 @@ export class AntiEntropy {
     const peer = from.name;
     validate(message, state.ring.vnodes);
     this.credits.onMessage(peer, from.boot);
+    // Only a peer that has pruned begins a comparison.
+    if (message.kind === 'treeRoots' || message.kind === 'rowsRequest') this.pruner.isUrgent = true;
     // Until pruning is done, our trees include what peers have already pruned. Comparing would bring it back.
     if (!this.pruner.isDone && isTreeMessage(message)) return;
     // Sending rows would bring it back too. The requester retries.

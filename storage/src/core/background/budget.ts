@@ -6,8 +6,8 @@ export const BUDGET = {
   protectMs: 50,
   /** Shares of the volume's IOPS: jobs fill what requests leave of `total`, but take at least `min`. */
   diskShare: { total: 0.7, min: 0.1 },
-  /** The most that routine jobs take together. Jobs that restore copies take all the room that requests leave. */
-  routineShare: { thread: 0.15, disk: 0.3 },
+  /** The most of the thread and the volume that routine jobs take together. Jobs that restore copies take all the room that requests leave. */
+  routineShare: 0.3,
   /** The disk operations of one step beside clients. */
   stepOperations: 24,
   /** The work in one step, right after a request and at most. Shorter steps would mostly be commits. */
@@ -67,7 +67,9 @@ export class Budget {
 
   charge(job: JobCosts, beganMs: number, tookMs: number, operations: number): void {
     const { diskShare, routineShare, pauseMsMax } = BUDGET;
-    const most = job.restoresCopies ? { thread: 1, disk: diskShare.total } : routineShare;
+    const most = job.restoresCopies
+      ? { thread: 1, disk: diskShare.total }
+      : { thread: routineShare, disk: routineShare };
     const endMs = (share: number) => {
       const diskMs = this.diskMs(operations, share, this.owedPerSecond(job));
       return beganMs + Math.min(tookMs + pauseMsMax, Math.max(tookMs / most.thread, diskMs));

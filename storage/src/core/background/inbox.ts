@@ -12,22 +12,23 @@ type OnEntries = (step: Step, entries: readonly WireStatePart[], isLast: boolean
  * To the protocol, the wait is like a delay on the bus. An instance lasts for one topology.
  */
 export class Inbox {
-  private readonly runner: Runner;
+  private readonly runner: Pick<Runner, 'repeat'>;
   private readonly job: JobName;
   private readonly messages: { entries: readonly WireStatePart[]; readonly onEntries: OnEntries }[] = [];
   private bytes = 0;
 
-  constructor(runner: Runner, job: JobName) {
+  constructor(runner: Pick<Runner, 'repeat'>, job: JobName) {
     this.runner = runner;
     this.job = job;
   }
 
-  /** Drops the message if too much waits. Its sender tries again, as after a lost frame. */
-  add(step: Step, entries: readonly WireStatePart[], onEntries: OnEntries): void {
-    if (this.bytes > BYTES_MAX || this.messages.length >= MESSAGES_MAX) return;
+  /** Drops the message and returns false if too much waits. Its sender tries again, as after a lost frame. */
+  add(step: Step, entries: readonly WireStatePart[], onEntries: OnEntries): boolean {
+    if (this.bytes > BYTES_MAX || this.messages.length >= MESSAGES_MAX) return false;
     for (const entry of entries) this.bytes += partBytes(entry);
     this.messages.push({ entries, onEntries });
     this.runner.repeat(step, this.job, (later, size) => this.take(later, size));
+    return true;
   }
 
   private take(step: Step, size: StepSize): Work | undefined {
@@ -48,7 +49,7 @@ export class Inbox {
       message.onEntries(step, taken, isLast);
     }
     this.bytes -= work.bytes;
-    return work;
+    return { ...work, transferred: work.bytes };
   }
 }
 

@@ -18,6 +18,7 @@ export type JobName =
   | 'repair_merge'
   | 'scrub'
   | 'prune'
+  | 'urgent_prune'
   | 'sweep'
   | 'key_count'
   | 'watch_scan';

@@ -88,7 +88,7 @@ it.each([0, 2, 130, 600])('a refill takes most of the thread beside %i requests 
 });
 
 it('a job that restores no copies keeps to its share of the thread, unless requests are rare', () => {
-  expect(run(['backup']).threadShare).toBeLessThan(1.1 * BUDGET.routineShare.thread);
+  expect(run(['backup']).threadShare).toBeLessThan(1.1 * BUDGET.routineShare);
   expect(run(['backup'], { perSecond: 2 }).threadShare).toBeGreaterThan(0.85);
 });
 

@@ -26,6 +26,8 @@ export class Pruner {
   /** The last row that the background pass has visited. */
   private cursor: Locator | undefined;
   isDone = true;
+  /** A refill or anti-entropy waits for the pass, so it takes all the room that requests leave. */
+  isUrgent = false;
   /**
    * The busy rows of the latest round. The reaper drops them once every write that was in flight during the
    * round has ended.
@@ -43,12 +45,15 @@ export class Pruner {
    */
   adopt(ring: Ring, isMember: boolean): void {
     const isNew = ring.lastReapEpoch !== (this.ring?.lastReapEpoch ?? 0);
+    const isStarting = this.ring === undefined;
     this.ring = ring;
     const { reaping, epoch } = ring.topology;
     if (reaping !== undefined) this.busy = new BusyRows(epoch, ring.vnodes);
     else if (this.busy?.epoch !== ring.lastReapEpoch) this.busy = undefined;
     if (!isNew) return;
     this.cursor = undefined;
+    // A node that has been down needs repair.
+    this.isUrgent = isStarting;
     this.isDone = !isMember || ring.lastReapEpoch === lastCompletePass(this.store);
   }
 

@@ -55,6 +55,7 @@ export class RefillServer {
     const { name, store, pruner, runner } = this.options;
     const { ring, trees } = must(this.current, 'only a member serves refills');
     validate(ring, name, from, request);
+    pruner.isUrgent = true;
     // Unpruned rows would bring back what the other owners have reaped. The requester retries.
     if (pruner.isRunning) return;
     const source = { store, trees, vnodes: ring.vnodes };

@@ -14,6 +14,7 @@ import type { Trees } from '../anti-entropy/trees.ts';
 import { toPeer, type Step } from '../effects.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { AdaptiveTimeout } from '../transfer/adaptive-timeout.ts';
+import { Inbox } from '../background/inbox.ts';
 import type { StepSize, Work } from '../background/job.ts';
 import type { Runner } from '../background/runner.ts';
 import { partBytes } from '../transfer/state-parts.ts';
@@ -41,8 +42,7 @@ export class Refill {
   private readonly replicas: Replicas;
   private readonly trees: Trees;
   private readonly runner: Runner;
-  /** The pages that wait to be merged, oldest first. A request does not time out while it has a page here. */
-  private readonly arrived: ArrivedPage[] = [];
+  private readonly inbox: Inbox;
   /**
    * The sources that still have something to send, in the order in which they get a turn. At most
    * `ACTIVE_SOURCES_MAX` have a `current` range, and no two of those ranges are of one vnode.
@@ -72,6 +72,7 @@ export class Refill {
     this.store = options.store;
     this.trees = options.trees;
     this.runner = options.runner;
+    this.inbox = new Inbox(options.runner, 'transfer');
     this.replicas = replicas;
     this.vnodes = ring.vnodes;
     const wanted = sourcesOf(ring, options.name, options.cause);
@@ -102,7 +103,7 @@ export class Refill {
       const { owner, open, timeout } = source;
       source.isAlive = isAlive(owner);
       if (open === undefined || step.now.monoMs - open.lastActiveMs < timeout.ms) continue;
-      if (this.arrived.some((page) => page.open === open)) continue;
+      if (open.waitingPages > 0) continue;
       timeout.onTimeout(open.id);
       source.open = source.current = undefined;
       // Move an unresponsive owner to the back, so that the others can take its turn and its vnode.
@@ -166,42 +167,23 @@ export class Refill {
     if (!hasAdvanced || reached < open.first || reached > range.end)
       throw new DecodeError('the response is for another key range');
     if (!isPage({ page, pages })) throw new DecodeError('invalid page number');
-    const arrived = { source, range, open, boot, message, merged: 0 };
-    if (entries.length === 0) {
-      this.onPageMerged(step, arrived);
-      return;
-    }
-    this.arrived.push(arrived);
-    this.runner.repeat(step, 'transfer', (later, size) => this.merge(later, size));
+    const arrived = { source, range, open, boot, message };
+    if (entries.length === 0) this.onPageMerged(step, arrived);
+    else this.mergeInSteps(step, arrived);
   }
 
-  private merge(step: Step, size: StepSize): Work | undefined {
-    let [rows, bytes] = [0, 0];
-    while (rows < size.rows && bytes < size.bytes) {
-      const [page] = this.arrived;
-      if (page === undefined) break;
-      const { source, open, message } = page;
-      const entries = [];
-      for (const entry of message.entries.slice(page.merged, page.merged + size.rows - rows)) {
-        entries.push(entry);
-        bytes += partBytes(entry);
-        if (bytes >= size.bytes) break;
-      }
-      rows += entries.length;
-      const isWanted = source.open === open && !this.store.readOnly;
-      const merged = isWanted ? this.replicas.mergeFromPeer(step, source.owner, entries) : undefined;
-      if (merged?.length !== entries.length) {
-        // If the request is still open, `tick` repeats it after the timeout.
-        this.arrived.shift();
-        continue;
-      }
-      page.merged += entries.length;
-      if (page.merged < message.entries.length) continue;
-      this.arrived.shift();
-      this.onPageMerged(step, page);
-    }
-    this.bytes += bytes;
-    return rows === 0 ? undefined : { rows, bytes, transferred: bytes };
+  private mergeInSteps(step: Step, page: ArrivedPage): void {
+    const { source, open, message } = page;
+    let merged = 0;
+    const isQueued = this.inbox.add(step, message.entries, (later, entries, isLast) => {
+      for (const entry of entries) this.bytes += partBytes(entry);
+      if (source.open === open && !this.store.readOnly)
+        merged += this.replicas.mergeFromPeer(later, source.owner, entries)?.length ?? 0;
+      if (isLast) open.waitingPages--;
+      // If an entry was not merged, `tick` repeats the request after the timeout.
+      if (merged === message.entries.length) this.onPageMerged(later, page);
+    });
+    if (isQueued) open.waitingPages++;
   }
 
   private onPageMerged(step: Step, { source, range, open, boot, message }: ArrivedPage): void {
@@ -240,7 +222,14 @@ export class Refill {
       ? scanRange(this.store, first, range.end, limits)
       : { positions: [], reached: first };
     const id = ++this.lastId;
-    source.open = { id, first, end, lastActiveMs: step.now.monoMs, pages: new PageAssembler() };
+    source.open = {
+      id,
+      first,
+      end,
+      lastActiveMs: step.now.monoMs,
+      pages: new PageAssembler(),
+      waitingPages: 0,
+    };
     const rows = positions.map(({ prefix, hash }) => ({ offset: prefix - first, hash: shortHash(hash) }));
     const leaves = childHashes(this.trees, rangeOf(first, 1, this.vnodes));
     if (leaves.some((hash) => hash !== EMPTY_SHORT_HASH))
@@ -287,8 +276,6 @@ interface ArrivedPage {
   readonly open: OpenRequest;
   readonly boot: string;
   readonly message: MessageOf<'refillResponse'>;
-  /** How many of its entries are merged. */
-  merged: number;
 }
 
 interface OpenRequest {
@@ -298,6 +285,8 @@ interface OpenRequest {
   /** When the request was sent, or its last page arrived. */
   lastActiveMs: number;
   readonly pages: PageAssembler;
+  /** The pages in the inbox. The request does not time out while it has one there. */
+  waitingPages: number;
 }
 
 /** Enough to keep the receiver busy. More would only queue responses in its memory. */

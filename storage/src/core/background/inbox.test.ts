@@ -1,0 +1,49 @@
+import { expect, it } from 'vitest';
+import type { Step } from '../effects.ts';
+import { Inbox } from './inbox.ts';
+import type { JobStep, Runner } from './runner.ts';
+
+const STEP: Step = { now: { monoMs: 0, wallMs: 0 }, effects: [] };
+
+function inboxWithSteps() {
+  let job: JobStep | undefined;
+  const runner: Pick<Runner, 'repeat'> = { repeat: (_step, _name, run) => void (job = run) };
+  const takeStep = (rows: number) => job?.(STEP, { rows, bytes: Number.POSITIVE_INFINITY });
+  return { inbox: new Inbox(runner, 'hint_merge'), takeStep };
+}
+
+function entriesOf(count: number, bytes = 1) {
+  const entry = {
+    key: new Uint8Array(1),
+    digest: '',
+    part: 0,
+    parts: 1,
+    singleAttempt: [],
+    requires: [],
+    state: new Uint8Array(bytes),
+  };
+  return Array.from({ length: count }, () => entry);
+}
+
+it('an inbox hands on messages in order, and splits one that is larger than a step', () => {
+  const { inbox, takeStep } = inboxWithSteps();
+  const calls: string[] = [];
+  for (const [name, count] of Object.entries({ long: 3, empty: 0, short: 1 }))
+    inbox.add(STEP, entriesOf(count), (_, { length }, isLast) =>
+      calls.push(`${length} of ${name}${isLast ? ', last' : ''}`),
+    );
+  takeStep(2);
+  expect(calls).toEqual(['2 of long']);
+  takeStep(2);
+  expect(calls).toEqual(['2 of long', '1 of long, last', '0 of empty, last', '1 of short, last']);
+  expect(takeStep(2)).toBeUndefined();
+});
+
+it('an inbox drops messages while 16 MiB wait, and accepts them again after a step', () => {
+  const { inbox, takeStep } = inboxWithSteps();
+  const add = (megabytes: number) => inbox.add(STEP, entriesOf(megabytes, 2 ** 20), () => undefined);
+  expect(add(17)).toBe(true);
+  expect(add(1)).toBe(false);
+  takeStep(2);
+  expect(add(1)).toBe(true);
+});
