@@ -9,6 +9,7 @@ import {
   beginPruning,
   gauge,
   isTransferring,
+  percentOf,
   PHASE_MS_MAX,
   VICTIM,
 } from './runner/background.ts';
@@ -39,6 +40,12 @@ const POLL_MS = 100;
 
 /** Each begins a job. They run in this order, because `join` leaves four nodes, and only four have room for hints. */
 const JOBS: Readonly<Record<string, (cluster: BenchCluster, options: Options) => Promise<Job>>> = {
+  async scrub(cluster, { keys }) {
+    const rows = Math.min(keys / 10, 10_000);
+    const scrubbed = async () => (keys * (await percentOf(cluster, VICTIM, 'scrub'))) / 100;
+    const before = await scrubbed();
+    return { rows, isDone: async () => Math.abs((await scrubbed()) - before) >= rows };
+  },
   async prune(cluster, { keys }) {
     await putMany(cluster, 'doomed', Math.ceil(keys / 1000));
     return { rows: keys, isDone: await beginPruning(cluster, keys, (n) => `doomed-${nameOf(n)}`) };
@@ -89,7 +96,9 @@ export const preset = new Command('bench:busy')
       const idleSeconds = new Map<string, number>();
       for (const rate of rates) {
         print(`${name}: ${options.keys} keys, ${rate} requests a second`);
-        await measureJobs(root, rate, options, idleSeconds);
+        // Pruning needs a reap round every minute, which would hold up the other jobs.
+        const groups = Map.groupBy(options.only ?? Object.keys(JOBS), (job) => job === 'prune');
+        for (const only of groups.values()) await measureJobs(root, rate, { ...options, only }, idleSeconds);
       }
     }
   });
@@ -97,10 +106,10 @@ export const preset = new Command('bench:busy')
 async function measureJobs(
   root: string | undefined,
   rate: number,
-  options: Options,
+  options: Options & { only: string[] },
   idleSeconds: Map<string, number>,
 ): Promise<void> {
-  const { keys, valueBytes, only = Object.keys(JOBS) } = options;
+  const { keys, valueBytes, only } = options;
   using volumes = options.volume === undefined ? undefined : new Volumes(options.volume);
   const storage = only.includes('prune') ? { CIRCLET_REAP_SECONDS: '60' } : {};
   await using cluster = await BenchCluster.start(CONNECTIONS, {

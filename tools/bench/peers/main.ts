@@ -6,7 +6,7 @@ import { print, printTable, type Row } from '../runner/report.ts';
 import { inTurn, runRounds, type Samples } from '../runner/rounds.ts';
 import { measureOnVolumes, VOLUME_NAMES, type VolumeOptions, withVolumeOptions } from '../volume/main.ts';
 import { atomicLoadsOf, atomicWorkloadsOf } from './atomic-workloads.ts';
-import { REBUILD_ROWS, rebuild } from './rebuild.ts';
+import { BUSY_REBUILD_ROW, busyRebuild, REBUILD_ROWS, rebuild } from './rebuild.ts';
 import { storesOf, withStoreOptions } from './stores.ts';
 import type { Target, WatchTarget } from './target.ts';
 import { watchWorkloadsOf } from './watch-workloads.ts';
@@ -42,6 +42,7 @@ export const preset = withVolumeOptions(withStoreOptions(new Command('bench')))
       ...NAMES,
       ...WATCH_NAMES,
       'rebuild',
+      'busy-rebuild',
       ...VOLUME_NAMES,
     ]),
   )
@@ -55,7 +56,7 @@ export const preset = withVolumeOptions(withStoreOptions(new Command('bench')))
     const isChosen = (name: string) => options.only?.includes(name) ?? true;
     const costs = [
       ...(NAMES.some(isChosen) ? await measureRequests(stores, isChosen, options) : []),
-      ...(isChosen('rebuild') ? await measureRebuilds(stores, options) : []),
+      ...(['rebuild', 'busy-rebuild'].some(isChosen) ? await measureRebuilds(stores, isChosen, options) : []),
     ];
     const watches = WATCH_NAMES.some(isChosen) ? await measureWatches(stores, isChosen, options) : [];
     if (costs.length > 0)
@@ -102,16 +103,27 @@ async function measureRequests(
 }
 
 /** Uses new stores, so that each holds the same keys and nothing else. */
-async function measureRebuilds(stores: Stores, options: Options): Promise<readonly Row[]> {
+async function measureRebuilds(
+  stores: Stores,
+  isChosen: (name: string) => boolean,
+  options: Options,
+): Promise<readonly Row[]> {
   await using running = new AsyncDisposableStack();
   const targets = await startAll(stores, running);
   print(`loading ${options.keys} keys of ${options.valueBytes} bytes into new stores`);
   for (const target of targets)
     await measureAndPrint(`${target.name} load`, target.servers, smallLoadOf(options, target));
   const samples = await runRounds(options.rounds, async (figures, round) => {
-    for (const target of inTurn(round, targets)) await rebuild(target, options.keys, figures);
+    for (const target of inTurn(round, targets)) {
+      if (isChosen('rebuild')) await rebuild(target, options.keys, figures);
+      if (isChosen('busy-rebuild')) await busyRebuild(target, options, figures);
+    }
   });
-  return REBUILD_ROWS.map((row) => summaryOf(row, targets, samples));
+  const rows = [
+    ...(isChosen('rebuild') ? REBUILD_ROWS : []),
+    ...(isChosen('busy-rebuild') ? [BUSY_REBUILD_ROW] : []),
+  ];
+  return rows.map((row) => summaryOf(row, targets, samples));
 }
 
 /** Uses new stores, and drops a first round in which Circlet's code is compiled. */

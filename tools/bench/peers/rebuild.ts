@@ -1,6 +1,8 @@
+import { randomBytes, randomInt } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import { must } from '@circlet/shared/assert.ts';
 import { cpuUs } from '../runner/cpu.ts';
+import { loadUntil } from '../runner/load.ts';
 import { print } from '../runner/report.ts';
 import type { Samples } from '../runner/rounds.ts';
 import type { Target } from './target.ts';
@@ -12,6 +14,13 @@ export const REBUILD_ROWS = [
   { name: 'rebuild-rate', title: 'keys that it receives', metric: 'perSecond' },
 ] as const;
 
+export const BUSY_REBUILD_ROW = {
+  name: 'busy-rebuild',
+  title: 'keys that a new node receives beside requests',
+  metric: 'perSecond',
+} as const;
+
+const USUAL_MS = 8_000;
 /** Below this CPU time per second, the servers of a store are idle. */
 const IDLE_US = 150_000;
 const IDLE_WITHIN_SECONDS = 300;
@@ -39,6 +48,31 @@ export async function rebuild(target: Target, keys: number, samples: Samples): P
   samples.add(`${target.name} rebuild-rate`, keys / seconds);
   print(
     `${`${target.name} rebuild`.padEnd(22)}  ${transferUs.toFixed(0).padStart(5)} µs CPU per key in ${seconds.toFixed(1)} s, ${wholeUs.toFixed(0)} µs with the start`,
+  );
+}
+
+/** Replaces a node while clients send `rate` requests a second, half of them puts. */
+export async function busyRebuild(
+  target: Target,
+  { keys, valueBytes, rate }: Readonly<Record<'keys' | 'valueBytes' | 'rate', number>>,
+  samples: Samples,
+): Promise<void> {
+  const send = (n: number) =>
+    n % 2 === 0 ? target.put(n, randomInt(keys), randomBytes(valueBytes)) : target.get(n, randomInt(keys));
+  await target.untilHealthy();
+  const usual = await loadUntil(setTimeout(USUAL_MS), rate, send);
+  const refill = await target.wipeNode();
+  const transfer = Promise.withResolvers<void>();
+  const refilled = refill(transfer.resolve);
+  await Promise.race([transfer.promise, refilled]);
+  const beganMs = performance.now();
+  const [load, seconds] = await Promise.all([
+    loadUntil(refilled, rate, send),
+    refilled.then(() => (performance.now() - beganMs) / 1000),
+  ]);
+  samples.add(`${target.name} busy-rebuild`, keys / seconds);
+  print(
+    `${`${target.name} busy-rebuild`.padEnd(22)}  ${seconds.toFixed(1)} s, p99 ${load.p99Ms.toFixed(1)} ms (${usual.p99Ms.toFixed(1)} ms before), ${load.failures} failed`,
   );
 }
 

@@ -62,6 +62,15 @@ export async function beginPruning(
     );
 }
 
+/** Returns how far a node has got with a job, or 0 if the job is not running. */
+export async function percentOf({ local }: BenchCluster, node: string, job: string): Promise<number> {
+  const response = await fetch(`${local.urls[0]}/v1/cluster/nodes`);
+  const { nodes } = (await response.json()) as {
+    nodes: { name: string; jobs?: { name: string; percent: number }[] }[];
+  };
+  return nodes.find(({ name }) => name === node)?.jobs?.find(({ name }) => name === job)?.percent ?? 0;
+}
+
 function adminOf({ local }: BenchCluster): string {
   return `http://127.0.0.1:${local.layout.coordinators[0]?.adminPort}`;
 }
