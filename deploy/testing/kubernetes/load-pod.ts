@@ -112,7 +112,12 @@ async function lostWrites(): Promise<string[]> {
   return lost;
 }
 
-const ROUTES: Readonly<Record<string, () => Promise<object>>> = {
+async function countListed(bucket: string, query = ''): Promise<number> {
+  const { keys, cursor } = JSON.parse((await send('GET', bucket + query)).body);
+  return keys.length + (cursor ? await countListed(bucket, `?cursor=${encodeURIComponent(cursor)}`) : 0);
+}
+
+const ROUTES: Readonly<Record<string, () => Promise<unknown>>> = {
   '/start': () => {
     [requests, failures] = [0, []];
     timer ??= setInterval(tick, TICK_MS);
@@ -124,6 +129,10 @@ const ROUTES: Readonly<Record<string, () => Promise<object>>> = {
     await Promise.all(inFlight);
     return { requests, failures, acknowledged: acknowledged.length, lost: await lostWrites() };
   },
+  '/count': async () =>
+    (await countListed('/v1/kv/load')) +
+    (await countListed('/v1/kv/ballast')) +
+    (await countListed('/v1/atomic/load')),
   /** Stores 4 MiB. */
   '/fill': async () => {
     const statuses = new Set();

@@ -35,6 +35,9 @@ export async function fill(): Promise<void> {
   expect(await ask('fill')).toEqual([204]);
 }
 
+/** Lists all that the load has stored, and returns the number of keys. */
+export const countKeys = () => ask<number>('count');
+
 /** The Kubernetes node of the load, which a scenario must spare. */
 export async function nodeOfLoad(): Promise<string> {
   await startPod();

@@ -1,10 +1,10 @@
 import { must } from '@circlet/shared/assert.ts';
 import { expect, it, onTestFinished } from 'vitest';
-import { expectNoFailureDuring, failuresDuring, nodeOfLoad } from '../load.ts';
-import { deploy, expectHealthy } from '../overlay.ts';
+import { countKeys, expectNoFailureDuring, failuresDuring, fill, nodeOfLoad } from '../load.ts';
+import { apply, deploy, expectHealthy } from '../overlay.ts';
 import { expectWaiting, logged, pod, pods } from '../pods.ts';
 import { CLUSTER_SH, IS_OWN_CLUSTER } from '../settings.ts';
-import { kubectl, manual, sh } from '../shell.ts';
+import { commands, kubectl, manual, sh } from '../shell.ts';
 
 /** Returns two storage pods whose machines do not run the load. */
 async function victims() {
@@ -51,5 +51,62 @@ it('a power cut loses no write, and no other pod stops until the lost one is bac
     await manual('NoExecute', { NODE });
     await expect.poll(async () => (await pod(other.name)).uid).not.toBe(other.uid);
     await expectHealthy();
+  });
+});
+
+/** Connects as the manual says, but to a cluster that need not be healthy. */
+function whileDegraded(script: string): Promise<string> {
+  const untilForwarded = `timeout 30 bash -c 'until : >/dev/tcp/127.0.0.1/8180; do sleep 0.2; done' 2>/dev/null`;
+  return manual('port-forward', {
+    '8180 &': '8180 >&2 &',
+    'circlet wait --members 6': `${untilForwarded}\n${script}`,
+  });
+}
+
+/** Compares the values on all disks with the keys that a client can list. */
+async function copiesPerKey(): Promise<number> {
+  const { nodes } = JSON.parse(await whileDegraded('circlet status -o json'));
+  const copies = (nodes as { liveKeys?: number }[]).reduce((sum, { liveKeys = 0 }) => sum + liveKeys, 0);
+  return copies / (await countKeys());
+}
+
+// @rule 45
+it('a machine that dies for good is removed without a spare, and a scale-down frees one for its pod', async ({
+  skip,
+}) => {
+  skip(!IS_OWN_CLUSTER, "only the harness's own machines can be switched off");
+  // Every machine has a storage pod, so the dead one's volume is out of reach, as a local disk would be.
+  await deploy({ size: 6 });
+  await fill();
+  const spared = await nodeOfLoad();
+  const lost = must(
+    (await pods('storage')).slice(1, -1).find(({ node }) => node !== spared),
+    'a pod in the middle runs on another machine than the load',
+  );
+  const NODE = must(lost.node, 'the pod has a machine');
+  // Until Kubernetes notices, the Service may send requests to a coordinator on that machine.
+  await failuresDuring(async () => {
+    await sh(`${CLUSTER_SH} stop-node ${NODE}`);
+    onTestFinished(async () => {
+      await sh(
+        `${CLUSTER_SH} start-node ${NODE}; kubectl wait --for=condition=Ready --timeout=2m node/${NODE}`,
+      );
+      await manual('uncordon', { NODE });
+    });
+    await sh(`kubectl wait --for=condition=Ready=Unknown --timeout=2m node/${NODE}`);
+  });
+  await expectNoFailureDuring(async () => {
+    const { digest } = JSON.parse(await whileDegraded(`circlet cluster plan remove ${lost.name} -o json`));
+    await whileDegraded(commands('plan remove', { 'storage-1': lost.name, DIGEST: digest }));
+    expect(await whileDegraded('circlet wait --members 5 --for 1m')).toContain('healthy, with 5 nodes');
+  });
+  await expect.poll(copiesPerKey, { timeout: 60_000 }).toBe(3);
+
+  await expectNoFailureDuring(async () => {
+    await manual('NoExecute', { NODE });
+    await expect.poll(() => pod(lost.name)).toMatchObject({ node: undefined });
+    await manual('delete pvc', { 'storage-2': lost.name });
+    await apply({ size: 5 });
+    await expectHealthy(5);
   });
 });
