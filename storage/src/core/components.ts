@@ -90,6 +90,7 @@ export class Components {
   readonly hintDiscard: HintDiscard;
   readonly antiEntropy: AntiEntropy;
   readonly pruner: Pruner;
+  private ownsVnodes = false;
   readonly reaper: Reaper;
   readonly planner: ChangePlanner;
   readonly proposer: TopologyProposer;
@@ -156,6 +157,11 @@ export class Components {
     return this.reconfiguration !== undefined;
   }
 
+  /** False while the node is being filled. Quorums then do without it, so its jobs need not make room for requests. */
+  get servesQuorums(): boolean {
+    return this.ownsVnodes && !this.replicas.isRefilling;
+  }
+
   /** See {@link Reconfiguration.hasOutdatedRows}. */
   get hasOutdatedRows(): boolean {
     return this.reconfiguration?.hasOutdatedRows === true;
@@ -189,6 +195,7 @@ export class Components {
     const self = entry?.disk === store.disk ? entry : undefined;
     const isMember = self !== undefined;
     this.ring = ring;
+    this.ownsVnodes = ring.topology.owners.some((_, vnode) => ring.isOwner(vnode, name));
     if (this.hints === undefined) this.hints = new HintLedger(name, store, ring);
     else this.hints.adopt(ring);
     const trees = antiEntropy.adopt(ring, step.now.wallMs, (at, row) => this.sweeper?.onRow(at, row));

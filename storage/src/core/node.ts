@@ -173,7 +173,8 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
       return;
     }
     if (!route.isUncounted) this.countedEvents++;
-    else if (isReplicaRequest(message)) components.runner.onRequest(this.now.monoMs);
+    else if (isReplicaRequest(message) && components.servesQuorums)
+      components.runner.onRequest(this.now.monoMs);
     try {
       for (const holds of route.requires) if (!holds(components, this, from)) return;
       const chosen = route.handle(components, this, from, message);

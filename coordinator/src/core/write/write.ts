@@ -398,7 +398,11 @@ export class WriteOperation implements Operation {
     for (const target of targets)
       if (target.role === 'owner' && !target.isHint && this.mayLead(target))
         owners.push(env.node(target.node));
-    const prompt = owners.filter((view) => !view.isHung && !view.writeWindow.isFull(env.nowMs));
+    // A refilling owner gives its time to the refill.
+    const isRefilling = ({ name }: NodeView) => this.placement.targetOf(name)?.isRefilling === true;
+    const prompt = owners.filter(
+      (view) => !view.isHung && !view.writeWindow.isFull(env.nowMs) && !isRefilling(view),
+    );
     const best = pickFastest(prompt.length > 0 ? prompt : owners, preferences.lead, 'writes');
     if (best !== undefined) return this.placement.targetOf(best.name);
     return this.options.quorum.sloppy ? targets.find((each) => each.isHint && this.mayLead(each)) : undefined;

@@ -103,7 +103,7 @@ export class Budget {
   }
 
   private owedPerSecond(job: JobCosts): number {
-    return job.mustKeepUp ? this.requestsPerSecond : 0;
+    return job.mustKeepUp ? 2 * this.requestsPerSecond : 0;
   }
 }
 

@@ -48,7 +48,7 @@ export interface JobCosts {
   readonly isAppending?: true;
   /** The fewest rows of a step, if that is more than usual. */
   readonly rowsMin?: number;
-  /** Requests add to the job's work, so it gets at least one disk operation for each request. */
+  /** Requests add to the job's work, so it gets at least two disk operations for each: one to keep up, and one to catch up. */
   readonly mustKeepUp?: true;
   /** Keys lack copies until the job ends, so it takes all the room that requests leave. */
   readonly restoresCopies?: true;
