@@ -6,11 +6,13 @@ import { type Column, formatTable } from '../output/table.ts';
 /** Formats the plan of a topology change, with an estimate of its duration. */
 
 /**
- * For a cluster with the default configuration that serves clients; an idle one is faster. A node fetches its
+ * For a quiet cluster with the default configuration. A node fetches its
  * data, then compares it with the other owners', and compares it again after reads switch to it. Each
  * pass costs a request per vnode, even an empty one.
  */
 const BYTES_PER_SECOND = 10 * 1024 * 1024;
+/** How much longer a transfer takes beside some hundred requests a second on each node. */
+const BUSY_FACTOR = 4;
 const SECONDS_PER_VNODE = 0.025;
 /** The fixed cost of the epoch changes: members check once a second whether all are ready for the next. */
 const SECONDS_OF_EPOCHS = 3;
@@ -100,7 +102,11 @@ function movesText(plan: ChangePlan): string {
     `${transfers.some((each) => each.bytes === null) ? 'at least' : 'about'} ${formatBytes(bytes)}`,
     seconds === undefined ? 'for an unknown time' : `in about ${formatDuration(seconds * 1_000)}`,
   ];
-  return `${facts.join(', ')}\n${formatTable(COLUMNS, transfers)}`;
+  const isLong = seconds !== undefined && seconds >= 60;
+  const whenBusy = isLong
+    ? `If the cluster is busy, allow about ${formatDuration(BUSY_FACTOR * seconds * 1_000)}.\n`
+    : '';
+  return `${facts.join(', ')}\n${formatTable(COLUMNS, transfers)}${whenBusy}`;
 }
 
 const sizeOf = (bytes: number | null): string => (bytes === null ? '-' : formatBytes(bytes));

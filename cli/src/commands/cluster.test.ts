@@ -96,6 +96,14 @@ describe('cluster plan', () => {
     expect(proxy.calls()[0]?.[1]).toEqual({ verb: 'weight', names: ['b'], weight: 12 });
   });
 
+  test('a plan of a minute or more also gives the time for a busy cluster', async () => {
+    const transfers = [{ from: 'a', to: 'n4', vnodes: 80, bytes: 2_950 * 2 ** 20 }];
+    proxy.next(fakeResponse(200, { ...PLAN, transfers }));
+    expect((await run('plan', 'join', 'n4')).stdout.toString()).toMatch(
+      /in about 5m.*busy, allow about 20m/s,
+    );
+  });
+
   test('the estimate of a plan includes the cost per vnode, even in an empty cluster', async () => {
     const from = (name: string) => ({ from: name, to: 'n4', vnodes: 64, bytes: 0 });
     proxy.next(fakeResponse(200, { ...PLAN, transfers: ['a', 'b', 'c'].map(from) }));
