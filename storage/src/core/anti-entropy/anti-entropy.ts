@@ -266,7 +266,11 @@ export class AntiEntropy {
     if (!this.pruner.isDone && isTreeMessage(message)) return;
     // Sending rows would bring it back too. The requester retries.
     if (this.pruner.isRunning && message.kind === 'rowsRequest') return;
-    if (message.kind === 'rowsResponse' && message.requestId !== 0) {
+    const isPush =
+      message.kind === 'pushRequest' || (message.kind === 'rowsResponse' && message.requestId === 0);
+    // The sender tries again, as after a lost frame.
+    if (isPush && state.inbox.isFull) return;
+    if (message.kind === 'rowsResponse' && !isPush) {
       this.mergeRows(step, peer, state, message);
     } else if (message.kind === 'rowsResponse') {
       state.inbox.add(step, message.entries, (later, entries) => {

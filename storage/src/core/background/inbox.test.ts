@@ -39,11 +39,12 @@ it('an inbox hands on messages in order, and splits one that is larger than a st
   expect(takeStep(2)).toBeUndefined();
 });
 
-it('an inbox drops messages while 16 MiB wait, and accepts them again after a step', () => {
+it('an inbox is full while 64 MiB wait, but still hands on all that it is given', () => {
   const { inbox, takeStep } = inboxWithSteps();
-  const add = (megabytes: number) => inbox.add(STEP, entriesOf(megabytes, 2 ** 20), () => undefined);
-  expect(add(17)).toBe(true);
-  expect(add(1)).toBe(false);
-  takeStep(2);
-  expect(add(1)).toBe(true);
+  let handed = 0;
+  for (const entries of [entriesOf(65, 2 ** 20), entriesOf(1)])
+    inbox.add(STEP, entries, (_, { length }) => (handed += length));
+  expect(inbox.isFull).toBe(true);
+  takeStep(100);
+  expect({ handed, isFull: inbox.isFull }).toEqual({ handed: 66, isFull: false });
 });

@@ -22,13 +22,15 @@ export class Inbox {
     this.job = job;
   }
 
-  /** Drops the message and returns false if too much waits. Its sender tries again, as after a lost frame. */
-  add(step: Step, entries: readonly WireStatePart[], onEntries: OnEntries): boolean {
-    if (this.bytes > BYTES_MAX || this.messages.length >= MESSAGES_MAX) return false;
+  /** Whether to drop what a peer pushes. A response is always added, or a large row would lose its last parts each time. */
+  get isFull(): boolean {
+    return this.bytes > BYTES_MAX || this.messages.length >= MESSAGES_MAX;
+  }
+
+  add(step: Step, entries: readonly WireStatePart[], onEntries: OnEntries): void {
     for (const entry of entries) this.bytes += partBytes(entry);
     this.messages.push({ entries, onEntries });
     this.runner.repeat(step, this.job, (later, size) => this.take(later, size));
-    return true;
   }
 
   private take(step: Step, size: StepSize): Work | undefined {
@@ -54,5 +56,5 @@ export class Inbox {
 }
 
 /** Flow control keeps peers below these, unless they run an earlier release. */
-const BYTES_MAX = 16 * 1024 * 1024;
+const BYTES_MAX = 64 * 1024 * 1024;
 const MESSAGES_MAX = 4_096;

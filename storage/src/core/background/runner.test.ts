@@ -78,7 +78,7 @@ it.each<[string, readonly JobName[], Partial<typeof USUAL>]>([
   ['all work at once', ALL, { rowReads: 0.1 }],
 ])('beside clients, %s takes short steps and leaves the volume room in every 100 ms', (_, names, changes) => {
   const { rowsPerSecond, waitMs, peakIops } = run(names, changes);
-  expect(peakIops).toBeLessThan(2_500);
+  expect(peakIops).toBeLessThan(0.9 * USUAL.iops);
   expect(waitMs).toBeLessThan(names.some((name) => JOBS[name].restoresCopies) ? 7 : 4);
   expect(rowsPerSecond).toBeGreaterThan(20);
 });

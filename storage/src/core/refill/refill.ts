@@ -175,7 +175,8 @@ export class Refill {
   private mergeInSteps(step: Step, page: ArrivedPage): void {
     const { source, open, message } = page;
     let merged = 0;
-    const isQueued = this.inbox.add(step, message.entries, (later, entries, isLast) => {
+    open.waitingPages++;
+    this.inbox.add(step, message.entries, (later, entries, isLast) => {
       for (const entry of entries) this.bytes += partBytes(entry);
       if (source.open === open && !this.store.readOnly)
         merged += this.replicas.mergeFromPeer(later, source.owner, entries)?.length ?? 0;
@@ -183,7 +184,6 @@ export class Refill {
       // If an entry was not merged, `tick` repeats the request after the timeout.
       if (merged === message.entries.length) this.onPageMerged(later, page);
     });
-    if (isQueued) open.waitingPages++;
   }
 
   private onPageMerged(step: Step, { source, range, open, boot, message }: ArrivedPage): void {
