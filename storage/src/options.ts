@@ -72,7 +72,7 @@ export const storageOptions = {
     min: 100,
     max: 10_000_000,
     fallback: 3_000,
-    help: 'Operations per second that the data volume allows. On a busy node, background work takes 10 to 30% of them. Raise it for a faster disk, to speed up refills and moves.',
+    help: 'Operations per second that the data volume allows. On a busy node, background work takes what requests leave of 70% of them. Raise it for a faster disk, to speed up refills and moves.',
   }),
   scrubRowsPerSecond: integer({
     min: 1,
