@@ -333,12 +333,12 @@ it('if more nodes drain than can leave, N of them stay and go on serving', () =>
 it('a write keeps its three copies while the removed member has no heir yet', () => {
   const story = new Story({ seed: 45, storage: 6 });
   const { world, A, B, C } = story;
-  const [refilling] = story.fallbacks.slice(-1);
+  const refilling = must(story.fallbacks[2], 'a third fallback');
   // A refill that cannot end delays the leave.
   const delay = world.tap({ to: refilling, kind: 'refillResponse' }, 'drop');
-  world.crash(must(refilling, 'a third fallback'));
-  world.wipe(must(refilling, 'a third fallback'));
-  world.start(must(refilling, 'a third fallback'));
+  world.crash(refilling);
+  world.wipe(refilling);
+  world.start(refilling);
   world.crash(A);
   world.run(DOWN_MS);
   expect(remove(world, B, A)).toBeUndefined();
