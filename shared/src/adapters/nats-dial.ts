@@ -18,6 +18,8 @@ export interface NatsOptions {
   readonly cluster: string;
   readonly role: Role;
   readonly name: string;
+  /** The process's zone, if it knows it. */
+  readonly zone?: string | undefined;
   readonly credentials?: NatsCredentials | undefined;
   /** Logs why a server cannot be used, and each change of server. */
   readonly log?: (entry: LogEvent) => void;

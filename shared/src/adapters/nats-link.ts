@@ -2,6 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { errors, type NatsConnection, type Status, type Subscription } from '@nats-io/transport-node';
 import type { TransportListener } from '../host/ports.ts';
 import { channelOf, listenSubjects, undeliveredPrefix } from '../protocol/subjects.ts';
+import { ZONE } from '../ring/topology.ts';
 import type { Dialled, NatsOptions } from './nats-dial.ts';
 import type { RollCall } from './nats-roll-call.ts';
 import { FrameSocket, socketOf } from './nats-socket.ts';
@@ -35,6 +36,8 @@ const LOST = new Set<Status['type']>(['disconnect', 'staleConnection', 'close'])
  */
 export class Link {
   readonly server: string;
+  /** What follows the `@` in the server's name. */
+  readonly zone: string | undefined;
   isLost = false;
   /** When its server was last found stalled, by `performance.now()`. */
   stalledMs = Number.NEGATIVE_INFINITY;
@@ -58,6 +61,8 @@ export class Link {
 
   constructor({ server, connection }: Dialled, options: NatsOptions, listener: LinkListener) {
     this.server = server;
+    const [, zone = ''] = connection.info?.server_name?.split('@') ?? [];
+    this.zone = ZONE.test(zone) ? zone : undefined;
     this.connection = connection;
     this.listener = listener;
     this.options = options;

@@ -203,3 +203,16 @@ it('a node of a large, healthy cluster calls six members a second, and visits no
   await pass(10_500);
   expect([bus.calls, bus.visits]).toEqual([60, 0]);
 });
+
+it('while a third of 30 nodes is down, a node still calls only six a second', async () => {
+  const bus = new Bus(Object.fromEntries(Array.from({ length: 30 }, (_, i) => [`s${i}`, i % 3])));
+  for (const pod of bus.pods) pod.isUp = pod.link.server !== 2;
+  bus.start('s0');
+  await pass(5_000);
+  bus.calls = 0;
+  await pass(10_000);
+  expect(bus.calls).toBeLessThanOrEqual(60);
+  bus.sides = [1, 0, 0];
+  await pass(5_000);
+  expect(bus.visits).toBeGreaterThan(0);
+});

@@ -39,6 +39,8 @@ export class Scout<Link> {
   private timer: NodeJS.Timeout | undefined;
   private isStopped = false;
   private sampled = 0;
+  /** The members that missed the last full call. Calling them again would lead to a full call every second. */
+  private silent: readonly string[] = [];
   private surveyedMs: number;
   private loggedServers = '';
 
@@ -66,12 +68,18 @@ export class Scout<Link> {
     const link = port.current();
     const members = port.members();
     if (link === undefined) return;
-    if (members !== undefined && members.length > SAMPLE && !this.isReportDue(false)) {
-      const sample = this.nextSample(members);
+    const heard = members?.filter((name) => !this.silent.includes(name)) ?? [];
+    if (
+      heard.length > SAMPLE &&
+      isMajority(new Set(heard), members) &&
+      !this.isReportDue(this.silent.length > 0)
+    ) {
+      const sample = this.nextSample(heard);
       if ((await port.call(link, sample))?.size === sample.length) return this.choice.reset();
     }
     const before = await this.callOwn(link, members);
     if (before === undefined) return;
+    this.silent = members?.filter((name) => !before.has(name)) ?? [];
     if (isMajority(before, members) && !this.isReportDue(before.size < (members?.length ?? 0)))
       return this.choice.reset();
     const visited = await port.visitOthers(link);

@@ -13,9 +13,10 @@ import {
   nameOf,
   type NatsOptions,
 } from './nats-dial.ts';
+import { Homing, serverFor } from './nats-home.ts';
 import { Link } from './nats-link.ts';
 import { RollCall } from './nats-roll-call.ts';
-import { Scout } from './nats-scout.ts';
+import { Scout, type ScoutPort } from './nats-scout.ts';
 
 /**
  * Carries frames over core NATS. During a server switch a frame may arrive twice; the host drops the
@@ -28,7 +29,8 @@ export interface NatsTransport extends Transport {
    */
   readonly reached: Promise<void>;
   /**
-   * From now on, leaves a server through which no majority of `members` answers, if another server is better.
+   * From now on, leaves a server through which no majority of `members` answers, if another server is better, and
+   * returns to the process's home server.
    * `members` returns undefined while they are unknown.
    */
   followMajority(clusterKey: SipKey, members: () => readonly string[] | undefined): void;
@@ -84,6 +86,7 @@ interface Hold {
  *     connection lost                 hold frames; dial any server; subscribe; send there. Down only if none accepts in time.
  *     server cut off from the nodes   as for a stalled one, to the server that {@link Scout} has found
  *     lame duck, or server stalled    dial another; subscribe; send there; leave the old one. The bus never goes down.
+ *     away from the home server       the same, once {@link Homing} has found that server sound
  *     stalled, and no other server    keep the connection and its frames until the server responds or the pings time out
  */
 class FailoverTransport implements NatsTransport {
@@ -96,10 +99,13 @@ class FailoverTransport implements NatsTransport {
   private readonly first: Promise<Dialled | undefined>;
   /** The link that frames are sent on; undefined while disconnected. */
   private current: Link | undefined;
+  /** The link that was last chosen, even if it has been lost since. */
+  private last: Link | undefined;
   /** All open links, including an unconfirmed one and those being drained. */
   private readonly links = new Set<Link>();
   private hold: Hold | undefined;
   private scout: Scout<Link> | undefined;
+  private homing: Homing<Link> | undefined;
   private listener: TransportListener | undefined;
   /** A server stops advertising the others when it loses its routes, which is when they are needed. */
   private advertised: readonly string[] = [];
@@ -114,8 +120,9 @@ class FailoverTransport implements NatsTransport {
 
   constructor(options: NatsOptions, missed: () => void) {
     this.options = options;
+    const home = must(serverFor(options.name, options.servers), 'the options name a server');
     const first = dial(options, {
-      servers: () => fromRandom(options.servers),
+      servers: () => [...new Set([home, ...fromRandom(options.servers)])],
       greetingMs: () => DIAL_MS,
       isOver: () => this.isClosing,
       refused: (error) => {
@@ -141,6 +148,15 @@ class FailoverTransport implements NatsTransport {
     return this.current && this.scout?.split;
   }
 
+  get serverZone(): string | undefined {
+    return this.current?.zone;
+  }
+
+  get isServerFar(): boolean {
+    const { serverZone, options } = this;
+    return serverZone !== undefined && options.zone !== undefined && serverZone !== options.zone;
+  }
+
   listen(listener: TransportListener): void {
     this.listener = listener;
     void this.stayConnected(listener);
@@ -150,7 +166,7 @@ class FailoverTransport implements NatsTransport {
     const { options } = this;
     const listener = must(this.listener, 'the host listens first');
     const roll = new RollCall(options.cluster, clusterKey, options.role);
-    this.scout = new Scout<Link>(options, {
+    const port: ScoutPort<Link> = {
       members,
       current: () => this.current,
       call: (link, names) => {
@@ -162,7 +178,9 @@ class FailoverTransport implements NatsTransport {
       leave: (link) => link.close(),
       nameOf: ({ server }) => nameOf(server),
       nowMs: () => performance.now(),
-    });
+    };
+    this.scout = new Scout(options, port);
+    this.homing = new Homing(options, { ...port, moveTo: (link) => this.adopt(link, listener, 'returned') });
   }
 
   send(subject: string, frame: Uint8Array, token: number): void {
@@ -176,6 +194,7 @@ class FailoverTransport implements NatsTransport {
   async quiesce(): Promise<void> {
     this.isClosing = true;
     this.scout?.stop();
+    this.homing?.stop();
     await Promise.all([...this.links].map((link) => link.quiesce()));
   }
 
@@ -183,6 +202,7 @@ class FailoverTransport implements NatsTransport {
     this.isClosing = true;
     this.current = undefined;
     this.scout?.stop();
+    this.homing?.stop();
     this.endHold();
     this.wake();
     await Promise.all([...this.links].map((link) => link.leave()));
@@ -196,17 +216,17 @@ class FailoverTransport implements NatsTransport {
   private async stayConnected(listener: TransportListener): Promise<void> {
     const first = await this.first;
     if (first === undefined || this.isClosing) return;
-    let last = this.open(first, listener);
-    await this.adopt(last, listener);
+    const firstLink = this.open(first, listener);
+    await this.adopt(firstLink, listener);
     while (!this.isClosing) {
       if (!this.needsServer) {
         await new Promise<void>((wake) => (this.wake = wake));
         continue;
       }
-      const next = await this.dialAfter(this.current ?? last);
+      const next = await this.dialAfter(this.current ?? this.last ?? firstLink);
       if (next === undefined) continue;
       // A server that was only slow for a moment is kept.
-      if (this.needsServer) await this.adopt((last = this.open(next, listener)), listener);
+      if (this.needsServer) await this.adopt(this.open(next, listener), listener);
       else await next.connection.close();
     }
   }
@@ -291,6 +311,7 @@ class FailoverTransport implements NatsTransport {
 
   /** Makes the link the current one, if its server accepts the subscriptions. */
   private async adopt(link: Link, listener: TransportListener, why = 'stalled'): Promise<void> {
+    this.last = link;
     const outcome = await link.confirm();
     if (outcome !== 'subscribed' || this.isClosing) {
       if (outcome === 'denied') {
@@ -303,17 +324,18 @@ class FailoverTransport implements NatsTransport {
     const previous = this.current;
     this.current = link;
     this.advertisedBy(link);
-    if (previous === undefined ? this.wasDown : previous.trouble !== 'lame_duck')
-      this.regainedMs = performance.now();
+    const reason = previous === undefined ? 'lost' : (previous.trouble ?? why);
+    // The old server still delivers what it was given.
+    const isLossless = reason === 'lame_duck' || reason === 'returned';
+    if (previous === undefined ? this.wasDown : !isLossless) this.regainedMs = performance.now();
     const hold = this.endHold();
     if (previous === undefined && hold === undefined) {
       listener.connected(true);
       return;
     }
     for (const held of hold?.frames ?? []) link.publish(...held);
-    const fields = { reason: previous === undefined ? 'lost' : (previous.trouble ?? why) };
-    this.options.log?.({ level: 'info', event: 'nats_server_changed', fields });
-    if (fields.reason !== 'lame_duck') listener.rerouted?.();
+    this.options.log?.({ level: 'info', event: 'nats_server_changed', fields: { reason } });
+    if (!isLossless) listener.rerouted?.();
     setTimeout(() => void previous?.leave(), OVERLAP_MS).unref();
   }
 

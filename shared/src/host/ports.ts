@@ -39,6 +39,10 @@ export interface Transport {
   readonly fault?: BusFault | undefined;
   /** Used for error messages and status, like `fault`. */
   readonly split?: BusSplit | undefined;
+  /** The zone of the server in use, if it has told one. */
+  readonly serverZone?: string | undefined;
+  /** That zone is not the process's, so every frame crosses zones. */
+  readonly isServerFar?: boolean;
   /** Set if `send` is done with the frame when it returns, so that the sender may reuse the memory. */
   readonly copiesFrames?: boolean;
   listen(listener: TransportListener): void;

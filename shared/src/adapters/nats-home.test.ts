@@ -1,0 +1,100 @@
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { Homing, serverFor } from './nats-home.ts';
+
+const SERVERS = ['nats-0', 'nats-1', 'nats-2'];
+const MEMBERS = ['storage-0', 'storage-1', 'storage-2'];
+
+/** A process that is connected to nats-0, in virtual time. */
+function processWith(name: string, zone?: string) {
+  const zones: Record<string, string> = zone ? { 'nats-0': 'a', 'nats-1': 'b', 'nats-2': 'c' } : {};
+  const bus = { server: 'nats-0', zones, visits: 0, down: '', answering: new Map<string, string[]>() };
+  const links = new Map(
+    SERVERS.map((server) => [
+      server,
+      {
+        server,
+        get zone() {
+          return zones[server];
+        },
+      },
+    ]),
+  );
+  void new Homing(
+    { servers: SERVERS, name, zone },
+    {
+      members: () => MEMBERS,
+      current: () => links.get(bus.server),
+      call: async ({ server }) => new Set(bus.answering.get(server) ?? MEMBERS),
+      visitOthers: async (here) => {
+        bus.visits++;
+        return [...links.values()].filter((link) => link !== here && link.server !== bus.down);
+      },
+      moveTo: async ({ server }) => void (bus.server = server),
+      leave: () => Promise.resolve(),
+      nameOf: ({ server }) => server,
+      nowMs: Date.now,
+    },
+  );
+  return bus;
+}
+
+beforeEach(() => void vi.useFakeTimers());
+afterEach(() => void vi.useRealTimers());
+const pass = (seconds: number) => vi.advanceTimersByTimeAsync(1_000 * seconds);
+
+it('processes without zones that have all ended up on one server spread out again', async () => {
+  const processes = MEMBERS.map((name) => processWith(name));
+  await pass(5);
+  expect(processes.map(({ server }) => server).toSorted()).toEqual(SERVERS);
+  expect(processes.map(({ server }) => server)).toEqual(MEMBERS.map((name) => serverFor(name, SERVERS)));
+});
+
+it.each(MEMBERS)('%s moves to the server of its zone, and then looks no further', async (name) => {
+  const bus = processWith(name, 'c');
+  await pass(5);
+  expect(bus.server).toBe('nats-2');
+  await pass(600);
+  expect(bus.visits).toBe(1);
+});
+
+it('a process finds a server that has moved into its zone', async () => {
+  const bus = processWith('storage-0', 'd');
+  await pass(30);
+  const other = SERVERS.find((server) => server !== bus.server) ?? '';
+  bus.zones[other] = 'd';
+  await pass(60);
+  expect(bus.server).toBe(other);
+});
+
+it.each([
+  { fault: 'is down', down: 'nats-2', answering: MEMBERS },
+  { fault: 'has lost its routes', down: '', answering: [] },
+  { fault: 'lacks one route', down: '', answering: MEMBERS.slice(1) },
+])('a process stays away from its home while that server $fault', async ({ down, answering }) => {
+  const bus = processWith('storage-0', 'c');
+  await pass(5);
+  Object.assign(bus, { server: 'nats-0', down, answering: new Map([['nats-2', answering]]) });
+  await pass(120);
+  expect(bus.server).toBe('nats-0');
+  Object.assign(bus, { down: '', answering: new Map() });
+  await pass(11);
+  expect(bus.server).toBe('nats-2');
+});
+
+it.each(['c', 'without a server'])(
+  'a process in the zone %s returns ever more rarely to a server that keeps failing',
+  async (zone) => {
+    const bus = processWith('storage-0', zone);
+    await pass(5);
+    const home = bus.server;
+    const other = SERVERS.find((server) => server !== home) ?? '';
+    let returns = 0;
+    for (let second = 0; second < 3_600; second += 5) {
+      await pass(5);
+      if (bus.server === home) returns++;
+      bus.server = other;
+    }
+    expect(returns).toBeGreaterThan(4);
+    expect(returns).toBeLessThan(12);
+  },
+);
