@@ -10,6 +10,7 @@ import { beginChange, cancelChange, finishChange, switchReads } from '@circlet/s
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { runs } from '@circlet/shared/testing/cases.ts';
 import * as fc from 'fast-check';
+import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { describe, expect, it } from 'vitest';
 import { connectionOf } from '../../../testing/sqlite/connection.ts';
 import { SqliteStore } from '../../sqlite/sqlite-store.ts';
@@ -233,8 +234,10 @@ describe('hint pages', () => {
 
   it('a page that scans many hints for other targets may be empty without being the last', () => {
     const holder = new Holder();
-    for (const key of keysOwnedBy(RING, ['b'], 2500)) holder.take(key, 0b001);
-    const onlyOne = keysOwnedBy(RING, ['a'], 1);
+    const vnodeOfKey = (key: FullKey) => vnodeOf(positionOf(key), RING.vnodes);
+    const keys = [...Map.groupBy(keysOwnedBy(RING, ['a'], 10_000), vnodeOfKey).values()][0] ?? [];
+    const onlyOne = keys.slice(0, 1);
+    for (const key of keys) holder.take(key, 0b010);
     for (const key of onlyOne) holder.take(key, 0b001);
     expect(holder.sent('a')).toEqual(onlyOne);
     expect(holder.page('a', NO_KEY)[0]?.next.length).toBeGreaterThan(0);

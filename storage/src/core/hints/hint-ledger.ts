@@ -1,4 +1,5 @@
 import { must } from '@circlet/shared/assert.ts';
+import { prefixesOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, prefixOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
@@ -17,7 +18,7 @@ import { HintTargets } from './hint-targets.ts';
 import type { StoredRow } from '../replica/replica.ts';
 import { decodeRow, encodeRow, type Row } from '../store/row.ts';
 import { paginate, partsOfRow } from '../transfer/state-parts.ts';
-import { type Locator, type ScanResult, type Store, valueBytes } from '../store/store.ts';
+import { justBefore, type Locator, type ScanResult, type Store, valueBytes } from '../store/store.ts';
 
 /**
  * Limits on the hints that a node holds. They apply only at admission: an acknowledged hint is never evicted
@@ -155,20 +156,39 @@ export class HintLedger {
     let cursor: Locator | undefined = after.length === 0 ? undefined : locate(after);
     // The key at which the target resumes. A corrupt entry has no usable key.
     let reached: FullKey = NO_KEY;
-    while (reached.length === 0) {
-      const found = this.store.scanWithin('hints', cursor, { entries: size.rows, bytes: size.bytes });
-      work.rows += found.entries.length;
-      work.bytes += valueBytes(found.entries);
-      for (const entry of found.entries) {
-        cursor = entry.at;
-        if (entry.kind === 'corrupt') continue;
-        const row = decodeRow(entry.value);
-        if (this.isFor(entry.at.key, row, target)) entries.push(...partsOfRow(entry.at.key, row));
-        reached = entry.at.key;
+    for (const [first, end] of this.rangesFor(target)) {
+      if ((cursor?.prefix ?? 0) >= end) continue;
+      if ((cursor?.prefix ?? 0) < first) cursor = justBefore(first);
+      for (let isAll = false; !isAll; ) {
+        const left = {
+          entries: Math.max(1, size.rows - work.rows),
+          bytes: Math.max(1, size.bytes - work.bytes),
+        };
+        const found = this.store.scanWithin('hints', cursor, { ...left, end });
+        work.rows += found.entries.length;
+        work.bytes += valueBytes(found.entries);
+        for (const entry of found.entries) {
+          cursor = entry.at;
+          if (entry.kind === 'corrupt') continue;
+          const row = decodeRow(entry.value);
+          if (this.isFor(entry.at.key, row, target)) entries.push(...partsOfRow(entry.at.key, row));
+          reached = entry.at.key;
+        }
+        ({ isAll } = found);
+        const isFull = !isAll || work.rows > size.rows || work.bytes > size.bytes;
+        if (isFull && reached.length > 0) return { pages: inPages(entries, reached), work };
       }
-      if (found.isAll) return { pages: inPages(entries, NO_KEY), work };
     }
-    return { pages: inPages(entries, reached), work };
+    return { pages: inPages(entries, NO_KEY), work };
+  }
+
+  /** Returns the ring positions of the vnodes with hints for `target`, in order. A returning zone has many targets. */
+  private rangesFor(target: string): readonly (readonly [first: number, end: number])[] {
+    const addresses = this.tally.addresses.filter((address) => this.nodes.of(address).includes(target));
+    const vnodes = new Set(addresses.map((address) => partsOfAddress(address).vnode));
+    return [...vnodes]
+      .toSorted((a, b) => a - b)
+      .map((vnode) => prefixesOf(wholeVnode(vnode), this.ring.vnodes));
   }
 
   /**
@@ -344,7 +364,7 @@ function inPages(entries: readonly WireStatePart[], next: FullKey): Pages {
 const NO_NODE: readonly string[] = [];
 export const NO_KEY = new Uint8Array(0);
 const EMPTY_SCAN: ScanResult = { entries: [], isAll: true };
-const SLICE_ROWS = 500;
+export const SLICE_ROWS = 500;
 const SLICE_BYTES = 1024 * 1024;
 /** The rows read at once in a recount; few, because states can be large. */
 const RECOUNT_ROWS = 100;
