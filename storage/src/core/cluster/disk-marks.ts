@@ -21,6 +21,9 @@ import type { MarkWait } from './mark-wait.ts';
 /** The `id` of the heartbeat that follows a `diskMark`. A peer that answers only this is of a release without marks. */
 export const MARK_HEARTBEAT_ID = 2;
 
+/** The peers that get a mark in one second. Sending each mark to all would be quadratic in the cluster's size. */
+const WITNESSES = 6;
+
 interface DiskMarksOptions {
   readonly name: string;
   readonly boot: string;
@@ -30,7 +33,7 @@ interface DiskMarksOptions {
 /**
  * Detects that this node's disk is an older copy of itself, such as a volume snapshot (rule 39).
  *
- * After each second in which it has written, a node commits a new mark and sends it to the other members, which
+ * After each second in which it has written, a node commits a new mark and sends it to the other members in turn, which
  * keep it. The host sends nothing before the sync, so a disk that lacks a mark which a peer has kept has lost
  * commits. Its node then recovers as it does from a truncated WAL.
  */
@@ -49,6 +52,8 @@ export class DiskMarks {
   /** `replicas.mutations` at the last mark. Every boot writes one, for the last writes of the boot before. */
   private markedMutations: number | undefined;
   private isSaved = true;
+  /** The peers that have had a turn to get a mark, the least recent first. */
+  private readonly turns = new Set<string>();
   /** Undefined while this node is not a member. */
   private ring: Ring | undefined;
 
@@ -74,6 +79,7 @@ export class DiskMarks {
     this.ring = isMember ? ring : undefined;
     for (const { name, disk } of this.peerMarks.values())
       if (ring.member(name)?.disk !== disk) this.peerMarks.delete(name);
+    for (const name of this.turns) if (ring.member(name) === undefined) this.turns.delete(name);
     if (isMember) this.wait.expect(this.peers);
   }
 
@@ -101,7 +107,31 @@ export class DiskMarks {
       this.isSaved = false;
     }
     this.save();
-    for (const peer of peers) if (this.gossip.isAlive(peer) && !this.isInformed(peer)) this.offer(step, peer);
+    const due = peers.filter((peer) => this.gossip.isAlive(peer) && !this.isInformed(peer));
+    // A peer that has not reported yet may know of a loss, so it does not wait for its turn.
+    const unheard = due.filter((peer) => !this.reports.has(peer));
+    const witnesses = this.nextWitnesses(due.filter((peer) => this.reports.has(peer)));
+    for (const peer of due) if (unheard.includes(peer) || witnesses.includes(peer)) this.offer(step, peer);
+  }
+
+  /** Takes the peers that have waited longest from each zone in turn, so that the mark outlasts the loss of a zone. */
+  private nextWitnesses(due: readonly string[]): readonly string[] {
+    const { turns } = this;
+    const byWait = [
+      ...due.filter((peer) => !turns.has(peer)),
+      ...[...turns].filter((peer) => due.includes(peer)),
+    ];
+    const zones = Map.groupBy(byWait, (peer) => this.ring?.member(peer)?.zone);
+    const witnesses = [...zones.values()]
+      .flatMap((names) => names.map((name, place) => ({ name, place })))
+      .toSorted((a, b) => a.place - b.place)
+      .slice(0, WITNESSES)
+      .map(({ name }) => name);
+    for (const name of witnesses) {
+      turns.delete(name);
+      turns.add(name);
+    }
+    return witnesses;
   }
 
   /** Answers whatever the sender's topology is, because an older copy may have an older one. */
