@@ -88,6 +88,10 @@ export const clusterSchema = z
       .describe(
         "How many NATS servers are up but cut off from this coordinator's, and how many nodes answer only through those. Absent if the coordinator has found no such server.",
       ),
+    zones: z
+      .object({ coordinator: z.string().nullable(), nats: z.string().nullable() })
+      .optional()
+      .describe('The zones of this coordinator and of its NATS server. Absent if all nodes are in one zone.'),
     version: z.string().describe('The Circlet version of this coordinator.'),
   })
   .meta({ id: 'Cluster' });
@@ -136,6 +140,10 @@ export const nodesSchema = z
           .describe(
             'The last time that this node found a majority of the replicas of some vnodes to have lost data, with the nodes that lost it. Atomic keys of those vnodes may have gone back to earlier values.',
           ),
+        natsZone: z
+          .string()
+          .optional()
+          .describe("The zone of the node's NATS server, if that is known and not the node's own."),
         weight: z
           .int()
           .describe('The share of the data that the node should own, relative to the other nodes.'),

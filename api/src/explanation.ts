@@ -42,6 +42,7 @@ const operationSchema = z.object({
         node: z.string(),
         role: z.enum(['owner', 'second', 'fallback']),
         skipped: z.enum(['missing', 'silent', 'not_ready', 'read_only']).optional(),
+        otherZone: z.string().optional().describe('The zone of the node, if the coordinator is in another.'),
       }),
     )
     .describe('The relevant part of the preference list.'),

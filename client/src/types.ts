@@ -342,6 +342,8 @@ export interface ClusterInfo {
     | undefined;
   /** Present while NATS servers are cut off from the coordinator's. `nodes` answer only through those. */
   readonly busSplit?: { readonly servers: number; readonly nodes: number } | undefined;
+  /** The zones of the coordinator and of its NATS server, or null if unknown. Present if the nodes are in several zones. */
+  readonly zones?: { readonly coordinator: string | null; readonly nats: string | null } | undefined;
   readonly version: string;
 }
 
@@ -359,6 +361,8 @@ export interface NodeInfo {
   readonly removed?: true | undefined;
   readonly diskFull?: true | undefined;
   readonly freeBytes?: number | undefined;
+  /** The zone of the node's NATS server, if that is not the node's own. */
+  readonly natsZone?: string | undefined;
   /** Present while keys are unavailable because of this node: `down`, `not_ready`, `disk_full` or `refilling`. */
   readonly obstacle?: string | undefined;
   /** The last time that so many `nodes` had lost data that atomic keys of some vnodes may have gone back. */
@@ -410,6 +414,8 @@ export interface Explanation {
       readonly node: string;
       readonly role: string;
       readonly skipped?: string | undefined;
+      /** The node's zone, if the coordinator is in another. */
+      readonly otherZone?: string | undefined;
     }[];
     readonly calls: readonly {
       readonly node: string;

@@ -72,11 +72,13 @@ async function main(): Promise<void> {
     throw new OptionError(`--reconcilers: ${error instanceof Error ? error.message : String(error)}`);
   });
   const { name, cluster } = options;
+  const zone = options.zone || undefined;
   const nats = {
     servers: options.natsServers,
     cluster,
     role: 'coordinator',
     name,
+    zone,
     credentials,
     log,
   } as const;
@@ -84,6 +86,7 @@ async function main(): Promise<void> {
   const pod = new CoordinatorPod({
     name,
     cluster,
+    zone,
     secrets,
     version: VERSION,
     events,

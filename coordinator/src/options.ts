@@ -1,6 +1,7 @@
 import { allowedHosts, isLoopback } from '@circlet/shared/config/allowed-hosts.ts';
 import { clusterOptions, metricsHost, podName } from '@circlet/shared/config/cluster-options.ts';
 import { flag, integer, OptionError, text, words } from '@circlet/shared/config/options.ts';
+import { ZONE } from '@circlet/shared/ring/topology.ts';
 import { SIBLINGS_DEFAULT_MAX, SIBLINGS_MAX } from '@circlet/shared/protocol/limits.ts';
 import { DEFAULT_HTTP_LIMITS } from './service/limits.ts';
 import { DEFAULT_TRACE_POLICY } from './telemetry/trace-policy.ts';
@@ -22,6 +23,12 @@ const jaegerUrl = text({
 export const coordinatorOptions = {
   name: podName,
   ...clusterOptions,
+  zone: text({
+    pattern: ZONE,
+    expected: 'letters, digits, dots and dashes, 63 at most',
+    fallback: '',
+    help: 'Zone of this coordinator. It prefers the replicas and the NATS server there.',
+  }),
   host: text({
     fallback: '127.0.0.1',
     help: 'Address of the HTTP API. Without credentials, only loopback is allowed.',

@@ -160,6 +160,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
         return this.machine;
       },
       transport: options.transport,
+      isFar: (node) => this.machine.clusterState.mayBeFar(node),
       clock: systemClock,
       scheduler: systemScheduler(),
       respond: (id, response) => this.settle(id, response),
@@ -217,7 +218,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
       }),
       ...availabilityMetrics(this.cluster),
       busMetric(clusterState.isConnected, this.cluster.busFault),
-      ...trafficMetrics(this.host.traffic.sent),
+      ...trafficMetrics(this.host.traffic),
     ];
   }
 

@@ -483,6 +483,8 @@ export function kindsOf(any: Ingredients): Kinds {
       earlierCoordinators: fc.array(any.name, { maxLength: 3 }),
     }),
     draining: fc.record({ kind: fc.constant('draining') }),
+    hintedVnodes: fc.record({ kind: fc.constant('hintedVnodes'), vnodes: fc.array(any.number) }),
+    farServer: fc.record({ kind: fc.constant('farServer'), zone: any.name }),
     replicasRequest: fc.record({
       kind: fc.constant('replicasRequest'),
       id,

@@ -96,6 +96,7 @@ async function main(): Promise<void> {
     cluster: options.cluster,
     role: 'storage',
     name: options.name,
+    zone: options.zone === 'default' ? undefined : options.zone,
     credentials,
     log,
   } as const;

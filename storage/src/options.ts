@@ -20,7 +20,7 @@ export const storageOptions = {
     pattern: ZONE,
     expected: 'letters, digits, dots and dashes, 63 at most',
     fallback: 'default',
-    help: 'Failure zone of this node; the replicas of a key are spread over zones. It applies when the node joins, or at any start with --joins-by-itself.',
+    help: 'Failure zone of this node; the replicas of a key are spread over zones, and the node prefers the NATS server there. It applies when the node joins, or at any start with --joins-by-itself.',
   }),
   weight: integer({
     min: 1,

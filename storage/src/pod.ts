@@ -151,6 +151,7 @@ export class StoragePod {
         volume,
         hostJobs: this.turns,
         freeBytes: () => engine.availableBytes(),
+        farServerZone: () => (transport.isServerFar === true ? transport.serverZone : undefined),
         events: eventLog,
         beginReport: (to, id) =>
           void this.sendReport(options, to, id).catch((error: unknown) =>
@@ -169,6 +170,7 @@ export class StoragePod {
     this.traces = tracer && new ReplicaTraces(tracer, name, engine.name);
     this.host = new Host<StorageEvent, StorageTimer, never>({
       identity,
+      isFar: (peer) => this.node.isInOtherZone(peer),
       build: (boot) => {
         if (boot !== identity.boot) this.node = build(boot);
         return this.node;
@@ -254,7 +256,7 @@ export class StoragePod {
       { name: 'circlet.commit.duration', value: this.commits.durations },
       { name: 'circlet.commit.events', value: this.commits.events },
       busMetric(this.readiness.checks['bus'] === true, this.transport.fault),
-      ...trafficMetrics(this.host.traffic.sent),
+      ...trafficMetrics(this.host.traffic),
     ];
   }
 

@@ -16,7 +16,7 @@ import type {
 import type { AtomicRequest } from './atomic/contract.ts';
 import { AtomicExecutor } from './atomic/atomic-executor.ts';
 import type { ClientRequest } from './client.ts';
-import { Listings } from './list/listing.ts';
+import { Listings } from './list/listings.ts';
 import type { ListRequest } from './list/page.ts';
 import { INQUIRY_LIMITS, NodeForwarder, USAGE_LIMITS } from './admin/node-forwarder.ts';
 import { ClusterState } from './cluster/cluster-state.ts';
@@ -116,6 +116,7 @@ export interface CoordinatorOptions extends RequestLimits {
   readonly cluster: string;
   readonly clusterKey: SipKey;
   readonly siblingsMax: number;
+  readonly zone?: string | undefined;
 }
 
 /**
@@ -141,8 +142,8 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
   private readonly watches: Watches;
 
   constructor(options: CoordinatorOptions) {
-    const { cluster, clusterKey, siblingsMax } = options;
-    this.clusterState = new ClusterState(this.step, cluster, clusterKey, options.smallBytesMax);
+    const { cluster, clusterKey, siblingsMax, zone } = options;
+    this.clusterState = new ClusterState(this.step, cluster, clusterKey, options.smallBytesMax, zone);
     this.operations = new Operations(this.step, this.clusterState, clusterKey, siblingsMax);
     this.executor = new RequestExecutor(this.step, this.clusterState, this.operations, options);
     this.atomicExecutor = new AtomicExecutor(this.step, this.clusterState, this.operations, this.executor);
@@ -252,6 +253,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
       case 'stop':
         break;
     }
+    this.listings.advance();
     this.watches.advance();
     return this.step.effects;
   }
@@ -339,6 +341,12 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         case 'runningJobs':
           if (view !== undefined) view.jobs = message.jobs;
           break;
+        case 'hintedVnodes':
+          if (view !== undefined) view.hintedVnodes = new Set(message.vnodes);
+          break;
+        case 'farServer':
+          if (view !== undefined) view.natsZone = message.zone;
+          break;
         case 'lastBackups':
           if (view !== undefined) view.lastBackups = message;
           break;
@@ -403,6 +411,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     this.operations.dropExpiredRequests();
     if (this.clusterState.isConnected) this.clusterState.sendHeartbeats();
     this.operations.checkPendingWrites();
+    this.listings.tick();
     this.watches.tick();
   }
 

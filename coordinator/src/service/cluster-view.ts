@@ -13,7 +13,7 @@ export function clusterView(
   clusterId: string,
   version: string,
   clusterState: () => ClusterState,
-  bus: Pick<Transport, 'fault' | 'split'> = {},
+  bus: Pick<Transport, 'fault' | 'split' | 'serverZone'> = {},
 ): ClusterView {
   return {
     clusterId,
@@ -32,6 +32,12 @@ export function clusterView(
     },
     get busSplit() {
       return bus.split;
+    },
+    get zone() {
+      return clusterState().zone;
+    },
+    get busZone() {
+      return bus.serverZone;
     },
     get isSettled() {
       return clusterState().isSettled;

@@ -102,6 +102,9 @@ export interface ClusterView {
   readonly connected: boolean;
   readonly busFault: BusFault | undefined;
   readonly busSplit?: BusSplit | undefined;
+  /** The zones of this coordinator and of its NATS server, if they are known. */
+  readonly zone?: string | undefined;
+  readonly busZone?: string | undefined;
   /**
    * Since it connected, the coordinator has heard from all storage nodes or has stopped waiting for the rest.
    */
@@ -121,6 +124,8 @@ export interface NodeStatus {
   readonly liveKeys?: number | undefined;
   /** Undefined for the memory engine, and for an earlier release. */
   readonly freeBytes?: number | undefined;
+  /** The zone of the node's NATS server, if that is not the node's own. */
+  readonly natsZone?: string | undefined;
   /** Undefined if the node reports no background work. */
   readonly jobs?: readonly JobReport[] | undefined;
   /** Undefined for a node without a backup location, and for an earlier release. */

@@ -66,11 +66,13 @@ export function callAttributes(
   attempt: number,
   isLate: boolean,
 ): Attributes {
+  const called = report?.nodes.find((each) => each.node === node);
   return {
     'rpc.system.name': 'circlet',
     'rpc.method': kind,
     'circlet.node': node,
-    'circlet.replica.role': report && (report.nodes.find((each) => each.node === node)?.role ?? 'fallback'),
+    'circlet.replica.role': report && (called?.role ?? 'fallback'),
+    'circlet.other_zone': called?.otherZone,
     'circlet.attempt': attempt,
     'circlet.deadline': Math.round(deadlineMs - sentMs) / 1000,
     'circlet.wanted': wanted,

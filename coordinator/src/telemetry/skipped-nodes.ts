@@ -11,10 +11,9 @@ export function withInitialSkipReasons(
 ): OperationReport {
   const queried = new Set(ended.calls.map(({ node }) => node));
   const atFirst = new Map(begun?.nodes.map(({ node, skipped }) => [node, skipped]));
-  const nodes = ended.nodes.map(({ node, role, skipped }) => ({
-    node,
-    role,
-    skipped: atFirst.get(node) ?? (queried.has(node) ? undefined : skipped),
+  const nodes = ended.nodes.map((each) => ({
+    ...each,
+    skipped: atFirst.get(each.node) ?? (queried.has(each.node) ? undefined : each.skipped),
   }));
   return { ...ended, nodes };
 }

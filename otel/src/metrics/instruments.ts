@@ -334,6 +334,14 @@ export const INSTRUMENTS = {
     worry: 'The network is nearly saturated.',
     of: 'all processes',
   },
+  'circlet.traffic.cross_zone.size': {
+    kind: 'counter',
+    unit: 'By',
+    description:
+      'Bytes that have crossed zones. Add up all processes. One that uses a NATS server of another zone, or a coordinator without `--zone`, counts all its traffic.',
+    worry: 'It grows much faster than twice the bytes that clients write. `circlet status` says why.',
+    of: 'all processes',
+  },
   // These follow the naming of Prometheus's client libraries, so standard Node dashboards work.
   nodejs_eventloop_lag_seconds: {
     kind: 'gauge',

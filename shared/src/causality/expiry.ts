@@ -43,14 +43,20 @@ export function touched(
  * replicas agree on it and none has to write anything. Coordinators read an expired value as a tombstone until
  * a sweep (rule 41) makes it one.
  */
-export function hasExpired(sibling: Sibling, nowMs: number): boolean {
+export function hasExpired(
+  sibling: Pick<Sibling, 'deleted' | 'writtenAtMs' | 'packedTtl'>,
+  nowMs: number,
+): boolean {
   return !sibling.deleted && endOf(sibling) <= nowMs;
 }
 
 /**
  * Returns whether the sibling has expired, or is the tombstone that was made of an expired value.
  */
-export function isExpired(sibling: Sibling, nowMs: number): boolean {
+export function isExpired(
+  sibling: Pick<Sibling, 'deleted' | 'writtenAtMs' | 'packedTtl'>,
+  nowMs: number,
+): boolean {
   return sibling.deleted ? sibling.packedTtl !== undefined : hasExpired(sibling, nowMs);
 }
 

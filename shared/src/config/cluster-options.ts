@@ -21,7 +21,7 @@ export const clusterOptions = {
   }),
   natsServers: words({
     fallback: ['nats://127.0.0.1:4222'],
-    help: 'NATS servers, separated by commas. List all of them, so that the process can leave one that fails or is cut off. An address with tls:// is used only with TLS.',
+    help: 'NATS servers, separated by commas. List all of them, so that the process can leave one that fails or is cut off. It prefers a server whose name ends in @ and its zone. An address with tls:// is used only with TLS.',
   }),
   natsNkeyFile: text({
     fallback: '',
@@ -78,7 +78,7 @@ export const foundingOptions = {
     max: VNODES_MAX,
     fallback: 256,
     scope: 'cluster',
-    help: 'Number of vnodes, a power of two. It is fixed at founding, so allow at least ten for each node that you may ever have.',
+    help: 'Number of vnodes, a power of two. It is fixed at founding, so allow three for each node that you may ever have.',
   }),
   replicas: integer({
     min: 1,

@@ -55,6 +55,8 @@ export interface HostOptions<Event, Timer, Answer> {
   readonly identity: Identity;
   readonly build: (boot: string) => Machine<Event | HostEvent<Timer>, HostEffect<Timer, Answer>>;
   readonly transport: Transport;
+  /** Whether a storage node is in another zone, for the metrics. */
+  readonly isFar?: (node: string) => boolean;
   readonly clock: Clock;
   readonly scheduler: Scheduler;
   readonly transaction?: Transaction;
@@ -105,7 +107,7 @@ const FAILURES_MAX = 10;
 
 /** Drives one state machine: receives frames, runs commit groups and timers, and performs the effects. */
 export class Host<Event, Timer, Answer> {
-  readonly traffic = new Traffic();
+  readonly traffic: Traffic;
   private readonly options: HostOptions<Event, Timer, Answer>;
   private machine: Machine<Event | HostEvent<Timer>, HostEffect<Timer, Answer>>;
   private outbox: Outbox;
@@ -136,6 +138,10 @@ export class Host<Event, Timer, Answer> {
   constructor(options: HostOptions<Event, Timer, Answer>) {
     this.options = options;
     this.identity = options.identity;
+    const { identity, isFar, transport } = options;
+    this.traffic = new Traffic(
+      isFar && { role: identity.role, isFar, isServerFar: () => transport.isServerFar === true },
+    );
     this.machine = options.build(this.identity.boot);
     this.outbox = new Outbox(this.identity, options.transport, this.traffic);
     options.transport.listen({
@@ -198,6 +204,7 @@ export class Host<Event, Timer, Answer> {
       if (!(error instanceof DecodeError)) throw error;
       return this.refuse(error.message);
     }
+    this.traffic.addFrame(header, bytes.length, 'received');
     const full = this.inbox.length >= INBOX_EVENTS_MAX || this.inboxBytes >= INBOX_BYTES_MAX;
     const isPrefetching = this.options.prefetch?.isActive === true;
     for (const [i, message] of messages.entries()) {

@@ -120,6 +120,7 @@ export class Outbox {
     if (builder.isEmpty) return;
     this.recent[number % RECENT_FRAMES] = { number, to, ids };
     const frame = this.transport.copiesFrames === true ? builder.view() : builder.finish();
+    this.traffic.addFrame(to, frame.length, 'sent');
     this.transport.send(subjectOf(this.identity.cluster, this.identity.role, to), frame, number);
   }
 }

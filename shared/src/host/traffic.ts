@@ -1,7 +1,15 @@
+import type { Address, Role } from './machine.ts';
 import type { Message, MessageKind } from '../protocol/message.ts';
 
 /** The purposes by which the traffic metrics are labelled. */
 export type TrafficName = 'requests' | 'membership' | 'hints' | 'anti_entropy' | 'refill' | 'operators';
+
+/** Where a process is, relative to its NATS server and to the storage nodes. */
+export interface Zones {
+  readonly role: Role;
+  isServerFar(): boolean;
+  isFar(node: string): boolean;
+}
 
 /** Counts the messages and bytes that this process has sent, by purpose. */
 export class Traffic {
@@ -13,6 +21,22 @@ export class Traffic {
     refill: { messages: 0, bytes: 0 },
     operators: { messages: 0, bytes: 0 },
   };
+
+  /** The bytes of the frames that have crossed zones. */
+  crossZoneBytes = 0;
+  private readonly zones: Zones | undefined;
+
+  constructor(zones?: Zones) {
+    this.zones = zones;
+  }
+
+  /** A frame between two zones counts at its sender, or else at the coordinator, because only that end knows both zones. */
+  addFrame(peer: Pick<Address, 'role' | 'name'>, bytes: number, direction: 'sent' | 'received'): void {
+    const { zones } = this;
+    if (zones === undefined) return;
+    const isCountedHere = peer.role === 'storage' && (direction === 'sent' || zones.role === 'coordinator');
+    if (zones.isServerFar() || (isCountedHere && zones.isFar(peer.name))) this.crossZoneBytes += bytes;
+  }
 
   add({ kind }: Message, bytes: number): void {
     const counter = this.sent[NAMES[kind]];
@@ -117,4 +141,6 @@ const NAMES: Readonly<Record<MessageKind, TrafficName>> = {
   bucketsChanged: 'membership',
   liveKeys: 'membership',
   runningJobs: 'membership',
+  hintedVnodes: 'membership',
+  farServer: 'membership',
 };

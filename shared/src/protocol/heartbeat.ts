@@ -1,6 +1,8 @@
 import { nodeName } from '../causality/dot.ts';
 import { toHex } from '../codec/bytes.ts';
 import { ascii, bool, type Infer, list, optional, struct, varint, word } from '../codec/schema.ts';
+import { VNODES_MAX } from '../ring/position.ts';
+import { zoneName } from '../ring/topology.ts';
 import { backupState } from './backup.ts';
 import { filling } from './change.ts';
 import { hintFailureReason } from './hint.ts';
@@ -68,3 +70,9 @@ export type HeartbeatAck = Infer<typeof heartbeatAck>;
 
 /** A node tells its coordinators that it has stored a change of the bucket properties (rule 23). */
 export const bucketsChanged = struct({});
+
+/** Follows a heartbeat ack that reports hints: the vnodes that they belong to (rule 7). */
+export const hintedVnodes = struct({ vnodes: list(varint, VNODES_MAX) });
+
+/** Follows the heartbeat ack of a node whose NATS server is in this other zone. */
+export const farServer = struct({ zone: zoneName });

@@ -6,7 +6,7 @@ import { FULL_KEY_BYTES_MAX, KEY_BYTES_MAX } from './limits.ts';
  * A coordinator requests an owner's keys, in byte order:
  *
  *     list    the next keys from this one on, in these vnodes     -> listReply | refused
- *     browse  the same in reverse, or with folders                -> listReply | refused
+ *     browse  the same up to a limit, in reverse, or with folders             -> listReply | refused
  *
  * A reply covers a millisecond or two of work and reports how far it got.
  */
@@ -26,7 +26,7 @@ const listFields = {
 
 export const list = struct(listFields);
 
-/** Earlier releases skip this message, so a listing that needs neither `reverse` nor `delimiter` sends `list`. */
+/** The first releases skip this message, and get `list` if a listing needs neither `reverse` nor `delimiter`. */
 export const browse = struct({
   ...listFields,
   /** These three are explained in `ListRange`. The owner skips the rest of a folder after a key that may be live. */

@@ -46,7 +46,7 @@ import { sweepAck, sweepAtomic, sweepCheck, sweepFree, sweepPoll, sweepPollAck }
 import { runningJobs } from './jobs.ts';
 import { eventsRequest, eventsResponse, reportRequest, reportResponse } from './diagnostics.ts';
 import { diskMark, diskMarkAck } from './disk-mark.ts';
-import { heartbeat, heartbeatAck, rerouted, bucketsChanged } from './heartbeat.ts';
+import { heartbeat, heartbeatAck, rerouted, bucketsChanged, farServer, hintedVnodes } from './heartbeat.ts';
 import { hintAck, hintOffer, hintPage, hintPull, hintRefused } from './hint.ts';
 import { browse, list, listReply } from './listing.ts';
 import { discardRequest, discardResponse } from './hint-discard.ts';
@@ -168,6 +168,8 @@ const schemas = {
   removeRequest: [124, removeRequest],
   removalSupport: [125, removalSupport],
   draining: [126, draining],
+  hintedVnodes: [127, hintedVnodes],
+  farServer: [128, farServer],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;

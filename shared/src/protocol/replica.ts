@@ -181,7 +181,7 @@ export const refused = struct({
 /** Refuses a `lead` because the key has seen a higher sequence number from the same writer. */
 export const sequencePassed = struct({ id: varint });
 
-/** Precedes the `leadReply` to a put that has a sibling on the lead, so that the client can be warned. */
+/** Precedes the `leadReply` or `mergeReply` to a put that has a sibling on that replica, so that the client can be warned. */
 export const siblingLeft = struct({ id: varint });
 
 export type Lead = Infer<typeof lead>;

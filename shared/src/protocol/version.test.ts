@@ -167,7 +167,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '5242d25f4a50fdda4a126ebc7def2fbb898c40104c497c79acc4fa2206d25267',
+      '48033a0509542747d38512c1c1e7c0f7616d83b2c74aad14629a14c3622bd299',
     );
   });
 
@@ -310,6 +310,8 @@ describe('message tags', () => {
       '124 removeRequest',
       '125 removalSupport',
       '126 draining',
+      '127 hintedVnodes',
+      '128 farServer',
     ]);
   });
 });

@@ -6,6 +6,7 @@ import { LATENCY_MUTANTS } from './latency-mutants.ts';
 import { REPLACE_MUTANTS } from './replace-mutants.ts';
 import { REMOVAL_MUTANTS } from './removal-mutants.ts';
 import { SILENCE_MUTANTS } from './silence-mutants.ts';
+import { ZONE_MUTANTS } from './zone-mutants.ts';
 import { LOCK_MUTANTS } from './lock-mutants.ts';
 import type { Mutant } from './mutant.ts';
 
@@ -1797,6 +1798,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...REPLACE_MUTANTS,
   ...SILENCE_MUTANTS,
   ...REMOVAL_MUTANTS,
+  ...ZONE_MUTANTS,
   ...LOCK_MUTANTS,
   ...GUARD_MUTANTS,
 ];

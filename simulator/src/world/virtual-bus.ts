@@ -45,6 +45,8 @@ const ARCHIVE_FRAMES = 256;
 export class VirtualBus {
   /** Returns the latency of one hop. */
   hopMs: () => number;
+  /** Returns the further latency between two pods, such as that between zones. */
+  distanceMs: ((from: string, to: string) => number) | undefined;
   weather: Weather = NO_FAULTS;
   /** Called for every frame that reaches a pod, before the pod sees it. */
   onDelivery: (frame: Frame) => void = () => undefined;
@@ -279,17 +281,17 @@ export class VirtualBus {
   private deliver(frame: Frame, stream: string): void {
     const endpoint = this.endpoints.get(frame.to);
     if (endpoint === undefined) return;
-    this.hop(stream, frame.to, () =>
+    const arrive = () =>
       endpoint.process.run(() => {
         if (!endpoint.subscribed) return;
         this.onDelivery(frame);
         endpoint.listener?.frame(frame.bytes);
-      }),
-    );
+      });
+    this.hop(stream, frame.to, arrive, this.distanceMs?.(frame.from, frame.to));
   }
 
-  private hop(from: string, to: string, arrive: () => void): void {
-    const atMs = Math.max(this.time.nowMs + this.hopMs(), this.lastArrival.get(from, to) ?? 0);
+  private hop(from: string, to: string, arrive: () => void, furtherMs = 0): void {
+    const atMs = Math.max(this.time.nowMs + this.hopMs() + furtherMs, this.lastArrival.get(from, to) ?? 0);
     this.lastArrival.set(from, to, atMs);
     this.time.at(atMs, arrive);
   }

@@ -37,8 +37,10 @@ export interface WorldOptions {
   readonly commitMs?: (node: string, entries: number) => number;
   /** The longest time that a request waits for its row to be read from the disk, while others pass it. */
   readonly coldReadMs?: number;
-  /** The number of zones, to which members are assigned round-robin. Default 1. */
+  /** The number of zones, to which members and coordinators are assigned round-robin. Default 1. */
   readonly zones?: number;
+  /** Assigns the zones in another way. */
+  readonly zoneOf?: (pod: string) => string;
   /** The settings with which a storage node joins when it is not a founding member. */
   readonly joins?: (name: string) => {
     readonly zone: string;

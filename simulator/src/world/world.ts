@@ -31,8 +31,8 @@ import { Trace } from './trace.ts';
 import { VirtualBus } from './virtual-bus.ts';
 import { VirtualTime } from './virtual-time.ts';
 import type { WorldOptions } from './world-options.ts';
+import { COORDINATOR_NAMES, zoneOf } from './zones.ts';
 
-const COORDINATOR_NAMES = ['p', 'q', 'r', 's', 't', 'u'];
 const START_MS_MAX = 20_000;
 /** Errors that are not bugs: injected faults, and SQLite's messages for a corrupt file. */
 const EXPECTED_ERRORS =
@@ -92,11 +92,10 @@ export class World {
         cluster: CLUSTER,
         vnodes: options.vnodes ?? 16,
         replicas: options.replicas ?? 3,
-        members: founders
-          .toSorted()
-          .map((name) => ({ name, zone: zoneOf(founders.indexOf(name), options.zones ?? 1), weight: 1 })),
+        members: founders.toSorted().map((name) => ({ name, zone: this.zoneOf(name), weight: 1 })),
       },
       options,
+      zoneOf: (pod) => this.zoneOf(pod),
       onLog: (pod, notice) => this.onLog(pod, notice),
       onResponse: (call, response) => this.onResponse(call, response),
     };
@@ -107,6 +106,10 @@ export class World {
 
   get nowMs(): number {
     return this.time.nowMs;
+  }
+
+  zoneOf(pod: string): string {
+    return this.options.zoneOf?.(pod) ?? zoneOf(pod, this.options.zones);
   }
 
   /** Advances virtual time by `ms`. */
@@ -568,10 +571,6 @@ export class World {
     if (pod.role !== 'coordinator') throw new Error(`${id} is not a coordinator`);
     return pod;
   }
-}
-
-function zoneOf(member: number, zones: number): string {
-  return zones === 1 ? 'default' : `z${(member % zones) + 1}`;
 }
 
 export const DAY_MS = 86_400_000;

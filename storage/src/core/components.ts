@@ -58,6 +58,8 @@ export interface NodeOptions
   readonly hostJobs?: HostJobs;
   /** Returns the free space on the store's volume, if it has one. */
   readonly freeBytes?: () => number | undefined;
+  /** Returns the zone of the node's NATS server, if that is another than the node's. */
+  readonly farServerZone?: () => string | undefined;
   readonly events?: EventLog;
   /** Begins the node's part of a bug report, which returns as the event `reported`. */
   readonly beginReport?: (to: Address, id: number) => void;
@@ -234,7 +236,7 @@ export class Components {
     if (vnodes > 0) step.effects.push(log('alarm', 'all_copies_lost', { vnodes, restore: 'backups' }));
     this.majorityLoss.adopt(step, ring, isMember);
     if (entry === undefined || ring.isRemoved(name))
-      step.effects.push(log('warn', 'not_a_member', { epoch }));
+      step.effects.push(log('warn', 'not_a_member', { epoch, advice: NOT_A_MEMBER }));
     else if (!isMember) step.effects.push(log('alarm', 'disk_not_in_topology', { epoch }));
     // If our name belongs to another disk, do not gossip as that member: peers must see it go down.
     this.gossip.adopt(
@@ -297,3 +299,6 @@ export class Components {
     };
   }
 }
+
+const NOT_A_MEMBER =
+  'a new node must be joined; a node that was removed or replaced can come back only with an empty data directory';

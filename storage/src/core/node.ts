@@ -162,6 +162,12 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
     this.effects.push(after(TICK_MS, { kind: 'tick' }));
   }
 
+  isInOtherZone(peer: string): boolean {
+    const { ring, name } = this.components;
+    const [own, other] = [ring?.member(name)?.zone, ring?.member(peer)?.zone];
+    return own !== undefined && other !== undefined && own !== other;
+  }
+
   private dispatch(from: FrameHeader, message: Message): void {
     const { components } = this;
     // The type of ROUTES pairs each kind with a route for that kind, which an index expression cannot express.

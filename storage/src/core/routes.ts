@@ -153,18 +153,8 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     handle: (node, step, from, { id, sentMs }) => {
       if (from.role === 'coordinator') node.coordinators.onHeartbeat(from.name, id, step.now.monoMs);
       step.effects.push(send(addressOf(from), { kind: 'heartbeatAck', id, sentMs, ...node.report }));
-      const keys = node.antiEntropy.usage?.liveKeys;
-      if (from.role === 'coordinator' && keys !== undefined)
-        step.effects.push(send(addressOf(from), { kind: 'liveKeys', keys }));
-      const backups = node.options.backups?.last;
-      if (from.role === 'coordinator' && backups !== undefined)
-        step.effects.push(send(addressOf(from), { kind: 'lastBackups', ...backups }));
-      const jobs = node.progress.report;
-      if (from.role === 'coordinator' && jobs.length > 0)
-        step.effects.push(send(addressOf(from), { kind: 'runningJobs', jobs }));
-      const loss = node.majorityLoss.last;
-      if (from.role === 'coordinator' && loss !== undefined)
-        step.effects.push(send(addressOf(from), { kind: 'majorityLost', ...loss }));
+      if (from.role === 'coordinator')
+        for (const message of furtherReports(node)) step.effects.push(send(addressOf(from), message));
     },
   },
   heartbeatAck: {
@@ -415,9 +405,27 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   bucketsChanged: undefined,
   liveKeys: undefined,
   runningJobs: undefined,
+  hintedVnodes: undefined,
+  farServer: undefined,
   sweepAtomic: undefined,
   traced: undefined,
 };
+
+/** Yields what follows a heartbeat ack. Each is a message of its own, because a released message cannot change. */
+function* furtherReports(node: Components): Generator<Message> {
+  const keys = node.antiEntropy.usage?.liveKeys;
+  if (keys !== undefined) yield { kind: 'liveKeys', keys };
+  const backups = node.options.backups?.last;
+  if (backups !== undefined) yield { kind: 'lastBackups', ...backups };
+  const jobs = node.progress.report;
+  if (jobs.length > 0) yield { kind: 'runningJobs', jobs };
+  const loss = node.majorityLoss.last;
+  if (loss !== undefined) yield { kind: 'majorityLost', ...loss };
+  const vnodes = node.hints?.vnodes ?? [];
+  if (vnodes.length > 0) yield { kind: 'hintedVnodes', vnodes };
+  const zone = node.options.farServerZone?.();
+  if (zone !== undefined) yield { kind: 'farServer', zone };
+}
 
 /** Returns whether a frame is from a storage node with our name, and raises an alarm if that is another process. */
 function checkOwnName({ name, options: { boot } }: Components, step: Step, from: FrameHeader): boolean {

@@ -26,6 +26,8 @@ export class ClusterState {
   ring: Ring | undefined;
   isConnected = false;
   readonly cluster: string;
+  /** The coordinator's zone, if it knows it. */
+  readonly zone: string | undefined;
   readonly reconnections = new Reconnections();
   private readonly step: Step;
   private readonly smallBytesMax: number;
@@ -42,11 +44,19 @@ export class ClusterState {
   private readonly sightings = new TopologySightings();
   /** When a topology request was last broadcast to all storage nodes. */
   private broadcastMs = Number.NEGATIVE_INFINITY;
+  private spansZones = false;
   private adoptedMs = Number.NEGATIVE_INFINITY;
   /** Members whose name or disk was not in the previous topology. */
   private newcomers: readonly string[] = [];
 
-  constructor(step: Step, cluster: string, clusterKey: SipKey, smallBytesMax = SMALL_BYTES_MAX) {
+  constructor(
+    step: Step,
+    cluster: string,
+    clusterKey: SipKey,
+    smallBytesMax = SMALL_BYTES_MAX,
+    zone?: string,
+  ) {
+    this.zone = zone;
     this.step = step;
     this.smallBytesMax = smallBytesMax;
     this.cluster = cluster;
@@ -67,7 +77,14 @@ export class ClusterState {
    */
   statusOf(name: string): Pick<
     NodeView,
-    'lastReport' | 'liveKeys' | 'jobs' | 'freeBytes' | 'lastBackups' | 'wallClock' | 'majorityLoss'
+    | 'lastReport'
+    | 'liveKeys'
+    | 'jobs'
+    | 'freeBytes'
+    | 'lastBackups'
+    | 'wallClock'
+    | 'majorityLoss'
+    | 'natsZone'
   > & {
     readonly reachable: boolean;
   } {
@@ -81,7 +98,13 @@ export class ClusterState {
       lastBackups: view?.lastBackups,
       majorityLoss: view?.majorityLoss,
       wallClock: view?.wallClock,
+      natsZone: view?.natsZone,
     };
+  }
+
+  /** Whether a frame to or from the node may cross zones. A coordinator without a zone must assume so. */
+  mayBeFar(name: string): boolean {
+    return this.zone === undefined ? this.spansZones : this.nodes.get(name)?.isFar === true;
   }
 
   preferences(vnode: number): PreferenceList {
@@ -269,6 +292,9 @@ export class ClusterState {
     this.adoptedMs = step.nowMs;
     this.ring = ring;
     this.lists = new PreferenceLists(ring);
+    this.spansZones = members.some(({ zone }) => zone !== members[0]?.zone);
+    for (const { name, zone } of members)
+      this.node(name).otherZone = this.zone === undefined || zone === this.zone ? undefined : zone;
     step.effects.push({ kind: 'epoch', epoch, topology: ring.digest });
     step.log('info', 'topology_adopted', { epoch, members: members.length });
     for (const name of this.nodes.keys()) {

@@ -37,6 +37,14 @@ export class NodeView implements Absentee {
   /** What this boot has said about removals, if its release knows them. */
   removalSupport: { readonly earlierCoordinators: readonly string[] } | undefined;
   jobs: readonly JobReport[] | undefined;
+  /** The vnodes in which the node held hints at its last report. Undefined if it held none, or is of an earlier release. */
+  hintedVnodes: ReadonlySet<number> | undefined;
+  /** The node's zone, if the coordinator is in another. */
+  otherZone: string | undefined;
+  /** The zone of the node's NATS server at the last report, if that is not the node's own. */
+  natsZone: string | undefined;
+  /** How long the node took for its last heartbeat or list request. */
+  roundTripMs = 0;
   freeBytes: number | undefined;
   lastBackups: LastBackups | undefined;
   /** The last alarm `majority_lost` that the node has reported. */
@@ -65,6 +73,10 @@ export class NodeView implements Absentee {
     this.name = name;
     this.address = { role: 'storage', name, boot: undefined };
     this.bus = bus;
+  }
+
+  get isFar(): boolean {
+    return this.otherZone !== undefined;
   }
 
   /** Whether to send the node requests: it is reachable and reports that it is ready. */
@@ -164,6 +176,9 @@ export class NodeView implements Absentee {
     this.lastReport = lastReport;
     this.liveKeys = undefined;
     this.jobs = undefined;
+    this.hintedVnodes = undefined;
+    this.natsZone = undefined;
+    this.roundTripMs = nowMs - lastReport.sentMs;
     this.lastBackups = undefined;
     this.missing = false;
     this.silent = false;

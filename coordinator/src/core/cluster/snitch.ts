@@ -3,11 +3,12 @@ import type { NodeView } from './node-view.ts';
 type Kind = 'reads' | 'writes';
 
 /**
- * Picks the replica to try first, like Cassandra's dynamic snitch: the vnode's preferred lead, unless another
- * node has been clearly faster.
+ * Picks the replica to try first, like Cassandra's dynamic snitch: one in the coordinator's zone, and otherwise the
+ * vnode's preferred lead, unless another node has been clearly faster.
  */
 export function pickFastest(views: readonly NodeView[], lead: string, kind: Kind): NodeView | undefined {
   let best = views.find(({ name }) => name === lead) ?? views[0];
+  if (best?.isFar === true) best = views.find(({ isFar }) => !isFar) ?? best;
   if (best === undefined) return undefined;
   let bestMs = medianMs(best, kind);
   for (const view of views) {

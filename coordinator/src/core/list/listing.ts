@@ -4,10 +4,8 @@ import { ListOrder } from '@circlet/shared/protocol/list-order.ts';
 import { isGone, type ListedName } from '@circlet/shared/protocol/listing.ts';
 import type { OperationEnv, Operation, OutgoingRequest, Reply, RequestFailure } from '../rpc/operation.ts';
 import { OWNER_POLL_MS } from '../cluster/absences.ts';
-import type { ClusterState } from '../cluster/cluster-state.ts';
-import type { Operations } from '../rpc/operations.ts';
 import { countFor, patienceOf } from '../request/quorum.ts';
-import type { Step } from '../step.ts';
+import { coverWith } from './cover.ts';
 import type { ListRequest, ListResponse, ListedKey } from './page.ts';
 
 /** One owner, and the vnodes that it lists. */
@@ -97,6 +95,7 @@ export class ListOperation implements Operation {
   onReply(env: OperationEnv, node: string, requestId: number, reply: Reply): void {
     const scan = this.scans.find(({ pending }) => pending?.id === requestId);
     if (reply.kind !== 'listReply' || scan?.node !== node) return;
+    env.node(node).roundTripMs = env.nowMs - (scan.pending?.sentMs ?? env.nowMs);
     scan.pending = undefined;
     const from = this.nextKeyOf(scan);
     scan.names = reply.names.filter(({ key }) => this.order.isAhead(key, from));
@@ -142,6 +141,7 @@ export class ListOperation implements Operation {
     );
     for (const scan of silent) {
       this.silent.set(scan.node, env.nowMs);
+      env.node(scan.node).readShare.recordLag(env.nowMs);
       this.replace(env, scan);
     }
     env.wake(this, Math.min(this.deadlineMs, env.nowMs + this.nodeTimeoutMs));
@@ -174,10 +174,7 @@ export class ListOperation implements Operation {
     return this.request.timeoutMs / 8;
   }
 
-  /**
-   * Adds one more owner for each of these vnodes. It uses as few nodes as possible, because each scans its
-   * whole key index.
-   */
+  /** Adds one more owner for each of these vnodes. */
   private cover(env: OperationEnv, vnodes: Iterable<number>): void {
     const byNode = new Map<string, Set<number>>();
     const left = new Set(vnodes);
@@ -193,18 +190,13 @@ export class ListOperation implements Operation {
         else owned.add(vnode);
       }
     }
-    while (byNode.size > 0) {
-      const [node, owned] = this.largest(byNode);
-      byNode.delete(node);
-      const assigned = new Set([...owned].filter((vnode) => left.has(vnode)));
-      if (assigned.size === 0) continue;
+    for (const [node, assigned] of coverWith(env, byNode, this.id)) {
       for (const vnode of assigned) {
         left.delete(vnode);
         const tried = this.tried.get(vnode);
         if (tried === undefined) this.tried.set(vnode, new Set([node]));
         else tried.add(node);
       }
-      for (const others of byNode.values()) for (const vnode of assigned) others.delete(vnode);
       this.scans.push({
         node,
         vnodes: assigned,
@@ -220,14 +212,6 @@ export class ListOperation implements Operation {
       if (owners < this.r) this.missing.add(vnode);
       if (owners === 0) this.unlisted.add(vnode);
     }
-  }
-
-  /** Returns the node that owns the most vnodes. Ties rotate from page to page. */
-  private largest(byNode: ReadonlyMap<string, ReadonlySet<number>>): readonly [string, ReadonlySet<number>] {
-    const nodes = [...byNode];
-    const first = this.id % nodes.length;
-    const rotated = [...nodes.slice(first), ...nodes.slice(0, first)];
-    return rotated.reduce((most, each) => (each[1].size > most[1].size ? each : most));
   }
 
   /** Drops a scan. Other owners continue from the page's next key. */
@@ -352,7 +336,9 @@ export class ListOperation implements Operation {
     const vnodes = new Uint8Array(Math.ceil(env.ring.vnodes / 8));
     for (const vnode of scan.vnodes) vnodes[vnode >> 3] = (vnodes[vnode >> 3] ?? 0) | (1 << (vnode & 7));
     const list = { ...this.order.rest(scan.reached), vnodes, withDeleted: r > 1 };
-    if (!reverse && !this.order.hasFolders) return { kind: 'list', ...list };
+    // The first releases do not know `browse`, and return a hundred keys whatever the page needs.
+    if (!reverse && !this.order.hasFolders && !env.node(scan.node).knowsTouches)
+      return { kind: 'list', ...list };
     // One key more than the page needs shows whether it is the last page.
     const limit = this.request.limit - this.names.length + 1;
     return { kind: 'browse', ...list, reverse, delimiter, prefixBytes, limit, atMs: Math.floor(atMs) };
@@ -369,46 +355,5 @@ export class ListOperation implements Operation {
       missing: [...this.missing].toSorted((a, b) => a - b),
       unlisted: [...this.unlisted],
     });
-  }
-}
-
-/** The limit on concurrent listings: each one queries the whole cluster, and one client can start many. */
-const LISTINGS_MAX = 16;
-
-/** Admits list requests and starts a {@link ListOperation} for each. */
-export class Listings {
-  private readonly step: Step;
-  private readonly clusterState: Pick<ClusterState, 'takesRequests'>;
-  private readonly operations: Pick<Operations, 'begin' | 'recordIn'>;
-  private active = 0;
-
-  constructor(
-    step: Step,
-    clusterState: Pick<ClusterState, 'takesRequests'>,
-    operations: Pick<Operations, 'begin' | 'recordIn'>,
-  ) {
-    this.step = step;
-    this.clusterState = clusterState;
-    this.operations = operations;
-  }
-
-  begin(request: ListRequest): void {
-    const { step, clusterState } = this;
-    const isKnown = clusterState.takesRequests(patienceOf(request));
-    if (!isKnown || this.active >= LISTINGS_MAX) {
-      step.respond(request.id, { kind: 'noResponse', why: isKnown ? 'overloaded' : 'not_ready' });
-      return;
-    }
-    this.active++;
-    const deadlineMs = step.nowMs + request.timeoutMs;
-    const done = (response: ListResponse) => {
-      this.active--;
-      step.respond(request.id, response);
-    };
-    this.operations.begin(
-      new ListOperation(step.nextId(), request, deadlineMs, done),
-      undefined,
-      this.operations.recordIn(request.traceBuffer),
-    );
   }
 }

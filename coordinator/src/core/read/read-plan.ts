@@ -32,7 +32,7 @@ export function planRead(env: OperationEnv, { owners, lead }: PreferenceList, ne
   const usable = only(views, (view) => view.isUsable(nowMs));
   // A refilling owner is busy, and its reply would not count.
   const intact = only(usable, ({ name }) => env.ring.member(name)?.state !== 'refilling');
-  const prompt = withoutSlow(intact, nowMs);
+  const prompt = withoutSlow(intact, need, nowMs);
   let queried = usable;
   let spares = NO_SPARES;
   if (usable.length === owners.length && need < usable.length) {
@@ -42,7 +42,7 @@ export function planRead(env: OperationEnv, { owners, lead }: PreferenceList, ne
   }
   const sources = prompt === usable ? queried : queried.filter((view) => prompt.includes(view));
   const source = pickFastest(sources.length > 0 ? sources : queried, lead, 'reads');
-  const usualMs = spares.length > 0 ? quorumLatencyMs(usable, need) : p95(source);
+  const usualMs = spares.length > 0 ? quorumLatencyMs(usable, need, p95) : p95(source);
   return { queried, source, spares, hedgeMs: Math.max(HEDGE_MIN_MS, usualMs) };
 }
 
@@ -51,20 +51,18 @@ function only(views: readonly NodeView[], passes: (view: NodeView) => boolean): 
   return views.every(passes) ? views : views.filter(passes);
 }
 
-/** Leaves out the nodes that are lagging, and those that are clearly slower than the fastest. */
-function withoutSlow(views: readonly NodeView[], nowMs: number): readonly NodeView[] {
-  let fastestMs = Number.POSITIVE_INFINITY;
-  for (const view of views) fastestMs = Math.min(fastestMs, medianMs(view, 'reads'));
-  return only(
-    views,
-    (view) =>
-      !view.readShare.isLagging(nowMs, view.heardMs) &&
-      !isClearlySlower(medianMs(view, 'reads'), fastestMs, 'reads'),
-  );
+/**
+ * Leaves out the nodes that are lagging, and those that are clearly slower than the `need` fastest. Beside only the
+ * fastest, every node of another zone would be slow.
+ */
+function withoutSlow(views: readonly NodeView[], need: number, nowMs: number): readonly NodeView[] {
+  const responsive = only(views, (view) => !view.readShare.isLagging(nowMs, view.heardMs));
+  const usualMs = quorumLatencyMs(responsive, Math.min(need, responsive.length), median);
+  return only(responsive, (view) => !isClearlySlower(median(view), usualMs, 'reads'));
 }
 
 /**
- * Chooses `need` nodes. Those that this commit group already reads from come first, because its requests to
+ * Chooses `need` nodes. Those in the coordinator's zone come first, and then those that this commit group already reads from, because its requests to
  * one node share a frame. Then come those that have rested longest, which balances the load over time and
  * compares each owner with the others.
  */
@@ -85,7 +83,9 @@ function takeTurns(views: readonly NodeView[], need: number, nowMs: number): rea
   return chosen;
 }
 
-function goesBefore({ readShare: a }: NodeView, { readShare: b }: NodeView, nowMs: number): boolean {
+function goesBefore(view: NodeView, other: NodeView, nowMs: number): boolean {
+  if (view.isFar !== other.isFar) return other.isFar;
+  const [a, b] = [view.readShare, other.readShare];
   const isInGroup = a.chosenMs === nowMs;
   return isInGroup === (b.chosenMs === nowMs) ? a.turn < b.turn : isInGroup;
 }
@@ -94,8 +94,12 @@ function goesBefore({ readShare: a }: NodeView, { readShare: b }: NodeView, nowM
  * Returns the time within which the `need` fastest nodes usually reply. The latencies of the queried nodes
  * would not do: one that has become slow would postpone the hedge that routes around it.
  */
-function quorumLatencyMs(views: readonly NodeView[], need: number): number {
-  const latencies = views.map(p95);
+function quorumLatencyMs(
+  views: readonly NodeView[],
+  need: number,
+  latencyOf: (view: NodeView) => number,
+): number {
+  const latencies = views.map(latencyOf);
   let quorumMs = Number.POSITIVE_INFINITY;
   for (const ms of latencies) {
     let within = 0;
@@ -104,6 +108,8 @@ function quorumLatencyMs(views: readonly NodeView[], need: number): number {
   }
   return quorumMs;
 }
+
+const median = (view: NodeView): number => medianMs(view, 'reads');
 
 function p95(view: NodeView | undefined): number {
   return view === undefined ? HEDGE_DEFAULT_MS : view.reads.quantile(0.95, HEDGE_DEFAULT_MS);

@@ -95,6 +95,7 @@ export class ReadOperation implements Operation {
   private readonly requested: Quorum;
   private readonly replies = new Replies();
   private readonly reconnect = new ReconnectWait();
+  private vnode = 0;
   private fallbacks: readonly string[] = [];
   /** Normally not read, but a transition replica may hold a hint from its time as a fallback. */
   private transitionReplicas: readonly (string | undefined)[] = [];
@@ -130,7 +131,8 @@ export class ReadOperation implements Operation {
     const quorum = quorumFor(this.requested, env.ring.topology.replicas);
     if (quorum !== this.options.quorum) this.options = { ...this.options, quorum };
     const { key, queriesAll, reportedBy, deadlineMs } = this.options;
-    const preferences = env.preferences(vnodeOf(positionOf(key), env.ring.vnodes));
+    this.vnode = vnodeOf(positionOf(key), env.ring.vnodes);
+    const preferences = env.preferences(this.vnode);
     const { owners, transitionReplicas, fallbacks } = preferences;
     this.reconnect.reset(env);
     this.replies.owners = owners;
@@ -166,12 +168,19 @@ export class ReadOperation implements Operation {
     if (contact === undefined || reply.kind !== 'readReply') return;
     const bytes = reply.stateParts?.reduce((sum, part) => sum + part.length, 0) ?? reply.state.length;
     this.stateBytes = Math.max(this.stateBytes, bytes);
+    if (contact.isOverdue && this.isNearest(env, node))
+      env.node(node).readShare.recordLateNearReply(env.nowMs - contact.sentMs, env.nowMs);
     settle(contact);
     this.replies.recordReply(contact, reply);
     if (reply.hintHolders.length > 0) this.hintHolders = [...this.hintHolders, ...reply.hintHolders];
     if (reply.content === 'suspect') env.node(node).readShare.recordLag(env.nowMs);
     if (!this.replies.isUnanimous) this.querySpares(env, 'digest');
     this.evaluate(env);
+  }
+
+  /** Whether the node is in the coordinator's zone, and some owner is not. */
+  private isNearest(env: OperationEnv, node: string): boolean {
+    return !env.node(node).isFar && this.replies.owners.some((name) => env.node(name).isFar);
   }
 
   private onOversize(env: OperationEnv, bytes: number): void {
@@ -255,7 +264,8 @@ export class ReadOperation implements Operation {
   /** Makes up for a node that refused its request or let it time out. */
   private replace(env: OperationEnv): void {
     this.querySpares(env, this.replies.hasState || this.replies.isStateInFlight ? 'digest' : 'state');
-    this.useFallback(env);
+    // A read that has escalated has queried every node that may hold the key.
+    if (this.escalatedMs === undefined) this.useFallback(env);
   }
 
   /** Queries one more fallback in place of an unavailable owner: it may hold writes that the owner missed. */
@@ -346,9 +356,7 @@ export class ReadOperation implements Operation {
     this.escalatedMs = env.nowMs;
     this.spares = NO_SPARES;
     const { sloppy } = this.options.quorum;
-    // Hint offers and heartbeats reveal hints only up to a second after a recovery. Until then, assume that
-    // the first fallbacks hold them.
-    const likely = this.fallbacks.slice(0, this.replies.owners.length);
+    const likely = this.likelyHolders(env);
     const wanted = sloppy ? [...this.replies.owners, ...this.holders(env), ...likely] : this.replies.owners;
     for (const name of wanted) {
       if (this.replies.contactOf(name) === undefined && env.node(name).isWorthTrying(env.nowMs))
@@ -359,15 +367,30 @@ export class ReadOperation implements Operation {
 
   /**
    * Returns the members that hold hints for the owners, according to the owners' replies or their own
-   * heartbeats. A holder may have become an owner since.
+   * heartbeats, unless those hints are all for other vnodes (rule 7). A holder may have become an owner since.
    */
   private holders(env: OperationEnv): readonly string[] {
-    const holdsHints = (name: string) =>
-      env.node(name).lastReport?.hintsHeld.some(({ target }) => this.replies.owners.includes(target));
-    return [...this.replies.owners, ...this.fallbacks, ...this.transitionReplicas].filter(
-      (name): name is string =>
-        name !== undefined && (this.hintHolders.includes(name) || holdsHints(name) === true),
+    const { owners } = this.replies;
+    const holdsHints = (name: string | undefined): name is string =>
+      name !== undefined &&
+      (this.hintHolders.includes(name) ||
+        env.node(name).lastReport?.hintsHeld.some(({ target }) => owners.includes(target)) === true);
+    const holders = [...owners, ...this.fallbacks, ...this.transitionReplicas].filter(holdsHints);
+    if (holders.length === 0) return holders;
+    const likely = this.likelyHolders(env);
+    return holders.filter(
+      (name) => env.node(name).hintedVnodes?.has(this.vnode) !== false || likely.includes(name),
     );
+  }
+
+  /**
+   * Returns the fallbacks that get new hints, now or once they are all back. Hint offers and heartbeats reveal a hint
+   * only up to a second later.
+   */
+  private likelyHolders(env: OperationEnv): readonly string[] {
+    const { length } = this.replies.owners;
+    const writable = this.fallbacks.filter((name) => env.node(name).isWritable(env.nowMs));
+    return [...this.fallbacks.slice(0, length), ...writable.slice(0, length)];
   }
 
   // ---- deciding the result ----
@@ -456,7 +479,7 @@ export class ReadOperation implements Operation {
    * context predates the vnode's last reap round, and every owner has replied authoritatively (rule 9).
    */
   private isReaped(env: OperationEnv, { epoch }: Context): boolean {
-    const reapEpoch = env.ring.reapEpochOf(vnodeOf(positionOf(this.options.key), env.ring.vnodes));
+    const reapEpoch = env.ring.reapEpochOf(this.vnode);
     return epoch !== undefined && epoch < reapEpoch && this.replies.areAllOwnersAuthoritative;
   }
 

@@ -29,6 +29,7 @@ export function buildReport(
       node,
       role: roleOf(node),
       skipped: env.node(node).skipReason(env.nowMs, isWrite),
+      otherZone: env.node(node).otherZone,
     })),
     calls: sent.flatMap((each) => callOf(each, roleOf(each.node), beganMs) ?? []),
     repairs,

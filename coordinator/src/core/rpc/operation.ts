@@ -120,7 +120,7 @@ export interface Operation {
   onNodeGone(env: OperationEnv, node: string): void;
   /** Reports that a request is unlikely to get a reply soon: its node hangs, or a NATS server has lost it. */
   onStuck?(env: OperationEnv, node: string, requestId: number): void;
-  /** For a write: reports that a lead holds a sibling beside it. */
+  /** For a write: reports that a replica holds a sibling beside it. */
   onSiblingLeft?(): void;
   /** For a read: returns the owners that need read repair, according to the replies so far. */
   repairTargets?(env: OperationEnv): readonly string[];

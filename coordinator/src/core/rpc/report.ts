@@ -39,6 +39,8 @@ export interface Candidate {
   readonly node: string;
   readonly role: NodeRole;
   readonly skipped: SkipReason | undefined;
+  /** The node's zone, if the coordinator is in another. */
+  readonly otherZone?: string | undefined;
 }
 
 /**

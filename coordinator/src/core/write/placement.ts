@@ -115,6 +115,10 @@ export class Placement {
     return count;
   }
 
+  get refusedHints(): number {
+    return this.targets.filter(({ isHint, hasRefused }) => isHint && hasRefused).length;
+  }
+
   /** Whether every copy and hint that counts has been acknowledged or has failed. */
   get isSettled(): boolean {
     return this.targets.every(

@@ -80,6 +80,11 @@ type Phase = 'waiting' | 'leading' | 'replicating' | 'answered' | 'over';
  * After two leads have hung or failed, no third is tried: the write itself may be what breaks them (rule 20).
  */
 const BROKEN_LEADS_MAX = 2;
+/**
+ * Hints fill up on all nodes at about the same time. After this many refusals, a copy that the quorum does not need is
+ * left to anti-entropy, and not offered to every other node (rule 6).
+ */
+const REFUSED_HINTS_MAX = 2;
 const MEMBER_WAIT_MS = 20;
 /**
  * The backoff when every possible lead is behind the client's context. The missing writes are usually in
@@ -546,7 +551,13 @@ export class WriteOperation implements Operation {
     const target = this.placement.targetOf(node);
     if (target === undefined || target.status === 'acked') return;
     target.status = 'failed';
-    this.useFallback(env, target.slot, target.role);
+    if (this.placement.refusedHints < REFUSED_HINTS_MAX || this.needsAnotherCopy)
+      this.useFallback(env, target.slot, target.role);
+  }
+
+  /** Whether the client waits for a quorum that the present targets cannot meet. */
+  private get needsAnotherCopy(): boolean {
+    return !this.isAnswered && this.placement.verdict(this.quorum, this.options.quorum).kind === 'impossible';
   }
 
   private useFallback(env: OperationEnv, slot: number, role: Copy['role']): void {

@@ -196,7 +196,13 @@ function removalWarnings(before: Topology, after: Topology): readonly string[] {
     warnings.push(
       after.move === undefined
         ? 'The change that is under way is cancelled.'
-        : 'The change that is under way finishes first.',
+        : 'The change that is under way finishes first, and the transfers above are its own. Those of the removal are chosen afterwards.',
+    );
+  const zonesOf = (topology: Topology) =>
+    new Set(topology.members.filter((each) => !isRemoved(each)).map(({ zone }) => zone)).size;
+  if (zonesOf(after) < Math.min(zonesOf(before), replicas))
+    warnings.push(
+      'No node of some zone is left, so keys get two copies in one zone. Losing that zone can then cost them their quorum.',
     );
   return warnings;
 }

@@ -59,6 +59,9 @@ export class ClusterHandler {
       outage: writeOutage(view),
       expiring: expiring(expiries, Date.now()),
       busSplit: view.busSplit && { servers: view.busSplit.servers, nodes: view.busSplit.stranded.length },
+      zones: members.some(({ zone }) => zone !== members[0]?.zone)
+        ? { coordinator: view.zone ?? null, nats: view.busZone ?? null }
+        : undefined,
       version: view.version,
     } satisfies ClusterSummary);
   }

@@ -16,7 +16,7 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
   for (const indexes of owners) for (const index of indexes) vnodes[index] = (vnodes[index] ?? 0) + 1;
   const { causes } = availabilityOf(view, ring);
   return members.map(({ name, disk, zone, weight, state }, index) => {
-    const { reachable, lastReport, liveKeys, jobs, majorityLoss, freeBytes } = view.node(name);
+    const { reachable, lastReport, liveKeys, jobs, majorityLoss, freeBytes, natsZone } = view.node(name);
     const downSince = reachable ? null : isoTimeOf(lastReport?.wallMs);
     return {
       name,
@@ -40,6 +40,7 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
         }),
       obstacle: causes.get(name),
       freeBytes,
+      natsZone: reachable ? natsZone : undefined,
       weight,
       vnodes: vnodes[index] ?? 0,
       liveKeys: liveKeys ?? null,

@@ -32,7 +32,11 @@ function operationOf(report: OperationReport, callsMax: number): ExplainedOperat
     sloppy: quorum.sloppy,
     nodes: nodes
       .filter(isShown)
-      .map(({ node, role, skipped }) => ({ node, role, ...definedFields({ skipped }) })),
+      .map(({ node, role, skipped, otherZone }) => ({
+        node,
+        role,
+        ...definedFields({ skipped, otherZone }),
+      })),
     calls: calls.slice(0, callsMax).map(callOf),
     ...(omitted > 0 ? { callsOmitted: omitted } : {}),
     repairs: [...repairs],

@@ -1,6 +1,6 @@
 import { consequencesOf } from '@circlet/api/availability.ts';
 import type { ClusterEvent } from '@circlet/shared/protocol/diagnostics.ts';
-import { replicasChangeOf, type Ring } from '@circlet/shared/ring/topology.ts';
+import { isRemoved, replicasChangeOf, type Ring } from '@circlet/shared/ring/topology.ts';
 import { availabilityOf, isRefilling } from '../availability.ts';
 import { busOutage } from '../outage.ts';
 import type { ClusterView } from '../port.ts';
@@ -83,9 +83,9 @@ function ofKeys(view: ClusterView, ring: Ring): Condition {
 function ofMove({ topology, isMoving }: Ring): Condition {
   const { members, replicas } = topology;
   const change = replicasChangeOf(topology);
-  const reasons = members.flatMap(({ name, state }) =>
-    state === 'joining' || state === 'leaving' ? `${name} is ${state}` : [],
-  );
+  const reasons = members
+    .filter(({ state }) => state === 'joining' || state === 'leaving')
+    .map((member) => `${member.name} is ${isRemoved(member) ? 'being removed' : member.state}`);
   if (change !== undefined) reasons.push(`N changes from ${change.from} to ${change.to}`);
   return either(
     'move',

@@ -148,7 +148,9 @@ it('a reverse listing uses other owners than those of an earlier release, and ti
   const names = numbered('k', 20);
   const cluster = new Cluster(3, names);
   const { world } = cluster.story;
-  // An earlier release skips the message.
+  // An earlier release skips the message, and does not show that it knows it.
+  for (const view of world.coordinator('p').members)
+    Object.defineProperty(view, 'knowsTouches', { get: () => false, set: () => {} });
   world.tap({ to: 'n1', kind: 'browse' }, 'drop');
   for (let i = 0; i < 3; i++) expect((await cluster.list({ reverse: 1 })).keys).toEqual(names.toReversed());
   world.tap({ to: 'n2', kind: 'browse' }, 'drop');

@@ -33,6 +33,7 @@ export class CoordinatorPod extends Pod {
         this.machine = new Coordinator({
           cluster: CLUSTER,
           clusterKey,
+          zone: this.env.zoneOf(this.name),
           admission: new Admission(options),
           smallBytesMax: options.smallBytesMax,
           siblingsMax: options.siblingsMax ?? SIBLINGS_DEFAULT_MAX,

@@ -17,6 +17,7 @@ export interface PodEnv {
   readonly clusterKey: SipKey;
   readonly founding: FoundingConfig;
   readonly options: WorldOptions;
+  zoneOf(pod: string): string;
   readonly onLog: (pod: string, event: LogEvent) => void;
   readonly onResponse: (call: number, response: CoordinatorResponse) => void;
 }

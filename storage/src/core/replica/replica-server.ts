@@ -18,7 +18,7 @@ import { Allowances } from './allowances.ts';
 import { AtomicReplica, type AtomicRequest } from './atomic-requests.ts';
 import type { HintExchange } from '../hints/hint-exchange.ts';
 import type { Readiness } from '../cluster/readiness.ts';
-import { type StoredRow, lead, mergeInto } from './replica.ts';
+import { type StoredRow, lead, leavesSibling, mergeInto } from './replica.ts';
 import {
   alarmOnDoubleDots,
   isRow,
@@ -308,6 +308,9 @@ export class ReplicaServer {
     }
     this.replicas.mutations++;
     this.replicas.storeMerged(step, isWriteReplica ? 'rows' : 'hints', at, before, result);
+    // Writes at the same time in two zones have different leads, neither of which sees the other write.
+    if (result.kind === 'merged' && leavesSibling(incoming, result.row))
+      step.effects.push(send(addressOf(from), { kind: 'siblingLeft', id: message.id }));
     step.effects.push(send(addressOf(from), { kind: 'mergeReply', id: message.id }));
   }
 

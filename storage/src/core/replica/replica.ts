@@ -8,6 +8,7 @@ import {
 } from '@circlet/shared/causality/context.ts';
 import { type Dot, isActorOf, makeActor } from '@circlet/shared/causality/dot.ts';
 import { expiryTime, isExpired, outlivedSiblings } from '@circlet/shared/causality/expiry.ts';
+import { outlineOf } from '@circlet/shared/causality/state-codec.ts';
 import { hasDot, type History, lastCounter } from '@circlet/shared/causality/history.ts';
 import {
   emptyState,
@@ -135,6 +136,14 @@ export function lead(before: StoredRow, request: Lead, minter: Minter, hinting: 
 
 function hasSibling({ siblings }: KeyState, { writeId, writtenAtMs }: Lead): boolean {
   return siblings.some((other) => other.writeId !== writeId && !isExpired(other, writtenAtMs));
+}
+
+/** Returns whether readers of the row see another value, or a delete, beside the one value that was merged into it. */
+export function leavesSibling({ siblings }: KeyState, row: Row | undefined): boolean {
+  const [write] = siblings;
+  if (row === undefined || write === undefined || write.deleted || siblings.length > 1) return false;
+  const outlines = outlineOf(row.state);
+  return outlines.length > 1 && outlines.filter((each) => !isExpired(each, write.writtenAtMs)).length > 1;
 }
 
 /** Returns the single-attempt writes that a request names, together with those that the row marks. */

@@ -1,0 +1,46 @@
+import type { Mutant } from './mutant.ts';
+
+const OUTAGES = 'simulator/src/scenarios/zones/outages.test.ts';
+const READ = 'coordinator/src/core/read/read.ts';
+
+/** Savings of messages that go too far. */
+export const ZONE_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'misses-ask-only-the-first-fallbacks',
+    breaks: 'rule 7: "not found" passes over a node that has reported a hint of the vnode',
+    file: READ,
+    from: 'env.node(name).hintedVnodes?.has(this.vnode) !== false || ',
+    to: '',
+    killedBy: { file: OUTAGES, title: 'a get finds a write that only the last fallback has' },
+  },
+  {
+    name: 'misses-trust-old-reports',
+    breaks: 'rule 7: "not found" passes over a hint that is newer than the last heartbeat',
+    file: READ,
+    from: ' || likely.includes(name)',
+    to: '',
+    killedBy: { file: OUTAGES, title: 'a get finds a write that only the first fallback has' },
+  },
+  {
+    name: 'puts-give-up-on-needed-hints',
+    breaks: 'rule 6: a put fails although a fallback has room for the hint that its quorum needs',
+    file: 'coordinator/src/core/write/write.ts',
+    from: ' || this.needsAnotherCopy',
+    to: '',
+    killedBy: {
+      file: OUTAGES,
+      title: 'a put that needs a hint for its quorum passes any number of full fallbacks',
+    },
+  },
+  {
+    name: 'marks-ignore-zones',
+    breaks: 'rule 39: all peers that know the last mark are in one zone',
+    file: 'storage/src/core/cluster/disk-marks.ts',
+    from: '(peer) => this.ring?.member(peer)?.zone',
+    to: '() => 0',
+    killedBy: {
+      file: OUTAGES,
+      title: 'a node on an older disk notices that at once, although the rest of z1 is down',
+    },
+  },
+];
