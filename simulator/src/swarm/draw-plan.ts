@@ -4,6 +4,7 @@ import { Draw } from './draw.ts';
 import { avoidSparesOnly, crashesInSync, oldBackups, strandedHints, themeAt } from './draw-faults.ts';
 import { drawRemovals } from './draw-removals.ts';
 import { changesReplicas, drawFoundingReplicas, drawResizes } from './draw-resizes.ts';
+import { drawLargeCluster, drawZoneOutages } from './draw-zones.ts';
 import type { BucketWorkload, ClientStep, FaultStep, Network, Plan, Shape, Verb } from './plan.ts';
 import { drawVariables } from './variables/draw-variables.ts';
 import { withWatchers } from './watch/draw-watchers.ts';
@@ -20,15 +21,23 @@ export function drawPlan(seed: number): Plan {
 export function drawUnwatchedPlan(seed: number): Plan {
   const draw = new Draw(seed ^ 0x5eed);
   // Separate generators keep each part of a plan independent of how many draws the others take.
-  const theme = themeAt(new Draw(seed ^ 0xdecaf).share());
+  const zones = new Draw(seed ^ 0x20e5);
+  const large = drawLargeCluster(zones);
+  // A large cluster gets the theme with all kinds of faults.
+  const theme = themeAt(large ? 1 : new Draw(seed ^ 0xdecaf).share());
   const drawn = {
     ...drawShape(draw),
     hintBytesMax: drawHintBytes(new Draw(seed ^ 0xb17e5)),
     ...theme.shape?.(draw),
+    ...large?.shape,
   };
-  const resizing = changesReplicas(seed) ? new Draw(seed ^ 0x4e512e) : undefined;
+  const resizing = changesReplicas(seed) && !large ? new Draw(seed ^ 0x4e512e) : undefined;
   const shape = resizing ? { ...drawn, replicas: drawFoundingReplicas(resizing, drawn) } : drawn;
-  const workload = { ...drawWorkload(draw, shape), ...theme.pace?.(draw) };
+  const workload = {
+    ...drawWorkload(draw, shape),
+    ...theme.pace?.(draw),
+    ...(large && { busyMs: large.busyMs }),
+  };
   const faults = avoidSparesOnly(theme.faults(draw, shape, workload.busyMs), shape);
   const clients = drawClients(draw, shape, workload);
   const afterFaults = drawAfterFaults(new Draw(seed ^ 0xe2c02e), shape, workload, clients.length);
@@ -47,7 +56,17 @@ export function drawUnwatchedPlan(seed: number): Plan {
   const crashes = slowDisks ? crashesInSync(disks, shape, workload.busyMs) : [];
   const resizes = resizing ? drawResizes(resizing, shape, workload.busyMs) : [];
   const removals = drawRemovals(new Draw(seed ^ 0x4e30fe), shape, workload.busyMs);
-  const allFaults = [...faults, ...replays, ...stranded, ...backups, ...crashes, ...resizes, ...removals];
+  const outages = large ? drawZoneOutages(zones, shape, workload.busyMs) : [];
+  const allFaults = [
+    ...faults,
+    ...outages,
+    ...replays,
+    ...stranded,
+    ...backups,
+    ...crashes,
+    ...resizes,
+    ...removals,
+  ];
   const untouched = drawAtomic(new Draw(seed ^ 0xa703c), shape, workload.busyMs, allFaults);
   const touched = withTouchedKey(new Draw(seed ^ 0xa70e1), shape, workload.busyMs, untouched);
   const atomic = withShortReceipts(new Draw(seed ^ 0x5ec1d), touched, allFaults);
