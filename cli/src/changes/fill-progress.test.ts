@@ -49,6 +49,7 @@ test('the move table shows the awaited nodes, the full disks and the remaining v
       'NAME  STATUS    DONE/OF    %     BYTES       RATE  ETA',
       'n4    alive   750/1,000  75%  30.0 MiB  3.0 MiB/s    -',
       'waiting for n2: start or replace the nodes that are down, or cancel the change',
+      'if down for good: circlet cluster plan remove n2',
       'disk full on n4: the move continues once there is space',
       '1,200 more vnodes follow when these are done',
       '',

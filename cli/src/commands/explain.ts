@@ -9,7 +9,7 @@ import {
 } from '../support/explained.ts';
 import { type AtomicOption, addAtomicOption } from '../support/atomic-option.ts';
 import { explaining } from '../output/failure.ts';
-import { plural } from '../output/human.ts';
+import { plural, printable } from '../output/human.ts';
 import {
   type GlobalOptions,
   type QuorumOptions,
@@ -95,7 +95,14 @@ function formatOperation(operation: ExplainedOperation): string {
   const head = `${does}: ${need} of ${replicas} needed  vnode ${vnode}  epoch ${epoch}\n`;
   const repaired = repairs.length === 0 ? '' : `read repair sent to: ${repairs.join(', ')}\n`;
   const omitted = callsOmitted === 0 ? '' : `${plural(callsOmitted, 'more call')} did not fit the response\n`;
-  return head + formatTable(COLUMNS, rowsOf(operation)) + omitted + repaired;
+  return head + formatTable(COLUMNS, rowsOf(operation)) + omitted + crossingsOf(operation) + repaired;
+}
+
+function crossingsOf({ nodes, calls }: ExplainedOperation): string {
+  const far = nodes.flatMap(({ node, otherZone }) =>
+    otherZone !== undefined && calls.some((call) => call.node === node) ? `${node} (${otherZone})` : [],
+  );
+  return far.length === 0 ? '' : `called in other zones: ${printable(far.join(', '))}\n`;
 }
 
 interface Row {

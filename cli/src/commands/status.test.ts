@@ -134,6 +134,14 @@ test('status names the command that removes a down node, if enough nodes would r
   expect((await run('status')).stdout.toString()).not.toContain('remove');
 });
 
+test('status advises to wait for a zone that is down as a whole', async () => {
+  const lost = ['d', 'e'].map((name) => node(name, 'y', { status: 'down' }));
+  show([...['a', 'b', 'c'].map((name) => node(name, 'z')), ...lost]);
+  expect((await run('status')).stdout.toString()).toContain(
+    'All of zone y is down. If it will come back, wait',
+  );
+});
+
 test('status exits with 6 when a node is down', async () => {
   show([
     node('storage-0', 'a'),

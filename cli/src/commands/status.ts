@@ -17,6 +17,7 @@ import { busOutageOf, busSplitWarnings } from '../output/bus-outage.ts';
 import { jobLines } from '../output/job-lines.ts';
 import { majorityLossWarnings } from '../output/majority-loss.ts';
 import { reapLine } from '../output/reap-line.ts';
+import { zoneLine } from '../output/zone-line.ts';
 import { recentOf, recentTables } from '../support/recent.ts';
 
 type Node = WithStore<NodeInfo>;
@@ -59,6 +60,7 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
         ? table
         : table +
             removalLine(cluster, nodes) +
+            zoneLine(cluster, nodes) +
             jobLines(nodes) +
             backupLine(cluster, Date.now()) +
             reapLine(cluster, nodes, Date.now()),
@@ -90,7 +92,12 @@ function removalLine({ replicas }: ClusterInfo, nodes: readonly NodeInfo[]): str
   const alive = nodes.filter(({ status }) => status !== 'down');
   if (down.length === 0 || alive.length < replicas) return '';
   const names = down.map(({ name }) => printable(name)).join(' ');
-  return `If down for good, "circlet cluster plan remove ${names}" restores the missing copies on the other nodes.\n`;
+  const lostZone = down.find(({ zone }) => !alive.some((node) => node.zone === zone))?.zone;
+  const waiting =
+    lostZone === undefined || down.length === 1
+      ? ''
+      : `All of zone ${printable(lostZone)} is down. If it will come back, wait: it then catches up by itself.\n`;
+  return `${waiting}If down for good, "circlet cluster plan remove ${names}" restores the missing copies on the other nodes.\n`;
 }
 
 function outageOf({ outage, unavailable }: ClusterInfo, nodes: readonly Node[]): string[] {
@@ -239,6 +246,7 @@ function documentOf(cluster: ClusterInfo, nodes: readonly Node[]): object {
       unavailable: cluster.unavailable,
       outage: cluster.outage ?? null,
       busSplit: cluster.busSplit,
+      zones: cluster.zones,
       version: cluster.version,
     },
     nodes: nodes.map((node) => ({
@@ -246,6 +254,7 @@ function documentOf(cluster: ClusterInfo, nodes: readonly Node[]): object {
       name: node.name,
       id: node.id,
       zone: node.zone,
+      natsZone: node.natsZone,
       state: node.state,
       status: node.status,
       diskFull: node.diskFull === true,

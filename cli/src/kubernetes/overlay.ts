@@ -53,7 +53,7 @@ configMapGenerator:
   - name: circlet
     behavior: merge
     literals:
-      # This cannot change after the first apply. Allow ten vnodes for each storage pod that you may ever have.
+      # This cannot change after the first apply. Allow three vnodes for each storage pod that you may ever have.
       - CIRCLET_VNODES=256
       # Without this, a new cluster has N=3, and a restored one has the N of its backup.
       # - CIRCLET_REPLICAS=3`,

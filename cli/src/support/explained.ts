@@ -26,6 +26,8 @@ export interface ExplainedOperation {
     readonly node: string;
     readonly role: string;
     readonly skipped: string | undefined;
+    /** The node's zone, if the coordinator is in another. */
+    readonly otherZone?: string;
   }[];
   readonly calls: readonly ExplainedCall[];
   /** Present when the response had no room for all calls. */
@@ -83,7 +85,12 @@ function explained(
       vnode,
       replicas,
       need,
-      nodes: nodes.map(({ node, role, skipped }) => ({ node, role, skipped })),
+      nodes: nodes.map(({ node, role, skipped, otherZone }) => ({
+        node,
+        role,
+        skipped,
+        ...(otherZone && { otherZone }),
+      })),
       calls: calls.map((call) => ({
         node: call.node,
         asked: call.asked,
