@@ -104,7 +104,7 @@ export async function planLayout(shape: ClusterShape): Promise<Layout> {
       configFile: join(dataDir, `nats-${i}.conf`),
     })),
     storage: range(shape.storage).map((i) =>
-      storagePlan(dataDir, { name: `storage-${i}`, zone: `zone-${i % shape.zones}` }, take()),
+      storagePlan(dataDir, { name: `storage-${i}`, zone: zoneAt(shape, i) }, take()),
     ),
     added: added.map((each) => storagePlan(dataDir, each, take())),
     coordinators: httpPorts.map((httpPort, i) => ({
@@ -115,6 +115,9 @@ export async function planLayout(shape: ClusterShape): Promise<Layout> {
     })),
   };
 }
+
+/** Nodes take the zones in turn, and so do coordinators and NATS servers. */
+export const zoneAt = ({ zones }: ClusterShape, place: number): string => `zone-${place % zones}`;
 
 type Added = Pick<StoragePlan, 'name' | 'zone'>;
 

@@ -82,7 +82,7 @@ program
   .option('--storage <n>', 'storage nodes', wholeNumber(1, 64), 3)
   .option('--coordinators <n>', 'coordinators, on consecutive ports', wholeNumber(1, 16), 1)
   .option('--nats <n>', 'NATS servers', wholeNumber(1, 5), 1)
-  .option('--zones <n>', 'zones to spread the storage nodes over', wholeNumber(1, 16), 1)
+  .option('--zones <n>', 'zones to spread the processes over', wholeNumber(1, 16), 1)
   .option('--port <n>', 'port of the first coordinator', wholeNumber(1, 65_000), 8080)
   .option('--replicas <n>', 'copies of every key in a new cluster', wholeNumber(1, 7), 3)
   .option('--vnodes <n>', 'partitions of the ring, a power of two', wholeNumber(1, 4096), 256)

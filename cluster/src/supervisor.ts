@@ -18,6 +18,7 @@ import {
   type StoragePlan,
   storagePlan,
   writeAdded,
+  zoneAt,
 } from './layout.ts';
 import { natsConfig } from './nats-server.ts';
 
@@ -184,13 +185,11 @@ export class Supervisor {
 
   /** Writes the NATS configuration files, and makes running servers reload them. */
   private configureNats(isPartitioned: boolean): void {
-    const { nats } = this.layout;
+    const { nats, shape } = this.layout;
     const ports = nats.map((each) => each.ports);
-    for (const { name, configFile, ports: own } of nats) {
-      writeFileSync(
-        configFile,
-        natsConfig(name, own, ports, isPartitioned, this.layout.shape.natsAuthorization),
-      );
+    for (const [i, { name, configFile, ports: own }] of nats.entries()) {
+      const serverName = shape.zones > 1 ? `${name}@${zoneAt(shape, i)}` : name;
+      writeFileSync(configFile, natsConfig(serverName, own, ports, isPartitioned, shape.natsAuthorization));
       this.children.get(name)?.signal('SIGHUP');
     }
   }
@@ -343,8 +342,9 @@ export function specsOf(layout: Layout, natsServer: string): readonly ChildSpec[
     })),
     ...layout.storage.map((plan) => storageSpec(layout, plan, initialMembers(layout))),
     ...layout.added.map((plan) => addedSpec(layout, plan)),
-    ...layout.coordinators.map(({ name, port, adminPort, metricsPort }) =>
+    ...layout.coordinators.map(({ name, port, adminPort, metricsPort }, i) =>
       podSpec(layout, 'coordinator', name, {
+        ...(layout.shape.zones > 1 && { CIRCLET_ZONE: zoneAt(layout.shape, i) }),
         CIRCLET_PORT: String(port),
         CIRCLET_ADMIN_LISTEN: `127.0.0.1:${adminPort}`,
         CIRCLET_METRICS_PORT: String(metricsPort),
