@@ -128,7 +128,7 @@ describe.skipIf(why !== '')('the images', () => {
     for (const [name, text] of Object.entries(files)) writeFileSync(join(etc, name), text);
     others.push(
       spawn(must(findNatsServer(), 'nats-server'), ['-c', join(etc, 'nats.conf')], {
-        env: { POD_NAME: 'nats-0' },
+        env: { SERVER_NAME: 'nats-0@zone-a' },
         stdio: 'ignore',
       }),
     );

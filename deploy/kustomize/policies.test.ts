@@ -249,7 +249,7 @@ describe.each([...OVERLAYS, ...(hasKubectl ? ['generated'] : [])])('the %s overl
     const [nats] = containers.filter(({ name }) => name === 'nats');
     const file = must(nats?.args?.[1], 'a configuration').replace('/etc/nats', directory);
     const { status, stderr } = spawnSync(must(findNatsServer(), 'nats-server'), ['-t', '-c', file], {
-      env: { POD_NAME: 'nats-0' },
+      env: { SERVER_NAME: 'nats-0@zone-a' },
       encoding: 'utf8',
     });
     expect([status, status === 0 ? '' : stderr]).toEqual([0, '']);

@@ -1660,7 +1660,7 @@ data:
     # The Secret "circlet-nats-keys" defines STORAGE_NKEY, COORDINATOR_NKEY, ROUTE_PASSWORD and ROUTES.
     include "../../secrets/nats/keys.conf"
 
-    server_name: $POD_NAME
+    server_name: $SERVER_NAME
     listen: "0.0.0.0:4222"
     http: "0.0.0.0:8222"
     pid_file: "/run/nats/nats.pid"
@@ -1723,7 +1723,7 @@ data:
     }
 kind: ConfigMap
 metadata:
-  name: nats-gkt87bh4f9
+  name: nats-kb9m6fb9kh
   namespace: circlet-production
 ---
 apiVersion: v1
@@ -1791,6 +1791,7 @@ spec:
   selector:
     app.kubernetes.io/component: coordinator
     app.kubernetes.io/name: circlet
+  trafficDistribution: PreferClose
 ---
 apiVersion: v1
 kind: Service
@@ -1886,6 +1887,10 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.name
+        - name: CIRCLET_ZONE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
         - name: CIRCLET_HOST
           value: 0.0.0.0
         - name: CIRCLET_ADMIN_LISTEN
@@ -2072,6 +2077,12 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.name
+        - name: ZONE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
+        - name: SERVER_NAME
+          value: $(POD_NAME)@$(ZONE)
         - name: GOMAXPROCS
           value: "1"
         - name: GOMEMLIMIT
@@ -2190,7 +2201,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       volumes:
       - configMap:
-          name: nats-gkt87bh4f9
+          name: nats-kb9m6fb9kh
         name: config
       - name: keys
         secret:
@@ -2455,7 +2466,7 @@ spec:
   behavior:
     scaleDown:
       stabilizationWindowSeconds: 300
-  maxReplicas: 16
+  maxReplicas: 18
   metrics:
   - resource:
       name: cpu
@@ -2463,7 +2474,7 @@ spec:
         averageUtilization: 70
         type: Utilization
     type: Resource
-  minReplicas: 2
+  minReplicas: 6
   scaleTargetRef:
     apiVersion: apps/v1
     kind: Deployment

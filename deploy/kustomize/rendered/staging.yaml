@@ -1661,7 +1661,7 @@ data:
     # The Secret "circlet-nats-keys" defines STORAGE_NKEY, COORDINATOR_NKEY, ROUTE_PASSWORD and ROUTES.
     include "../../secrets/nats/keys.conf"
 
-    server_name: $POD_NAME
+    server_name: $SERVER_NAME
     listen: "0.0.0.0:4222"
     http: "0.0.0.0:8222"
     pid_file: "/run/nats/nats.pid"
@@ -1712,7 +1712,7 @@ data:
     # No TLS. The component "nats-tls" replaces this file.
 kind: ConfigMap
 metadata:
-  name: nats-bgkhf4m79b
+  name: nats-fggdc74kkb
   namespace: circlet-staging
 ---
 apiVersion: v1
@@ -1979,6 +1979,10 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.name
+        - name: CIRCLET_ZONE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
         - name: CIRCLET_HOST
           value: 0.0.0.0
         - name: CIRCLET_ADMIN_LISTEN
@@ -2212,6 +2216,12 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.name
+        - name: ZONE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
+        - name: SERVER_NAME
+          value: $(POD_NAME)@$(ZONE)
         - name: GOMAXPROCS
           value: "1"
         - name: GOMEMLIMIT
@@ -2296,7 +2306,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       volumes:
       - configMap:
-          name: nats-bgkhf4m79b
+          name: nats-fggdc74kkb
         name: config
       - name: keys
         secret:

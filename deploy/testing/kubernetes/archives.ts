@@ -65,6 +65,8 @@ export function circletArchives(tag: string): readonly Archive[] {
   );
   // Only the base stays in the store: the build stages are large.
   if (hasBuilt) {
+    // An interrupted build leaves a container in this store, which would keep its images in use.
+    buildah('rm', '--all');
     const names = buildah('images', '--format={{.Name}}:{{.Tag}}').split('\n');
     buildah('rmi', ...names.filter((name) => name.includes('/circlet-')));
     buildah('rmi', '--prune');

@@ -23,6 +23,7 @@ interface Response {
 
 const TICK_MS = 100;
 const BATCH = 100;
+const LARGE_VALUE = 'v'.repeat(10_000);
 const { CIRCLET_URL = '', CIRCLET_TOKEN = '' } = process.env;
 const run = Date.now().toString(36);
 const agent = new Agent({ keepAlive: true, maxSockets: 64, timeout: 30_000 });
@@ -35,7 +36,7 @@ const counters = Array.from({ length: 16 }, (_, i) => ({
 }));
 const inFlight = new Set<Promise<unknown>>();
 let failures: string[] = [];
-let [requests, ticks] = [0, 0];
+let [requests, ticks, round] = [0, 0, 0];
 let timer: NodeJS.Timeout | undefined;
 
 function send(method: string, path: string, body?: string): Promise<Response> {
@@ -117,6 +118,15 @@ async function countListed(bucket: string, query = ''): Promise<number> {
   return keys.length + (cursor ? await countListed(bucket, `?cursor=${encodeURIComponent(cursor)}`) : 0);
 }
 
+/** Sends a request for each of 300 keys, one at a time, and returns the statuses. */
+async function repeat(method: string, body?: string): Promise<readonly Response['status'][]> {
+  if (method === 'PUT') round++;
+  const statuses = [];
+  for (let i = 0; i < 300; i++)
+    statuses.push((await send(method, `/v1/kv/ballast/round-${round}-${i}`, body)).status);
+  return statuses;
+}
+
 const ROUTES: Readonly<Record<string, () => Promise<unknown>>> = {
   '/start': () => {
     [requests, failures] = [0, []];
@@ -133,6 +143,8 @@ const ROUTES: Readonly<Record<string, () => Promise<unknown>>> = {
     (await countListed('/v1/kv/load')) +
     (await countListed('/v1/kv/ballast')) +
     (await countListed('/v1/atomic/load')),
+  '/puts': () => repeat('PUT', LARGE_VALUE),
+  '/gets': () => repeat('GET'),
   /** Stores 4 MiB. */
   '/fill': async () => {
     const statuses = new Set();

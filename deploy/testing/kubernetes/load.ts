@@ -35,6 +35,14 @@ export async function fill(): Promise<void> {
   expect(await ask('fill')).toEqual([204]);
 }
 
+/** Puts new values of 10 KB, or gets those of the last puts. Returns the number of requests. */
+export async function sendLarge(requests: 'puts' | 'gets'): Promise<number> {
+  await startPod();
+  const statuses = await ask<readonly number[]>(requests);
+  expect(new Set(statuses)).toEqual(new Set([requests === 'puts' ? 204 : 200]));
+  return statuses.length;
+}
+
 /** Lists all that the load has stored, and returns the number of keys. */
 export const countKeys = () => ask<number>('count');
 

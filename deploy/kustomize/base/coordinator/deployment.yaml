@@ -61,6 +61,10 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            - name: CIRCLET_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
             - name: CIRCLET_HOST
               value: 0.0.0.0
             - name: CIRCLET_ADMIN_LISTEN

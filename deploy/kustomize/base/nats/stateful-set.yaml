@@ -56,6 +56,13 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            - name: ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            # Nodes and coordinators prefer the server whose name ends in their zone.
+            - name: SERVER_NAME
+              value: $(POD_NAME)@$(ZONE)
             # By default Go runs a thread for each of the machine's CPUs, and idle threads spin.
             - name: GOMAXPROCS
               value: "1"

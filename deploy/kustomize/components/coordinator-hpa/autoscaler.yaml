@@ -11,8 +11,9 @@ spec:
     apiVersion: apps/v1
     kind: Deployment
     name: coordinator
-  minReplicas: 2
-  maxReplicas: 16
+  # Two in each of three zones, so that a client whose coordinator hangs has another in its zone.
+  minReplicas: 6
+  maxReplicas: 18
   metrics:
     - type: Resource
       resource:

@@ -473,9 +473,24 @@ cmd_start_node() {
   power_on "$1"
 }
 
+# Prints the bytes of all packets between pods of different zones, since the first call.
+cmd_zone_bytes() {
+  local node other far
+  for node in $(nodes); do
+    if ! in_net "$node" nft list table ip zones >/dev/null 2>&1; then
+      far=$(for other in $(nodes); do
+        cmp -s "$STATE/$node/zone" "$STATE/$other/zone" || echo "$PODS.${other#node-}.0/24"
+      done | paste -sd,)
+      in_net "$node" nft "add table ip zones; add chain ip zones out { type filter hook forward priority 0; };
+        add rule ip zones out ip saddr $PODS.0.0/16 ip daddr { $far } counter"
+    fi
+    in_net "$node" nft --json list table ip zones
+  done | jq -s '[.. | .counter?.bytes? // empty] | add'
+}
+
 command=cmd_${1:-}
 command=${command//-/_}
 declare -F "$command" >/dev/null || die "usage: cluster.sh check | install | up [IMAGE-ARCHIVE...] | down |
-  kubectl ARGS... | run COMMAND... | on NODE COMMAND... | stop-node NODE | start-node NODE"
+  kubectl ARGS... | run COMMAND... | on NODE COMMAND... | stop-node NODE | start-node NODE | zone-bytes"
 "$command" "${@:2}"
 exit
