@@ -40,7 +40,7 @@ export const ZONE_MUTANTS: readonly Mutant[] = [
     to: '() => 0',
     killedBy: {
       file: OUTAGES,
-      title: 'a node on an older disk notices that at once, although the rest of z1 is down',
+      title: 'a node on a disk from its second 4 notices that at once, although the largest zone is down',
     },
   },
 ];

@@ -48,27 +48,26 @@ it('a put that needs a hint for its quorum passes any number of full fallbacks',
 });
 
 // @rule 39
-it.each(['z1', 'z2'])(
-  'a node on an older disk notices that at once, although the rest of %s is down',
-  (zone) => {
-    // Most nodes are in z1, and are neighbours by name.
-    const zoneOf = (pod: string) => ({ n1: 'z2', n2: 'z2', n3: 'z3' })[pod] ?? 'z1';
-    const story = inThreeZones(18, { zoneOf, vnodes: 16 });
+it.each([4, 5, 6])(
+  'a node on a disk from its second %i notices that at once, although the largest zone is down',
+  (seconds) => {
+    // Most nodes are in z1, and are neighbours by name, so plain turns would often reach only those.
+    const story = inThreeZones(18, {
+      zoneOf: (pod) => ({ n1: 'z2', n10: 'z2', n11: 'z3' })[pod] ?? 'z1',
+      vnodes: 16,
+    });
     const { world, A } = story;
-    const keepWriting = (seconds: number) => {
-      for (let i = 0; i < seconds; i++) {
-        story.written(story.put('p', 'V', { key: story.key }));
-        world.run(1_000);
-      }
-    };
-    keepWriting(4);
+    for (let i = 0; i < seconds; i++) {
+      story.written(story.put('p', 'V'));
+      world.run(1_000);
+    }
     const marks = world.tap({ from: A, kind: 'diskMark' }, 'watch');
     const snapshot = world.cloneDisk(A);
     story.written(story.put('p', 'V', { w: 3 }));
     world.until(() => marks.frames.length > 0, 2_000);
     world.run(10);
     expect(marks.frames).toHaveLength(6);
-    for (const name of new Set([A, ...nodesIn(world, zone)])) world.crash(name);
+    for (const name of new Set([A, ...nodesIn(world, 'z1')])) world.crash(name);
     world.replaceDisk(A, snapshot);
     world.start(A);
     world.until(() => world.node(A).readiness.ready, 10_000);

@@ -6,7 +6,7 @@ import { addressOfHint } from './hint-tally.ts';
 import { HintTargets } from './hint-targets.ts';
 
 // @rule 45
-describe('a hint for a removed member without an heir', () => {
+describe('while a removed member has no heir', () => {
   const topology = topologyOf(['a', 'b', 'c', 'd']);
   const [removed, ...others] = new Ring(topology, DIGEST_KEY).owners(0);
   const fallback = topology.members.find(({ name }) => name !== removed && !others.includes(name))?.name;
@@ -21,11 +21,11 @@ describe('a hint for a removed member without an heir', () => {
     );
   }
 
-  it('stays with its holder', () => {
+  it('a hint for a removed member without an heir stays with its holder', () => {
     expect(targetsAt(fallback)).toEqual([removed]);
   });
 
-  it('goes to the other owners if its holder leaves, or has become a replica', () => {
+  it('its hint goes to the other owners if its holder leaves, or has become a replica', () => {
     expect(targetsAt(fallback, 'leaving')).toEqual(others);
     expect(targetsAt(others[0])).toEqual(others);
   });
