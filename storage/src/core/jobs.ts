@@ -95,7 +95,8 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
   // Deleted and expired data. A sweep writes its rows once the other owners have agreed.
   prune: { ...pruning(false), progress: (node) => node.pruner.progress },
   urgent_prune: { ...pruning(true), restoresCopies: true },
-  sweep: { rows: 'in order', mustKeepUp: true },
+  // Each step waits for the other owners, so small steps would fall behind the writes on a saturated node.
+  sweep: { rows: 'in order', rowsMin: 64, mustKeepUp: true },
 
   // Reads for clients and operators.
   watch_scan: { rows: 'scattered' },
