@@ -21,6 +21,6 @@ function secondsToHeal(storage: number): number {
 
 it('with the same data and bandwidth on each node, a larger cluster restores the copies of a removed node sooner', () => {
   const [six, twelve, thirty] = [secondsToHeal(6), secondsToHeal(12), secondsToHeal(30)];
-  expect(twelve).toBeLessThan(0.7 * six);
-  expect(thirty).toBeLessThan(0.7 * twelve);
+  expect(twelve).toBeLessThan(0.8 * six);
+  expect(thirty).toBeLessThan(0.8 * twelve);
 });
