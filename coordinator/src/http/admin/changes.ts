@@ -182,6 +182,10 @@ export class ChangeHandler {
   }
 }
 
+function zoneCount({ members }: Topology): number {
+  return new Set(members.filter((each) => !isRemoved(each)).map(({ zone }) => zone)).size;
+}
+
 /** Says what a removal costs beyond the removed disks. */
 function removalWarnings(before: Topology, after: Topology): readonly string[] {
   const { members, owners, replicas } = after;
@@ -198,9 +202,7 @@ function removalWarnings(before: Topology, after: Topology): readonly string[] {
         ? 'The change that is under way is cancelled.'
         : 'The change that is under way finishes first, and the transfers above are its own. Those of the removal are chosen afterwards.',
     );
-  const zonesOf = (topology: Topology) =>
-    new Set(topology.members.filter((each) => !isRemoved(each)).map(({ zone }) => zone)).size;
-  if (zonesOf(after) < Math.min(zonesOf(before), replicas))
+  if (zoneCount(after) < Math.min(zoneCount(before), replicas))
     warnings.push(
       'No node of some zone is left, so keys get two copies in one zone. Losing that zone can then cost them their quorum.',
     );
