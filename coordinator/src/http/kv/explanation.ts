@@ -30,13 +30,11 @@ function operationOf(report: OperationReport, callsMax: number): ExplainedOperat
     need: isRead ? quorum.r : quorum.w,
     needOwners: isRead ? quorum.pr : quorum.pw,
     sloppy: quorum.sloppy,
-    nodes: nodes
-      .filter(isShown)
-      .map(({ node, role, skipped, otherZone }) => ({
-        node,
-        role,
-        ...definedFields({ skipped, otherZone }),
-      })),
+    nodes: nodes.filter(isShown).map(({ node, role, skipped, otherZone }) => ({
+      node,
+      role,
+      ...definedFields({ skipped, otherZone }),
+    })),
     calls: calls.slice(0, callsMax).map(callOf),
     ...(omitted > 0 ? { callsOmitted: omitted } : {}),
     repairs: [...repairs],
