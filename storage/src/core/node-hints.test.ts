@@ -189,6 +189,7 @@ describe('the holder of hints', () => {
       { outcome: 'minted' },
     ]);
     expect(net.fromCoordinator(e, merge(net, elsewhere(4), { hintSlots: FOR_A }))).toMatchObject([
+      { kind: 'siblingLeft' },
       { kind: 'mergeReply' },
     ]);
     expect(writes(stored(e, KEY, 'hints'))).toEqual([1, 3, 4]);
