@@ -130,8 +130,9 @@ export class Calls {
 
 /**
  * Returns whether large values can fill the coordinator's window. Transfers with lost messages hold it until
- * they time out, and later ones get a 429.
+ * they time out, and later ones get a 429. Every client may read all of those values at once, as siblings of one key.
  */
-function canFillWindow({ steps }: Plan): boolean {
-  return steps.reduce((sum, step) => sum + (step.kind === 'client' ? step.bytes : 0), 0) > WINDOW_BYTES;
+function canFillWindow({ steps, shape }: Plan): boolean {
+  const written = steps.reduce((sum, step) => sum + (step.kind === 'client' ? step.bytes : 0), 0);
+  return written * shape.clients > WINDOW_BYTES;
 }
