@@ -130,9 +130,13 @@ export class Calls {
 
 /**
  * Returns whether large values can fill the coordinator's window. Transfers with lost messages hold it until
- * they time out, and later ones get a 429. Every client may read all of those values at once, as siblings of one key.
+ * they time out, and later ones get a 429. So can the siblings of one key, if every client reads them at once.
  */
 function canFillWindow({ steps, shape }: Plan): boolean {
-  const written = steps.reduce((sum, step) => sum + (step.kind === 'client' ? step.bytes : 0), 0);
-  return written * shape.clients > WINDOW_BYTES;
+  const writes = steps.filter((step) => step.kind === 'client');
+  const byKey = [...Map.groupBy(writes, ({ key }) => key).values()];
+  return bytesOf(writes) > WINDOW_BYTES || byKey.some((some) => bytesOf(some) * shape.clients > WINDOW_BYTES);
 }
+
+const bytesOf = (writes: readonly { readonly bytes: number }[]): number =>
+  writes.reduce((sum, { bytes }) => sum + bytes, 0);
