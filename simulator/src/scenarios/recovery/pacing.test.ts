@@ -4,6 +4,7 @@ import type { NodeList } from '@circlet/api/cluster.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import type { RepairOptions } from '@circlet/storage/core/anti-entropy/anti-entropy.ts';
+import { Runner } from '@circlet/storage/core/background/runner.ts';
 import { JOBS } from '@circlet/storage/core/jobs.ts';
 import { encodeRow } from '@circlet/storage/core/store/row.ts';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -121,6 +122,21 @@ describe('the pace of a refill', () => {
       return world.nowMs - beganMs;
     });
     expect(Math.max(...latencies)).toBeLessThan(4);
+  });
+
+  it('a refilling node leads no write, and its jobs make no room for the copies that it gets', () => {
+    const story = filled(100);
+    const { world, A, B } = story;
+    world.tap({ from: B, kind: 'refillResponse' }, 'drop');
+    beginRefill(story, 'idle');
+    world.run(3_000);
+    const leads = world.tap({ to: A, kind: 'lead' }, 'watch');
+    const onRequest = vi.spyOn(Runner.prototype, 'onRequest');
+    onTestFinished(() => onRequest.mockRestore());
+    for (let i = 0; i < 30; i++) story.written(story.put('p', 'v', { key: keyNamed(`new ${i}`), w: 3 }));
+    expect(leads.seen).toBe(0);
+    // Only the two other nodes count the requests.
+    expect(new Set(onRequest.mock.contexts).size).toBe(2);
   });
 
   it('a silent owner does not keep a refill from fetching every vnode from another', () => {
