@@ -62,9 +62,9 @@ function withoutSlow(views: readonly NodeView[], need: number, nowMs: number): r
 }
 
 /**
- * Chooses `need` nodes. Those in the coordinator's zone come first, and then those that this commit group already reads from, because its requests to
- * one node share a frame. Then come those that have rested longest, which balances the load over time and
- * compares each owner with the others.
+ * Chooses `need` nodes. Those in the coordinator's zone come first. Next come those that this commit group already
+ * reads from, because its requests to one node share a frame, and then those that have rested longest, which balances
+ * the load over time and compares each owner with the others.
  */
 function takeTurns(views: readonly NodeView[], need: number, nowMs: number): readonly NodeView[] {
   let lastTurn = 0;

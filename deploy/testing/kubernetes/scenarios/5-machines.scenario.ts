@@ -26,6 +26,17 @@ it('draining two machines at once fails no request', async () => {
   for (const { name, node } of drained) expect((await pod(name)).node).not.toBe(node);
 });
 
+/** Switches a machine off until the scenario ends. */
+async function cutPower(NODE: string): Promise<void> {
+  await sh(`${CLUSTER_SH} stop-node ${NODE}`);
+  onTestFinished(async () => {
+    await sh(
+      `${CLUSTER_SH} start-node ${NODE}; kubectl wait --for=condition=Ready --timeout=2m node/${NODE}`,
+    );
+    await manual('uncordon', { NODE });
+  });
+}
+
 it('a power cut loses no write, and no other pod stops until the lost one is back', async ({ skip }) => {
   skip(!IS_OWN_CLUSTER, "only the harness's own machines can be switched off");
   await deploy();
@@ -33,13 +44,7 @@ it('a power cut loses no write, and no other pod stops until the lost one is bac
   const NODE = must(lost.node, 'the pod has a machine');
   // Until Kubernetes notices, the Service may send requests to a coordinator on that machine.
   await failuresDuring(async () => {
-    await sh(`${CLUSTER_SH} stop-node ${NODE}`);
-    onTestFinished(async () => {
-      await sh(
-        `${CLUSTER_SH} start-node ${NODE}; kubectl wait --for=condition=Ready --timeout=2m node/${NODE}`,
-      );
-      await manual('uncordon', { NODE });
-    });
+    await cutPower(NODE);
     await expect
       .poll(async () => (await logged(other.name, 'member_changed')).at(-1))
       .toMatchObject({ member: lost.name, status: 'down' });
@@ -86,13 +91,7 @@ it('a machine that dies for good is removed without a spare, and a scale-down fr
   const NODE = must(lost.node, 'the pod has a machine');
   // Until Kubernetes notices, the Service may send requests to a coordinator on that machine.
   await failuresDuring(async () => {
-    await sh(`${CLUSTER_SH} stop-node ${NODE}`);
-    onTestFinished(async () => {
-      await sh(
-        `${CLUSTER_SH} start-node ${NODE}; kubectl wait --for=condition=Ready --timeout=2m node/${NODE}`,
-      );
-      await manual('uncordon', { NODE });
-    });
+    await cutPower(NODE);
     await sh(`kubectl wait --for=condition=Ready=Unknown --timeout=2m node/${NODE}`);
   });
   await expectNoFailureDuring(async () => {
