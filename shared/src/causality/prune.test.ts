@@ -57,25 +57,27 @@ describe('pruning', () => {
     expect(second).toBeUndefined();
   });
 
-  it('pruning keeps one of several tombstones, and the ids of the others for one more round', () => {
+  it('pruning keeps one of several tombstones, and the ids and dots of the others for one more round', () => {
     const first = prune(state(['-a1'], []), 7, NOW_MS) ?? state([], []);
     const again = { ...first, ...state(['-a1', '-b1'], []) };
     const second = prune(again, 9, NOW_MS);
     expect(second).toMatchObject({ siblings: [written('-a1')], supersededIds: [idOf('-b1')] });
-    expect(second && prune(second, 11, NOW_MS)).toBeUndefined();
+    const third = second && prune(second, 11, NOW_MS);
+    expect(third).toMatchObject(state(['-a1'], []));
+    expect(third && prune(third, 13, NOW_MS)).toBeUndefined();
   });
 
-  it('pruning drops a tombstone beside a later value, and keeps its id for one more round', () => {
+  it('pruning drops a tombstone beside a later value, and keeps its id and its dot for one more round', () => {
     const later = { ...written('b1'), writtenAtMs: 1 };
     const beside = { ...state(['-a1', 'b1'], []), siblings: [written('-a1'), later] };
     const first = prune(beside, 7, NOW_MS);
     expect(first).toEqual({
-      ...state(['b1'], [], ['-a1']),
+      ...state(['b1'], ['-a1'], ['-a1']),
       siblings: [later],
       pruned: { at: 7, agedIds: [idOf('-a1')] },
     });
     expect(merge(first ?? beside, beside, new Set()).state.siblings).toHaveLength(1);
-    expect(first && prune(first, 9, NOW_MS)?.supersededIds).toEqual([]);
+    expect(first && prune(first, 9, NOW_MS)).toMatchObject({ ...state(['b1'], []), siblings: [later] });
   });
 
   // Otherwise last-write-wins readers would see the value that lost to the tombstone.

@@ -12,8 +12,10 @@ import { type KeyState, type Sibling } from './key-state.ts';
  * - Superseded ids stay for one more round. They identify retried requests, and rounds are at least as far
  *   apart as that deduplication is promised.
  * - A value that had expired by `expiredMs` becomes a tombstone.
- * - A tombstone beside a later value is dropped. A lone tombstone stays until a round finds it unchanged
- *   since the previous round; then the whole row goes, and the result is undefined.
+ * - A tombstone beside a later value is dropped. Its dots stay for one more round, because an owner that does
+ *   not prune this time (its row is busy or suspect) still holds it.
+ * - A lone tombstone stays until a round finds it unchanged since the previous round; then the whole row
+ *   goes, and the result is undefined.
  *
  * Returns the same object when nothing is worth rewriting.
  */
@@ -24,7 +26,7 @@ export function prune(state: KeyState, at: number, expiredMs: number): KeyState 
     hasExpired(sibling, expiredMs) ? deletionOf(sibling) : sibling,
   );
   const siblings = survivingSiblings(all);
-  const history = historyOf(siblings.flatMap(({ dots }) => dots));
+  const history = historyOf(all.flatMap(({ dots }) => dots));
   const dead = all.filter((sibling) => !siblings.includes(sibling)).map(({ writeId }) => writeId);
   const recent = state.supersededIds.filter(
     (writeId) => pruned === undefined || !isAmong(pruned.agedIds, writeId),

@@ -1078,6 +1078,17 @@ export const MUTANTS: readonly Mutant[] = [
     to: 'writeId === undefined',
   },
   {
+    name: 'tombstones-pruned-with-their-dots',
+    breaks: 'rule 8: a tombstone returns from an owner that has not pruned it',
+    file: PRUNE,
+    from: 'historyOf(all.flatMap(({ dots }) => dots))',
+    to: 'historyOf(siblings.flatMap(({ dots }) => dots))',
+    killedBy: {
+      file: 'simulator/src/scenarios/reaping/busy-keys.test.ts',
+      title: 'a tombstone that one owner has not pruned does not return beside the write that replaced it',
+    },
+  },
+  {
     name: 'deletions-stay',
     breaks: 'rule 8: a deleted key is never reaped',
     file: PRUNE,

@@ -1,7 +1,7 @@
 // A key that is written continuously never has the same state on all owners at once. Reap rounds must still
 // prune it, and must still reap the other keys of its vnode (rule 8).
 
-import type { Context } from '@circlet/shared/causality/context.ts';
+import { type Context, emptyContext } from '@circlet/shared/causality/context.ts';
 import { describe, expect, it } from 'vitest';
 import { type RequestOptions, Story } from '../story.ts';
 
@@ -83,4 +83,24 @@ describe('reap rounds and a continuously written key (rule 8)', () => {
     expect(remembered()).toEqual([0, 0, 0]);
     expect(late.seen).toBeGreaterThan(100);
   });
+});
+
+// @rule 8
+it('a tombstone that one owner has not pruned does not return beside the write that replaced it', () => {
+  const { story, world, rounds } = busyCluster(() => ({}));
+  // The id of the second tombstone says that the first needs no id, so only its dot keeps the first dead.
+  for (const _ of ['first', 'second']) story.written(story.remove('p', { context: emptyContext, w: 3 }));
+  story.written(story.put('p', 'old', { context: emptyContext, w: 3 }));
+  const { context } = story.found(story.get('p', { r: 3 }));
+  const suspect = story.C;
+  world.run(30_000);
+  story.corrupt(suspect);
+  story.response(story.get('p', { r: 3 }));
+  rounds(1);
+  expect(story.isSuspect(suspect)).toBe(true);
+
+  story.written(story.put('p', 'new', { context, w: 3 }));
+  story.settle(30_000);
+  const siblings = story.owners.map((owner) => story.stateAt(owner)?.siblings.length);
+  expect(siblings).toEqual([1, 1, 1]);
 });
