@@ -10,13 +10,14 @@ import { type Row, tablePrinter } from './runner/report.ts';
 
 /**
  * Request failures and latency while one of three NATS servers is frozen or replaced (3 storage nodes, 2
- * coordinators, N=3). Pods choose their server at random, so the benchmark disrupts each server in turn.
+ * coordinators, N=3). Every pod chooses its own server, so the benchmark disrupts each server in turn.
  */
 export const preset = new Command('bench:bus')
   .option('--rate <n>', 'requests per second, half of them puts', aboveZero, 200)
   .option('--seconds <n>', 'how long a server is frozen', aboveZero, 10)
-  .action(async ({ rate, seconds }: { rate: number; seconds: number }) => {
-    await using cluster = await BenchCluster.start(1, { coordinators: 2, nats: 3 });
+  .option('--zones <n>', 'spread the processes over this many zones', aboveZero)
+  .action(async ({ rate, seconds, zones }: { rate: number; seconds: number; zones?: number }) => {
+    await using cluster = await BenchCluster.start(1, { coordinators: 2, nats: 3, ...(zones && { zones }) });
     const { local } = cluster;
     const printRow = tablePrinter(16);
     for (const { name } of local.layout.nats)

@@ -30,6 +30,7 @@ export const preset = withStoreOptions(new Command('bench:gap'))
   .option('--rate <n>', 'writes per second of each client', aboveZero, 100)
   .option('--seconds <n>', 'a fault lasts until the writes of this long are acknowledged', aboveZero, 5)
   .option('--warm-up <n>', 'writes of each client before the first fault', positive, 5_000)
+  .option('--zones <n>', "spread Circlet's processes over this many zones", aboveZero)
   .addOption(new Option('--fault <fault>', 'only this fault').choices(FAULTS))
   .option('--process <kind>', 'only processes of this kind, such as node or "NATS server"')
   .action(async (options: Options) => {

@@ -11,6 +11,7 @@ import type { Target } from './target.ts';
 export interface StoreOptions {
   readonly against?: string;
   readonly etcd: boolean;
+  readonly zones?: number;
   readonly cassandra?: CommitLog;
 }
 
@@ -35,8 +36,8 @@ export function storesOf(
   connections: number,
   purpose: 'load' | 'faults',
 ): readonly (() => Promise<Target & AsyncDisposable>)[] {
-  const { cassandra } = options;
-  const shape = purpose === 'faults' ? { coordinators: 2, nats: 3 } : {};
+  const { cassandra, zones } = options;
+  const shape = purpose === 'faults' ? { coordinators: 2, nats: 3, ...(zones && { zones }) } : {};
   const timeouts = purpose === 'faults' ? {} : LONG_TIMEOUTS;
   const etcd = options.etcd ? findProgram('etcd') : undefined;
   if (options.etcd && etcd === undefined)

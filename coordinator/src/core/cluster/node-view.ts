@@ -7,7 +7,7 @@ import type { MajorityLoss } from '@circlet/shared/protocol/majority-loss.ts';
 import type { Absentee } from './absences.ts';
 import { ClockOffset, type Offset } from './clock-offset.ts';
 import { Latencies } from './latency.ts';
-import { ReadShare } from './read-share.ts';
+import { PAUSE_MS, ReadShare } from './read-share.ts';
 import { WriteWindow } from './write-window.ts';
 
 /**
@@ -152,6 +152,12 @@ export class NodeView implements Absentee {
   /** The wait after which the reply to a write is unusually late. Infinite until the node's latency is known. */
   get overdueMs(): number {
     return Math.max(OVERDUE_MS_MIN, 2 * this.writes.quantile(0.9, Number.POSITIVE_INFINITY));
+  }
+
+  /** Whether the node owes a reply, and has been quiet for longer than a commit explains. */
+  isPausing(nowMs: number): boolean {
+    const quietMs = nowMs - this.absentSinceMs;
+    return quietMs > PAUSE_MS && quietMs > 2 * this.writes.quantile(0.9, 0);
   }
 
   recordMessage(boot: string, nowMs: number): void {

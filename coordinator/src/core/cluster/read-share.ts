@@ -49,4 +49,5 @@ export class ReadShare {
 const SAMPLE_MS = 100;
 /** Long beside the hedge delay, so that few reads wait for a slow node before its median shows it as slow. */
 const AVOID_MS = { min: 200, max: 1_600 } as const;
-const PAUSE_MS = 25;
+/** A busy node pauses for up to this long, for example for a commit. */
+export const PAUSE_MS = 25;

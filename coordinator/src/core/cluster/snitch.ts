@@ -4,11 +4,17 @@ type Kind = 'reads' | 'writes';
 
 /**
  * Picks the replica to try first, like Cassandra's dynamic snitch: one in the coordinator's zone, and otherwise the
- * vnode's preferred lead, unless another node has been clearly faster.
+ * vnode's preferred lead, unless another node has been clearly faster. Nearness does not count during a pause, or a
+ * frozen node would hold up every write of its zone until it is found to hang.
  */
-export function pickFastest(views: readonly NodeView[], lead: string, kind: Kind): NodeView | undefined {
+export function pickFastest(
+  views: readonly NodeView[],
+  lead: string,
+  kind: Kind,
+  nowMs: number,
+): NodeView | undefined {
   let best = views.find(({ name }) => name === lead) ?? views[0];
-  if (best?.isFar === true) best = views.find(({ isFar }) => !isFar) ?? best;
+  if (best?.isFar === true) best = views.find((view) => !view.isFar && !view.isPausing(nowMs)) ?? best;
   if (best === undefined) return undefined;
   let bestMs = medianMs(best, kind);
   for (const view of views) {

@@ -41,7 +41,7 @@ export function planRead(env: OperationEnv, { owners, lead }: PreferenceList, ne
     spares = usable.filter((view) => !queried.includes(view));
   }
   const sources = prompt === usable ? queried : queried.filter((view) => prompt.includes(view));
-  const source = pickFastest(sources.length > 0 ? sources : queried, lead, 'reads');
+  const source = pickFastest(sources.length > 0 ? sources : queried, lead, 'reads', nowMs);
   const usualMs = spares.length > 0 ? quorumLatencyMs(usable, need, p95) : p95(source);
   return { queried, source, spares, hedgeMs: Math.max(HEDGE_MIN_MS, usualMs) };
 }

@@ -408,7 +408,7 @@ export class WriteOperation implements Operation {
     const prompt = owners.filter(
       (view) => !view.isHung && !view.writeWindow.isFull(env.nowMs) && !isRefilling(view),
     );
-    const best = pickFastest(prompt.length > 0 ? prompt : owners, preferences.lead, 'writes');
+    const best = pickFastest(prompt.length > 0 ? prompt : owners, preferences.lead, 'writes', env.nowMs);
     if (best !== undefined) return this.placement.targetOf(best.name);
     return this.options.quorum.sloppy ? targets.find((each) => each.isHint && this.mayLead(each)) : undefined;
   }

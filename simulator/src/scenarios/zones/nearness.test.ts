@@ -43,6 +43,23 @@ describe('when the replica in the zone of the coordinator', () => {
   });
 });
 
+it('a frozen replica in the zone of the coordinator holds up only the writes that it would lead without zones', () => {
+  const story = inThreeZones(3, { vnodes: 16 });
+  latenciesOver(story, 2);
+  story.world.freeze('n1');
+  story.world.run(1);
+  const puts = Array.from({ length: 20 }, (_, n) => {
+    const key = keyNamed(`k${n}`);
+    const call = story.put('p', 'V', { key });
+    story.world.run(10);
+    return { call, isLedByFrozen: story.preferences(key).lead === 'n1' };
+  });
+  story.settle();
+  const others = puts.slice(3).filter(({ isLedByFrozen }) => !isLedByFrozen);
+  expect(others.length).toBeGreaterThan(5);
+  expect(others.filter(({ call }) => call.tookMs > 10)).toEqual([]);
+});
+
 it('short pauses of the replica in the zone of the coordinator send only the values of that moment across zones', () => {
   const story = inThreeZones(3, { vnodes: 16 });
   const { world } = story;
