@@ -16,7 +16,7 @@ const LADDER = {
   cli: ['api', 'client', 'reconcile'],
   storage: ['shared', 'otel'],
   console: ['shared', 'api', 'client'],
-  coordinator: ['shared', 'api', 'otel', 'reconcile', 'console', 'client'],
+  coordinator: ['shared', 'api', 'otel', 'reconcile', 'console'],
   simulator: ['shared', 'storage', 'coordinator'],
   cluster: ['shared', 'api', 'client', 'otel', 'storage', 'coordinator'],
 } as const satisfies Record<string, readonly string[]>;

@@ -165,6 +165,7 @@ export function querySchemas(replicas: number) {
       .regex(/^[0-9a-f]{32}-[1-9][0-9]{0,4}$/)
       .describe('The `lease` with which the lock was acquired.'),
   });
+  const release = lease.partial();
   const usage = z.strictObject({ bucket: z.string().optional().describe('Report only this bucket.'), form });
   return {
     batch,
@@ -181,6 +182,7 @@ export function querySchemas(replicas: number) {
     watch,
     lock,
     lease,
+    release,
     usage,
   };
 }

@@ -1,6 +1,5 @@
 import { AtomicHandle } from './atomic/handle.ts';
 import { Lanes } from './atomic/lanes.ts';
-import { LockWatches } from './atomic/lock-watch.ts';
 import type { AtomicBucket, AtomicBucketOptions } from './atomic/types.ts';
 import { BucketHandle } from './bucket.ts';
 import type { Bucket, BucketOptions } from './bucket-types.ts';
@@ -89,7 +88,7 @@ export function connect(given: ConnectOptions): Circlet {
   const defaults = { r, w, pr, pw, sloppy, timeoutMs };
   const raw = rawClient(http, defaults);
   const parts = { raw, retry, session: new Session(raw, defaults), queue: new KeyQueue() };
-  const atomicParts = { raw, retry, lanes: new Lanes(), lockWatches: new LockWatches(raw) };
+  const atomicParts = { raw, http, retry, lanes: new Lanes(), lockWaits: { count: 0 } };
   const closing = new AbortController();
   const closed = closing.signal;
   return {

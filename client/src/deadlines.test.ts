@@ -18,9 +18,10 @@ interface Response {
 type Script = (request: TransportRequest) => Response | 'frozen' | 'down';
 
 const HEADERS = { 'circlet-trace-id': 't', 'circlet-context': 'c', 'circlet-revision': '1', etag: '"1"' };
-const MISSING = { status: 404, body: { code: 'not_found', reason: 'no_value' } };
 const UNAVAILABLE = { status: 503, body: { code: 'quorum_unavailable', outcome: 'none' } };
 const REFUSED = { status: 412, body: { code: 'precondition_failed' } };
+const GRANT = { lease: 'l', token: '1', waitedMs: 0 };
+const HELD = { status: 409, body: { code: 'lock_held' } };
 const healthy: Script = () => ({});
 const frozen: Script = () => 'frozen';
 
@@ -39,8 +40,9 @@ function clientOf(scripts: readonly Script[], options?: Partial<ConnectOptions>)
     });
     open.now--;
     if (response === 'frozen' || request.signal?.aborted) throw new TransportError('no response', true);
-    const { status = ['GET', 'PATCH'].includes(request.method) ? 200 : 204, body = { counter: 1 } } =
-      response;
+    const isGrant = request.path.startsWith('/v1/locks/') && request.method !== 'DELETE';
+    const hasBody = isGrant || ['GET', 'PATCH'].includes(request.method);
+    const { status = hasBody ? 200 : 204, body = isGrant ? GRANT : { counter: 1 } } = response;
     return { status, headers: { ...HEADERS, ...response.headers }, body: Buffer.from(JSON.stringify(body)) };
   };
   const client = connect({ url, transport: { send }, ...options });
@@ -235,9 +237,8 @@ describe('locks', () => {
   );
 
   it('a lock renews itself after a failed renewal, and keeps its token', async () => {
-    let revision = 0;
-    const script: Script = () =>
-      ++revision === 2 ? UNAVAILABLE : { headers: { 'circlet-revision': `${revision}` } };
+    let count = 0;
+    const script: Script = () => (++count === 2 ? UNAVAILABLE : {});
     const { result: lock } = await timed(
       clientOf([script], { retry: false }).keys.lock('k', { ttlSeconds: 3 }),
     );
@@ -249,7 +250,7 @@ describe('locks', () => {
     ['with renew: false sends no renewal', false, undefined],
     ['whose renewals are refused has that as its cause', true, 503],
   ])('a lock %s, and is lost before its lease ends', async (_lock, renew, status) => {
-    const { keys, sent } = clientOf([({ headers }) => (headers['if-match'] ? UNAVAILABLE : {})]);
+    const { keys, sent } = clientOf([({ method }) => (method === 'PUT' ? UNAVAILABLE : {})]);
     const { signal } = (await timed(keys.lock('k', { ttlSeconds: 2, renew }))).result;
     await timed(sleep(1_990));
     expect([signal.reason.code, signal.reason.cause?.status, sent.length > 1]).toEqual([
@@ -260,11 +261,11 @@ describe('locks', () => {
   });
 
   it('a standby outlives an outage, also with a deadline for calls', async () => {
-    const script: Script = ({ method }) => {
-      if (Date.now() < 5_000) return method === 'GET' ? {} : REFUSED;
+    const script: Script = ({ path }) => {
+      if (Date.now() < 5_000) return { ...HELD, afterMs: path.includes('wait=10') ? 10_000 : 1 };
       if (Date.now() < 300_000)
         return (['down', 'frozen', UNAVAILABLE] as const)[Math.floor(Date.now() / 100_000)] as Response;
-      return method === 'GET' ? MISSING : {};
+      return {};
     };
     const { ms } = await timed(clientOf([script], { deadlineMs: 2_000 }).keys.withLock('k', () => undefined));
     expect(ms).toBeGreaterThan(300_000);
@@ -276,9 +277,27 @@ describe('locks', () => {
   ] as const)('waitMs ends the wait for a coordinator that is %s with %s', async (state, code) => {
     const { keys, open } = clientOf([() => state]);
     const { result, ms } = await timed(failureOf(keys.lock('k', { waitMs: 3_000 })));
-    expect([result.code, open.now]).toEqual([code, 0]);
+    expect(result.code).toBe(code);
     expect(ms).toBeGreaterThanOrEqual(3_000);
     expect(ms).toBeLessThanOrEqual(3_500);
+    // The request that gives up goes on in the background.
+    await vi.advanceTimersByTimeAsync(2_000);
+    expect(open.now).toBe(0);
+  });
+
+  it('a request that waits for a lock goes to the coordinator that has just responded', async () => {
+    const holder: Script = ({ path }) => (path.includes('wait=') ? { afterMs: 100 } : HELD);
+    const { keys } = clientOf([holder, frozen]);
+    expect((await timed(keys.lock('k', { renew: false }))).ms).toBe(101);
+  });
+
+  it('a worker that has just waited for a lock joins its queue again without trying first', async () => {
+    const waited = { afterMs: 50, body: { ...GRANT, waitedMs: 40 } };
+    const script: Script = ({ method, path }) =>
+      method !== 'POST' ? {} : path.includes('wait=') ? waited : HELD;
+    const { keys, sent } = clientOf([script]);
+    for (const _ of range(3)) await timed(keys.withLock('k', () => undefined));
+    expect(sent.filter(({ method }) => method === 'POST')).toHaveLength(4);
   });
 
   it("the release of withLock ends with the lease, after ten seconds, or a second after the caller's signal", async () => {
@@ -296,7 +315,7 @@ describe('locks', () => {
   });
 
   it('a lock that is lost to a frozen coordinator has that as its cause', async () => {
-    const { keys } = clientOf([({ headers }) => (headers['if-match'] ? 'frozen' : {})]);
+    const { keys } = clientOf([({ method }) => (method === 'PUT' ? 'frozen' : {})]);
     const { result } = await timed(failureOf(keys.withLock('k', () => sleep(3_000), { ttlSeconds: 3 })));
     expect(result).toMatchObject({ code: 'lock_lost', cause: { code: 'no_response' } });
   });

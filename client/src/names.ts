@@ -56,7 +56,7 @@ export function keyPath(bucket: string, key: string): string {
 /** The queue of a lock is the atomic key with this prefix before the lock's name. */
 export const LOCK_QUEUE_PREFIX = '.circlet-lock-queue:';
 
-/** Listings and watches leave out the queues of locks, unless they ask for them by name. */
+/** Listings and watches leave out the queues of locks, unless they ask for them by name. Earlier coordinators do not. */
 export function isListed(
   name: string,
   {

@@ -8,7 +8,10 @@ import (
 	"time"
 )
 
-const lockWaitMax = 20 * time.Second // Of one request. The next resumes its place in the queue.
+const (
+	lockWaitMax = 20 * time.Second // Of one request. The next resumes its place in the queue.
+	giveUpWait  = 500 * time.Millisecond
+)
 
 // Lock is a held lock, which renews itself until Unlock.
 type Lock struct {
@@ -27,11 +30,19 @@ func (l *Lock) Unlock() error { return l.unlock() }
 
 // Lock waits for its turn, also through an outage. The context limits the wait, and does not end a held lock.
 func (a *Atomic[T]) Lock(ctx context.Context, key string, options ...Option) (*Lock, error) {
-	// The first request does not wait, so that it passes a hung coordinator quickly.
 	r := a.lockRequest(key, options)
+	lock, err := a.awaitLock(ctx, r)
+	if ctx.Err() != nil && err != nil {
+		a.client.giveUp(ctx, r)
+	}
+	return lock, err
+}
+
+func (a *Atomic[T]) awaitLock(ctx context.Context, r request) (*Lock, error) {
+	// The first request does not wait, so that it passes a hung coordinator quickly.
 	var last error
 	for failures := 0; ; {
-		lock, err := a.client.acquire(ctx, r)
+		lock, err := a.client.requestLock(ctx, r)
 		if last == nil || ctx.Err() == nil {
 			last = err // The request that the context cuts short does not tell why the call was waiting.
 		}
@@ -56,7 +67,12 @@ func (a *Atomic[T]) Lock(ctx context.Context, key string, options ...Option) (*L
 
 // TryLock is like Lock, but fails with [ErrLockHeld] instead of waiting.
 func (a *Atomic[T]) TryLock(ctx context.Context, key string, options ...Option) (*Lock, error) {
-	return a.client.acquire(ctx, a.lockRequest(key, options))
+	r := a.lockRequest(key, options)
+	lock, err := a.client.requestLock(ctx, r)
+	if OutcomeUnknown(err) {
+		a.client.giveUp(ctx, r)
+	}
+	return lock, err
 }
 
 func (a *Atomic[T]) lockRequest(key string, options []Option) request {
@@ -65,27 +81,23 @@ func (a *Atomic[T]) lockRequest(key string, options []Option) request {
 	return r
 }
 
-// acquire lets a request finish after its caller has left, and releases what it wins. A request that is
-// cut short could win the lock unseen, and block others for a lease.
-func (c *Client) acquire(ctx context.Context, r request) (*Lock, error) {
-	var lock *Lock
-	done := make(chan error)
+// giveUp leaves the queue, or releases the lock if a request that was cut short has won it.
+// The caller's time is up, so it waits only briefly.
+func (c *Client) giveUp(ctx context.Context, r request) {
+	done := make(chan struct{})
 	go func() {
-		var err error
-		lock, err = c.requestLock(context.WithoutCancel(ctx), r)
-		select {
-		case done <- err:
-		case <-ctx.Done():
-			if lock != nil && lock.Unlock() != nil {
-				slog.Warn("circlet: a lock was not released, and ends with its lease")
-			}
+		defer close(done)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), attemptTime)
+		defer cancel()
+		_, err := c.send(ctx, request{method: "DELETE", route: r.route, names: r.names, headers: r.headers})
+		// A coordinator of 0.2.0 refuses this request, and takes the closed connection for it.
+		if details(err).Transient {
+			slog.Warn("circlet: a lock that was given up may stay held for one lease", "error", err)
 		}
 	}()
 	select {
-	case err := <-done:
-		return lock, err
-	case <-ctx.Done():
-		return nil, transient("deadline_exceeded", ctx.Err())
+	case <-done:
+	case <-time.After(giveUpWait):
 	}
 }
 

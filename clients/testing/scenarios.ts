@@ -231,6 +231,17 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     expect(await locks.withLock('k', () => 'free', { waitMs: 30_000 })).toBe('free');
   },
 
+  async 'a call that fails releases the lock that its unanswered request has won'({
+    call,
+    proxy,
+    direct,
+    bucket,
+  }) {
+    proxy.fault = ({ method }) => (method === 'POST' ? loseResponse : undefined);
+    await expect(call('lock', { atomic: true, ttl: 600, wait: 1 })).rejects.toBeDefined();
+    expect(await direct.atomic(bucket).withLock('k', () => 'free', { waitMs: 30_000 })).toBe('free');
+  },
+
   async 'values are set, replaced, touched and deleted'({ call, proxy }) {
     for (const atomic of [false, true]) {
       expect(await call('get', { atomic })).toBeNull();

@@ -38,8 +38,7 @@ interface Options {
 
 function setUp() {
   const bucket = randomUUID();
-  const client = () => connect({ url: cluster.url }).atomic(bucket);
-  const js = client();
+  const js = connect({ url: cluster.url }).atomic(bucket);
   const send = async (method: string, query: string, options: Options = {}) => {
     const { url = cluster.url, id, ttl = '600', token, signal = null } = options;
     const headers = {
@@ -56,10 +55,12 @@ function setUp() {
   };
   const acquire = (wait: number, options?: Options) => send('POST', `wait=${wait}`, options);
   const places = async () =>
-    Object.values((await js.get(LOCK_QUEUE_PREFIX + KEY)) ?? {}).filter((endMs) => Number(endMs) > 0).length;
+    Object.values((await js.get(LOCK_QUEUE_PREFIX + KEY)) ?? {}).filter(
+      (endMs) => Number(endMs) > Date.now() + 1_000,
+    ).length;
   return {
+    bucket,
     js,
-    client,
     send,
     acquire,
     renew: ({ lease }: LockBody, options?: Options) => send('PUT', `lease=${lease}`, options),
@@ -79,19 +80,23 @@ function setUp() {
   };
 }
 
-/** A second HTTP API with locks of its own. A test can hold back the results of its operations. */
+/** A second HTTP API. A test can hold back its grants. */
 async function otherCoordinator(options: Partial<ApiOptions> = {}) {
-  let held: { kind: string; reached: () => void; resumed: Promise<void> } | undefined;
-  const atomic: CoordinatorPod['atomic'] = async (request) => {
-    const response = await pod.atomic(request);
-    if (held?.kind === request.action.kind) {
-      held.reached();
-      await held.resumed;
-    }
-    return response;
+  let held: { reached: () => void; resumed: Promise<void> } | undefined;
+  const lock: CoordinatorPod['lock'] = (request) => {
+    const call = pod.lock(request);
+    const delayed = async () => {
+      const response = await call.response;
+      if (held !== undefined && response.result.kind === 'granted') {
+        held.reached();
+        await held.resumed;
+      }
+      return response;
+    };
+    return { ...call, response: delayed() };
   };
   const slowPod = new Proxy(pod, {
-    get: (target, name) => (name === 'atomic' ? atomic : Reflect.get(target, name)),
+    get: (target, name) => (name === 'lock' ? lock : Reflect.get(target, name)),
   });
   const api = await serveApi({
     pod: slowPod,
@@ -106,11 +111,11 @@ async function otherCoordinator(options: Partial<ApiOptions> = {}) {
   let closed: Promise<void> | undefined;
   const close = () => (closed ??= api.close(1_000));
   onTestFinished(close);
-  /** Resolves, when such an operation has been applied, with the function that lets the coordinator learn of it. */
-  const hold = (kind: string) =>
+  /** Resolves, when a lock has been granted, with the function that lets the HTTP layer learn of it. */
+  const hold = () =>
     new Promise<() => void>((resolve) => {
       const resumed = Promise.withResolvers<void>();
-      held = { kind, reached: () => resolve(resumed.resolve), resumed: resumed.promise };
+      held = { reached: () => resolve(resumed.resolve), resumed: resumed.promise };
     });
   return { url: `http://127.0.0.1:${api.port}`, close, hold };
 }
@@ -144,123 +149,76 @@ it('requests for a lock can be repeated through any coordinator, and never affec
   ]);
 });
 
-it('an HTTP client gets its share of a lock that JavaScript clients keep busy', async () => {
-  const { js, client, acquire, release, untilPlaces } = setUp();
-  const first = await js.lock(KEY);
-  const turns: { name: string; token: bigint }[] = [];
-  const work = async (name: string, token: bigint) => {
-    turns.push({ name, token });
-    await js.set('count', Number((await js.get('count')) ?? 0) + 1);
-  };
-  const working = ['a', 'b', 'c', 'http'].map(async (name) => {
-    const locks = client();
-    while (turns.length < 24) {
-      if (name !== 'http') await locks.withLock(KEY, ({ token }) => work(name, token));
-      else {
-        const lock = await acquire(60, { id: randomUUID() });
-        await work(name, BigInt(lock.token));
-        await release(lock);
-      }
-    }
-  });
-  await untilPlaces(4);
-  await first.release();
-  await Promise.all(working);
-  expect(turns.filter(({ name }) => name === 'http').length).toBeOneOf([5, 6, 7, 8]);
-  expect(turns).toEqual(turns.toSorted((a, b) => Number(a.token - b.token)));
-  expect(await js.get('count')).toBe(turns.length);
-});
-
-it.for(['its wait ends', 'it hangs up', 'its coordinator stops'])(
-  'a waiter resumes its place after %s',
-  async (event) => {
-    const { js, acquire, abandoned, release, untilPlaces } = setUp();
-    const { url, close } = await otherCoordinator();
-    const first = await acquire(0);
-    const hangUp = event === 'it hangs up' ? abandoned({ id: 'a', url }) : undefined;
-    const refused = hangUp ? undefined : acquire(event === 'its wait ends' ? 1 : 60, { id: 'a', url });
-    await expect.poll(() => js.has(LOCK_QUEUE_PREFIX + KEY), POLL).toBe(true);
-    await hangUp?.();
-    if (event === 'its coordinator stops') await close();
-    if (refused)
-      expect(await refused).toMatchObject(
-        event === 'its wait ends' ? HELD : { status: 503, reason: 'shutdown' },
-      );
-    await untilPlaces(0);
-    const later = acquire(60);
-    await untilPlaces(1);
-    const resumed = acquire(60, { id: 'a' });
-    await untilPlaces(2);
-    await release(first);
-    expect(await Promise.race([resumed.then(() => 'resumed'), later.then(() => 'later')])).toBe('resumed');
-    await release(await resumed);
-    await later;
-  },
-);
-
-it('a reserved place outlasts the handovers ahead of it, and is never handed the lock', async () => {
-  const { js, acquire, abandoned, release, untilPlaces } = setUp();
+it('a coordinator that stops sends its waiters to another, and they keep their places', async () => {
+  const { acquire, release, untilPlaces } = setUp();
+  const { url, close } = await otherCoordinator();
   const first = await acquire(0);
-  const second = acquire(60);
+  const refused = acquire(60, { id: 'a', url });
   await untilPlaces(1);
-  const hangUp = abandoned({ id: 'a' });
-  await untilPlaces(2);
-  await hangUp();
-  await untilPlaces(1);
-  await release(first);
-  const third = acquire(60);
-  await untilPlaces(2);
-  expect(Object.values((await js.get(LOCK_QUEUE_PREFIX + KEY)) ?? {}).map(Math.sign)).toEqual([1, -1, 1]);
-  await release(await second);
-  expect(BigInt((await third).token) - BigInt((await second).token)).toBe(2n);
-});
-
-it('a waiter whose turn came between two of its requests goes before those that arrive after its return', async () => {
-  const { js, acquire, abandoned, release, untilPlaces } = setUp();
-  const first = await acquire(0);
-  const hangUp = abandoned({ id: 'a' });
-  await untilPlaces(1);
-  const second = acquire(60);
-  await untilPlaces(2);
-  await hangUp();
-  await untilPlaces(1);
-  await release(first);
-  const owner = await second;
-  const resumed = acquire(60, { id: 'a' });
-  await untilPlaces(2);
+  await close();
+  expect(await refused).toMatchObject({ status: 503, reason: 'shutdown' });
   const later = acquire(60);
-  await untilPlaces(3);
-  await release(owner);
-  expect(await Promise.race([resumed.then(() => 'resumed'), later.then(() => 'later')])).toBe('resumed');
-  await release(await resumed);
-  await release(await later);
-  expect(await js.has(LOCK_QUEUE_PREFIX + KEY)).toBe(false);
-});
-
-it('a lease begins when the wait ends, and an expired one cannot be renewed', async () => {
-  const { js, acquire, renew } = setUp();
-  const first = await acquire(0, { ttl: '1' });
-  const sentMs = Date.now();
-  const { waitedMs } = await acquire(60);
-  const beganMs = Date.parse((await js.getEntry(KEY))?.expiresAt ?? '') - 600_000;
-  expect(waitedMs).toBeGreaterThan(0);
-  // The cluster's clock is not exactly that of this process.
-  expect(beganMs + 50).toBeGreaterThan(sentMs + waitedMs);
-  expect(await renew(first, { ttl: '1' })).toMatchObject(LOST);
-});
-
-it('a waiter whose coordinator has stopped working holds the lock for three seconds at most', async () => {
-  const { js, acquire, abandoned, release } = setUp();
-  const { url, hold } = await otherCoordinator();
-  const first = await acquire(0);
-  const hangUp = abandoned({ id: 'a', url });
-  const resume = await hold('patch');
+  await untilPlaces(2);
   await release(first);
-  expect((await js.getEntry(KEY))?.ttlSeconds).toBeLessThanOrEqual(3);
-  const retried = await acquire(0, { id: 'a' });
+  expect(await release(await acquire(60, { id: 'a' }))).toEqual({ status: 204 });
+  expect((await later).status).toBe(200);
+});
+
+it('a waiter that hangs up leaves the queue', async () => {
+  const { js, acquire, abandoned, release, untilPlaces } = setUp();
+  const first = await acquire(0);
+  const hangUp = abandoned({});
+  await untilPlaces(1);
   await hangUp();
-  await finish(resume);
-  expect(await release(retried), 'the first attempt left the lock alone').toEqual({ status: 204 });
+  await untilPlaces(0);
+  await release(first);
+  expect(await js.has(KEY)).toBe(false);
+});
+
+it('a DELETE with the Idempotency-Key of an acquisition ends its wait, or releases its lock', async () => {
+  const { js, acquire, send, untilPlaces } = setUp();
+  const giveUp = (id: string) => send('DELETE', '', { id });
+  await acquire(0, { id: 'owner' });
+  const waiting = acquire(60, { id: 'waiter' });
+  await untilPlaces(1);
+  expect(await giveUp('waiter')).toEqual({ status: 204 });
+  expect(await waiting).toMatchObject(HELD);
+  expect(await giveUp('stranger')).toEqual({ status: 204 });
+  expect(await js.has(KEY)).toBe(true);
+  expect(await giveUp('owner')).toEqual({ status: 204 });
+  expect(await js.has(KEY)).toBe(false);
+});
+
+it('a burst of 400 waiters all get the lock', async () => {
+  const { acquire, release } = setUp();
+  const { url } = await otherCoordinator({ connectionsMax: 1_000 });
+  const takeTurn = async () => {
+    const lock = await acquire(60, { id: randomUUID(), url });
+    return lock.status === 200 ? (await release(lock)).status : lock.status;
+  };
+  expect(new Set(await Promise.all(Array.from({ length: 400 }, takeTurn)))).toEqual(new Set([204]));
+});
+
+it('the queue of a lock appears in no listing or watch that does not ask for it', async () => {
+  const { bucket, acquire, abandoned, untilPlaces } = setUp();
+  await acquire(0);
+  const hangUp = abandoned({});
+  await untilPlaces(1);
+  const listed = async (query: string) => (await fetch(`${cluster.url}/v1/atomic/${bucket}?${query}`)).json();
+  expect(await listed('limit=1')).toMatchObject({ keys: [KEY] });
+  expect(await listed('delimiter=/')).toMatchObject({ keys: [], prefixes: ['secret/'] });
+  expect(await listed(`prefix=${LOCK_QUEUE_PREFIX}`)).toMatchObject({ keys: [LOCK_QUEUE_PREFIX + KEY] });
+  const watched = async (query: string) => {
+    let text = '';
+    for await (const chunk of (await fetch(`${cluster.url}/v1/watch/atomic/${bucket}?${query}`)).body ?? []) {
+      text += Buffer.from(chunk).toString();
+      if (text.includes('event: synced')) break;
+    }
+    return text;
+  };
+  expect(await watched('')).not.toContain(LOCK_QUEUE_PREFIX);
+  expect(await watched(`prefix=${LOCK_QUEUE_PREFIX}`)).toContain(LOCK_QUEUE_PREFIX);
+  await hangUp();
 });
 
 it.for(['free', 'handed over'])(
@@ -269,7 +227,7 @@ it.for(['free', 'handed over'])(
     const { js, acquire, abandoned, release, untilPlaces } = setUp();
     const { url, hold } = await otherCoordinator();
     const first = how === 'free' ? undefined : await acquire(0);
-    const won = hold('put');
+    const won = hold();
     const hangUp = abandoned({ id: 'a', url });
     if (first) await untilPlaces(1).then(() => release(first));
     const resume = await won;
@@ -278,36 +236,6 @@ it.for(['free', 'handed over'])(
     expect(await js.has(KEY)).toBe(false);
   },
 );
-
-it.for(['before', 'after'])(
-  'an abandoned attempt does not release a lock that another returned %s its write',
-  async (when) => {
-    const { acquire, abandoned, release } = setUp();
-    const { url, hold } = await otherCoordinator();
-    const earlier = when === 'before' ? await acquire(0, { id: 'a' }) : undefined;
-    const hangUp = abandoned({ id: 'a', url });
-    const resume = await hold('put');
-    const lock = earlier ?? (await acquire(0, { id: 'a' }));
-    await hangUp();
-    await finish(resume);
-    expect(await release(lock)).toEqual({ status: 204 });
-  },
-);
-
-it('concurrent attempts share one place and one lease, also if one of them hangs up', async () => {
-  const { acquire, abandoned, release, untilPlaces } = setUp();
-  const twice = (wait: number, id: string) => Promise.all([acquire(wait, { id }), acquire(wait, { id })]);
-  const [first, twin] = await twice(0, 'a');
-  expect(twin).toMatchObject({ status: 200, lease: first.lease, token: first.token });
-  const waiting = twice(60, 'b');
-  const hangUp = abandoned({ id: 'b' });
-  await expect.poll(() => pod.requestMetrics.watches.open.wait, POLL).toBe(3);
-  await untilPlaces(1);
-  await finish(() => void hangUp());
-  await release(first);
-  const [one, other] = await waiting;
-  expect(other).toMatchObject({ lease: one.lease, token: `${BigInt(first.token) + 2n}` });
-});
 
 it('a lock leaves other data in its key alone', async () => {
   const { js, acquire, renew, release } = setUp();
@@ -386,6 +314,7 @@ it.each([
   ['PUT', '', '5', 'lease'],
   ['PUT', `lease=${'a'.repeat(32)}-15`, '5', 'ttl'],
   ['DELETE', 'lease=7', '5', 'lease'],
+  ['DELETE', '', '5', 'lease'],
 ])(
   '%s of a lock with the query "%s" and the TTL %s is refused for its %s',
   async (method, query, ttl, reason) => {

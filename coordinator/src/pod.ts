@@ -45,6 +45,7 @@ import {
 import type { OperationReport, OperationEvent } from './core/rpc/report.ts';
 import { InFlight } from './core/rpc/in-flight.ts';
 import type { ListResponse, ListRequest } from './core/list/page.ts';
+import type { LockRequest, LockResponse } from './core/locks/contract.ts';
 import type { CoordinatorTimer } from './core/step.ts';
 import type { WatchRequest, WatchResponse } from './core/watch/contract.ts';
 import type {
@@ -52,6 +53,7 @@ import type {
   ClusterView,
   CoordinatorPort,
   DiagnosticsPort,
+  LockCall,
   Submission,
   Watch,
 } from './service/port.ts';
@@ -93,7 +95,7 @@ interface PendingRequest {
   readonly traceBuffer: TraceBuffer | undefined;
 }
 
-type KeyResponse = ClientResponse | AtomicResponse;
+type KeyResponse = ClientResponse | AtomicResponse | LockResponse;
 
 type OtherResponse = OperatorResponse | ListResponse | WatchResponse;
 
@@ -169,7 +171,8 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
       isFatal: () => false,
       fatal: options.fatal ?? rethrow,
       dropped: (event) => {
-        if (event.kind === 'request' || event.kind === 'atomic') this.abort(event.request.id, 'none');
+        if (event.kind === 'request' || event.kind === 'atomic' || event.kind === 'lock')
+          this.abort(event.request.id, 'none');
         if (
           event.kind === 'list' ||
           event.kind === 'watchPull' ||
@@ -247,6 +250,18 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
         request: { id, key, action, atMs, timeoutMs, isExplained, isTraced, traceBuffer },
       });
     });
+  }
+
+  lock({ key, action, atMs }: Omit<LockRequest, 'id'>): LockCall {
+    const id = ++this.lastId;
+    const response = new Promise<LockResponse>((resolve) => {
+      const { isTraced, traceBuffer } = this.track(id, lockFailed, resolve, false, false);
+      this.deliver({ kind: 'lock', request: { id, key, action, atMs, isTraced, traceBuffer } });
+    });
+    return {
+      response,
+      cancel: (isRedirected) => this.deliver({ kind: 'lockCancel', key, request: id, isRedirected }),
+    };
   }
 
   list(request: Omit<ListRequest, 'id'>): Promise<ListResponse | NoResponse> {
@@ -406,6 +421,10 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
     this.pending.delete(id);
     this.traces?.onResponse(id);
     if (pending?.isInternal !== true) this.requestMetrics.recordOutcome(response);
+    if (response.kind === 'lock') {
+      pending?.resolve(response);
+      return;
+    }
     const reports = response.reports?.map((ended, i) => withInitialSkipReasons(ended, pending?.begun?.[i]));
     pending?.resolve(reports === undefined ? response : { ...response, reports });
   }
@@ -468,6 +487,10 @@ function failed(failure: Failure): ClientResponse {
 
 function atomicFailed(failure: Failure): AtomicResponse {
   return { kind: 'atomic', result: { kind: 'failed', failure } };
+}
+
+function lockFailed(failure: Failure): LockResponse {
+  return { kind: 'lock', result: { kind: 'failed', failure } };
 }
 
 const FAILED: NoResponse = { kind: 'noResponse', why: 'internal' };

@@ -130,6 +130,10 @@ export class MemoryPort implements CoordinatorPort {
     return page === undefined ? { kind: 'noResponse', why: 'silent' } : { kind: 'usage', ...page };
   }
 
+  lock(): never {
+    throw new Error('locks are tested on a cluster');
+  }
+
   watch(request: Omit<WatchRequest, 'stream'>): ScriptedWatch {
     const watch = new ScriptedWatch(request);
     this.watches.push(watch);

@@ -84,7 +84,7 @@ test.each(['SIGTERM', 'SIGHUP'] as const)(
 );
 
 test('lock kills a command and its children that ignore SIGTERM when the lease is not renewed', async () => {
-  proxy.fault = ({ headers }) => (headers['if-match'] ? respond(503) : undefined);
+  proxy.fault = ({ method }) => (method === 'PUT' ? respond(503) : undefined);
   const script = "trap '' TERM; sleep 100 & echo ready; wait";
   const { done } = lock(['--ttl', '1s', '--url', proxy.url], sh(script));
   expect(await done).toMatchObject({

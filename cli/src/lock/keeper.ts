@@ -1,6 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { LockLost } from '@circlet/client/atomic/lease.ts';
-import { HANDOVER_SECONDS } from '@circlet/client/atomic/lock-value.ts';
 import { asCircletError } from '@circlet/client/errors.ts';
 import { CircletError, connect, type Lock, type RawClient } from '@circlet/client/index.ts';
 import { onAbort } from '@circlet/client/transport/abort.ts';
@@ -25,6 +24,8 @@ const GRACE_SHARE = 1 / 20;
 const GRACE_MS_MAX = 10_000;
 
 const QUIET_MS = 1_000;
+/** As long as a dead waiter can hold up the others. */
+const AWAKE_MS = 3_000;
 
 /** Waits for the lock, and holds it while the foreground process runs the command. */
 export async function keepLock(bucket: string, key: string, mark: string, options: Options): Promise<void> {
@@ -53,7 +54,7 @@ export async function keepLock(bucket: string, key: string, mark: string, option
       awake = next('awake');
       tell({ type: 'turn' });
       // A waiter that Ctrl-Z has stopped passes its turn on, and queues again when it continues.
-      const isAwake = await Promise.race([awake, delay(HANDOVER_SECONDS * 1_000, false, { ref: false })]);
+      const isAwake = await Promise.race([awake, delay(AWAKE_MS, false, { ref: false })]);
       if (isAwake && !held.signal.aborted) code = await supervise(new ProcessTree(mark), held, graceMs);
     };
     const beganMs = performance.now();

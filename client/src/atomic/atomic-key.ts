@@ -11,17 +11,14 @@ export interface Stored
     Pick<Sibling, 'contentType' | 'meta'>,
     Pick<WriteResult, 'traceId'> {}
 
-/** All that atomic keys and locks need of a client. */
-export type AtomicOperations = Pick<InnerRawClient, 'get' | 'put' | 'patch' | 'touch' | 'delete' | 'watch'>;
-
 /** The requests for one atomic key, with bytes as values and without queueing. A `deadlineMs` bounds each request. */
 export class AtomicKey {
   readonly bucket: string;
   readonly key: string;
   readonly path: string;
-  readonly #raw: AtomicOperations;
+  readonly #raw: InnerRawClient;
 
-  constructor(raw: AtomicOperations, bucket: string, key: string) {
+  constructor(raw: InnerRawClient, bucket: string, key: string) {
     this.bucket = bucket;
     this.key = key;
     this.path = keyPath(bucket, key);

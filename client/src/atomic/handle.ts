@@ -291,7 +291,7 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
   }
 
   lock(key: string, options: LockOptions = {}): Promise<Lease> {
-    return this.#write(key, (target) => acquire(target, this.#client, this.#withTimeout(options)));
+    return withKnownOutcome(() => acquire(this.name, key, this.#client, this.#withTimeout(options)));
   }
 
   async withLock<R>(

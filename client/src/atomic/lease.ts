@@ -1,4 +1,3 @@
-import { fromUtf8, toUtf8 } from '../bytes.ts';
 import { asCircletError, CircletError } from '../errors.ts';
 import { isFinalRefusal, isTransient } from '../final-refusal.ts';
 import { onAbort } from '../transport/abort.ts';
@@ -6,24 +5,13 @@ import type { SendOptions } from '../transport/call.ts';
 import { within } from '../transport/deadline.ts';
 import { pause } from '../transport/retry.ts';
 import type { RequestOptions } from '../types.ts';
-import type { AtomicKey, Stored } from './atomic-key.ts';
 import { backoffMs } from './backoff.ts';
-import type { Lock, Version } from './types.ts';
+import type { Grant, LockRequests } from './lock-requests.ts';
+import type { Lock } from './types.ts';
 
-/** A write that made a contender the owner of a lock. */
-export interface Claim extends Version {
-  readonly value: string;
-  /** Set if the contender has read the write, instead of getting its response. */
-  readonly meta?: Stored['meta'];
-  /** At least the time since the write was first sent. The cluster started its TTL no earlier. */
-  readonly ageMs: () => number;
-}
-
-interface LeaseOptions extends RequestOptions {
+export interface LeaseOptions extends RequestOptions {
   readonly ttlSeconds: number;
   readonly renew: boolean;
-  /** Deletes the key or hands it over. Returns false if it does not have this ETag. */
-  readonly end: (etag: string, request: SendOptions) => Promise<boolean>;
 }
 
 /** Shares of the TTL. The owner gives up before the end, because the cluster's clocks may disagree. */
@@ -48,19 +36,18 @@ export class LockLost extends CircletError {
   }
 }
 
-/** A lock that is held. Every write names an ETag of the owner's own value, so none can touch another's lock. */
+/** A lock that is held. Every request names its lease, so none can touch another owner's lock. */
 export class Lease implements Lock {
   readonly token: bigint;
   declare readonly [Symbol.asyncDispose]: () => Promise<void>;
-  readonly #target: AtomicKey;
-  readonly #value: string;
+  readonly #requests: LockRequests;
+  readonly #lease: string;
   readonly #options: LeaseOptions;
   readonly #request: SendOptions;
   readonly #ttlMs: number;
   readonly #ended = new AbortController();
   /** Bun's garbage collector takes the reason of a signal that only its controller refers to. */
   readonly #signal = this.#ended.signal;
-  #etag: string;
   #ageMs: () => number;
   #expiryTimer: ReturnType<typeof setTimeout> | undefined;
   #renewalTimer: ReturnType<typeof setTimeout> | undefined;
@@ -71,12 +58,11 @@ export class Lease implements Lock {
   #mayBeReleased = false;
   #failedReleases = 0;
 
-  private constructor(target: AtomicKey, claim: Claim, options: LeaseOptions) {
-    this.token = claim.revision;
-    this.#target = target;
-    this.#value = claim.value;
-    this.#etag = claim.etag;
-    this.#ageMs = claim.ageMs;
+  private constructor(requests: LockRequests, grant: Grant, options: LeaseOptions) {
+    this.token = grant.token;
+    this.#requests = requests;
+    this.#lease = grant.lease;
+    this.#ageMs = grant.ageMs;
     this.#options = options;
     this.#ttlMs = options.ttlSeconds * 1_000;
     this.#request = { timeoutMs: options.timeoutMs, traceparent: options.traceparent, isUrgent: true };
@@ -85,12 +71,12 @@ export class Lease implements Lock {
     Object.defineProperty(this, dispose, { value: () => this.#dispose() });
   }
 
-  /** Renews a claim that was slow to arrive. Returns undefined if it has expired. */
-  static async begin(target: AtomicKey, claim: Claim, options: LeaseOptions): Promise<Lease | undefined> {
-    const lease = new Lease(target, claim, options);
-    const isOld = claim.ageMs() > lease.#ttlMs * (options.renew ? RENEW_AT : FRESH);
-    if (isOld && !(await lease.#extend(options))) return undefined;
-    if (lease.#leftMs() <= 0) return undefined;
+  /** Renews a grant that was slow to arrive. Throws `lock_lost` if it has expired. */
+  static async begin(requests: LockRequests, grant: Grant, options: LeaseOptions): Promise<Lease> {
+    const lease = new Lease(requests, grant, options);
+    const isOld = grant.ageMs() > lease.#ttlMs * (options.renew ? RENEW_AT : FRESH);
+    const isOwn = !isOld || (await lease.#extend(options));
+    if (!isOwn || lease.#leftMs() <= 0) throw lease.#lost('its lease ended before the response arrived');
     lease.#schedule();
     return lease;
   }
@@ -159,12 +145,13 @@ export class Lease implements Lock {
 
   async #endOwnership(request: SendOptions): Promise<boolean> {
     for (let attempt = 1; ; attempt++) {
-      const result = await this.#whileOwn((etag) => this.#options.end(etag, request), request).catch(
-        asCircletError,
-      );
-      if (typeof result === 'boolean')
-        return result || (this.#mayBeReleased && !(this.#signal.reason instanceof LockLost));
-      if (!isTransient(result) && result.code !== 'precondition_failed') throw result;
+      const result = await this.#requests.release(this.#lease, request).catch(asCircletError);
+      if (result === undefined) return true;
+      if (result.code === 'lock_lost') {
+        const mayBeReleased = this.#mayBeReleased || result.outcome === 'unknown';
+        return mayBeReleased && !(this.#signal.reason instanceof LockLost);
+      }
+      if (!isTransient(result)) throw result;
       this.#mayBeReleased = true;
       await pause(backoffMs(attempt), request.signal).catch(asCircletError);
       if (request.signal?.aborted || result.code === 'deadline_exceeded') throw result;
@@ -183,8 +170,8 @@ export class Lease implements Lock {
     this.#schedule();
   }
 
-  #extend({ signal, deadlineMs }: RequestOptions): Promise<boolean> {
-    const { ttlSeconds } = this.#options;
+  /** Returns false if the lock is lost. */
+  async #extend({ signal, deadlineMs }: RequestOptions): Promise<boolean> {
     const request = {
       ...this.#request,
       signal,
@@ -192,25 +179,13 @@ export class Lease implements Lock {
       onFailure: (error: CircletError) => void (this.#renewalError = error),
       endsAtMs: performance.now() + Math.max(GRACE_MS, this.#leftMs()),
     };
-    const options = { ...request, ttlSeconds, contentType: 'application/json' };
-    return this.#whileOwn(async (etag) => {
-      const ageMs = stopwatch();
-      const version = await this.#target.swap(etag, toUtf8(this.#value), options);
-      if (version === undefined) return false;
-      this.#etag = version.etag;
-      this.#ageMs = ageMs;
+    try {
+      this.#ageMs = (await this.#requests.renew(this.#lease, request)).ageMs;
       return true;
-    }, request);
-  }
-
-  /** Repeats a refused write while the key has this owner's value: a renewal may have changed the ETag unseen. */
-  async #whileOwn(write: (etag: string) => Promise<boolean>, request: SendOptions): Promise<boolean> {
-    for (let etag = this.#etag; !(await write(etag)); ) {
-      const found = await this.#target.read(request);
-      if (found === undefined || fromUtf8(found.value) !== this.#value) return false;
-      ({ etag } = found);
+    } catch (error) {
+      if (error instanceof CircletError && error.code === 'lock_lost') return false;
+      throw error;
     }
-    return true;
   }
 
   #schedule(): void {
@@ -250,14 +225,8 @@ export class Lease implements Lock {
   }
 
   #lost(why: string, cause?: unknown): CircletError {
-    return new LockLost(this.#target.bucket, why, cause);
+    return new LockLost(this.#requests.bucket, why, cause);
   }
 }
 
 const TAKEN = 'its key has expired, or has been overwritten or deleted';
-
-/** Measures by both clocks and takes the longer: one stops while the machine sleeps, and the other can be set back. */
-export function stopwatch(): () => number {
-  const [wallMs, monotonicMs] = [Date.now(), performance.now()];
-  return () => Math.max(Date.now() - wallMs, performance.now() - monotonicMs);
-}

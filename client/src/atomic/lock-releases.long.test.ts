@@ -1,36 +1,48 @@
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { hasHistory, previousReleaseIn } from '@circlet/cluster/testing/earlier-release.ts';
 import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
+import { startLocalCluster } from '@circlet/cluster/testing/local-cluster.ts';
 import { RELEASE } from '@circlet/shared/testing/releases.ts';
-import { afterAll, describe, it } from 'vitest';
-import { newBucket, range } from '../../testing/helpers.ts';
-import { connect } from '../index.ts';
+import { afterAll, describe, type ExpectStatic, it, onTestFinished } from 'vitest';
+import { failureOf, newBucket, range } from '../../testing/helpers.ts';
+import { connect, type Lock } from '../index.ts';
 import { LOCK_QUEUE_PREFIX } from '../names.ts';
 
-const EARLIER = RELEASE.format8;
 const PATIENT = { timeout: 60_000 };
 const LEASE = { ttlSeconds: 600 };
+const RELEASES = [RELEASE.format8, RELEASE.v020];
 const { url } = await clusterForFile();
 
 const folder = mkdtempSync(join(tmpdir(), 'circlet-locks-'));
 afterAll(() => rmSync(folder, { recursive: true }));
-const earlier = hasHistory(EARLIER) ? previousReleaseIn(folder, EARLIER) : undefined;
+const hasReleases = RELEASES.every(hasHistory);
+for (const release of hasReleases ? RELEASES : []) {
+  mkdirSync(join(folder, release));
+  previousReleaseIn(join(folder, release), release);
+}
+const rootOf = (release: string) => join(folder, release, 'previous');
 const connectOf = (release: string): typeof connect =>
-  release === EARLIER ? createRequire(import.meta.url)(`${earlier}/client/src/index.ts`).connect : connect;
+  release === 'today'
+    ? connect
+    : createRequire(import.meta.url)(`${rootOf(release)}/client/src/index.ts`).connect;
 
-describe.skipIf(earlier === undefined).concurrent.each([
-  ['today', 'today'],
-  ['today', EARLIER],
-  [EARLIER, 'today'],
-])('an owner of %s and waiters of %s', (ofOwner, ofWaiters) => {
+async function placesIn(at: string, bucket: string): Promise<number> {
+  const queue = await connect({ url: at }).atomic(bucket).get(`${LOCK_QUEUE_PREFIX}k`);
+  return Object.keys(queue ?? {}).length;
+}
+
+describe.skipIf(!hasReleases).concurrent.each(
+  RELEASES.flatMap((release) => [
+    ['today', release],
+    [release, 'today'],
+  ]),
+)('an owner of %s and waiters of %s', (ofOwner, ofWaiters) => {
   function setUp() {
     const bucket = newBucket();
-    const owner = connectOf(ofOwner)({ url }).atomic(bucket);
-    const places = async () => Object.keys((await owner.get(`${LOCK_QUEUE_PREFIX}k`)) ?? {}).length;
-    return { bucket, owner, places };
+    return { bucket, owner: connectOf(ofOwner)({ url }).atomic(bucket), places: () => placesIn(url, bucket) };
   }
 
   it('a waiter has its whole lease when it begins, and goes before an owner that asks again', async ({
@@ -67,29 +79,75 @@ describe.skipIf(earlier === undefined).concurrent.each([
   );
 });
 
-it.skipIf(earlier === undefined)(
-  `requests to /v1/locks share a queue with clients of ${EARLIER}`,
-  async ({ expect }) => {
-    const bucket = newBucket();
-    const locks = connectOf(EARLIER)({ url }).atomic(bucket);
-    const places = async () => Object.keys((await locks.get(`${LOCK_QUEUE_PREFIX}k`)) ?? {}).length;
-    const order: number[] = [];
-    const overHttp = async (at: number) => {
-      const response = await fetch(`${url}/v1/locks/${bucket}/k?wait=60`, { method: 'POST' });
-      const { lease } = (await response.json()) as { lease: string };
-      order.push(at);
-      expect((await fetch(`${url}/v1/locks/${bucket}/k?lease=${lease}`, { method: 'DELETE' })).status).toBe(
-        204,
-      );
+/** Each worker queues behind the one before, and then takes the lock ten more times to increment a counter. */
+async function expectTurns(
+  workers: readonly { readonly release: string; readonly url: string }[],
+  expect: ExpectStatic,
+) {
+  const bucket = newBucket();
+  const at = workers[0]?.url ?? '';
+  const shared = connect({ url: at }).atomic<number>(bucket);
+  const first = await shared.lock('k', LEASE);
+  const turns: { readonly worker: number; readonly token: bigint }[] = [];
+  const working: Promise<void>[] = [];
+  for (const [worker, own] of workers.entries()) {
+    const locks = connectOf(own.release)({ url: own.url }).atomic(bucket);
+    const increment = async ({ token }: Lock) => {
+      turns.push({ worker, token });
+      await shared.set('count', ((await shared.get('count')) ?? 0) + 1);
     };
-    const first = await locks.lock('k', LEASE);
-    const done: Promise<unknown>[] = [];
-    for (const at of range(5)) {
-      done.push(at % 2 === 0 ? overHttp(at) : locks.withLock('k', () => order.push(at), LEASE));
-      await expect.poll(places, PATIENT).toBe(at + 1);
-    }
-    await first.release();
-    await Promise.all(done);
-    expect(order).toEqual(range(5));
+    const work = async () => {
+      for (const _ of range(11)) await locks.withLock('k', increment, LEASE);
+    };
+    working.push(work());
+    await expect.poll(() => placesIn(at, bucket), PATIENT).toBe(worker + 1);
+  }
+  await first.release();
+  await Promise.all(working);
+  expect(turns.slice(0, workers.length).map(({ worker }) => worker)).toEqual(range(workers.length));
+  expect(turns).toEqual(turns.toSorted((a, b) => Number(a.token - b.token)));
+  expect(await shared.get('count')).toBe(turns.length);
+}
+
+it.skipIf(!hasReleases)('clients of three releases take turns at one lock', async ({ expect }) => {
+  const releases = ['today', ...RELEASES, 'today', ...RELEASES.toReversed()];
+  await expectTurns(
+    releases.map((release) => ({ release, url })),
+    expect,
+  );
+});
+
+/** Starts a cluster of an earlier release, and upgrades the first of its two coordinators. */
+async function halfUpgraded(release: string) {
+  const root = join(folder, `running-${release}`);
+  symlinkSync(rootOf(release), root);
+  const cluster = await startLocalCluster({ root, coordinators: 2 });
+  onTestFinished(() => cluster.down());
+  rmSync(root);
+  symlinkSync(join(import.meta.dirname, '../../..'), root);
+  await cluster.supervisor.stop('coordinator-0');
+  await cluster.supervisor.start('coordinator-0');
+  const [today = '', earlier = ''] = cluster.urls;
+  return { today, earlier };
+}
+
+it.skipIf(!hasReleases)(
+  "today's clients take turns through coordinators of 0.2.0 and of today",
+  async ({ expect }) => {
+    const { today, earlier } = await halfUpgraded(RELEASE.v020);
+    const urls = [today, earlier, earlier, today];
+    await expectTurns(
+      urls.map((each) => ({ release: 'today', url: each })),
+      expect,
+    );
+  },
+);
+
+it.skipIf(!hasReleases)(
+  'a coordinator without /v1/locks makes the client say what to upgrade',
+  async ({ expect }) => {
+    const { earlier } = await halfUpgraded(RELEASE.format8);
+    const failure = await failureOf(connect({ url: earlier }).atomic('b').lock('k'));
+    expect(failure.message).toContain('Upgrade the coordinators to 0.2.0');
   },
 );

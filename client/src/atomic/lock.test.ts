@@ -5,6 +5,7 @@ import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { failureOf, newBucket, QUICK_RETRY, range } from '../../testing/helpers.ts';
 import { type ConnectOptions, connect, type Lock } from '../index.ts';
+import { LOCK_QUEUE_PREFIX } from '../names.ts';
 
 const cluster = await clusterForFile();
 
@@ -184,4 +185,42 @@ it('await using releases a lock, and throws lock_lost unless the owner has learn
   await hold(() => far.get('k'));
   expect((await failureOf(hold(() => far.delete('k')))).code).toBe('lock_lost');
   await hold(async (lock) => expect([await far.delete('k'), await lock.release()]).toEqual([true, false]));
+});
+
+it('an uncontended lock takes two requests', async () => {
+  const { near, proxy } = await setUp();
+  await near.withLock('k', () => undefined);
+  expect(proxy.seen.map(({ method }) => method)).toEqual(['POST', 'DELETE']);
+});
+
+it('waiters take no place in the pool of connections, and one that gives up leaves the queue', async () => {
+  const { near, far, proxy } = await setUp({ maxConnections: 1 });
+  await using _ = await far.lock('k');
+  const caller = new AbortController();
+  const failures = range(3).map(() => failureOf(near.lock('k', { signal: caller.signal })));
+  const places = async () =>
+    Object.values((await near.get(`${LOCK_QUEUE_PREFIX}k`)) ?? {}).filter(Number).length;
+  await expect.poll(places).toBe(3);
+  caller.abort();
+  for (const failure of failures) expect(await failure).toMatchObject({ code: 'aborted', outcome: 'none' });
+  expect(proxy.seen.filter(({ method }) => method === 'DELETE')).toHaveLength(3);
+  expect(await places()).toBe(0);
+});
+
+it('a call that gives up releases a lock whose response it has not received', async () => {
+  const { near, far, proxy } = await setUp();
+  const caller = new AbortController();
+  proxy.next((forward) => forward().finally(() => caller.abort()));
+  const failure = await failureOf(near.lock('k', { signal: caller.signal }));
+  expect(failure).toMatchObject({ code: 'aborted', outcome: 'none' });
+  expect(await far.has('k')).toBe(false);
+});
+
+it('a lock whose key holds other data is held until the data is deleted', async () => {
+  const { near, far } = await setUp();
+  await far.set('k', 'data');
+  expect((await failureOf(near.lock('k', { waitMs: 50 }))).code).toBe('lock_held');
+  const waiting = near.withLock('k', () => 'done');
+  await far.delete('k');
+  expect(await waiting).toBe('done');
 });

@@ -20,6 +20,8 @@ export interface Call {
    * not overlap, and a retry asks the coordinator to look on every owner.
    */
   readonly replaces?: boolean | undefined;
+  /** The coordinator may hold its response for this long, beyond the timeout. */
+  readonly waitsMs?: number;
   /** A 404 is a result, not an error. */
   readonly mayBeMissing?: boolean;
 }

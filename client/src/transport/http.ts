@@ -62,7 +62,7 @@ export class Http {
       throw call.isWrite ? withOutcome(error, 'none') : error;
     }
     const { retry, mayResend } = this;
-    const order = this.order();
+    const order = call.waitsMs === undefined ? this.order() : byLastResponse(this.order());
     return await new Attempts(call, options, { order, retry, mayResend, now: this.#now, send }).run();
   }
 
@@ -101,7 +101,10 @@ export class Http {
   /** Checks the request, and returns the function that makes one attempt at it. */
   #sender(call: Call, options: SendOptions): (attempt: Attempt) => Promise<TransportResponse> {
     const { method, path, body } = call;
-    const timeoutMs = checkedTimeout(options.timeoutMs) + GRACE_MS;
+    const timeoutMs = Math.min(
+      TIMER_MS_MAX,
+      checkedTimeout(options.timeoutMs) + GRACE_MS + (call.waitsMs ?? 0),
+    );
     const traceparent = options.traceparent ?? this.#options.traceparent?.() ?? undefined;
     const fixedHeaders = checkedHeaders({ traceparent, ...call.headers });
     return async (attempt) => {
@@ -111,10 +114,12 @@ export class Http {
       const headers = { ...fixedHeaders, ...(await this.#authorization(signal)) };
       // An atomic key then keeps a receipt of a refusal too, so that another attempt cannot be applied later.
       if ((call.hasReceipt || call.replaces) && attempt.isRetry) headers['circlet-retry'] = 'true';
-      return await pool.run(signal, timeoutMs, () => {
+      const exchange = (): Promise<TransportResponse> => {
         attempt.onSend();
         return this.#options.transport.send({ method, base, path, headers, body, timeoutMs, signal });
-      });
+      };
+      // Requests that wait would fill the pool.
+      return await (call.waitsMs === undefined ? pool.run(signal, timeoutMs, exchange) : exchange());
     };
   }
 
@@ -129,6 +134,13 @@ export class Http {
       );
     return { authorization: `Bearer ${token}` };
   }
+}
+
+/** A request that waits cannot tell a frozen coordinator from a held lock, so it goes to one that has just responded. */
+function byLastResponse(order: readonly Coordinator[]): Coordinator[] {
+  const lastMs = ({ pool, urgentPool }: Coordinator): number =>
+    Math.max(0, pool.respondedAtMs, urgentPool.respondedAtMs);
+  return order.toSorted((a, b) => lastMs(b) - lastMs(a));
 }
 
 async function callForToken(source: () => unknown): Promise<unknown> {

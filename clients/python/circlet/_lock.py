@@ -15,6 +15,7 @@ from ._io import run
 from ._process import process
 
 TRUSTED = 0.9  # The share of a lease that the client counts on, since clocks run at different rates.
+GIVE_UP_SECONDS = 2
 WAIT_SECONDS_MAX = 20  # Of one request. The next resumes its place in the queue.
 
 
@@ -68,6 +69,26 @@ class Lock:
 
 async def _acquire(http: Http, path: str, ttl: int, end: float) -> tuple[Lock, str]:
     headers = {"Idempotency-Key": uuid.uuid4().hex, "Circlet-TTL": str(ttl)}
+    try:
+        return await _contend(http, path, headers, ttl, end)
+    except (CircletError, asyncio.CancelledError, KeyboardInterrupt) as error:
+        if not isinstance(error, CircletError) or error.outcome_unknown:
+            # A thread outlasts the cancellation, and the process waits for it.
+            threading.Thread(target=_give_up, args=(http.for_threads(), path, headers), daemon=False).start()
+        raise
+
+
+def _give_up(http: Http, path: str, headers: dict[str, str]) -> None:
+    """Leaves the queue, or releases the lock if a request that was cut short has won it."""
+    try:
+        run(http.send(Request("DELETE", path, {}, headers), monotonic() + GIVE_UP_SECONDS))
+    except CircletError as error:
+        # A coordinator of 0.2.0 refuses this request, and takes the closed connection for it.
+        if error.transient:
+            log.warning("A lock that was given up may stay held for one lease: %s", error.code)
+
+
+async def _contend(http: Http, path: str, headers: dict[str, str], ttl: int, end: float) -> tuple[Lock, str]:
     # The first request does not wait, so that it passes a hung coordinator quickly.
     wait, failures = 0, 0
     while True:

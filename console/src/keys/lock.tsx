@@ -1,6 +1,11 @@
-import { idIn } from '@circlet/client/atomic/lock-value.ts';
 import type { Sibling } from '@circlet/client/index.ts';
-import { LOCK_QUEUE_PREFIX } from '@circlet/client/names.ts';
+import {
+  holderIn,
+  idOfHolder,
+  LOCK_QUEUE_PREFIX,
+  placesIn,
+  waitingBehind,
+} from '@circlet/shared/atomic/lock-format.ts';
 import type { VNode } from 'preact';
 import { Link } from '../shell/router.tsx';
 import { useSession } from '../shell/session.ts';
@@ -20,7 +25,7 @@ export function LockNotice({
   readonly sibling: Sibling;
 }): VNode | null {
   const { raw } = useSession().circlet;
-  const holder = idIn(sibling.value);
+  const holder = holderIn(sibling.value);
   const { data: waiters, error } = useLoad(
     async (signal) => {
       if (holder === undefined) return undefined;
@@ -43,12 +48,10 @@ export function LockNotice({
   );
 }
 
-/** A queue maps ids to the ends of their places, by the cluster's clock. Those up to the holder's have been served. */
+/** Places end by the cluster's clock, which the expiry tells to within a second. */
 function waitersIn({ value, expiresAt, ttlSeconds = 0 }: Sibling, holder: string): number {
   const nowMs = expiresAt === undefined ? Date.now() : Date.parse(expiresAt) - ttlSeconds * 1_000;
-  const places = Object.entries(JSON.parse(new TextDecoder().decode(value)) as Record<string, number>);
-  return places.slice(places.findIndex(([id]) => id === holder) + 1).filter(([, untilMs]) => untilMs > nowMs)
-    .length;
+  return waitingBehind(placesIn(value) ?? [], idOfHolder(holder), nowMs).length;
 }
 
 /** Accounts for the keys that a bucket counts and its list leaves out. */

@@ -18,6 +18,8 @@ import { AtomicExecutor } from './atomic/atomic-executor.ts';
 import type { ClientRequest } from './client.ts';
 import { Listings } from './list/listings.ts';
 import type { ListRequest } from './list/page.ts';
+import type { LockCancellation, LockRequest } from './locks/contract.ts';
+import { Locks } from './locks/locks.ts';
 import { INQUIRY_LIMITS, NodeForwarder, USAGE_LIMITS } from './admin/node-forwarder.ts';
 import { ClusterState } from './cluster/cluster-state.ts';
 import { HEARTBEAT_RETRY_MS } from './cluster/node-view.ts';
@@ -97,7 +99,13 @@ export type StreamEvent =
   | { readonly kind: 'watchPull'; readonly request: WatchPull }
   | { readonly kind: 'watchClose'; readonly stream: number };
 
+/** A client acquires, renews or releases a lock, or stops waiting for one. */
+export type LockEvent =
+  | { readonly kind: 'lock'; readonly request: LockRequest }
+  | ({ readonly kind: 'lockCancel' } & LockCancellation);
+
 export type ApiEvent =
+  | LockEvent
   | StreamEvent
   | RequestEvent
   | AtomicEvent
@@ -123,7 +131,7 @@ export interface CoordinatorOptions extends RequestLimits {
  * The coordinator's state machine, which does no I/O: it takes one event and returns the effects. Client
  * requests become operations, which send requests to the storage nodes that the cluster state knows:
  *
- *    Watches -> RequestExecutor, AtomicExecutor -> Operations (read, write, consensus) -> ClusterState
+ *    Locks -> Watches -> RequestExecutor, AtomicExecutor -> Operations (read, write, consensus) -> ClusterState
  *
  * It keeps no durable state, so any coordinator can serve a client's next request.
  */
@@ -140,6 +148,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
   private readonly inquiries: NodeForwarder;
   private readonly listings: Listings;
   private readonly watches: Watches;
+  private readonly locks: Locks;
 
   constructor(options: CoordinatorOptions) {
     const { cluster, clusterKey, siblingsMax, zone } = options;
@@ -162,6 +171,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     this.inquiries = new NodeForwarder(step, reachable, INQUIRY_LIMITS);
     const reads = new QuorumReads(step, clusterState, operations, executor, atomicExecutor);
     this.watches = new Watches(step, clusterState, reads, clusterKey);
+    this.locks = new Locks(step, executor, atomicExecutor, this.watches, clusterKey);
   }
 
   handle(event: CoordinatorEvent, now: Now): readonly CoordinatorEffect[] {
@@ -177,6 +187,12 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         break;
       case 'atomic':
         this.atomicExecutor.begin(event.request);
+        break;
+      case 'lock':
+        this.locks.begin(event.request);
+        break;
+      case 'lockCancel':
+        this.locks.cancel(event);
         break;
       case 'list':
         this.listings.begin(event.request);
@@ -400,6 +416,9 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
       case 'watchExpiry':
         this.watches.onExpiry(timer.feed);
         break;
+      case 'lock':
+        this.locks.onTimer(timer.key, timer.request);
+        break;
       case 'operations':
         this.operations.onTimer(timer.atMs);
         break;
@@ -413,6 +432,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     this.operations.checkPendingWrites();
     this.listings.tick();
     this.watches.tick();
+    this.locks.tick();
   }
 
   private onUndelivered(to: Address, ids: readonly number[]): void {

@@ -4,6 +4,7 @@ import type { OperationReport, OperationEvent } from './rpc/report.ts';
 import type { TopologyChangeResponse, NodeResponse } from './admin/operator-requests.ts';
 import type { AtomicResponse } from './atomic/contract.ts';
 import type { ListResponse } from './list/page.ts';
+import type { LockResponse } from './locks/contract.ts';
 import type { WatchResponse } from './watch/contract.ts';
 import type { ReadResult, Failure, WriteRemarks } from './client.ts';
 
@@ -11,6 +12,7 @@ import type { ReadResult, Failure, WriteRemarks } from './client.ts';
 export type CoordinatorResponse =
   | ClientResponse
   | AtomicResponse
+  | LockResponse
   | ListResponse
   | WatchResponse
   | OperatorResponse

@@ -1,6 +1,7 @@
 import type { HostEffect } from '@circlet/shared/host/host.ts';
 import type { Address, LogEvent, Now } from '@circlet/shared/host/machine.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { CoordinatorResponse } from './responses.ts';
 
 export type CoordinatorTimer =
@@ -9,6 +10,8 @@ export type CoordinatorTimer =
   | { readonly kind: 'change'; readonly number: number }
   | { readonly kind: 'nodeRequest'; readonly messageId: number }
   | { readonly kind: 'watchExpiry'; readonly feed: string }
+  /** With a request, that request's wait is over. */
+  | { readonly kind: 'lock'; readonly key: FullKey; readonly request: number | undefined }
   | { readonly kind: 'operations'; readonly atMs: number };
 
 export type CoordinatorEffect = HostEffect<CoordinatorTimer, CoordinatorResponse>;

@@ -30,7 +30,7 @@ import { Cors } from './cors.ts';
 import { Health, healthReply } from './cluster/health.ts';
 import { type KeySpace, objectKeySpace } from './kv/key-space.ts';
 import { KeyListHandler } from './kv/keys.ts';
-import type { LockHandler } from './locks/locks.ts';
+import { LockHandler } from './locks/locks.ts';
 import { isBucketPath } from './parse/key-path.ts';
 import { DEFAULT_HTTP_LIMITS, type HttpLimits } from '../service/limits.ts';
 import { type App, type Handler, mount, type ResponseObserver } from './mount.ts';
@@ -208,20 +208,7 @@ function handlersOf(
   const changes = new ChangeEvents({ service, atomicService, buckets });
   const blocked = new BlockedStreams(limits, () => watches.isClosing);
   const streams = new StreamHandler({ watches, changes, metrics, reporter, blocked });
-  let lockHandler: Promise<LockHandler> | undefined;
-  // Loaded on first use, because no other route needs the client's code.
-  const locks = (): Promise<LockHandler> =>
-    (lockHandler ??= import('./locks/locks.ts').then(
-      (module) =>
-        new module.LockHandler({
-          port,
-          service: atomicService,
-          buckets,
-          limits,
-          watches,
-          nowMs: () => watches.nowMs,
-        }),
-    ));
+  const locks = new LockHandler({ port, watches, randomBytes: options.randomBytes });
   const handlers: Record<RouteId, Handler> = {
     getObject: get,
     listKeys: get,
@@ -237,9 +224,9 @@ function handlersOf(
     patchAtomic: (request) => atomic.patch(request),
     deleteAtomic: (request) => atomic.delete(request),
     touchAtomic: (request) => atomic.touch(request),
-    acquireLock: async (request) => await (await locks()).acquire(request),
-    renewLock: async (request) => await (await locks()).renew(request),
-    releaseLock: async (request) => await (await locks()).release(request),
+    acquireLock: (request) => locks.acquire(request),
+    renewLock: (request) => locks.renew(request),
+    releaseLock: (request) => locks.release(request),
     watchObjects: (request) => streams.get(request, 'watchObjects'),
     watchAtomic: (request) => streams.get(request, 'watchAtomic'),
     buckets: (request) => properties.list(request),

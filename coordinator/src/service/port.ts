@@ -24,6 +24,7 @@ import type { ClientRequest } from '../core/client.ts';
 import type { ClientResponse } from '../core/responses.ts';
 import type { Offset } from '../core/cluster/clock-offset.ts';
 import type { ListResponse, ListRequest } from '../core/list/page.ts';
+import type { LockRequest, LockResponse } from '../core/locks/contract.ts';
 import type { WatchBatch, WatchRequest } from '../core/watch/contract.ts';
 
 /**
@@ -36,6 +37,8 @@ export interface CoordinatorPort {
   submit(request: Submission): Promise<ClientResponse>;
   /** Runs an operation on an atomic key. Resolves within the request's timeout; a rejection is a bug. */
   atomic(request: Omit<AtomicRequest, 'id'>): Promise<AtomicResponse>;
+  /** Acquires, renews or releases a lock. */
+  lock(request: Omit<LockRequest, 'id'>): LockCall;
   /** Lists keys in byte order. Always resolves. */
   list(request: Omit<ListRequest, 'id'>): Promise<ListResponse | NoResponse>;
   /** Fetches a page of one node's counts by bucket. Always resolves. */
@@ -43,6 +46,13 @@ export interface CoordinatorPort {
   /** Opens a stream of the changes to a key or prefix. The caller must close it. */
   watch(request: Omit<WatchRequest, 'stream'>): Watch;
   readonly cluster: ClusterView;
+}
+
+export interface LockCall {
+  /** A rejection is a bug. */
+  readonly response: Promise<LockResponse>;
+  /** Ends the wait for the lock. See `LockCancellation`. */
+  cancel(isRedirected: boolean): void;
 }
 
 export interface Watch {

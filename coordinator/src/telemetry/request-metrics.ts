@@ -2,6 +2,7 @@ import type { Traffic } from '@circlet/api/traffic.ts';
 import type { MetricSample } from '@circlet/otel/metrics/instruments.ts';
 import { AMOUNTS, DURATIONS, Histogram } from '@circlet/shared/histogram.ts';
 import type { AtomicFailure, AtomicResponse } from '../core/atomic/contract.ts';
+import type { LockResponse } from '../core/locks/contract.ts';
 import type { ClientResponse } from '../core/responses.ts';
 import { WatchMetrics } from './watch-metrics.ts';
 
@@ -44,7 +45,7 @@ export class RequestMetrics {
     this.durations[operation][outcomeOfStatus(status)].add(seconds);
   }
 
-  recordOutcome(response: ClientResponse | AtomicResponse): void {
+  recordOutcome(response: ClientResponse | AtomicResponse | LockResponse): void {
     this.outcomes[outcomeOf(response)]++;
     if (response.kind === 'read') this.siblings.add(response.read.state.siblings.length);
   }
@@ -111,8 +112,8 @@ type QuorumOutcome =
   | 'refused'
   | 'internal';
 
-function outcomeOf(response: ClientResponse | AtomicResponse): QuorumOutcome {
-  if (response.kind === 'atomic')
+function outcomeOf(response: ClientResponse | AtomicResponse | LockResponse): QuorumOutcome {
+  if (response.kind === 'atomic' || response.kind === 'lock')
     return response.result.kind === 'failed' ? OUTCOMES[response.result.failure.code] : 'met';
   if (response.kind === 'failed') return OUTCOMES[response.failure.code];
   return response.kind === 'read' && response.isDegraded === true ? 'gave_way' : 'met';

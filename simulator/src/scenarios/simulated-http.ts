@@ -2,6 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import { clusterView } from '@circlet/coordinator/service/cluster-view.ts';
 import { createApp } from '@circlet/coordinator/http/app.ts';
 import type { App } from '@circlet/coordinator/http/mount.ts';
+import type { LockResponse } from '@circlet/coordinator/core/locks/contract.ts';
 import type { ClientResponse } from '@circlet/coordinator/core/responses.ts';
 import type { CoordinatorPort } from '@circlet/coordinator/service/port.ts';
 import { must } from '@circlet/shared/assert.ts';
@@ -57,6 +58,10 @@ function portOf(world: World, coordinator: string): CoordinatorPort {
     atomic: async (request) =>
       await new Promise((resolve) => world.submitAtomic(coordinator, request, resolve)),
     list: async (request) => await new Promise((resolve) => world.list(coordinator, request, resolve)),
+    lock: (request) => {
+      const { promise, resolve } = Promise.withResolvers<LockResponse>();
+      return { response: promise, cancel: world.submitLock(coordinator, request, resolve) };
+    },
     watch: () => {
       throw new Error('scenarios watch through a Watcher, and not over HTTP');
     },

@@ -5,6 +5,7 @@ import { avoidSparesOnly, crashesInSync, oldBackups, strandedHints, themeAt } fr
 import { drawRemovals } from './draw-removals.ts';
 import { changesReplicas, drawFoundingReplicas, drawResizes } from './draw-resizes.ts';
 import { drawLargeCluster, drawZoneOutages } from './draw-zones.ts';
+import { drawLocks } from './locks/draw-locks.ts';
 import type { BucketWorkload, ClientStep, FaultStep, Network, Plan, Shape, Verb } from './plan.ts';
 import { drawVariables } from './variables/draw-variables.ts';
 import { withWatchers } from './watch/draw-watchers.ts';
@@ -74,6 +75,7 @@ export function drawUnwatchedPlan(seed: number): Plan {
   const network = { ...drawNetwork(draw), ...theme.network?.(draw) };
   const buckets = drawBuckets(new Draw(seed ^ 0xb0c4e7), workload.busyMs);
   const variables = drawVariables(new Draw(seed ^ 0x1a71ab), shape);
+  const locks = drawLocks(new Draw(seed ^ 0x10cc5), shape);
   const admission = new Draw(seed ^ 0xad317).chance(0.2) && { smallBytesMax: 150 };
   return {
     seed,
@@ -83,6 +85,7 @@ export function drawUnwatchedPlan(seed: number): Plan {
     busyMs: workload.busyMs,
     ...(buckets && { buckets }),
     ...(variables && { variables }),
+    ...(locks && { locks }),
   };
 }
 

@@ -19,6 +19,17 @@ export interface Plan {
   readonly buckets?: BucketWorkload;
   /** If set, keys with one writer are run through short outages in another cluster (`variables/run.ts`). */
   readonly variables?: VariableWorkload;
+  /** If set, clients contend for a lock in another cluster (`locks/run.ts`). */
+  readonly locks?: LockWorkload;
+}
+
+export interface LockWorkload {
+  readonly faults: readonly FaultStep[];
+  readonly busyMs: number;
+  readonly clients: number;
+  readonly holdMsMax: number;
+  /** The share of acquisitions that give up within two seconds. */
+  readonly impatience: number;
 }
 
 export interface VariableWorkload {

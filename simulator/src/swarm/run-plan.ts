@@ -59,7 +59,7 @@ const WRITES_MIN = 20;
 export function runPlan(plan: Plan, options: RunOptions = {}): Outcome {
   const disks: SqliteDisk[] = [];
   try {
-    const workloads = (['buckets', 'variables'] as const).filter((name) => plan[name] !== undefined);
+    const workloads = (['buckets', 'variables', 'locks'] as const).filter((name) => plan[name] !== undefined);
     const first = new Run(plan, options, disks).outcome();
     return workloads.reduce((outcome, name) => withWorkload(outcome, name, plan, options), first);
   } finally {
@@ -73,7 +73,7 @@ export function runPlan(plan: Plan, options: RunOptions = {}): Outcome {
  */
 function withWorkload(outcome: Outcome, workload: HttpWorkload, plan: Plan, { story }: RunOptions): Outcome {
   const { violations, answered, trace, story: lines } = runInThread(workload, plan);
-  story?.(lineOf(outcome.virtualMs, `a new cluster runs the workload of ${workload}, over HTTP`));
+  story?.(lineOf(outcome.virtualMs, `a new cluster runs the workload of ${workload}`));
   for (const { atMs, line } of lines) story?.(lineOf(outcome.virtualMs + atMs, line));
   const later = violations
     .slice(0, VIOLATIONS_MAX)

@@ -5,9 +5,10 @@ import type {
 } from '@circlet/coordinator/core/admin/operator-requests.ts';
 import type { AtomicRequest, AtomicResponse } from '@circlet/coordinator/core/atomic/contract.ts';
 import type { GetRequest, TouchRequest, WriteRequest } from '@circlet/coordinator/core/client.ts';
-import type { Coordinator, StreamEvent } from '@circlet/coordinator/core/coordinator.ts';
+import type { Coordinator, LockEvent, StreamEvent } from '@circlet/coordinator/core/coordinator.ts';
 import type { CoordinatorResponse } from '@circlet/coordinator/core/responses.ts';
 import type { ListResponse, ListRequest } from '@circlet/coordinator/core/list/page.ts';
+import type { LockRequest, LockResponse } from '@circlet/coordinator/core/locks/contract.ts';
 import type { ClusterState } from '@circlet/coordinator/core/cluster/cluster-state.ts';
 import type { WatchRequest, WatchResponse } from '@circlet/coordinator/core/watch/contract.ts';
 import { must } from '@circlet/shared/assert.ts';
@@ -70,6 +71,7 @@ export class World {
   private readonly listings = new Map<number, (response: ListResponse | NoResponse) => void>();
   private readonly usageCalls = new Map<number, (response: UsageResponse) => void>();
   private readonly atomicCalls = new Map<number, (response: AtomicResponse) => void>();
+  private readonly lockCalls = new Map<number, (response: LockResponse) => void>();
   private readonly pulls = new Map<number, (response: WatchResponse) => void>();
   private lastCall = 0;
 
@@ -184,6 +186,21 @@ export class World {
     pod.process?.run(() => pod.host?.deliver({ kind: 'atomic', request: { ...request, id } }));
   }
 
+  /** Submits a request for a lock to a coordinator. Returns the function that ends its wait. */
+  submitLock(
+    coordinator: string,
+    request: Omit<LockRequest, 'id'>,
+    onResponse: (response: LockResponse) => void,
+  ): (isRedirected: boolean) => void {
+    const id = ++this.lastCall;
+    this.lockCalls.set(id, onResponse);
+    this.trace.add(this.nowMs, `${coordinator} lock ${request.action.kind}`, request.key);
+    const pod = this.coordinatorPod(coordinator);
+    const deliver = (event: LockEvent) => pod.process?.run(() => pod.host?.deliver(event));
+    deliver({ kind: 'lock', request: { ...request, id } });
+    return (isRedirected) => deliver({ kind: 'lockCancel', key: request.key, request: id, isRedirected });
+  }
+
   /** Opens a stream of changes at a coordinator. */
   watch(coordinator: string, request: Omit<WatchRequest, 'stream'>): WatchStream {
     const stream = ++this.lastCall;
@@ -212,6 +229,13 @@ export class World {
     if (response.kind === 'atomic') {
       const onResponse = must(this.atomicCalls.get(id), 'an atomic request gets one response');
       this.atomicCalls.delete(id);
+      this.trace.add(this.nowMs, `answer ${id} ${response.result.kind}`);
+      onResponse(response);
+      return;
+    }
+    if (response.kind === 'lock') {
+      const onResponse = must(this.lockCalls.get(id), 'a request for a lock gets one response');
+      this.lockCalls.delete(id);
       this.trace.add(this.nowMs, `answer ${id} ${response.result.kind}`);
       onResponse(response);
       return;

@@ -1,5 +1,6 @@
 import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { hasExpired, hasPendingClaim, registerOf, valueOf } from '@circlet/shared/atomic/register.ts';
+import { revisionNumber } from '@circlet/shared/atomic/revision.ts';
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
@@ -7,7 +8,7 @@ import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { TIMEOUT_MS_DEFAULT } from '@circlet/shared/protocol/limits.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import type { GetRequest, Outcome, Quorum } from '../client.ts';
+import type { Failure, GetRequest, Outcome, Quorum } from '../client.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import { majorityOfOwners } from '../request/quorum.ts';
 import type { RequestExecutor } from '../request/request-executor.ts';
@@ -16,17 +17,23 @@ import type { Operations } from '../rpc/operations.ts';
 import type { Step } from '../step.ts';
 import { bytesOf, ConsensusRun, type RunEnv } from './consensus-run.ts';
 import type { ConsensusResult } from './consensus.ts';
-import type { AtomicRequest, AtomicResult } from './contract.ts';
+import type { AtomicRequest, AtomicResult, AtomicValue } from './contract.ts';
 import { clockFor } from './expiry-clock.ts';
 import { KnownLeads } from './known-leads.ts';
 import { Lanes } from './lanes.ts';
-import { failed, resultOfRead, resultOfVerdict } from './results.ts';
+import { failed, liveValue, resultOfRead, resultOfVerdict } from './results.ts';
 
 /** N until a topology is known. It appears only in the failure that says so. */
 const DEFAULT_REPLICAS = 3;
 
 /** `stateOf` returns the state that a successful result was taken from. */
 type Done = (result: AtomicResult, stateOf: () => KeyState | undefined) => void;
+
+export interface AtomicOutcome {
+  readonly result: AtomicResult;
+  /** What the key held after the operation. Undefined after a failure, unless that was a refused condition. */
+  readonly after: { readonly value: AtomicValue | undefined; readonly revision: bigint } | undefined;
+}
 
 /**
  * Runs requests for atomic keys, within the same limits as the {@link RequestExecutor}:
@@ -64,6 +71,22 @@ export class AtomicExecutor {
     );
   }
 
+  /** Counts a request that will write as active, or returns why it is refused. */
+  admitWrite(id: number): Failure | undefined {
+    return this.executor.open({ id }, this.quorumFor({ timeoutMs: TIMEOUT_MS_DEFAULT }), 0);
+  }
+
+  /** Runs an operation of a lock, whose requests were admitted before. */
+  runForLock(request: AtomicRequest, done: (outcome: AtomicOutcome) => void): void {
+    this.run(request, this.quorumFor(request), (result, stateOf) => {
+      this.executor.close(request.id);
+      const isDecided = result.kind !== 'failed' || result.failure.code === 'precondition_failed';
+      const state = isDecided ? stateOf() : undefined;
+      const value = state && valueOf(registerOf(state, this.operations.ring.topology.generation));
+      done({ result, after: value && { value: liveValue(value), revision: revisionNumber(value.revision) } });
+    });
+  }
+
   /** Gets keys that a node has found expired, which deletes their values (rule 41). */
   sweep(from: FrameHeader, { id, expiredMs, keys }: MessageOf<'sweepAtomic'>): void {
     if (from.topology !== this.clusterState.ring?.digest || !keys.every(isAtomicKey)) return;
@@ -80,7 +103,7 @@ export class AtomicExecutor {
     }
   }
 
-  private quorumFor({ timeoutMs }: AtomicRequest): Quorum {
+  private quorumFor({ timeoutMs }: Pick<AtomicRequest, 'timeoutMs'>): Quorum {
     return majorityOfOwners(this.clusterState.ring?.topology.replicas ?? DEFAULT_REPLICAS, timeoutMs);
   }
 

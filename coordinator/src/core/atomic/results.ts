@@ -72,7 +72,7 @@ function etagAtRefusal({ receipt }: ProposeReply, value: RegisterValue): string 
   return existed ? etagOfTag(tag) : undefined;
 }
 
-function liveValue({ content, tag, revision }: RegisterValue): AtomicValue | undefined {
+export function liveValue({ content, tag, revision }: RegisterValue): AtomicValue | undefined {
   if (content === undefined) return undefined;
   const { body, writtenAtMs, expiresAtMs } = content;
   return { body, etag: etagOfTag(tag), revision: revisionNumber(revision), writtenAtMs, expiresAtMs };

@@ -8,6 +8,7 @@ import {
   type WatchEvent,
   type WatchRange,
   type WatchRequest,
+  type WatchResponse,
 } from './contract.ts';
 import { decodeCursor, encodeCursor } from './cursor.ts';
 import type { Feed, FeedEnv, JoinedStream } from './feed.ts';
@@ -82,7 +83,7 @@ export class Stream implements JoinedStream, PollListener {
   /** The last read that entered `unsent` since the reset. An immediate repeat of it is dropped. */
   private last: Pick<KeyRead, 'name' | 'version'> | undefined;
   /** The client's one unanswered pull. At `untilMs` it gets a batch, even an empty one. */
-  private pull: { readonly id: number; readonly untilMs: number } | undefined;
+  private pull: { readonly answer: (response: WatchResponse) => void; readonly untilMs: number } | undefined;
   /** The last batch told the client that it is current. It is false while `listing` is set. */
   private wasCurrent = false;
 
@@ -106,9 +107,9 @@ export class Stream implements JoinedStream, PollListener {
     return this.wasCurrent && this.gaps.size === 0;
   }
 
-  onPull(id: number): void {
+  onPull(answer: (response: WatchResponse) => void): void {
     // The tick that notices the deadline may come that much later.
-    this.pull = { id, untilMs: this.env.step.nowMs + HEARTBEAT_MS - HEARTBEAT_RETRY_MS };
+    this.pull = { answer, untilMs: this.env.step.nowMs + HEARTBEAT_MS - HEARTBEAT_RETRY_MS };
     this.env.tasks.add(this);
   }
 
@@ -122,7 +123,7 @@ export class Stream implements JoinedStream, PollListener {
     this.dropGaps();
     this.feed?.leave(this);
     this.phase = { kind: 'closed' };
-    if (this.pull !== undefined) this.env.step.respond(this.pull.id, { kind: 'watchEnded' });
+    this.pull?.answer({ kind: 'watchEnded' });
   }
 
   advance(): void {
@@ -292,7 +293,7 @@ export class Stream implements JoinedStream, PollListener {
     // A stream that was paused or has left its feed can go on now.
     if (this.fullness >= 0.5 || this.phase.kind === 'detached') env.tasks.add(this);
     this.clearUnsent();
-    env.step.respond(pull.id, { kind: 'watchBatch', events, cursor: this.cursor(), isCurrent });
+    pull.answer({ kind: 'watchBatch', events, cursor: this.cursor(), isCurrent });
   }
 
   /** Whether the stream is synced, and has caught up with a quorum of every vnode's owners. */

@@ -1,10 +1,10 @@
-/** A part of the watch machine that has work to do when something has happened to it. */
+/** A watch's or a lock's part that has work to do when something has happened to it. */
 export interface Task {
   advance(): void;
 }
 
 /**
- * Defers the watches' work to the end of the event. Callbacks then only record what has happened, so a read that
+ * Defers the work of watches and locks to the end of the event. Callbacks then only record what has happened, so a read that
  * fails at once cannot recurse, and a stream gets all that one event brings in one batch.
  */
 export class TaskQueue {

@@ -2,12 +2,13 @@ import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { Changed } from '@circlet/shared/protocol/changes.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Step } from '../step.ts';
 import { TaskQueue } from './task-queue.ts';
-import type { WatchPull, WatchRange, WatchRequest } from './contract.ts';
+import type { WatchBatch, WatchPull, WatchRange, WatchRequest } from './contract.ts';
 import { nameOf } from './cursor.ts';
 import { Feed } from './feed.ts';
 import { changeOf, type OwnerSet, ownerSetOf } from './owner-set.ts';
@@ -26,6 +27,8 @@ type Cluster = StreamEnv['clusterState'] & Pick<ClusterState, 'ring' | 'sendTopo
  * It has no timer of its own except for an expiry: timeouts and retries go by the coordinator's tick.
  */
 export class Watches {
+  /** Locks share it, because they and their watches wake each other. */
+  readonly tasks = new TaskQueue();
   private readonly env: StreamEnv;
   private readonly clusterState: Cluster;
   private readonly reads: Reads;
@@ -34,7 +37,7 @@ export class Watches {
   private whole: { readonly ring: Ring; readonly ownerSet: OwnerSet } | undefined;
 
   constructor(step: Step, clusterState: Cluster, reads: Reads, clusterKey: SipKey) {
-    const tasks = new TaskQueue();
+    const { tasks } = this;
     this.clusterState = clusterState;
     this.reads = reads;
     this.env = {
@@ -60,7 +63,22 @@ export class Watches {
     const open = this.streams.get(stream);
     if (atMs !== undefined) this.reads.setTime(atMs);
     if (open === undefined) this.env.step.respond(id, { kind: 'watchEnded' });
-    else open.onPull(id);
+    else open.onPull((response) => this.env.step.respond(id, response));
+  }
+
+  /** Watches one key for another part of the machine. Returns the function that ends the watch. */
+  follow(key: FullKey, atMs: number, onBatch: (batch: WatchBatch) => void): () => void {
+    // The streams of clients have positive ids.
+    const stream = -this.env.step.nextId();
+    const pull = (): void =>
+      this.streams.get(stream)?.onPull((response) => {
+        if (response.kind === 'watchEnded') return;
+        onBatch(response);
+        pull();
+      });
+    this.open({ stream, key, isPrefix: false, cursor: undefined, atMs });
+    pull();
+    return () => this.close(stream);
   }
 
   close(stream: number): void {

@@ -36,6 +36,7 @@ const otherCoordinator = (
       atomic: async (request) => await port.atomic(request),
       list: async (request) => await port.list(request),
       usage: async (request) => await port.usage(request),
+      lock: () => port.lock(),
       watch: (request) => port.watch(request),
     },
     wallClockMs: () => clock.ms,

@@ -1,4 +1,5 @@
 import type { BatchResult, Sibling } from '@circlet/api/objects.ts';
+import { isQueueKey, LOCK_QUEUE_PREFIX } from '@circlet/shared/atomic/lock-format.ts';
 import { ListOrder, type ListRange } from '@circlet/shared/protocol/list-order.ts';
 import { SMALL_BYTES_MAX, TIMEOUT_MS_MIN, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { type FullKey, splitKey } from '@circlet/shared/ring/key.ts';
@@ -187,9 +188,10 @@ class Page {
     for (const vnode of listing.missing) this.belowQuorum.add(vnode);
     for (const vnode of quorum.rIsExplicit ? listing.missing : listing.unlisted) this.missing.add(vnode);
     this.next = listing.next;
-    const toRead = listing.names.filter(({ key, isUnsure }) => isUnsure || this.needsValue(key));
+    const names = listing.names.filter(({ key }) => this.isShown(key));
+    const toRead = names.filter(({ key, isUnsure }) => isUnsure || this.needsValue(key));
     const read = new Map<ListedKey, KeyReadResult>();
-    for (const name of listing.names) {
+    for (const name of names) {
       const isToRead = name === toRead[read.size];
       // Leave the rest for the next page, because a key whose read timed out would be missing from this one.
       const isLate = isToRead && read.size > 0 && this.leftMs < quorum.timeoutMs / 4;
@@ -220,6 +222,11 @@ class Page {
       this.bytes += name.key.length + item.bytes;
       this.share.add(name.key.length);
     }
+  }
+
+  /** The queues of locks are listed only under their own prefix. */
+  private isShown(key: FullKey): boolean {
+    return !isQueueKey(this.order.folderOf(key) ?? key) || this.params.prefix.startsWith(LOCK_QUEUE_PREFIX);
   }
 
   private needsValue(key: FullKey): boolean {

@@ -1,88 +1,136 @@
 import { LOCKS_PREFIX } from '@circlet/api/codes.ts';
 import type { LockBody } from '@circlet/api/locks.ts';
-import { TTL_SECONDS, TTL_SECONDS_MAX } from '@circlet/client/atomic/lock.ts';
-import { CircletError } from '@circlet/client/errors.ts';
-import { LOCK_QUEUE_PREFIX } from '@circlet/client/names.ts';
-import { splitKey } from '@circlet/shared/ring/key.ts';
+import { contenderId, isQueueKey, LOCK_QUEUE_PREFIX } from '@circlet/shared/atomic/lock-format.ts';
+import { type FullKey, splitKey } from '@circlet/shared/ring/key.ts';
+import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
+import type { Acquire, Grant, LockAction, LockResult } from '../../core/locks/contract.ts';
 import { HEARTBEAT_MS } from '../../core/watch/contract.ts';
-import { localOperations, type LocalOperationsOptions } from '../../service/locks/local-operations.ts';
-import {
-  type Acquisition,
-  type Grant,
-  type LockName,
-  LockService,
-} from '../../service/locks/lock-service.ts';
-import { invalidParameter, type Problem, Refused } from '../../service/problems.ts';
-import { checkedIdempotency } from '../../service/write-id.ts';
+import { atomicProblemOf } from '../../service/atomic-problems.ts';
+import { problemWithoutClock } from '../../service/clock-unknown.ts';
+import type { CoordinatorPort, LockCall } from '../../service/port.ts';
+import { invalidParameter, type Problem, Refused, withOutcome } from '../../service/problems.ts';
+import { checkedIdempotency, digest8 } from '../../service/write-id.ts';
 import { atomicKeyOf, bucketOf, keyInPath } from '../parse/key-path.ts';
-import { leaseParam, lockWaitSeconds } from '../parse/quorum-params.ts';
+import { leaseParam, lockWaitSeconds, optionalLeaseParam } from '../parse/quorum-params.ts';
 import { type Reply, uncachedReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import { type OpenWatches, SHUTTING_DOWN } from '../watch/open-watches.ts';
 
+export interface LockHandlerOptions {
+  readonly port: Pick<CoordinatorPort, 'lock' | 'cluster'>;
+  readonly watches: OpenWatches;
+  readonly randomBytes: (count: number) => Uint8Array;
+}
+
+interface LockName {
+  readonly bucket: string;
+  readonly key: string;
+  readonly stored: FullKey;
+}
+
+const TTL_SECONDS = 15;
+const TTL_SECONDS_MAX = 86_400;
+
 /** Handles `/v1/locks/{bucket}/{key}`: validates a request, and ends its wait when the client can no longer be served. */
 export class LockHandler {
-  private readonly locks: LockService;
-  private readonly watches: OpenWatches;
+  private readonly options: LockHandlerOptions;
 
-  constructor(options: LocalOperationsOptions & { readonly watches: OpenWatches }) {
-    this.locks = new LockService(localOperations(options));
-    this.watches = options.watches;
+  constructor(options: LockHandlerOptions) {
+    this.options = options;
   }
 
   async acquire(request: HttpRequest): Promise<Reply> {
-    const beganMs = performance.now();
     const name = nameOf(request);
     await refuseBody(request);
-    const terms = termsOf(request);
-    const ended = new AbortController();
-    const { signal } = ended;
-    const end = (problem = RESUME_ELSEWHERE): void => ended.abort(new Refused(problem));
-    const checkClient = async (): Promise<void> => {
-      await this.watches.authenticateAgain(request);
-      authorize(request, name.bucket);
-      // A pipelined request gets no event when its connection closes.
-      if (request.isDisconnected) throw new Refused(LOCK_HELD);
+    const ttlSeconds = leaseSecondsOf(request, TTL_SECONDS);
+    const named = namedContender(request, name);
+    const action: Acquire = {
+      kind: 'acquire',
+      contender: named ?? contenderId(Buffer.from(this.options.randomBytes(8)).toString('hex'), ttlSeconds),
+      isRepeatable: named !== undefined,
+      ttlSeconds,
+      waitMs: lockWaitSeconds(request.query) * 1_000,
     };
-    let endWait: (() => void) | undefined;
-    const onWait = (): void => {
-      if (this.watches.isClosing) throw new Refused(RESUME_ELSEWHERE);
-      if (request.isDisconnected) throw new Refused(LOCK_HELD);
-      const close = this.watches.admit(request, 'wait', end);
-      request.onClose(() => close(LOCK_HELD));
-      const timer = setInterval(
-        () => void checkClient().catch((error: unknown) => ended.abort(error)),
-        HEARTBEAT_MS,
-      );
-      const sinceMs = performance.now();
-      endWait = () => {
-        request.waitedMs = performance.now() - sinceMs;
-        clearInterval(timer);
-        close();
-      };
-    };
+    if (request.isDisconnected) throw new Refused(LOCK_HELD);
+    const result = action.waitMs > 0 ? await this.wait(request, name, action) : await this.run(name, action);
+    const grant = grantIn(result);
     try {
-      const grant = await this.locks.acquire(name, { ...terms, signal, onWait, onWin: checkClient });
-      return grantReply(grant, terms.ttlSeconds, beganMs);
+      await this.checkClient(request, name);
     } catch (error) {
-      return refuse(error);
-    } finally {
-      endWait?.();
+      if (grant.undo !== undefined)
+        await this.run(name, { kind: 'release', holder: grant.holder, etag: grant.undo });
+      throw error;
     }
+    return grantReply(grant, ttlSeconds);
   }
 
   async renew(request: HttpRequest): Promise<Reply> {
-    const beganMs = performance.now();
     const name = nameOf(request);
-    const { holder, ttlSeconds } = leaseOf(request);
+    const { holder, ttlSeconds } = partsOf(leaseParam(request.query));
     if (leaseSecondsOf(request, ttlSeconds) !== ttlSeconds)
       throw invalidParameter('ttl', 'A renewal keeps the Circlet-TTL with which the lock was acquired.');
-    return grantReply(await this.locks.renew(name, holder, ttlSeconds).catch(refuse), ttlSeconds, beganMs);
+    return grantReply(grantIn(await this.run(name, { kind: 'renew', holder, ttlSeconds })), ttlSeconds);
   }
 
   async release(request: HttpRequest): Promise<Reply> {
-    await this.locks.release(nameOf(request), leaseOf(request).holder).catch(refuse);
+    const name = nameOf(request);
+    const result = await this.run(name, releaseOf(request, name));
+    if (result.kind !== 'ended') throw new Refused(problemOf(result));
     return { status: 204, headers: {}, body: null };
+  }
+
+  private async wait(request: HttpRequest, name: LockName, action: Acquire): Promise<LockResult> {
+    const { watches } = this.options;
+    let ending: unknown;
+    let call: LockCall | undefined;
+    const end = (error: unknown, isRedirected: boolean): void => {
+      ending ??= error;
+      call?.cancel(isRedirected);
+    };
+    let close: (() => void) | undefined;
+    try {
+      if (watches.isClosing) throw new Refused(RESUME_ELSEWHERE);
+      close = watches.admit(request, 'wait', (problem = RESUME_ELSEWHERE) => end(new Refused(problem), true));
+    } catch (error) {
+      // A request that may not wait can still have a free lock.
+      ending = error;
+    }
+    request.onClose(() => end(new Refused(LOCK_HELD), false));
+    const check = (): void =>
+      void this.checkClient(request, name).catch((error: unknown) => end(error, false));
+    const timer = setInterval(check, HEARTBEAT_MS);
+    try {
+      call = this.begin(name, close === undefined ? { ...action, waitMs: 0 } : action);
+      const { result, queuedMs = 0 } = await call.response;
+      request.waitedMs = queuedMs;
+      if (result.kind === 'held' && ending !== undefined) throw ending;
+      return result;
+    } finally {
+      call = undefined;
+      clearInterval(timer);
+      close?.();
+    }
+  }
+
+  /** Throws if the client can or may no longer be told that it has the lock. */
+  private async checkClient(request: HttpRequest, { bucket }: LockName): Promise<void> {
+    await this.options.watches.authenticateAgain(request);
+    authorize(request, bucket);
+    // A pipelined request gets no event when its connection closes.
+    if (request.isDisconnected) throw new Refused(LOCK_HELD);
+  }
+
+  private async run(name: LockName, action: LockAction): Promise<LockResult> {
+    return (await this.begin(name, action).response).result;
+  }
+
+  private begin({ stored }: LockName, action: LockAction): LockCall {
+    const { port, watches } = this.options;
+    const atMs = watches.nowMs;
+    if (atMs !== undefined) return port.lock({ key: stored, action, atMs });
+    throw new Refused(
+      problemWithoutClock(port.cluster, 'write', majorityOf(port.cluster.replicas), 'owners'),
+    );
   }
 }
 
@@ -90,10 +138,11 @@ function nameOf(request: HttpRequest): LockName {
   const name = keyInPath(request.path, LOCKS_PREFIX);
   const bucket = bucketOf(name);
   authorize(request, bucket);
-  const key = Buffer.from(splitKey(atomicKeyOf(name)).key).toString();
-  if (key.startsWith(LOCK_QUEUE_PREFIX))
+  const stored = atomicKeyOf(name);
+  const key = Buffer.from(splitKey(stored).key).toString();
+  if (isQueueKey(stored))
     throw invalidParameter('key', `Keys that begin with "${LOCK_QUEUE_PREFIX}" hold the queues of locks.`);
-  return { bucket, key };
+  return { bucket, key, stored };
 }
 
 function authorize({ principal }: HttpRequest, bucket: string): void {
@@ -114,21 +163,33 @@ async function refuseBody(request: HttpRequest): Promise<void> {
   }
 }
 
-function termsOf(
-  request: HttpRequest,
-): Pick<Acquisition, 'principal' | 'idempotencyKey' | 'ttlSeconds' | 'waitMs'> {
+/**
+ * Returns the contender that the request's Idempotency-Key names. The TTL is part of the name, so that no request
+ * shortens the lease that another has returned. Earlier releases derive the same id.
+ */
+function namedContender(request: HttpRequest, { bucket, key }: LockName): string | undefined {
   // Ignoring the number would make all acquisitions of one writer the same owner.
   if (request.header('circlet-sequence'))
     throw invalidParameter(
       'sequence',
       'A lock takes no Circlet-Sequence. Send a new Idempotency-Key for each acquisition.',
     );
-  return {
-    principal: request.principal.name,
-    idempotencyKey: checkedIdempotency(request.header('idempotency-key'), undefined)?.key,
-    ttlSeconds: leaseSecondsOf(request, TTL_SECONDS),
-    waitMs: lockWaitSeconds(request.query) * 1_000,
-  };
+  const idempotency = checkedIdempotency(request.header('idempotency-key'), undefined);
+  if (idempotency === undefined) return undefined;
+  const ttlSeconds = leaseSecondsOf(request, TTL_SECONDS);
+  const digest = digest8(request.principal.name, bucket, key, idempotency.key, `${ttlSeconds}`);
+  return contenderId(Buffer.from(digest, 'latin1').toString('hex'), ttlSeconds);
+}
+
+function releaseOf(request: HttpRequest, name: LockName): LockAction {
+  const lease = optionalLeaseParam(request.query);
+  if (lease !== undefined) return { kind: 'release', holder: partsOf(lease).holder };
+  const contender = namedContender(request, name);
+  if (contender !== undefined) return { kind: 'giveUp', contender };
+  throw invalidParameter(
+    'lease',
+    'Send the "lease" in the response that acquired the lock, or the Idempotency-Key and Circlet-TTL of its request.',
+  );
 }
 
 function leaseSecondsOf(request: HttpRequest, byDefault: number): number {
@@ -140,13 +201,17 @@ function leaseSecondsOf(request: HttpRequest, byDefault: number): number {
   );
 }
 
-function leaseOf(request: HttpRequest): { readonly holder: string; readonly ttlSeconds: number } {
-  const [holder = '', seconds] = leaseParam(request.query).split('-');
+function partsOf(lease: string): { readonly holder: string; readonly ttlSeconds: number } {
+  const [holder = '', seconds] = lease.split('-');
   return { holder, ttlSeconds: Math.min(Number(seconds), TTL_SECONDS_MAX) };
 }
 
-function grantReply({ holder, token, ageMs }: Grant, ttlSeconds: number, beganMs: number): Reply {
-  const waitedMs = Math.max(0, Math.floor(performance.now() - beganMs - ageMs()));
+function grantIn(result: LockResult): Grant {
+  if (result.kind !== 'granted') throw new Refused(problemOf(result));
+  return result;
+}
+
+function grantReply({ holder, token, waitedMs }: Grant, ttlSeconds: number): Reply {
   return uncachedReply(200, {
     lease: `${holder}-${ttlSeconds}`,
     token,
@@ -155,19 +220,42 @@ function grantReply({ holder, token, ageMs }: Grant, ttlSeconds: number, beganMs
   } satisfies LockBody);
 }
 
-/** Throws the problem behind an error of the client's code. */
-function refuse(error: unknown): never {
-  if (!(error instanceof CircletError)) throw error;
-  if (error.code === 'lock_held') throw new Refused(LOCK_HELD);
-  if (error.code === 'deadline_exceeded') throw new Refused(TIMED_OUT);
-  // The reports name nodes, which only the right `admin` may see.
-  throw error.cause instanceof Refused ? new Refused({ ...error.cause.problem, reports: undefined }) : error;
+function problemOf(result: LockResult): Problem {
+  switch (result.kind) {
+    case 'failed':
+      return withOutcome(
+        atomicProblemOf(result.failure, { kind: 'delete', condition: undefined, identity: undefined }),
+      );
+    case 'held':
+      return LOCK_HELD;
+    case 'lost':
+      return LOCK_LOST;
+    case 'notALock':
+      return NOT_A_LOCK;
+    case 'late':
+      return TIMED_OUT;
+    default:
+      throw new Error(`a request for a lock was answered as "${result.kind}"`);
+  }
 }
 
 const LOCK_HELD: Problem = {
   code: 'lock_held',
   detail:
     'The lock has another owner. Send wait=SECONDS to wait for it, and repeat the request with the same Idempotency-Key to keep your place.',
+};
+
+const LOCK_LOST: Problem = {
+  code: 'lock_lost',
+  detail:
+    'This lease has expired or was released, or the key of the lock was overwritten. Stop the work that the lock guards.',
+};
+
+const NOT_A_LOCK: Problem = {
+  code: 'wrong_type',
+  reason: 'not_a_lock',
+  detail:
+    'The atomic key of this name holds other data, which never expires. Give the lock a key of its own.',
 };
 
 const TIMED_OUT: Problem = {

@@ -64,6 +64,7 @@ export interface OperationDoc {
     | 'atomicDelete'
     | 'atomicList'
     | 'lock'
+    | 'release'
     | 'lease'
     | 'locate';
   readonly requestHeaders?: readonly HeaderName[];
@@ -558,10 +559,11 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
   releaseLock: {
     tag: 'atomic',
     summary: 'Release a lock',
-    description: 'A retry gets `lock_lost` if an earlier attempt has released the lock.',
-    query: 'lease',
-    requestHeaders: ['traceparent'],
-    responses: { 204: { description: 'The first waiter has the lock, or it is free.' } },
+    description:
+      'With `lease`, a retry gets `lock_lost` if an earlier attempt has released the lock. Without it, send the `Idempotency-Key` and `Circlet-TTL` of an acquisition to give that up: it leaves the queue, or releases the lock if it has won.',
+    query: 'release',
+    requestHeaders: ['Circlet-TTL', 'Idempotency-Key', 'traceparent'],
+    responses: { 204: { description: 'The caller neither owns the lock nor waits for it.' } },
     problems: [...LOCK_PROBLEMS, 'lock_lost'],
   },
   watchObjects: watchDoc('Stream the changes of a key, a prefix or a bucket'),

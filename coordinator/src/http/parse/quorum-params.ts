@@ -68,6 +68,10 @@ export function lockWaitSeconds(query: string): number {
   return parseAtomicQuery(query, queryRulesFor(1).lock).wait ?? 0;
 }
 
+export function optionalLeaseParam(query: string): string | undefined {
+  return parseAtomicQuery(query, queryRulesFor(1).release).lease;
+}
+
 export function leaseParam(query: string): string {
   return parseAtomicQuery(query, queryRulesFor(1).lease).lease;
 }

@@ -1,3 +1,4 @@
+import { isQueueKey } from '@circlet/shared/atomic/lock-format.ts';
 import type { Authenticator } from '../../auth/authenticator.ts';
 import type { WatchBatch, WatchRequest } from '../../core/watch/contract.ts';
 import { problemWithoutClock } from '../../service/clock-unknown.ts';
@@ -88,7 +89,7 @@ export class OpenWatches {
       if (request.isDisconnected) close();
       const batch = this.closers.has(close) ? await watch.next(this.nowMs) : undefined;
       const elapsedMs = Math.floor(monotonicMs() - openedMs);
-      const timed = batch && { ...batch, elapsedMs, atMs: this.nowMs };
+      const timed = batch && { ...batch, events: shown(batch.events, target), elapsedMs, atMs: this.nowMs };
       if (kind !== 'stream' || batch?.isCurrent !== false || !isCutOff(port.cluster))
         cutOffSinceMs = undefined;
       else if (elapsedMs - (cutOffSinceMs ??= elapsedMs) >= CUT_OFF_MS_MAX) close(CUT_OFF);
@@ -145,6 +146,13 @@ export class OpenWatches {
 export function authorizeWatch({ principal }: HttpRequest, { bucket, isPrefix }: WatchTarget): void {
   principal.authorize('read', bucket);
   if (isPrefix) principal.authorize('list', bucket);
+}
+
+/** The queues of locks are watched only under their own prefix. */
+function shown(events: WatchBatch['events'], { key }: WatchTarget): WatchBatch['events'] {
+  return isQueueKey(key)
+    ? events
+    : events.filter((event) => event.kind !== 'change' || !isQueueKey(event.key));
 }
 
 function isCutOff(view: ClusterView): boolean {

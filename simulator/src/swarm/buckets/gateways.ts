@@ -66,6 +66,11 @@ export class Gateways {
     for (const gateway of this.gateways.values()) gateway.knowsBuckets = false;
   }
 
+  /** Lets the continuation of a promise that the caller has resolved run before virtual time advances. */
+  wake(): void {
+    this.hasContinuations = true;
+  }
+
   /** Resolves after `ms` of virtual time. */
   wait(ms: number): Promise<undefined> {
     return new Promise((resolve) =>
@@ -113,6 +118,9 @@ export class Gateways {
         submit: (request) => this.submit(via, gateway, request),
         atomic: () => Promise.reject(new Error('this workload has no atomic keys')),
         list: (request) => this.list(via, gateway, request),
+        lock: () => {
+          throw new Error('the workload of locks goes straight to the core');
+        },
         watch: () => {
           throw new Error('this workload watches no keys');
         },

@@ -9,8 +9,8 @@ export interface ThreadLink {
   readonly isDone: Int32Array;
 }
 
-/** Names a part of a plan that runs through the HTTP layer. */
-export type HttpWorkload = 'buckets' | 'variables';
+/** Names a part of a plan that has asynchronous clients. */
+export type HttpWorkload = 'buckets' | 'variables' | 'locks';
 
 let thread: (ThreadLink & { readonly worker: Worker }) | undefined;
 

@@ -1,4 +1,5 @@
 import { workerData } from 'node:worker_threads';
+import { runLocks } from '../locks/run.ts';
 import type { Plan } from '../plan.ts';
 import { runVariables } from '../variables/run.ts';
 import type { HttpWorkload, ThreadLink } from './in-thread.ts';
@@ -11,8 +12,10 @@ interface Job {
   readonly plan: Plan;
 }
 
+const RUNS = { buckets: runBuckets, variables: runVariables, locks: runLocks };
+
 async function serve({ workload, plan }: Job): Promise<void> {
-  port.postMessage(await (workload === 'buckets' ? runBuckets(plan) : runVariables(plan)), []);
+  port.postMessage(await RUNS[workload](plan), []);
   Atomics.store(isDone, 0, 1);
   Atomics.notify(isDone, 0);
 }

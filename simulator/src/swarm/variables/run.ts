@@ -1,7 +1,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import { type HttpOutcome, HttpRun } from '../buckets/http-run.ts';
 import { Draw } from '../draw.ts';
-import type { Plan } from '../plan.ts';
+import type { Plan, Shape } from '../plan.ts';
 import { BUCKETS, Writer } from './writer.ts';
 
 /**
@@ -10,9 +10,7 @@ import { BUCKETS, Writer } from './writer.ts';
  */
 export function runVariables(original: Plan): Promise<HttpOutcome> {
   const { faults, busyMs, pauseMsMax } = must(original.variables, 'the plan has variables');
-  const { storage, spares, coordinators, zones, replicas, vnodes, repair, syncMs } = original.shape;
-  const cluster = { storage: storage - spares, spares: 0, coordinators, zones, replicas, vnodes, repair };
-  const shape = { ...cluster, ...UNLIMITED, ...(syncMs !== undefined && { syncMs }) };
+  const shape = plainShapeOf(original.shape);
   const network = { ...original.network, loss: 0, duplicate: 0, delay: 0 };
   return HttpRun.of({ seed: original.seed, shape, network, steps: faults, busyMs }, async (run) => {
     const { gateways, blame, narrate, count } = run;
@@ -43,6 +41,13 @@ export function runVariables(original: Plan): Promise<HttpOutcome> {
     for (const writer of writers) run.begin(writer.get());
     await run.settle();
   });
+}
+
+/** Returns a cluster of the same size, without small limits and with good clocks. */
+export function plainShapeOf(original: Shape): Shape {
+  const { storage, spares, coordinators, zones, replicas, vnodes, repair, syncMs } = original;
+  const cluster = { storage: storage - spares, spares: 0, coordinators, zones, replicas, vnodes, repair };
+  return { ...cluster, ...UNLIMITED, ...(syncMs !== undefined && { syncMs }) };
 }
 
 const IN_FORCE_MS = 5_050;

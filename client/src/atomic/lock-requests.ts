@@ -1,0 +1,101 @@
+import { CircletError } from '../errors.ts';
+import { keyPath } from '../names.ts';
+import { jsonOf } from '../responses.ts';
+import type { Shape } from '../shape.ts';
+import type { Call, SendOptions } from '../transport/call.ts';
+import { withDeadline } from '../transport/deadline.ts';
+import type { Http, Reply } from '../transport/http.ts';
+import { randomName } from '../writes/writers.ts';
+
+/** A coordinator's response to an acquisition or a renewal. */
+export interface Grant {
+  readonly lease: string;
+  readonly token: bigint;
+  /** At least the time since the lease began. */
+  readonly ageMs: () => number;
+  readonly waitedMs: number;
+}
+
+const GRANT: Shape = { lease: 'string', token: 'string', waitedMs: 'number' };
+
+/** The requests to `/v1/locks` for one acquisition. Each is safe to repeat. A `deadlineMs` bounds each, beyond its wait. */
+export class LockRequests {
+  readonly bucket: string;
+  readonly path: string;
+  readonly #http: Http;
+  readonly #headers: Call['headers'];
+
+  constructor(http: Http, bucket: string, key: string, ttlSeconds: number) {
+    this.bucket = bucket;
+    this.path = keyPath(bucket, key);
+    this.#http = http;
+    this.#headers = { 'idempotency-key': randomName(), 'circlet-ttl': ttlSeconds };
+  }
+
+  /** A request that waits is sent once, because a retry needs a new wait. */
+  acquire(waitSeconds: number, options: SendOptions): Promise<Grant> {
+    const call = { method: 'POST', headers: this.#headers } as const;
+    if (waitSeconds === 0) return this.#granted(call, '', options);
+    const waitsMs = waitSeconds * 1_000;
+    const once = {
+      ...options,
+      deadlineMs: options.deadlineMs && options.deadlineMs + waitsMs,
+      isFinal: () => true,
+    };
+    return this.#granted({ ...call, waitsMs, neverHedges: true }, `?wait=${waitSeconds}`, once);
+  }
+
+  renew(lease: string, options: SendOptions): Promise<Grant> {
+    return this.#granted({ method: 'PUT' }, `?lease=${encodeURIComponent(lease)}`, options);
+  }
+
+  release(lease: string, options: SendOptions): Promise<void> {
+    return this.#ended({ method: 'DELETE' }, `?lease=${encodeURIComponent(lease)}`, options);
+  }
+
+  /** Leaves the queue, or releases the lock if a request has won it. */
+  giveUp(options: SendOptions): Promise<void> {
+    return this.#ended({ method: 'DELETE', headers: this.#headers }, '', options);
+  }
+
+  async #granted(call: LockCall, query: string, options: SendOptions): Promise<Grant> {
+    const sinceSentMs = stopwatch();
+    const reply = await this.#send(call, query, options);
+    const body = jsonOf(reply, GRANT, 'unknown') as { lease: string; token: string; waitedMs: number };
+    if (!/^\d+$/.test(body.token)) throw unexpected(reply);
+    const { lease, waitedMs } = body;
+    return { lease, token: BigInt(body.token), waitedMs, ageMs: () => sinceSentMs() - waitedMs };
+  }
+
+  async #ended(call: LockCall, query: string, options: SendOptions): Promise<void> {
+    const reply = await this.#send(call, query, options);
+    if (reply.status !== 204) throw unexpected(reply);
+  }
+
+  async #send(call: LockCall, query: string, options: SendOptions): Promise<Reply> {
+    const whole = { ...call, path: `/v1/locks/${this.path}${query}`, isWrite: true, idempotent: true };
+    try {
+      return await withDeadline(options, (bounded) => this.#http.send(whole, bounded));
+    } catch (error) {
+      if (!(error instanceof CircletError) || error.problem?.reason !== 'no_route') throw error;
+      const { code, status, outcome, traceId, problem } = error;
+      throw new CircletError(`${code} (${status}): ${NO_ROUTE}`, { code, status, outcome, traceId, problem });
+    }
+  }
+}
+
+type LockCall = Pick<Call, 'method' | 'headers' | 'waitsMs' | 'neverHedges'>;
+
+const NO_ROUTE =
+  "The server has no /v1/locks. Upgrade the coordinators to 0.2.0 or later, and check that the URL is a coordinator's, without /v1.";
+
+function unexpected({ status }: Reply): CircletError {
+  const message = `A request for a lock got a response with status ${status} that is not a coordinator's.`;
+  return new CircletError(message, { code: 'unexpected_response', outcome: 'unknown' });
+}
+
+/** Measures by both clocks and takes the longer: one stops while the machine sleeps, and the other can be set back. */
+export function stopwatch(): () => number {
+  const [wallMs, monotonicMs] = [Date.now(), performance.now()];
+  return () => Math.max(Date.now() - wallMs, performance.now() - monotonicMs);
+}

@@ -1,0 +1,74 @@
+import type { FullKey } from '@circlet/shared/ring/key.ts';
+import type { AtomicFailure } from '../atomic/contract.ts';
+import type { TraceBuffer } from '../rpc/trace-buffer.ts';
+
+/** A request of `/v1/locks`. It gets one response. */
+export interface LockRequest<Action extends LockAction = LockAction> {
+  /** Positive, and unique within this process. The response carries the same id. */
+  readonly id: number;
+  /** Built by `atomicKey`. */
+  readonly key: FullKey;
+  readonly action: Action;
+  /** The time of the request, in whole milliseconds since 1970. */
+  readonly atMs: number;
+  readonly isTraced?: boolean;
+  readonly traceBuffer?: TraceBuffer | undefined;
+}
+
+export type LockAction = Acquire | OwnerAction;
+
+export interface Acquire {
+  readonly kind: 'acquire';
+  /** Built by `contenderId`. All requests of one acquisition have the same, through any coordinator. */
+  readonly contender: string;
+  /** The client can repeat the request with this `contender`. */
+  readonly isRepeatable: boolean;
+  readonly ttlSeconds: number;
+  readonly waitMs: number;
+}
+
+export type OwnerAction =
+  | { readonly kind: 'renew'; readonly holder: string; readonly ttlSeconds: number }
+  /** With `etag`, it takes back one grant, and spares the lock if another request has been granted it since. */
+  | { readonly kind: 'release'; readonly holder: string; readonly etag?: string }
+  /** Ends an acquisition, whether it waits or has won. */
+  | { readonly kind: 'giveUp'; readonly contender: string };
+
+/** Ends the wait of a request, which then gets `held`. It does nothing once the request has its response. */
+export interface LockCancellation {
+  readonly key: FullKey;
+  readonly request: number;
+  /** The client is told to repeat its request, so its place stays live. */
+  readonly isRedirected: boolean;
+}
+
+export interface LockResponse {
+  readonly kind: 'lock';
+  readonly result: LockResult;
+  /** How long the request has waited for its turn. */
+  readonly queuedMs?: number;
+}
+
+export type LockResult =
+  | Grant
+  /** The response to `release` and `giveUp`. */
+  | { readonly kind: 'ended' }
+  /**
+   * `held`: another contender has the lock, or is ahead. `lost`: the key no longer has this holder. `notALock`: it has
+   * other data, which never expires. `late`: writing the grant took longer than the lease.
+   */
+  | { readonly kind: 'held' | 'lost' | 'notALock' | 'late' }
+  | { readonly kind: 'failed'; readonly failure: AtomicFailure };
+
+/** A write that has given an owner its whole lease. */
+export interface Grant {
+  readonly kind: 'granted';
+  /** Identifies one ownership, from the acquisition to the release. */
+  readonly holder: string;
+  /** The fencing token, in decimal. */
+  readonly token: string;
+  /** The lease began at least this long after the request's `atMs`. */
+  readonly waitedMs: number;
+  /** Set if no other request knows of this ownership: the ETag with which to take the grant back. */
+  readonly undo: string | undefined;
+}

@@ -1,0 +1,454 @@
+import { assert, must } from '@circlet/shared/assert.ts';
+import { HANDOVER_SECONDS, handoverSecondsOf, newHolder } from '@circlet/shared/atomic/lock-format.ts';
+import { TIMEOUT_MS_DEFAULT } from '@circlet/shared/protocol/limits.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
+import type { AtomicOutcome } from '../atomic/atomic-executor.ts';
+import type { AtomicAction, AtomicFailure, AtomicWritten } from '../atomic/contract.ts';
+import { HEARTBEAT_RETRY_MS } from '../cluster/node-view.ts';
+import type { WatchBatch, WatchChange } from '../watch/contract.ts';
+import type { Grant, LockRequest, LockResult, OwnerAction } from './contract.ts';
+import { type LockEnv, type Pending, timeOf } from './env.ts';
+import {
+  type Free,
+  freeing,
+  granting,
+  type Held,
+  isHeld,
+  type KeyPhase,
+  offering,
+  phaseOf,
+} from './ownership.ts';
+import { Queue } from './queue.ts';
+import { endOf, type Parting, type Waiter, Waiters } from './waiters.ts';
+
+type OwnerRequest = Pending<OwnerAction>;
+
+/** One operation on the lock's key. */
+interface Operation {
+  readonly action: AtomicAction;
+  /** The requests for which it writes. If it fails, their outcome may be unknown. */
+  readonly serves: readonly Pending[];
+  /** The contender to which it grants the lock. */
+  readonly grantee?: string;
+  readonly onWritten?: (written: AtomicWritten) => void;
+}
+
+/** A release that has freed the key for a waiter of 0.1.0, and is answered once that waiter has had its turn. */
+interface Yielding {
+  readonly to: string;
+  readonly untilMs: number;
+  readonly release: OwnerRequest | undefined;
+}
+
+/** A view of the queue that is this recent still decides whose turn it is. */
+const RECENT_MS = 100;
+/** How often a coordinator with waiters looks at their places. */
+const REFRESH_MS = 1_000;
+/** How long the first waiter has to take a free lock before the next one tries. */
+const TURN_MS = 1_000;
+/** Those turns get ever shorter, so that any number of dead waiters use up less than this many. */
+const TURNS_MAX = 3;
+
+/**
+ * All requests that one coordinator has for one lock (rule 47). It exists only while there are some, because the
+ * lock's key and its queue hold all state.
+ *
+ * It runs one operation on the key at a time, and each shows the key's present {@link KeyPhase}. Between two, it
+ * answers the requests which that decides, and chooses the next write. A request is granted only by a write of its
+ * own, and refused only by an operation that began after it arrived, or because others here wait ahead of it.
+ */
+export class Lock {
+  private readonly env: LockEnv;
+  private readonly name: FullKey;
+  private readonly onIdle: () => void;
+  private readonly queue: Queue;
+  private readonly waiters: Waiters;
+  /** In order of arrival. */
+  private readonly ownerRequests = new Set<OwnerRequest>();
+  private key: KeyPhase = { kind: 'unknown' };
+  /** The contender that had the lock last. The places up to its own have had their turn. */
+  private lastOwner: string | undefined;
+  private running: Operation | undefined;
+  /** The number of operations on the key that have begun. */
+  private begun = 0;
+  private yielding: Yielding | undefined;
+  /** What the watch has said since the last operation began. */
+  private report: WatchChange['result'] | 'outdated' | undefined;
+  private endWatch: (() => void) | undefined;
+  /** The request whose clock the lock goes by. */
+  private latest: Pending | undefined;
+
+  constructor(env: LockEnv, name: FullKey, onIdle: () => void) {
+    this.env = env;
+    this.name = name;
+    this.onIdle = onIdle;
+    this.queue = new Queue(env, this, name);
+    this.waiters = new Waiters(env, this.queue);
+  }
+
+  /** In milliseconds since 1970. */
+  get atMs(): number {
+    return timeOf(must(this.latest, 'a lock begins with a request'), this.env.step.nowMs);
+  }
+
+  // ---- events, which only record what has happened ----
+
+  add(request: LockRequest): void {
+    const { action } = request;
+    const arrivedMs = this.env.step.nowMs;
+    const pending = { ...request, arrivedMs, begunBefore: this.begun };
+    this.latest = pending;
+    if (action.kind === 'acquire') this.waiters.add({ ...pending, action });
+    else this.ownerRequests.add({ ...pending, action });
+    // The queue is read beside the key, and not after it.
+    if (action.kind === 'release') this.queue.ensureView(arrivedMs - RECENT_MS);
+    if (action.kind === 'giveUp') this.waiters.withdraw(action.contender);
+    this.env.tasks.add(this);
+  }
+
+  endWait(request: number, parting: Parting): void {
+    const waiter = this.waiters.find(request);
+    if (waiter === undefined) return;
+    // The next tick looks again at a request whose turn has come just in time.
+    const isUndecided = this.waiters.arrived.has(waiter) || this.isTurnOf(waiter.action.contender);
+    if (parting === 'timedOut' && isUndecided) return;
+    this.waiters.end(waiter, { kind: 'held' }, parting);
+    this.env.tasks.add(this);
+  }
+
+  tick(): void {
+    const { step, tasks } = this.env;
+    this.waiters.forgetDeparted(step.nowMs);
+    // Timers cannot be cancelled, so one is set only after the last tick before a wait ends.
+    for (const waiter of this.waiters.all) {
+      const leftMs = endOf(waiter) - step.nowMs;
+      if (leftMs <= HEARTBEAT_RETRY_MS)
+        step.wake(Math.max(0, leftMs), { kind: 'lock', key: this.name, request: waiter.id });
+    }
+    // At a free key, the waiters ahead may leave at any moment.
+    const ageMsMax = this.key.kind === 'free' ? RECENT_MS : REFRESH_MS;
+    if (this.waiters.queued.size > 0) this.queue.ensureView(step.nowMs - ageMsMax);
+    tasks.add(this);
+  }
+
+  private onBatch({ events, isCurrent }: WatchBatch): void {
+    const isInDoubt = events.length === 0 ? !isCurrent : events.some(({ kind }) => kind === 'reset');
+    const change = events.findLast((event) => event.kind === 'change');
+    if (isInDoubt) this.report = 'outdated';
+    else if (change !== undefined && this.report !== 'outdated') this.report = change.result;
+    this.env.tasks.add(this);
+  }
+
+  // ---- the work that they cause ----
+
+  advance(): void {
+    const { queue, waiters } = this;
+    if (this.running === undefined) this.adoptReport();
+    if (queue.hasNews) waiters.keepPlaces(this.lastOwner, this.atMs);
+    queue.hasNews = false;
+    this.endYielding();
+    this.answerOwners();
+    this.sortArrivals();
+    const next = this.running === undefined ? this.nextOperation() : undefined;
+    if (next !== undefined) this.run(next);
+    queue.advance();
+    this.watchOrEnd();
+  }
+
+  private watchOrEnd(): void {
+    const { waiters, env } = this;
+    if (waiters.needNews || this.yielding !== undefined) {
+      this.endWatch ??= env.follow(this.name, this.atMs, (batch) => this.onBatch(batch));
+      return;
+    }
+    if (!waiters.isEmpty || this.ownerRequests.size > 0 || this.running !== undefined || !this.queue.isIdle)
+      return;
+    this.endWatch?.();
+    this.endWatch = undefined;
+    this.onIdle();
+  }
+
+  /** Whether an operation that began after the request arrived has ended. */
+  private hasLookedFor({ begunBefore }: Pending): boolean {
+    return begunBefore < this.begun - (this.running === undefined ? 0 : 1);
+  }
+
+  private isTurnOf(contender: string): boolean {
+    return this.running?.grantee === contender || (isHeld(this.key) && this.key.contender === contender);
+  }
+
+  /** Responds to the renewals and releases that concern no present ownership. */
+  private answerOwners(): void {
+    if (this.key.kind === 'unknown') return;
+    for (const request of this.ownerRequests) {
+      const { action } = request;
+      if (!this.hasLookedFor(request) || concerns(request, this.key)) continue;
+      if (action.kind !== 'giveUp') this.respond(request, { kind: 'lost' });
+      else if (!this.queue.isChanging(action.contender)) this.respond(request, { kind: 'ended' });
+    }
+  }
+
+  /** Queues the requests that cannot have the lock now. */
+  private sortArrivals(): void {
+    const { key, waiters } = this;
+    if (key.kind === 'unknown') return;
+    if (key.kind === 'foreign' && !key.expires) {
+      for (const waiter of waiters.all)
+        if (this.hasLookedFor(waiter)) waiters.end(waiter, { kind: 'notALock' }, 'gone');
+      return;
+    }
+    for (const waiter of waiters.arrived) {
+      const isAnotherAhead = waiters.queued.size > 0 || this.yielding !== undefined;
+      const isTaken = key.kind !== 'free' && this.hasLookedFor(waiter);
+      if ((isAnotherAhead || isTaken) && !this.isTurnOf(waiter.action.contender)) waiters.enqueue(waiter);
+    }
+  }
+
+  private nextOperation(): Operation | undefined {
+    const { key, waiters } = this;
+    const write = isHeld(key) ? this.writeWhileHeld(key) : this.writeWhileFree();
+    if (write !== undefined) return write;
+    const requests = [...waiters.arrived, ...[...this.ownerRequests].filter((each) => !concerns(each, key))];
+    const unanswered = requests.find((request) => !this.hasLookedFor(request));
+    const isBlind =
+      key.kind === 'unknown' && (requests.length > 0 || waiters.needNews || this.yielding !== undefined);
+    if (unanswered === undefined && !isBlind) return undefined;
+    return { action: { kind: 'get' }, serves: unanswered ? [unanswered] : [] };
+  }
+
+  private writeWhileHeld(key: Held): Operation | undefined {
+    const { waiters, queue } = this;
+    const request = [...this.ownerRequests].find((each) => concerns(each, key));
+    if (request?.action.kind === 'renew') return this.renewal(key, request, request.action.ttlSeconds);
+    if (request !== undefined) return this.handover(key, request.arrivedMs, request);
+    if (waiters.has(key.contender)) return this.grant(key, key.contender, key.holder);
+    // An offer to a contender that has left goes on to the next, unless it has returned through another coordinator.
+    const mayBeUnwanted = key.kind === 'offered' && waiters.hasDeparted(key.contender);
+    if (!mayBeUnwanted || !queue.ensureView(key.sinceMs)) return undefined;
+    return queue.behind(undefined).includes(key.contender) ? undefined : this.handover(key, key.sinceMs);
+  }
+
+  private writeWhileFree(): Operation | undefined {
+    const { key, waiters } = this;
+    const contender =
+      key.kind === 'free' && waiters.queued.size > 0 ? this.dueAtFreeKey(key) : this.firstNewcomer();
+    return contender === undefined ? undefined : this.grant(undefined, contender, this.newHolder(contender));
+  }
+
+  /** With nobody waiting here, a request tries to create the key without reading it first. */
+  private firstNewcomer(): string | undefined {
+    const { key, waiters } = this;
+    if (key.kind === 'foreign' || waiters.queued.size > 0 || this.yielding !== undefined) return undefined;
+    return waiters.arrived.values().next().value?.action.contender;
+  }
+
+  /** A lock is free although contenders wait if its owner has died, or has left it to a waiter of 0.1.0. */
+  private dueAtFreeKey({ sinceMs }: Free): string | undefined {
+    const { queue, waiters } = this;
+    const { nowMs } = this.env.step;
+    if (!queue.ensureView(sinceMs)) return undefined;
+    const waiting = queue.behind(this.lastOwner);
+    const at = waiting.findIndex((contender) => waiters.has(contender));
+    if (at < 0 && queue.isGrowing) return undefined;
+    const ahead = at < 0 ? waiting.length : at;
+    const turns = (TURNS_MAX * ahead) / (ahead + TURNS_MAX - 1);
+    return nowMs - sinceMs < turns * TURN_MS
+      ? undefined
+      : (waiting[at] ?? waiters.queued.values().next().value);
+  }
+
+  // ---- the writes ----
+
+  /**
+   * Ends an ownership with one write that makes the first waiter the owner. The key is then never free, so no newcomer
+   * overtakes. Returns undefined while it waits for the queue.
+   */
+  private handover(key: Held, sinceMs: number, release?: OwnerRequest): Operation | undefined {
+    const { queue, waiters } = this;
+    // An older view that lacks the owner may show places that have been served since.
+    if (!queue.ensureView(queue.lists(key.contender) ? sinceMs - RECENT_MS : sinceMs)) return undefined;
+    const [first] = queue.behind(key.contender);
+    if (first === undefined && !queue.ensureView(sinceMs)) return undefined;
+    queue.serve(key.contender);
+    // The served places go first, or the next owner would take them for waiters.
+    if (first === undefined && (queue.isGrowing || queue.isChanging(key.contender))) return undefined;
+    const serves = release === undefined ? [] : [release];
+    const onWritten = (): void => this.respond(release, { kind: 'ended' });
+    // Without a queue, this coordinator's own waiters still take turns.
+    const next = first ?? [...waiters.queued].find((contender) => contender !== key.contender);
+    if (next === undefined) return { action: freeing(key), serves, onWritten };
+    if (waiters.has(next)) return this.grant(key, next, this.newHolder(next), release);
+    const seconds = handoverSecondsOf(next);
+    if (seconds <= HANDOVER_SECONDS)
+      return { action: offering(key, this.newHolder(next), seconds), serves, onWritten };
+    // This waiter would rely on an offer for its whole lease, and block the lock for as long if it is dead.
+    const yieldTo = (): void => {
+      if (release !== undefined) this.ownerRequests.delete(release);
+      this.yielding = { to: next, untilMs: this.env.step.nowMs + TURN_MS, release };
+    };
+    return { action: freeing(key), serves, onWritten: yieldTo };
+  }
+
+  /** Without the wait, an owner that takes the lock in a loop would always be faster than the waiter. */
+  private endYielding(): void {
+    const { yielding, key } = this;
+    if (yielding === undefined) return;
+    const isTaken = key.kind !== 'free' && key.kind !== 'unknown';
+    if (!isTaken && this.env.step.nowMs < yielding.untilMs) return;
+    if (!isTaken) this.queue.serve(yielding.to);
+    this.yielding = undefined;
+    this.respond(yielding.release, { kind: 'ended' });
+  }
+
+  private grant(
+    over: Held | undefined,
+    contender: string,
+    holder: string,
+    release?: OwnerRequest,
+  ): Operation {
+    const { waiters } = this;
+    const requests = waiters.of(contender);
+    const { ttlSeconds } = must(requests[0], 'a grant has a request').action;
+    const beganMs = this.env.step.nowMs;
+    const isExtension = over?.holder === holder;
+    const isFirst = !isExtension || over.kind === 'offered';
+    const onWritten = ({ etag, revision }: AtomicWritten): void => {
+      this.respond(release, { kind: 'ended' });
+      const token = isExtension ? over.token : `${revision}`;
+      const present = requests.filter(({ id }) => waiters.find(id) !== undefined);
+      const undo = isFirst && waiters.of(contender).length <= 1 ? etag : undefined;
+      const isLate = this.env.step.nowMs - beganMs >= ttlSeconds * 1_000;
+      for (const waiter of present)
+        waiters.end(
+          waiter,
+          isLate ? { kind: 'late' } : granted(waiter, beganMs, { holder, token, undo }),
+          'granted',
+        );
+      if (present.length === 0 && !waiters.has(contender) && undo !== undefined) this.takeBack(holder, undo);
+    };
+    const serves = release === undefined ? requests : [...requests, release];
+    return { action: granting(over, holder, ttlSeconds), serves, grantee: contender, onWritten };
+  }
+
+  /** Releases a grant that no request is left to receive. */
+  private takeBack(holder: string, etag: string): void {
+    const action = { kind: 'release', holder, etag } as const;
+    this.add({ id: -this.env.step.nextId(), key: this.name, action, atMs: this.atMs });
+  }
+
+  private renewal(key: Held, request: OwnerRequest, ttlSeconds: number): Operation {
+    const { holder, token } = key;
+    const beganMs = this.env.step.nowMs;
+    const onWritten = (): void =>
+      this.respond(request, granted(request, beganMs, { holder, token, undo: undefined }));
+    return { action: granting(key, holder, ttlSeconds), serves: [request], onWritten };
+  }
+
+  private newHolder(contender: string): string {
+    return newHolder(contender, this.env.unique());
+  }
+
+  // ---- running an operation ----
+
+  private run(operation: Operation): void {
+    assert(this.running === undefined, 'a lock runs one operation on its key at a time');
+    const { step } = this.env;
+    const { action, serves } = operation;
+    this.running = operation;
+    this.begun++;
+    // A lease must not begin earlier than any of its requests is told.
+    const atMs = Math.max(this.atMs, ...serves.map((request) => timeOf(request, step.nowMs)));
+    const { id = -step.nextId(), isTraced = false, traceBuffer } = serves[0] ?? {};
+    const request = {
+      id,
+      key: this.name,
+      action,
+      atMs,
+      timeoutMs: TIMEOUT_MS_DEFAULT,
+      isTraced,
+      traceBuffer,
+    };
+    this.env.run(request, (outcome) => this.onOutcome(operation, outcome));
+  }
+
+  private onOutcome(operation: Operation, { result, after }: AtomicOutcome): void {
+    assert(this.running === operation, 'an operation ends once');
+    this.running = undefined;
+    this.env.tasks.add(this);
+    if (after === undefined) {
+      assert(result.kind === 'failed', 'only a failure hides the state of a key');
+      this.failRequests(result.failure, operation);
+      return;
+    }
+    const { nowMs } = this.env.step;
+    this.adopt(
+      after.value ? phaseOf(after.value, nowMs) : { kind: 'free', revision: after.revision, sinceMs: nowMs },
+    );
+    if (result.kind === 'written') operation.onWritten?.(result);
+  }
+
+  /** Ends the waits too, so that their clients can turn to a coordinator that reaches the key's owners. */
+  private failRequests(failure: AtomicFailure, { serves, action }: Operation): void {
+    const { waiters } = this;
+    const resultFor = (request: Pending): LockResult => {
+      const isUntouched = action.kind === 'get' || !serves.includes(request);
+      const own = isUntouched && 'outcome' in failure ? { ...failure, outcome: 'none' as const } : failure;
+      return { kind: 'failed', failure: own };
+    };
+    this.key = { kind: 'unknown' };
+    for (const request of this.ownerRequests)
+      if (this.hasLookedFor(request)) this.respond(request, resultFor(request));
+    for (const waiter of waiters.all)
+      if (this.hasLookedFor(waiter)) waiters.end(waiter, resultFor(waiter), 'redirected');
+    waiters.forgetDeparted(Number.POSITIVE_INFINITY);
+    this.respond(this.yielding?.release, { kind: 'ended' });
+    this.yielding = undefined;
+  }
+
+  /** The watch lags, so what it reports may be older than the result of the last operation. */
+  private adoptReport(): void {
+    const { report, key } = this;
+    this.report = undefined;
+    if (report === undefined || key.kind === 'unknown') return;
+    if (report === 'outdated') {
+      this.key = { kind: 'unknown' };
+    } else if (report.kind === 'found') {
+      if (report.revision > key.revision) this.adopt(phaseOf(report, this.env.step.nowMs));
+    } else if (
+      report.kind === 'absent' &&
+      key.kind !== 'free' &&
+      (report.revision ?? key.revision) >= key.revision
+    ) {
+      this.key = { kind: 'unknown' };
+    }
+  }
+
+  private adopt(seen: Exclude<KeyPhase, { readonly kind: 'unknown' }>): void {
+    const { key } = this;
+    if (key.kind === 'free' && seen.kind === 'free' && key.revision === seen.revision) return;
+    const isSame = isHeld(key) && isHeld(seen) && key.etag === seen.etag;
+    if (!isSame) this.key = seen;
+    if (isHeld(seen)) this.lastOwner = seen.contender;
+  }
+
+  private respond(request: OwnerRequest | undefined, result: LockResult): void {
+    if (request === undefined) return;
+    this.ownerRequests.delete(request);
+    this.env.respond(request.id, { kind: 'lock', result });
+  }
+}
+
+function concerns({ action }: OwnerRequest, key: KeyPhase): boolean {
+  if (!isHeld(key)) return false;
+  if (action.kind === 'giveUp') return action.contender === key.contender;
+  const isSameGrant = action.kind === 'renew' || (action.etag ?? key.etag) === key.etag;
+  return action.holder === key.holder && isSameGrant;
+}
+
+function granted(
+  request: Waiter | OwnerRequest,
+  beganMs: number,
+  grant: Omit<Grant, 'kind' | 'waitedMs'>,
+): Grant {
+  return { kind: 'granted', ...grant, waitedMs: Math.floor(beganMs - request.arrivedMs) };
+}

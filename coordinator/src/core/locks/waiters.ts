@@ -1,0 +1,164 @@
+import { assert } from '@circlet/shared/assert.ts';
+import type { Acquire, LockResult } from './contract.ts';
+import type { LockEnv, Pending } from './env.ts';
+import { PLACE_MS, type Queue } from './queue.ts';
+
+export type Waiter = Pending<Acquire>;
+
+/**
+ * Why a request ends, which decides what becomes of its place.
+ *
+ * - `granted`: it stays, to mark whose turn it is.
+ * - `timedOut`: it ends by itself at the same moment, so no write can race with the client's next request.
+ * - `redirected`: it stays live, because the client will repeat its request.
+ * - `gone`: it ends now.
+ */
+export type Parting = 'granted' | 'timedOut' | 'redirected' | 'gone';
+
+/** A place is renewed once less than this is left of it. */
+const RENEW_MS = (2 * PLACE_MS) / 3;
+/** The clocks of two requests differ by less. */
+const SLACK_MS = 250;
+/** A handover that was decided before a contender left arrives within this time, unless the cluster has a fault. */
+const DEPARTED_MS = 1_000;
+
+/**
+ * The requests that one coordinator has for acquiring one lock, and their places in the queue. The requests of one
+ * contender share a place.
+ *
+ *    arrived --the lock is another's--> queued --a grant, or the end of its wait--> departed, for a second
+ */
+export class Waiters {
+  /** In order of arrival. */
+  readonly arrived = new Set<Waiter>();
+  /** The contenders that have or are getting a place, in order of arrival. */
+  readonly queued = new Set<string>();
+  private readonly env: LockEnv;
+  private readonly queue: Queue;
+  private readonly byId = new Map<number, Waiter>();
+  private readonly byContender = new Map<string, Set<Waiter>>();
+  /** Until when a handover to each of these contenders is passed on. */
+  private readonly departed = new Map<string, number>();
+
+  constructor(env: LockEnv, queue: Queue) {
+    this.env = env;
+    this.queue = queue;
+  }
+
+  get all(): readonly Waiter[] {
+    return [...this.byId.values()];
+  }
+
+  get isEmpty(): boolean {
+    return this.byId.size === 0 && this.departed.size === 0;
+  }
+
+  /** Whether a change of the lock's key can concern a contender that has left or is waiting. */
+  get needNews(): boolean {
+    return this.queued.size > 0 || this.departed.size > 0;
+  }
+
+  find(request: number): Waiter | undefined {
+    return this.byId.get(request);
+  }
+
+  of(contender: string): readonly Waiter[] {
+    return [...(this.byContender.get(contender) ?? [])];
+  }
+
+  has(contender: string): boolean {
+    return this.byContender.has(contender);
+  }
+
+  hasDeparted(contender: string): boolean {
+    return this.departed.has(contender);
+  }
+
+  add(waiter: Waiter): void {
+    const { contender } = waiter.action;
+    this.byId.set(waiter.id, waiter);
+    this.byContender.set(contender, (this.byContender.get(contender) ?? new Set()).add(waiter));
+    this.arrived.add(waiter);
+    this.departed.delete(contender);
+  }
+
+  /** Gives a request that has arrived a place, or refuses it if it does not wait. */
+  enqueue(waiter: Waiter): void {
+    if (endOf(waiter) <= this.env.step.nowMs) {
+      this.end(waiter, { kind: 'held' }, 'timedOut');
+      return;
+    }
+    this.arrived.delete(waiter);
+    this.queued.add(waiter.action.contender);
+    this.keep(waiter.action.contender, false);
+  }
+
+  /** Responds to a request. */
+  end(waiter: Waiter, result: LockResult, parting: Parting): void {
+    const { contender, isRepeatable } = waiter.action;
+    assert(this.byId.delete(waiter.id), 'a request gets one response');
+    const queuedMs = this.arrived.delete(waiter) ? 0 : this.env.step.nowMs - waiter.arrivedMs;
+    this.env.respond(waiter.id, { kind: 'lock', result, queuedMs });
+    const twins = this.byContender.get(contender);
+    twins?.delete(waiter);
+    if (twins?.size !== 0) return;
+    this.byContender.delete(contender);
+    if (!this.queued.delete(contender)) return;
+    const isGone = parting === 'gone' || (parting === 'redirected' && !isRepeatable);
+    if (isGone) this.queue.change(contender, { kind: 'end' });
+    else this.queue.forget(contender);
+    if (isGone || parting === 'timedOut') this.depart(contender);
+  }
+
+  /** Takes a contender out of the queue, through whichever coordinator it waits. */
+  withdraw(contender: string): void {
+    const isOwn = this.has(contender) || this.hasDeparted(contender);
+    this.dismiss(contender);
+    this.depart(contender);
+    this.queue.ensureView(this.env.step.nowMs);
+    this.queue.change(contender, { kind: 'withdraw', isOwn });
+  }
+
+  private depart(contender: string): void {
+    this.departed.set(contender, this.env.step.nowMs + DEPARTED_MS);
+  }
+
+  /** Forgets those that departed until this time, which is in the future to forget all. */
+  forgetDeparted(untilMs: number): void {
+    for (const [contender, endMs] of this.departed) if (endMs <= untilMs) this.departed.delete(contender);
+  }
+
+  /** Compares the places with a new view of the queue. Others can remove, overwrite or pass over a place. */
+  keepPlaces(owner: string | undefined, atMs: number): void {
+    const { queue, env } = this;
+    const positions = new Map(queue.places.map(({ id }, at) => [id, at]));
+    const ownerAt = positions.get(owner ?? '') ?? -1;
+    for (const contender of this.queued) {
+      if (queue.isChanging(contender)) continue;
+      const at = positions.get(contender);
+      const place = queue.places[at ?? -1];
+      const neededMs = Math.min(RENEW_MS, this.lastEndOf(contender) - env.step.nowMs) - SLACK_MS;
+      if (at === undefined || place === undefined) this.keep(contender, false);
+      else if (place.isWithdrawn) this.dismiss(contender);
+      else if (at < ownerAt || place.liveUntilMs < atMs + neededMs) this.keep(contender, at < ownerAt);
+    }
+  }
+
+  /** Refuses the requests of a contender that has given up. */
+  private dismiss(contender: string): void {
+    for (const waiter of this.of(contender)) this.end(waiter, { kind: 'held' }, 'timedOut');
+  }
+
+  private keep(contender: string, toEnd: boolean): void {
+    this.queue.change(contender, { kind: 'keep', untilMs: this.lastEndOf(contender), toEnd });
+  }
+
+  private lastEndOf(contender: string): number {
+    return Math.max(...this.of(contender).map(endOf));
+  }
+}
+
+/** Returns when a request's wait ends, by the monotonic clock. */
+export function endOf({ arrivedMs, action }: Waiter): number {
+  return arrivedMs + action.waitMs;
+}

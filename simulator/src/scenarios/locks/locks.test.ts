@@ -1,0 +1,264 @@
+// Waiters get a lock in order of arrival, through whichever coordinators they and its owners use.
+// @rule 47
+
+import { describe, expect, it } from 'vitest';
+import { put } from '../atomic/atomic-story.ts';
+import { idOf, LockStory, PROMPT_MS } from './lock-story.ts';
+
+function heldLock(ttlSeconds = 600) {
+  const locks = new LockStory();
+  return { locks, world: locks.world, owner: locks.granted(locks.acquire('p', 'owner', { ttlSeconds })) };
+}
+
+function messagesDuring({ world }: LockStory, kind: 'propose' | 'read', work: () => void): number {
+  let count = 0;
+  const tap = world.tap({ from: world.coordinators, kind, where: () => ++count < 0 }, 'watch');
+  work();
+  tap.stop();
+  return count;
+}
+
+describe('handovers', () => {
+  it('waiters of three coordinators get the lock in order of arrival with growing tokens, and leave no key behind', () => {
+    const { locks, owner } = heldLock();
+    const waiters = ['q', 'p', 'p', 'r', 'q', 'q'].map((via, n) => locks.queue(via, `w${n}`));
+    let last = owner;
+    for (const [n, waiter] of waiters.entries()) {
+      expect(locks.release(n % 2 === 0 ? 'p' : 'r', last)).toBe('ended');
+      const next = locks.granted(waiter);
+      expect(BigInt(next.token)).toBeGreaterThan(BigInt(last.token));
+      expect(waiters.filter(({ result }) => result !== undefined)).toHaveLength(n + 1);
+      last = next;
+    }
+    locks.release('q', last);
+    expect([locks.stored('lock'), locks.stored('queue')]).toEqual(['absent', 'absent']);
+  });
+
+  it('a waiter of another coordinator has its whole lease when it is granted the lock', () => {
+    const { locks, world, owner } = heldLock();
+    const waiter = locks.queue('q', 'a');
+    locks.release('p', owner);
+    locks.granted(waiter);
+    world.run(590_000);
+    expect(locks.result(locks.acquire('r', 'late'))?.kind).toBe('held');
+  });
+
+  it('a lease begins when the wait ends, and an expired one cannot be renewed', () => {
+    const { locks, world, owner } = heldLock(2);
+    const { waitedMs } = locks.granted(locks.acquire('q', 'a', { waitMs: 60_000, ttlSeconds: 5 }), 2_500);
+    expect(waitedMs).toBeGreaterThan(1_900);
+    expect(locks.run('p', { kind: 'renew', holder: owner.holder, ttlSeconds: 2 })).toBe('lost');
+    world.run(4_900);
+    expect(locks.stored('lock')).not.toBe('absent');
+  });
+
+  it('a handover takes as many writes with 400 waiters as with 40', () => {
+    const writesWith = (count: number): number => {
+      const { locks, world, owner } = heldLock();
+      const waiters = Array.from({ length: count }, (_, n) =>
+        locks.acquire('p', `w${n}`, { waitMs: 60_000 }),
+      );
+      world.run(1_000);
+      return messagesDuring(locks, 'propose', () => {
+        let last = owner;
+        for (const waiter of waiters.slice(0, 20)) {
+          locks.release('p', last);
+          last = locks.granted(waiter);
+        }
+      });
+    };
+    const [few, many] = [writesWith(40), writesWith(400)];
+    expect(few).toBeLessThan(30);
+    expect(many).toBeLessThanOrEqual(few);
+  });
+
+  it('a waiter keeps its place for longer than a place lasts', () => {
+    const { locks, world, owner } = heldLock();
+    const first = locks.queue('q', 'a');
+    world.run(50_000);
+    locks.queue('p', 'b');
+    locks.release('p', owner);
+    expect(locks.granted(first).kind).toBe('granted');
+  });
+
+  it('waiters take turns without a queue if the key leaves no room for its name', () => {
+    const locks = new LockStory('k'.repeat(1024));
+    const owner = locks.granted(locks.acquire('p', 'owner'));
+    const waiters = [locks.queue('p', 'a'), locks.queue('q', 'b')];
+    let last = owner;
+    for (const waiter of waiters) {
+      locks.release('p', last);
+      last = locks.granted(waiter);
+    }
+    expect(locks.release('r', last)).toBe('ended');
+  });
+});
+
+describe('repeated requests', () => {
+  it.each(['its wait ends', 'it hangs up', 'its coordinator shuts down'])(
+    'a waiter resumes its place through another coordinator after %s',
+    (event) => {
+      const { locks, owner } = heldLock();
+      const first = locks.queue('q', 'a', event === 'its wait ends' ? 1_000 : 60_000);
+      if (event !== 'its wait ends') first.cancel(event !== 'it hangs up');
+      expect(locks.result(first)?.kind).toBe('held');
+      locks.queue('p', 'b');
+      const resumed = locks.queue('r', 'a');
+      locks.release('p', owner);
+      expect(locks.granted(resumed).kind).toBe('granted');
+    },
+  );
+
+  it('a waiter whose turn came between two of its requests goes before those that arrive after its return', () => {
+    const { locks, owner } = heldLock();
+    const [first, second] = [locks.queue('q', 'a'), locks.queue('p', 'b')];
+    first.cancel();
+    locks.world.run(PROMPT_MS);
+    locks.release('p', owner);
+    const next = locks.granted(second);
+    const resumed = locks.queue('q', 'a');
+    locks.queue('r', 'c');
+    locks.release('r', next);
+    expect(locks.granted(resumed).kind).toBe('granted');
+  });
+
+  it('requests of one acquisition through two coordinators get one lease and one token', () => {
+    const { locks, owner } = heldLock();
+    const twins = [locks.queue('p', 'a'), locks.queue('q', 'a'), locks.queue('q', 'a')];
+    locks.release('r', owner);
+    const grants = twins.map((twin) => locks.granted(twin));
+    expect(new Set(grants.map(({ holder, token }) => `${holder} ${token}`)).size).toBe(1);
+  });
+
+  it('taking back a grant spares a lock that a repeated request has been granted since', () => {
+    const { locks, owner } = heldLock();
+    const repeated = locks.granted(locks.acquire('q', 'owner'));
+    expect(repeated.undo).toBeUndefined();
+    expect(locks.run('p', { kind: 'release', holder: owner.holder, etag: owner.undo ?? '' })).toBe('lost');
+    expect(locks.release('p', repeated)).toBe('ended');
+  });
+
+  it('a release or a renewal that is repeated late does not affect the next owner, even under the same name', () => {
+    const { locks, owner } = heldLock();
+    locks.release('p', owner);
+    const next = locks.granted(locks.acquire('p', 'owner'));
+    expect(locks.release('q', owner)).toBe('lost');
+    expect(locks.run('q', { kind: 'renew', holder: owner.holder, ttlSeconds: 1 })).toBe('lost');
+    expect(locks.release('q', next)).toBe('ended');
+  });
+});
+
+describe('giving up', () => {
+  it.each(['q', 'r'])(
+    'a waiter of q that gives up through %s leaves the queue, although its request stays open',
+    (via) => {
+      const { locks, owner } = heldLock();
+      const [first, second] = [locks.queue('q', 'a'), locks.queue('p', 'b')];
+      expect(locks.run(via, { kind: 'giveUp', contender: idOf('a') })).toBe('ended');
+      expect(locks.result(first, 1_500)?.kind).toBe('held');
+      locks.release('p', owner);
+      expect(locks.granted(second).kind).toBe('granted');
+    },
+  );
+
+  it('giving up an acquisition that has won releases the lock, and giving it up again changes nothing', () => {
+    const { locks } = heldLock();
+    const waiter = locks.queue('q', 'a');
+    const giveUp = () => locks.run('r', { kind: 'giveUp', contender: idOf('owner') });
+    expect(giveUp()).toBe('ended');
+    const next = locks.granted(waiter);
+    expect(giveUp()).toBe('ended');
+    expect(locks.release('p', next)).toBe('ended');
+  });
+
+  it('a lock that is offered to a waiter just as it hangs up goes on to the next', () => {
+    const { locks, world, owner } = heldLock();
+    const [first, second] = [locks.queue('q', 'a'), locks.queue('r', 'b')];
+    const delayed = world.tap({ from: 'q', kind: ['propose', 'proposeTtl'] }, { delayMs: 30 });
+    first.cancel();
+    locks.release('p', owner);
+    delayed.stop();
+    expect(BigInt(locks.granted(second).token) - BigInt(owner.token)).toBe(2n);
+  });
+
+  it('a lock whose request hangs up while it is being granted is released', () => {
+    const locks = new LockStory();
+    const call = locks.acquire('p', 'a', { waitMs: 60_000 });
+    locks.world.run(0.1);
+    call.cancel();
+    locks.world.run(PROMPT_MS);
+    expect(call.result?.kind).toBe('held');
+    expect(locks.stored('lock')).toBe('absent');
+  });
+});
+
+describe('faults', () => {
+  it.each([2, 40])(
+    '%i waiters of a dead coordinator delay the next by seconds, and not by their leases',
+    (count) => {
+      const { locks, world, owner } = heldLock();
+      for (let n = 0; n < count; n++) locks.acquire('q', `w${n}`, { waitMs: 60_000 });
+      world.run(1_000);
+      const alive = locks.queue('r', 'alive');
+      world.crash('q');
+      locks.release('p', owner);
+      expect(locks.granted(alive, count === 2 ? 4_500 : 6_300).kind).toBe('granted');
+    },
+  );
+
+  it('the waiters of a coordinator that died 15 seconds ago delay nobody', () => {
+    const { locks, world, owner } = heldLock();
+    locks.queue('q', 'dead');
+    const alive = locks.queue('r', 'alive');
+    world.crash('q');
+    world.run(15_000);
+    locks.release('p', owner);
+    expect(locks.granted(alive).kind).toBe('granted');
+  });
+
+  it('when a lease expires, the first waiter gets the lock', () => {
+    const { locks } = heldLock(2);
+    const [first, second] = [locks.queue('r', 'a'), locks.queue('q', 'b')];
+    locks.world.slow('r', 20);
+    locks.granted(first, 2_500);
+    expect(second.result).toBeUndefined();
+  });
+
+  it('a coordinator that is cut off ends its waits with an error, so that their clients can turn to another', () => {
+    const { locks, world } = heldLock();
+    const waiter = locks.queue('q', 'a');
+    world.isolate('q');
+    expect(locks.result(waiter, 15_000)).toMatchObject({ kind: 'failed', failure: { outcome: 'none' } });
+  });
+
+  it('a lock that has no requests left sends no messages', () => {
+    const { locks, world } = heldLock();
+    locks.queue('q', 'a', 1_000);
+    world.run(5_000);
+    expect(messagesDuring(locks, 'read', () => world.run(30_000))).toBe(0);
+  });
+});
+
+describe('clients of 0.1.0', () => {
+  const EARLIER = `${'a'.repeat(16)}00258`;
+
+  it('a waiter that would rely on an offer for its whole lease is left to take the free key, and loses its place if it does not', () => {
+    const { locks, owner } = heldLock();
+    locks.stored('queue', put({ [EARLIER]: locks.wallMs + 600_000 }));
+    const release = locks.send('p', { kind: 'release', holder: owner.holder });
+    locks.world.run(PROMPT_MS);
+    expect([locks.stored('lock'), release.result]).toEqual(['absent', undefined]);
+    expect(locks.result(release, 1_500)?.kind).toBe('ended');
+    locks.world.run(PROMPT_MS);
+    expect(locks.stored('queue')).toBe('absent');
+  });
+
+  it('a waiter gets the lock when an owner that knows nothing of the queue deletes its key', () => {
+    const locks = new LockStory();
+    locks.stored('lock', put('mine', { ttlSeconds: 600 }));
+    const waiter = locks.queue('q', 'a');
+    expect(waiter.result).toBeUndefined();
+    locks.stored('lock', { kind: 'delete' });
+    expect(locks.granted(waiter).kind).toBe('granted');
+  });
+});
