@@ -60,11 +60,11 @@ describe.skipIf(!hasReleases).concurrent.each(
 
   it.for([1, 40])(
     '%i dead waiters do not block the lock for their leases',
-    async (count, { expect, onTestFinished }) => {
+    async (count, { expect, onTestFinished: whenDone }) => {
       const { bucket, owner, places } = setUp();
       const first = await owner.lock('k', LEASE);
       const dead = new AbortController();
-      onTestFinished(() => dead.abort());
+      whenDone(() => dead.abort());
       const send = (to: string, init: RequestInit) =>
         fetch(to, { ...init, signal: AbortSignal.any([dead.signal, init.signal as AbortSignal]) });
       const doomed = connectOf(ofWaiters)({ url, fetch: send }).atomic(bucket);

@@ -62,6 +62,11 @@ export class Coordinator {
     this.urgentPool = urgentPool;
   }
 
+  /** By `performance.now()`, and 0 if it never has. */
+  get respondedAtMs(): number {
+    return Math.max(0, this.pool.respondedAtMs, this.urgentPool.respondedAtMs);
+  }
+
   onResponse(): void {
     this.#failures = 0;
     this.avoidUntilMs = 0;

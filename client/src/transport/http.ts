@@ -138,9 +138,7 @@ export class Http {
 
 /** A request that waits cannot tell a frozen coordinator from a held lock, so it goes to one that has just responded. */
 function byLastResponse(order: readonly Coordinator[]): Coordinator[] {
-  const lastMs = ({ pool, urgentPool }: Coordinator): number =>
-    Math.max(0, pool.respondedAtMs, urgentPool.respondedAtMs);
-  return order.toSorted((a, b) => lastMs(b) - lastMs(a));
+  return order.toSorted((a, b) => b.respondedAtMs - a.respondedAtMs);
 }
 
 async function callForToken(source: () => unknown): Promise<unknown> {

@@ -9,7 +9,7 @@ import unittest
 import uuid
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from datetime import timedelta
 from multiprocessing import get_context
 from typing import Any
@@ -114,6 +114,20 @@ class Runtime(unittest.TestCase):
 
         asyncio.run(main())
         with self.keys.lock("k", wait=10) as lock:
+            self.assertTrue(lock.held)
+
+    def test_tasks_that_are_cancelled_as_their_turns_come_do_not_keep_the_lock(self) -> None:
+        async def hurry(seconds: float) -> None:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(seconds), self.async_keys.lock("k", ttl=600):
+                    pass
+
+        async def main() -> None:
+            for step in range(1, 30):
+                await asyncio.gather(*(hurry(step / 1000) for _ in range(4)))
+
+        asyncio.run(main())
+        with self.keys.lock("k", wait=30) as lock:
             self.assertTrue(lock.held)
 
     def test_a_lock_outlasts_its_lease_while_the_event_loop_is_blocked(self) -> None:
