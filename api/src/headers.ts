@@ -3,6 +3,7 @@ export const REQUEST_HEADERS = [
   'Circlet-Context',
   'Circlet-Idempotency-TTL',
   'Circlet-Retry',
+  'Circlet-Short-Lease',
   'Circlet-Sequence',
   'Circlet-TTL',
 ] as const;

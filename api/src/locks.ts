@@ -12,6 +12,10 @@ export const lockSchema = z
       ),
     ttlSeconds: z.int().describe('The length of the lease.'),
     waitedMs: z.int().describe('The lease began at least this long after the request was sent.'),
+    short: z
+      .literal(true)
+      .optional()
+      .describe('The lease is shorter than requested. A renewal gives it its whole length.'),
   })
   .meta({ id: 'Lock' });
 

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	lockWaitMax = 20 * time.Second // Of one request. The next resumes its place in the queue.
+	lockWaitMax = 10 * time.Second // Of one request. The next resumes its place in the queue.
 	giveUpWait  = 500 * time.Millisecond
 )
 
@@ -78,6 +78,7 @@ func (a *Atomic[T]) TryLock(ctx context.Context, key string, options ...Option) 
 func (a *Atomic[T]) lockRequest(key string, options []Option) request {
 	r := a.request("POST", key, options...)
 	r.route, r.headers["Idempotency-Key"] = "locks", randomName()
+	r.headers["Circlet-Short-Lease"] = "true" // A waiter that has died must not get a whole lease.
 	return r
 }
 
@@ -113,13 +114,26 @@ func (c *Client) requestLock(ctx context.Context, r request) (*Lock, error) {
 		Lease                string
 		Token                uint64 `json:",string"`
 		TTLSeconds, WaitedMs float64
+		Short                bool
 	}
 	if err := parse(in.body, &grant); err != nil {
 		return nil, err
 	}
+	if grant.Short {
+		in, err = c.send(ctx, request{method: "PUT", route: r.route, names: r.names, query: fields{"lease": grant.Lease}})
+		if errors.Is(err, ErrLockLost) {
+			return nil, tooLate()
+		}
+		if err == nil {
+			err = parse(in.body, &grant)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
 	ttl, since := time.Duration(grant.TTLSeconds)*time.Second, in.sent.Add(time.Duration(grant.WaitedMs)*time.Millisecond)
 	if time.Since(since) > ttl/2 {
-		return nil, &Error{Code: "no_response", Detail: "The lock came too late to use.", Transient: true, OutcomeUnknown: true}
+		return nil, tooLate()
 	}
 	lock := hold(context.WithoutCancel(ctx), ttl, since, func(ctx context.Context, method string, limit time.Duration) error {
 		ctx, cancel := context.WithTimeout(ctx, min(limit, attemptTime))
@@ -129,6 +143,10 @@ func (c *Client) requestLock(ctx context.Context, r request) (*Lock, error) {
 	})
 	lock.Token = grant.Token
 	return lock, nil
+}
+
+func tooLate() error {
+	return &Error{Code: "no_response", Detail: "The lock came too late to use.", Transient: true, OutcomeUnknown: true}
 }
 
 func hold(ctx context.Context, ttl time.Duration, since time.Time, send func(context.Context, string, time.Duration) error) *Lock {

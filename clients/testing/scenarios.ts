@@ -231,6 +231,22 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     expect(await locks.withLock('k', () => 'free', { waitMs: 30_000 })).toBe('free');
   },
 
+  async 'a waiter accepts a short lease, and extends it before it works'({
+    call,
+    begin,
+    proxy,
+    direct,
+    bucket,
+  }) {
+    const locks = direct.atomic(bucket);
+    await locks.lock('k', { ttlSeconds: 4, renew: false });
+    const lock = begin('lock', { atomic: true, ttl: 600 });
+    await tokenOf(lock);
+    expect(proxy.seen.at(-1)?.method).toBe('PUT');
+    expect((await locks.getEntry('k'))?.ttlSeconds).toBeGreaterThan(500);
+    await Promise.all([call('unlock'), lock.done]);
+  },
+
   async 'a call that fails releases the lock that its unanswered request has won'({
     call,
     proxy,

@@ -71,10 +71,10 @@ export class Lease implements Lock {
     Object.defineProperty(this, dispose, { value: () => this.#dispose() });
   }
 
-  /** Renews a grant that was slow to arrive. Throws `lock_lost` if it has expired. */
+  /** Renews a grant that is short, or was slow to arrive. Throws `lock_lost` if it has expired. */
   static async begin(requests: LockRequests, grant: Grant, options: LeaseOptions): Promise<Lease> {
     const lease = new Lease(requests, grant, options);
-    const isOld = grant.ageMs() > lease.#ttlMs * (options.renew ? RENEW_AT : FRESH);
+    const isOld = grant.isShort || grant.ageMs() > lease.#ttlMs * (options.renew ? RENEW_AT : FRESH);
     const isOwn = !isOld || (await lease.#extend(options));
     if (!isOwn || lease.#leftMs() <= 0) throw lease.#lost('its lease ended before the response arrived');
     lease.#schedule();

@@ -14,6 +14,8 @@ export interface Grant {
   /** At least the time since the lease began. */
   readonly ageMs: () => number;
   readonly waitedMs: number;
+  /** The lease lasts only seconds until it is renewed. */
+  readonly isShort: boolean;
 }
 
 const GRANT: Shape = { lease: 'string', token: 'string', waitedMs: 'number' };
@@ -37,12 +39,13 @@ export class LockRequests {
     const call = { method: 'POST', headers: this.#headers } as const;
     if (waitSeconds === 0) return this.#granted(call, '', options);
     const waitsMs = waitSeconds * 1_000;
+    const headers = { ...this.#headers, 'circlet-short-lease': 'true' };
     const once = {
       ...options,
       deadlineMs: options.deadlineMs && options.deadlineMs + waitsMs,
       isFinal: () => true,
     };
-    return this.#granted({ ...call, waitsMs, neverHedges: true }, `?wait=${waitSeconds}`, once);
+    return this.#granted({ ...call, headers, waitsMs, neverHedges: true }, `?wait=${waitSeconds}`, once);
   }
 
   renew(lease: string, options: SendOptions): Promise<Grant> {
@@ -61,10 +64,21 @@ export class LockRequests {
   async #granted(call: LockCall, query: string, options: SendOptions): Promise<Grant> {
     const sinceSentMs = stopwatch();
     const reply = await this.#send(call, query, options);
-    const body = jsonOf(reply, GRANT, 'unknown') as { lease: string; token: string; waitedMs: number };
+    const body = jsonOf(reply, GRANT, 'unknown') as {
+      lease: string;
+      token: string;
+      waitedMs: number;
+      short?: true;
+    };
     if (!/^\d+$/.test(body.token)) throw unexpected(reply);
     const { lease, waitedMs } = body;
-    return { lease, token: BigInt(body.token), waitedMs, ageMs: () => sinceSentMs() - waitedMs };
+    return {
+      lease,
+      token: BigInt(body.token),
+      waitedMs,
+      isShort: body.short === true,
+      ageMs: () => sinceSentMs() - waitedMs,
+    };
   }
 
   async #ended(call: LockCall, query: string, options: SendOptions): Promise<void> {

@@ -67,6 +67,7 @@ class Acquisition {
   readonly #waitedMs = stopwatch();
   /** A request may have won the lock, or may still do so. */
   #isInDoubt = false;
+  #hasPlace = false;
 
   constructor(requests: LockRequests, parts: LockParts, waitMs: number, options: LeaseOptions) {
     this.#requests = requests;
@@ -79,8 +80,8 @@ class Acquisition {
     try {
       return await this.#contend();
     } catch (error) {
-      const mayOwn = this.#isInDoubt && !(await this.#giveUp());
-      throw withOutcome(error, mayOwn ? 'unknown' : 'none');
+      const isOver = (this.#isInDoubt || this.#hasPlace) && (await this.#giveUp());
+      throw withOutcome(error, this.#isInDoubt && !isOver ? 'unknown' : 'none');
     }
   }
 
@@ -91,7 +92,9 @@ class Acquisition {
     const tryOnce = (): Promise<Grant> => this.#requests.acquire(0, this.#options);
     const { lanes, lockWaits } = this.#parts;
     const mayWait = (): boolean => this.#waitMs > 0 && lockWaits.count < waitsMax();
-    let wasHeld = lockWaits.last?.path === path && lockWaits.last.ageMs() < CONTENDED_MS && mayWait();
+    let wasHeld = lockWaits.last?.path === path && lockWaits.last.ageMs() < CONTENDED_MS;
+    // A short wait could end before the first response, although the lock is free.
+    wasHeld &&= this.#waitMs >= LIMIT_MS_MIN && mayWait();
     // The lane lets a client's calls reach the queue in their order.
     let result = await this.#lease(() =>
       wasHeld ? this.#wait(this.#waitMs) : lanes.exclusive(path, signal, tryOnce),
@@ -116,6 +119,7 @@ class Acquisition {
     const { lockWaits } = this.#parts;
     const seconds = Math.min(WAIT_SECONDS_MAX, Math.ceil(leftMs / 1_000));
     lockWaits.count++;
+    this.#hasPlace = true;
     try {
       // A timer can fire a millisecond early.
       const grant = await within(leftMs + 2, `waitMs of ${this.#waitMs}`, this.#options, (bounded) =>

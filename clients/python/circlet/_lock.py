@@ -16,7 +16,7 @@ from ._process import process
 
 TRUSTED = 0.9  # The share of a lease that the client counts on, since clocks run at different rates.
 GIVE_UP_SECONDS = 2
-WAIT_SECONDS_MAX = 20  # Of one request. The next resumes its place in the queue.
+WAIT_SECONDS_MAX = 10  # Of one request. The next resumes its place in the queue.
 
 
 class Lock:
@@ -68,11 +68,27 @@ class Lock:
 
 
 async def _acquire(http: Http, path: str, ttl: int, end: float) -> tuple[Lock, str]:
-    headers = {"Idempotency-Key": uuid.uuid4().hex, "Circlet-TTL": str(ttl)}
+    # A waiter that has died must not get a whole lease.
+    headers = {"Idempotency-Key": uuid.uuid4().hex, "Circlet-TTL": str(ttl), "Circlet-Short-Lease": "true"}
+    # The first request does not wait, so that it passes a hung coordinator quickly.
+    wait, failures = 0, 0
+    has_traces = False  # A request has taken a place, or may have won the lock.
     try:
-        return await _contend(http, path, headers, ttl, end)
+        while True:
+            try:
+                return await _request(http, path, headers, ttl, wait)
+            except CircletError as error:
+                has_traces = has_traces or wait > 0 or error.outcome_unknown
+                is_passing = error.transient or error.code in ("lock_held", "lock_lost")
+                if monotonic() >= end or http.closed or not is_passing:
+                    raise
+                if error.transient:
+                    http.warn(f"The wait for a lock goes on after {error}")
+                    await http.io.sleep(max(0, min(backoff(failures), end - monotonic())))
+                    failures += 1
+            wait = math.ceil(max(0, min(WAIT_SECONDS_MAX, end - monotonic())))
     except (CircletError, asyncio.CancelledError, KeyboardInterrupt) as error:
-        if not isinstance(error, CircletError) or error.outcome_unknown:
+        if has_traces or not isinstance(error, CircletError):
             # A thread outlasts the cancellation, and the process waits for it.
             threading.Thread(target=_give_up, args=(http.for_threads(), path, headers), daemon=False).start()
         raise
@@ -88,28 +104,18 @@ def _give_up(http: Http, path: str, headers: dict[str, str]) -> None:
             log.warning("A lock that was given up may stay held for one lease: %s", error.code)
 
 
-async def _contend(http: Http, path: str, headers: dict[str, str], ttl: int, end: float) -> tuple[Lock, str]:
-    # The first request does not wait, so that it passes a hung coordinator quickly.
-    wait, failures = 0, 0
-    while True:
-        try:
-            request = Request("POST", path, {"wait": wait}, headers, waits=wait)
-            if wait:
-                request.is_final = lambda _: True  # The retry needs a new `wait`.
-            response = await http.send(request, monotonic() + wait + ATTEMPT_SECONDS)
-            grant = response.json()
-            since = request.sent + grant["waitedMs"] / 1000
-            if monotonic() - since < ttl / 2:
-                return Lock(int(grant["token"]), ttl, since), grant["lease"]
-            raise CircletError("no_response", "The lock came too late to use.", transient=True, unknown=True)
-        except CircletError as error:
-            if monotonic() >= end or http.closed or not (error.transient or error.code == "lock_held"):
-                raise
-            if error.transient:
-                http.warn(f"The wait for a lock goes on after {error}")
-                await http.io.sleep(max(0, min(backoff(failures), end - monotonic())))
-                failures += 1
-        wait = math.ceil(max(0, min(WAIT_SECONDS_MAX, end - monotonic())))
+async def _request(http: Http, path: str, headers: dict[str, str], ttl: int, wait: int) -> tuple[Lock, str]:
+    request = Request("POST", path, {"wait": wait}, headers, waits=wait)
+    if wait:
+        request.is_final = lambda _: True  # The retry needs a new `wait`.
+    grant = (await http.send(request, monotonic() + wait + ATTEMPT_SECONDS)).json()
+    if grant.get("short"):
+        request = Request("PUT", path, {"lease": grant["lease"]})
+        grant = (await http.send(request, monotonic() + ATTEMPT_SECONDS)).json()
+    since = request.sent + grant["waitedMs"] / 1000
+    if monotonic() - since >= ttl / 2:
+        raise CircletError("no_response", "The lock came too late to use.", transient=True, unknown=True)
+    return Lock(int(grant["token"]), ttl, since), grant["lease"]
 
 
 @asynccontextmanager

@@ -91,6 +91,14 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     killedBy: scenario('a lock whose request hangs up while it is being granted is released'),
   },
   {
+    name: 'dead-waiter-gets-a-whole-lease',
+    breaks: 'rule 47: a waiter whose machine has died blocks the lock for its lease',
+    file: LOCK,
+    from: 'isShort ? HANDOVER_SECONDS : wholeSeconds',
+    to: 'wholeSeconds',
+    killedBy: scenario('a waiter that has died with its connection open holds the lock for three seconds'),
+  },
+  {
     name: 'lock-place-is-not-renewed',
     breaks: 'rule 47: a long wait loses its place',
     file: WAITERS,

@@ -19,7 +19,7 @@ export function pickFastest(
   let bestMs = medianMs(best, kind);
   for (const view of views) {
     const ms = medianMs(view, kind);
-    if (isClearlySlower(bestMs, ms, kind)) {
+    if (isClearlySlower(bestMs, ms, kind) && !view.isPausing(nowMs)) {
       best = view;
       bestMs = ms;
     }

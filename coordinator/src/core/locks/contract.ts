@@ -25,6 +25,8 @@ export interface Acquire {
   readonly isRepeatable: boolean;
   readonly ttlSeconds: number;
   readonly waitMs: number;
+  /** The client renews a grant that `isShort` before it uses it. */
+  readonly takesShortLease?: boolean;
 }
 
 export type OwnerAction =
@@ -60,7 +62,7 @@ export type LockResult =
   | { readonly kind: 'held' | 'lost' | 'notALock' | 'late' }
   | { readonly kind: 'failed'; readonly failure: AtomicFailure };
 
-/** A write that has given an owner its whole lease. */
+/** A write that has given an owner its lease. */
 export interface Grant {
   readonly kind: 'granted';
   /** Identifies one ownership, from the acquisition to the release. */
@@ -69,6 +71,8 @@ export interface Grant {
   readonly token: string;
   /** The lease began at least this long after the request's `atMs`. */
   readonly waitedMs: number;
+  /** The lease lasts only `HANDOVER_SECONDS`, because the client may have died during its wait. */
+  readonly isShort: boolean;
   /** Set if no other request knows of this ownership: the ETag with which to take the grant back. */
   readonly undo: string | undefined;
 }

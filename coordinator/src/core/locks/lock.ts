@@ -48,6 +48,8 @@ const REFRESH_MS = 1_000;
 const TURN_MS = 1_000;
 /** Those turns get ever shorter, so that any number of dead waiters use up less than this many. */
 const TURNS_MAX = 3;
+/** A client whose request is this recent is taken to be alive. */
+const HEARD_MS = 1_000;
 
 /**
  * All requests that one coordinator has for one lock (rule 47). It exists only while there are some, because the
@@ -72,6 +74,7 @@ export class Lock {
   /** The number of operations on the key that have begun. */
   private begun = 0;
   private yielding: Yielding | undefined;
+  private leftToOthersMs = Number.NEGATIVE_INFINITY;
   /** What the watch has said since the last operation began. */
   private report: WatchChange['result'] | 'outdated' | undefined;
   private endWatch: (() => void) | undefined;
@@ -144,7 +147,7 @@ export class Lock {
   advance(): void {
     const { queue, waiters } = this;
     if (this.running === undefined) this.adoptReport();
-    if (queue.hasNews) waiters.keepPlaces(this.lastOwner, this.atMs);
+    if (queue.hasNews) waiters.keepPlaces(this.lastOwner, isHeld(this.key), this.atMs);
     queue.hasNews = false;
     this.endYielding();
     this.answerOwners();
@@ -249,7 +252,7 @@ export class Lock {
     if (!queue.ensureView(sinceMs)) return undefined;
     const waiting = queue.behind(this.lastOwner);
     const at = waiting.findIndex((contender) => waiters.has(contender));
-    if (at < 0 && queue.isGrowing) return undefined;
+    if (at < 0 && (queue.isGrowing || nowMs - this.leftToOthersMs < RECENT_MS)) return undefined;
     const ahead = at < 0 ? waiting.length : at;
     const turns = (TURNS_MAX * ahead) / (ahead + TURNS_MAX - 1);
     return nowMs - sinceMs < turns * TURN_MS
@@ -274,8 +277,7 @@ export class Lock {
     if (first === undefined && (queue.isGrowing || queue.isChanging(key.contender))) return undefined;
     const serves = release === undefined ? [] : [release];
     const onWritten = (): void => this.respond(release, { kind: 'ended' });
-    // Without a queue, this coordinator's own waiters still take turns.
-    const next = first ?? [...waiters.queued].find((contender) => contender !== key.contender);
+    const next = first ?? this.nextWithoutQueue(key);
     if (next === undefined) return { action: freeing(key), serves, onWritten };
     if (waiters.has(next)) return this.grant(key, next, this.newHolder(next), release);
     const seconds = handoverSecondsOf(next);
@@ -287,6 +289,14 @@ export class Lock {
       this.yielding = { to: next, untilMs: this.env.step.nowMs + TURN_MS, release };
     };
     return { action: freeing(key), serves, onWritten: yieldTo };
+  }
+
+  /** Without a queue, this coordinator's own waiters take turns, and once a second leave the lock to those of others. */
+  private nextWithoutQueue({ contender: owner }: Held): string | undefined {
+    const { nowMs } = this.env.step;
+    if (nowMs - this.leftToOthersMs < TURN_MS) return [...this.waiters.queued].find((each) => each !== owner);
+    if (!this.queue.isAvailable) this.leftToOthersMs = nowMs;
+    return undefined;
   }
 
   /** Without the wait, an owner that takes the lock in a loop would always be faster than the waiter. */
@@ -308,10 +318,15 @@ export class Lock {
   ): Operation {
     const { waiters } = this;
     const requests = waiters.of(contender);
-    const { ttlSeconds } = must(requests[0], 'a grant has a request').action;
+    const wholeSeconds = must(requests[0], 'a grant has a request').action.ttlSeconds;
     const beganMs = this.env.step.nowMs;
     const isExtension = over?.holder === holder;
     const isFirst = !isExtension || over.kind === 'offered';
+    // An open connection does not show that its client is alive. A later grant must not shorten the lease.
+    const mayBeDead = ({ action, arrivedMs }: Waiter): boolean =>
+      action.takesShortLease === true && beganMs - arrivedMs > HEARD_MS;
+    const isShort = isFirst && wholeSeconds > HANDOVER_SECONDS && requests.every(mayBeDead);
+    const ttlSeconds = isShort ? HANDOVER_SECONDS : wholeSeconds;
     const onWritten = ({ etag, revision }: AtomicWritten): void => {
       this.respond(release, { kind: 'ended' });
       const token = isExtension ? over.token : `${revision}`;
@@ -321,7 +336,7 @@ export class Lock {
       for (const waiter of present)
         waiters.end(
           waiter,
-          isLate ? { kind: 'late' } : granted(waiter, beganMs, { holder, token, undo }),
+          isLate ? { kind: 'late' } : granted(waiter, beganMs, { holder, token, isShort, undo }),
           'granted',
         );
       if (present.length === 0 && !waiters.has(contender) && undo !== undefined) this.takeBack(holder, undo);
@@ -340,7 +355,7 @@ export class Lock {
     const { holder, token } = key;
     const beganMs = this.env.step.nowMs;
     const onWritten = (): void =>
-      this.respond(request, granted(request, beganMs, { holder, token, undo: undefined }));
+      this.respond(request, granted(request, beganMs, { holder, token, isShort: false, undo: undefined }));
     return { action: granting(key, holder, ttlSeconds), serves: [request], onWritten };
   }
 

@@ -26,7 +26,7 @@ export type Change =
   /** Takes or renews it until `untilMs` on the monotonic clock. With `toEnd`, it loses its position. */
   | { readonly kind: 'keep'; readonly untilMs: number; readonly toEnd: boolean }
   /** Tells other coordinators that the contender has given up. `isOwn`: it has waited here. */
-  | { readonly kind: 'withdraw'; readonly isOwn: boolean }
+  | { readonly kind: 'withdraw'; readonly isOwn: boolean; readonly sinceMs: number }
   /** `serve` removes the place of an owner, and with it the live places ahead, which have had their turn. */
   | { readonly kind: 'end' | 'serve' };
 
@@ -89,6 +89,10 @@ export class Queue {
     return this.view.places;
   }
 
+  get isAvailable(): boolean {
+    return this.phase.kind !== 'unavailable';
+  }
+
   get isIdle(): boolean {
     return this.phase.kind !== 'running' && this.changes.size === 0;
   }
@@ -134,12 +138,13 @@ export class Queue {
   }
 
   advance(): void {
-    const { phase, view } = this;
+    const { phase } = this;
     if (phase.kind === 'unavailable' && this.env.step.nowMs >= phase.untilMs) this.phase = { kind: 'idle' };
     if (this.phase.kind !== 'idle') return;
-    if (view.seenMs < this.wantedSinceMs) this.run({ kind: 'get' });
-    else if (this.isTouchDue) this.run({ kind: 'touch', ...UNCONDITIONAL, ttlSeconds: TTL_SECONDS });
+    // A write brings a view too.
+    if (this.isTouchDue) this.run({ kind: 'touch', ...UNCONDITIONAL, ttlSeconds: TTL_SECONDS });
     else if (this.changes.size > 0 && !this.pauses()) this.write();
+    if (this.phase.kind === 'idle' && this.view.seenMs < this.wantedSinceMs) this.run({ kind: 'get' });
   }
 
   /** Every write rewrites the whole queue, so a longer one is written less often. Its waiters have time. */
@@ -160,8 +165,8 @@ export class Queue {
     const { places, etag } = this.view;
     const operations: PatchOperation[] = [];
     const sent = new Map<string, Change>();
-    this.writtenMs = this.env.step.nowMs;
     for (const [id, change] of this.changes) {
+      if (change.kind === 'withdraw' && !this.ensureView(change.sinceMs)) continue;
       const own = this.operationsFor(id, change);
       const room = PATCH_OPERATIONS_MAX - operations.length;
       // Removals go from the front, so that a part of them leaves the served place to mark the rest.
@@ -170,8 +175,8 @@ export class Queue {
       sent.set(id, change);
     }
     if (operations.length === 0) {
-      this.changes.clear();
-      this.env.tasks.add(this.lock);
+      for (const id of sent.keys()) this.changes.delete(id);
+      if (sent.size > 0) this.env.tasks.add(this.lock);
       return;
     }
     operations.push(
@@ -179,6 +184,7 @@ export class Queue {
         .slice(0, PATCH_OPERATIONS_MAX - operations.length)
         .map(unset),
     );
+    this.writtenMs = this.env.step.nowMs;
     const removed = new Set(operations.map(({ path }) => path[0]));
     const isEmptied =
       operations.every(({ op }) => op === 'unset') && places.every(({ id }) => removed.has(id));
@@ -190,7 +196,7 @@ export class Queue {
   private operationsFor(id: string, change: Change): readonly PatchOperation[] {
     const { atMs } = this.lock;
     if (change.kind === 'keep') {
-      const leftMs = Math.min(PLACE_MS, Math.ceil(change.untilMs - this.env.step.nowMs));
+      const leftMs = Math.ceil(change.untilMs - this.env.step.nowMs);
       return [...(change.toEnd ? [unset(id)] : []), set(id, atMs + leftMs)];
     }
     const { places } = this.view;

@@ -1,4 +1,4 @@
-import { assert } from '@circlet/shared/assert.ts';
+import { assert, must } from '@circlet/shared/assert.ts';
 import type { Acquire, LockResult } from './contract.ts';
 import type { LockEnv, Pending } from './env.ts';
 import { PLACE_MS, type Queue } from './queue.ts';
@@ -9,14 +9,17 @@ export type Waiter = Pending<Acquire>;
  * Why a request ends, which decides what becomes of its place.
  *
  * - `granted`: it stays, to mark whose turn it is.
- * - `timedOut`: it ends by itself at the same moment, so no write can race with the client's next request.
+ * - `timedOut`: it ends by itself, so no write can race with the client's next request.
  * - `redirected`: it stays live, because the client will repeat its request.
  * - `gone`: it ends now.
  */
 export type Parting = 'granted' | 'timedOut' | 'redirected' | 'gone';
 
-/** A place is renewed once less than this is left of it. */
-const RENEW_MS = (2 * PLACE_MS) / 3;
+/** A place lasts no longer than its lease, or it would get a second turn after that. But it must outlast two refreshes. */
+const PLACE_MS_MIN = 3_000;
+/** A client repeats a wait that is this long, so its place outlasts it by the time that the next request needs. */
+const LONG_WAIT_MS = 5_000;
+const REPEAT_MS = 300;
 /** The clocks of two requests differ by less. */
 const SLACK_MS = 250;
 /** A handover that was decided before a contender left arrives within this time, unless the cluster has a fault. */
@@ -79,7 +82,6 @@ export class Waiters {
     this.byId.set(waiter.id, waiter);
     this.byContender.set(contender, (this.byContender.get(contender) ?? new Set()).add(waiter));
     this.arrived.add(waiter);
-    this.departed.delete(contender);
   }
 
   /** Gives a request that has arrived a place, or refuses it if it does not wait. */
@@ -101,7 +103,11 @@ export class Waiters {
     this.env.respond(waiter.id, { kind: 'lock', result, queuedMs });
     const twins = this.byContender.get(contender);
     twins?.delete(waiter);
-    if (twins?.size !== 0) return;
+    if (twins?.size !== 0) {
+      const hadPlace = this.queued.has(contender) && waiter.action.waitMs > 0;
+      if (hadPlace && parting === 'gone') this.keep(contender, false);
+      return;
+    }
     this.byContender.delete(contender);
     if (!this.queued.delete(contender)) return;
     const isGone = parting === 'gone' || (parting === 'redirected' && !isRepeatable);
@@ -115,8 +121,7 @@ export class Waiters {
     const isOwn = this.has(contender) || this.hasDeparted(contender);
     this.dismiss(contender);
     this.depart(contender);
-    this.queue.ensureView(this.env.step.nowMs);
-    this.queue.change(contender, { kind: 'withdraw', isOwn });
+    this.queue.change(contender, { kind: 'withdraw', isOwn, sinceMs: this.env.step.nowMs });
   }
 
   private depart(contender: string): void {
@@ -129,15 +134,18 @@ export class Waiters {
   }
 
   /** Compares the places with a new view of the queue. Others can remove, overwrite or pass over a place. */
-  keepPlaces(owner: string | undefined, atMs: number): void {
+  keepPlaces(owner: string | undefined, isHeld: boolean, atMs: number): void {
     const { queue, env } = this;
     const positions = new Map(queue.places.map(({ id }, at) => [id, at]));
     const ownerAt = positions.get(owner ?? '') ?? -1;
     for (const contender of this.queued) {
-      if (queue.isChanging(contender)) continue;
+      // The place of the owner is about to be removed.
+      if (queue.isChanging(contender) || (isHeld && contender === owner)) continue;
       const at = positions.get(contender);
       const place = queue.places[at ?? -1];
-      const neededMs = Math.min(RENEW_MS, this.lastEndOf(contender) - env.step.nowMs) - SLACK_MS;
+      const wholeMs = this.placeEndOf(contender) - env.step.nowMs;
+      // It is renewed once a third of its longest life has passed.
+      const neededMs = Math.min(wholeMs, (2 * this.placeMsOf(contender)) / 3) - SLACK_MS;
       if (at === undefined || place === undefined) this.keep(contender, false);
       else if (place.isWithdrawn) this.dismiss(contender);
       else if (at < ownerAt || place.liveUntilMs < atMs + neededMs) this.keep(contender, at < ownerAt);
@@ -150,11 +158,21 @@ export class Waiters {
   }
 
   private keep(contender: string, toEnd: boolean): void {
-    this.queue.change(contender, { kind: 'keep', untilMs: this.lastEndOf(contender), toEnd });
+    this.queue.change(contender, { kind: 'keep', untilMs: this.placeEndOf(contender), toEnd });
   }
 
-  private lastEndOf(contender: string): number {
-    return Math.max(...this.of(contender).map(endOf));
+  private placeMsOf(contender: string): number {
+    const { ttlSeconds } = must(this.of(contender)[0], 'a queued contender has a request').action;
+    return Math.min(PLACE_MS, Math.max(PLACE_MS_MIN, ttlSeconds * 1_000));
+  }
+
+  /** Returns when a place that is written now should end, by the monotonic clock. */
+  private placeEndOf(contender: string): number {
+    const ends = this.of(contender).map((waiter) => {
+      const { isRepeatable, waitMs } = waiter.action;
+      return endOf(waiter) + (isRepeatable && waitMs >= LONG_WAIT_MS ? REPEAT_MS : 0);
+    });
+    return Math.min(Math.max(...ends), this.env.step.nowMs + this.placeMsOf(contender));
   }
 }
 

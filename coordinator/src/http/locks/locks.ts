@@ -1,6 +1,11 @@
 import { LOCKS_PREFIX } from '@circlet/api/codes.ts';
 import type { LockBody } from '@circlet/api/locks.ts';
-import { contenderId, isQueueKey, LOCK_QUEUE_PREFIX } from '@circlet/shared/atomic/lock-format.ts';
+import {
+  contenderId,
+  HANDOVER_SECONDS,
+  isQueueKey,
+  LOCK_QUEUE_PREFIX,
+} from '@circlet/shared/atomic/lock-format.ts';
 import { type FullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
 import type { Acquire, Grant, LockAction, LockResult } from '../../core/locks/contract.ts';
@@ -11,6 +16,7 @@ import type { CoordinatorPort, LockCall } from '../../service/port.ts';
 import { invalidParameter, type Problem, Refused, withOutcome } from '../../service/problems.ts';
 import { checkedIdempotency, digest8 } from '../../service/write-id.ts';
 import { atomicKeyOf, bucketOf, keyInPath } from '../parse/key-path.ts';
+import { booleanOf } from '../parse/query.ts';
 import { leaseParam, lockWaitSeconds, optionalLeaseParam } from '../parse/quorum-params.ts';
 import { type Reply, uncachedReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
@@ -50,6 +56,7 @@ export class LockHandler {
       isRepeatable: named !== undefined,
       ttlSeconds,
       waitMs: lockWaitSeconds(request.query) * 1_000,
+      takesShortLease: takesShortLease(request),
     };
     if (request.isDisconnected) throw new Refused(LOCK_HELD);
     const result = action.waitMs > 0 ? await this.wait(request, name, action) : await this.run(name, action);
@@ -201,6 +208,13 @@ function leaseSecondsOf(request: HttpRequest, byDefault: number): number {
   );
 }
 
+function takesShortLease(request: HttpRequest): boolean {
+  const takes = booleanOf(request.header('circlet-short-lease') || 'false');
+  if (takes === undefined)
+    throw invalidParameter('short_lease', 'Circlet-Short-Lease must be true or false.');
+  return takes;
+}
+
 function partsOf(lease: string): { readonly holder: string; readonly ttlSeconds: number } {
   const [holder = '', seconds] = lease.split('-');
   return { holder, ttlSeconds: Math.min(Number(seconds), TTL_SECONDS_MAX) };
@@ -211,13 +225,9 @@ function grantIn(result: LockResult): Grant {
   return result;
 }
 
-function grantReply({ holder, token, waitedMs }: Grant, ttlSeconds: number): Reply {
-  return uncachedReply(200, {
-    lease: `${holder}-${ttlSeconds}`,
-    token,
-    ttlSeconds,
-    waitedMs,
-  } satisfies LockBody);
+function grantReply({ holder, token, waitedMs, isShort }: Grant, ttlSeconds: number): Reply {
+  const body: LockBody = { lease: `${holder}-${ttlSeconds}`, token, ttlSeconds, waitedMs };
+  return uncachedReply(200, isShort ? { ...body, ttlSeconds: HANDOVER_SECONDS, short: true } : body);
 }
 
 function problemOf(result: LockResult): Problem {

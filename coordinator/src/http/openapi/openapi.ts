@@ -130,6 +130,7 @@ const TAGS = String.raw`^(\*|[\t ,]*${TAG}([\t ]*,[\t ,]*${TAG})*[\t ,]*)$`;
 const HEADER_SYNTAX: Partial<Record<HeaderName, Json>> = {
   'Circlet-Idempotency-TTL': { pattern: '^[0-9]{1,3}$' },
   'Circlet-Retry': { pattern: '^(true|false)$' },
+  'Circlet-Short-Lease': { pattern: '^(true|false)$' },
   'Circlet-Sequence': { pattern: '^[0-9]{1,15}$' },
   'Circlet-TTL': { pattern: '^(keep|(keep, ?)?[0-9]{1,10})$' },
   'Idempotency-Key': { pattern: '^[!-~]{1,128}$' },

@@ -44,13 +44,18 @@ export class LockStory {
     return call;
   }
 
-  acquire(via: string, name: string, { waitMs = 0, ttlSeconds = 600 } = {}): LockCall {
+  acquire(
+    via: string,
+    name: string,
+    { waitMs = 0, ttlSeconds = 600, takesShortLease = false } = {},
+  ): LockCall {
     return this.send(via, {
       kind: 'acquire',
       contender: idOf(name, ttlSeconds),
       isRepeatable: true,
       ttlSeconds,
       waitMs,
+      takesShortLease,
     });
   }
 

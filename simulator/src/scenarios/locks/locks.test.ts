@@ -3,7 +3,7 @@
 
 import { describe, expect, it } from 'vitest';
 import { put } from '../atomic/atomic-story.ts';
-import { idOf, LockStory, PROMPT_MS } from './lock-story.ts';
+import { idOf, type LockCall, LockStory, PROMPT_MS } from './lock-story.ts';
 
 function heldLock(ttlSeconds = 600) {
   const locks = new LockStory();
@@ -81,16 +81,17 @@ describe('handovers', () => {
     expect(locks.granted(first).kind).toBe('granted');
   });
 
-  it('waiters take turns without a queue if the key leaves no room for its name', () => {
+  it('without a queue, waiters take turns, and those of one coordinator do not shut out the others', () => {
     const locks = new LockStory('k'.repeat(1024));
-    const owner = locks.granted(locks.acquire('p', 'owner'));
-    const waiters = [locks.queue('p', 'a'), locks.queue('q', 'b')];
-    let last = owner;
-    for (const waiter of waiters) {
+    let last = locks.granted(locks.acquire('p', 'owner'));
+    let far: LockCall | undefined;
+    for (let turn = 0; turn < 20 && far?.result === undefined; turn++) {
+      const near = locks.queue('p', `w${turn}`);
+      if (turn === 1) far = locks.queue('q', 'far');
       locks.release('p', last);
-      last = locks.granted(waiter);
+      if (locks.result(near, 500) !== undefined) last = locks.granted(near);
     }
-    expect(locks.release('r', last)).toBe('ended');
+    expect(far?.result?.kind).toBe('granted');
   });
 });
 
@@ -128,6 +129,36 @@ describe('repeated requests', () => {
     locks.release('r', owner);
     const grants = twins.map((twin) => locks.granted(twin));
     expect(new Set(grants.map(({ holder, token }) => `${holder} ${token}`)).size).toBe(1);
+  });
+
+  it('a waiter that repeats a long wait at once keeps a turn that comes in between', () => {
+    const { locks, owner } = heldLock();
+    const first = locks.queue('q', 'a', 10_000);
+    locks.queue('r', 'b');
+    locks.result(first);
+    locks.release('p', owner);
+    expect(locks.granted(locks.acquire('r', 'a', { waitMs: 10_000 })).kind).toBe('granted');
+  });
+
+  it('a release ends although a request of the same acquisition still waits at its coordinator', () => {
+    const { locks, world, owner } = heldLock();
+    locks.queue('q', 'a', 2_000);
+    const repeated = locks.queue('r', 'a');
+    world.tap({ to: 'q', kind: 'changed' }, { delayMs: 30 });
+    locks.release('p', owner);
+    const release = locks.send('q', { kind: 'release', holder: locks.granted(repeated).holder });
+    expect(locks.result(release, PROMPT_MS)?.kind).toBe('ended');
+  });
+
+  it('a place ends with the last request of its contender', () => {
+    const { locks, owner } = heldLock();
+    const [long, short] = [locks.queue('q', 'a'), locks.queue('q', 'a', 1_000)];
+    long.cancel();
+    const second = locks.queue('r', 'b');
+    locks.result(short);
+    locks.world.run(2_000);
+    locks.release('p', owner);
+    expect(locks.granted(second).kind).toBe('granted');
   });
 
   it('taking back a grant spares a lock that a repeated request has been granted since', () => {
@@ -181,6 +212,16 @@ describe('giving up', () => {
     expect(BigInt(locks.granted(second).token) - BigInt(owner.token)).toBe(2n);
   });
 
+  it('a stream of contenders that give up does not stop the writes of the queue', () => {
+    const { locks, world } = heldLock();
+    for (const node of world.storage) world.slow(node, 5);
+    const calls = Array.from({ length: 200 }, (_, n) => {
+      world.run(2);
+      return locks.send('q', { kind: 'giveUp', contender: idOf(`g${n}`) });
+    });
+    expect(calls.filter(({ result }) => result === undefined).length).toBeLessThan(50);
+  });
+
   it('a lock whose request hangs up while it is being granted is released', () => {
     const locks = new LockStory();
     const call = locks.acquire('p', 'a', { waitMs: 60_000 });
@@ -214,6 +255,29 @@ describe('faults', () => {
     world.run(15_000);
     locks.release('p', owner);
     expect(locks.granted(alive).kind).toBe('granted');
+  });
+
+  it('a waiter that has died with its connection open holds the lock for three seconds', () => {
+    const { locks, world, owner } = heldLock();
+    const dead = locks.acquire('q', 'dead', { waitMs: 60_000, takesShortLease: true });
+    world.run(2_000);
+    const alive = locks.queue('r', 'alive');
+    locks.release('p', owner);
+    expect(locks.granted(dead).isShort).toBe(true);
+    expect(locks.granted(alive, 3_300).isShort).toBe(false);
+  });
+
+  it('an owner whose lease has run out gets no second turn', () => {
+    const { locks, world, owner } = heldLock();
+    const once = locks.acquire('q', 'a', { waitMs: 60_000, ttlSeconds: 3 });
+    world.run(PROMPT_MS);
+    locks.release('p', owner);
+    locks.granted(once);
+    world.run(3_500);
+    const next = locks.granted(locks.acquire('p', 'b'));
+    const waiter = locks.queue('r', 'c');
+    locks.release('p', next);
+    expect(locks.granted(waiter).kind).toBe('granted');
   });
 
   it('when a lease expires, the first waiter gets the lock', () => {

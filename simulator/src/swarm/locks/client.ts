@@ -1,5 +1,5 @@
 import type { Grant, LockAction, LockResult } from '@circlet/coordinator/core/locks/contract.ts';
-import { contenderId } from '@circlet/shared/atomic/lock-format.ts';
+import { contenderId, HANDOVER_SECONDS } from '@circlet/shared/atomic/lock-format.ts';
 import { atomicKeyNamed } from '../../scenarios/atomic-calls.ts';
 import type { HttpRun } from '../buckets/http-run.ts';
 import type { Draw } from '../draw.ts';
@@ -51,10 +51,18 @@ export class LockClient {
   private async acquire(turn: Turn, contender: string, ttlSeconds: number): Promise<Grant | undefined> {
     const { draw } = this;
     const giveUpMs = this.nowMs + (draw.chance(this.workload.impatience) ? draw.scale(1, 2_000) : 60_000);
+    const takesShortLease = draw.chance(0.5);
     let waitMs = draw.pick([0, 0, 5_000]);
     while (this.nowMs < giveUpMs) {
       const sentMs = this.nowMs;
-      const action = { kind: 'acquire', contender, isRepeatable: true, ttlSeconds, waitMs } as const;
+      const action = {
+        kind: 'acquire',
+        contender,
+        isRepeatable: true,
+        ttlSeconds,
+        waitMs,
+        takesShortLease,
+      } as const;
       // A hedge: the client uses only one of the two responses.
       if (waitMs === 0 && draw.chance(0.1)) this.run.begin(this.send(turn, action, draw.share() * 5));
       turn.waiting = { sentMs, untilMs: Math.min(giveUpMs, sentMs + waitMs) };
@@ -122,6 +130,6 @@ export class LockClient {
   }
 }
 
-function leaseEnd(sentMs: number, { waitedMs }: Grant, ttlSeconds: number): number {
-  return sentMs + waitedMs + TRUSTED * ttlSeconds * 1_000;
+function leaseEnd(sentMs: number, { waitedMs, isShort }: Grant, ttlSeconds: number): number {
+  return sentMs + waitedMs + TRUSTED * (isShort ? HANDOVER_SECONDS : ttlSeconds) * 1_000;
 }
