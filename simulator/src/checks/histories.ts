@@ -35,11 +35,16 @@ export class Histories {
 
   /** Checks that a row's new state covers its old one, apart from what may be pruned. */
   checkGrowth(pod: string, at: Locator, before: StoredEntry, after: KeyState): void {
-    if (hasAll(before.state, after)) return;
+    const hasGrown = hasAll(before.state, after);
+    if (hasGrown && after.pruned?.at === before.state.pruned?.at) return;
     const rest = this.afterPruning(pod, at, before) ?? emptyState;
-    if (rest === before.state || !hasAll(rest, after)) this.options.blame('I8', `a history shrank on ${pod}`);
-    else this.checkNoSurvivor(pod, at.key, before.state, rest);
-    if (!covers(rest.history, before.state.history)) this.recordReaped(at.key, before.state, rest);
+    const isPruned = rest !== before.state && hasAll(rest, after);
+    if (!hasGrown && !isPruned) this.options.blame('I8', `a history shrank on ${pod}`);
+    else if (!hasGrown) this.checkNoSurvivor(pod, at.key, before.state, rest);
+    // A round can drop a tombstone and keep its dots.
+    const hasFewer = rest.siblings.length < before.state.siblings.length;
+    if (hasFewer || !covers(rest.history, before.state.history))
+      this.recordReaped(at.key, before.state, rest);
   }
 
   /** Returns whether a deleted row was one that a reap round prunes completely. */
