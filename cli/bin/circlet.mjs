@@ -10,6 +10,7 @@ import { mayAskForHelp, savedAnswer } from './saved-help.mjs';
 
 const SERVERS = new Map([
   ['dev', new URL('../../cluster/bin/start.mjs', import.meta.url)],
+  ['test-cluster', new URL('../../cluster/bin/testing.mjs', import.meta.url)],
   ['storage', new URL('../../storage/bin/storage.mjs', import.meta.url)],
   ['coordinator', new URL('../../coordinator/bin/coordinator.mjs', import.meta.url)],
 ]);
@@ -20,7 +21,9 @@ const [command] = args;
 const server = SERVERS.get(command);
 
 /** The storage engine needs Node. Deno and Bun can run the other commands themselves. */
-const canRunHere = IS_NODE ? isSupported(process.versions.node) : command !== 'dev' && command !== 'storage';
+const canRunHere = IS_NODE
+  ? isSupported(process.versions.node)
+  : server === undefined || command === 'coordinator';
 /** Help is not worth the download of a Node. A package has it saved, and a checkout has a Node among its dependencies. */
 const mayBeHelp = !canRunHere && mayAskForHelp(args);
 const SAVED_HELP = new URL('../help.json', import.meta.url);
@@ -87,7 +90,7 @@ async function start() {
     return;
   }
   process.argv = [process.execPath, fileURLToPath(server), ...args.slice(1)];
-  // `dev` has --traces instead.
-  if (command !== 'dev') await import('../../otel/register.mjs');
+  // `dev` has --traces instead, and a test cluster ignores the OTEL_ variables of the program that it serves.
+  if (command === 'storage' || command === 'coordinator') await import('../../otel/register.mjs');
   await import(server.href);
 }

@@ -119,6 +119,7 @@ test.each([
 
 test.each([
   ['dev --help', '--memory'],
+  ['help test-cluster', 'stopReplica'],
   ['help storage', '--backup-dir'],
   ['coordinator --help', '--admin-listen'],
 ])('"circlet %s" shows the options of that server', (args, option) => {

@@ -1,4 +1,4 @@
-// The child process of startCluster.
+// `circlet test-cluster`, which is also the child process of startCluster.
 import { requireNode } from '../../shared/bin/require-node.mjs';
 
 requireNode();

@@ -3,6 +3,7 @@ import { usageFailure } from '../output/failure.ts';
 
 const SERVERS = {
   dev: 'run a development cluster in this process: three storage nodes and a coordinator',
+  'test-cluster': 'run an empty cluster for a test, which controls it through stdin',
   storage: 'run a storage node',
   coordinator: 'run a coordinator',
 } as const;

@@ -11,7 +11,7 @@ interface SavedCommand {
   readonly commands: Readonly<Record<string, SavedCommand>>;
 }
 
-const SERVERS = new Set(['dev', 'storage', 'coordinator']);
+const SERVERS = new Set(['dev', 'test-cluster', 'storage', 'coordinator']);
 
 /** Returns the help of every command as JSON, so that the launcher can show it on a Node that is too old to run them. */
 export function savedHelp(launcher: string): string {
