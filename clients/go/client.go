@@ -23,7 +23,6 @@ import (
 )
 
 const (
-	attempts    = 6
 	attemptTime = 7 * time.Second // A coordinator gives up after five.
 	callTime    = 15 * time.Second
 	callTimeMax = 5 * time.Minute // A retry must arrive while its receipt lasts.
@@ -208,7 +207,7 @@ func (r *response) read(in *http.Response) (err error) {
 	return nil
 }
 
-// send retries a request that is safe to repeat.
+// send retries a request that is safe to repeat, until the deadline.
 func (c *Client) send(ctx context.Context, r request) (response, error) {
 	if r.invalid != nil {
 		return response{}, r.invalid
@@ -217,6 +216,7 @@ func (c *Client) send(ctx context.Context, r request) (response, error) {
 	defer cancel()
 	end, _ := ctx.Deadline()
 	unknown, replaces := false, r.query["replace"] != ""
+	var last error
 	for failures := 0; ; failures++ {
 		limit, pause := attemptTime, backoff(failures)
 		// A hung coordinator gets little time while others are untried.
@@ -237,6 +237,11 @@ func (c *Client) send(ctx context.Context, r request) (response, error) {
 		failure := details(err)
 		// The refusal of a retry says nothing about earlier attempts, unless the key has recorded it.
 		unknown = (unknown || failure.OutcomeUnknown) && in.header.Get("Circlet-Final") != "true" && r.method != "GET"
+		// An attempt that the context cuts short does not tell why the call has failed.
+		if last == nil || !failure.Transient || ctx.Err() == nil {
+			last = err
+		}
+		failure = details(last)
 		failure.OutcomeUnknown = unknown
 		if unknown && (replaces || r.route == "atomic") {
 			r.headers = with(r.headers, fields{"Circlet-Retry": "true"})
@@ -244,10 +249,9 @@ func (c *Client) send(ctx context.Context, r request) (response, error) {
 		if asked, err := strconv.Atoi(in.header.Get("Retry-After")); err == nil && pause > 0 {
 			pause += time.Duration(min(asked, 10)) * time.Second
 		}
-		isLast := failures+1 >= max(attempts, len(c.urls)) || r.isFinal != nil && r.isFinal(failure)
-		if !failure.Transient || isLast || !sleep(ctx, pause) {
+		if !failure.Transient || r.isFinal != nil && r.isFinal(failure) || !sleep(ctx, pause) {
 			failure.cause = errors.Join(failure.cause, ctx.Err())
-			return in, err
+			return in, last
 		}
 	}
 }

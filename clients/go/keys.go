@@ -137,10 +137,11 @@ func (k *keys[T]) completePage(ctx context.Context, query fields) (keyPage, erro
 		if err == nil {
 			err = parse(in.body, &page)
 		}
-		if err != nil || page.Complete && !page.Degraded {
+		isCutShort := failures > 0 && ctx.Err() != nil
+		if err != nil && !isCutShort || page.Complete && !page.Degraded {
 			return page, err
 		}
-		if failures+1 == attempts || !sleep(ctx, backoff(failures)) {
+		if !sleep(ctx, backoff(failures)) {
 			return page, &Error{Code: "incomplete_listing", Detail: "Too few replicas replied.", Transient: true, cause: ctx.Err()}
 		}
 	}

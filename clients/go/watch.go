@@ -61,7 +61,10 @@ func (k *keys[T]) Watch(ctx context.Context, watch Watch) iter.Seq2[Change[T], e
 			}
 		}}
 		r := request{method: "GET", route: "watch/" + k.kind, names: []string{k.name}}
-		wasOpen, patience := false, silence
+		wasOpen, patience, openBy := false, silence, time.Now().Add(callTime)
+		if end, ok := ctx.Deadline(); ok && end.Before(openBy) {
+			openBy = end
+		}
 		for failures := 0; ; failures++ {
 			r.query = fields{"key": watch.Key, "prefix": watch.Prefix, "cursor": w.resumeAt()}
 			began, opening := time.Now(), attemptTime
@@ -82,7 +85,8 @@ func (k *keys[T]) Watch(ctx context.Context, watch Watch) iter.Seq2[Change[T], e
 				return
 			}
 			details(err).OutcomeUnknown = false
-			if !details(err).Transient || !wasOpen && failures+1 >= max(attempts, len(k.client.urls)) {
+			pause := backoff(failures)
+			if !details(err).Transient || !wasOpen && time.Until(openBy) < pause {
 				yield(Change[T]{}, err)
 				return
 			}
@@ -91,7 +95,7 @@ func (k *keys[T]) Watch(ctx context.Context, watch Watch) iter.Seq2[Change[T], e
 			if wasOpen && time.Since(began) > patience {
 				patience *= 2
 			}
-			sleep(ctx, backoff(failures))
+			sleep(ctx, pause)
 		}
 	}
 }

@@ -37,6 +37,8 @@ export const LISTED_KEYS = range(1005).map((i) => `day ${1000 + i}`);
 
 const ATOMIC = { atomic: true };
 const ONE = { atomic: true, value: 1 };
+/** Python and Go keep trying until the deadline. This one leaves JavaScript time for its six attempts. */
+const IN_VAIN = { deadline: 6 };
 const ODD_KEY = 'a b+c/../%2F?#&=ü\u2028\u0085😀';
 const problem = (status: number, code: string, fields: object): Fault =>
   respond(
@@ -128,6 +130,51 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     await call('set', { value: 1, replace: true, urls: proxies.map(({ url }) => url) });
     await call('touch', { ttl: 60 });
     expect(proxies.flatMap(({ seen }) => seen)).toHaveLength(2);
+  },
+
+  async "a proxy's response is never taken for a coordinator's"({ call, proxy }) {
+    const statuses = [200, 204, 300, 302, 307, 404, 412];
+    proxy.fault = ({ path }) =>
+      respond(
+        Number(/status-(\d+)/.exec(path)?.[1]),
+        { message: 'No backend.' },
+        { location: '/status-200/login' },
+      );
+    const calls = statuses.flatMap((status) =>
+      (['get', 'set', 'touch'] as const).map((op) =>
+        call(op, { ...ONE, ...IN_VAIN, key: `status-${status}/${op}`, ...(op === 'touch' && { ttl: 9 }) }),
+      ),
+    );
+    await Promise.all(
+      calls.map((each) => expectFailure(each, { code: expect.stringMatching(/unexpected_response|http_/) })),
+    );
+    expect(proxy.seen.map(({ path }) => path)).not.toContain('/status-200/login');
+  },
+
+  async 'an update never takes a read that met silence for a missing value'({ call, proxy }) {
+    await call('set', { value: [1] });
+    proxy.failNext('GET', unanswered(0), unanswered(1), unanswered(0));
+    expect(await call('add', { merge: true, value: [2] })).toEqual([1, 2]);
+    proxy.fault = ({ method }) => (method === 'GET' ? unanswered(0) : undefined);
+    await expectFailure(call('add', { ...IN_VAIN, merge: true, value: [3] }), {
+      code: 'timeout',
+      unknown: false,
+    });
+    expect(proxy.sent('PUT')).toHaveLength(2);
+    expect(proxy.sent('GET').filter(({ query }) => query.size > 0)).toEqual([]);
+  },
+
+  async 'without a read quorum, an update with a merge writes and a listing fails'({
+    call,
+    proxy,
+    brokenUrl,
+  }) {
+    proxy.target = brokenUrl;
+    const added = await Promise.all(
+      range(20).map((i) => call('add', { key: `k${i}`, merge: true, value: [i] })),
+    );
+    expect(added).toEqual(range(20).map((i) => [i]));
+    await expectFailure(call('keys', IN_VAIN), { code: 'incomplete_listing' });
   },
 
   async 'a counter, a watch and a wait for a lock are right after random faults'({
@@ -382,25 +429,6 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     ]);
   },
 
-  async "a proxy's response is never taken for a coordinator's"({ call, proxy }) {
-    const statuses = [200, 204, 300, 302, 307, 404, 412];
-    proxy.fault = ({ path }) =>
-      respond(
-        Number(/status-(\d+)/.exec(path)?.[1]),
-        { message: 'No backend.' },
-        { location: '/status-200/login' },
-      );
-    const calls = statuses.flatMap((status) =>
-      (['get', 'set', 'touch'] as const).map((op) =>
-        call(op, { ...ONE, key: `status-${status}/${op}`, ...(op === 'touch' && { ttl: 9 }) }),
-      ),
-    );
-    await Promise.all(
-      calls.map((each) => expectFailure(each, { code: expect.stringMatching(/unexpected_response|http_/) })),
-    );
-    expect(proxy.seen.map(({ path }) => path)).not.toContain('/status-200/login');
-  },
-
   async 'a URL with a wrong path is an error, not a missing key'({ call, proxy }) {
     for (const op of ['get', 'watch'] as const)
       await expectFailure(call(op, { urls: [`${proxy.url}/v1`] }), {
@@ -418,16 +446,6 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     expect(hung?.seen.length).toBeLessThan(3);
   },
 
-  async 'an update never takes a read that met silence for a missing value'({ call, proxy }) {
-    await call('set', { value: [1] });
-    proxy.failNext('GET', unanswered(0), unanswered(1), unanswered(0));
-    expect(await call('add', { merge: true, value: [2] })).toEqual([1, 2]);
-    proxy.fault = ({ method }) => (method === 'GET' ? unanswered(0) : undefined);
-    await expectFailure(call('add', { merge: true, value: [3] }), { code: 'timeout', unknown: false });
-    expect(proxy.sent('PUT')).toHaveLength(2);
-    expect(proxy.sent('GET').filter(({ query }) => query.size > 0)).toEqual([]);
-  },
-
   async 'an update with a merge asks one owner if the others are down, and starts anew if all are'({
     call,
     proxy,
@@ -439,19 +457,6 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     proxy.failNext('GET', unanswered(0, { ownersDown: true }));
     expect(await call('add', { merge: true, value: [3] })).toEqual([3]);
     expect(await call('get', { merge: true })).toEqual([1, 2, 3]);
-  },
-
-  async 'without a read quorum, an update with a merge writes and a listing fails'({
-    call,
-    proxy,
-    brokenUrl,
-  }) {
-    proxy.target = brokenUrl;
-    const added = await Promise.all(
-      range(20).map((i) => call('add', { key: `k${i}`, merge: true, value: [i] })),
-    );
-    expect(added).toEqual(range(20).map((i) => [i]));
-    await expectFailure(call('keys'), { code: 'incomplete_listing' });
   },
 
   async 'a listing requests an incomplete page again'({ call, proxy, bucket }) {
