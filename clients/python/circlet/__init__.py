@@ -2,8 +2,19 @@
 
 from ._blocking import Atomic, Bucket, Circlet
 from ._client import AsyncAtomic, AsyncBucket, AsyncCirclet
-from ._errors import CircletError
+from ._errors import (
+    BatchError,
+    CircletError,
+    ConflictError,
+    InvalidValueError,
+    LockHeldError,
+    LockLostError,
+    OutOfRangeError,
+    PreconditionFailedError,
+    UnavailableError,
+)
 from ._lock import Lock
+from ._patch import Operation, Patched
 from ._values import Entry
 from ._watch import Change
 
@@ -12,10 +23,20 @@ __all__ = [
     "AsyncBucket",
     "AsyncCirclet",
     "Atomic",
+    "BatchError",
     "Bucket",
     "Change",
     "Circlet",
     "CircletError",
+    "ConflictError",
     "Entry",
+    "InvalidValueError",
     "Lock",
+    "LockHeldError",
+    "LockLostError",
+    "Operation",
+    "OutOfRangeError",
+    "Patched",
+    "PreconditionFailedError",
+    "UnavailableError",
 ]

@@ -63,6 +63,7 @@ class _BlockingKeys:
 
     get = _call(_Keys.get)
     get_entry = _call(_Keys.get_entry)
+    get_many = _call(_Keys.get_many)
     touch = _call(_Keys.touch)
     keys = _iterate(_Keys.keys)
     items = _iterate(_Keys.items)
@@ -83,9 +84,11 @@ class Atomic(_BlockingKeys):
     set = _call(AsyncAtomic.set)
     update = _call(AsyncAtomic.update)
     delete = _call(AsyncAtomic.delete)
+    put_if = _call(AsyncAtomic.put_if)
     compare_and_set = _call(AsyncAtomic.compare_and_set)
     compare_and_delete = _call(AsyncAtomic.compare_and_delete)
     increment = _call(AsyncAtomic.increment)
+    patch = _call(AsyncAtomic.patch)
     lock = _enter(AsyncAtomic.lock)
 
 

@@ -1,26 +1,31 @@
 import json
 import math
-from collections.abc import AsyncGenerator, Callable, Sequence
-from contextlib import AbstractAsyncContextManager, aclosing
+import re
+from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
+from contextlib import AbstractAsyncContextManager, aclosing, nullcontext
 from copy import deepcopy
 from datetime import timedelta
 from inspect import iscoroutine
 from itertools import count
 from time import monotonic
-from typing import Any, Literal, Self, Unpack
+from typing import Any, Literal, Self, Unpack, cast
 
 import httpx
 
-from ._errors import CircletError
-from ._http import ATTEMPTS, Http, Options, Request, backoff, escape
+from ._errors import CircletError, batch_error
+from ._http import ATTEMPTS, BATCH_PATH, Http, Options, Request, backoff, escape
 from ._lock import Lock, Mutex
+from ._patch import Operation, Patched
 from ._process import process
-from ._values import Codec, Entry, Format, Merge, State, state_of
+from ._values import Codec, Entry, Format, Merge, State, state_of, ttl_of
 from ._watch import Change, watch
 
 Seconds = float | timedelta
 Ttl = Seconds | Literal["keep"] | None
 REQUESTS_MAX = 64
+READS_MAX = 16  # Of one `get_many`, so that the client's other calls go on.
+BATCH_KEYS = 256
+PAGE_KEYS = 1000
 WRITERS_MAX = 8  # Each takes one of an atomic key's receipts.
 
 
@@ -46,13 +51,20 @@ def _headers(ttl: Ttl = None, context: str | None = None) -> dict[str, str]:
     return {name: str(value) for name, value in given.items() if value is not None}
 
 
+def _named(idempotency_key: str) -> nullcontext[dict[str, str]]:
+    if not (isinstance(idempotency_key, str) and re.fullmatch("[!-~]{1,128}", idempotency_key)):
+        raise CircletError("invalid_parameter", "An idempotency key has 1 to 128 visible ASCII characters.")
+    # Even the first attempt may be a retry, of a call in another process.
+    return nullcontext({"Idempotency-Key": idempotency_key, "Circlet-Retry": "true"})
+
+
 class _Keys:
     """The calls that ordinary and atomic keys share."""
 
     _kind: str
 
     def __init__(self, http: Http, name: str, codec: Codec) -> None:
-        self._http, self._name, self._codec = http, escape(name), codec
+        self._http, self._bucket, self._name, self._codec = http, name, escape(name), codec
 
     async def get(self, key: str, default: Any = None, *, deadline: float | None = None) -> Any:
         """Returns the value, or `default` if the key has none."""
@@ -61,10 +73,27 @@ class _Keys:
 
     async def get_entry(self, key: str, *, deadline: float | None = None) -> Entry | None:
         """Returns the value with its version and the time that it has left."""
-        state = await self._read(key, self._http.end(deadline))
-        if state["siblingsOmitted"]:
-            raise CircletError("incomplete_siblings", "The key has too many siblings. Update or set it.")
-        return self._codec.resolve(state)
+        return self._entry(await self._read(key, self._http.end(deadline)))
+
+    async def get_many(self, keys: Iterable[str], *, deadline: float | None = None) -> dict[str, Any]:
+        """Returns the values of the keys that have one, or raises `BatchError`. It is not a snapshot."""
+        if isinstance(keys, str):
+            raise CircletError("invalid_parameter", "Pass a list of keys, not one string.")
+        unique = list({self._path(key): key for key in keys}.values())
+        states = await self._read_many(unique, self._http.end(deadline))
+        values, errors = {}, {}
+        for key in unique:
+            state = states[key]
+            try:
+                if isinstance(state, CircletError):
+                    errors[key] = state
+                elif entry := self._entry(state):
+                    values[key] = entry.value
+            except CircletError as error:
+                errors[key] = error
+        if errors:
+            raise batch_error(errors, values)
+        return values
 
     async def touch(self, key: str, ttl: Seconds, *, deadline: float | None = None) -> bool:
         """Sets the lifetime, or removes the expiry with 0. Returns whether the key has a value."""
@@ -72,16 +101,30 @@ class _Keys:
         return (await self._send(request, self._http.end(deadline))).status_code != 404
 
     def keys(
-        self, prefix: str = "", *, start: str = "", end: str = "", reverse: bool = False
+        self,
+        prefix: str = "",
+        *,
+        start: str = "",
+        end: str = "",
+        reverse: bool = False,
+        limit: int | None = None,
     ) -> AsyncGenerator[str, None]:
         """Yields the keys from `start` up to but not including `end`, in UTF-8 order."""
-        return self._list("keys", prefix=prefix, start=start, end=end, reverse=int(reverse))
+        return self._list("keys", limit, prefix=prefix, start=start, end=end, reverse=int(reverse))
 
     async def items(
-        self, prefix: str = "", *, start: str = "", end: str = "", reverse: bool = False
+        self,
+        prefix: str = "",
+        *,
+        start: str = "",
+        end: str = "",
+        reverse: bool = False,
+        limit: int | None = None,
     ) -> AsyncGenerator[tuple[str, Any], None]:
         """Like `keys`, but yields each key with its value."""
-        states = self._list("objects", prefix=prefix, start=start, end=end, reverse=int(reverse), values=1)
+        states = self._list(
+            "objects", limit, prefix=prefix, start=start, end=end, reverse=int(reverse), values=1
+        )
         async with aclosing(states):
             async for state in states:
                 if entry := await self._resolve(state["key"], state):
@@ -102,16 +145,21 @@ class _Keys:
         )
         return watch(self._http, request, self._resolve, on_status)
 
-    async def _list(self, field: str, **given: object) -> AsyncGenerator[Any, None]:
+    async def _list(self, field: str, limit: int | None, **given: object) -> AsyncGenerator[Any, None]:
+        if limit is not None and not (isinstance(limit, int) and limit >= 0):
+            raise CircletError("invalid_parameter", "The limit must be a whole number, and not negative.")
         query = {name: value for name, value in given.items() if value}
         request = Request("GET", f"/v1/{self._kind}/{self._name}", query)
-        while True:
+        left = math.inf if limit is None else limit
+        while left > 0:
+            query["limit"] = left if left < PAGE_KEYS else None
             page = await self._complete_page(request, self._http.end(None))
             for item in page[field]:
                 yield item
             if page["cursor"] is None:
                 return
             query["cursor"] = page["cursor"]
+            left -= len(page[field])
 
     async def _complete_page(self, request: Request, end: float) -> Any:
         for failures in count():
@@ -122,6 +170,11 @@ class _Keys:
             if failures + 1 == ATTEMPTS or monotonic() + pause >= end:
                 raise CircletError("incomplete_listing", "Too few replicas replied.", transient=True)
             await self._http.io.sleep(pause)
+
+    def _entry(self, state: State) -> Entry | None:
+        if state.get("siblingsOmitted"):
+            raise CircletError("incomplete_siblings", "The key has too many siblings. Update or set it.")
+        return self._codec.resolve(state)
 
     async def _resolve(self, key: str, state: State) -> Entry | None:
         # A get has room for more siblings than a page or an event has.
@@ -146,10 +199,30 @@ class _Keys:
     async def _read(self, key: str, end: float) -> State:
         return state_of(await self._send(Request("GET", self._path(key)), end))
 
-    async def _write(self, request: Request, end: float) -> httpx.Response:
+    async def _read_many(self, keys: list[str], end: float) -> dict[str, State | CircletError]:
+        states: dict[str, State | CircletError] = {}
+        waiting = iter(keys)
+
+        async def read() -> None:
+            for key in waiting:
+                try:
+                    states[key] = await self._read(key, end)
+                except CircletError as error:
+                    states[key] = error
+
+        await self._http.io.parallel(read, min(len(keys), READS_MAX))
+        return states
+
+    async def _write(
+        self, request: Request, end: float, idempotency_key: str | None = None
+    ) -> httpx.Response:
         async with self._http.io.gate(request.path, WRITERS_MAX, end):
-            with process().writer(request.path) as numbered:
-                request.headers |= numbered
+            with (
+                process().writer(request.path)
+                if idempotency_key is None
+                else _named(idempotency_key) as identity
+            ):
+                request.headers |= identity
                 response = await self._send(request, end)
         if "bucket_ttl" in response.headers.get("circlet-warning", ""):
             self._http.warn(f"A value in bucket {self._name} may lack the bucket's TTL.")
@@ -161,12 +234,20 @@ class AsyncBucket(_Keys):
 
     _kind = "kv"
 
-    async def set(self, key: str, value: Any, *, ttl: Ttl = None, deadline: float | None = None) -> None:
+    async def set(
+        self,
+        key: str,
+        value: Any,
+        *,
+        ttl: Ttl = None,
+        idempotency_key: str | None = None,
+        deadline: float | None = None,
+    ) -> None:
         """Creates the value, or replaces all present ones."""
         end, request = self._http.end(deadline), self._put(key, value, _headers(ttl))
         request.query["replace"] = 1
         async with self._turn(key, end):
-            await self._write(request, end)
+            await self._write(request, end, idempotency_key)
 
     async def update(
         self,
@@ -204,6 +285,24 @@ class AsyncBucket(_Keys):
                     break
         return existed
 
+    async def _read_many(self, keys: list[str], end: float) -> dict[str, State | CircletError]:
+        states: dict[str, State | CircletError] = {}
+        for start in range(0, len(keys), BATCH_KEYS):
+            batch = keys[start : start + BATCH_KEYS]
+            request = _operations(
+                "POST", BATCH_PATH, [{"op": "get", "bucket": self._bucket, "key": key} for key in batch]
+            )
+            try:
+                results = (await self._send(request, end)).json()["results"]
+            except CircletError as error:
+                states |= dict.fromkeys(keys[start:], error)
+                break
+            for key, state in zip(batch, results, strict=True):
+                if state["status"] in (200, 300, 404) and not state.get("siblingsOmitted"):
+                    states[key] = state
+        # A single get is retried, and has room for more siblings.
+        return states | await super()._read_many([key for key in keys if key not in states], end)
+
     async def _read_for_update(self, key: str, end: float) -> State:
         """With a merge, goes on without owners that are down: a value that they hold becomes a sibling."""
         if not self._codec.merge:
@@ -226,20 +325,68 @@ class AsyncAtomic(_Keys):
 
     _kind = "atomic"
 
-    async def set(self, key: str, value: Any, *, ttl: Ttl = None, deadline: float | None = None) -> None:
+    async def set(
+        self,
+        key: str,
+        value: Any,
+        *,
+        ttl: Ttl = None,
+        idempotency_key: str | None = None,
+        deadline: float | None = None,
+    ) -> None:
         """Creates or replaces the value."""
-        await self._write(self._put(key, value, _headers(ttl)), self._http.end(deadline))
+        await self._write(self._put(key, value, _headers(ttl)), self._http.end(deadline), idempotency_key)
+
+    async def put_if(
+        self,
+        key: str,
+        expected: Entry | str | None,
+        value: Any,
+        *,
+        ttl: Ttl = None,
+        idempotency_key: str | None = None,
+        deadline: float | None = None,
+    ) -> Entry | None:
+        """Writes only if the key has this entry or `etag`, or with None no value. Returns the new entry."""
+        old = expected if isinstance(expected, Entry) else None
+        request = self._put(key, value, _headers(ttl) | _condition(expected), old)
+        response = await self._write_if(request, idempotency_key, deadline)
+        if response is None:
+            return None
+        kept = old._headers if old else {"Content-Type": request.headers["Content-Type"]}
+        # The response to a put does not tell the expiry.
+        left = (old.ttl if old else None) if ttl == "keep" else _whole(ttl)
+        return Entry(value, response.headers["circlet-etag"], left or None, kept)
 
     async def compare_and_set(
-        self, key: str, expected: Entry | None, value: Any, *, ttl: Ttl = None, deadline: float | None = None
+        self,
+        key: str,
+        expected: Entry | None,
+        value: Any,
+        *,
+        ttl: Ttl = None,
+        idempotency_key: str | None = None,
+        deadline: float | None = None,
     ) -> bool:
-        """Writes only if the key is as `get_entry` returned it. None expects a key without a value."""
-        request = self._put(key, value, _headers(ttl) | _condition(expected), expected)
-        return await self._write_if(request, deadline)
+        """Like `put_if`, but returns whether it wrote."""
+        return (
+            await self.put_if(
+                key, expected, value, ttl=ttl, idempotency_key=idempotency_key, deadline=deadline
+            )
+            is not None
+        )
 
-    async def compare_and_delete(self, key: str, expected: Entry, *, deadline: float | None = None) -> bool:
-        """Deletes the key only if it is as `get_entry` returned it."""
-        return await self._write_if(Request("DELETE", self._path(key), {}, _condition(expected)), deadline)
+    async def compare_and_delete(
+        self,
+        key: str,
+        expected: Entry | str,
+        *,
+        idempotency_key: str | None = None,
+        deadline: float | None = None,
+    ) -> bool:
+        """Deletes the key only if it still has this entry or `etag`."""
+        request = Request("DELETE", self._path(key), {}, _condition(expected))
+        return await self._write_if(request, idempotency_key, deadline) is not None
 
     async def update(
         self,
@@ -260,9 +407,13 @@ class AsyncAtomic(_Keys):
                     return value
                 await self._http.io.sleep(backoff(losses) / 10)
 
-    async def delete(self, key: str, *, deadline: float | None = None) -> bool:
+    async def delete(
+        self, key: str, *, idempotency_key: str | None = None, deadline: float | None = None
+    ) -> bool:
         """Returns whether the key had a value, if the token may read it."""
-        response = await self._write(Request("DELETE", self._path(key)), self._http.end(deadline))
+        response = await self._write(
+            Request("DELETE", self._path(key)), self._http.end(deadline), idempotency_key
+        )
         return bool(response.headers.get("circlet-existed") == "true")
 
     async def increment(
@@ -273,14 +424,32 @@ class AsyncAtomic(_Keys):
         min: int | None = None,
         max: int | None = None,
         ttl: Seconds | None = None,
+        idempotency_key: str | None = None,
         deadline: float | None = None,
     ) -> int:
         """Adds to a counter and returns the sum. `ttl` applies if this creates the key."""
         bounds = {name: bound for name, bound in (("min", min), ("max", max)) if bound is not None}
-        body = json.dumps({"operations": [{"op": "increment", "path": [], "by": by, **bounds}]}).encode()
-        headers = _headers(ttl) | {"Content-Type": "application/json"}
-        request = Request("PATCH", self._path(key), {}, headers, body)
-        return int((await self._write(request, self._http.end(deadline))).json()["counter"])
+        operation = cast(Operation, {"op": "increment", "by": by, **bounds})
+        patched = await self.patch(
+            key, [operation], ttl=ttl, idempotency_key=idempotency_key, deadline=deadline
+        )
+        return cast(int, patched.counter)
+
+    async def patch(
+        self,
+        key: str,
+        operations: Iterable[Operation],
+        *,
+        if_match: Entry | str | None = None,
+        ttl: Seconds | None = None,
+        idempotency_key: str | None = None,
+        deadline: float | None = None,
+    ) -> Patched:
+        """Applies all operations to the stored JSON, or none. `ttl` applies if this creates the key."""
+        request = _operations("PATCH", self._path(key), ({"path": [], **each} for each in operations))
+        request.headers |= _headers(ttl) | ({} if if_match is None else _condition(if_match))
+        response = await self._write(request, self._http.end(deadline), idempotency_key)
+        return Patched(response.headers["circlet-etag"], ttl_of(response), response.json().get("counter"))
 
     def lock(
         self,
@@ -293,20 +462,33 @@ class AsyncAtomic(_Keys):
         """Waits for the lock, and renews it until the block ends. Raises `lock_held` or `lock_lost`."""
         return Mutex(self._http, f"/v1/locks/{self._name}/{escape(key)}", _whole(ttl), wait, on_lost)
 
-    async def _write_if(self, request: Request, deadline: float | None) -> bool:
+    async def _write_if(
+        self, request: Request, idempotency_key: str | None, deadline: float | None
+    ) -> httpx.Response | None:
         try:
-            await self._write(request, self._http.end(deadline))
+            return await self._write(request, self._http.end(deadline), idempotency_key)
         except CircletError as error:
             if error.code != "precondition_failed" or error.outcome_unknown:
                 raise
-            return False
-        return True
+            return None
 
 
-def _condition(expected: Entry | None) -> dict[str, str]:
-    if not isinstance(expected, Entry | None):
-        raise CircletError("invalid_parameter", "Pass the result of get_entry as `expected`, not a value.")
-    return {"If-Match": str(expected.etag)} if expected else {"If-None-Match": "*"}
+def _condition(expected: Entry | str | None) -> dict[str, str]:
+    if expected is None:
+        return {"If-None-Match": "*"}
+    etag = expected.etag if isinstance(expected, Entry) else expected
+    # A form's "*" or list of tags would pass for any version.
+    if not (isinstance(etag, str) and re.fullmatch('"[!#-~]+"', etag)):
+        raise CircletError("invalid_parameter", "Pass an entry, or its `etag` with the quotes, not a value.")
+    return {"If-Match": etag}
+
+
+def _operations(method: str, path: str, operations: Iterable[object]) -> Request:
+    try:
+        body = json.dumps({"operations": list(operations)}).encode()
+    except (TypeError, ValueError) as cause:
+        raise CircletError("invalid_value", "The operations must be a list of JSON objects.") from cause
+    return Request(method, path, {}, {"Content-Type": "application/json"}, body)
 
 
 class AsyncCirclet:

@@ -1,10 +1,15 @@
-from typing import Any
+from typing import Any, Self
 
 import httpx
 
 
 class CircletError(Exception):
     """A failed call. Its message holds no key, value or token."""
+
+    def __new__(cls, code: str = "", *_: Any, transient: bool = False, **__: Any) -> Self:
+        """Chooses the subclass by the code."""
+        chosen: Any = UnavailableError if transient else _CLASSES.get(code, cls)
+        return super().__new__(chosen if cls is CircletError else cls)
 
     def __init__(self, code: str, detail: str, *, transient: bool = False, unknown: bool = False) -> None:
         super().__init__(code, detail)
@@ -19,6 +24,60 @@ class CircletError(Exception):
     def __str__(self) -> str:
         doubt = " The write may have been applied." if self.outcome_unknown else ""
         return f"{self.code}: {self.args[1]}{doubt}"
+
+
+class UnavailableError(CircletError):
+    """The cause may pass, as after `unreachable`, `timeout` or `quorum_unavailable`."""
+
+
+class ConflictError(CircletError):
+    """The key has concurrent writes, and the bucket has no `merge`."""
+
+
+class InvalidValueError(CircletError):
+    """The value could not be encoded or decoded."""
+
+
+class LockHeldError(CircletError):
+    """The lock had another owner until the end of `wait`."""
+
+
+class LockLostError(CircletError):
+    """The lease may have ended before the block did."""
+
+
+class OutOfRangeError(CircletError):
+    """The increment would pass its `min` or `max`."""
+
+
+class PreconditionFailedError(CircletError):
+    """The key is not as `if_match` expects."""
+
+
+class BatchError(CircletError):
+    """Some keys of `get_many` could not be read."""
+
+    errors: dict[str, CircletError]
+    values: dict[str, Any]
+    """The values of the other keys."""
+
+
+_CLASSES = {
+    "batch_failed": BatchError,
+    "conflict": ConflictError,
+    "invalid_value": InvalidValueError,
+    "lock_held": LockHeldError,
+    "lock_lost": LockLostError,
+    "out_of_range": OutOfRangeError,
+    "precondition_failed": PreconditionFailedError,
+}
+
+
+def batch_error(errors: dict[str, CircletError], values: dict[str, Any]) -> BatchError:
+    detail = f"{len(errors)} of the keys could not be read. The first: {next(iter(errors.values()))}"
+    error = BatchError("batch_failed", detail, transient=all(each.transient for each in errors.values()))
+    error.errors, error.values = errors, values
+    return error
 
 
 def problem_error(problem: dict[str, Any]) -> CircletError:

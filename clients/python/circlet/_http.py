@@ -21,6 +21,7 @@ from ._process import Process, process
 ATTEMPTS = 6
 ATTEMPT_SECONDS = 7.0  # A coordinator gives up after five.
 DEADLINE_MAX = 300  # A retry must arrive while its receipt lasts.
+BATCH_PATH = "/v1/batch"  # The client sends only gets in batches.
 log = logging.getLogger("circlet")
 
 
@@ -181,7 +182,7 @@ class Http:
                 error = failure
             # The refusal of a retry says nothing about earlier attempts, unless the key has recorded it.
             unknown = (unknown or error.outcome_unknown) and headers.get("circlet-final") != "true"
-            error.outcome_unknown = unknown and request.method != "GET"
+            error.outcome_unknown = unknown and request.method != "GET" and request.path != BATCH_PATH
             if error.outcome_unknown and (replaces or request.path.startswith("/v1/atomic/")):
                 request.headers["Circlet-Retry"] = "true"
             asked = headers.get("retry-after", "")

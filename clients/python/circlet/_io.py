@@ -8,9 +8,10 @@ import asyncio
 import ssl
 import threading
 import time
-from collections.abc import AsyncGenerator, Awaitable
+from collections.abc import AsyncGenerator, Awaitable, Callable
 from concurrent.futures import Future
 from contextlib import aclosing, asynccontextmanager, closing
+from contextvars import copy_context
 from typing import Any, Generic, TypeVar, cast
 from weakref import WeakValueDictionary
 
@@ -76,6 +77,21 @@ class BlockingIO(_IO[httpx.HTTPTransport]):
     async def join(self, future: Future[None]) -> None:
         future.result()
 
+    async def parallel(self, work: Callable[[], Awaitable[None]], count: int) -> None:
+        """Runs `work` so many times at once, in the caller's context."""
+
+        def settle(future: Future[None]) -> None:
+            try:
+                future.set_result(run(work()))
+            except BaseException as error:
+                future.set_exception(error)
+
+        futures = [Future[None]() for _ in range(count)]
+        for future in futures:
+            threading.Thread(target=copy_context().run, args=(settle, future), daemon=True).start()
+        for future in futures:
+            future.result()
+
     async def close(self) -> None:
         with process().mutex:
             while self._idle:
@@ -111,6 +127,9 @@ class AsyncIO(_IO[httpx.AsyncHTTPTransport]):
 
     async def join(self, future: Future[None]) -> None:
         await asyncio.shield(asyncio.wrap_future(future))
+
+    async def parallel(self, work: Callable[[], Awaitable[None]], count: int) -> None:
+        await asyncio.gather(*(work() for _ in range(count)))
 
     async def close(self) -> None:
         while self._idle:

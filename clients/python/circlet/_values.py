@@ -29,6 +29,10 @@ class Entry:
     """The content type and metadata, which an update keeps."""
 
 
+def ttl_of(response: httpx.Response) -> int | None:
+    return int(response.headers["circlet-ttl"]) if "circlet-ttl" in response.headers else None
+
+
 def state_of(response: httpx.Response) -> State:
     headers = response.headers
     return {
@@ -37,7 +41,7 @@ def state_of(response: httpx.Response) -> State:
         "etag": headers.get("circlet-etag"),
         "contentType": headers.get("content-type"),
         "meta": {name.removeprefix(META): text for name, text in headers.items() if name.startswith(META)},
-        "ttlSeconds": int(headers["circlet-ttl"]) if "circlet-ttl" in headers else None,
+        "ttlSeconds": ttl_of(response),
         "siblings": response.json()["siblings"] if response.status_code == 300 else None,
         "siblingsOmitted": int(headers.get("circlet-siblings-omitted", 0)),
         "body": response.content,

@@ -203,4 +203,5 @@ class Runtime(unittest.TestCase):
 
 
 if __name__ == "__main__":
-    unittest.main()
+    # Also runs the other test files of this folder.
+    unittest.main(module=None, argv=["unittest", "discover", os.path.dirname(__file__)])
