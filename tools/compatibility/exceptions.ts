@@ -1,16 +1,34 @@
-/** A test of the last release that expects a wrong result, which today's code corrects. */
+/** A test of the last release that expects a wrong result, or requests that were no part of its promise. */
 interface Exception {
   /** The test's title, or a part that no other title has. */
   readonly title: string;
   /** `clients` runs the test on today's clients and servers, and `servers` on the release's clients and today's servers. */
   readonly runs: readonly ('clients' | 'servers')[];
-  readonly wrongResult: string;
+  readonly why: string;
 }
+
+/** Each has a counterpart among today's tests. */
+const SCRIPTED_LOCKS = [
+  'a lease of two seconds survives',
+  'a lock renews itself after a failed renewal',
+  'a lock that is lost to a frozen coordinator',
+  'and is lost before its lease ends',
+  'a standby outlives an outage',
+  'the release of withLock ends with the lease',
+  'waitMs ends the wait for a coordinator that is frozen',
+  'a lock is renewed while other calls take all connections',
+  'lock kills a command and its children that ignore SIGTERM when the lease is not renewed',
+];
 
 export const EXCEPTIONS: readonly Exception[] = [
   {
     title: 'the change ["explode","n4"] is a one-line usage error',
     runs: ['clients'],
-    wrongResult: 'The list of the allowed changes lacks `remove`.',
+    why: 'The list of the allowed changes lacks `remove`.',
   },
+  ...SCRIPTED_LOCKS.map((title) => ({
+    title,
+    runs: ['clients' as const],
+    why: 'It scripts the responses to requests of /v1/atomic, and locks now use /v1/locks.',
+  })),
 ];

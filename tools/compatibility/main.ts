@@ -38,7 +38,7 @@ async function passes(run: 'clients' | 'servers'): Promise<boolean> {
     );
   if (tests.length === 0) throw new Error(`the run "${run}" has no test below ${paths.join(', ')}`);
   const excepted = EXCEPTIONS.filter(({ runs }) => runs.includes(run));
-  for (const { title, wrongResult } of excepted) say(`[${run}] left out: ${title}\n  ${wrongResult}`);
+  for (const { title, why } of excepted) say(`[${run}] left out: ${title}\n  ${why}`);
   const titles = [LINT, ...excepted.map(({ title }) => title.replaceAll(/\W/g, '\\$&'))];
   // A released test that depends on timing cannot be mended, so it gets a second try.
   const vitest = ['vitest', 'run', '--retry=1', `--testNamePattern=^(?!.*(${titles.join('|')}))`, ...tests];
