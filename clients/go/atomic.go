@@ -3,10 +3,9 @@ package circlet
 import (
 	"context"
 	"errors"
-	"fmt"
+	"strconv"
+	"time"
 )
-
-const counterMax = 1<<53 - 1
 
 // Atomic has atomic keys, which have one value and need a majority of their owners.
 type Atomic[T any] struct{ keys[T] }
@@ -18,12 +17,29 @@ func NewAtomic[T any](client *Client, name string) *Atomic[T] {
 
 // Set creates or replaces the value.
 func (a *Atomic[T]) Set(ctx context.Context, key string, value T, options ...Option) error {
-	return a.put(ctx, a.request("PUT", key, options...), value, nil)
+	_, err := a.put(ctx, a.request("PUT", key, options...), value, nil)
+	return err
 }
 
 // CompareAndSet writes only if the key is as GetEntry returned it. The zero Entry expects a key without a value.
 func (a *Atomic[T]) CompareAndSet(ctx context.Context, key string, expected Entry[T], value T, options ...Option) (bool, error) {
-	return wasMet(a.put(ctx, a.request("PUT", key, options...), value, with(expected.headers, condition(expected.ETag))))
+	_, ok, err := a.PutIf(ctx, key, expected, value, options...)
+	return ok, err
+}
+
+// PutIf is like CompareAndSet, but also returns the new entry, which the next conditional write can expect.
+// The entry's TTL follows from the options, so it lacks a TTL that the bucket has set.
+func (a *Atomic[T]) PutIf(ctx context.Context, key string, expected Entry[T], value T, options ...Option) (Entry[T], bool, error) {
+	in, err := a.put(ctx, a.request("PUT", key, options...), value, with(expected.headers, condition(expected.ETag)))
+	if ok, err := wasMet(err); !ok {
+		return Entry[T]{}, false, err
+	}
+	entry := Entry[T]{Key: key, Value: value, ETag: in.header.Get("Circlet-ETag"), TTL: expected.TTL, headers: expected.headers}
+	if ttl := combined(options).ttl; ttl != "keep" {
+		whole, _ := strconv.Atoi(ttl) // No TTL counts as 0.
+		entry.TTL = time.Duration(whole) * time.Second
+	}
+	return entry, true, nil
 }
 
 // CompareAndDelete deletes the key only if it is as GetEntry returned it.
@@ -35,6 +51,9 @@ func (a *Atomic[T]) CompareAndDelete(ctx context.Context, key string, expected E
 // Update stores and returns the result of change, which gets the zero T for a key without a value.
 // It calls change again whenever another client wrote first.
 func (a *Atomic[T]) Update(ctx context.Context, key string, change func(T) (T, error), options ...Option) (value T, err error) {
+	if err := refuseIdempotencyKey(options); err != nil {
+		return value, err
+	}
 	err = a.inTurn(ctx, key, func(ctx context.Context) error {
 		for losses := 0; ; losses++ {
 			entry, err := a.GetEntry(ctx, key)
@@ -66,15 +85,7 @@ func (a *Atomic[T]) Increment(ctx context.Context, key string, by int64, options
 
 // IncrementWithin is like Increment, but fails with [ErrOutOfRange] if the sum would be below low or above high.
 func (a *Atomic[T]) IncrementWithin(ctx context.Context, key string, by, low, high int64, options ...Option) (int64, error) {
-	r := a.request("PATCH", key, options...)
-	const patch = `{"operations":[{"op":"increment","path":[],"by":%d,"min":%d,"max":%d}]}`
-	r.body = fmt.Appendf(nil, patch, by, max(low, -counterMax), min(high, counterMax))
-	in, err := a.write(ctx, r, fields{"Content-Type": "application/json"})
-	var result struct{ Counter int64 }
-	if err == nil {
-		err = parse(in.body, &result)
-	}
-	return result.Counter, err
+	return a.Patch(ctx, key, []Operation{Path{}.IncrementWithin(by, low, high)}, options...)
 }
 
 func condition(etag string) fields {

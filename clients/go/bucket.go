@@ -19,12 +19,18 @@ func NewBucket[T any](client *Client, name string, merge func([]T) T) *Bucket[T]
 func (b *Bucket[T]) Set(ctx context.Context, key string, value T, options ...Option) error {
 	r := b.request("PUT", key, options...)
 	r.query["replace"] = "1"
-	return b.inTurn(ctx, key, func(ctx context.Context) error { return b.put(ctx, r, value, nil) })
+	return b.inTurn(ctx, key, func(ctx context.Context) error {
+		_, err := b.put(ctx, r, value, nil)
+		return err
+	})
 }
 
 // Update stores and returns the result of change, which gets the zero T for a key without a value.
 // A concurrent write becomes a sibling, which a read merges.
 func (b *Bucket[T]) Update(ctx context.Context, key string, change func(T) (T, error), options ...Option) (value T, err error) {
+	if err := refuseIdempotencyKey(options); err != nil {
+		return value, err
+	}
 	err = b.inTurn(ctx, key, func(ctx context.Context) error {
 		for {
 			s, err := b.readForUpdate(ctx, key)
@@ -40,10 +46,11 @@ func (b *Bucket[T]) Update(ctx context.Context, key string, change func(T) (T, e
 				if value, err = change(entry.Value); err != nil {
 					return err
 				}
-				return b.put(ctx, b.request("PUT", key, options...), value, headers)
+				_, err = b.put(ctx, b.request("PUT", key, options...), value, headers)
+				return err
 			}
 			// Storing the merge of these siblings makes room for the rest.
-			if err := b.put(ctx, b.request("PUT", key, KeepTTL()), entry.Value, headers); err != nil {
+			if _, err := b.put(ctx, b.request("PUT", key, KeepTTL()), entry.Value, headers); err != nil {
 				return err
 			}
 		}

@@ -35,6 +35,11 @@ type Config struct {
 	Token     string                                // Default: CIRCLET_TOKEN_FILE, or else CIRCLET_TOKEN.
 	TokenFunc func(context.Context) (string, error) // Replaces Token, and runs before each attempt.
 	CAFile    string                                // Default: the system's authorities and NODE_EXTRA_CA_CERTS.
+
+	// Traceparent returns the W3C header that continues the context's trace in the cluster, or "".
+	Traceparent func(context.Context) string
+	// Transport replaces the client's own, and CAFile with it. It sees keys, values and the token, and must not follow redirects.
+	Transport http.RoundTripper
 }
 
 // Client uses one coordinator until that fails, and then the next. Goroutines may share it.
@@ -42,7 +47,7 @@ type Client struct {
 	config    Config
 	urls      []string
 	current   atomic.Uint32
-	transport *http.Transport // An http.Client would follow redirects, and put keys into its errors.
+	transport http.RoundTripper // An http.Client would follow redirects, and put keys into its errors.
 	gates     gates
 	warnedIn  atomic.Int64 // The minute of the last warning.
 }
@@ -52,19 +57,25 @@ func New(config Config) (*Client, error) {
 	if len(config.URLs) == 0 {
 		config.URLs = strings.Split(cmp.Or(os.Getenv("CIRCLET_URL"), "http://127.0.0.1:8080"), ",")
 	}
-	c := &Client{config: config, gates: gates{inUse: map[slot]*gate{}}}
+	c := &Client{config: config, transport: config.Transport, gates: gates{inUse: map[slot]*gate{}}}
 	for _, given := range config.URLs {
 		parsed, err := url.Parse(strings.TrimSpace(given))
 		if err != nil || parsed.Host == "" || (parsed.Scheme != "http" && parsed.Scheme != "https") {
-			return nil, &Error{Code: "invalid_parameter", Detail: "A URL must begin with http:// or https://."}
+			return nil, invalid("A URL must begin with http:// or https://.")
 		}
 		c.urls = append(c.urls, strings.TrimRight(parsed.String(), "/"))
+	}
+	c.current.Store(rand.Uint32())
+	if config.Transport != nil {
+		if config.CAFile != "" {
+			return nil, invalid("CAFile does not apply to a Transport of your own. Put the authorities in its tls.Config.")
+		}
+		return c, nil
 	}
 	roots, err := authorities(config.CAFile)
 	if err != nil {
 		return nil, &Error{Code: "invalid_parameter", Detail: err.Error(), cause: err}
 	}
-	c.current.Store(rand.Uint32())
 	c.transport = &http.Transport{
 		TLSClientConfig:     &tls.Config{RootCAs: roots},
 		TLSHandshakeTimeout: attemptTime,
@@ -75,7 +86,11 @@ func New(config Config) (*Client, error) {
 }
 
 // Close closes idle connections. Watches end with their contexts, and locks with Unlock.
-func (c *Client) Close() { c.transport.CloseIdleConnections() }
+func (c *Client) Close() {
+	if pool, ok := c.transport.(interface{ CloseIdleConnections() }); ok {
+		pool.CloseIdleConnections()
+	}
+}
 
 func authorities(file string) (roots *x509.CertPool, err error) {
 	roots = x509.NewCertPool()
@@ -146,8 +161,13 @@ func (c *Client) attempt(ctx context.Context, r request, read func(*http.Respons
 			c.current.CompareAndSwap(current, current+1)
 		}
 	}()
-	var connected atomic.Bool
-	traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
+	var dialed, connected atomic.Bool
+	var sends atomic.Int32
+	traced := httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GetConn:      func(string) { dialed.Store(true) },
+		GotConn:      func(httptrace.GotConnInfo) { connected.Store(true) },
+		WroteHeaders: func() { sends.Add(1) },
+	})
 	out, err := http.NewRequestWithContext(traced, r.method, c.urls[current%uint32(len(c.urls))]+r.path(), bytes.NewReader(r.body))
 	if err != nil {
 		return err
@@ -166,6 +186,11 @@ func (c *Client) attempt(ctx context.Context, r request, read func(*http.Respons
 		}
 	}
 	out.Header.Set("Accept", "application/json")
+	if c.config.Traceparent != nil {
+		if parent := c.config.Traceparent(ctx); parent != "" {
+			out.Header.Set("Traceparent", parent)
+		}
+	}
 	token, err := c.token(ctx)
 	if err != nil {
 		return transient("token_failed", err)
@@ -178,15 +203,24 @@ func (c *Client) attempt(ctx context.Context, r request, read func(*http.Respons
 		defer in.Body.Close()
 		err = read(in)
 	}
-	if err == nil || details(err).Code != "" && ctx.Err() == nil {
+	isForeign := c.config.Transport != nil
+	if err == nil || in != nil && details(err).Code != "" && ctx.Err() == nil {
+		// If the caller's transport has repeated the request, this refusal says nothing about its first try.
+		if isForeign && sends.Load() > 1 {
+			details(err).OutcomeUnknown = true
+		}
 		return err
 	}
+	if withKey := new(url.Error); errors.As(err, &withKey) {
+		err = withKey.Err
+	}
 	failure := transient("unreachable", fmt.Errorf("%s: %w", out.URL.Host, err))
-	if connected.Load() {
+	// A transport that reports nothing to the trace may have sent the request.
+	if connected.Load() || isForeign && !dialed.Load() {
 		failure.Code, failure.OutcomeUnknown = "no_response", true
 		// When a machine vanishes, all connections to it stay open and silent. A cancellation is no sign of that.
 		if !errors.Is(context.Cause(ctx), context.Canceled) {
-			c.transport.CloseIdleConnections()
+			c.Close()
 		}
 	}
 	return failure
@@ -235,8 +269,9 @@ func (c *Client) send(ctx context.Context, r request) (response, error) {
 			return in, nil
 		}
 		failure := details(err)
+		isRead := r.method == "GET" || r.route == "batch" // The client's batches hold only gets.
 		// The refusal of a retry says nothing about earlier attempts, unless the key has recorded it.
-		unknown = (unknown || failure.OutcomeUnknown) && in.header.Get("Circlet-Final") != "true" && r.method != "GET"
+		unknown = (unknown || failure.OutcomeUnknown) && in.header.Get("Circlet-Final") != "true" && !isRead
 		// An attempt that the context cuts short does not tell why the call has failed.
 		if last == nil || !failure.Transient || ctx.Err() == nil {
 			last = err

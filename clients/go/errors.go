@@ -59,6 +59,8 @@ func details(err error) *Error {
 	return found
 }
 
+func invalid(detail string) error { return &Error{Code: "invalid_parameter", Detail: detail} }
+
 func transient(code string, cause error) *Error {
 	return &Error{Code: code, Detail: cause.Error() + ".", Transient: true, cause: cause}
 }

@@ -1,9 +1,9 @@
 package circlet
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"iter"
 	"log/slog"
 	"math"
@@ -13,35 +13,16 @@ import (
 	"time"
 )
 
-const writersMax = 8 // Each takes one of an atomic key's receipts.
-
-// Option changes a write or a lock.
-type Option struct {
-	ttl string
-	err error
-}
-
-// WithTTL sets a value's lifetime or a lock's lease, rounded up to seconds. With 0, a value never expires.
-func WithTTL(ttl time.Duration) Option {
-	if ttl > 0 && ttl < time.Millisecond {
-		detail := fmt.Sprintf("A TTL of %v is too short. For seconds, multiply it by time.Second.", ttl)
-		return Option{err: &Error{Code: "invalid_parameter", Detail: detail}}
-	}
-	return Option{ttl: seconds(ttl)}
-}
-
-// KeepTTL makes the new value expire when the present one does.
-func KeepTTL() Option { return Option{ttl: "keep"} }
-
-// seconds rounds away from 0, which would mean for ever.
-func seconds(d time.Duration) string {
-	return fmt.Sprint(int64(math.Copysign(math.Ceil(d.Abs().Seconds()), float64(d))))
-}
+const (
+	writersMax = 8 // Each takes one of an atomic key's receipts.
+	pageMax    = 1000
+)
 
 // Range selects the keys with Prefix, from Start up to but not including End. The zero Range selects all.
 type Range struct {
 	Prefix, Start, End string
 	Reverse            bool
+	Limit              int // The most keys to yield, or 0 for all.
 }
 
 // keys has the calls that ordinary and atomic keys share.
@@ -59,12 +40,9 @@ func (k *keys[T]) Get(ctx context.Context, key string) (T, error) {
 
 // GetEntry returns the value with its version and the time that it has left, or [ErrNotFound].
 func (k *keys[T]) GetEntry(ctx context.Context, key string) (Entry[T], error) {
-	s, err := k.read(ctx, k.request("GET", key))
+	s, err := k.readWhole(ctx, key)
 	if err != nil {
 		return Entry[T]{}, err
-	}
-	if s.SiblingsOmitted > 0 {
-		return Entry[T]{}, &Error{Code: "incomplete_siblings", Detail: "The key has too many siblings. Update or set it."}
 	}
 	return resolve(s, k.merge)
 }
@@ -80,7 +58,7 @@ func (k *keys[T]) Touch(ctx context.Context, key string, ttl time.Duration) (boo
 // Keys yields the keys in UTF-8 order. It ends with an error rather than omit any.
 func (k *keys[T]) Keys(ctx context.Context, within Range) iter.Seq2[string, error] {
 	return func(yield func(string, error) bool) {
-		if err := k.list(ctx, within, "0", func(s state) bool { return yield(s.Key, nil) }); err != nil {
+		if err := k.list(ctx, within, "0", func(s state) (bool, bool) { return true, yield(s.Key, nil) }); err != nil {
 			yield("", err)
 		}
 	}
@@ -89,10 +67,11 @@ func (k *keys[T]) Keys(ctx context.Context, within Range) iter.Seq2[string, erro
 // Entries is like Keys, but also yields the values. It goes on after the error of a single key.
 func (k *keys[T]) Entries(ctx context.Context, within Range) iter.Seq2[Entry[T], error] {
 	return func(yield func(Entry[T], error) bool) {
-		err := k.list(ctx, within, "1", func(s state) bool {
+		err := k.list(ctx, within, "1", func(s state) (bool, bool) {
 			entry, err := k.resolve(ctx, s)
 			entry.Key = s.Key
-			return errors.Is(err, ErrNotFound) || yield(entry, err)
+			isGone := errors.Is(err, ErrNotFound)
+			return !isGone, isGone || yield(entry, err)
 		})
 		if err != nil {
 			yield(Entry[T]{}, err)
@@ -100,9 +79,14 @@ func (k *keys[T]) Entries(ctx context.Context, within Range) iter.Seq2[Entry[T],
 	}
 }
 
-func (k *keys[T]) list(ctx context.Context, within Range, values string, yield func(state) bool) error {
+func (k *keys[T]) list(ctx context.Context, within Range, values string, yield func(state) (counts, goesOn bool)) error {
+	if within.Limit < 0 {
+		return invalid("A Limit must not be negative.")
+	}
+	left := cmp.Or(within.Limit, math.MaxInt)
 	query := fields{"prefix": within.Prefix, "start": within.Start, "end": within.End, "reverse": strconv.FormatBool(within.Reverse), "values": values}
 	for {
+		query["limit"] = strconv.Itoa(min(left, pageMax))
 		page, err := k.completePage(ctx, query)
 		if err != nil {
 			return err
@@ -111,7 +95,11 @@ func (k *keys[T]) list(ctx context.Context, within Range, values string, yield f
 			page.Objects = append(page.Objects, state{Key: key})
 		}
 		for _, s := range page.Objects {
-			if !yield(s) {
+			counts, goesOn := yield(s)
+			if counts {
+				left--
+			}
+			if !goesOn || left == 0 {
 				return nil
 			}
 		}
@@ -156,11 +144,9 @@ func (k *keys[T]) resolve(ctx context.Context, s state) (Entry[T], error) {
 }
 
 func (k *keys[T]) request(method, key string, options ...Option) request {
-	r := request{method: method, route: k.kind, names: []string{k.name, key}, query: fields{}, headers: fields{}}
-	for _, option := range options {
-		r.headers["Circlet-TTL"], r.invalid = option.ttl, option.err
-	}
-	return r
+	all := combined(options)
+	headers := fields{"Circlet-TTL": all.ttl, "Idempotency-Key": all.idempotencyKey}
+	return request{method: method, route: k.kind, names: []string{k.name, key}, query: fields{}, headers: headers, invalid: all.err}
 }
 
 // inTurn keeps the client's own calls from making siblings or contending.
@@ -184,28 +170,40 @@ func (k *keys[T]) read(ctx context.Context, r request) (state, error) {
 	return stateOf(r.names[1], in)
 }
 
+func (k *keys[T]) readWhole(ctx context.Context, key string) (state, error) {
+	s, err := k.read(ctx, k.request("GET", key))
+	if err == nil && s.SiblingsOmitted > 0 {
+		err = &Error{Code: "incomplete_siblings", Detail: "The key has too many siblings. Update or set it."}
+	}
+	return s, err
+}
+
 func (k *keys[T]) write(ctx context.Context, r request, headers fields) (in response, err error) {
 	err = k.client.gates.run(ctx, r.path(), writersMax, func(ctx context.Context) error {
-		numbered, done := numberWrite(r.path())
-		defer done()
-		r.headers = with(with(r.headers, headers), numbered)
+		// With the caller's key, even the first attempt may follow one of another call.
+		identity := fields{"Circlet-Retry": "true"}
+		if r.headers["Idempotency-Key"] == "" {
+			var done func()
+			identity, done = numberWrite(r.path())
+			defer done()
+		}
+		r.headers = with(with(r.headers, headers), identity)
 		in, err = k.send(ctx, r)
 		return err
 	})
 	return in, err
 }
 
-func (k *keys[T]) put(ctx context.Context, r request, value T, headers fields) (err error) {
+func (k *keys[T]) put(ctx context.Context, r request, value T, headers fields) (in response, err error) {
 	if r.headers["Content-Type"], r.body, err = encode(value); err != nil {
-		return err
+		return in, err
 	}
-	in, err := k.write(ctx, r, headers)
-	if err != nil {
-		return err
+	if in, err = k.write(ctx, r, headers); err != nil {
+		return in, err
 	}
 	minute := time.Now().Unix() / 60
 	if strings.Contains(in.header.Get("Circlet-Warning"), "bucket_ttl") && k.client.warnedIn.Swap(minute) != minute {
 		slog.Warn("circlet: a value may lack its bucket's TTL", "bucket", k.name)
 	}
-	return nil
+	return in, nil
 }

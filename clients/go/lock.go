@@ -1,6 +1,7 @@
 package circlet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -77,6 +78,7 @@ func (a *Atomic[T]) TryLock(ctx context.Context, key string, options ...Option) 
 
 func (a *Atomic[T]) lockRequest(key string, options []Option) request {
 	r := a.request("POST", key, options...)
+	r.invalid = cmp.Or(r.invalid, refuseIdempotencyKey(options))
 	r.route, r.headers["Idempotency-Key"] = "locks", randomName()
 	r.headers["Circlet-Short-Lease"] = "true" // A waiter that has died must not get a whole lease.
 	return r

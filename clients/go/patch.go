@@ -1,0 +1,59 @@
+package circlet
+
+import "context"
+
+const counterMax = 1<<53 - 1
+
+// Path names a member of a JSON value, from the outermost object inwards. The empty Path is the whole value.
+type Path []string
+
+// Operation is one step of [Atomic.Patch]. The methods of [Path] make them.
+type Operation struct{ fields map[string]any }
+
+// Increment adds to an integer, which is 0 if it is missing.
+func (p Path) Increment(by int64) Operation { return p.IncrementWithin(by, -counterMax, counterMax) }
+
+// IncrementWithin is like Increment, but the patch fails with [ErrOutOfRange] if the sum would be below low or above high.
+func (p Path) IncrementWithin(by, low, high int64) Operation {
+	return p.operation("increment", map[string]any{"by": by, "min": max(low, -counterMax), "max": min(high, counterMax)})
+}
+
+// Add adds strings to a set, which is stored as a sorted array.
+func (p Path) Add(values ...string) Operation {
+	return p.operation("add", map[string]any{"values": append([]string{}, values...)})
+}
+
+// Remove removes strings from a set.
+func (p Path) Remove(values ...string) Operation {
+	return p.operation("remove", map[string]any{"values": append([]string{}, values...)})
+}
+
+// Set replaces the member with the value's JSON.
+func (p Path) Set(value any) Operation { return p.operation("set", map[string]any{"value": value}) }
+
+// Unset removes the member.
+func (p Path) Unset() Operation { return p.operation("unset", map[string]any{}) }
+
+func (p Path) operation(op string, fields map[string]any) Operation {
+	fields["op"], fields["path"] = op, append([]string{}, p...) // A nil slice would be null.
+	return Operation{fields}
+}
+
+// Patch applies all operations to the key's JSON value, or none, and returns the sum of the first increment.
+// It keeps the expiry. A TTL applies if this creates the key.
+func (a *Atomic[T]) Patch(ctx context.Context, key string, operations []Operation, options ...Option) (counter int64, err error) {
+	list := make([]any, len(operations))
+	for i, operation := range operations {
+		list[i] = operation.fields
+	}
+	r := a.request("PATCH", key, options...)
+	if r.headers["Content-Type"], r.body, err = encode(map[string]any{"operations": list}); err != nil {
+		return 0, err
+	}
+	in, err := a.write(ctx, r, nil)
+	var result struct{ Counter int64 }
+	if err == nil {
+		err = parse(in.body, &result)
+	}
+	return result.Counter, err
+}
