@@ -1,5 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -7,10 +7,13 @@ import tls from 'node:tls';
 import { FaultProxy, listen } from '@circlet/cluster/testing/fault-proxy.ts';
 import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
 import { Relay } from '@circlet/cluster/testing/relay.ts';
+import { TRIES_ALL } from '@circlet/shared/testing/cases.ts';
 import { selfSigned } from '@circlet/shared/testing/certificate.ts';
 import { connect } from 'circlet/client';
 import { startCluster } from 'circlet/testing';
-import { afterAll, expect, it, vi } from 'vitest';
+import { afterAll, describe, expect, it, vi } from 'vitest';
+import { testRecipes } from '../examples/recipes/testing/crash-tests.ts';
+import { pythonRecipes, RECIPES } from '../examples/recipes/testing/python.ts';
 import { type Driver, start } from './testing/driver.ts';
 import { installDrivers } from './testing/drivers.ts';
 import { GO_PROGRAMS, GO_SOURCES, PYTHON, PYTHON_SOURCES, run } from './testing/install.ts';
@@ -18,6 +21,7 @@ import { LISTED_KEYS, SCENARIOS, type Stage } from './testing/scenarios.ts';
 
 vi.setConfig({ maxConcurrency: 24 });
 
+const CIRCLET_BIN = join(import.meta.dirname, '../bin/circlet.mjs');
 const DRIVERS = await installDrivers();
 const [cluster, broken] = await Promise.all([clusterForFile(), startCluster({ replicaCount: 5 })]);
 afterAll(() => broken.stop());
@@ -131,5 +135,31 @@ it.concurrent('the Python sources pass ruff and mypy --strict', async () => {
 it.concurrent('the Go sources pass gofmt, go vet and go test', async () => {
   for (const check of ['gofmt -d .', 'go vet ./...'])
     expect(await run(GO_SOURCES, check.split(' '))).toBe('');
-  expect(await run(GO_SOURCES, ['go', 'test', '.'])).toMatch(/^ok/);
+  expect(
+    await run(GO_SOURCES, ['go', 'test', '-count=1', '-vet=off', '.', './circlettest'], { CIRCLET_BIN }),
+  ).toMatch(/^ok.*\nok/);
+});
+
+it.concurrent('the first test of go.md passes in a new module, with circlet on the PATH', async () => {
+  const page = readFileSync(join(import.meta.dirname, '../docs/reference/go.md'), 'utf8');
+  const [commands = '', test = ''] = page.match(/(?<=^```\w+\n).*?(?=^```$)/gms) ?? [];
+  const module = mkdtempSync(join(folder, 'go-'));
+  writeFileSync(join(module, 'stock_test.go'), test);
+  symlinkSync(CIRCLET_BIN, join(module, 'circlet'));
+  const script = `${commands.replace('/path/to/circlet/clients/go', GO_SOURCES)}go test`;
+  const env = { PATH: `${module}:${process.env['PATH']}`, CIRCLET_BIN: '' };
+  expect(await run(module, ['sh', '-ec', script], env)).toMatch(/^PASS\nok/);
+});
+
+describe('the Python recipes', () => {
+  testRecipes(pythonRecipes(), cluster.url, TRIES_ALL);
+
+  it('their sources pass ruff and mypy --strict', async () => {
+    for (const check of [
+      'ruff check --quiet',
+      'ruff format --check --quiet',
+      'mypy --strict --no-error-summary .',
+    ])
+      expect(await run(RECIPES, [PYTHON, '-m', ...check.split(' ')])).toBe('');
+  });
 });

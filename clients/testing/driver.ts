@@ -52,10 +52,10 @@ export interface Reply {
   readonly error?: { readonly code?: string; readonly unknown?: boolean; readonly message: string };
 }
 
-export type Driver = (command: Command, onReply: (reply: Reply) => void) => void;
+export type Driver<C = Command> = (command: C, onReply: (reply: Reply) => void) => void;
 
 /** A program that reads commands and writes replies as lines of JSON, and runs the commands concurrently. */
-export function programDriver(program: string, ...args: readonly string[]): Driver {
+export function programDriver<C = Command>(program: string, ...args: readonly string[]): Driver<C> {
   const child = spawn(program, args, { stdio: ['pipe', 'pipe', 'inherit'] });
   afterAll(() => void child.kill());
   const listeners: ((reply: Reply) => void)[] = [];

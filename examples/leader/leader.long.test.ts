@@ -9,11 +9,13 @@ import { work } from './worker.ts';
 
 const HERE = import.meta.dirname;
 
-it('the leader demo prints what the README shows', async () => {
+it('the leader demo prints what its page shows', async () => {
   const { stdout } = await promisify(execFile)('npm', ['run', '--silent', 'example:leader'], {
     cwd: join(HERE, '../..'),
   });
-  expect(readFileSync(join(HERE, 'README.md'), 'utf8')).toContain(`\`\`\`text\n${stdout}\`\`\``);
+  expect(readFileSync(join(HERE, '../../docs/recipes/leader.md'), 'utf8')).toContain(
+    `\`\`\`text\n${stdout}\`\`\``,
+  );
 });
 
 it('a leader that loses its lock is elected again, with a higher token', async () => {

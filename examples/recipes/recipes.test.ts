@@ -1,71 +1,87 @@
-import { connect } from 'circlet/client';
-import { startCluster, type TestCluster } from 'circlet/testing';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { loseResponse } from '@circlet/cluster/testing/fault-proxy.ts';
+import { clusterForFile, proxyTo } from '@circlet/cluster/testing/fixtures.ts';
+import { TRIES_ALL } from '@circlet/shared/testing/cases.ts';
+import { type Circlet, connect } from 'circlet/client';
+import { expect, it } from 'vitest';
 import { runJobs } from './jobs.ts';
 import { Logins } from './logins.ts';
+import { Orders } from './orders.ts';
+import { secondsToWait } from './rate-limit.ts';
+import { damageOf, type Recipes, stageFor, TASKS, testRecipes } from './testing/crash-tests.ts';
+import { interrupt } from './testing/interrupt.ts';
+import { obviousAssign, obviousPlace } from './testing/obvious.ts';
 
-let cluster: TestCluster;
-let logins: Logins;
+const cluster = await clusterForFile();
+const clients = new Map<string, Circlet>();
 
-beforeAll(async () => {
-  cluster = await startCluster();
-  logins = new Logins(connect({ url: cluster.url }));
-});
-afterAll(() => cluster.stop());
-
-/** Starts an `assign` that halts after so many requests, as in a crash. `resume` turns the crash into a pause. */
-async function haltAfter(requests: number, id: string, login: string) {
-  const [halted, resumed] = [Promise.withResolvers<boolean>(), Promise.withResolvers<void>()];
-  let sent = 0;
-  const haltingFetch = async (...request: Parameters<typeof fetch>) => {
-    if (sent++ >= requests) {
-      halted.resolve(false);
-      await resumed.promise;
-    }
-    return await fetch(...request);
-  };
-  const result = new Logins(connect({ url: cluster.url, fetch: haltingFetch })).assign(id, login);
-  const hasEnded = await Promise.race([halted.promise, result.then(() => true)]);
-  const resume = () => {
-    resumed.resolve();
-    return result;
-  };
-  return { hasEnded, resume };
+function clientAt(url: string): Circlet {
+  const client = clients.get(url) ?? connect({ url });
+  clients.set(url, client);
+  return client;
 }
 
-it.each([0, 1, 2, 3, 4, 5])(
-  'a crash after %i requests of a change of login leaves the user one login, and the other is free',
-  async (requests) => {
-    const [ada, old, wanted] = [`ada-${requests}`, `old-${requests}`, `new-${requests}`];
-    await logins.assign(ada, old);
-    const { hasEnded, resume } = await haltAfter(requests, ada, wanted);
-    expect(hasEnded).toBe(requests === 5);
-    const [kept, free] = hasEnded ? [wanted, old] : [old, wanted];
-    expect([await logins.find(kept), await logins.find(free)]).toEqual([ada, undefined]);
-    expect([await logins.assign('bob', kept), await logins.assign('bob', free)]).toEqual([false, true]);
-    expect(await resume()).toBe(hasEnded);
+const recipes: Recipes = (url, patienceMs) => {
+  const [logins, orders] = [new Logins(clientAt(url)), new Orders(clientAt(url), patienceMs)];
+  return {
+    assign: (id, login) => logins.assign(id, login),
+    find: (login) => logins.find(login),
+    place: (id, items) => orders.place(id, items),
+    available: (item) => orders.available(item),
+  };
+};
+
+// clients/clients.long.test.ts runs these tests on the Python recipes.
+testRecipes(recipes, cluster.url, TRIES_ALL);
+
+const obvious: Recipes = (url, patienceMs) => ({
+  ...recipes(url, patienceMs),
+  assign: (id, login) => obviousAssign(clientAt(url), id, login),
+  place: (id, items) => obviousPlace(clientAt(url), id, items),
+});
+
+it.each([
+  { task: 'a sign-up', requests: [1, 2] },
+  { task: 'a change of login', requests: [1, 2, 3] },
+  { task: 'an order', requests: [2, 3, 4] },
+] as const)(
+  'the obvious code for $task fails at every crash between two writes',
+  async ({ task, requests }) => {
+    const damage = await damageOf(stageFor(obvious, cluster.url), TASKS[task], () => ['a crash after']);
+    expect(Object.keys(damage)).toEqual(requests.map((at) => `a crash after request ${at}`));
   },
 );
 
-it('a user who repeats a crashed call gets the login', async () => {
-  const { resume } = await haltAfter(4, 'cy', 'cy@example.com');
-  expect(await logins.assign('cy', 'cy@example.com')).toBe(true);
-  expect(await resume()).toBe(true);
+it.each([
+  ['unique-login.md', 'logins.ts'],
+  ['unique-login.md', 'logins.py'],
+  ['order.md', 'orders.ts'],
+  ['order.md', 'orders.py'],
+  ['rate-limit.md', 'rate-limit.ts'],
+  ['leader.md', '../leader/worker.ts'],
+  ['job-queue.md', 'jobs.ts'],
+])('the page %s shows the tested %s', (page, file) => {
+  const read = (path: string) => readFileSync(join(import.meta.dirname, path), 'utf8');
+  expect(read(`../../docs/recipes/${page}`)).toContain(`\n${read(file)}\`\`\`\n`);
 });
 
-it('of a former and a new user of a login, exactly one gets it, wherever each of them pauses', async () => {
-  for (let first = 1; first <= 5; first++)
-    for (let second = 1; second <= 6; second++) {
-      const login = `contested-${first}-${second}`;
-      await logins.assign('former', login);
-      await logins.assign('former', 'elsewhere');
-      const former = await haltAfter(first, 'former', login);
-      const newcomer = await haltAfter(second, 'newcomer', login);
-      const results = [await former.resume(), await newcomer.resume()];
-      const winner = await logins.find(login);
-      expect(winner, login).toBeDefined();
-      expect(results, login).toEqual([winner === 'former', winner === 'newcomer']);
-    }
+it('a rate limit admits exactly its maximum from two clients, although a response is lost', async () => {
+  const proxy = await proxyTo(cluster.url);
+  proxy.next(loseResponse);
+  const hit = (i: number) => secondsToWait(clientAt(i % 2 ? proxy.url : cluster.url), 'ada', 5, 600);
+  const waits = await Promise.all(Array.from({ length: 12 }, (_, i) => hit(i)));
+  expect(waits.toSorted((a, b) => a - b)).toEqual([
+    ...Array(5).fill(0),
+    ...Array(7).fill(expect.closeTo(590, -2)),
+  ]);
+});
+
+it('a rate limit admits requests again after its window, also if its first caller crashed', async () => {
+  const proxy = await proxyTo(cluster.url);
+  await interrupt(proxy, 'a crash after', 1, () => secondsToWait(clientAt(proxy.url), 'bob', 1, 1));
+  expect(proxy.forwarded).toBe(1);
+  await expect.poll(() => secondsToWait(clientAt(cluster.url), 'bob', 1, 1)).toBe(0);
 });
 
 function newWorker(run: (job: number) => Promise<void>) {

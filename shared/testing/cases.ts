@@ -4,7 +4,7 @@ import { randomInt } from 'node:crypto';
  * How many cases a randomised test tries. `npm test` tries a fifth of them, and the same ones every time.
  * `npm run test:long` sets CIRCLET_ALL_CASES, and tries all.
  */
-const TRIES_ALL = process.env['CIRCLET_ALL_CASES'] !== undefined;
+export const TRIES_ALL: boolean = process.env['CIRCLET_ALL_CASES'] !== undefined;
 
 /** Scales a number of cases, or a bound that grows with it. */
 export function cases(all: number): number {
