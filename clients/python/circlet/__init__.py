@@ -15,7 +15,7 @@ from ._errors import (
 )
 from ._lock import Lock
 from ._patch import Operation, Patched
-from ._values import Entry
+from ._values import Codec, Entry
 from ._watch import Change
 
 __all__ = [
@@ -28,6 +28,7 @@ __all__ = [
     "Change",
     "Circlet",
     "CircletError",
+    "Codec",
     "ConflictError",
     "Entry",
     "InvalidValueError",

@@ -2,29 +2,51 @@
 
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Sequence
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, ContextDecorator
-from functools import wraps
-from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar, Unpack
+from functools import update_wrapper
+from inspect import signature
+from typing import Any, Concatenate, Generic, ParamSpec, Protocol, Self, TypeVar, Unpack, overload
 
-from ._client import AsyncAtomic, AsyncBucket, AsyncCirclet, _Keys
+from ._client import AsyncAtomic, AsyncBucket, AsyncCirclet, Untyped, _Keys
 from ._http import Options
 from ._io import run
-from ._values import Format, Merge
+from ._values import Codec, Format, Merge, V
 
 P = ParamSpec("P")
 T = TypeVar("T")
-Method = Callable[Concatenate[Any, P], T]
+Inner = TypeVar("Inner", covariant=True)
 
 
-def _call(method: Method[P, Awaitable[T]]) -> Method[P, T]:
-    @wraps(method)
+class _Wrapper(Protocol[Inner]):
+    @property
+    def _inner(self) -> Inner: ...
+
+
+Method = Callable[Concatenate[Inner, P], T]
+
+
+def _like(method: Any) -> Callable[[T], T]:
+    """Like `wraps`, but without `__wrapped__`, from which a mock concludes that the call is async."""
+
+    def decorate(wrapper: Any) -> Any:
+        del update_wrapper(wrapper, method).__wrapped__
+        wrapper.__signature__ = signature(method)
+        return wrapper
+
+    return decorate
+
+
+def _call(method: Method[Inner, P, Awaitable[T]]) -> Method[_Wrapper[Inner], P, T]:
+    @_like(method)
     def call(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> T:
         return run(method(self._inner, *args, **kwargs))
 
     return call
 
 
-def _iterate(method: Method[P, AsyncGenerator[T, None]]) -> Method[P, Generator[T, None, None]]:
-    @wraps(method)
+def _iterate(
+    method: Method[Inner, P, AsyncGenerator[T, None]],
+) -> Method[_Wrapper[Inner], P, Generator[T, None, None]]:
+    @_like(method)
     def iterate(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> Generator[T, None, None]:
         items = method(self._inner, *args, **kwargs)
         try:
@@ -49,19 +71,32 @@ class _Block(ContextDecorator, Generic[T]):
         run(self._inner.__aexit__(*failure))
 
 
-def _enter(method: Method[P, AbstractAsyncContextManager[T]]) -> Method[P, AbstractContextManager[T]]:
-    @wraps(method)
+def _enter(
+    method: Method[Inner, P, AbstractAsyncContextManager[T]],
+) -> Method[_Wrapper[Inner], P, AbstractContextManager[T]]:
+    @_like(method)
     def enter(self: Any, /, *args: P.args, **kwargs: P.kwargs) -> AbstractContextManager[T]:
         return _Block(method(self._inner, *args, **kwargs))
 
     return enter
 
 
-class _BlockingKeys:
-    def __init__(self, inner: _Keys) -> None:
+class _BlockingKeys(Generic[V]):
+    def __init__(self, inner: _Keys[V]) -> None:
         self._inner = inner
 
-    get = _call(_Keys.get)
+    @overload
+    def get(
+        self: "_BlockingKeys[Untyped]", key: str, default: Any = None, *, deadline: float | None = None
+    ) -> Any: ...
+    @overload
+    def get(self, key: str, *, deadline: float | None = None) -> V | None: ...
+    @overload
+    def get(self, key: str, default: T, *, deadline: float | None = None) -> V | T: ...
+    def get(self, key: str, default: Any = None, *, deadline: float | None = None) -> Any:
+        """Returns the value, or `default` if the key has none."""
+        return run(self._inner.get(key, default, deadline=deadline))
+
     get_entry = _call(_Keys.get_entry)
     get_many = _call(_Keys.get_many)
     touch = _call(_Keys.touch)
@@ -70,17 +105,19 @@ class _BlockingKeys:
     watch = _iterate(_Keys.watch)
 
 
-class Bucket(_BlockingKeys):
+class Bucket(_BlockingKeys[V]):
     """Ordinary keys, which keep concurrent writes as siblings."""
 
+    _inner: AsyncBucket[V]
     set = _call(AsyncBucket.set)
     update = _call(AsyncBucket.update)
     delete = _call(AsyncBucket.delete)
 
 
-class Atomic(_BlockingKeys):
+class Atomic(_BlockingKeys[V]):
     """Atomic keys, which have one value and need a majority of their owners."""
 
+    _inner: AsyncAtomic[V]
     set = _call(AsyncAtomic.set)
     update = _call(AsyncAtomic.update)
     delete = _call(AsyncAtomic.delete)
@@ -99,13 +136,15 @@ class Circlet:
         self._inner = AsyncCirclet(url, **options)
         self._inner._http.blocking = True
 
-    def bucket(self, name: str, *, merge: Merge | None = None, format: Format = "json") -> Bucket:
+    def bucket(
+        self, name: str, *, merge: Merge | None = None, format: Format = "json", codec: Codec[V] | None = None
+    ) -> Bucket[V]:
         """Returns a bucket's ordinary keys. `merge` combines concurrent values, given oldest first."""
-        return Bucket(self._inner.bucket(name, merge=merge, format=format))
+        return Bucket(self._inner.bucket(name, merge=merge, format=format, codec=codec))
 
-    def atomic(self, name: str, *, format: Format = "json") -> Atomic:
+    def atomic(self, name: str, *, format: Format = "json", codec: Codec[V] | None = None) -> Atomic[V]:
         """Returns a bucket's atomic keys."""
-        return Atomic(self._inner.atomic(name, format=format))
+        return Atomic(self._inner.atomic(name, format=format, codec=codec))
 
     close = _call(AsyncCirclet.aclose)
 

@@ -8,18 +8,19 @@ from datetime import timedelta
 from inspect import iscoroutine
 from itertools import count
 from time import monotonic
-from typing import Any, Literal, Self, Unpack, cast
+from typing import Any, Generic, Literal, Self, TypeVar, Unpack, cast, overload
 
 import httpx
 
 from ._errors import CircletError, batch_error
-from ._http import ATTEMPTS, BATCH_PATH, Http, Options, Request, backoff, escape
+from ._http import BATCH_PATH, Http, Options, Request, backoff, escape, has_time
 from ._lock import Lock, Mutex
 from ._patch import Operation, Patched
 from ._process import process
-from ._values import Codec, Entry, Format, Merge, State, state_of, ttl_of
+from ._values import Codec, Entry, Format, Merge, State, V, Values, state_of, ttl_of
 from ._watch import Change, watch
 
+D = TypeVar("D")
 Seconds = float | timedelta
 Ttl = Seconds | Literal["keep"] | None
 REQUESTS_MAX = 64
@@ -35,7 +36,7 @@ def _whole(ttl: Ttl) -> Any:
     return math.ceil(seconds) if isinstance(seconds, float) and 0 < seconds < math.inf else seconds
 
 
-def _changed(change: Callable[[Any], Any], entry: Entry | None, default: Any) -> Any:
+def _changed(change: Callable[[Any], V], entry: Entry[V] | None, default: V | None) -> V:
     value = change(entry.value if entry else deepcopy(default))
     if iscoroutine(value):
         value.close()
@@ -58,24 +59,36 @@ def _named(idempotency_key: str) -> nullcontext[dict[str, str]]:
     return nullcontext({"Idempotency-Key": idempotency_key, "Circlet-Retry": "true"})
 
 
-class _Keys:
+class Untyped:
+    """Only `Any` matches this type. It selects the overload of `get` whose result needs no check for None."""
+
+
+class _Keys(Generic[V]):
     """The calls that ordinary and atomic keys share."""
 
     _kind: str
 
-    def __init__(self, http: Http, name: str, codec: Codec) -> None:
-        self._http, self._bucket, self._name, self._codec = http, name, escape(name), codec
+    def __init__(self, http: Http, name: str, values: Values) -> None:
+        self._http, self._bucket, self._name, self._values = http, name, escape(name), values
 
+    @overload
+    async def get(
+        self: "_Keys[Untyped]", key: str, default: Any = None, *, deadline: float | None = None
+    ) -> Any: ...
+    @overload
+    async def get(self, key: str, *, deadline: float | None = None) -> V | None: ...
+    @overload
+    async def get(self, key: str, default: D, *, deadline: float | None = None) -> V | D: ...
     async def get(self, key: str, default: Any = None, *, deadline: float | None = None) -> Any:
         """Returns the value, or `default` if the key has none."""
         entry = await self.get_entry(key, deadline=deadline)
         return entry.value if entry else default
 
-    async def get_entry(self, key: str, *, deadline: float | None = None) -> Entry | None:
+    async def get_entry(self, key: str, *, deadline: float | None = None) -> Entry[V] | None:
         """Returns the value with its version and the time that it has left."""
         return self._entry(await self._read(key, self._http.end(deadline)))
 
-    async def get_many(self, keys: Iterable[str], *, deadline: float | None = None) -> dict[str, Any]:
+    async def get_many(self, keys: Iterable[str], *, deadline: float | None = None) -> dict[str, V]:
         """Returns the values of the keys that have one, or raises `BatchError`. It is not a snapshot."""
         if isinstance(keys, str):
             raise CircletError("invalid_parameter", "Pass a list of keys, not one string.")
@@ -108,9 +121,10 @@ class _Keys:
         end: str = "",
         reverse: bool = False,
         limit: int | None = None,
+        deadline: float | None = None,
     ) -> AsyncGenerator[str, None]:
         """Yields the keys from `start` up to but not including `end`, in UTF-8 order."""
-        return self._list("keys", limit, prefix=prefix, start=start, end=end, reverse=int(reverse))
+        return self._list("keys", limit, deadline, prefix=prefix, start=start, end=end, reverse=int(reverse))
 
     async def items(
         self,
@@ -120,10 +134,11 @@ class _Keys:
         end: str = "",
         reverse: bool = False,
         limit: int | None = None,
-    ) -> AsyncGenerator[tuple[str, Any], None]:
+        deadline: float | None = None,
+    ) -> AsyncGenerator[tuple[str, V], None]:
         """Like `keys`, but yields each key with its value."""
         states = self._list(
-            "objects", limit, prefix=prefix, start=start, end=end, reverse=int(reverse), values=1
+            "objects", limit, deadline, prefix=prefix, start=start, end=end, reverse=int(reverse), values=1
         )
         async with aclosing(states):
             async for state in states:
@@ -136,7 +151,7 @@ class _Keys:
         *,
         prefix: str | None = None,
         on_status: Callable[[bool], object] = lambda _: None,
-    ) -> AsyncGenerator[Change, None]:
+    ) -> AsyncGenerator[Change[V], None]:
         """Yields the present state of a key, a prefix or the bucket, and then its changes."""
         if key is not None:
             escape(key)
@@ -145,7 +160,9 @@ class _Keys:
         )
         return watch(self._http, request, self._resolve, on_status)
 
-    async def _list(self, field: str, limit: int | None, **given: object) -> AsyncGenerator[Any, None]:
+    async def _list(
+        self, field: str, limit: int | None, deadline: float | None, **given: object
+    ) -> AsyncGenerator[Any, None]:
         if limit is not None and not (isinstance(limit, int) and limit >= 0):
             raise CircletError("invalid_parameter", "The limit must be a whole number, and not negative.")
         query = {name: value for name, value in given.items() if value}
@@ -153,7 +170,7 @@ class _Keys:
         left = math.inf if limit is None else limit
         while left > 0:
             query["limit"] = left if left < PAGE_KEYS else None
-            page = await self._complete_page(request, self._http.end(None))
+            page = await self._complete_page(request, self._http.end(deadline))
             for item in page[field]:
                 yield item
             if page["cursor"] is None:
@@ -163,22 +180,28 @@ class _Keys:
 
     async def _complete_page(self, request: Request, end: float) -> Any:
         for failures in count():
-            page = (await self._send(request, end)).json()
+            try:
+                page = (await self._send(request, end)).json()
+            except CircletError:
+                if failures and monotonic() >= end:
+                    break
+                raise
             if page["complete"] and not page.get("degraded"):
                 return page
             pause = backoff(failures)
-            if failures + 1 == ATTEMPTS or monotonic() + pause >= end:
-                raise CircletError("incomplete_listing", "Too few replicas replied.", transient=True)
+            if not has_time(failures + 1, pause, end):
+                break
             await self._http.io.sleep(pause)
+        raise CircletError("incomplete_listing", "Too few replicas replied.", transient=True)
 
-    def _entry(self, state: State) -> Entry | None:
+    def _entry(self, state: State) -> Entry[V] | None:
         if state.get("siblingsOmitted"):
             raise CircletError("incomplete_siblings", "The key has too many siblings. Update or set it.")
-        return self._codec.resolve(state)
+        return self._values.resolve(state)
 
-    async def _resolve(self, key: str, state: State) -> Entry | None:
+    async def _resolve(self, key: str, state: State) -> Entry[V] | None:
         # A get has room for more siblings than a page or an event has.
-        return await self.get_entry(key) if state.get("siblingsOmitted") else self._codec.resolve(state)
+        return await self.get_entry(key) if state.get("siblingsOmitted") else self._values.resolve(state)
 
     def _path(self, key: str) -> str:
         return f"/v1/{self._kind}/{self._name}/{escape(key)}"
@@ -187,14 +210,14 @@ class _Keys:
         """Keeps the client's own calls from making siblings or contending."""
         return self._http.io.gate(self._path(key), 1, end)
 
-    def _put(self, key: str, value: Any, headers: dict[str, str], old: Entry | None = None) -> Request:
-        content_type, body = self._codec.encode(value)
+    def _put(self, key: str, value: V, headers: dict[str, str], old: Entry | None = None) -> Request:
+        content_type, body = self._values.encode(value)
         kept = old._headers if old else {"Content-Type": content_type}
         return Request("PUT", self._path(key), {}, kept | headers, body)
 
     async def _send(self, request: Request, end: float) -> httpx.Response:
         async with self._http.io.gate("", REQUESTS_MAX, end):
-            return await self._http.send(request, end)
+            return await self._http.send(request, end, persists=True)
 
     async def _read(self, key: str, end: float) -> State:
         return state_of(await self._send(Request("GET", self._path(key)), end))
@@ -229,7 +252,7 @@ class _Keys:
         return response
 
 
-class AsyncBucket(_Keys):
+class AsyncBucket(_Keys[V]):
     """Ordinary keys, which keep concurrent writes as siblings."""
 
     _kind = "kv"
@@ -237,7 +260,7 @@ class AsyncBucket(_Keys):
     async def set(
         self,
         key: str,
-        value: Any,
+        value: V,
         *,
         ttl: Ttl = None,
         idempotency_key: str | None = None,
@@ -252,18 +275,19 @@ class AsyncBucket(_Keys):
     async def update(
         self,
         key: str,
-        change: Callable[[Any], Any],
-        default: Any = None,
+        change: Callable[[V], V],
+        default: V | None = None,
         *,
         ttl: Ttl = None,
         deadline: float | None = None,
-    ) -> Any:
+    ) -> V:
         """Stores and returns `change(value)`. A concurrent write becomes a sibling, which a read merges."""
         end = self._http.end(deadline)
         async with self._turn(key, end):
             while True:
                 state = await self._read_for_update(key, end)
-                entry, context = self._codec.resolve(state), state.get("context")
+                entry: Entry[V] | None = self._values.resolve(state)
+                context = state.get("context")
                 if not (entry and state["siblingsOmitted"]):
                     break
                 # Storing the merge of these siblings makes room for the rest.
@@ -305,7 +329,7 @@ class AsyncBucket(_Keys):
 
     async def _read_for_update(self, key: str, end: float) -> State:
         """With a merge, goes on without owners that are down: a value that they hold becomes a sibling."""
-        if not self._codec.merge:
+        if not self._values.merge:
             return await self._read(key, end)
         for quorum in (None, 1):
             request = Request("GET", self._path(key), {"r": quorum})
@@ -320,7 +344,7 @@ class AsyncBucket(_Keys):
         return {"status": 404}
 
 
-class AsyncAtomic(_Keys):
+class AsyncAtomic(_Keys[V]):
     """Atomic keys, which have one value and need a majority of their owners."""
 
     _kind = "atomic"
@@ -328,7 +352,7 @@ class AsyncAtomic(_Keys):
     async def set(
         self,
         key: str,
-        value: Any,
+        value: V,
         *,
         ttl: Ttl = None,
         idempotency_key: str | None = None,
@@ -341,12 +365,12 @@ class AsyncAtomic(_Keys):
         self,
         key: str,
         expected: Entry | str | None,
-        value: Any,
+        value: V,
         *,
         ttl: Ttl = None,
         idempotency_key: str | None = None,
         deadline: float | None = None,
-    ) -> Entry | None:
+    ) -> Entry[V] | None:
         """Writes only if the key has this entry or `etag`, or with None no value. Returns the new entry."""
         old = expected if isinstance(expected, Entry) else None
         request = self._put(key, value, _headers(ttl) | _condition(expected), old)
@@ -362,7 +386,7 @@ class AsyncAtomic(_Keys):
         self,
         key: str,
         expected: Entry | None,
-        value: Any,
+        value: V,
         *,
         ttl: Ttl = None,
         idempotency_key: str | None = None,
@@ -391,21 +415,23 @@ class AsyncAtomic(_Keys):
     async def update(
         self,
         key: str,
-        change: Callable[[Any], Any],
-        default: Any = None,
+        change: Callable[[V], V],
+        default: V | None = None,
         *,
         ttl: Ttl = None,
         deadline: float | None = None,
-    ) -> Any:
+    ) -> V:
         """Stores and returns `change(value)`, which runs again whenever another client wrote first."""
         end = self._http.end(deadline)
         async with self._turn(key, end):
-            for losses in count():
+            losses = 0
+            while True:
                 entry = await self.get_entry(key, deadline=end - monotonic())
                 value = _changed(change, entry, default)
                 if await self.compare_and_set(key, entry, value, ttl=ttl, deadline=end - monotonic()):
                     return value
                 await self._http.io.sleep(backoff(losses) / 10)
+                losses += 1
 
     async def delete(
         self, key: str, *, idempotency_key: str | None = None, deadline: float | None = None
@@ -497,17 +523,19 @@ class AsyncCirclet:
     def __init__(self, url: str | Sequence[str] | None = None, **options: Unpack[Options]) -> None:
         self._http = Http(url, **options)
 
-    def bucket(self, name: str, *, merge: Merge | None = None, format: Format = "json") -> AsyncBucket:
+    def bucket(
+        self, name: str, *, merge: Merge | None = None, format: Format = "json", codec: Codec[V] | None = None
+    ) -> AsyncBucket[V]:
         """Returns a bucket's ordinary keys. `merge` combines concurrent values, given oldest first."""
-        return AsyncBucket(self._http, name, Codec(format, merge))
+        return AsyncBucket(self._http, name, Values(format, codec, merge))
 
-    def atomic(self, name: str, *, format: Format = "json") -> AsyncAtomic:
+    def atomic(self, name: str, *, format: Format = "json", codec: Codec[V] | None = None) -> AsyncAtomic[V]:
         """Returns a bucket's atomic keys."""
-        return AsyncAtomic(self._http, name, Codec(format))
+        return AsyncAtomic(self._http, name, Values(format, codec))
 
     async def aclose(self) -> None:
-        """Closes idle connections, and ends each watch at its next event."""
-        self._http.closed = True
+        """Closes idle connections, and ends each running watch at its next event. Later calls work."""
+        self._http.closings += 1
         await self._http.io.close()
         await self._http.for_threads().io.close()
 

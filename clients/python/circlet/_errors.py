@@ -1,10 +1,17 @@
+import math
 from typing import Any, Self
 
 import httpx
 
+ATTEMPTS = 6
+REDIRECTS = (301, 302, 307, 308)
+
 
 class CircletError(Exception):
     """A failed call. Its message holds no key, value or token."""
+
+    _attempts = math.inf
+    """How many attempts the cause is worth. A wrong URL or certificate must not use up a long deadline."""
 
     def __new__(cls, code: str = "", *_: Any, transient: bool = False, **__: Any) -> Self:
         """Chooses the subclass by the code."""
@@ -85,7 +92,11 @@ def problem_error(problem: dict[str, Any]) -> CircletError:
     unknown = problem.get("outcome") == "unknown"
     code = "no_route" if problem.get("reason") == "no_route" else problem["code"]
     # The coordinator's advice on a held lock is for HTTP callers.
-    detail = "The lock has another owner." if code == "lock_held" else problem["detail"]
+    detail = (
+        "The lock has another owner, or its key holds other data."
+        if code == "lock_held"
+        else problem["detail"]
+    )
     error = CircletError(code, detail, transient=transient, unknown=unknown)
     error.problem = problem
     return error
@@ -103,4 +114,8 @@ def check(response: httpx.Response) -> None:
                 return
             raise problem_error(problem)
     detail = f"A proxy or another server responded with status {status}, not a coordinator."
-    raise CircletError("unexpected_response", detail, transient=True, unknown=not 400 <= status < 500)
+    is_refused = status in REDIRECTS or 400 <= status < 500
+    error = CircletError("unexpected_response", detail, transient=True, unknown=not is_refused)
+    if status < 500 and status not in (408, 429):
+        error._attempts = 1 if status in (*REDIRECTS, 413) else ATTEMPTS
+    raise error

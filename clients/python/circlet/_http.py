@@ -3,10 +3,13 @@ import copy
 import logging
 import os
 import random
+import re
 import ssl
+import sys
 from collections.abc import AsyncGenerator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
+from itertools import count
 from pathlib import Path
 from time import monotonic
 from typing import TypedDict
@@ -14,11 +17,10 @@ from urllib.parse import quote, urlencode
 
 import httpx
 
-from ._errors import CircletError, check
+from ._errors import ATTEMPTS, CircletError, check
 from ._io import AsyncIO, BlockingIO, Stream
 from ._process import Process, process
 
-ATTEMPTS = 6
 ATTEMPT_SECONDS = 7.0  # A coordinator gives up after five.
 DEADLINE_MAX = 300  # A retry must arrive while its receipt lasts.
 BATCH_PATH = "/v1/batch"  # The client sends only gets in batches.
@@ -29,6 +31,7 @@ class Options(TypedDict, total=False):
     token: str | Callable[[], str] | None
     ca_file: str | os.PathLike[str] | None
     deadline: float
+    traceparent: Callable[[], str | None] | None
 
 
 @dataclass
@@ -58,6 +61,20 @@ def backoff(failures: int) -> float:
     return min(2, 0.1 * 2.0 ** min(failures, 5)) * random.uniform(0.5, 1)
 
 
+def has_time(attempts: int, pause: float, end: float) -> bool:
+    """Leaves a second for a late attempt. If the deadline cuts a write short, its outcome is unknown."""
+    return monotonic() + pause + (1 if attempts >= ATTEMPTS else 0) < end
+
+
+def _traceparent_of_opentelemetry() -> str | None:
+    # A program that has not imported OpenTelemetry has no span.
+    current_span = getattr(sys.modules.get("opentelemetry.trace"), "get_current_span", None)
+    span = current_span and current_span().get_span_context()
+    if not (span and span.is_valid):
+        return None
+    return f"00-{span.trace_id:032x}-{span.span_id:016x}-{span.trace_flags:02x}"
+
+
 def _token_from_environment() -> str:
     file = os.environ.get("CIRCLET_TOKEN_FILE")
     return Path(file).read_text() if file else os.environ.get("CIRCLET_TOKEN", "")
@@ -72,6 +89,7 @@ class Http:
         token: str | Callable[[], str] | None = None,
         ca_file: str | os.PathLike[str] | None = None,
         deadline: float = 15,
+        traceparent: Callable[[], str | None] | None = None,
     ) -> None:
         if url is None:
             url = os.environ.get("CIRCLET_URL") or "http://127.0.0.1:8080"
@@ -79,16 +97,14 @@ class Http:
         if not self.urls or not all(each.startswith(("http://", "https://")) for each in self.urls):
             raise CircletError("invalid_parameter", "Give one or more URLs with http:// or https://.")
         random.shuffle(self.urls)
-        self.blocking = self.closed = False
+        self.blocking = False
+        self.closings = 0
+        """A watch or a wait for a lock ends when this grows."""
         self._deadline, self._quiet_until = deadline, 0.0
         self._token = _token_from_environment if token is None else token
-        self._tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        if ca_file:
-            self._tls.load_verify_locations(ca_file)
-        elif any(each.startswith("https") for each in self.urls):
-            self._tls = httpx.create_ssl_context()  # Loading the public authorities is slow.
-            if extra := os.environ.get("NODE_EXTRA_CA_CERTS"):
-                self._tls.load_verify_locations(extra)
+        self._traceparent = traceparent or _traceparent_of_opentelemetry
+        self._ca_file = ca_file
+        self._tls = self._new_tls()
         self._ios: dict[tuple[Process, asyncio.AbstractEventLoop | None], BlockingIO | AsyncIO] = {}
 
     @property
@@ -100,6 +116,9 @@ class Http:
                 for other, loop in list(self._ios):
                     if loop and loop.is_closed():
                         del self._ios[other, loop]
+                # gevent replaces the class in each worker, after a preloaded program has created its client.
+                if not isinstance(self._tls, ssl.SSLContext):
+                    self._tls = self._new_tls()
                 self._ios[owner] = BlockingIO(self._tls) if self.blocking else AsyncIO(self._tls)
             return self._ios[owner]
 
@@ -118,11 +137,32 @@ class Http:
             self._quiet_until = monotonic() + 60
             log.warning(message)
 
+    def _new_tls(self) -> ssl.SSLContext:
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        if self._ca_file:
+            tls.load_verify_locations(self._ca_file)
+        elif any(each.startswith("https") for each in self.urls):
+            tls = httpx.create_ssl_context()  # Loading the public authorities is slow.
+            if extra := os.environ.get("NODE_EXTRA_CA_CERTS"):
+                tls.load_verify_locations(extra)
+        return tls
+
+    def _trace(self) -> dict[str, str]:
+        """Never fails a request, which may be the renewal of a lock."""
+        try:
+            text = self._traceparent()
+            return {"traceparent": text} if text and re.fullmatch("[!-~]+", text) else {}
+        except Exception as error:
+            self.warn(f"The traceparent function failed with {type(error).__name__}.")
+            return {}
+
     def _authorization(self) -> dict[str, str]:
         try:
             token = (self._token() if callable(self._token) else self._token).strip()
         except Exception as cause:
-            raise CircletError("token_failed", "The token could not be read.", transient=True) from cause
+            error = CircletError("token_failed", "The token could not be read.", transient=True)
+            error._attempts = ATTEMPTS
+            raise error from cause
         if not (token.isascii() and token.isprintable()):
             raise CircletError("invalid_parameter", "A token must be one line of ASCII.")
         return {"Authorization": f"Bearer {token}"} if token else {}
@@ -132,7 +172,7 @@ class Http:
         """Sends the request once. A transient error, also in the block, moves the client to the next URL."""
         url = self.urls[0]
         given = {name: value for name, value in request.query.items() if value is not None}
-        headers = {"Accept": "application/json", **request.headers, **self._authorization()}
+        headers = {"Accept": "application/json", **request.headers, **self._authorization(), **self._trace()}
         outgoing = httpx.Request(
             request.method,
             f"{url}{request.path}?{urlencode(given, quote_via=quote)}".removesuffix("?"),
@@ -152,21 +192,23 @@ class Http:
                     await self.io.close()
                 code = "no_response" if sent else "unreachable"
                 detail = f"{outgoing.url.netloc.decode()}: {cause!r}."
-                raise CircletError(code, detail, transient=True, unknown=sent) from cause
+                failure = CircletError(code, detail, transient=True, unknown=sent)
+                if not sent and "CERTIFICATE_VERIFY_FAILED" in detail:
+                    failure._attempts = ATTEMPTS
+                raise failure from cause
         except CircletError as error:
             if error.transient:
                 with process().mutex:
                     self.urls[:] = sorted(self.urls, key=lambda each: each == url)
             raise
 
-    async def send(self, request: Request, end: float) -> httpx.Response:
-        """Retries a request that is safe to repeat. The response is a success, a 300, or a key's 404."""
+    async def send(self, request: Request, end: float, persists: bool = False) -> httpx.Response:
+        """Tries a few times, or until `end` if it persists. Returns a 2xx, a 300 or a key's 404."""
         error = CircletError("deadline_exceeded", "The deadline passed before the request.", transient=True)
         unknown, replaces = False, "replace" in request.query
         # Two attempts at a replace can both store their value, and a late touch changes a later value.
         may_overlap = not replaces and not request.path.startswith("/v1/touch/")
-        attempts = max(ATTEMPTS, len(self.urls))
-        for failures in range(attempts):
+        for failures in count():
             if (left := end - monotonic()) <= 0:
                 break
             # A hung coordinator gets little time while others are untried.
@@ -179,21 +221,22 @@ class Http:
                     headers = stream[0].headers
                     return await read_response(stream, request.sent + seconds)
             except CircletError as failure:
-                error = failure
-            # The refusal of a retry says nothing about earlier attempts, unless the key has recorded it.
-            unknown = (unknown or error.outcome_unknown) and headers.get("circlet-final") != "true"
+                # The refusal of a retry says nothing about earlier attempts, unless the key has recorded it.
+                unknown = (unknown or failure.outcome_unknown) and headers.get("circlet-final") != "true"
+                # A retry that the deadline cut short says less than those before it.
+                if not failures or monotonic() < end or not failure.transient:
+                    error = failure
             error.outcome_unknown = unknown and request.method != "GET" and request.path != BATCH_PATH
             if error.outcome_unknown and (replaces or request.path.startswith("/v1/atomic/")):
                 request.headers["Circlet-Retry"] = "true"
             asked = headers.get("retry-after", "")
             pause = 0 if untried else backoff(failures) + (min(int(asked), 10) if asked.isdecimal() else 0)
-            if (
-                not error.transient
-                or request.is_final(error)
-                or failures + 1 == attempts
-                or monotonic() + pause >= end
-            ):
+            attempts = max(error._attempts if persists else ATTEMPTS, len(self.urls))
+            is_final = not error.transient or request.is_final(error) or failures + 1 >= attempts
+            if is_final or not has_time(0 if untried else failures + 1, pause, end):
                 break
+            if failures + 1 == ATTEMPTS:
+                self.warn(f"A call goes on until its deadline after {error}")
             await self.io.sleep(pause)
         raise error
 

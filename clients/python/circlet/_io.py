@@ -33,6 +33,11 @@ def run(call: Awaitable[T]) -> T:
     raise RuntimeError("A blocking call was suspended.")
 
 
+def _is_reusable(refusal: httpx.Response) -> bool:
+    """After a failure, a new connection through a load balancer may lead to a better coordinator."""
+    return refusal.status_code < 500 and "circlet-trace-id" in refusal.headers
+
+
 class _IO(Generic[T]):
     """A transport serves one request at a time, because a shared httpx pool leaks on cancellation.
 
@@ -54,9 +59,17 @@ class BlockingIO(_IO[httpx.HTTPTransport]):
 
         with process().mutex:
             transport = self._idle.pop() if self._idle else httpx.HTTPTransport(self._tls)
-        with closing(transport.handle_request(request)) as response:
-            async with aclosing(read(response)) as chunks:
-                yield response, chunks
+        response = transport.handle_request(request)
+        try:
+            with closing(response):
+                async with aclosing(read(response)) as chunks:
+                    yield response, chunks
+        except CircletError:
+            if _is_reusable(response):
+                self._idle.append(transport)
+            else:
+                transport.close()
+            raise
         self._idle.append(transport)
 
     @asynccontextmanager
@@ -102,11 +115,19 @@ class AsyncIO(_IO[httpx.AsyncHTTPTransport]):
     @asynccontextmanager
     async def open(self, request: httpx.Request) -> AsyncGenerator[Stream, None]:
         transport = self._idle.pop() if self._idle else httpx.AsyncHTTPTransport(self._tls)
-        async with (
-            aclosing(await transport.handle_async_request(request)) as response,
-            aclosing(cast(AsyncGenerator[bytes, None], response.aiter_bytes())) as chunks,
-        ):
-            yield response, chunks
+        response = await transport.handle_async_request(request)
+        try:
+            async with (
+                aclosing(response),
+                aclosing(cast(AsyncGenerator[bytes, None], response.aiter_bytes())) as chunks,
+            ):
+                yield response, chunks
+        except CircletError:
+            if _is_reusable(response):
+                self._idle.append(transport)
+            else:
+                await transport.aclose()
+            raise
         self._idle.append(transport)
 
     @asynccontextmanager

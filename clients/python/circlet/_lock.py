@@ -71,7 +71,7 @@ async def _acquire(http: Http, path: str, ttl: int, end: float) -> tuple[Lock, s
     # A waiter that has died must not get a whole lease.
     headers = {"Idempotency-Key": uuid.uuid4().hex, "Circlet-TTL": str(ttl), "Circlet-Short-Lease": "true"}
     # The first request does not wait, so that it passes a hung coordinator quickly.
-    wait, failures = 0, 0
+    wait, failures, closings = 0, 0, http.closings
     has_traces = False  # A request has taken a place, or may have won the lock.
     try:
         while True:
@@ -80,7 +80,7 @@ async def _acquire(http: Http, path: str, ttl: int, end: float) -> tuple[Lock, s
             except CircletError as error:
                 has_traces = has_traces or wait > 0 or error.outcome_unknown
                 is_passing = error.transient or error.code in ("lock_held", "lock_lost")
-                if monotonic() >= end or http.closed or not is_passing:
+                if monotonic() >= end or http.closings != closings or not is_passing:
                     raise
                 if error.transient:
                     http.warn(f"The wait for a lock goes on after {error}")

@@ -2,11 +2,18 @@ import json
 from base64 import b64decode
 from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar
 
 import httpx
 
 from ._errors import CircletError
+
+if TYPE_CHECKING:
+    import typing_extensions
+
+    V = typing_extensions.TypeVar("V", default=Any)
+else:
+    V = TypeVar("V")  # Defaults need Python 3.13.
 
 Format = Literal["json", "text", "bytes"]
 Merge = Callable[[list[Any]], Any]
@@ -20,8 +27,16 @@ CONFLICT = (
 
 
 @dataclass(frozen=True)
-class Entry:
-    value: Any
+class Codec(Generic[V]):
+    """Converts a bucket's values to and from what its format stores, which is JSON by default."""
+
+    encode: Callable[[V], Any]
+    decode: Callable[[Any], V]
+
+
+@dataclass(frozen=True)
+class Entry(Generic[V]):
+    value: V
     etag: str | None
     ttl: int | None
     """The seconds left, or None if the value never expires."""
@@ -53,8 +68,11 @@ def siblings_of(state: State) -> list[State]:
 
 
 @dataclass(frozen=True)
-class Codec:
+class Values:
+    """How a bucket's values are stored and read."""
+
     format: Format
+    codec: Codec | None
     merge: Merge | None = None
 
     def __post_init__(self) -> None:
@@ -64,26 +82,26 @@ class Codec:
     def encode(self, value: Any) -> tuple[str, bytes]:
         """Returns the content type and the body."""
         try:
+            value = self.codec.encode(value) if self.codec else value
             if self.format == "bytes":
                 return "application/octet-stream", bytes(memoryview(value))
             if self.format == "text":
                 return "text/plain; charset=utf-8", str.encode(value)
             text = json.dumps(value, allow_nan=False, ensure_ascii=False, separators=(",", ":"))
             return "application/json", text.encode(errors="backslashreplace")
-        except (TypeError, ValueError) as cause:
+        except Exception as cause:
             raise CircletError("invalid_value", f"The value cannot be stored as {self.format}.") from cause
 
     def _decode(self, body: bytes) -> Any:
         try:
-            return (
-                json.loads(body)
-                if self.format == "json"
-                else body.decode()
-                if self.format == "text"
-                else body
-            )
+            text = body.decode() if self.format == "text" else body
+            value = json.loads(text) if self.format == "json" else text
         except ValueError as cause:
             raise CircletError("invalid_value", f"The stored value is not {self.format}.") from cause
+        try:
+            return self.codec.decode(value) if self.codec else value
+        except Exception as cause:
+            raise CircletError("invalid_value", "The codec could not decode the stored value.") from cause
 
     def resolve(self, state: State) -> Entry | None:
         siblings = siblings_of(state)

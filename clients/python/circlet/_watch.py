@@ -3,14 +3,14 @@ from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing
 from dataclasses import dataclass
 from time import monotonic
-from typing import Any, Literal
+from typing import Any, Generic, Literal
 
 import httpx
 
-from ._errors import CircletError, problem_error
-from ._http import ATTEMPT_SECONDS, ATTEMPTS, Http, Request, backoff, log, read_response
+from ._errors import ATTEMPTS, CircletError, problem_error
+from ._http import ATTEMPT_SECONDS, Http, Request, backoff, has_time, log, read_response
 from ._process import process
-from ._values import Entry, State, siblings_of
+from ._values import Entry, State, V, siblings_of
 
 SILENCE_SECONDS = 12  # A coordinator sends a heartbeat every five.
 Event = tuple[str, str | None, dict[str, Any]]
@@ -18,10 +18,11 @@ Event = tuple[str, str | None, dict[str, Any]]
 
 
 @dataclass(frozen=True)
-class Change:
+class Change(Generic[V]):
     type: Literal["set", "delete", "error"]
     key: str
-    value: Any = None
+    value: V | Any = None
+    """None unless the type is "set"."""
     error: CircletError | None = None
 
 
@@ -70,6 +71,7 @@ async def watch(
     expiring: set[str] = set()
     unconfirmed: set[str] = set()  # The known keys that a reset has not sent yet.
     cursor, was_open, failures, patience = None, False, 0, SILENCE_SECONDS
+    closings, end = http.closings, http.end(None)
 
     async def change_of(state: State) -> Change | None:
         key = state["key"]
@@ -94,14 +96,14 @@ async def watch(
         (expiring.add if any(expiries) else expiring.discard)(key)
         return change
 
-    while not http.closed:
+    while http.closings == closings:
         # A resumed stream is late with the expiry of values that came before its cursor.
         request.query["cursor"] = None if expiring else cursor
         began, opening = monotonic(), 1 if failures < len(http.urls) - 1 else ATTEMPT_SECONDS
         try:
             async with aclosing(_events(http, request, opening, patience)) as events:
                 async for name, event_id, data in events:
-                    if http.closed:
+                    if http.closings != closings:
                         return
                     was_open, states = True, []
                     if name == "reset":
@@ -121,11 +123,14 @@ async def watch(
         except CircletError as error:
             failures, error.outcome_unknown = failures + 1, False
             # The first connection fails as a read does, so that a wrong URL does not go unnoticed.
-            if not error.transient or (not was_open and failures >= max(ATTEMPTS, len(http.urls))):
+            pause = backoff(failures - 1)
+            is_late = failures >= ATTEMPTS and not has_time(failures, pause, end)
+            gives_up = failures >= len(http.urls) and (is_late or failures >= error._attempts)
+            if not error.transient or (gives_up and not was_open):
                 raise
             log.info("A watch reconnects after %s", error)
             on_status(False)
             # A long catch-up must not be restarted for ever.
             if was_open and monotonic() - began > patience:
                 patience *= 2
-            await http.io.sleep(backoff(failures - 1))
+            await http.io.sleep(pause)

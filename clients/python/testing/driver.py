@@ -60,7 +60,7 @@ async def perform(client: Any, command: dict[str, Any]) -> Any:
         case "remove":
             return keys.compare_and_delete(key, await result(keys.get_entry(key)))
         case "keys" | "items" as call:
-            return [item async for item in each(getattr(keys, call)(**command.get("range", {})))]
+            return [item async for item in each(getattr(keys, call)(**command.get("range", {}), **options))]
         case "watch":
             changes = keys.watch(
                 **command.get("range", {}), on_status=lambda now: reply(command, current=now)
