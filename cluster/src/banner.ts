@@ -1,3 +1,4 @@
+import { isLoopback } from '@circlet/shared/config/allowed-hosts.ts';
 import type { EmbeddedCluster } from './embedded.ts';
 import { VERSION } from './version.ts';
 
@@ -7,6 +8,7 @@ import { VERSION } from './version.ts';
  */
 export function banner(
   { url, adminUrl, replicas }: Pick<EmbeddedCluster, 'url' | 'adminUrl' | 'replicas'>,
+  host: string,
   dataDir: string | undefined,
   hasTraces = false,
 ): string {
@@ -31,7 +33,7 @@ ${
     : ''
 }
   The admin API for membership changes ("circlet cluster --help") is at ${adminUrl}.
-  This is a development cluster: no credentials, one process, loopback only.
+  This is a development cluster: no credentials, one process, ${isLoopback(host) ? 'loopback only' : `open to whoever reaches it on ${host}`}.
   Ctrl-C stops it; the data ${dataDir === undefined ? 'is lost' : 'stays'}.
 `;
 }

@@ -21,6 +21,8 @@ import { announce } from './log-channel.ts';
 export interface EmbeddedOptions {
   /** Each storage node has a SQLite file below it. Without it, they use the memory engine and nothing is written to disk. */
   readonly dataDir?: string | undefined;
+  /** The IP address that both APIs listen on: 127.0.0.1 by default. */
+  readonly host?: string;
   /** The port of the HTTP API. 0, the default, picks a free one. */
   readonly port?: number;
   /** The port of the admin API. 0, the default, picks a free one. */
@@ -84,7 +86,7 @@ async function start(
   onStop: (cleanup: () => void | Promise<void>) => void,
 ): Promise<Omit<EmbeddedCluster, 'stop'>> {
   const { dataDir, port = 0, adminPort = 0, members = COPIES, spares = 0, version, fatal } = options;
-  const { reconcilers = '', corsOrigins, bus = new MemoryBus() } = options;
+  const { host = '127.0.0.1', reconcilers = '', corsOrigins, bus = new MemoryBus() } = options;
   const events = new EventLog();
   const logOf = (name: string) => (event: LogEvent) => {
     events.recordAlarm(name, event, Date.now());
@@ -136,7 +138,7 @@ async function start(
     siblingsMax: 1_000,
   });
   onStop(() => pod.stop());
-  const listener = { pod, host: '127.0.0.1', log, allowedHosts: options.allowedHosts };
+  const listener = { pod, host, log, allowedHosts: options.allowedHosts };
   const api = await serveApi({
     ...listener,
     secrets,
@@ -162,8 +164,8 @@ async function start(
     return replica;
   };
   return {
-    url: `http://127.0.0.1:${api.port}`,
-    adminUrl: `http://127.0.0.1:${admin.port}`,
+    url: urlOf(host, api.port),
+    adminUrl: urlOf(host, admin.port),
     replicas: replicas.all.map(({ name }) => name),
     stopReplica: async (name) => {
       replicaNamed(name).stop();
@@ -186,6 +188,12 @@ async function start(
       );
     },
   };
+}
+
+/** The URL under which this machine reaches a listener. */
+function urlOf(host: string, port: number): string {
+  if (host === '0.0.0.0' || host === '::') return `http://127.0.0.1:${port}`;
+  return `http://${host.includes(':') ? `[${host}]` : host}:${port}`;
 }
 
 async function until(condition: string, isDone: () => boolean): Promise<void> {

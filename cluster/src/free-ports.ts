@@ -28,9 +28,9 @@ export async function freePorts(count: number): Promise<readonly number[]> {
 }
 
 /** Whether the port can be listened on. */
-export async function isFree(port: number): Promise<boolean> {
+export async function isFree(port: number, host = '127.0.0.1'): Promise<boolean> {
   try {
-    const server = await listen(port);
+    const server = await listen(port, host);
     await new Promise((resolve) => server.close(resolve));
     return true;
   } catch {
@@ -38,10 +38,10 @@ export async function isFree(port: number): Promise<boolean> {
   }
 }
 
-function listen(port: number): Promise<ReturnType<typeof createServer>> {
+function listen(port: number, host: string): Promise<ReturnType<typeof createServer>> {
   return new Promise((resolve, reject) => {
     const server = createServer();
     server.once('error', reject);
-    server.listen({ port, host: '127.0.0.1', exclusive: true }, () => resolve(server));
+    server.listen({ port, host, exclusive: true }, () => resolve(server));
   });
 }

@@ -21,7 +21,7 @@ it('a development cluster with --memory writes no file, and its banner shows how
   });
   const banner = String((await once(child.stdout, 'data'))[0]);
   expect(banner).toMatch(/\(version \d+\.\d+\.\d+/);
-  expect(banner).toMatch(/data in memory.*siblings.*reconcile=lww/s);
+  expect(banner).toMatch(/data in memory.*siblings.*reconcile=lww.*loopback only/s);
   expect(banner).toMatch(/The console is at http:\/\/127\.0\.0\.1:\d+\/console\n/);
   const [put = '', get = '', , setLww = ''] = banner.match(/curl .*/g) ?? [];
   const paste = async (...lines: string[]) => (await run('sh', ['-c', lines.join('\n')])).stdout;
@@ -40,6 +40,12 @@ it('a development cluster refuses --data together with --memory', async () => {
     code: 1,
     stderr: expect.stringMatching(/'--memory' cannot be used with option '--data/),
   });
+});
+
+it('a development cluster refuses a --host that is no IP address', async () => {
+  await expect(run(process.execPath, [START, '--memory', '--host', 'all'])).rejects.toThrow(
+    'expected an IP address',
+  );
 });
 
 it('a development cluster serves a released backup without its secrets, and restores over no data', async () => {

@@ -1,6 +1,7 @@
 import { statSync } from 'node:fs';
+import { isIP } from 'node:net';
 import { resolve } from 'node:path';
-import { Command, Option } from 'commander';
+import { Command, InvalidArgumentError, Option } from 'commander';
 import { coordinatorOptions } from '@circlet/coordinator/options.ts';
 import { ignoredLogEvent, unknownVariables } from '@circlet/shared/config/ignored-settings.ts';
 import { refuseRepeatedSelectors } from '@circlet/api/repeated-options.ts';
@@ -31,7 +32,13 @@ const program = new Command('circlet dev')
       'start with the data of a backup, which is only read; needs a new --data',
     ).conflicts('memory'),
   )
-  .option('--port <n>', 'port of the HTTP API on 127.0.0.1', wholeNumber(0, 65_535), 8080)
+  .option(
+    '--host <address>',
+    'IP address to listen on; whoever reaches it has full access',
+    ipAddress,
+    '127.0.0.1',
+  )
+  .option('--port <n>', 'port of the HTTP API', wholeNumber(0, 65_535), 8080)
   .option('--reconcilers <dir>', 'modules that merge concurrent values (docs/concepts/reconciliation.md)')
   .option('--traces', 'trace every request, and show the last ones in the console')
   .addOption(allowedHostsOption())
@@ -56,6 +63,7 @@ interface StartOptions {
   readonly data: string;
   readonly memory?: true;
   readonly restore?: string;
+  readonly host: string;
   readonly port: number;
   readonly logLevel: string;
   readonly reconcilers?: string;
@@ -66,11 +74,14 @@ interface StartOptions {
 }
 
 async function main(): Promise<void> {
-  const { data, memory, restore, port, logLevel, reconcilers, traces, corsOrigins, allowedHosts, jaegerUrl } =
-    program.parse().opts<StartOptions>();
+  const options = program.parse().opts<StartOptions>();
+  const { data, memory, restore, host, port, logLevel, reconcilers, traces } = options;
+  const { corsOrigins, allowedHosts, jaegerUrl } = options;
   const dataDir = memory ? undefined : resolve(data);
-  if (port !== 0 && !(await isFree(port))) {
-    throw new Error(`port ${port} on 127.0.0.1 is in use: stop what uses it, or choose another with --port`);
+  if (!(await isFree(0, host)))
+    throw new Error(`--host names ${host}, which is not an address of this machine`);
+  if (port !== 0 && !(await isFree(port, host))) {
+    throw new Error(`port ${port} on ${host} is in use: stop what uses it, or choose another with --port`);
   }
   if (dataDir !== undefined && statSync(dataDir, { throwIfNoEntry: false })?.isDirectory() === false)
     throw new Error(`--data names ${dataDir}, which is not a directory`);
@@ -94,8 +105,9 @@ async function main(): Promise<void> {
   const traced = traces && (await (await import('./local-traces.ts')).startLocalTraces());
   const starting = startEmbedded({
     dataDir,
+    host,
     port,
-    adminPort: await adminPortFor(port),
+    adminPort: await adminPortFor(port, host),
     version: VERSION,
     ...(reconcilers === undefined ? {} : { reconcilers: resolve(reconcilers) }),
     corsOrigins,
@@ -115,16 +127,21 @@ async function main(): Promise<void> {
     await sendLastSpans(LAST_SPANS_MS);
   }, STOP_WITHIN_MS);
   await drill?.untilRefilled((await starting).url);
-  process.stdout.write(banner(await starting, dataDir, traced !== undefined));
+  process.stdout.write(banner(await starting, host, dataDir, traced !== undefined));
+}
+
+function ipAddress(given: string): string {
+  if (isIP(given) === 0) throw new InvalidArgumentError('expected an IP address, such as 0.0.0.0');
+  return given;
 }
 
 /**
  * Returns the usual admin port, or 0 (any free port) if that is taken: the user chose only the HTTP port, so
  * a conflict here is no reason to fail.
  */
-async function adminPortFor(port: number): Promise<number> {
+async function adminPortFor(port: number, host: string): Promise<number> {
   const usual = port + ADMIN_PORT_AFTER;
-  return port !== 0 && usual <= 65_535 && (await isFree(usual)) ? usual : 0;
+  return port !== 0 && usual <= 65_535 && (await isFree(usual, host)) ? usual : 0;
 }
 
 main().catch((error: unknown) => {

@@ -28,9 +28,14 @@ import { expectConsoleAt } from '../../console/testing/served.ts';
 import { writeSecrets } from '../kustomize/new-secrets.ts';
 import { renderedFile } from '../kustomize/render.ts';
 import { baseOfThisMachine, buildImage, ROLES } from '../testing/images.ts';
+import { networkNamespace } from '../testing/network-namespace.ts';
+import { NewUser } from '../../tools/testing/new-user.ts';
 
 /** The most that an image may add to its base, in MB. */
 const OWN_MB_MAX = 70;
+const IMAGES = [...ROLES, 'dev'];
+/** Podman's default limits may exceed what this machine allows. Kubernetes sets neither limit. */
+const LIMITS = ['--ulimit', 'nofile=4096:4096', '--ulimit', 'nproc=4096:4096'];
 const MEMBERS = ['storage-0', 'storage-1', 'storage-2'];
 
 const TOOLS = ['buildah', 'podman', 'runc'];
@@ -65,8 +70,8 @@ describe.skipIf(why !== '')('the images', () => {
     const buildah = (...args: readonly string[]) => run('buildah', ...args);
     const base = baseOfThisMachine(join(scratch, 'base'), buildah);
     const checkout = join(import.meta.dirname, '../..');
-    for (const role of ROLES) buildImage(buildah, { checkout, base, role, name: role });
-    for (const image of [base, ...ROLES])
+    for (const role of IMAGES) buildImage(buildah, { checkout, base, role, name: role });
+    for (const image of [base, ...IMAGES])
       sizes.set(image, Number(run('podman', 'image', 'inspect', '--format', '{{.Size}}', image)) / 1e6);
     process.stdout.write(
       `images: ${[...sizes].map(([name, mb]) => `${name} ${mb.toFixed(0)} MB`).join(', ')}\n`,
@@ -97,6 +102,34 @@ describe.skipIf(why !== '')('the images', () => {
       `/app/${role}/bin/${role}.mjs`,
     ]);
     expect(config.Labels).toMatchObject({ 'org.opencontainers.image.title': `Circlet ${role}` });
+  });
+
+  it('the dev image serves on a published port without a network, and keeps its data in a volume', async () => {
+    using network = await networkNamespace();
+    const user = new NewUser();
+    const podman = `${network.enter} podman ${store.join(' ')} --cgroup-manager cgroupfs --runtime runc`;
+    const sh = async (command: string) => (await user.run(command, scratch)).stdout.trim();
+    const curl = (args: string) =>
+      sh(`${network.enter} curl -fsS --noproxy '*' ${args} http://127.0.0.1:8080/v1/kv/demo/hello`);
+    const options = `--rm --name dev --read-only ${LIMITS.join(' ')} -p 127.0.0.1:8080:8080 -v circlet:/data`;
+    const start = (args = '') => user.start(`exec ${podman} run ${options} dev ${args}`, scratch, /Ctrl-C/);
+    try {
+      const first = await start();
+      expect(first.output()).toContain('open to whoever reaches it');
+      await curl('-X PUT -d hi');
+      expect(await curl("-H 'Host: circlet:8080'")).toBe('hi');
+      await expect(curl("-H 'Host: other.test'")).rejects.toThrow('403');
+      await first.interrupt();
+
+      const second = await start();
+      expect(await sh(`${podman} exec dev circlet get demo hello`)).toBe('hi');
+      await second.interrupt();
+
+      await start('--memory');
+      await expect(curl('')).rejects.toThrow('404');
+    } finally {
+      await user.leave();
+    }
   });
 
   it('run a cluster with the settings of the dev overlay', async () => {
@@ -193,8 +226,6 @@ describe.skipIf(why !== '')('the images', () => {
         `${join(secrets, 'access.json')}:/secrets/access/access.json:ro`,
         `${join(secrets, `${role}.seed`)}:/secrets/nats/seed:ro`,
       ];
-      // Podman's default limits may exceed what this machine allows. Kubernetes sets neither limit.
-      const limits = ['--ulimit', 'nofile=4096:4096', '--ulimit', 'nproc=4096:4096'];
       const restricted = [
         '--read-only',
         '--cap-drop',
@@ -218,7 +249,7 @@ describe.skipIf(why !== '')('the images', () => {
           name,
           '--network',
           'host',
-          ...limits,
+          ...LIMITS,
           ...restricted,
           ...env.flatMap((pair) => ['--env', pair]),
           ...mounts.flatMap((mount) => ['--volume', mount]),
