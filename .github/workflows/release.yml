@@ -36,6 +36,17 @@ jobs:
           name: package
           path: circlet-*.tgz
           if-no-files-found: error
+      - run: npm run archive -- --out downloads --platform linux-x64 linux-arm64 darwin-x64 darwin-arm64
+      - name: Build the Python wheel
+        run: |
+          python3 -m venv .tools/wheel
+          .tools/wheel/bin/pip wheel --no-deps --wheel-dir downloads ./clients/python
+          python3 -m zipfile --list downloads/*.whl | grep LICENSE
+      - uses: actions/upload-artifact@v4
+        with:
+          name: downloads
+          path: downloads
+          if-no-files-found: error
 
   images:
     needs: check
@@ -55,22 +66,57 @@ jobs:
           registry: ghcr.io
           username: ${{ github.actor }}
           password: ${{ secrets.GITHUB_TOKEN }}
-      # One job builds both images, so that they share the stage that compiles the sources.
+      # One job builds all images, so that they share the stage that compiles the sources.
       - name: Build and push
         run: |
           version=${GITHUB_REF_NAME#v}
-          for role in storage coordinator; do
+          for role in storage coordinator dev; do
+            image="ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/circlet-$role:$version"
             docker buildx build --push --platform linux/amd64,linux/arm64 --target "$role" \
               --build-arg "VERSION=$version" \
               --label "org.opencontainers.image.source=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" \
               --label "org.opencontainers.image.revision=$GITHUB_SHA" \
-              --tag "ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/circlet-$role:$version" \
+              --tag "$image" --metadata-file "$RUNNER_TEMP/image.json" \
               --file deploy/images/Containerfile .
+            digest=$(jq -er '."containerimage.digest"' "$RUNNER_TEMP/image.json")
+            echo "$image@$digest" >> "$RUNNER_TEMP/images.txt"
           done
+      - uses: actions/upload-artifact@v4
+        with:
+          name: images
+          path: ${{ runner.temp }}/images.txt
+          if-no-files-found: error
+
+  downloads:
+    needs: images
+    runs-on: ubuntu-24.04
+    timeout-minutes: 10
+    permissions:
+      contents: write
+    env:
+      GH_TOKEN: ${{ github.token }}
+      GH_REPO: ${{ github.repository }}
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          merge-multiple: true
+      - name: Publish the archives, the wheel, the package and the images' digests
+        env:
+          IS_PRERELEASE: ${{ contains(github.ref_name, '-') }}
+        run: |
+          sha256sum circlet-* images.txt > SHA256SUMS
+          gh release view "$GITHUB_REF_NAME" ||
+            gh release create "$GITHUB_REF_NAME" --verify-tag --prerelease="$IS_PRERELEASE" --notes "See CHANGELOG.md."
+          gh release upload "$GITHUB_REF_NAME" --clobber circlet-* images.txt SHA256SUMS
+      # Go finds the versions of a module in a folder by tags that start with that folder.
+      - name: Tag the Go module
+        run: |
+          tag="tags/clients/go/$GITHUB_REF_NAME"
+          gh api "repos/$GH_REPO/git/ref/$tag" || gh api "repos/$GH_REPO/git/refs" -f "ref=refs/$tag" -f "sha=$GITHUB_SHA"
 
   # Last, because npm never accepts a version twice, and the package's overlays need the images.
   package:
-    needs: images
+    needs: downloads
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:

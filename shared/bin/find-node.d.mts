@@ -1,3 +1,3 @@
 export const PINNED: string;
 export function findNode(report?: (line: string) => void): Promise<string>;
-export function platformPackage(): string;
+export function platformPackage(platform?: string): string;

@@ -17,5 +17,6 @@ it('a new version reaches the workspaces, the Python client, the images, the ove
     'deploy/kustomize/rendered/dev.yaml',
   ])
     expect(edits.get(file), file).toContain('99.0.0-rc.1');
-  expect(edits.get('docs/install.md')).toContain('circlet-99.0.0-rc.1.tgz');
+  for (const name of ['circlet-99.0.0-rc.1.tgz', 'circlet-99.0.0-rc.1-linux-x64', 'circlet-dev:99.0.0-rc.1'])
+    expect(edits.get('docs/install.md')).toContain(name);
 });

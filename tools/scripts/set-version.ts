@@ -4,7 +4,8 @@ import manifest from '../../package.json' with { type: 'json' };
 import { repositoryFiles } from '../docs/repository-files.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
-const VERSION = /\d+\.\d+\.\d+(?:-[a-z]+(?:\.\d+)?)?/;
+/** In an archive's name, the platform follows the version. */
+const VERSION = /\d+\.\d+\.\d+(?:-(?!linux|darwin)[a-z]+(?:\.\d+)?)?/;
 
 /** The files that repeat the version of the root's package.json, and the text that precedes it there. */
 const COPIES = [
@@ -16,7 +17,7 @@ const COPIES = [
   { files: /overlays\/\w+\/kustomization\.yaml$/, after: /newTag: / },
   {
     files: /((?<!CHANGELOG)\.md|\.yaml|Containerfile)$/,
-    after: /circlet-(?:(?:storage|coordinator|\$role):)?|nodes {2}version /,
+    after: /circlet-(?:(?:storage|coordinator|dev|\$role):)?|nodes {2}version /,
   },
 ];
 
