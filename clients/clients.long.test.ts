@@ -61,7 +61,7 @@ async function withTls(proxy: FaultProxy, stack: AsyncDisposableStack): Promise<
   return (await listen(server)).replace('http', 'https');
 }
 
-it.concurrent('the Python client is right after forks, cancellations and a change of event loop', async () => {
+it.concurrent('the Python client passes its own tests', async () => {
   expect(await run(PYTHON_SOURCES, [PYTHON, 'testing/test_runtime.py'], { CIRCLET_URL: cluster.url })).toBe(
     '',
   );

@@ -22,12 +22,14 @@ import (
 
 var (
 	cluster *circlettest.Cluster
+	direct  *circlet.Client
 	ctx     = context.Background()
 )
 
 func TestMain(m *testing.M) {
 	cluster = must(circlettest.New())
 	defer cluster.Close()
+	direct = must(circlet.New(circlet.Config{URLs: []string{cluster.URL}}))
 	m.Run()
 }
 
@@ -76,7 +78,7 @@ func loseResponse(r *http.Request) (*http.Response, error) {
 }
 
 func TestPutIfReturnsAnEntryThatTheNextWriteCanExpect(t *testing.T) {
-	keys := circlet.NewAtomic[int](cluster.Client, t.Name())
+	keys := circlet.NewAtomic[int](direct, t.Name())
 	first, ok, err := keys.PutIf(ctx, "k", circlet.Entry[int]{}, 1, circlet.WithTTL(time.Hour))
 	expect(t, must(ok, err), true)
 	expect(t, first.ETag, must(keys.GetEntry(ctx, "k")).ETag)
@@ -92,7 +94,7 @@ func TestACallWithAnUnknownOutcomeIsRepeatedByItsIdempotencyKey(t *testing.T) {
 	client, short := cutOff(loseResponse)
 	_, err := circlet.NewAtomic[int](client, t.Name()).Increment(short, "k", 1, options...)
 	expect(t, circlet.OutcomeUnknown(err), true)
-	counters := circlet.NewAtomic[int](cluster.Client, t.Name())
+	counters := circlet.NewAtomic[int](direct, t.Name())
 	must(counters.Increment(ctx, "k", 10))
 	expect(t, must(counters.Increment(ctx, "k", 1, options[1], options[0])), 1)
 	entry := must(counters.GetEntry(ctx, "k"))
@@ -103,7 +105,7 @@ func TestACallWithAnUnknownOutcomeIsRepeatedByItsIdempotencyKey(t *testing.T) {
 }
 
 func TestARefusedRepeatKeepsALateFirstCallFromBeingApplied(t *testing.T) {
-	stock := circlet.NewAtomic[int](cluster.Client, t.Name())
+	stock := circlet.NewAtomic[int](direct, t.Name())
 	sell := func() error {
 		_, err := stock.IncrementWithin(ctx, "tea", -1, 0, math.MaxInt64, circlet.WithIdempotencyKey("order-17"))
 		return err
@@ -114,7 +116,7 @@ func TestARefusedRepeatKeepsALateFirstCallFromBeingApplied(t *testing.T) {
 }
 
 func TestARepeatedSetOfAnOrdinaryKeySparesALaterValue(t *testing.T) {
-	keys := circlet.NewBucket[string](cluster.Client, t.Name(), nil)
+	keys := circlet.NewBucket[string](direct, t.Name(), nil)
 	once := circlet.WithIdempotencyKey("once")
 	expect(t, errors.Join(keys.Set(ctx, "k", "first", once), keys.Set(ctx, "k", "later"), keys.Set(ctx, "k", "first", once)), nil)
 	expect(t, must(keys.Get(ctx, "k")), "later")
@@ -180,13 +182,13 @@ func TestGetManyBatchesOrdinaryKeysAndMergesSiblings(t *testing.T) {
 }
 
 func TestGetManyReturnsTheValuesBesideTheErrorOfEachKey(t *testing.T) {
-	ordinary, atomics := circlet.NewBucket[any](cluster.Client, t.Name(), nil), circlet.NewAtomic[any](cluster.Client, t.Name())
+	ordinary, atomics := circlet.NewBucket[any](direct, t.Name(), nil), circlet.NewAtomic[any](direct, t.Name())
 	for key, value := range map[string]any{"good": 1, "secret": "text", "\uFFFD": 2} {
 		expect(t, errors.Join(ordinary.Set(ctx, key, value), atomics.Set(ctx, key, value)), nil)
 	}
 	for _, getMany := range []func(context.Context, []string) (map[string]int, error){
-		circlet.NewBucket[int](cluster.Client, t.Name(), nil).GetMany,
-		circlet.NewAtomic[int](cluster.Client, t.Name()).GetMany,
+		circlet.NewBucket[int](direct, t.Name(), nil).GetMany,
+		circlet.NewAtomic[int](direct, t.Name()).GetMany,
 	} {
 		for _, bad := range []string{"..", "\xff"} {
 			values, err := getMany(ctx, []string{"good", "missing", "secret", bad})
@@ -209,14 +211,14 @@ func TestAFailedBatchIsNeitherMissingKeysNorAnUnknownWrite(t *testing.T) {
 }
 
 func TestAPatchAppliesAllOperationsOrNone(t *testing.T) {
-	posts := circlet.NewAtomic[[]byte](cluster.Client, t.Name())
+	posts := circlet.NewAtomic[[]byte](direct, t.Name())
 	likes, tags, title := circlet.Path{"likes"}, circlet.Path{"tags"}, circlet.Path{"head", "title"}
 	first := []circlet.Operation{tags.Add("b", "a"), likes.Increment(2), title.Set(nil), circlet.Path{"draft"}.Set(true)}
 	expect(t, must(posts.Patch(ctx, "k", first)), 2)
 	expect(t, must(posts.Patch(ctx, "k", []circlet.Operation{tags.Remove("b"), circlet.Path{"draft"}.Unset()})), 0)
 	_, err := posts.Patch(ctx, "k", []circlet.Operation{title.Set("Hello"), likes.IncrementWithin(1, 0, 2)})
 	expect(t, errors.Is(err, circlet.ErrOutOfRange), true)
-	stored := must(circlet.NewAtomic[any](cluster.Client, t.Name()).Get(ctx, "k"))
+	stored := must(circlet.NewAtomic[any](direct, t.Name()).Get(ctx, "k"))
 	expect(t, fmt.Sprint(stored), "map[head:map[title:<nil>] likes:2 tags:[a]]")
 }
 

@@ -1,12 +1,12 @@
 // Package circlettest starts real, empty Circlet clusters for tests.
 //
-// It runs the program in the variable CIRCLET_BIN, or else circlet on the PATH.
+// It runs the program in the variable CIRCLET_BIN, or else circlet on the PATH. It does not import the client,
+// so it works under any module path.
 package circlettest
 
 import (
 	"bytes"
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,13 +16,10 @@ import (
 	"sync"
 	"testing"
 	"time"
-
-	"circlet"
 )
 
 // Cluster keeps its data in memory, listens on free loopback ports, and ends with the test's process at the latest.
 type Cluster struct {
-	Client        *circlet.Client
 	URL, AdminURL string   // Neither needs a token.
 	Replicas      []string // The nodes' names: storage-0, storage-1 and so on.
 
@@ -68,12 +65,7 @@ func New(options ...Option) (*Cluster, error) {
 	for _, option := range options {
 		option(start)
 	}
-	if err = c.run(start, c); err == nil {
-		// The developer's own token is not for this cluster.
-		noToken := func(context.Context) (string, error) { return "", nil }
-		c.Client, err = circlet.New(circlet.Config{URLs: []string{c.URL}, TokenFunc: noToken})
-	}
-	if err != nil {
+	if err := c.run(start, c); err != nil {
 		c.Close()
 		return nil, err
 	}
@@ -92,9 +84,6 @@ func (c *Cluster) StartReplica(name string) error {
 
 // Close ends the cluster and discards its data. Further calls do nothing.
 func (c *Cluster) Close() {
-	if c.Client != nil {
-		c.Client.Close()
-	}
 	// CIRCLET_BIN may be a wrapper, whose child a kill would miss. The cluster ends when its input does.
 	c.stdin.Close()
 	defer time.AfterFunc(5*time.Second, c.kill).Stop()

@@ -20,9 +20,12 @@ func expectError(t *testing.T, err error, text string) {
 }
 
 func TestAClusterLosesAndRegainsItsQuorumAndEndsOnClose(t *testing.T) {
-	t.Setenv("CIRCLET_TOKEN_FILE", filepath.Join(t.TempDir(), "missing"))
 	cluster := Start(t)
-	keys := circlet.NewAtomic[int](cluster.Client, "b")
+	client, err := circlet.New(circlet.Config{URLs: []string{cluster.URL}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	keys := circlet.NewAtomic[int](client, "b")
 	set := func(limit time.Duration) error {
 		ctx, cancel := context.WithTimeout(context.Background(), limit)
 		defer cancel()
