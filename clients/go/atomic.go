@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -23,13 +24,21 @@ func (a *Atomic[T]) Set(ctx context.Context, key string, value T, options ...Opt
 
 // CompareAndSet writes only if the key is as GetEntry returned it. The zero Entry expects a key without a value.
 func (a *Atomic[T]) CompareAndSet(ctx context.Context, key string, expected Entry[T], value T, options ...Option) (bool, error) {
-	_, ok, err := a.PutIf(ctx, key, expected, value, options...)
+	_, ok, err := a.putIf(ctx, key, expected, value, options)
 	return ok, err
 }
 
 // PutIf is like CompareAndSet, but also returns the new entry, which the next conditional write can expect.
 // The entry's TTL follows from the options, so it lacks a TTL that the bucket has set.
 func (a *Atomic[T]) PutIf(ctx context.Context, key string, expected Entry[T], value T, options ...Option) (Entry[T], bool, error) {
+	// A form's "*" or list of tags would pass for any version.
+	if strings.ContainsAny(expected.ETag, "*,") {
+		return Entry[T]{}, false, &Error{Code: "invalid_parameter", Detail: "The ETag must be that of one entry."}
+	}
+	return a.putIf(ctx, key, expected, value, options)
+}
+
+func (a *Atomic[T]) putIf(ctx context.Context, key string, expected Entry[T], value T, options []Option) (Entry[T], bool, error) {
 	in, err := a.put(ctx, a.request("PUT", key, options...), value, with(expected.headers, condition(expected.ETag)))
 	if ok, err := wasMet(err); !ok {
 		return Entry[T]{}, false, err

@@ -292,3 +292,21 @@ func TestARefusalOfATransportsOwnRepeatHasAnUnknownOutcome(t *testing.T) {
 	expect(t, codeOf(err), "invalid_parameter")
 	expect(t, circlet.OutcomeUnknown(err), true)
 }
+
+func TestACounterAtItsBoundSaysWhenItExpires(t *testing.T) {
+	counters := circlet.NewAtomic[int](direct, t.Name())
+	must(counters.IncrementWithin(ctx, "k", 1, 0, 1, circlet.WithTTL(time.Hour)))
+	_, err := counters.IncrementWithin(ctx, "k", 1, 0, 1)
+	var failure *circlet.Error
+	if !errors.As(err, &failure) || failure.TTL < 50*time.Minute {
+		t.Fatal(err)
+	}
+}
+
+func TestPutIfRefusesAnETagThatMatchesAnyVersion(t *testing.T) {
+	keys := circlet.NewAtomic[int](direct, t.Name())
+	must(keys.Increment(ctx, "k", 1))
+	if _, ok, err := keys.PutIf(ctx, "k", circlet.Entry[int]{ETag: "*"}, 2); ok || err == nil {
+		t.Fatal(ok, err)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"time"
 )
 
 // Error is a failed call. Its message holds no key, value or token.
@@ -15,6 +16,8 @@ type Error struct {
 	Reason  string
 	Status  int
 	TraceID string
+	// TTL is the time until a counter expires, after [ErrOutOfRange]. It is 0 if the counter never does.
+	TTL time.Duration `json:"-"`
 	// Transient says that the cause may pass.
 	Transient bool
 	// OutcomeUnknown says that the write may have been applied, or may still be.
@@ -69,9 +72,9 @@ func transient(code string, cause error) *Error {
 func problemError(status int, body []byte) *Error {
 	var problem struct {
 		Error
-		Type, Outcome string
-		OwnersDown    bool
-		Got           int
+		Type, Outcome   string
+		OwnersDown      bool
+		Got, TTLSeconds int
 	}
 	if json.Unmarshal(body, &problem) != nil || !strings.HasPrefix(problem.Type, "urn:circlet:problem:") {
 		detail := fmt.Sprintf("A proxy or another server responded with status %d, not a coordinator.", status)
@@ -80,12 +83,14 @@ func problemError(status int, body []byte) *Error {
 	e := &problem.Error
 	e.Transient = e.Status == http.StatusRequestTimeout || e.Status == http.StatusTooManyRequests || e.Status >= 500
 	e.OutcomeUnknown = problem.Outcome == "unknown"
+	e.TTL = time.Duration(problem.TTLSeconds) * time.Second
 	e.ownersDown, e.got = problem.OwnersDown, problem.Got
 	if e.Code == ErrLockHeld.Code {
 		e.Detail = ErrLockHeld.Detail // The coordinator's advice is for HTTP callers.
 	}
 	if e.Reason == "no_route" {
 		e.Code = e.Reason // A wrong URL must not match ErrNotFound.
+		e.Detail = "The server has no such route. Give the coordinator's URL without /v1, and check its release."
 	}
 	return e
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -99,7 +100,7 @@ func decode[T any](body []byte, into *T) error {
 	decoder := json.NewDecoder(bytes.NewReader(body))
 	decoder.UseNumber() // An update must not round long numbers.
 	if err := decoder.Decode(into); err != nil || !json.Valid(body) {
-		return &Error{Code: "invalid_value", Detail: fmt.Sprintf("The stored value is not JSON for %T.", into), cause: err}
+		return &Error{Code: "invalid_value", Detail: fmt.Sprintf("The stored value is not JSON for %v.", reflect.TypeFor[T]()), cause: err}
 	}
 	return nil
 }

@@ -30,34 +30,37 @@ class Orders:
         # In a fixed order, two orders cannot each hold what the other lacks.
         placed = all(self._hold(id, item, count) for item, count in sorted(items.items()))
         self._orders.put_if(id, None, {"placed": placed, "items": items})
-        return bool(self._orders.get(id, {})["placed"])
+        record = self._orders.get(id, {})
+        if record["placed"] and record["items"] != items:
+            raise ValueError("An order with this id has other items.")
+        return bool(record["placed"])
 
     def available(self, item: str) -> int:
-        return self._settled(self._stock.get(item, {}))["free"]
+        return self._settled(item, self._stock.get(item, {}))["free"]
 
     def _hold(self, id: str, item: str, count: int) -> bool:
-        def has_hold(stock: Stock) -> bool:
-            return any(hold["order"] == id for hold in stock["holds"])
+        def held(stock: Stock) -> int:
+            return sum(hold["count"] for hold in stock["holds"] if hold["order"] == id)
 
         def take(stored: Stock) -> Stock:
-            stock = self._settled(stored)
+            stock = self._settled(item, stored)
             # An order that has a record may have had its hold already, and must not get a second.
-            if stock["free"] >= count and not has_hold(stock) and not self._orders.get(id):
+            if stock["free"] >= count and not held(stock) and not self._orders.get(id):
                 stock["free"] -= count
                 stock["holds"].append({"order": id, "count": count, "sinceMs": time() * 1000})
             return stock
 
-        return has_hold(self._stock.update(item, take, {}))
+        return held(self._stock.update(item, take, {})) == count
 
-    def _settled(self, stored: Stock) -> Stock:
+    def _settled(self, item: str, stored: Stock) -> Stock:
         """Cancels overdue orders, and drops the holds of all orders that have a record."""
-        stock: Stock = {"free": stored.get("free", 0), "holds": []}
+        stock: Stock = {**stored, "free": stored.get("free", 0), "holds": []}
         for hold in stored.get("holds", []):
             if time() * 1000 - hold["sinceMs"] >= self._patience_ms:
                 self._orders.put_if(hold["order"], None, {"placed": False})
             order = self._orders.get(hold["order"])
             if order is None:
                 stock["holds"].append(hold)
-            elif not order["placed"]:
+            elif not order["placed"] or order["items"].get(item) != hold["count"]:
                 stock["free"] += hold["count"]
         return stock

@@ -9,6 +9,8 @@ interface Stock {
   holds?: { order: string; count: number; sinceMs: number }[];
 }
 
+const sorted = (items: Items = {}) => Object.entries(items).toSorted(([a], [b]) => (a < b ? -1 : 1));
+
 /** Takes all items of an order from stock, or none, without a transaction over several keys. */
 export class Orders {
   readonly #stock: AtomicBucket<Stock>;
@@ -28,36 +30,39 @@ export class Orders {
       throw new RangeError('A count must be a positive integer.');
     let placed = true;
     // In a fixed order, two orders cannot each hold what the other lacks.
-    for (const [item, count] of Object.entries(items).toSorted(([a], [b]) => (a < b ? -1 : 1)))
-      placed &&= await this.#hold(id, item, count);
+    for (const [item, count] of sorted(items)) placed &&= await this.#hold(id, item, count);
     await this.#orders.create(id, { placed, items });
-    return (await this.#orders.get(id))?.placed === true;
+    const record = await this.#orders.get(id);
+    if (record?.placed && JSON.stringify(sorted(record.items)) !== JSON.stringify(sorted(items)))
+      throw new Error('An order with this id has other items.');
+    return record?.placed === true;
   }
 
   async available(item: string): Promise<number> {
-    return (await this.#settled(await this.#stock.get(item))).free;
+    return (await this.#settled(item, await this.#stock.get(item))).free;
   }
 
   async #hold(id: string, item: string, count: number): Promise<boolean> {
     const isMine = ({ order }: { order: string }): boolean => order === id;
     const stock = await this.#stock.update(item, async (stored) => {
-      const { free, holds } = await this.#settled(stored);
+      const settled = await this.#settled(item, stored);
+      const { free, holds } = settled;
       // An order that has a record may have had its hold already, and must not get a second.
-      if (free < count || holds.some(isMine) || (await this.#orders.has(id))) return { free, holds };
-      return { free: free - count, holds: [...holds, { order: id, count, sinceMs: Date.now() }] };
+      if (free < count || holds.some(isMine) || (await this.#orders.has(id))) return settled;
+      return { ...settled, free: free - count, holds: [...holds, { order: id, count, sinceMs: Date.now() }] };
     });
-    return stock.holds?.some(isMine) === true;
+    return stock.holds?.find(isMine)?.count === count;
   }
 
   /** Cancels overdue orders, and drops the holds of all orders that have a record. */
-  async #settled({ free, holds = [] }: Stock = { free: 0 }): Promise<Required<Stock>> {
-    const settled: Required<Stock> = { free, holds: [] };
-    for (const hold of holds) {
+  async #settled(item: string, stored: Stock = { free: 0 }): Promise<Required<Stock>> {
+    const settled: Required<Stock> = { ...stored, holds: [] };
+    for (const hold of stored.holds ?? []) {
       if (Date.now() - hold.sinceMs >= this.#patienceMs)
         await this.#orders.create(hold.order, { placed: false });
       const order = await this.#orders.get(hold.order);
       if (order === undefined) settled.holds.push(hold);
-      else if (!order.placed) settled.free += hold.count;
+      else if (!order.placed || order.items?.[item] !== hold.count) settled.free += hold.count;
     }
     return settled;
   }

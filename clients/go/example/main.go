@@ -44,7 +44,7 @@ func main() {
 	check(users.Set(ctx, "ada", User{City: "Bern"}))
 	fmt.Println(must(users.Get(ctx, "ada")).City)
 
-	carts := circlet.NewBucket(client, "carts", merge)
+	carts := circlet.NewBucket(client, "baskets", merge)
 	must(carts.Update(ctx, "ada", put("tea", 2)))
 	must(carts.Update(ctx, "ada", put("jam", 1)))
 	for item, line := range must(carts.Update(ctx, "ada", put("jam", 0))) {

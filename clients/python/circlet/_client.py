@@ -54,7 +54,9 @@ def _headers(ttl: Ttl = None, context: str | None = None) -> dict[str, str]:
 
 def _named(idempotency_key: str) -> nullcontext[dict[str, str]]:
     if not (isinstance(idempotency_key, str) and re.fullmatch("[!-~]{1,128}", idempotency_key)):
-        raise CircletError("invalid_parameter", "An idempotency key has 1 to 128 visible ASCII characters.")
+        raise CircletError(
+            "invalid_parameter", "An idempotency key is a string of 1 to 128 visible ASCII characters."
+        )
     # Even the first attempt may be a retry, of a call in another process.
     return nullcontext({"Idempotency-Key": idempotency_key, "Circlet-Retry": "true"})
 
@@ -364,7 +366,7 @@ class AsyncAtomic(_Keys[V]):
     async def put_if(
         self,
         key: str,
-        expected: Entry | str | None,
+        expected: Entry | Patched | str | None,
         value: V,
         *,
         ttl: Ttl = None,
@@ -466,7 +468,7 @@ class AsyncAtomic(_Keys[V]):
         key: str,
         operations: Iterable[Operation],
         *,
-        if_match: Entry | str | None = None,
+        if_match: Entry | Patched | str | None = None,
         ttl: Seconds | None = None,
         idempotency_key: str | None = None,
         deadline: float | None = None,
@@ -499,10 +501,10 @@ class AsyncAtomic(_Keys[V]):
             return None
 
 
-def _condition(expected: Entry | str | None) -> dict[str, str]:
+def _condition(expected: Entry | Patched | str | None) -> dict[str, str]:
     if expected is None:
         return {"If-None-Match": "*"}
-    etag = expected.etag if isinstance(expected, Entry) else expected
+    etag = expected.etag if isinstance(expected, Entry | Patched) else expected
     # A form's "*" or list of tags would pass for any version.
     if not (isinstance(etag, str) and re.fullmatch('"[!#-~]+"', etag)):
         raise CircletError("invalid_parameter", "Pass an entry, or its `etag` with the quotes, not a value.")

@@ -69,6 +69,10 @@ class BatchError(CircletError):
     """The values of the other keys."""
 
 
+class _UnavailableBatchError(BatchError, UnavailableError):
+    """Every key has failed for a cause that may pass."""
+
+
 _CLASSES = {
     "batch_failed": BatchError,
     "conflict": ConflictError,
@@ -82,7 +86,8 @@ _CLASSES = {
 
 def batch_error(errors: dict[str, CircletError], values: dict[str, Any]) -> BatchError:
     detail = f"{len(errors)} of the keys could not be read. The first: {next(iter(errors.values()))}"
-    error = BatchError("batch_failed", detail, transient=all(each.transient for each in errors.values()))
+    transient = all(each.transient for each in errors.values())
+    error = (_UnavailableBatchError if transient else BatchError)("batch_failed", detail, transient=transient)
     error.errors, error.values = errors, values
     return error
 
@@ -97,6 +102,8 @@ def problem_error(problem: dict[str, Any]) -> CircletError:
         if code == "lock_held"
         else problem["detail"]
     )
+    if code == "no_route":
+        detail = "The server has no such route. Give the URL without /v1, and check the release."
     error = CircletError(code, detail, transient=transient, unknown=unknown)
     error.problem = problem
     return error

@@ -76,16 +76,21 @@ async def _acquire(http: Http, path: str, ttl: int, end: float) -> tuple[Lock, s
     try:
         while True:
             try:
-                return await _request(http, path, headers, ttl, wait)
+                won = await _request(http, path, headers, ttl, wait)
+                if http.closings == closings:
+                    return won
+                has_traces = True
             except CircletError as error:
                 has_traces = has_traces or wait > 0 or error.outcome_unknown
                 is_passing = error.transient or error.code in ("lock_held", "lock_lost")
-                if monotonic() >= end or http.closings != closings or not is_passing:
+                if monotonic() >= end or not is_passing:
                     raise
                 if error.transient:
                     http.warn(f"The wait for a lock goes on after {error}")
                     await http.io.sleep(max(0, min(backoff(failures), end - monotonic())))
                     failures += 1
+            if http.closings != closings:
+                raise CircletError("aborted", "The client was closed while it waited for a lock.")
             wait = math.ceil(max(0, min(WAIT_SECONDS_MAX, end - monotonic())))
     except (CircletError, asyncio.CancelledError, KeyboardInterrupt) as error:
         if has_traces or not isinstance(error, CircletError):

@@ -78,6 +78,8 @@ class Values:
     def __post_init__(self) -> None:
         if self.format not in ("json", "text", "bytes"):
             raise CircletError("invalid_parameter", 'The format must be "json", "text" or "bytes".')
+        if not isinstance(self.codec, Codec | None):
+            raise CircletError("invalid_parameter", "Pass Codec(encode, decode) as the codec, not a class.")
 
     def encode(self, value: Any) -> tuple[str, bytes]:
         """Returns the content type and the body."""

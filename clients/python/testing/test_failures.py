@@ -110,6 +110,18 @@ class Failures(WithBucket):
             self.assertRaises(LockHeldError, self.keys.lock("k", wait=1).__enter__)
         self.assertIn("1", [request.url.params.get("wait") for request in seen])
 
+    def test_close_ends_a_wait_for_a_lock_and_releases_what_it_wins(self) -> None:
+        other = Circlet().atomic(self.name)
+        with ThreadPoolExecutor() as pool:
+            with other.lock("k"):
+                waiting = pool.submit(self.keys.lock("k", ttl=600).__enter__)
+                for _ in other.watch(prefix=".circlet-lock-queue:"):
+                    break
+                self.client.close()
+            self.assertRaisesRegex(CircletError, "was closed", waiting.result)
+        with other.lock("k", wait=10) as lock:
+            self.assertTrue(lock.held)
+
     def job(self, work: Callable[[], object]) -> list[str]:
         """Runs `work` in a fork that is then killed. Returns its last write's writer and number."""
         reader, writer = os.pipe()

@@ -166,6 +166,23 @@ export function testRecipes(recipes: Recipes, url: string, triesAll: boolean): v
       }
   });
 
+  it('an order that is repeated with other items loses no stock, and an item keeps its other fields', async () => {
+    const [id, jug, bowl] = [randomUUID(), randomUUID(), randomUUID()];
+    const stock = stage.direct.atomic('stock');
+    const crashed = { free: 3, holds: [{ order: id, count: 2, sinceMs: Date.now() }] };
+    await Promise.all([stock.set(jug, crashed), stock.set(bowl, { free: 5, price: 900 })]);
+    const orders = recipes(url);
+    expect(await orders.place(id, { [bowl]: 1 })).toBe(true);
+    expect(await orders.available(jug)).toBe(5);
+    expect(await stock.get(bowl)).toMatchObject({ free: 4, price: 900 });
+    await expect(orders.place(id, { [bowl]: 2 })).rejects.toThrow('other items');
+
+    const other = randomUUID();
+    await stock.set(jug, { free: 3, holds: [{ order: other, count: 2, sinceMs: Date.now() }] });
+    expect(await orders.place(other, { [jug]: 500 })).toBe(false);
+    expect(await orders.available(jug)).toBe(5);
+  });
+
   it('concurrent buyers, who each send their order twice, get exactly the stock', async () => {
     const [cup, tea] = [`cup ${randomUUID()}`, `tea ${randomUUID()}`];
     for (const [item, count] of Object.entries({ [cup]: 20, [tea]: 5 }))
