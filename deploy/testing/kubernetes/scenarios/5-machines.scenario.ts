@@ -1,7 +1,9 @@
 import { must } from '@circlet/shared/assert.ts';
 import { expect, it, onTestFinished } from 'vitest';
+import { parse } from 'yaml';
+import { backupVolume, EXAMPLE, namesIn } from '../backups.ts';
 import { countKeys, expectNoFailureDuring, failuresDuring, fill, nodeOfLoad } from '../load.ts';
-import { apply, deploy, expectHealthy } from '../overlay.ts';
+import { apply, circlet, connected, deploy, edit, expectHealthy } from '../overlay.ts';
 import { expectWaiting, logged, pod, pods } from '../pods.ts';
 import { CLUSTER_SH, IS_OWN_CLUSTER } from '../settings.ts';
 import { commands, kubectl, manual, sh } from '../shell.ts';
@@ -57,6 +59,27 @@ it('a power cut loses no write, and no other pod stops until the lost one is bac
     await expect.poll(async () => (await pod(other.name)).uid).not.toBe(other.uid);
     await expectHealthy();
   });
+});
+
+it('a restore works while a machine with a storage pod is dead', async ({ skip }) => {
+  skip(!IS_OWN_CLUSTER, "only the harness's own machines can be switched off");
+  const changes = { ...backupVolume(), components: ['backup', 'restore'] };
+  await deploy(changes);
+  const [lost] = await victims();
+  const listing = await connected(`circlet put users ada Lovelace --replace >&2
+    circlet backup --all --require-complete
+    circlet put users ada Byron --replace >&2`);
+  const time = must(namesIn(listing).at(-1), 'a backup is listed');
+  const NODE = must(lost.node, 'the pod has a machine');
+  await cutPower(NODE);
+  await sh(`kubectl wait --for=condition=Ready=Unknown --timeout=2m node/${NODE}`);
+
+  edit({ ...changes, literals: parse(commands('RESTORE_BACKUP', { [EXAMPLE]: time }, 'backup')).literals });
+  await manual('out-of-service', { NODE }, 'backup');
+  await manual('delete statefulset', { 'delete pvc': 'delete pvc --timeout=2m' }, 'backup');
+  await expectHealthy();
+  expect(await circlet('get users ada')).toBe('Lovelace');
+  expect((await pods()).filter(({ node }) => node === NODE)).toEqual([]);
 });
 
 /** Connects as the manual says, but to a cluster that need not be healthy. */
