@@ -29,6 +29,8 @@ export interface Maker {
   readonly cluster: string;
   /** The short id, or null if the backup names none. */
   readonly founding: string | null;
+  /** The founding from whose backup the maker was restored, or `unknown`. Null if no backup shows a restore. */
+  readonly restoredFrom: string | null;
 }
 
 export interface SingleBackup extends Maker {
@@ -45,3 +47,8 @@ export const MAKER_COLUMNS: readonly Column<Maker>[] = [
   { title: 'CLUSTER', value: ({ cluster }) => cluster },
   { title: 'FOUNDING', value: ({ founding }) => founding ?? '-' },
 ];
+
+export const RESTORED_COLUMN: Column<Maker> = {
+  title: 'RESTORED FROM',
+  value: ({ restoredFrom }) => restoredFrom ?? '-',
+};

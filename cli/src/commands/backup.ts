@@ -4,7 +4,13 @@ import { CircletError } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
 import { AdminClient, type AdminOptions } from '../support/admin.ts';
 import { type BackupResult, makeBackups } from '../backups/make.ts';
-import { CLUSTER_COLUMNS, MAKER_COLUMNS, NODE_COLUMNS, SINGLE_COLUMNS } from '../backups/tables.ts';
+import {
+  CLUSTER_COLUMNS,
+  MAKER_COLUMNS,
+  NODE_COLUMNS,
+  RESTORED_COLUMN,
+  SINGLE_COLUMNS,
+} from '../backups/tables.ts';
 import { explainingAdminErrors } from '../changes/explain.ts';
 import { EXIT } from '../output/exit-codes.ts';
 import { Failure, reasonOf, usageFailure } from '../output/failure.ts';
@@ -65,8 +71,10 @@ async function listAt(location: string, names: readonly string[], options: Optio
   const stored = await (await import('../backups/offline/inspect.ts')).listAt(location);
   if (options.o === 'json') return await writeJson(stored);
   const { backups, singleBackups } = stored;
-  const foundings = new Set([...backups, ...singleBackups].map(({ founding }) => founding)).size;
-  const makers = foundings > 1 ? MAKER_COLUMNS : [];
+  const all = [...backups, ...singleBackups];
+  const foundings = new Set(all.map(({ founding }) => founding)).size;
+  const isAnyRestored = all.some(({ restoredFrom }) => restoredFrom !== null);
+  const makers = [...(foundings > 1 ? MAKER_COLUMNS : []), ...(isAnyRestored ? [RESTORED_COLUMN] : [])];
   const tables = [
     backups.length > 0 && formatTable([...CLUSTER_COLUMNS, ...makers], backups),
     singleBackups.length > 0 && formatTable([...SINGLE_COLUMNS, ...makers], singleBackups),
@@ -76,6 +84,10 @@ async function listAt(location: string, names: readonly string[], options: Optio
   if (foundings > 1)
     say(
       `These are the backups of ${foundings} foundings. Each restore founds a new cluster, and so does a drill.`,
+    );
+  if (isAnyRestored)
+    say(
+      "A backup with an entry under RESTORED FROM is a drill's, unless you restored that cluster to replace a lost one.",
     );
 }
 

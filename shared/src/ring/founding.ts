@@ -119,6 +119,14 @@ export function restoredDiskId(firstEpoch: number, random: string): string {
 /** The first four of those digits are those of the founding that made the backup. The others are random. */
 export const sourceOfDisk = (disk: string): string => disk.slice(20, 24);
 
+/**
+ * Returns whether a cluster that has reached `epoch` was founded on this restored disk. A disk that was restored in
+ * order to rejoin has a first epoch that its cluster has not reached.
+ */
+export function isRestoredFounder(disk: string, epoch: number): boolean {
+  return disk.startsWith(RESTORED_DISK + HAS_EPOCH) && firstEpochOf(disk) <= epoch;
+}
+
 function firstEpochOf(disk: string): number {
   return disk.startsWith(RESTORED_DISK + HAS_EPOCH) ? Number.parseInt(disk.slice(14, 20), 16) : 1;
 }

@@ -1,6 +1,7 @@
 import type { ClusterBackupSummary } from '@circlet/shared/protocol/backup.ts';
+import { isRestoredFounder, sourceOfDisk } from '@circlet/shared/ring/founding.ts';
 import { NoManifest } from './manifest.ts';
-import { type BackupName, markersIn, parseFolder } from './names.ts';
+import { type BackupName, markersIn, parseFolder, shortIdOf } from './names.ts';
 import { type NodeBackup, openBackup } from './read-backup.ts';
 import type { Repository } from './repository/repository.ts';
 
@@ -120,4 +121,20 @@ export function worthListing(all: readonly ListedBackup[]): readonly ClusterBack
   const backups = clusterBackupsIn(all);
   const last = new Map(backups.filter(isRestorable).map(({ founding, name }) => [founding, name]));
   return backups.filter((each) => isRestorable(each) || each.name > (last.get(each.founding) ?? ''));
+}
+
+/**
+ * Returns the short id of the founding from whose backup this one was restored, `unknown` if that is none of those in
+ * `all`, or null if no backup shows a restore. The ids of the founders' disks tell, so released backups do too.
+ */
+export function restoredFrom(founding: string | undefined, all: readonly ListedBackup[]): string | null {
+  const founder = all.find(
+    (each) => each.founding === founding && isRestoredFounder(each.manifest.disk, each.manifest.epoch),
+  );
+  if (founding === undefined || founder === undefined) return null;
+  const prefix = sourceOfDisk(founder.manifest.disk);
+  const [source, ...others] = new Set(
+    all.map((each) => each.founding ?? '').filter((id) => id !== founding && id.startsWith(prefix)),
+  );
+  return source === undefined || others.length > 0 ? 'unknown' : shortIdOf(source);
 }

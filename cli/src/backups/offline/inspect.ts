@@ -1,6 +1,11 @@
 import type { ClusterBackup } from '@circlet/api/backups.ts';
 import { degradedGuarantee } from '@circlet/shared/protocol/backup.ts';
-import { clusterBackupsIn, isRestorable, worthListing } from '@circlet/storage/backup/catalog.ts';
+import {
+  clusterBackupsIn,
+  isRestorable,
+  restoredFrom,
+  worthListing,
+} from '@circlet/storage/backup/catalog.ts';
 import {
   findBackup,
   findNamedBackup,
@@ -45,6 +50,7 @@ export async function listAt(location: string): Promise<Stored> {
       bytes: each.bytes,
       cluster: each.cluster,
       founding: shortIdOf(each.founding),
+      restoredFrom: restoredFrom(each.founding, all),
     })),
     singleBackups: all
       .filter((each) => !parts.has(each))
@@ -53,6 +59,7 @@ export async function listAt(location: string): Promise<Stored> {
         bytes,
         cluster,
         founding: founding === undefined ? null : shortIdOf(founding),
+        restoredFrom: restoredFrom(founding, all),
       })),
   };
 }

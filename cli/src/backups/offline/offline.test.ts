@@ -1,5 +1,6 @@
-import { cpSync, truncateSync } from 'node:fs';
+import { cpSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { restoredDiskId } from '@circlet/shared/ring/founding.ts';
 import { RELEASE } from '@circlet/shared/testing/releases.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, test } from 'vitest';
@@ -75,4 +76,30 @@ test('backup --from tells foundings apart, lists backups of single nodes, and wa
     /^BACKUP OF ONE NODE .* FOUNDING\n(storage-0-\S+ .* circlet +[\da-f]{8}\n){2}$/,
   );
   expect([code, stderr]).toEqual([0, expect.stringMatching(/left out: .*12T060000Z.*2 foundings/s)]);
+});
+
+test("backup --from shows what a drill was restored from, and takes no node that rejoined for a drill's", async () => {
+  const location = join(folder, 'drills');
+  const manifests = [
+    { founding: 'aaaa1111', epoch: 7 },
+    { founding: 'bbbb2222', epoch: 50_000, disk: restoredDiskId(50_000, 'aaaa00000000') },
+    // The drill has replaced this disk, and production has taken a node back that was restored from the drill.
+    { founding: 'bbbb2222', epoch: 50_002 },
+    { founding: 'aaaa1111', epoch: 9, disk: restoredDiskId(50_100, 'bbbb00000000') },
+    { founding: 'cccc3333', epoch: 60_000, disk: restoredDiskId(60_000, 'dddd00000000') },
+  ];
+  for (const [i, fields] of manifests.entries()) {
+    const copy = join(location, `storage-0-2026-12-1${i}T060000Z`);
+    cpSync(released(RELEASE.format6), copy, { recursive: true });
+    const file = join(copy, 'backup.json');
+    writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), ...fields }));
+  }
+  const { stdout, stderr } = await callCli(['backup', '--from', location]);
+  const lastColumn = stdout
+    .toString()
+    .trim()
+    .split('\n')
+    .map((line) => line.split(/ {2,}/).at(-1));
+  expect(lastColumn).toEqual(['RESTORED FROM', '-', 'aaaa1111', 'aaaa1111', '-', 'unknown']);
+  expect(stderr).toContain("is a drill's, unless");
 });
