@@ -27,3 +27,25 @@ it('a coordinator does not offer its events at every tick to nodes whose clocks 
   expect(own.digest).not.toBe(theirs.digest);
   expect(offers).toBe(NODES.length);
 });
+
+it('a coordinator that was frozen does not record the nodes as silent, unless they stay so', async () => {
+  const [events, cluster] = [new EventLog(), new MemoryCluster()];
+  const recorder = new EventRecorder({
+    name: 'c',
+    events,
+    cluster,
+    report: () => Promise.resolve({}),
+    inquire: () => Promise.resolve({ kind: 'noResponse', why: 'silent' }),
+  });
+  let nowMs = 0;
+  const tick = async (times: number) => {
+    for (let i = 0; i < times; i++) await recorder.tick((nowMs += RECORDER_TICK_MS));
+  };
+  await tick(3);
+  nowMs += 15_000;
+  cluster.status.clear();
+  await tick(4);
+  expect(events.events).toEqual([]);
+  await tick(4);
+  expect(events.events.filter(({ kind }) => kind === 'node_down')).toHaveLength(NODES.length);
+});

@@ -7,6 +7,10 @@ export const RECORDER_TICK_MS = 500;
 const IDLE_TICKS = 10;
 /** A node of an earlier release never answers. */
 const SILENT_TICKS = 60;
+/** After a pause this long, the coordinator takes nodes for silent although it was the one that did not listen. */
+const PAUSE_MS = 1_500;
+/** The nodes have answered a heartbeat by then. */
+const AFTER_PAUSE_TICKS = 6;
 
 interface Peer {
   /** Of the events that the node last had, or declined. Undefined while it owes an answer. */
@@ -20,6 +24,8 @@ export class EventRecorder {
   private readonly seen = new Map<string, string>();
   private readonly peers = new Map<string, Peer>();
   private ticks = 0;
+  private tickedMs = Number.POSITIVE_INFINITY;
+  private viewTrustedFromTick = 0;
   /** A new coordinator first asks what is on record, or it would report old trouble as new. */
   private hasAsked = false;
 
@@ -30,9 +36,12 @@ export class EventRecorder {
   async tick(wallMs: number): Promise<void> {
     const { cluster, name } = this.port;
     this.ticks++;
+    if (wallMs - this.tickedMs >= PAUSE_MS) this.viewTrustedFromTick = this.ticks + AFTER_PAUSE_TICKS;
+    this.tickedMs = wallMs;
+    const mayRecord = this.hasAsked && this.ticks >= this.viewTrustedFromTick;
     // A millisecond apart, so that a cause sorts before its effect.
     let atMs = wallMs;
-    for (const condition of this.hasAsked ? conditionsOf(cluster, name) : []) {
+    for (const condition of mayRecord ? conditionsOf(cluster, name) : []) {
       const { isNormal: _, ...event } = condition;
       if (this.isNews(condition, wallMs)) this.port.events.record({ atMs: atMs++, ...event });
       this.seen.set(storyOf(condition), condition.text);
