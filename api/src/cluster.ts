@@ -70,6 +70,16 @@ export const clusterSchema = z
       .describe(
         'Why every write with the default quorum fails through this coordinator. Absent if there is no such outage.',
       ),
+    alarms: z
+      .array(
+        z.object({
+          name: z.string().describe('For example `drain_refused`. A later release may add names.'),
+          text: z.string().describe('For people. The wording may change.'),
+          processes: z.array(z.string()).describe('The nodes or coordinators that have raised it.'),
+        }),
+      )
+      .optional()
+      .describe('The alarms whose cause lasts. Absent if there are none, or without `admin` on `*`.'),
     expiring: z
       .array(
         z.object({

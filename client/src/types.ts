@@ -336,6 +336,10 @@ export interface ClusterInfo {
     | undefined;
   /** Present while every write with the default quorum fails. */
   readonly outage?: { readonly reason: string; readonly detail: string } | undefined;
+  /** For an operator: the alarms whose cause lasts, if there are any, with the processes that have raised each. */
+  readonly alarms?:
+    | readonly { readonly name: string; readonly text: string; readonly processes: readonly string[] }[]
+    | undefined;
   /** For an operator: the tokens, certificates and CAs that expire soon or have expired, if there are any. */
   readonly expiring?:
     | readonly { readonly kind: string; readonly name: string; readonly expiresAt: string }[]

@@ -33,7 +33,6 @@ async function restart(names: readonly string[]): Promise<void> {
 }
 
 it('a restarted memory pod is refilled, and never reuses a dot', async () => {
-  allowLoggedErrors('disk_not_in_topology');
   await putValues(url, KEYS);
   await restart(['storage-1']);
   await until('each pod has every key', async () =>

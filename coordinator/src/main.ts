@@ -19,7 +19,9 @@ import { sendLastSpans } from '@circlet/otel/traces/tracing.ts';
 import { createLogger, writeLog } from '@circlet/otel/log.ts';
 import { LogFloods } from '@circlet/otel/log-floods.ts';
 import { Telemetry } from '@circlet/otel/metrics/telemetry.ts';
+import { ALARM_TICK_MS, Alarms } from '@circlet/shared/diagnostics/alarms.ts';
 import { EventLog } from '@circlet/shared/diagnostics/event-log.ts';
+import { alarmChecks } from './alarm-checks.ts';
 import { AccessError, watchAccess } from './auth/access-file.ts';
 import { Authenticator } from './auth/authenticator.ts';
 import { loadModules } from './service/buckets/modules.ts';
@@ -30,6 +32,7 @@ import { CoordinatorPod } from './pod.ts';
 import { tuneHeap } from './node/heap.ts';
 import { Certificate } from './node/certificate.ts';
 import { serveAdmin, serveApi } from './serve.ts';
+import { RefusedClients } from './telemetry/refused-clients.ts';
 import { VERSION } from './version.ts';
 
 /** The coordinator process: reads the options, connects to NATS, serves HTTP, and stops on a signal. */
@@ -122,8 +125,13 @@ async function main(): Promise<void> {
     ...natsExpiries(),
   ];
   telemetry.observe(() => expiryMetrics(expiries()));
+  const clients = new RefusedClients(events, Date.now());
+  const alarms = new Alarms(name, events, log, alarmChecks(transport, clients));
+  telemetry.observeAlarms(alarms.states);
+  setInterval(() => alarms.tick(Date.now()), ALARM_TICK_MS).unref();
   const api = await serveApi({
     expiries,
+    clients,
     authenticator: auth?.authenticator,
     tls,
     pod,

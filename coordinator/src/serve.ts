@@ -16,6 +16,7 @@ import { randomBytes, sleep } from './node/builtins.ts';
 import type { Certificate } from './node/certificate.ts';
 import { serveHttp } from './node/server.ts';
 import type { CoordinatorPod } from './pod.ts';
+import type { RefusedClients } from './telemetry/refused-clients.ts';
 import type { TracePolicy } from './telemetry/trace-policy.ts';
 import { EventRecorder, RECORDER_TICK_MS } from './service/events/recorder.ts';
 
@@ -34,6 +35,8 @@ export interface ApiOptions {
   /** When the tokens and certificates expire. */
   readonly expiries?: (() => readonly Expiry[]) | undefined;
   readonly tls?: Certificate | undefined;
+  /** Learns which clients are served, and which are refused. */
+  readonly clients?: RefusedClients | undefined;
   /** Origins of web pages that may call the API. None by default. */
   readonly corsOrigins?: readonly string[] | undefined;
   /** Without an authenticator: the Host names to respond to, besides localhost and IP addresses. */
@@ -73,6 +76,7 @@ export async function serveApi({
   authenticator,
   expiries,
   tls,
+  clients,
   corsOrigins,
   allowedHosts = [],
   console: consoleOptions = {},
@@ -107,6 +111,7 @@ export async function serveApi({
     admission: pod.admission,
     authenticator,
     expiries,
+    clients,
     corsOrigins,
   });
   addRoutes?.(app);
@@ -119,6 +124,7 @@ export async function serveApi({
     log,
     bounds,
     tls,
+    onRejected: (address) => clients?.record(address, 'handshake'),
     admission: pod.admission,
     allowedHosts: authenticator === undefined ? allowedHosts : undefined,
   });

@@ -186,6 +186,20 @@ const CASES: readonly Case[] = [
     series: { circlet_alarm_time: ['5000x90', '0x90'] },
     labels: POD_LABELS,
   },
+  ...Object.entries({
+    CircletNatsServerLost: 'nats_server_lost',
+    CircletClientsRefused: 'clients_refused',
+    CircletDrainRefused: 'drain_refused',
+  }).map(
+    ([alert, event]): Case => ({
+      alert,
+      when: `the alarm ${event} lasts, and has not just ended`,
+      series: {
+        [`circlet_alarm_active{event="${event}"}`]: ['0x80 1x10', '1x88 0x2'],
+        'circlet_alarm_active{event="another"}': ['0x90', '1x90'],
+      },
+    }),
+  ),
   {
     alert: 'CircletClockOff',
     when: 'a clock is behind',

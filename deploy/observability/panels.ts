@@ -261,6 +261,8 @@ const NO_BACKUP_SINCE = `max_over_time(timestamp(${LAST_BACKUP} > 0)[15d:10m]) o
  * One Prometheus may watch several clusters, so every rule keeps the label `namespace`. Each alert has a section in
  * docs/operations/alerts.md that says what to do, and a case in alerts.test.ts.
  */
+const lasting = (alarm: string): string => `max by (namespace) (circlet_alarm_active{event="${alarm}"}) == 1`;
+
 export const ALERTS: Readonly<Record<string, Alert>> = {
   CircletNobodyServes: {
     // A coordinator that is not ready receives no requests, so the failure rate would not show this.
@@ -274,6 +276,18 @@ export const ALERTS: Readonly<Record<string, Alert>> = {
     for: '1m',
     severity: 'page',
     summary: 'No process can reach NATS.',
+  },
+  CircletNatsServerLost: {
+    expr: lasting('nats_server_lost'),
+    for: '0m',
+    severity: 'ticket',
+    summary: 'A NATS server is unreachable, or cut off from the others.',
+  },
+  CircletClientsRefused: {
+    expr: lasting('clients_refused'),
+    for: '0m',
+    severity: 'page',
+    summary: 'Most clients fail the TLS handshake or get 401.',
   },
   CircletCoordinatorDown: {
     // A coordinator that was scaled away is no longer a target, so it has no `up` and does not count.
@@ -307,6 +321,12 @@ export const ALERTS: Readonly<Record<string, Alert>> = {
     for: '10m',
     severity: 'ticket',
     summary: 'A storage node is unreachable.',
+  },
+  CircletDrainRefused: {
+    expr: lasting('drain_refused'),
+    for: '2m',
+    severity: 'page',
+    summary: 'A storage node is told to leave but cannot. Kubernetes kills it when its grace period ends.',
   },
   CircletMajorityLost: {
     // Most nodes report the same loss, and one alert for the cluster is enough.
@@ -368,7 +388,7 @@ export const ALERTS: Readonly<Record<string, Alert>> = {
     expr: 'time() - circlet_alarm_time < 3600',
     for: '0m',
     severity: 'ticket',
-    summary: 'A process logged an error in the last hour.',
+    summary: 'A process logged an error in the last hour, or has an alarm that lasts.',
   },
   CircletClockOff: {
     expr: 'abs(circlet_clock_offset) > 0.1',

@@ -13,6 +13,7 @@ import { type HealthReport, OK, serveHealth } from '@circlet/otel/health-server.
 import { sendLastSpans } from '@circlet/otel/traces/tracing.ts';
 import { createLogger, writeLog } from '@circlet/otel/log.ts';
 import { Telemetry } from '@circlet/otel/metrics/telemetry.ts';
+import { ALARM_TICK_MS, Alarms } from '@circlet/shared/diagnostics/alarms.ts';
 import { EventLog } from '@circlet/shared/diagnostics/event-log.ts';
 import { BackupUnusable } from './backup/manifest.ts';
 import { leftMarkerOf } from './backup/names.ts';
@@ -163,6 +164,9 @@ async function main(): Promise<void> {
     (pod.topology ?? founding)?.members.map(({ name }) => name),
   );
   telemetry.observe(() => pod.metrics);
+  const alarms = new Alarms(options.name, events, log, pod.alarmChecks);
+  telemetry.observeAlarms(alarms.states);
+  setInterval(() => alarms.tick(Date.now()), ALARM_TICK_MS).unref();
   const health = await serveHealth(
     { startup: isRunning, live: isRunning, ready: (isStrict) => pod.health(isStrict) },
     telemetry,

@@ -15,9 +15,11 @@ import type { FoundingConfig } from '@circlet/shared/ring/founding.ts';
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
+import type { Checks } from '@circlet/shared/diagnostics/alarms.ts';
 import { EventLog } from '@circlet/shared/diagnostics/event-log.ts';
 import { processReport, type ReportSources } from '@circlet/shared/adapters/process-report.ts';
 import { REPORT_BYTES_MAX } from '@circlet/shared/protocol/diagnostics.ts';
+import { alarmChecks } from './alarm-checks.ts';
 import { clusterMarkOf } from './backup/manifest.ts';
 import { PodBackups, type PodBackupsOptions } from './backup/pod-backups.ts';
 import type { RepairOptions } from './core/anti-entropy/anti-entropy.ts';
@@ -83,6 +85,7 @@ export interface StoredCopy {
  * per process.
  */
 export class StoragePod {
+  readonly alarmChecks: Checks;
   /** Undefined when this process traces nothing. */
   private readonly traces: ReplicaTraces | undefined;
   private readonly host: Host<StorageEvent, StorageTimer, never>;
@@ -106,6 +109,7 @@ export class StoragePod {
     });
     this.engine = engine;
     this.transport = transport;
+    this.alarmChecks = alarmChecks(name, () => this.node);
     const { store } = engine;
     const identity = identityOf(cluster, clusterKey, 'storage', name);
     const clusterMark = clusterMarkOf(identity);

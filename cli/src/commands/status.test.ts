@@ -339,3 +339,14 @@ test('locate shows nodes as unknown when the coordinator has no NATS, and explai
     preferenceList: cluster.replicas.map(() => ({ status: 'unknown' })),
   });
 });
+
+test('status exits with 6 while an alarm lasts, and says what to do', async () => {
+  const alarms = [{ name: 'nats_server_lost', text: 'nats-1 is gone.', processes: ['c0', 'c1', 'c2'] }];
+  show([node('storage-0', 'a')], { alarms });
+  const { code, stderr } = await run('status');
+  expect(code).toBe(6);
+  expect(stderr).toMatch(/nats-1 is gone. Repair NATS.* \(Alarm nats_server_lost of c0 and 2 more.\)/);
+  expect(JSON.parse((await run('status', '-o', 'json')).stdout.toString())).toMatchObject({
+    cluster: { alarms },
+  });
+});

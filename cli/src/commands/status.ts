@@ -1,3 +1,4 @@
+import { adviceOn } from '@circlet/api/alarms.ts';
 import { causeOf, consequencesOf } from '@circlet/api/availability.ts';
 import { MISSING_STORE_ADVICE, withMissingStores, type WithStore } from '@circlet/api/missing-stores.ts';
 import { unevenZones } from '@circlet/api/zones.ts';
@@ -29,7 +30,7 @@ export function addStatus(program: Command): void {
     .description(
       'Show what is unavailable, the nodes, and recent failures and events. STATE is two letters: U up, W waiting to be ready, S suspect, D down or ? unknown, and ' +
         'N normal, J joining, L leaving or R refilling a lost disk. KEYS leaves out deleted and expired keys. A line below the nodes shows how much deleted data awaits reaping, and what blocks it. ' +
-        'Exits with 6 when keys are unavailable, or a node is down, not ready or read-only; standard error says why. ' +
+        'Exits with 6 when keys are unavailable, a node is down, not ready or read-only, or an alarm lasts; standard error says why. ' +
         'Exits with 5 when the coordinator does not respond, or has not received the topology since it started.',
     );
   command.action(async () => {
@@ -67,7 +68,11 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
     );
     await writeData(recentTables(recent, Date.now()));
   }
-  const problems = [...outageOf(cluster, nodes), ...(isBusDown ? [] : nodeProblemsOf(nodes))];
+  const problems = [
+    ...outageOf(cluster, nodes),
+    ...(isBusDown ? [] : nodeProblemsOf(nodes)),
+    ...(cluster.alarms ?? []).map((alarm) => printable(`${alarm.text} ${adviceOn(alarm)}`)),
+  ];
   for (const line of [...busSplitWarnings(cluster), ...problems, ...majorityLossWarnings(nodes, Date.now())])
     sayWarning(line);
   if (problems.length === 0 && nodes.length < cluster.replicas)
@@ -242,6 +247,7 @@ function documentOf(cluster: ClusterInfo, nodes: readonly Node[]): object {
       partitions: cluster.partitions,
       reaping: cluster.reaping,
       backups: cluster.backups,
+      alarms: cluster.alarms,
       expiring: cluster.expiring,
       unavailable: cluster.unavailable,
       outage: cluster.outage ?? null,

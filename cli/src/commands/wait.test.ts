@@ -1,5 +1,5 @@
 import type { ChangeStatus } from '@circlet/api/changes.ts';
-import type { NodeList } from '@circlet/api/cluster.ts';
+import type { ClusterSummary, NodeList } from '@circlet/api/cluster.ts';
 import { edit, respond } from '@circlet/cluster/testing/fault-proxy.ts';
 import { expect, test } from 'vitest';
 import { jsonOf } from '../../testing/cli.ts';
@@ -57,4 +57,22 @@ test('wait exits with 5 if no coordinator responds in time, and at once if its t
 test.each([401, 404])("wait questions the URL at a proxy's %i, and outlasts it", async (status) => {
   proxy.next(respond(status));
   expect(await wait()).toMatchObject({ code: 0, stderr: expect.stringMatching(/^waiting: .*check the URL/) });
+});
+
+test("wait waits for the end of a node's alarm, and only warns of a coordinator's", async () => {
+  const raise = (process: string) => {
+    const alarms = [{ name: 'a_later_one', text: 'It is broken.', processes: [process] }];
+    proxy.fault = ({ path }) =>
+      path === '/v1/cluster' ? edit<ClusterSummary>((real) => ({ ...real, alarms })) : undefined;
+  };
+  raise('storage-1');
+  expect(await wait('--for', '50ms')).toMatchObject({
+    code: 6,
+    stderr: expect.stringContaining('not healthy after 50ms: It is broken.'),
+  });
+  raise('coordinator-0');
+  expect(await wait()).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('It is broken. (Alarm a_later_one of coordinator-0.)'),
+  });
 });

@@ -1,3 +1,4 @@
+import { adviceOn } from '@circlet/api/alarms.ts';
 import type { ChangeStatus } from '@circlet/api/changes.ts';
 import { isTransient } from '@circlet/client/final-refusal.ts';
 import { CircletError, type NodeInfo, type RawClient, type RequestOptions } from '@circlet/client/index.ts';
@@ -8,7 +9,7 @@ import { formatDuration } from '../output/duration.ts';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { explain, Failure, reasonOf } from '../output/failure.ts';
 import { plural, printable } from '../output/human.ts';
-import { say, writeData, writeJson } from '../output/terminal.ts';
+import { say, sayWarning, writeData, writeJson } from '../output/terminal.ts';
 import { statusOf } from '../support/client-results.ts';
 import { clientFrom, type GlobalOptions, parseEvery } from '../support/settings.ts';
 
@@ -18,7 +19,12 @@ interface Options extends GlobalOptions {
 }
 
 type State =
-  | { readonly kind: 'healthy'; readonly epoch: number; readonly members: number }
+  | {
+      readonly kind: 'healthy';
+      readonly epoch: number;
+      readonly members: number;
+      readonly warnings: readonly string[];
+    }
   | { readonly kind: 'waiting'; readonly why: string; readonly exit: ExitCode };
 
 const POLL_MS = 500;
@@ -33,7 +39,7 @@ export function addWait(program: Command): void {
     .command('wait')
     .summary('wait until the cluster is healthy')
     .description(
-      'Wait until every node is up, has all its data and has disk space, and no data is moving. Standard error shows what is missing. ' +
+      'Wait until every node is up, has all its data, disk space and no lasting alarm, and no data is moving. Standard error shows what is missing. ' +
         'When the time is up, exits with 6, or with 5 if no coordinator responded.',
     )
     .option('--members <n>', 'also wait until the cluster has exactly this many nodes', parseMembers)
@@ -49,7 +55,8 @@ async function wait(options: Options): Promise<void> {
   for (let reported = ''; ; ) {
     const state = await stateOf(client, options.members);
     if (state.kind === 'healthy') {
-      const { epoch, members } = state;
+      const { epoch, members, warnings } = state;
+      for (const warning of warnings) sayWarning(warning);
       if (options.o === 'json') return await writeJson({ epoch, members });
       return await writeData(`epoch ${epoch}: healthy, with ${plural(members, 'node')}\n`);
     }
@@ -67,19 +74,23 @@ async function stateOf(client: RawClient, members: number | undefined): Promise<
   const limit: RequestOptions = { deadlineMs: REQUEST_MS_MAX };
   try {
     // The move is read last, so that one that begins meanwhile shows in it.
-    const [{ outage }, nodes] = await Promise.all([client.cluster(limit), client.nodes(limit)]);
+    const [{ outage, alarms = [] }, nodes] = await Promise.all([client.cluster(limit), client.nodes(limit)]);
     const response = await client.request({ ...limit, path: '/v1/cluster/change' });
     const { epoch, phase } = jsonOf(response, { epoch: 'number' }) as ChangeStatus;
+    // A coordinator's alarm must not hold up a procedure, which may be its remedy or run beside a dead machine.
+    const ofNodes = alarms.filter(({ processes }) => nodes.some(({ name }) => processes.includes(name)));
+    const warnings = alarms.map((alarm) => printable(`${alarm.text} ${adviceOn(alarm)}`));
     const reasons = [
       ...(outage === undefined ? [] : [`writes fail (${outage.reason})`]),
       ...nodes.flatMap(shortfallOf),
+      ...ofNodes.map(({ text }) => text.replace(/\.$/, '')),
       ...(phase === null ? [] : ['data is moving']),
       ...(members === undefined || members === nodes.length
         ? []
         : [`the cluster has ${plural(nodes.length, 'node')}, not ${members}`]),
     ];
     return reasons.length === 0
-      ? { kind: 'healthy', epoch, members: nodes.length }
+      ? { kind: 'healthy', epoch, members: nodes.length, warnings }
       : { kind: 'waiting', why: printable(reasons.join('; ')), exit: EXIT.degraded };
   } catch (error) {
     if (!(error instanceof CircletError)) throw error;

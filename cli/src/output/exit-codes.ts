@@ -25,7 +25,7 @@ Exit codes:
   3    get, touch, take: no such key
   4    get: several concurrent values (siblings)
   5    no response, no quorum or overloaded; a write's outcome may be unknown (the message says)
-  6    status: keys are unavailable, or a node is down, not ready or has a full disk; wait: the time is up
+  6    status: keys are unavailable, a node is down, not ready or has a full disk, or an alarm lasts; wait: the time is up
   7    --if-absent, --if-match or the bound of an increment did not hold; nothing was written; lock: --wait is over
   8    lock: the lock was lost; otherwise it exits as its command did
   130  interrupted (SIGINT)

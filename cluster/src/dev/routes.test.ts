@@ -9,7 +9,6 @@ import { type EmbeddedCluster, type EmbeddedOptions, startEmbedded } from '../em
 import { TraceStore } from '../trace-viewer/trace-store.ts';
 import { DevControls } from './controls.ts';
 import { addDevRoutes } from './routes.ts';
-import { allowLoggedErrors } from '../../testing/logged-errors.ts';
 
 const OWN = { 'circlet-dev': '1' };
 const LISTED = 'http://localhost:5173';
@@ -105,7 +104,6 @@ it('no other origin can call the dev routes: not a listed one, a form or a rebou
 });
 
 it('the extra replica survives a restart and the loss of its directory, and leaves no trace once removed', async () => {
-  allowLoggedErrors('disk_not_in_topology');
   const dataDir = mkdtempSync(join(tmpdir(), 'circlet-extra-'));
   onTestFinished(() => rmSync(dataDir, { recursive: true }));
   const extraDir = join(dataDir, 'storage-3');

@@ -9,7 +9,15 @@ import { Empty, Loaded } from '../ui/states.tsx';
 
 const FIRST_ROWS = 12;
 const TROUBLES = new Set(['alarm', 'bus_down', 'disk_full', 'node_down', 'store_missing', 'unavailable']);
-const RECOVERIES = new Set(['available', 'bus_up', 'disk_has_room', 'node_up', 'refilled', 'store_found']);
+const RECOVERIES = new Set([
+  'alarm_ended',
+  'available',
+  'bus_up',
+  'disk_has_room',
+  'node_up',
+  'refilled',
+  'store_found',
+]);
 
 function toneOf(kind: string): Tone {
   if (TROUBLES.has(kind)) return 'bad';

@@ -1,3 +1,4 @@
+import { adviceOn } from '@circlet/api/alarms.ts';
 import { causeOf, consequencesOf, formatPercent } from '@circlet/api/availability.ts';
 import type { ClusterSummary, NodeList } from '@circlet/api/cluster.ts';
 import { MISSING_STORE_ADVICE, type WithStore } from '@circlet/api/missing-stores.ts';
@@ -17,7 +18,7 @@ const OLD_HINT_MS = 3_600_000;
 
 /** Says whether the cluster is serving. It needs only the summary, which every token may read. */
 export function verdictOf(
-  { outage, unavailable, nodes: { up, down }, replicas, replicasChange }: ClusterSummary,
+  { outage, unavailable, nodes: { up, down }, replicas, replicasChange, alarms = [] }: ClusterSummary,
   nodes: readonly Node[] = [],
 ): Finding {
   if (outage !== undefined) {
@@ -36,6 +37,10 @@ export function verdictOf(
       title: `${formatPercent(Math.max(write, quorumRead, atomic))} of keys lack a quorum`,
       detail: [...causeOf(nodes), ...consequencesOf(unavailable)].join(' '),
     };
+  }
+  if (down === 0 && alarms.length > 0) {
+    const detail = 'Every node is up, but the cluster needs attention.';
+    return { tone: 'warn', title: `Serving, with ${plural(alarms.length, 'alarm')}`, detail };
   }
   if (down === 0) {
     const detail = `Every node is up. Each write goes to ${plural(Math.min(replicas, up), 'node')}.`;
@@ -111,7 +116,25 @@ export function warningsOf(nodes: readonly Node[], replicas: number): readonly F
   ];
 }
 
-export function backupWarningsOf({ backups }: ClusterSummary): readonly Finding[] {
+/** Returns what an operator should know about the cluster as a whole, the gravest first. */
+export function clusterWarningsOf(summary: ClusterSummary, nowMs: number): readonly Finding[] {
+  const { alarms = [], expiring = [] } = summary;
+  return [
+    ...alarms.map((alarm): Finding => ({ tone: 'bad', title: alarm.text, detail: adviceOn(alarm) })),
+    ...expiring.map(({ kind, name, expiresAt }): Finding => {
+      const leftMs = Date.parse(expiresAt) - nowMs;
+      const when = leftMs > 0 ? `expires in ${formatDuration(leftMs)}` : 'has expired';
+      return {
+        tone: leftMs > 0 ? 'warn' : 'bad',
+        title: `The ${kind === 'ca' ? 'CA' : kind} of ${name} ${when}.`,
+        detail: 'See "Expiry" in docs/operations/security.md.',
+      };
+    }),
+    ...backupWarningsOf(summary),
+  ];
+}
+
+function backupWarningsOf({ backups }: ClusterSummary): readonly Finding[] {
   if (backups?.overdue !== true) return [];
   const degraded =
     backups.lastDegradedAt === null ? '' : 'There is a newer degraded backup, which can be restored. ';

@@ -12,7 +12,7 @@ import { Notice, PageHeader } from '../ui/parts.tsx';
 import { Loading, reasonOf } from '../ui/states.tsx';
 import { ChangeCard } from './change.tsx';
 import { EventsCard } from './events.tsx';
-import { backupWarningsOf, type Finding, type Node, verdictOf, warningsOf } from './findings.ts';
+import { clusterWarningsOf, type Finding, type Node, verdictOf, warningsOf } from './findings.ts';
 import { loadNodes } from './load-nodes.ts';
 import { NodePage } from './node-page.tsx';
 import { NodesCard } from './nodes.tsx';
@@ -51,7 +51,7 @@ function Overview(): VNode {
   const verdict =
     error === undefined ? data && verdictOf(data.summary, data.nodes) : verdictOfFailure(error, data);
   const warnings = data
-    ? [...warningsOf(data.nodes ?? [], data.summary.replicas), ...backupWarningsOf(data.summary)]
+    ? [...warningsOf(data.nodes ?? [], data.summary.replicas), ...clusterWarningsOf(data.summary, data.atMs)]
     : [];
   return (
     <>
@@ -72,7 +72,7 @@ function Overview(): VNode {
         </section>
       )}
       {warnings.map(({ tone, title, detail }) => (
-        <Notice key={detail} tone={tone} title={title}>
+        <Notice key={title} tone={tone} title={title}>
           {detail}
         </Notice>
       ))}

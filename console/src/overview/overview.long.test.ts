@@ -47,6 +47,18 @@ describe.skipIf(NO_CHROMIUM)('the overview', () => {
       .toEqual(['0', '0', '0', '0']);
   });
 
+  it('the overview shows a lasting alarm and an expired certificate', async () => {
+    const page = await open(`${url}/console`);
+    const alarms = [{ name: 'drain_refused', text: 'storage-2 cannot leave.', processes: ['storage-2'] }];
+    const expiring = [{ kind: 'certificate' as const, name: 'HTTPS', expiresAt: '2020-01-01T00:00:00.000Z' }];
+    await alter<ClusterSummary>(page, '/v1/cluster', (real) => ({ ...real, alarms, expiring }));
+    await expect.poll(() => verdict(page), PATIENCE).toBe('Serving, with 1 alarm');
+    expect(await page.locator('main').innerText()).toMatch(
+      /storage-2 cannot leave.\s+To keep the node.*The certificate of HTTPS has expired/s,
+    );
+    await expectToFit(page, 'overview-alarms');
+  });
+
   it("all of the cluster's figures share one row at 1280 px", async () => {
     const page = await open(`${url}/console`);
     await page.setViewportSize({ width: 1280, height: 800 });

@@ -48,6 +48,7 @@ import { OpenWatches } from './watch/open-watches.ts';
 import { StreamHandler } from './watch/stream.ts';
 import { withWait } from './watch/wait.ts';
 import { RecentFailures } from '../telemetry/recent-failures.ts';
+import type { RefusedClients } from '../telemetry/refused-clients.ts';
 import type { TracePolicy } from '../telemetry/trace-policy.ts';
 import type { AuditLog } from './audit-log.ts';
 import { ServerSpans } from './server-spans.ts';
@@ -91,6 +92,7 @@ export interface AppOptions {
   /** It has real timers, so simulations leave it out. */
   readonly audit?: AuditLog | undefined;
   readonly metrics?: RequestMetrics | undefined;
+  readonly clients?: RefusedClients | undefined;
 }
 
 /**
@@ -120,6 +122,7 @@ export function createApp(options: AppOptions): App & { readonly buckets: Bucket
     draining: options.draining,
     spans: options.tracer && new ServerSpans(options.tracer, options.tracePolicy),
     audit: options.audit,
+    clients: options.clients,
     authenticator: options.authenticator,
     cors: corsOrigins.length === 0 ? undefined : new Cors(corsOrigins),
     observer: options.metrics && metricsObserver(options.metrics, recent, failures, options.monotonicMs),
@@ -234,7 +237,10 @@ function handlersOf(
     putBucket: (request) => properties.put(request),
     patchBucket: (request) => properties.patch(request),
     usage: (request) => usageReply(usage, request),
-    cluster: ({ principal }) => cluster.summary(principal.isOperator ? options.expiries?.() : []),
+    cluster: ({ principal }) =>
+      principal.isOperator
+        ? cluster.summary(options.expiries?.(), options.diagnostics?.events)
+        : cluster.summary(),
     nodes: (request) => cluster.nodes(request),
     ring: (request) => cluster.ring(request),
     locate: (request) => cluster.locate(request),

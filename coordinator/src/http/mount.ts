@@ -25,6 +25,7 @@ import { BodyReader } from './parse/request-body.ts';
 import { isBucketPath } from './parse/key-path.ts';
 import { type AnyRoute, OBJECTS_PREFIX, Router, ROUTES } from './routes.ts';
 import type { RequestFailure } from '../telemetry/recent-failures.ts';
+import type { RefusedClients } from '../telemetry/refused-clients.ts';
 import type { AuditLog } from './audit-log.ts';
 import { failuresOf, type Served } from './served.ts';
 import { type OpenTrace, runIn, type ServerSpans } from './server-spans.ts';
@@ -57,6 +58,7 @@ export interface MountOptions<Id extends string> {
   /** Undefined if tracing is off. */
   readonly spans: ServerSpans | undefined;
   readonly audit?: AuditLog | undefined;
+  readonly clients?: RefusedClients | undefined;
   readonly observer?: ResponseObserver | undefined;
   /** If undefined, requests need no credentials and have all rights. */
   readonly authenticator?: Pick<Authenticator, 'authenticate'> | undefined;
@@ -74,6 +76,11 @@ export interface ResponseObserver {
 
 const LISTING: AnyRoute | undefined = ROUTES.find(({ id }) => id === 'listKeys');
 const ATOMIC_LISTING: AnyRoute | undefined = ROUTES.find(({ id }) => id === 'listAtomicKeys');
+
+/** What applications request. An operator who looks at the status is no sign that they are served. */
+const DATA_ROUTES = new Set<AnyRoute>(
+  ROUTES.filter(({ path }) => /^\/v1\/(?:kv|atomic|touch|batch|locks|watch)\b/.test(path)),
+);
 
 /** Returns the route that logs and metrics name. A listing shares the pattern of a get, which matches first. */
 function reportedRoute(matched: AnyRoute | undefined, path: string): AnyRoute | undefined {
@@ -95,6 +102,7 @@ export function mount<Id extends string>({
   draining,
   spans,
   audit,
+  clients,
   observer,
   authenticator,
   cors,
@@ -114,6 +122,8 @@ export function mount<Id extends string>({
     const failures = failuresOf(served);
     const isTraced = trace !== undefined && spans?.end(trace, served, failures, tookMs) === true;
     audit?.record(served);
+    if (route !== undefined && DATA_ROUTES.has(route))
+      clients?.record(request.address, status === 401 ? 'token' : 'served');
     observer?.served(route?.id ?? 'none', status, tookMs - request.waitedMs);
     if (failures.length === 0) return isTraced || undefined;
     if (route !== undefined)

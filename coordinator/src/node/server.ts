@@ -26,6 +26,7 @@ import { isOrdinary, send } from './direct.ts';
 import type { Certificate } from './certificate.ts';
 import { OpenResponses } from './open-responses.ts';
 import { closeWhenAborted, enforceBounds, IS_BUN, IS_NODE, joinRepeatedHeaders } from './other-runtimes.ts';
+import { onRejectedCertificate } from './rejected-certificate.ts';
 import { RequestPacer } from './request-pacer.ts';
 import { TRACE_HEADER, traceIdOf } from '../http/parse/trace-id.ts';
 import { HEAD_TOO_LARGE, methodIn, type ParserError, parseErrorProblem } from './parse-errors.ts';
@@ -40,6 +41,8 @@ export interface ServeOptions {
   readonly admission?: Admission;
   /** If undefined, the server speaks plain HTTP. */
   readonly tls?: Certificate | undefined;
+  /** Called with the address of a client that rejects the certificate. Only Node can tell. */
+  readonly onRejected?: ((address: string | undefined) => void) | undefined;
   /** The Host names to respond to, besides localhost and IP addresses. If undefined, any name is served. */
   readonly allowedHosts?: readonly string[] | undefined;
 }
@@ -92,7 +95,7 @@ export interface HttpServer {
  */
 export async function serveHttp(app: App, options: ServeOptions): Promise<HttpServer> {
   const bounds = { ...DEFAULT_SERVER_BOUNDS, ...options.bounds };
-  const { tls } = options;
+  const { tls, onRejected } = options;
   const server = tls === undefined ? createServer(nodeOptions(bounds)) : secureServer(tls, bounds);
   server.timeout = bounds.silenceTimeoutMs;
   server.maxConnections = bounds.connectionsMax;
@@ -100,6 +103,7 @@ export async function serveHttp(app: App, options: ServeOptions): Promise<HttpSe
   // an If-Match.
   server.maxHeadersCount = 0;
   listenTo(server, app, options, bounds);
+  if (IS_NODE && tls !== undefined && onRejected !== undefined) onRejectedCertificate(server, onRejected);
   if (!IS_NODE) enforceBounds(server, bounds);
   // Beyond Node's backlog of 511, the kernel drops connection attempts, and clients retry after 1, 3, 7 and
   // 15 seconds.

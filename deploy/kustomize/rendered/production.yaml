@@ -123,6 +123,24 @@ data:
               summary: "No process can reach NATS."
               runbook: docs/operations/alerts.md#circletbusdown
               runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletbusdown
+          - alert: CircletNatsServerLost
+            expr: "max by (namespace) (circlet_alarm_active{event=\"nats_server_lost\"}) == 1"
+            for: 0m
+            labels:
+              severity: ticket
+            annotations:
+              summary: "A NATS server is unreachable, or cut off from the others."
+              runbook: docs/operations/alerts.md#circletnatsserverlost
+              runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletnatsserverlost
+          - alert: CircletClientsRefused
+            expr: "max by (namespace) (circlet_alarm_active{event=\"clients_refused\"}) == 1"
+            for: 0m
+            labels:
+              severity: page
+            annotations:
+              summary: "Most clients fail the TLS handshake or get 401."
+              runbook: docs/operations/alerts.md#circletclientsrefused
+              runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletclientsrefused
           - alert: CircletCoordinatorDown
             expr: "circlet_ready == 0 or (last_over_time(circlet_ready[1d]) and on (namespace, job, instance) up == 0)"
             for: 5m
@@ -168,6 +186,15 @@ data:
               summary: "A storage node is unreachable."
               runbook: docs/operations/alerts.md#circletmemberdown
               runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletmemberdown
+          - alert: CircletDrainRefused
+            expr: "max by (namespace) (circlet_alarm_active{event=\"drain_refused\"}) == 1"
+            for: 2m
+            labels:
+              severity: page
+            annotations:
+              summary: "A storage node is told to leave but cannot. Kubernetes kills it when its grace period ends."
+              runbook: docs/operations/alerts.md#circletdrainrefused
+              runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletdrainrefused
           - alert: CircletMajorityLost
             expr: "time() - max by (namespace) (circlet_majority_lost_time) < 86400"
             for: 0m
@@ -255,7 +282,7 @@ data:
             labels:
               severity: ticket
             annotations:
-              summary: "A process logged an error in the last hour."
+              summary: "A process logged an error in the last hour, or has an alarm that lasts."
               runbook: docs/operations/alerts.md#circletalarm
               runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletalarm
           - alert: CircletClockOff

@@ -383,9 +383,18 @@ export const INSTRUMENTS = {
   'circlet.alarm.time': {
     kind: 'gauge',
     unit: 's',
-    description: 'Unix time of the last error-level log event, or 0 if there was none.',
+    description:
+      'Unix time of the last error-level log event, or 0 if there was none. A lasting alarm counts as new until it ends, and then not at all.',
     worry:
       'It is within the last hour. Read the log. This is a timestamp because the rate of a new counter would miss the first event.',
+    of: 'all processes',
+  },
+  'circlet.alarm.active': {
+    kind: 'gauge',
+    unit: '1',
+    description: '1 while the lasting alarm of this name is raised, and otherwise 0.',
+    attributes: { event: 'the event name' },
+    worry: 'It is 1. `circlet status` gives the cause.',
     of: 'all processes',
   },
   'circlet.events': {

@@ -20,6 +20,7 @@ export class Telemetry implements MetricProducer {
   private readonly beganMs = Date.now();
   private readonly common: Readonly<Record<string, string>>;
   private alarmedMs = 0;
+  private lasting: ReadonlyMap<string, boolean> = new Map();
 
   /** `pod` is the name of the process, which every series gets as the attribute `circlet.pod`. */
   constructor(pod?: string) {
@@ -29,10 +30,15 @@ export class Telemetry implements MetricProducer {
   }
 
   count({ event, level }: Pick<LogEntry, 'event' | 'level'>): void {
-    if (level === 'alarm') this.alarmedMs = Date.now();
+    if (level === 'alarm' && !this.lasting.has(event)) this.alarmedMs = Date.now();
     const known = this.events.get(`${level} ${event}`);
     if (known === undefined) this.events.set(`${level} ${event}`, { count: 1, event, level: LEVELS[level] });
     else known.count++;
+  }
+
+  /** Follows the alarms that end when their cause does. `states` says by name whether each is raised. */
+  observeAlarms(states: ReadonlyMap<string, boolean>): void {
+    this.lasting = states;
   }
 
   /**
@@ -56,7 +62,10 @@ export class Telemetry implements MetricProducer {
         attributes: { event, level },
       }),
     );
-    events.push({ name: 'circlet.alarm.time', value: this.alarmedMs / 1000 });
+    const alarmedMs = [...this.lasting.values()].includes(true) ? Date.now() : this.alarmedMs;
+    events.push({ name: 'circlet.alarm.time', value: alarmedMs / 1000 });
+    for (const [event, isRaised] of this.lasting)
+      events.push({ name: 'circlet.alarm.active', value: Number(isRaised), attributes: { event } });
     const samples = this.readers.flatMap((read) => {
       try {
         return read();

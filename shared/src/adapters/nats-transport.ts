@@ -29,6 +29,11 @@ export interface NatsTransport extends Transport {
    */
   readonly reached: Promise<void>;
   /**
+   * The configured servers that failed the process's last visit, as HOST:PORT with the reason. A coordinator visits
+   * them at least every 30 s.
+   */
+  readonly unreachable: ReadonlyMap<string, string>;
+  /**
    * From now on, leaves a server through which no majority of `members` answers, if another server is better, and
    * returns to the process's home server.
    * `members` returns undefined while they are unknown.
@@ -94,6 +99,7 @@ class FailoverTransport implements NatsTransport {
   readonly payloadBytesMax = PAYLOAD_BYTES_MAX;
   readonly copiesFrames = true;
   readonly reached: Promise<void>;
+  readonly unreachable = new Map<string, string>();
   private readonly options: NatsOptions;
   /** Resolves to undefined if the process was refused, or the transport was closed first. */
   private readonly first: Promise<Dialled | undefined>;
@@ -264,6 +270,13 @@ class FailoverTransport implements NatsTransport {
         this.open({ server, connection: await connectTo(server, this.options, MOVE_GREETING_MS) }, listener),
       ),
     );
+    for (const [i, visit] of visits.entries()) {
+      const server = must(servers[i], 'each visit has a server');
+      // An advertised address is no promise: its server may have been scaled away.
+      if (!this.options.servers.includes(server)) continue;
+      if (visit.status === 'rejected') this.unreachable.set(nameOf(server), String(visit.reason));
+      else this.unreachable.delete(nameOf(server));
+    }
     const byId = new Map<string | undefined, Link>([[here.serverId, here]]);
     for (const visit of visits) {
       // A server that cannot be reached is no alternative. Dialling logs why, if the process ever needs it.
@@ -323,6 +336,7 @@ class FailoverTransport implements NatsTransport {
     }
     const previous = this.current;
     this.current = link;
+    if (this.options.servers.includes(link.server)) this.unreachable.delete(nameOf(link.server));
     this.advertisedBy(link);
     const reason = previous === undefined ? 'lost' : (previous.trouble ?? why);
     // The old server still delivers what it was given.

@@ -562,7 +562,8 @@ export class World {
     this.logCounts.set(notice.event, this.logCount(notice.event) + 1);
     this.options.watch?.logged(pod, notice);
     if (notice.event === 'drained') this.time.after(0, () => this.stop(pod));
-    if (notice.level !== 'alarm') return;
+    // A process raises this warning to an alarm if it lasts.
+    if (notice.level !== 'alarm' && notice.event !== 'disk_not_in_topology') return;
     if (EXPECTED_ERRORS.test(String(notice.fields?.['error']))) return;
     this.alarms.push({ atMs: this.nowMs, pod, notice });
     if (notice.event === 'event_dropped' || notice.event === 'machine_discarded') {

@@ -237,7 +237,7 @@ export class Components {
     this.majorityLoss.adopt(step, ring, isMember);
     if (entry === undefined || ring.isRemoved(name))
       step.effects.push(log('warn', 'not_a_member', { epoch, advice: NOT_A_MEMBER }));
-    else if (!isMember) step.effects.push(log('alarm', 'disk_not_in_topology', { epoch }));
+    else if (!isMember) step.effects.push(log('warn', 'disk_not_in_topology', { epoch }));
     // If our name belongs to another disk, do not gossip as that member: peers must see it go down.
     this.gossip.adopt(
       step,

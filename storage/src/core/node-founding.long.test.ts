@@ -658,9 +658,8 @@ describe('a founder beside an existing cluster', () => {
     net.run(3000);
     expect(a.epoch).toBe(7);
     expect(a.node.readiness).toMatchObject({ ready: false, checks: { topology: true, member: false } });
-    expect(
-      net.logs.filter(({ by, level }) => by === 'a' && level === 'alarm').map(({ event }) => event),
-    ).toEqual(['disk_not_in_topology']);
+    expect(net.logs.filter(({ by, level }) => by === 'a' && level === 'alarm')).toEqual([]);
+    expect(a.node.hasUnknownDisk).toBe(true);
     expect(net.messages('foundingResponse', 'c')).toEqual([]);
     expect(a.store.readMeta('signature')).toBeUndefined();
   });

@@ -17,6 +17,7 @@ import {
   type StorageTimer,
 } from './effects.ts';
 import { JOBS, startIfDue, tickJobs } from './jobs.ts';
+import type { Drain } from './reconfiguration/drain.ts';
 import { type Route, ROUTES } from './routes.ts';
 
 const FOUNDING_RETRY_MS = 200;
@@ -128,6 +129,16 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
   /** What the drain is doing or waiting for, or undefined if the node is not draining. */
   get draining(): string | undefined {
     return this.components.drain.status;
+  }
+
+  get drainRefusal(): Drain['refusal'] {
+    return this.components.drain.refusal;
+  }
+
+  /** Whether the topology has this node's name with another disk. */
+  get hasUnknownDisk(): boolean {
+    const { ring, name, isMember } = this.components;
+    return !isMember && ring?.member(name) !== undefined && !ring.isRemoved(name);
   }
 
   get report(): NodeReport {

@@ -1,5 +1,7 @@
 import type { ClusterSummary, KeyLocation, NodeList, RingLayout } from '@circlet/api/cluster.ts';
 import type { Expiry } from '@circlet/shared/adapters/certificate-expiry.ts';
+import { lastingAlarms } from '@circlet/shared/diagnostics/alarms.ts';
+import type { EventLog } from '@circlet/shared/diagnostics/event-log.ts';
 import { BUCKET_BYTES_MAX, KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { positionHex, positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { replicasChangeOf, type Ring } from '@circlet/shared/ring/topology.ts';
@@ -32,11 +34,12 @@ export class ClusterHandler {
     this.valueBytesMax = valueBytesMax;
   }
 
-  summary(expiries: readonly Expiry[] = []): Reply {
+  summary(expiries: readonly Expiry[] = [], events?: EventLog): Reply {
     const { view } = this;
     const ring = ringOf(view);
     const { cluster, epoch, replicas, members, reaped } = ring.topology;
     const up = members.filter(({ name }) => livenessOf(view, ring, name) === 'alive').length;
+    const alarms = events === undefined ? [] : lastingAlarms(events, Date.now());
     return uncachedReply(200, {
       clusterId: cluster,
       epoch,
@@ -57,6 +60,7 @@ export class ClusterHandler {
       ),
       unavailable: availabilityOf(view, ring).unavailable,
       outage: writeOutage(view),
+      alarms: alarms.length === 0 ? undefined : alarms,
       expiring: expiring(expiries, Date.now()),
       busSplit: view.busSplit && { servers: view.busSplit.servers, nodes: view.busSplit.stranded.length },
       zones: members.some(({ zone }) => zone !== members[0]?.zone)

@@ -1,6 +1,8 @@
 import type { EventList, ProcessList } from '@circlet/api/diagnostics.ts';
+import { ALARM_LASTS } from '@circlet/shared/diagnostics/alarms.ts';
 import type { NoResponse } from '../../core/admin/operator-requests.ts';
 import type { DiagnosticsPort } from '../../service/port.ts';
+import { HAS_CLIENTS } from '../../telemetry/refused-clients.ts';
 import { isoTimeOf } from '../parse/http-date.ts';
 import { type Reply, uncachedReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
@@ -13,12 +15,15 @@ const REASONS: Readonly<Record<NoResponse['why'], string>> = {
   internal: 'the coordinator failed',
 };
 
+/** Processes repeat these for each other. They are no news. */
+const UNLISTED = new Set([ALARM_LASTS, HAS_CLIENTS]);
+
 /** Handles `/v1/cluster/events` from the coordinator's own copy, so it needs neither NATS nor a node. */
 export function eventsReply(port: DiagnosticsPort | undefined, { principal }: HttpRequest): Reply {
   principal.authorizeOperator();
   const events = (port?.events.events ?? []).toReversed().flatMap(({ atMs, kind, process, text }) => {
     const at = isoTimeOf(atMs);
-    return at === null ? [] : { at, kind, process: process || undefined, text };
+    return at === null || UNLISTED.has(kind) ? [] : { at, kind, process: process || undefined, text };
   });
   return uncachedReply(200, { events } satisfies EventList);
 }

@@ -171,8 +171,10 @@ describe('membership changes (rule 10)', () => {
     world.run(10_000);
     load.step();
     expect(world.node('n2').draining).toMatch(/^cannot leave yet: .*3/);
+    expect(world.node('n2').drainRefusal).toMatchObject({ isFinal: true });
     startSpareNodes(story, 'n4');
     expect(world.operator.change('n1', { verb: 'join', names: ['n4'] })).toBeUndefined();
+    expect(world.until(() => world.node('n2').drainRefusal?.isFinal !== true, 5_000)).toBeDefined();
     expect(world.until(() => !world.isRunning('n2'), MOVE_MS_MAX)).toBeDefined();
     world.run(5_000);
     expect(names(story)).toEqual(['n1', 'n3', 'n4'].map((name) => `${name} active`));

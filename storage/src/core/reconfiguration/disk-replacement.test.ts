@@ -172,9 +172,7 @@ describe('replacing a lost disk (rule 13)', () => {
     net.run(180_000);
     expect(stateOfA(a)).toMatchObject({ disk: NEW_DISK, state: 'active' });
     expect(rowsOf(a)).toEqual(rowsOf(net.pod('b')));
-    expect(net.logs.filter(({ level }) => level === 'alarm').map(({ event }) => event)).toEqual([
-      'disk_not_in_topology',
-    ]);
+    expect(net.logs.filter(({ level }) => level === 'alarm')).toEqual([]);
   });
 
   it("the same member's disk can be replaced twice", () => {
@@ -238,6 +236,7 @@ describe('what may replace a member', () => {
     expect(storedTopology(a).epoch).toBe(1);
     expect(net.messages('replace', 'a')).toEqual([]);
     expect(net.events('a')).toContain('disk_not_in_topology');
+    expect([a.node.hasUnknownDisk, net.pod('b').node.hasUnknownDisk]).toEqual([true, false]);
   });
 
   it('a replaced disk that comes back stays fenced', () => {

@@ -20,6 +20,8 @@ export interface DrainView {
 export class Drain {
   /** What the drain is doing or waiting for, in words for an operator. Undefined when not draining. */
   status: string | undefined;
+  /** Why the members do not let the node leave. If that `isFinal`, waiting does not help. */
+  refusal: { readonly reason: string; readonly isFinal: boolean } | undefined;
   private readonly name: string;
   private readonly informed = new Set<string>();
   private isOver = false;
@@ -48,6 +50,7 @@ export class Drain {
   /** Runs once a second. Returns a topology that was chosen and must be adopted. */
   tick(step: Step, view: DrainView, reconfiguration: Reconfiguration | undefined): Topology | undefined {
     if (this.status === undefined || this.isOver) return undefined;
+    this.refusal = undefined;
     const { members, move } = view.ring.topology;
     const self = view.ring.member(this.name);
     if (self === undefined) {
@@ -105,6 +108,8 @@ export class Drain {
       return chosen;
     } catch (error) {
       if (!(error instanceof ChangeRefused)) throw error;
+      const isFinal = topology.move === undefined && names.length <= topology.replicas;
+      this.refusal = { reason: error.message, isFinal };
       this.report(step, `cannot leave yet: ${error.message}`);
       return undefined;
     }
