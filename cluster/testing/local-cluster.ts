@@ -49,7 +49,11 @@ export async function startLocalCluster(
   });
   let supervisor = new Supervisor(layout, natsServer);
   const cancelKill = atExit(() => supervisor.killAll());
-  await supervisor.up();
+  await supervisor.up().catch((error: unknown) => {
+    // Left running until the exit, the processes would slow down every later test.
+    supervisor.killAll();
+    throw error;
+  });
   return {
     get supervisor() {
       return supervisor;

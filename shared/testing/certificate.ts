@@ -6,10 +6,10 @@ import { join } from 'node:path';
  * Creates a self-signed certificate for localhost, as `ca.crt` and `key` in the folder, and returns it in
  * PEM.
  */
-export function selfSigned(folder: string) {
+export function selfSigned(folder: string, days = 30) {
   const [certFile, keyFile] = [join(folder, 'ca.crt'), join(folder, 'key')];
   const subject = ['-subj', '/CN=test', '-addext', 'subjectAltName=IP:127.0.0.1,DNS:localhost'];
-  const files = ['-keyout', keyFile, '-out', certFile];
+  const files = ['-days', `${days}`, '-keyout', keyFile, '-out', certFile];
   execFileSync('openssl', ['req', '-x509', '-newkey', 'rsa:2048', '-nodes', ...files, ...subject], {
     stdio: 'ignore',
   });
