@@ -13,16 +13,39 @@ export function watchAccess(
   log: (event: LogEvent) => void,
   adopt: (access: Access) => void,
 ): { close(): void } {
+  let current: Access['tokens'] = new Map();
+  let fields: Record<string, string> = {};
   try {
     return watchFiles([path], {
-      adopt: ([text = '']) => adopt(parseAccess(text)),
-      adopted: () => log({ level: 'info', event: 'access_changed' }),
+      adopt: ([text = '']) => {
+        const access = parseAccess(text);
+        adopt(access);
+        fields = changedNames(current, access.tokens);
+        current = access.tokens;
+      },
+      adopted: () => log({ level: 'info', event: 'access_changed', fields }),
       // The previous rights stay: a typing mistake must not lock out every client.
       refused: (reason) => log({ level: 'alarm', event: 'access_file_unusable', fields: { reason } }),
     });
   } catch (error) {
     throw new AccessError(`${path}: ${messageOf(error)}`);
   }
+}
+
+/** A token counts as changed if its name has another hash, a successor, other rights or other limits. */
+function changedNames(earlier: Access['tokens'], later: Access['tokens']): Record<string, string> {
+  const before = Map.groupBy(earlier, ([, { name }]) => name);
+  const after = Map.groupBy(later, ([, { name }]) => name);
+  const names = {
+    added: [...after.keys()].filter((name) => !before.has(name)),
+    removed: [...before.keys()].filter((name) => !after.has(name)),
+    changed: [...after.keys()].filter(
+      (name) => before.has(name) && JSON.stringify(before.get(name)) !== JSON.stringify(after.get(name)),
+    ),
+  };
+  return Object.fromEntries(
+    Object.entries(names).flatMap(([field, list]) => (list.length > 0 ? [[field, list.join()]] : [])),
+  );
 }
 
 function messageOf(error: unknown): string {

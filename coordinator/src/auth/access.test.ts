@@ -64,7 +64,7 @@ describe('access file', () => {
     expect(() => parseAccess(text)).toThrow(why);
   });
 
-  it('the access file is reloaded when it changes, and an invalid version is ignored', async () => {
+  it('the access file is reloaded when it changes, and an invalid version is ignored, and the log names the tokens that changed', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'circlet-access-'));
     const path = join(directory, 'access.json');
     writeFileSync(path, JSON.stringify(ACCESS));
@@ -89,9 +89,14 @@ describe('access file', () => {
       replace('{');
       await until(() => log.length === 1);
       expect([log[0]?.event, seen]).toEqual(['access_file_unusable', [5]]);
-      replace(JSON.stringify({ tokens: ACCESS.tokens.slice(1) }));
+      const [, writer, lister, owner] = ACCESS.tokens;
+      const rotated = { ...writer, sha256: sha256('w2') };
+      replace(
+        JSON.stringify({ tokens: [rotated, lister, owner, { ...owner, name: 'new', sha256: sha256('n') }] }),
+      );
       await until(() => seen.length === 2);
       expect(seen).toEqual([5, 4]);
+      expect(log[1]?.fields).toEqual({ added: 'new', removed: 'reader,slow', changed: 'writer' });
     } finally {
       watch.close();
       rmSync(directory, { recursive: true });
