@@ -1,3 +1,4 @@
+import { devNull } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig, type Plugin } from 'vitest/config';
 import { type Mutate, mutatorOf } from './simulator/src/mutants/apply.ts';
@@ -83,7 +84,14 @@ export default defineConfig({
     projects: Object.entries(PROJECTS).map(([name, test]) => ({
       resolve,
       plugins: [mutantPlugin],
-      test: { name, fsModuleCache: true, setupFiles: ['cluster/testing/fail-on-logged-errors.ts'], ...test },
+      // `circlet kubernetes` looks for its cluster in kubectl's context, which must not be the developer's.
+      test: {
+        name,
+        env: { KUBECONFIG: devNull },
+        fsModuleCache: true,
+        setupFiles: ['cluster/testing/fail-on-logged-errors.ts'],
+        ...test,
+      },
     })),
   },
 });

@@ -25,7 +25,9 @@ const PREVIOUS = RELEASE.format8;
 if (!CAN_RUN) process.stderr.write('SKIPPED: the rotations on processes, as there are no mount namespaces\n');
 
 const circlet = (args: readonly string[], env = {}, checkout = ROOT) =>
-  promisify(execFile)(process.execPath, [join(checkout, 'cli/bin/circlet.mjs'), ...args], { env });
+  promisify(execFile)(process.execPath, [join(checkout, 'cli/bin/circlet.mjs'), ...args], {
+    env: { KUBECONFIG: process.env['KUBECONFIG'], ...env },
+  });
 
 /** Sends a request on a new connection, with the fields of an application's Secret. */
 async function send({ port }: Pod, secret: Files, method: string, path: string, body?: string) {

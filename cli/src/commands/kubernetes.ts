@@ -52,7 +52,7 @@ export function addKubernetes(program: Command): void {
     .command('upgrade')
     .summary("replace an overlay's manifests with those of this release")
     .description(
-      'Replace DIR/upstream with the manifests of this release, and move the image tags to it. Refuses if a file in DIR/upstream was edited.',
+      'Replace DIR/upstream with the manifests of this release, move the image tags to it, and move the secrets into the cluster. Refuses if a file in DIR/upstream was edited.',
     )
     .argument('<dir>', 'directory that "init" wrote')
     .option('--tag <tag>', 'tag of both images (default: this release, unless you chose another tag)');
@@ -64,7 +64,7 @@ export function addKubernetes(program: Command): void {
   const renew = kubernetes
     .command('renew')
     .summary("renew an overlay's certificates")
-    .description('Issue the certificates in DIR/secrets again, from the same CA and for the same keys.')
+    .description('Issue the certificates again, from the same CA and for the same keys.')
     .argument('<dir>', 'directory that "init" wrote')
     .option('--host <name>', "new host name for the Ingress's certificate");
   renew.action(async (directory: string, { host }: { host?: string }) => {
@@ -81,9 +81,7 @@ function addAccessCommands(kubernetes: Command): void {
 
   const granting = add('grant')
     .summary('give an application a token, and a Secret for its namespace')
-    .description(
-      'Add a token to the overlay, and write the Secret NAME-circlet with CIRCLET_URL, CIRCLET_TOKEN and ca.crt.',
-    )
+    .description('Add a token, and write the Secret NAME-circlet with CIRCLET_URL, CIRCLET_TOKEN and ca.crt.')
     .argument('<name>', 'name of the application')
     .option(
       '--namespace <name>',
@@ -92,29 +90,38 @@ function addAccessCommands(kubernetes: Command): void {
   addTokenOptions(granting);
   granting.action(async (directory: string, name: string, options: GrantOptions) => {
     const { grant } = await import('../kubernetes/grant.ts');
-    await printNext(granting, grant(directory, name, options));
+    await printNext(granting, await grant(directory, name, options));
   });
 
-  const revoking = add('revoke')
-    .description('remove a token from an overlay')
-    .argument('<name>', 'name of the token');
+  const revoking = add('revoke').description('remove a token').argument('<name>', 'name of the token');
   revoking.action(async (directory: string, name: string) => {
     const { revoke } = await import('../kubernetes/grant.ts');
-    await printNext(revoking, revoke(directory, name));
+    await printNext(revoking, await revoke(directory, name));
   });
 
   const listing = add('credentials').description(
-    "list an overlay's tokens and certificates, and when they expire",
+    'list the tokens and certificates that the cluster has, and when they expire',
   );
   listing.action(async (directory: string) => {
     const { listCredentials } = await import('../kubernetes/credentials.ts');
     await listCredentials(directory, listing.optsWithGlobals<GlobalOptions>().o);
   });
 
+  add('edit')
+    .summary('change rights, context keys or the S3 settings in the cluster')
+    .description(
+      "Edit one file in the cluster's Secrets with $EDITOR, or replace it with stdin. Pods reload it, or restart in turn.",
+    )
+    .addArgument(new Argument('<file>', 'the file').choices(['access.json', 'cluster', 's3.env']))
+    .action(async (directory: string, file: string) => {
+      const { editSecret } = await import('../kubernetes/edit.ts');
+      await editSecret(directory, file);
+    });
+
   const rotating = add('rotate')
     .summary('replace a secret while the cluster serves')
     .description(
-      'Replace a secret in up to three steps. Each run writes one step to DIR/secrets, and prints the commands that apply it and ' +
+      'Replace a secret in up to three steps. Each run writes one step, and prints the commands that ' +
         'continue. "ca" also replaces every certificate and its key. Without --continue, it prints the current step again.',
     )
     .addArgument(new Argument('[what]', 'the secret').choices(['token', 'nkeys', 'route-password', 'ca']))
@@ -129,7 +136,7 @@ function addAccessCommands(kubernetes: Command): void {
     .addOption(
       new Option(
         '--applied <step>',
-        'continue without kubectl, because you know that every pod has this step',
+        'continue without that check, because you know that every pod has this step',
       )
         .argParser(wholeNumber(1, 3))
         .conflicts('continue'),

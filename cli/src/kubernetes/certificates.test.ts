@@ -1,6 +1,6 @@
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
-import { copyFileSync, readFileSync } from 'node:fs';
+import { copyFileSync, readFileSync, rmSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { connect, createServer } from 'node:tls';
@@ -132,6 +132,17 @@ test('a renewed certificate does not outlast its CA, and an expired CA renews no
     code: 1,
     stderr: expect.stringContaining('ca.crt expired'),
   });
+});
+
+test("without the CA's key, kubernetes renew points to rotate ca, which replaces every certificate", async () => {
+  const directory = await newOverlay();
+  const run = (...args: string[]) => callCli(['kubernetes', 'rotate', directory, ...args]);
+  rmSync(join(directory, 'secrets/ca.key'));
+  expect(await renew(directory)).toMatchObject({ code: 1, stderr: expect.stringMatching(/rotate '.*' ca/) });
+  await run('ca');
+  await run('--applied', '1');
+  expect(await renew(directory)).toMatchObject({ code: 0 });
+  expect(await handshake(directory, 'circlet-https', 'circlet')).toBe('ok');
 });
 
 test('kubernetes renew leaves the certificates of cert-manager to it', async () => {

@@ -4,7 +4,9 @@ import { formatTable } from '../output/table.ts';
 import { sayWarning, writeData, writeJson } from '../output/terminal.ts';
 import type { TokenEntry } from '../support/new-token.ts';
 import type { Format } from '../support/settings.ts';
+import { openSecrets } from './open-secrets.ts';
 import { progressIn, unfinished } from './rotation/progress.ts';
+import type { SecretStore } from './secret-store.ts';
 import { SecretsFolder } from './secrets-folder.ts';
 import { applicationOf, formatGrants, tokensIn } from './tokens.ts';
 
@@ -16,11 +18,13 @@ interface Credential {
   readonly grants?: TokenEntry['grants'];
 }
 
-/** `circlet kubernetes credentials`: lists an overlay's tokens and certificates, without their secrets. */
+/** `circlet kubernetes credentials`: lists a cluster's tokens and certificates, without their secrets. */
 export async function listCredentials(directory: string, format: Format): Promise<void> {
+  const store = await openSecrets(directory, 'read');
+  // Before the move, only the folder knows of applications and rotations. After it, the folder has fresh copies.
   const folder = new SecretsFolder(directory);
   const credentials = [
-    ...tokensIn(folder).map(
+    ...tokensIn(store).map(
       ({ name, grants, expiresAt }): Credential => ({
         kind: 'token',
         name,
@@ -29,10 +33,10 @@ export async function listCredentials(directory: string, format: Format): Promis
         grants,
       }),
     ),
-    ...folder
+    ...store
       .list('')
       .filter((name) => name.endsWith('.crt'))
-      .map((name) => certificateIn(folder, name)),
+      .map((name) => certificateIn(store, name)),
   ];
   if (format === 'json') await writeJson({ credentials });
   else
@@ -52,15 +56,15 @@ export async function listCredentials(directory: string, format: Format): Promis
       ),
     );
   const progress = progressIn(folder);
-  if (progress !== undefined) sayWarning(unfinished(folder, progress));
+  if (progress !== undefined) sayWarning(unfinished(store, progress));
 }
 
-function certificateIn(folder: SecretsFolder, name: string): Credential {
-  const text = folder.read(name);
+function certificateIn(store: SecretStore, name: string): Credential {
+  const text = store.read(name);
   try {
     return { kind: 'certificate', name, expiresAt: new Date(expiryOf(text)).toISOString() };
   } catch (error) {
-    throw fileFailure(`read the certificate in ${folder.path(name)}`, error);
+    throw fileFailure(`read the certificate in ${store.path(name)}`, error);
   }
 }
 

@@ -81,7 +81,7 @@ async function secretsFor(choices: Choices): Promise<Files> {
 
 function notesOn(directory: string, { ingress, hasCertManager, source, namespace }: Choices): string[] {
   const notes = [
-    `Wrote ${directory}. Git ignores its secrets/. Keep a copy of that: every apply needs it.`,
+    `Wrote ${directory}. Git ignores its secrets/, which the first apply gives to the cluster.`,
     ...(source === undefined ? [] : notesOnRestore(source)),
     hasCertManager
       ? 'Install cert-manager first. It issues and renews the certificates.'

@@ -93,12 +93,13 @@ const KEEPS_NAME = '    options: { disableNameSuffixHash: true }';
 function secretGenerator(choices: Choices): string {
   const tls = (name: string, files: string): string =>
     `  - name: ${name}\n    type: kubernetes.io/tls\n    files: [${files}]\n${KEEPS_NAME}`;
-  const certificates = choices.hasCertManager
-    ? [tls('circlet-ca', 'tls.crt=secrets/ca.crt, tls.key=secrets/ca.key')]
-    : certificatesFor(choices).map(({ secret }) =>
-        tls(secret, `tls.crt=secrets/${secret}.crt, tls.key=secrets/${secret}.key, secrets/ca.crt`),
-      );
-  return `# Git ignores secrets/. Keep a copy of it: every apply needs it.
+  const certificates = [
+    tls('circlet-ca', 'tls.crt=secrets/ca.crt, tls.key=secrets/ca.key'),
+    ...(choices.hasCertManager ? [] : certificatesFor(choices)).map(({ secret }) =>
+      tls(secret, `tls.crt=secrets/${secret}.crt, tls.key=secrets/${secret}.key, secrets/ca.crt`),
+    ),
+  ];
+  return `# Git ignores secrets/. Once the cluster runs, "circlet kubernetes" moves these into it, and removes them here.
 secretGenerator:
   - name: circlet-cluster
     files: [secrets=secrets/cluster]
@@ -191,7 +192,7 @@ function admission(peer: string): string {
 }
 
 function certManagerResources(choices: Choices): string {
-  const issuer = `# Signs with secrets/ca.key. For a publicly trusted certificate on an Ingress, change its issuerRef.
+  const issuer = `# Signs with the cluster's CA. For a publicly trusted certificate on an Ingress, change its issuerRef.
 apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:

@@ -2,86 +2,97 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { EXIT } from '../output/exit-codes.ts';
-import { Failure, usageFailure } from '../output/failure.ts';
-import { writeOutputFile } from '../output/output-file.ts';
+import { Failure, fileFailure, usageFailure } from '../output/failure.ts';
 import { shellWord } from '../output/shell.ts';
 import { say, sayWarning } from '../output/terminal.ts';
 import { issue } from './authority.ts';
 import { type Certificate, INGRESS_SECRET, ingressCertificate, innerCertificates } from './certificates.ts';
 import { parseHost } from './choices.ts';
-import { readText } from './files.ts';
-import { SecretsFolder } from './secrets-folder.ts';
+import { changeSecrets } from './open-secrets.ts';
+import type { SecretStore } from './secret-store.ts';
+import { applyCommands, ofTheApply } from './tokens.ts';
 
 interface Pair {
   readonly certificate: X509Certificate;
   readonly key: string;
 }
 
-/**
- * `circlet kubernetes renew`: issues an overlay's certificates again, and returns the next commands. The keys
- * stay, so that a renewal that stops halfway leaves every pair usable.
- */
-export async function renewCertificates(directory: string, newHost: string | undefined): Promise<string[]> {
+/** `circlet kubernetes renew`: issues the certificates again for the same keys, and returns the next commands. */
+export function renewCertificates(directory: string, newHost: string | undefined): Promise<string[]> {
   const host = newHost === undefined ? undefined : parseHost(newHost);
-  const folder = new SecretsFolder(directory);
-  const ca = pairAt(folder.path('ca'));
-  if (usesCertManager(folder))
-    throw new Failure(`cert-manager renews the certificates of ${directory}.`, EXIT.failure);
+  return changeSecrets(directory, (store) => renew(store, host));
+}
+
+async function renew(store: SecretStore, host: string | undefined): Promise<string[]> {
+  if (usesCertManager(store))
+    throw new Failure(`cert-manager renews the certificates of ${store.directory}.`, EXIT.failure);
+  const replace = `Replace the CA instead: circlet kubernetes rotate ${shellWord(store.directory)} ca`;
+  if (store.has('ca.crt') && !store.has('ca.key'))
+    throw new Failure(
+      `cannot find ${store.path('ca.key')}, which signs the certificates. ${replace}`,
+      EXIT.failure,
+    );
+  const ca = pairAt(store, 'ca');
   if (ca.certificate.validToDate.getTime() < Date.now())
     throw new Failure(
-      `${folder.path('ca.crt')} expired on ${dayOf(ca.certificate)}. Replace it with "circlet kubernetes rotate".`,
+      `${store.path('ca.crt')} expired on ${dayOf(ca.certificate)}. ${replace}`,
       EXIT.failure,
     );
 
   const authority = { certificate: ca.certificate.toString(), key: ca.key };
-  for (const { wanted, pair } of issuedCertificates(folder, host)) {
-    const path = folder.path(`${wanted.secret}.crt`);
-    const renewed = await issue(authority, wanted, pair.key);
-    await writeOutputFile(path, renewed);
-    say(`${path} is valid until ${dayOf(new X509Certificate(renewed))}.`);
-  }
-  say('After this command, the pods reload their certificates within two minutes:');
-  return [`kubectl apply -k ${shellWord(directory)}`];
+  const renewed: Record<string, string> = {};
+  for (const { wanted, pair } of issuedCertificates(store, host))
+    renewed[`${wanted.secret}.crt`] = await issue(authority, wanted, pair.key);
+  store.change(renewed);
+  for (const [name, text] of Object.entries(renewed))
+    say(`${store.path(name)} is valid until ${dayOf(new X509Certificate(text))}.`);
+  say(`The pods reload their certificates within two minutes${ofTheApply(store)}`);
+  return applyCommands(store, []);
 }
 
-export function usesCertManager(folder: SecretsFolder): boolean {
-  return existsSync(join(folder.directory, 'certificates.yaml')) && !folder.has('circlet-https.crt');
+export function usesCertManager(store: SecretStore): boolean {
+  return existsSync(join(store.directory, 'certificates.yaml')) && !store.has('circlet-https.crt');
 }
 
 /** Checks every certificate and key of an overlay, and returns those that its CA issued. */
-export function issuedCertificates(
-  folder: SecretsFolder,
-  host?: string,
-): { wanted: Certificate; pair: Pair }[] {
-  const { publicKey } = pairAt(folder.path('ca')).certificate;
-  const certificates = innerCertificates(folder.namespace);
-  if (folder.has(`${INGRESS_SECRET}.crt`)) {
-    const names = pairAt(folder.path(INGRESS_SECRET)).certificate.subjectAltName ?? '';
+export function issuedCertificates(store: SecretStore, host?: string): { wanted: Certificate; pair: Pair }[] {
+  const { publicKey } = certificateAt(store, 'ca.crt');
+  const certificates = innerCertificates(store.namespace);
+  if (store.has(`${INGRESS_SECRET}.crt`)) {
+    const names = certificateAt(store, `${INGRESS_SECRET}.crt`).subjectAltName ?? '';
     certificates.push(ingressCertificate(host ?? names.replace(/^DNS:/, '')));
   } else if (host !== undefined)
-    throw usageFailure(`--host does not apply: ${folder.directory} has no ${INGRESS_SECRET}.crt.`);
+    throw usageFailure(`--host does not apply: ${store.directory} has no ${INGRESS_SECRET}.crt.`);
 
   return certificates.flatMap((wanted) => {
-    const stem = folder.path(wanted.secret);
-    const pair = pairAt(stem);
+    const path = store.path(`${wanted.secret}.crt`);
+    const pair = pairAt(store, wanted.secret);
     if (pair.certificate.verify(publicKey)) return [{ wanted, pair }];
     // Pods trust only ca.crt, but the Ingress may have a public certificate.
     if (wanted.secret !== INGRESS_SECRET)
-      throw new Failure(`${folder.path('ca.crt')} did not issue ${stem}.crt.`, EXIT.failure);
-    sayWarning(`${stem}.crt is unchanged, because another CA issued it.`);
+      throw new Failure(`${store.path('ca.crt')} did not issue ${path}.`, EXIT.failure);
+    sayWarning(`${path} is unchanged, because another CA issued it.`);
     return [];
   });
 }
 
-function pairAt(stem: string): Pair {
-  const [text, key] = [readText(`${stem}.crt`), readText(`${stem}.key`)];
+function certificateAt(store: SecretStore, name: string): X509Certificate {
+  const text = store.read(name);
   try {
-    const certificate = new X509Certificate(text);
+    return new X509Certificate(text);
+  } catch (error) {
+    throw fileFailure(`read the certificate in ${store.path(name)}`, error);
+  }
+}
+
+function pairAt(store: SecretStore, stem: string): Pair {
+  const [certificate, key] = [certificateAt(store, `${stem}.crt`), store.read(`${stem}.key`)];
+  try {
     if (!certificate.checkPrivateKey(createPrivateKey(key))) throw new Error('they do not match');
     return { certificate, key };
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
-    throw new Failure(`${stem}.crt and ${stem}.key are not a certificate and its key: ${why}.`, EXIT.failure);
+    throw new Failure(`${store.path(`${stem}.key`)} is not the key of ${stem}.crt: ${why}.`, EXIT.failure);
   }
 }
 

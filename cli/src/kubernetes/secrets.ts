@@ -27,6 +27,10 @@ export function newNkey(): Nkey {
   return { seed: new TextDecoder().decode(user.getSeed()), publicKey: user.getPublicKey() };
 }
 
+export function publicKeyOf(seed: string): string {
+  return nkeys.fromSeed(Buffer.from(seed.trim())).getPublicKey();
+}
+
 export function newRoutePassword(): string {
   return randomBytes(24).toString('hex');
 }

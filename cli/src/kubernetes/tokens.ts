@@ -4,32 +4,32 @@ import { EXIT } from '../output/exit-codes.ts';
 import { Failure } from '../output/failure.ts';
 import { shellWord } from '../output/shell.ts';
 import type { TokenEntry } from '../support/new-token.ts';
-import { type Changes, jsonText, type SecretsFolder } from './secrets-folder.ts';
+import { type Changes, jsonText, type SecretStore } from './secret-store.ts';
 
 /** Where an overlay keeps its tokens: their hashes in the access file, and each token in a file for its holder. */
 export const ACCESS = 'access.json';
 const APPLICATIONS = 'applications';
 
-export function tokensIn(folder: SecretsFolder): TokenEntry[] {
-  check(folder.read(ACCESS), `${folder.path(ACCESS)} is invalid`);
-  return (folder.json(ACCESS) as { tokens: TokenEntry[] }).tokens;
+export function tokensIn(store: SecretStore): TokenEntry[] {
+  checkAccess(store.read(ACCESS), `${store.path(ACCESS)} is invalid`);
+  return (store.json(ACCESS) as { tokens: TokenEntry[] }).tokens;
 }
 
-export function tokenNamed(folder: SecretsFolder, name: string): TokenEntry {
-  const tokens = tokensIn(folder);
+export function tokenNamed(store: SecretStore, name: string): TokenEntry {
+  const tokens = tokensIn(store);
   const entry = tokens.find((each) => each.name === name);
   if (entry !== undefined) return entry;
   const names = tokens.map((each) => each.name).join(', ');
-  throw new Failure(`${folder.path(ACCESS)} has no token "${name}". It has: ${names}.`, EXIT.failure);
+  throw new Failure(`${store.path(ACCESS)} has no token "${name}". It has: ${names}.`, EXIT.failure);
 }
 
-export function withTokens(folder: SecretsFolder, tokens: readonly TokenEntry[]): Changes {
-  const text = jsonText({ ...(folder.json(ACCESS) as object), tokens });
-  check(text, 'the coordinators would refuse this');
+export function withTokens(store: SecretStore, tokens: readonly TokenEntry[]): Changes {
+  const text = jsonText({ ...(store.json(ACCESS) as object), tokens });
+  checkAccess(text, 'the coordinators would refuse this');
   return { [ACCESS]: text };
 }
 
-function check(text: string, consequence: string): void {
+export function checkAccess(text: string, consequence: string): void {
   try {
     parseAccess(text);
   } catch (error) {
@@ -40,9 +40,9 @@ function check(text: string, consequence: string): void {
 }
 
 /** Whether this is the entry of secrets/token, which the backup job uses too. */
-export function isOperators(folder: SecretsFolder, { sha256, next }: TokenEntry): boolean {
+export function isOperators(store: SecretStore, { sha256, next }: TokenEntry): boolean {
   return (
-    folder.has('token') && [sha256, next?.sha256].includes(hash('sha256', folder.read('token').trim(), 'hex'))
+    store.has('token') && [sha256, next?.sha256].includes(hash('sha256', store.read('token').trim(), 'hex'))
   );
 }
 
@@ -66,21 +66,43 @@ export interface Application {
   };
 }
 
-export function applicationsIn(folder: SecretsFolder): Application[] {
-  return folder
+/** The cluster's own Secrets begin with "circlet-" and never end so, in case the namespace is the same. */
+export const applicationSecretName = (name: string): string => `${name}-circlet`;
+
+export function applicationSecret(
+  store: SecretStore,
+  name: string,
+  namespace: string,
+  token: string,
+): string {
+  const secret: Application['secret'] = {
+    apiVersion: 'v1',
+    kind: 'Secret',
+    metadata: { name: applicationSecretName(name), namespace },
+    stringData: {
+      CIRCLET_URL: `https://circlet.${store.namespace}.svc`,
+      CIRCLET_TOKEN: token,
+      'ca.crt': store.read('ca.crt'),
+    },
+  };
+  return jsonText(secret);
+}
+
+export function applicationsIn(store: SecretStore): Application[] {
+  return store
     .list(APPLICATIONS)
     .filter((name) => name.endsWith('.json'))
     .map((name) => {
       const file = `${APPLICATIONS}/${name}`;
-      const secret = folder.json(file) as Application['secret'] | null;
+      const secret = store.json(file) as Application['secret'] | null;
       if (secret?.metadata?.namespace === undefined || secret.stringData === undefined)
-        throw new Failure(`${folder.path(file)} is not a Secret that "grant" wrote.`, EXIT.failure);
+        throw new Failure(`${store.path(file)} is not a Secret that "grant" wrote.`, EXIT.failure);
       return { file, secret };
     });
 }
 
-export function applicationOf(folder: SecretsFolder, name: string): Application | undefined {
-  return applicationsIn(folder).find(({ file }) => file === applicationFile(name));
+export function applicationOf(store: SecretStore, name: string): Application | undefined {
+  return applicationsIn(store).find(({ file }) => file === applicationFile(name));
 }
 
 export function withData(
@@ -96,14 +118,17 @@ export function withData(
 }
 
 /** The commands that bring these changed files to Kubernetes. */
-export function applyCommands(folder: SecretsFolder, changed: readonly string[]): string[] {
+export function applyCommands(store: SecretStore, changed: readonly string[]): string[] {
   return [
-    `kubectl apply -k ${shellWord(folder.directory)}`,
-    ...applicationsIn(folder)
+    ...(store.needsApply ? [`kubectl apply -k ${shellWord(store.directory)}`] : []),
+    ...applicationsIn(store)
       .filter(({ file }) => changed.includes(file))
-      .map(({ file }) => `kubectl apply -f ${shellWord(folder.path(file))}`),
+      .map(({ file }) => `kubectl apply -f ${shellWord(store.path(file))}`),
   ];
 }
+
+/** Ends a sentence that says how soon a change takes effect. */
+export const ofTheApply = ({ needsApply }: SecretStore): string => (needsApply ? ' of the apply:' : '.');
 
 export function formatGrants(grants: TokenEntry['grants']): string {
   return grants.map(({ may, buckets }) => `${may.join()} on ${buckets.join()}`).join('; ');

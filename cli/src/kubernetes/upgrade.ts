@@ -8,21 +8,23 @@ import { shellWord } from '../output/shell.ts';
 import { say, sayWarning } from '../output/terminal.ts';
 import { parseTag } from './choices.ts';
 import { createFiles, readText } from './files.ts';
-import { editedFiles, RECORD, type Release, UPSTREAM, upstreamFiles } from './upstream.ts';
+import { isConverted, openSecrets } from './open-secrets.ts';
+import { editedFiles, RECORD, type Release, releaseIn, UPSTREAM, upstreamFiles } from './upstream.ts';
 
 /** An entry of `images` as `init` and `kustomize edit` write it, unless a digest overrides its tag. */
 const IMAGE_TAG =
   /(?<=- name: circlet-(?:storage|coordinator)\s+(?:newName: \S+\s+)?newTag: )["']?([\w.-]+)["']?(?=\s|$)(?!\s+digest:)/g;
 
-/** `circlet kubernetes upgrade`: replaces an overlay's copy of the manifests, and returns the next commands. */
+/** `circlet kubernetes upgrade`: replaces an overlay's manifests, moves its secrets, and returns the next commands. */
 export async function upgradeOverlay(directory: string, givenTag: string | undefined): Promise<string[]> {
   const tag = parseTag(givenTag ?? manifest.version);
   const file = join(directory, 'kustomization.yaml');
-  const kustomization = readText(file);
-  if (!kustomization.includes(`${UPSTREAM}/kustomize/base`))
+  if (!readText(file).includes(`${UPSTREAM}/kustomize/base`))
     throw new Failure(`${file} does not come from "circlet kubernetes init".`, EXIT.failure);
   const folder = join(directory, UPSTREAM);
   const earlier = existsSync(folder) ? uneditedRelease(folder) : undefined;
+  if (!isConverted(directory)) await openSecrets(directory, 'upgrade');
+  const kustomization = readText(file);
   replaceFolder(folder);
   say(`${folder} now has the manifests of Circlet ${manifest.version}.`);
 
@@ -47,22 +49,11 @@ function uneditedRelease(folder: string): Release {
       `nothing was changed, because ${why}. Move any changes into patches in kustomization.yaml, delete ${folder}, and run this again.`,
       EXIT.failure,
     );
-  const release = releaseIn(join(folder, RECORD));
+  const release = releaseIn(folder);
   if (release === undefined) throw refusal(`${join(folder, RECORD)} is missing or damaged`);
   const edited = editedFiles(folder, release);
   if (edited.length > 0) throw refusal(`these files were edited or added: ${edited.join(', ')}`);
   return release;
-}
-
-function releaseIn(path: string): Release | undefined {
-  if (!existsSync(path)) return undefined;
-  try {
-    const release = JSON.parse(readText(path)) as Release | null;
-    return release?.sha256 instanceof Object ? release : undefined;
-  } catch (error) {
-    if (error instanceof SyntaxError) return undefined;
-    throw error;
-  }
 }
 
 /** Writes the new copy first, so that a full disk leaves the old one. */

@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { readdirSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { join, relative, sep } from 'node:path';
 import manifest from '../../package.json' with { type: 'json' };
 import { type Files, readText } from './files.ts';
@@ -11,6 +11,8 @@ export const RECORD = 'release.json';
 
 export interface Release {
   readonly version: string;
+  /** Absent up to 0.2.0. */
+  readonly movesSecrets?: true;
   readonly sha256: Readonly<Record<string, string>>;
 }
 
@@ -33,8 +35,25 @@ export function shippedManifests(): Files {
 export function upstreamFiles(): Files {
   const files = shippedManifests();
   const sha256 = Object.fromEntries(Object.entries(files).map(([path, text]) => [path, digestOf(text)]));
-  const release: Release = { version: manifest.version, sha256 };
+  const release: Release = { version: manifest.version, movesSecrets: true, sha256 };
   return { ...files, [RECORD]: `${JSON.stringify(release, null, 2)}\n` };
+}
+
+export function releaseIn(folder: string): Release | undefined {
+  const path = join(folder, RECORD);
+  if (!existsSync(path)) return undefined;
+  try {
+    const release = JSON.parse(readText(path)) as Release | null;
+    return release?.sha256 instanceof Object ? release : undefined;
+  } catch (error) {
+    if (error instanceof SyntaxError) return undefined;
+    throw error;
+  }
+}
+
+/** Whether an overlay is of a release that moves its secrets into the cluster. */
+export function movesSecrets(directory: string): boolean {
+  return releaseIn(join(directory, UPSTREAM))?.movesSecrets === true;
 }
 
 /** Returns the files that were changed in a copy, or added to it. */

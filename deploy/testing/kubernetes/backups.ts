@@ -8,7 +8,7 @@ import { must } from '@circlet/shared/assert.ts';
 import { startS3Server } from '@circlet/storage/testing/s3-server.ts';
 import { onTestFinished, vi } from 'vitest';
 import { issue, newAuthority, newKey } from '../../../cli/src/kubernetes/authority.ts';
-import { type Changes, circlet, provideOverlay } from './overlay.ts';
+import { type Changes, circlet, deploy } from './overlay.ts';
 import {
   CONTROL_PLANE,
   DRILL_NAMESPACE,
@@ -35,9 +35,9 @@ interface Store {
   readonly refused: readonly string[];
 }
 
-/** Starts an S3 store with a private CA. The overlay may write to it, and the scenario's `AWS_*` variables only read. */
+/** Deploys, and starts an S3 store with a private CA. The overlay may write to it, and the scenario's `AWS_*` variables only read. */
 export async function provideS3(): Promise<Store> {
-  await provideOverlay();
+  await deploy();
   const s3 = await startS3Server();
   onTestFinished(s3.stop);
   const [authority, key] = [await newAuthority('s3'), newKey()];
@@ -76,7 +76,6 @@ export async function provideS3(): Promise<Store> {
     'KEY=...': 'KEY=$AWS_SECRET_ACCESS_KEY',
   });
   const entries = {
-    secretGenerator: commands('name: circlet-backup-s3'),
     configMapGenerator: commands('name: circlet-backup-ca'),
     patches: commands(`port: ${PORT}`),
   };

@@ -48,7 +48,7 @@ export async function deploy(changes: Changes = {}): Promise<void> {
 }
 
 /** Writes the overlay, or gives the one that exists the checkout's manifests. After a failure, it starts over. */
-export async function provideOverlay(): Promise<void> {
+async function provideOverlay(): Promise<void> {
   if (existsSync(OVERLAY) && !existsSync(FAILED)) {
     rmSync(join(OVERLAY, 'upstream'), { recursive: true, force: true });
     await sh(`circlet kubernetes upgrade my-cluster --tag ${TAG}`);
@@ -65,6 +65,7 @@ export function edit(changes: Changes): void {
   const { size = SIZE, tag = TAG, env = {}, literals = [], components = [], patches = [] } = changes;
   if (!existsSync(ORIGINAL)) copyFileSync(KUSTOMIZATION, ORIGINAL);
   const overlay: Document = parseDocument(readFileSync(ORIGINAL, 'utf8'));
+  if (existsSync(join(OVERLAY, 'cluster-id'))) overlay.delete('secretGenerator');
   overlay.setIn(['replicas', 0, 'count'], size);
   for (const image of [0, 1]) overlay.setIn(['images', image, 'newTag'], tag);
   const path = ['configMapGenerator', 0, 'literals'];

@@ -1,5 +1,5 @@
 import { shellWord } from '../../output/shell.ts';
-import type { SecretsFolder } from '../secrets-folder.ts';
+import type { SecretStore } from '../secret-store.ts';
 
 export const PROGRESS = 'rotation.json';
 
@@ -8,21 +8,21 @@ export interface Progress {
   readonly what: string;
   /** The name of the token, if one is rotated. */
   readonly name: string | undefined;
-  /** The step that was last written to secrets/, from 1, and the files that it changed. */
+  /** The step that was last written, from 1, and the files that it changed. */
   readonly step: number;
   readonly changed: readonly string[];
   /** The new secrets, which the steps put in place. */
   readonly fresh: unknown;
 }
 
-export function progressIn(folder: SecretsFolder): Progress | undefined {
-  return folder.has(PROGRESS) ? (folder.json(PROGRESS) as Progress) : undefined;
+export function progressIn(store: SecretStore): Progress | undefined {
+  return store.has(PROGRESS) ? (store.json(PROGRESS) as Progress) : undefined;
 }
 
-export function continueCommand({ directory }: SecretsFolder): string {
+export function continueCommand({ directory }: SecretStore): string {
   return `circlet kubernetes rotate ${shellWord(directory)} --continue`;
 }
 
-export function unfinished(folder: SecretsFolder, { what, name, step }: Progress): string {
-  return `the rotation of ${name ?? what} is at step ${step}. Finish it with: ${continueCommand(folder)}`;
+export function unfinished(store: SecretStore, { what, name, step }: Progress): string {
+  return `the rotation of ${name ?? what} is at step ${step}. Finish it with: ${continueCommand(store)}`;
 }

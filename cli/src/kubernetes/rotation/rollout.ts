@@ -1,7 +1,10 @@
+import { EXIT } from '../../output/exit-codes.ts';
+import { Failure } from '../../output/failure.ts';
 import { innerCertificates } from '../certificates.ts';
-import type { SecretsFolder } from '../secrets-folder.ts';
+import { type ApiObject, decode, kubectlGet, uses, versionPattern, versionsOf } from '../cluster/kubectl.ts';
+import { KEPT } from '../cluster/layout.ts';
+import type { SecretStore } from '../secret-store.ts';
 import { applicationsIn } from '../tokens.ts';
-import { type ApiObject, kubectlGet } from './kubectl.ts';
 
 /** Why a step has not reached every pod. */
 export interface Obstacle {
@@ -26,16 +29,12 @@ const HASHED = [
 ];
 
 /** Asks Kubernetes whether every pod, also of the applications, uses the changed files. */
-export async function obstacles(
-  folder: SecretsFolder,
-  changed: readonly string[],
-  restartsNats: boolean,
-): Promise<Obstacle[]> {
+export function obstacles(store: SecretStore, changed: readonly string[], restartsNats: boolean): Obstacle[] {
   const sources = [
     ...HASHED.map((each) => ({ ...each, isReloaded: false })),
     { secret: 'circlet-operator', key: 'token', file: 'token', isReloaded: false },
     { secret: 'circlet-access', key: 'access.json', file: 'access.json', isReloaded: true },
-    ...innerCertificates(folder.namespace).flatMap(({ secret }) => {
+    ...innerCertificates(store.namespace).flatMap(({ secret }) => {
       const isReloaded = !(restartsNats && secret === 'circlet-nats-tls');
       return [
         { secret, key: 'ca.crt', file: 'ca.crt', isReloaded },
@@ -43,15 +42,15 @@ export async function obstacles(
       ];
     }),
   ];
-  const own = await contentsOf(folder.namespace);
+  const own = contentsOf(store.namespace);
   const found = sources
     .filter(({ file }) => changed.includes(file))
-    .flatMap(({ key, file, ...rest }) => obstaclesIn(own, { ...rest, data: { [key]: folder.read(file) } }));
-  for (const { file, secret } of applicationsIn(folder)) {
+    .flatMap(({ key, file, ...rest }) => obstaclesIn(own, { ...rest, data: { [key]: store.read(file) } }));
+  for (const { file, secret } of applicationsIn(store)) {
     if (!changed.includes(file)) continue;
     const { namespace, name } = secret.metadata;
     found.push(
-      ...obstaclesIn(await contentsOf(namespace, name), {
+      ...obstaclesIn(contentsOf(namespace, name), {
         secret: name,
         data: secret.stringData,
         isReloaded: false,
@@ -62,11 +61,11 @@ export async function obstacles(
 }
 
 /** Returns the earlier versions of the overlay's NATS Secrets, which an apply leaves behind. */
-export async function leftoverSecrets(folder: SecretsFolder): Promise<string[]> {
-  const { secrets, pods } = await contentsOf(folder.namespace);
+export function leftoverSecrets(store: SecretStore): string[] {
+  const { secrets, pods } = contentsOf(store.namespace);
   return HASHED.flatMap(({ secret, key, file }) =>
     versionsOf(secret, secrets)
-      .filter((each) => each.data?.[key] !== undefined && !holds(each, { [key]: folder.read(file) }))
+      .filter((each) => each.data?.[key] !== undefined && !holds(each, { [key]: store.read(file) }))
       .map(({ metadata }) => metadata.name)
       .filter((name) => name !== secret && !pods.some((pod) => uses(pod.spec, name))),
   );
@@ -78,16 +77,21 @@ interface Contents {
   readonly pods: readonly ApiObject[];
 }
 
-async function contentsOf(namespace: string, secret?: string): Promise<Contents> {
-  const [secrets, pods] = await Promise.all([
-    kubectlGet(namespace, 'secrets', secret),
-    kubectlGet(namespace, 'pods'),
-  ]);
-  return {
-    namespace,
-    secrets,
-    pods: pods.filter(({ status }) => status?.phase !== 'Succeeded' && status?.phase !== 'Failed'),
-  };
+function contentsOf(namespace: string, secret?: string): Contents {
+  try {
+    const [secrets, pods] = [kubectlGet(namespace, 'secrets', secret), kubectlGet(namespace, 'pods')];
+    return {
+      namespace,
+      secrets,
+      pods: pods.filter(({ status }) => status?.phase !== 'Succeeded' && status?.phase !== 'Failed'),
+    };
+  } catch (error) {
+    if (!(error instanceof Failure)) throw error;
+    throw new Failure(
+      `kubectl cannot list the Secrets and pods in ${namespace}. ${error.message} If you have checked the pods yourself, give --applied STEP instead of --continue.`,
+      EXIT.failure,
+    );
+  }
 }
 
 function obstaclesIn({ namespace, secrets, pods }: Contents, expected: Expected): Obstacle[] {
@@ -116,8 +120,11 @@ function lagOf(pod: ApiObject, secret: ApiObject | undefined, expected: Expected
   const changedMs = Math.max(
     ...[creationTimestamp, ...managedFields.flatMap(({ time }) => time ?? [])].map(Date.parse),
   );
-  // A Secret with a hash in its name never changes.
-  if (name === expected.secret && Date.parse(pod.metadata.creationTimestamp) < changedMs) {
+  // A Secret with a hash in its name changes only once the cluster keeps it.
+  if (
+    (name === expected.secret || secret.type === KEPT) &&
+    Date.parse(pod.metadata.creationTimestamp) < changedMs
+  ) {
     if (pod.metadata.labels?.['app.kubernetes.io/component'] === 'backup')
       return 'has not finished its backup';
     if (!expected.isReloaded) return `needs a restart to read ${name}`;
@@ -128,28 +135,6 @@ function lagOf(pod: ApiObject, secret: ApiObject | undefined, expected: Expected
   return isReady === true ? undefined : 'is not Ready';
 }
 
-/** Kustomize may append a hash of ten characters to a name. */
-const versionPattern = (secret: string): string => `${secret}(-[2456789bcdfghkmt]{10})?`;
-
-function versionsOf(secret: string, secrets: readonly ApiObject[]): ApiObject[] {
-  return secrets.filter(({ metadata }) => new RegExp(`^${versionPattern(secret)}$`).test(metadata.name));
-}
-
 function holds({ data }: ApiObject, expected: Expected['data']): boolean {
-  return Object.entries(expected).every(
-    ([key, text]) =>
-      Buffer.from(data?.[key] ?? '', 'base64')
-        .toString()
-        .trim() === text.trim(),
-  );
-}
-
-/** Whether a pod's spec refers to a Secret: in a volume, a projected volume, `env` or `envFrom`. */
-function uses(spec: unknown, pattern: string): boolean {
-  if (typeof spec !== 'object' || spec === null) return false;
-  return Object.entries(spec).some(([field, value]: [string, { name?: string; secretName?: string }]) =>
-    /^secret(Ref|KeyRef)?$/.test(field)
-      ? new RegExp(`^${pattern}$`).test(value.secretName ?? value.name ?? '')
-      : uses(value, pattern),
-  );
+  return Object.entries(expected).every(([key, text]) => decode(data?.[key]).trim() === text.trim());
 }

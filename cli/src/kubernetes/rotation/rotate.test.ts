@@ -1,4 +1,4 @@
-import { writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { expect, test, vi } from 'vitest';
@@ -35,9 +35,10 @@ async function setUp() {
       for (const [kind, items] of Object.entries({ secrets, pods }))
         writeFileSync(join(PATH, `${namespace}.${kind}`), JSON.stringify({ items }));
     },
-    reasons: async (...changed: string[]) => {
+    reasons: (...changed: string[]) => {
       vi.stubEnv('PATH', PATH);
-      const found = await obstacles(new SecretsFolder(directory), changed, false).finally(vi.unstubAllEnvs);
+      const found = obstacles(new SecretsFolder(directory), changed, false);
+      vi.unstubAllEnvs();
       return found.map(({ reason }) => reason).join();
     },
   };
@@ -60,7 +61,7 @@ test('a rotation advances only after its step is applied, and ends by naming the
 
   const both = keys('c'.repeat(10));
   show([old, both], [pod(old.metadata.name), pod(both.metadata.name, 0, 'False')]);
-  expect(await reasons('nats-keys.conf')).toMatch(/not been replaced.*not Ready/);
+  expect(reasons('nats-keys.conf')).toMatch(/not been replaced.*not Ready/);
   show([old, both], [pod(both.metadata.name)]);
   expect(await rotate('--continue')).toContain('Step 2 of 3');
   for (let i = 0; i < 2; i++) expect(await rotate('--applied 2')).toContain('Step 3 of 3');
@@ -70,13 +71,26 @@ test('a rotation advances only after its step is applied, and ends by naming the
   expect(await rotate('--continue')).toContain('No rotation');
 });
 
+test('a rotation of the nkeys keeps those in use, although an earlier one was lost halfway', async () => {
+  const { directory, rotate, read } = await setUp();
+  await rotate('nkeys');
+  await rotate('--applied 1');
+  const inUse = /NEXT_STORAGE_NKEY: (.*)/.exec(read('nats-keys.conf'))?.[1];
+  rmSync(join(directory, 'secrets/rotation.json'));
+  await rotate('nkeys');
+  expect(read('nats-keys.conf').match(/.*STORAGE_NKEY.*/g)).toEqual([
+    `STORAGE_NKEY: ${inUse}`,
+    expect.stringMatching(/^NEXT_/),
+  ]);
+});
+
 test("a rotation of the operator's token waits for the coordinators' reload, and then for a running backup", async () => {
   const { rotate, read, show, reasons } = await setUp();
   const old = read('token');
   await rotate('token admin');
   const access = { 'access.json': read('access.json') };
   show([secret('circlet-access', access, 10)], [pod('circlet-access', 900)]);
-  expect(await reasons('access.json')).toContain('to reload');
+  expect(reasons('access.json')).toContain('to reload');
   expect(read('token')).toBe(old);
   show([secret('circlet-access', access)], [pod('circlet-access', 900)]);
   await rotate('--continue');
@@ -87,7 +101,7 @@ test("a rotation of the operator's token waits for the coordinators' reload, and
     [operator],
     [{ ...job, metadata: { ...job.metadata, labels: { 'app.kubernetes.io/component': 'backup' } } }],
   );
-  expect(await reasons('token')).toContain('has not finished its backup');
+  expect(reasons('token')).toContain('has not finished its backup');
   show([operator], [{ ...job, status: { phase: 'Succeeded' } }]);
   expect(await rotate('--continue')).toContain('Step 3');
 });
@@ -109,7 +123,7 @@ test('a new CA signs nothing until the applications have restarted with it, and 
   expect(await rotate('--continue')).toContain('web/shop-circlet does not have');
   const spec = { containers: [{ envFrom: [{ secretRef: { name: 'shop-circlet' } }] }] };
   show([shop()], [{ ...pod('', 900), spec }], 'web');
-  expect(await reasons('applications/shop.json')).toContain('web/p needs a restart');
+  expect(reasons('applications/shop.json')).toContain('web/p needs a restart');
   show([shop()], [{ ...pod(''), spec }], 'web');
   expect(await rotate('--continue')).toContain('Step 2');
   expect(await renew()).toBe(0);

@@ -6,8 +6,8 @@ import { type Authority, issue, newAuthority, newKey } from '../authority.ts';
 import { fixedNames } from '../certificates.ts';
 import { isRefusedByBoringSsl } from '../refused-ca.ts';
 import { issuedCertificates, usesCertManager } from '../renew.ts';
-import type { Changes, SecretsFolder } from '../secrets-folder.ts';
-import { newNkey, newRoutePassword, type Nkey } from '../secrets.ts';
+import type { Changes, SecretStore } from '../secret-store.ts';
+import { newNkey, newRoutePassword, type Nkey, publicKeyOf } from '../secrets.ts';
 import {
   applicationOf,
   applicationsIn,
@@ -29,33 +29,33 @@ export interface Step {
 
 export interface Rotation<Fresh> {
   /** Checks that the overlay allows the rotation, and returns the new secrets. */
-  begin(folder: SecretsFolder, name: string, expires: number | undefined): Fresh | Promise<Fresh>;
-  steps(folder: SecretsFolder, fresh: Fresh): Step[];
+  begin(store: SecretStore, name: string, expires: number | undefined): Fresh | Promise<Fresh>;
+  steps(store: SecretStore, fresh: Fresh): Step[];
   /** Returns other secrets if an earlier release began the rotation with unfit ones. Step 1 is then repeated. */
-  replaceUnfit?(folder: SecretsFolder, fresh: Fresh): Promise<Fresh | undefined>;
+  replaceUnfit?(store: SecretStore, fresh: Fresh): Promise<Fresh | undefined>;
 }
 
 const token: Rotation<ReturnType<typeof newToken>> = {
-  begin(folder, name, expires) {
-    folder.requireUpgrade('rotating a token');
-    if (tokenNamed(folder, name).expiresAt !== undefined && expires === undefined)
+  begin(store, name, expires) {
+    store.requireUpgrade('rotating a token');
+    if (tokenNamed(store, name).expiresAt !== undefined && expires === undefined)
       throw usageFailure(
         `the token of ${name} expires, so give --expires for the new one, such as 90d or never.`,
       );
     return newToken(name, [], [], expires);
   },
-  steps(folder, { token: text, entry: { name, sha256, expiresAt } }) {
+  steps(store, { token: text, entry: { name, sha256, expiresAt } }) {
     const edit = (fields: Partial<TokenEntry>): Changes =>
       withTokens(
-        folder,
-        tokensIn(folder).map((each) => (each.name === name ? { ...each, ...fields } : each)),
+        store,
+        tokensIn(store).map((each) => (each.name === name ? { ...each, ...fields } : each)),
       );
     return [
       {
         effect: `The coordinators accept a second token for ${name}.`,
         changes: () => edit({ next: { sha256, expiresAt } }),
       },
-      handOver(folder, name, text),
+      handOver(store, name, text),
       {
         effect: 'The coordinators refuse the old token.',
         changes: () => edit({ sha256, expiresAt, next: undefined }),
@@ -64,44 +64,53 @@ const token: Rotation<ReturnType<typeof newToken>> = {
   },
 };
 
-function handOver(folder: SecretsFolder, name: string, text: string): Step {
-  const application = applicationOf(folder, name);
+function handOver(store: SecretStore, name: string, text: string): Step {
+  const application = applicationOf(store, name);
   if (application !== undefined)
     return {
       effect: `${name} gets the new token. Restart its pods after the apply.`,
       changes: () => withData([application], { CIRCLET_TOKEN: text }),
     };
-  if (isOperators(folder, tokenNamed(folder, name)))
+  if (isOperators(store, tokenNamed(store, name)))
     return {
-      effect: `The backup job gets the new token. Replace any copies of ${folder.path('token')} before you continue.`,
+      effect: `The backup job gets the new token. Replace any copies of ${store.path('token')} before you continue.`,
       changes: () => ({ token: text }),
     };
   return {
-    effect: `Give ${name} the new token in ${folder.path(tokenFile(name))} before you continue.`,
+    effect: `Give ${name} the new token in ${store.path(tokenFile(name))} before you continue.`,
     changes: () => ({ [tokenFile(name)]: text }),
   };
 }
 
 const KEYS = 'nats-keys.conf';
 
-function variable(folder: SecretsFolder, name: string): string {
-  const value = new RegExp(`^${name}: "(.+)"`, 'm').exec(folder.read(KEYS))?.[1];
+function variable(store: SecretStore, name: string): string {
+  const value = new RegExp(`^${name}: "(.+)"`, 'm').exec(store.read(KEYS))?.[1];
   if (value === undefined)
-    throw new Failure(`${folder.path(KEYS)} lacks the line ${name}: "...".`, EXIT.failure);
+    throw new Failure(`${store.path(KEYS)} lacks the line ${name}: "...".`, EXIT.failure);
   return value;
 }
 
+function withOnly(store: SecretStore, storage: string, coordinator: string): string {
+  return store
+    .read(KEYS)
+    .replaceAll(/^NEXT_\w+_NKEY:.*\s*/gm, '')
+    .replace(variable(store, 'STORAGE_NKEY'), storage)
+    .replace(variable(store, 'COORDINATOR_NKEY'), coordinator);
+}
+
 const nkeys: Rotation<Record<'storage' | 'coordinator', Nkey>> = {
-  begin(folder) {
-    folder.requireUpgrade('rotating the nkeys');
-    for (const name of ['STORAGE_NKEY', 'COORDINATOR_NKEY']) variable(folder, name);
+  begin(store) {
+    store.requireUpgrade('rotating the nkeys');
+    for (const name of ['STORAGE_NKEY', 'COORDINATOR_NKEY']) variable(store, name);
     return { storage: newNkey(), coordinator: newNkey() };
   },
-  steps: (folder, { storage, coordinator }) => [
+  steps: (store, { storage, coordinator }) => [
     {
       effect: 'The NATS servers restart in turn, and accept a second nkey for each role.',
+      // The seeds say which keys are in use, even if an earlier rotation was lost halfway with its folder.
       changes: () => ({
-        [KEYS]: `${folder.read(KEYS).trimEnd()}\nNEXT_STORAGE_NKEY: "${storage.publicKey}"\nNEXT_COORDINATOR_NKEY: "${coordinator.publicKey}"\n`,
+        [KEYS]: `${withOnly(store, publicKeyOf(store.read('storage.seed')), publicKeyOf(store.read('coordinator.seed'))).trimEnd()}\nNEXT_STORAGE_NKEY: "${storage.publicKey}"\nNEXT_COORDINATOR_NKEY: "${coordinator.publicKey}"\n`,
       }),
     },
     {
@@ -110,35 +119,29 @@ const nkeys: Rotation<Record<'storage' | 'coordinator', Nkey>> = {
     },
     {
       effect: 'The NATS servers restart in turn, and refuse the old nkeys.',
-      changes: () => ({
-        [KEYS]: folder
-          .read(KEYS)
-          .replaceAll(/^NEXT_\w+_NKEY:.*\s*/gm, '')
-          .replace(variable(folder, 'STORAGE_NKEY'), storage.publicKey)
-          .replace(variable(folder, 'COORDINATOR_NKEY'), coordinator.publicKey),
-      }),
+      changes: () => ({ [KEYS]: withOnly(store, storage.publicKey, coordinator.publicKey) }),
     },
   ],
 };
 
 /** One step is enough, because servers with TLS admit each other by certificate (nats-tls/routes.conf). */
 const routePassword: Rotation<string> = {
-  begin(folder) {
-    folder.requireUpgrade("rotating the routes' password");
-    if (!/^[^#\n]*components\/nats-tls/m.test(folder.kustomization))
+  begin(store) {
+    store.requireUpgrade("rotating the routes' password");
+    if (!/^[^#\n]*components\/nats-tls/m.test(store.kustomization))
       throw new Failure(
         'without the component nats-tls, NATS servers with different passwords would refuse each other.',
         EXIT.failure,
       );
     return newRoutePassword();
   },
-  steps: (folder, password) => [
+  steps: (store, password) => [
     {
       effect: 'The NATS servers restart in turn, with the new password.',
       changes: () => {
-        const old = variable(folder, 'ROUTE_PASSWORD');
+        const old = variable(store, 'ROUTE_PASSWORD');
         return {
-          [KEYS]: folder
+          [KEYS]: store
             .read(KEYS)
             .replace(`"${old}"`, `"${password}"`)
             .replaceAll(`:${old}@`, `:${password}@`),
@@ -148,33 +151,33 @@ const routePassword: Rotation<string> = {
   ],
 };
 
-function nextAuthority(folder: SecretsFolder): Promise<Authority> {
-  return newAuthority(folder.namespace, fixedNames(issuedCertificates(folder).map(({ wanted }) => wanted)));
+function nextAuthority(store: SecretStore): Promise<Authority> {
+  return newAuthority(store.namespace, fixedNames(issuedCertificates(store).map(({ wanted }) => wanted)));
 }
 
 const BOTH_CERTIFICATES =
   "The file has two certificates, and clients need both: Java's keytool imports only the first, so import the second separately.";
 
 const ca: Rotation<{ readonly old: string; readonly authority: Authority }> = {
-  async begin(folder) {
-    if (usesCertManager(folder))
+  async begin(store) {
+    if (usesCertManager(store))
       throw new Failure(
         'cert-manager gives the pods only one CA to trust, so its CA cannot be replaced while they serve.',
         EXIT.failure,
       );
-    return { old: `${folder.read('ca.crt').trimEnd()}\n`, authority: await nextAuthority(folder) };
+    return { old: `${store.read('ca.crt').trimEnd()}\n`, authority: await nextAuthority(store) };
   },
-  async replaceUnfit(folder, { old, authority }) {
+  async replaceUnfit(store, { old, authority }) {
     if (!isRefusedByBoringSsl(authority.certificate)) return undefined;
     say('BoringSSL refuses the CA that this rotation began with, so step 1 is repeated with another.');
-    return { old, authority: await nextAuthority(folder) };
+    return { old, authority: await nextAuthority(store) };
   },
-  steps(folder, { old, authority }) {
+  steps(store, { old, authority }) {
     const trust = (bundle: string): Changes => ({
       'ca.crt': bundle,
-      ...withData(applicationsIn(folder), { 'ca.crt': bundle }),
+      ...withData(applicationsIn(store), { 'ca.crt': bundle }),
     });
-    const clients = `Restart the applications after the apply, and give ${folder.path('ca.crt')} to all clients that have no Secret from "grant" before you continue.`;
+    const clients = `Restart the applications after the apply, and give ${store.path('ca.crt')} to all clients that have no Secret from "grant" before you continue.`;
     return [
       {
         effect: `The pods trust a second CA. ${clients} ${BOTH_CERTIFICATES}`,
@@ -188,7 +191,7 @@ const ca: Rotation<{ readonly old: string; readonly authority: Authority }> = {
             'ca.crt': authority.certificate + old,
             'ca.key': authority.key,
           };
-          for (const { wanted } of issuedCertificates(folder)) {
+          for (const { wanted } of issuedCertificates(store)) {
             const key = newKey();
             files[`${wanted.secret}.key`] = key;
             files[`${wanted.secret}.crt`] = await issue(authority, wanted, key);

@@ -1,22 +1,24 @@
 import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { spawn } from 'node:child_process';
 import { connect } from 'node:net';
-import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
 import { expect, it } from 'vitest';
 import { expectNoFailureDuring } from '../load.ts';
 import { deploy } from '../overlay.ts';
 import { pods } from '../pods.ts';
-import { NAMESPACE, OVERLAY } from '../settings.ts';
+import { NAMESPACE } from '../settings.ts';
 import { kubectl, manual } from '../shell.ts';
 
-const secret = (name: string) => readFileSync(join(OVERLAY, 'secrets', name));
+const secret = async (name: string, key: string) =>
+  atob(await kubectl(`get secret ${name} -o 'jsonpath={.data.${key.replace('.', String.raw`\.`)}}'`));
 
 /** Returns the serial number of the certificate that a NATS server or a coordinator presents. */
 async function servedBy(pod: string): Promise<string> {
   const isNats = pod.startsWith('nats');
+  const [ca, cert, key] = await Promise.all(
+    ['ca.crt', 'tls.crt', 'tls.key'].map((each) => secret('circlet-nats-client-tls', each)),
+  );
   const forward = spawn('kubectl', ['-n', NAMESPACE, 'port-forward', pod, isNats ? ':4222' : ':8080']);
   const signal = AbortSignal.timeout(10_000);
   try {
@@ -28,9 +30,9 @@ async function servedBy(pod: string): Promise<string> {
     const secured = connectTls({
       socket,
       servername: isNats ? `${pod}.nats` : 'circlet',
-      ca: secret('ca.crt'),
-      cert: secret('circlet-nats-client-tls.crt'),
-      key: secret('circlet-nats-client-tls.key'),
+      ca,
+      cert,
+      key,
     });
     await once(secured, 'secureConnect', { signal });
     const { serialNumber } = secured.getPeerCertificate();
@@ -45,15 +47,17 @@ it('coordinators and NATS serve renewed certificates without a restart', async (
   await deploy();
   await kubectl('rollout status statefulset/nats');
   const before = await pods();
-  const fileOf = (pod: string) => (pod.startsWith('nats') ? 'circlet-nats-tls.crt' : 'circlet-https.crt');
-  const serialFor = (pod: string) => new X509Certificate(secret(fileOf(pod))).serialNumber;
+  const serialFor = async (pod: string) =>
+    new X509Certificate(
+      await secret(pod.startsWith('nats') ? 'circlet-nats-tls' : 'circlet-https', 'tls.crt'),
+    ).serialNumber;
   const servers = before.map(({ name }) => name).filter((name) => /^(nats|coordinator)-/.test(name));
-  const earlier = servers.map(serialFor);
+  const earlier = await Promise.all(servers.map(serialFor));
   await expectNoFailureDuring(async () => {
     await manual('kubernetes renew');
     for (const name of servers) {
-      expect(earlier).not.toContain(serialFor(name));
-      await expect.poll(() => servedBy(name), { interval: 3000 }).toBe(serialFor(name));
+      expect(earlier).not.toContain(await serialFor(name));
+      await expect.poll(() => servedBy(name), { interval: 3000 }).toBe(await serialFor(name));
     }
   });
   expect(await pods()).toEqual(before);

@@ -56,7 +56,8 @@ it('a drill only reads, and even a copy of the overlay costs production no key a
   // The copy has production's name, key and location, and makes more backups there than it keeps.
   edit({ ...production, literals: restoring(time) });
   await sh(
-    `cp -a my-cluster drill; sed -i s/${NAMESPACE}/${DRILL_NAMESPACE}/ drill/*.yaml; kubectl apply -k drill`,
+    `cp -a my-cluster drill; sed -i s/${NAMESPACE}/${DRILL_NAMESPACE}/ drill/*.yaml drill/secrets/saved.json
+    kubectl apply -k drill; kubectl create -f drill/secrets/saved.json`,
   );
   expect(await inDrill(READ)).toBe('ada 10');
   await inDrill(`${DAMAGE}; ${BACK_UP}; ${BACK_UP}; ${BACK_UP}`);
@@ -98,6 +99,7 @@ it('two nights with a node down keep the complete backups, and a degraded one re
   await sh(`kubectl delete namespace --timeout=4m ${NAMESPACE}`);
   await release();
   edit({ ...production, literals: restoring(time) });
+  await manual('saved.json');
   await sh(block('delete statefulset'));
   await expectHealthy();
   expect(await connected(READ)).toBe('ada 10');
@@ -109,7 +111,6 @@ it('two nights with a node down keep the complete backups, and a degraded one re
 });
 
 it('a backup in S3 undoes a delete, and restores three lost pods onto six', async () => {
-  await deploy();
   const { changes } = await provideS3();
   await expectNoFailureDuring(() => deploy(changes));
   await circlet('put users ada Lovelace --replace');

@@ -79,8 +79,9 @@ it('a full volume holds back all other pods until it has grown, and its successo
 it('GitOps takes over from a clone without secrets, and deleting its application keeps the data', async () => {
   await deploy(INSTALLED);
   await circlet('put users ada Lovelace --replace');
-  onTestFinished(async () => void (await sh('rm -rf clone my-cluster/{.git,rendered,secrets/rendered}')));
-  for (const _ of ['first', 'again']) await manual('secrets/rendered');
+  onTestFinished(async () => void (await sh('rm -rf clone my-cluster/.git')));
+  await manual('kubernetes upgrade', { 'upgrade my-cluster': `upgrade my-cluster --tag ${TAG}` });
+  await expectHealthy();
   await sh(`cd my-cluster; git init -q; git add .
     git -c user.name=test -c user.email=test@example.org commit -qm cluster; git clone -q . ../clone`);
   expect(await sh('git -C clone grep -h ""')).not.toMatch(
@@ -88,11 +89,11 @@ it('GitOps takes over from a clone without secrets, and deleting its application
   );
   const generations = () => kubectl('get statefulsets -o jsonpath={..generation}');
   const before = await generations();
-  await sh('kubectl apply -f clone/rendered');
+  await sh('kubectl apply -k clone');
   expect(await generations()).toBe(before);
 
   // What Argo CD or Flux would delete.
-  const pruned = manifestsIn(await sh("sed -s '1i ---' clone/rendered/*")).filter(
+  const pruned = manifestsIn(await sh('kubectl kustomize clone')).filter(
     ({ metadata: { annotations = {} } }) =>
       annotations['argocd.argoproj.io/sync-options'] !== 'Prune=false,Delete=false' ||
       annotations['kustomize.toolkit.fluxcd.io/prune'] !== 'disabled',
@@ -101,7 +102,7 @@ it('GitOps takes over from a clone without secrets, and deleting its application
   const kept = await claims();
   await sh('kubectl delete -f -', pruned.map((each) => JSON.stringify(each)).join('\n'));
   await expectNoStoragePod(90_000);
-  await sh('kubectl apply -f clone/rendered');
+  await sh('kubectl apply -k clone');
   await expectHealthy();
   expect(await claims()).toBe(kept);
   expect(await circlet('get users ada')).toBe('Lovelace');

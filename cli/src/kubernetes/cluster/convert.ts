@@ -1,0 +1,104 @@
+import { createPrivateKey, hash, X509Certificate } from 'node:crypto';
+import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import { EXIT } from '../../output/exit-codes.ts';
+import { Failure } from '../../output/failure.ts';
+import { writeOutputFile } from '../../output/output-file.ts';
+import { say, sayWarning } from '../../output/terminal.ts';
+import type { Changes } from '../secret-store.ts';
+import type { SecretsFolder } from '../secrets-folder.ts';
+import {
+  applicationFile,
+  applicationOf,
+  applicationSecret,
+  applicationSecretName,
+  isOperators,
+  tokenFile,
+  tokensIn,
+} from '../tokens.ts';
+import { type ClusterSecrets, GATEWAY_CA, HANDED_OUT } from './cluster-secrets.ts';
+import { generatedBy, withoutGenerated } from './generators.ts';
+import { decode, kubectlGet } from './kubectl.ts';
+import { CLUSTER_ID, filesOf, LAYOUT, withFiles } from './layout.ts';
+
+/** Only the user knows whether a file that differs from the cluster is older or newer. */
+export function requireApplied(folder: SecretsFolder, cluster: ClusterSecrets): void {
+  const differing = generatedBy(folder.kustomization, 'secretGenerator').flatMap((secret) => {
+    const data = cluster.held[secret] ?? {};
+    // A clone has ca.crt, so removing it would not be the user's choice.
+    return filesOf(secret).filter(
+      (file) =>
+        file !== 'ca.crt' &&
+        folder.has(file) &&
+        !isDeepStrictEqual(withFiles(secret, data, { [file]: folder.read(file) }), data),
+    );
+  });
+  if (differing.length > 0)
+    throw new Failure(
+      `nothing was changed, because these files in ${folder.path('')} differ from the cluster's Secrets: ${differing.join(', ')}. If yours are newer, apply the overlay. If they are older, move them away. Then run this again.`,
+      EXIT.failure,
+    );
+}
+
+/** Makes an overlay carry no Secret that the cluster keeps. Each step can be repeated, and the last marks it as done. */
+export async function convert(folder: SecretsFolder, cluster: ClusterSecrets): Promise<void> {
+  folder.reload();
+  const additions = { ...authorityIn(folder, cluster), ...applicationsOf(folder, cluster) };
+  if (Object.keys(additions).length > 0) cluster.change(additions);
+
+  const file = join(folder.directory, 'kustomization.yaml');
+  const configMaps = cluster.state?.hasGateway === true ? [GATEWAY_CA] : [];
+  const text = withoutGenerated(folder.kustomization, 'secretGenerator', Object.keys(cluster.held));
+  await writeOutputFile(file, withoutGenerated(text, 'configMapGenerator', configMaps));
+  // Otherwise an edit of these files, or an earlier release's "revoke", would seem to succeed.
+  const unused = Object.keys(LAYOUT)
+    .flatMap(filesOf)
+    .filter((name) => cluster.has(name) && folder.has(name) && !HANDED_OUT.includes(name));
+  folder.change(
+    Object.fromEntries(
+      unused.flatMap((name) => [
+        [`unused/${name}`, folder.read(name)],
+        [name, null],
+      ]),
+    ),
+  );
+  await writeOutputFile(join(folder.directory, CLUSTER_ID), `${cluster.id}\n`);
+  if (text === folder.kustomization) return;
+  say(
+    `The cluster now keeps the secrets, and refuses copies of the overlay that carry them. Commit ${folder.directory}. Its next apply restarts the pods in turn.`,
+  );
+}
+
+/** Overlays of 0.2.0 never applied the CA's key. */
+function authorityIn(folder: SecretsFolder, cluster: ClusterSecrets): Changes {
+  if (cluster.has('ca.key') || !cluster.has('ca.crt') || !folder.has('ca.key')) return {};
+  const [certificate, key] = [cluster.read('ca.crt'), folder.read('ca.key')];
+  const isCurrent = new X509Certificate(certificate).checkPrivateKey(createPrivateKey(key));
+  return isCurrent ? { 'ca.crt': certificate, 'ca.key': key } : {};
+}
+
+/** Finds the Secrets that "grant" wrote, so that rotations include them: in the folder, or else in their namespaces. */
+function applicationsOf(folder: SecretsFolder, cluster: ClusterSecrets): Changes {
+  const found: Record<string, string> = {};
+  for (const entry of cluster.has('access.json') ? tokensIn(cluster) : []) {
+    const { name, sha256 } = entry;
+    if (isOperators(cluster, entry) || cluster.has(applicationFile(name))) continue;
+    const isAccepted = (token = ''): boolean => hash('sha256', token.trim(), 'hex') === sha256;
+    if (folder.has(tokenFile(name)) && isAccepted(folder.read(tokenFile(name)))) continue;
+    if (isAccepted(applicationOf(folder, name)?.secret.stringData['CIRCLET_TOKEN'])) {
+      found[applicationFile(name)] = folder.read(applicationFile(name));
+      continue;
+    }
+    try {
+      for (const { metadata, data } of kubectlGet(undefined, 'secrets', applicationSecretName(name))) {
+        const token = decode(data?.['CIRCLET_TOKEN']);
+        if (isAccepted(token))
+          found[applicationFile(name)] = applicationSecret(cluster, name, metadata.namespace ?? '', token);
+      }
+    } catch (error) {
+      if (!(error instanceof Failure)) throw error;
+      sayWarning(`rotations will not update the Secret of ${name}, if it has one: ${error.message}`);
+    }
+  }
+  return found;
+}

@@ -1,0 +1,74 @@
+import { spawnSync } from 'node:child_process';
+import { EXIT } from '../../output/exit-codes.ts';
+import { Failure } from '../../output/failure.ts';
+
+/** The values of a Secret, in base64. */
+export type Data = Readonly<Record<string, string>>;
+
+/** The fields of a Secret, a ConfigMap, a workload or a pod that the commands read. */
+export interface ApiObject {
+  readonly kind?: string;
+  readonly type?: string;
+  readonly metadata: {
+    readonly name: string;
+    readonly namespace?: string;
+    readonly uid?: string;
+    readonly resourceVersion?: string;
+    readonly creationTimestamp: string;
+    readonly labels?: Readonly<Record<string, string>>;
+    readonly managedFields?: readonly { readonly time?: string }[];
+  };
+  readonly data?: Data;
+  readonly spec?: object;
+  readonly status?: {
+    readonly phase?: string;
+    readonly conditions?: readonly { readonly type: string; readonly status: string }[];
+  };
+}
+
+/** Another writer has created, changed or deleted the object since it was read. */
+export class Conflict extends Failure {}
+
+/** Runs kubectl in its current context. Objects go through stdin, because other users can see the arguments. */
+export function kubectl(args: readonly string[], input?: object): string {
+  const { status, stdout, stderr, error } = spawnSync('kubectl', args, {
+    input: JSON.stringify(input),
+    encoding: 'utf8',
+    maxBuffer: 2 ** 28,
+    timeout: 60_000,
+  });
+  if (status === 0) return stdout;
+  // Without a process, there is no stderr.
+  const why = (stderr as string | null)?.trim().split('\n').at(-1) || error?.message;
+  const message = `"kubectl ${args.join(' ')}" failed: ${why?.replace(/\.$/, '')}.`;
+  const isConflict = /^Error from server \((Conflict|AlreadyExists|NotFound)\)/.test(why ?? '');
+  throw new (isConflict ? Conflict : Failure)(message, EXIT.failure);
+}
+
+/** Lists the objects of a namespace or of all, or only those with this name. */
+export function kubectlGet(namespace: string | undefined, kinds: string, name?: string): ApiObject[] {
+  const args = [...(namespace === undefined ? [] : ['-n', namespace]), 'get', kinds, '-o', 'json'];
+  if (namespace === undefined) args.push('--all-namespaces');
+  if (name !== undefined) args.push(`--field-selector=metadata.name=${name}`);
+  return (JSON.parse(kubectl([...args, '--show-managed-fields'])) as { items: ApiObject[] }).items;
+}
+
+export const encode = (text: string): string => Buffer.from(text).toString('base64');
+export const decode = (base64 = ''): string => Buffer.from(base64, 'base64').toString();
+
+/** Kustomize may append a hash of ten characters to a name. */
+export const versionPattern = (secret: string): string => `${secret}(-[2456789bcdfghkmt]{10})?`;
+
+export function versionsOf(secret: string, secrets: readonly ApiObject[]): ApiObject[] {
+  return secrets.filter(({ metadata }) => new RegExp(`^${versionPattern(secret)}$`).test(metadata.name));
+}
+
+/** Whether a spec refers to a Secret: in a volume, a projected volume, `env` or `envFrom`. */
+export function uses(spec: unknown, pattern: string): boolean {
+  if (typeof spec !== 'object' || spec === null) return false;
+  return Object.entries(spec).some(([field, value]: [string, { name?: string; secretName?: string }]) =>
+    /^secret(Ref|KeyRef)?$/.test(field)
+      ? new RegExp(`^${pattern}$`).test(value.secretName ?? value.name ?? '')
+      : uses(value, pattern),
+  );
+}

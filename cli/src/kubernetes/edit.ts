@@ -1,0 +1,75 @@
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { text as readAll } from 'node:stream/consumers';
+import { parseSecrets, SecretsError } from '@circlet/shared/adapters/secrets.ts';
+import { EXIT } from '../output/exit-codes.ts';
+import { Failure } from '../output/failure.ts';
+import { say } from '../output/terminal.ts';
+import { clusterIdOf, S3_ENV } from './cluster/layout.ts';
+import { readText } from './files.ts';
+import { openSecrets } from './open-secrets.ts';
+import type { SecretStore } from './secret-store.ts';
+import { ACCESS, checkAccess } from './tokens.ts';
+
+const REFUSED = 'nothing was changed';
+
+/** `circlet kubernetes edit`: replaces one file in the cluster's Secrets, from an editor or from stdin. */
+export async function editSecret(directory: string, name: string): Promise<void> {
+  const store = await openSecrets(directory, 'change');
+  if (store.needsApply)
+    throw new Failure(
+      `the cluster does not keep these secrets yet. Apply the overlay first, or edit ${store.path(name)} yourself.`,
+      EXIT.failure,
+    );
+  const before = textOf(store, name);
+  const save = (text: string): void => {
+    if (text === before) return say(`${name} is unchanged.`);
+    check(name, text, before);
+    store.reload();
+    if (textOf(store, name) !== before)
+      throw new Failure(`${REFUSED}, because another command has changed ${name}.`, EXIT.failure);
+    store.change({ [name]: text });
+    say(name === ACCESS ? 'The coordinators load it within 90 s.' : 'Pods that use it restart in turn.');
+  };
+  if (!process.stdin.isTTY) return save(await readAll(process.stdin));
+
+  const folder = mkdtempSync(join(tmpdir(), 'circlet-edit-'));
+  const draft = join(folder, name);
+  writeFileSync(draft, before, { mode: 0o600 });
+  try {
+    const editor = process.env['KUBE_EDITOR'] || process.env['EDITOR'] || 'vi';
+    if (spawnSync(`${editor} "${draft}"`, { shell: true, stdio: 'inherit' }).status !== 0)
+      throw new Failure(`${REFUSED}, because ${editor} failed.`, EXIT.failure);
+    save(readText(draft));
+  } catch (error) {
+    say(`Your text is in ${draft}.`);
+    throw error;
+  }
+  rmSync(folder, { recursive: true });
+}
+
+const textOf = (store: SecretStore, name: string): string => (store.has(name) ? store.read(name) : '');
+
+function check(name: string, text: string, before: string): void {
+  if (name === ACCESS) return checkAccess(text, `${REFUSED}, because the coordinators would refuse this`);
+  const problem = name === S3_ENV ? problemOfVariables(text) : problemOfSecretsFile(text, before);
+  if (problem !== undefined) throw new Failure(`${REFUSED}: ${problem}.`, EXIT.failure);
+}
+
+function problemOfVariables(text: string): string | undefined {
+  const bad = text.split('\n').findIndex((line) => !/^\s*($|#|[\w.-]+=)/.test(line));
+  if (bad >= 0) return `line ${bad + 1} is not NAME=VALUE`;
+  return /^\s*CIRCLET_BACKUP_URL=./m.test(text) ? undefined : 'CIRCLET_BACKUP_URL is missing';
+}
+
+function problemOfSecretsFile(text: string, before: string): string | undefined {
+  try {
+    parseSecrets(text, 'cluster');
+    return clusterIdOf(text) === clusterIdOf(before) ? undefined : 'the cluster key cannot change';
+  } catch (error) {
+    if (error instanceof SecretsError) return error.message;
+    throw error;
+  }
+}

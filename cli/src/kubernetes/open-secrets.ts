@@ -1,0 +1,115 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { EXIT } from '../output/exit-codes.ts';
+import { Failure } from '../output/failure.ts';
+import { shellWord } from '../output/shell.ts';
+import { say, sayWarning } from '../output/terminal.ts';
+import { ATTEMPTS, ClusterSecrets } from './cluster/cluster-secrets.ts';
+import { convert, requireApplied } from './cluster/convert.ts';
+import { Conflict, kubectl } from './cluster/kubectl.ts';
+import { CLUSTER_ID, clusterIdOf } from './cluster/layout.ts';
+import { readText } from './files.ts';
+import { progressIn } from './rotation/progress.ts';
+import type { SecretStore } from './secret-store.ts';
+import { SecretsFolder } from './secrets-folder.ts';
+import { ACCESS } from './tokens.ts';
+import { movesSecrets } from './upstream.ts';
+
+export const isConverted = (directory: string): boolean => existsSync(join(directory, CLUSTER_ID));
+
+/**
+ * Returns the place where an overlay's secrets are. The first change after the first apply moves them into the cluster,
+ * but for an earlier release's overlay only an upgrade does.
+ */
+export async function openSecrets(
+  directory: string,
+  purpose: 'read' | 'change' | 'upgrade',
+): Promise<SecretStore> {
+  if (isConverted(directory)) return await openConverted(directory);
+  const folder = new SecretsFolder(directory);
+  const cluster = clusterOf(folder);
+  if (cluster === undefined) return folder;
+  const upgrade = `"circlet kubernetes upgrade ${shellWord(directory)}"`;
+  if (cluster.state !== undefined) {
+    cluster.reload();
+    if (purpose === 'upgrade') await convert(folder, cluster);
+    else sayWarning(`this copy of the overlay is too old to apply. Pull the current one, or run ${upgrade}.`);
+    return cluster;
+  }
+  if (purpose === 'read') return cluster;
+  // A rotation tells by a Secret's age which pods have read it, and the move creates each Secret anew.
+  const isRotating = progressIn(folder) !== undefined;
+  if (isRotating || (purpose === 'change' && !movesSecrets(directory))) {
+    sayWarning(
+      `an apply from an older copy of the overlay would undo changes of its secrets. To prevent that, run ${upgrade}${isRotating ? ' after the rotation' : ''}.`,
+    );
+    return folder;
+  }
+  requireApplied(folder, cluster);
+  say('Moving the secrets into the cluster.');
+  cluster.takeOver();
+  await convert(folder, cluster);
+  return cluster;
+}
+
+/** Runs a change, and runs it again if another command was first. */
+export async function changeSecrets<T>(
+  directory: string,
+  change: (store: SecretStore) => T | Promise<T>,
+): Promise<T> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await change(await openSecrets(directory, 'change'));
+    } catch (error) {
+      if (!(error instanceof Conflict) || attempt === ATTEMPTS) throw error;
+    }
+  }
+}
+
+async function openConverted(directory: string): Promise<ClusterSecrets> {
+  const cluster = new ClusterSecrets(directory);
+  if (cluster.state === undefined || cluster.id !== readText(join(directory, CLUSTER_ID)).trim())
+    throw new Failure(
+      `in kubectl's context, the namespace ${cluster.namespace} does not hold the secrets of ${directory}, so nothing was changed. Switch the context. If the namespace was lost, see "Disaster recovery" in docs/operations/kubernetes.md.`,
+      EXIT.failure,
+    );
+  cluster.reload();
+  // A pull leaves the files from before the move, which may include the only copy of the CA's key.
+  const folder = new SecretsFolder(directory);
+  if (folder.has(ACCESS) && cluster.has(ACCESS)) await convert(folder, cluster);
+  return cluster;
+}
+
+/** An overlay that still carries its secrets also works without Kubernetes, as before its first apply. */
+function clusterOf(folder: SecretsFolder): ClusterSecrets | undefined {
+  const consequence = `so this command uses only ${folder.path('')}`;
+  let cluster: ClusterSecrets;
+  try {
+    // Without a context, kubectl would try localhost:8080.
+    if (process.env['KUBERNETES_SERVICE_HOST'] === undefined) kubectl(['config', 'current-context']);
+    cluster = new ClusterSecrets(folder.directory);
+  } catch (error) {
+    if (!(error instanceof Failure)) throw error;
+    sayWarning(`kubectl cannot read the cluster, ${consequence}. ${error.message}`);
+    return undefined;
+  }
+  if (cluster.id === undefined) say(`The overlay is not applied in kubectl's context, ${consequence}.`);
+  else if (isSameCluster(folder, cluster)) return cluster;
+  else
+    sayWarning(
+      `the namespace ${folder.namespace} in kubectl's context holds another cluster, ${consequence}. Do not apply the overlay there.`,
+    );
+  return undefined;
+}
+
+function isSameCluster(folder: SecretsFolder, cluster: ClusterSecrets): boolean {
+  if (folder.has('cluster')) return clusterIdOf(folder.read('cluster')) === cluster.id;
+  // Of all the secrets, a clone has only the CA's certificate.
+  const trusted = certificatesIn(cluster);
+  return certificatesIn(folder).some((certificate) => trusted.includes(certificate));
+}
+
+function certificatesIn(store: SecretStore): string[] {
+  const text = store.has('ca.crt') ? store.read('ca.crt').replaceAll(/\s/g, '') : '';
+  return text.match(/BEGINCERTIFICATE-+[^-]+/g) ?? [];
+}

@@ -1,0 +1,69 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { EXIT } from '../output/exit-codes.ts';
+import { Failure } from '../output/failure.ts';
+import { shellWord } from '../output/shell.ts';
+import { readText } from './files.ts';
+import { UPSTREAM } from './upstream.ts';
+
+/** New texts by path below secrets/. Null deletes the file. */
+export type Changes = Readonly<Record<string, string | null>>;
+
+/** An overlay's secrets, as named files. They begin in its folder secrets/, and then move into the cluster. */
+export abstract class SecretStore {
+  /** The overlay. */
+  readonly directory: string;
+  readonly namespace: string;
+  readonly kustomization: string;
+  /** Whether a change reaches the pods only through `kubectl apply -k`. */
+  abstract readonly needsApply: boolean;
+
+  constructor(directory: string) {
+    const file = join(directory, 'kustomization.yaml');
+    this.directory = directory;
+    this.kustomization = readText(file);
+    const namespace = /^namespace: +["']?([a-z0-9-]+)/m.exec(this.kustomization)?.[1];
+    if (namespace === undefined) throw new Failure(`${file} names no namespace.`, EXIT.failure);
+    this.namespace = namespace;
+  }
+
+  abstract has(name: string): boolean;
+  abstract list(folder: string): string[];
+  abstract read(name: string): string;
+  /** Makes all of the changes or none, and none if another command has changed the secrets since they were read. */
+  abstract change(changes: Changes): void;
+  /** Takes in what other commands have changed. */
+  abstract reload(): void;
+
+  /** Where the user finds a file. */
+  path(name: string): string {
+    return join(this.directory, 'secrets', name);
+  }
+
+  json(name: string): unknown {
+    const text = this.read(name);
+    try {
+      return JSON.parse(text);
+    } catch {
+      // The parser's message would quote the secret.
+      throw new Failure(`${this.path(name)} is not JSON.`, EXIT.failure);
+    }
+  }
+
+  /** Refuses a release whose NATS servers take one nkey for each role, and whose coordinators know no expiry. */
+  requireUpgrade(feature: string): void {
+    if (!this.isUpgraded())
+      throw new Failure(
+        `${feature} needs the manifests and images of this release. Run "circlet kubernetes upgrade ${shellWord(this.directory)}" and apply it first.`,
+        EXIT.failure,
+      );
+  }
+
+  protected isUpgraded(): boolean {
+    return existsSync(join(this.directory, UPSTREAM, 'kustomize/base/nats/routes.conf'));
+  }
+}
+
+export function jsonText(value: object): string {
+  return `${JSON.stringify(value, null, 2)}\n`;
+}

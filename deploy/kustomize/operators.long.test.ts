@@ -1,0 +1,183 @@
+import { execFile } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { RELEASE } from '@circlet/shared/testing/releases.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { hasHistory, previousReleaseIn } from '../../cluster/testing/earlier-release.ts';
+import { type ApiServer, HAS_API_SERVER, startApiServer } from '../testing/api-server.ts';
+
+if (!HAS_API_SERVER)
+  process.stderr.write(
+    'SKIPPED: two operators, until "deploy/testing/kubernetes/cluster/cluster.sh install" has run\n',
+  );
+
+interface Listed {
+  metadata: { name: string; generation: number };
+  data?: object;
+  spec?: { template: { spec: { volumes: { secret?: { secretName: string } }[] } } };
+}
+
+const CIRCLET = join(import.meta.dirname, '../../cli/bin/circlet.mjs');
+const CAN_RUN = HAS_API_SERVER && hasHistory(RELEASE.v020);
+let server: ApiServer;
+let namespaces = 0;
+
+/** A namespace, and a shell in an empty folder in which `k` is `circlet kubernetes`. */
+function setUp() {
+  const [home, namespace] = [temporaryFolder(), `test-${++namespaces}`];
+  const prelude = `set -e; k() { "${process.execPath}" "\${CLI:-${CIRCLET}}" kubernetes "$@"; }
+    init() { k init "$@" --registry none --namespace $NS; }
+    clone() { git -C $1 init -q; git -C $1 add .; git -C $1 checkout-index -a --prefix="$PWD/$2/"; }`;
+  const env = { ...server.env, HOME: home, NS: namespace };
+  const sh = async (script: string) =>
+    (await promisify(execFile)('bash', ['-c', `${prelude}\n${script}`], { cwd: home, env })).stdout;
+  const objects = async (kinds: string): Promise<Listed[]> =>
+    JSON.parse(await sh(`kubectl -n $NS get ${kinds} -o json`)).items;
+  return {
+    home,
+    sh,
+    read: (path: string) => readFileSync(join(home, path), 'utf8'),
+    tokens: async () => {
+      const access = await sh(
+        String.raw`kubectl -n $NS get secret circlet-access -o 'jsonpath={.data.access\.json}'`,
+      );
+      return JSON.parse(atob(access))
+        .tokens.map(({ name }: { name: string }) => name)
+        .toSorted();
+    },
+    /** The data of every Secret that the workloads mount. */
+    mounted: async () => {
+      const all = await objects('secrets,statefulsets,deployments');
+      return all
+        .flatMap(({ spec }) => spec?.template.spec.volumes ?? [])
+        .filter(({ secret }) => secret !== undefined)
+        .map(({ secret }) => all.find(({ metadata }) => metadata.name === secret!.secretName)!.data);
+    },
+    restarted: async () =>
+      (await objects('statefulsets,deployments'))
+        .filter(({ metadata }) => metadata.generation > 1)
+        .map(({ metadata }) => metadata.name),
+  };
+}
+
+const rotated = (overlay: string, what: string) =>
+  `k rotate ${overlay} ${what}; for step in 1 2 3; do k rotate ${overlay} --applied $step; done`;
+
+describe.runIf(CAN_RUN)('operators who share a cluster', { timeout: 600_000 }, () => {
+  beforeAll(async () => void (server = await startApiServer()));
+  afterAll(() => server.stop());
+
+  it('an overlay of 0.2.0 cannot undo what a clone has revoked and rotated, and the clone survives pruning', async () => {
+    const { home, sh, read, tokens, mounted } = setUp();
+    const released = join(previousReleaseIn(home, RELEASE.v020), 'cli/bin/circlet.mjs');
+    await sh(`export CLI=${released}; init old; k grant old leaked; k grant old shop --namespace $NS
+      kubectl apply -k old; kubectl apply -f old/secrets/applications; clone old new`);
+    expect(await sh('k grant old unapplied 2>&1')).toMatch(/circlet kubernetes upgrade.*kubectl apply -k/s);
+    expect(await sh('k credentials old')).not.toContain('unapplied');
+    await expect(sh('k upgrade old')).rejects.toThrow("differ from the cluster's Secrets: access.json.");
+
+    await sh('k upgrade new; k revoke new leaked');
+    await expect(sh('k renew new')).rejects.toThrow('circlet kubernetes rotate new ca');
+    await sh(`${rotated('new', 'ca')}; ${rotated('new', 'nkeys')}; k renew new`);
+    const { stringData } = JSON.parse(read('new/secrets/applications/shop.json'));
+    expect(stringData['ca.crt']).toBe(read('new/secrets/ca.crt'));
+    await sh('kubectl apply -k new --prune --all --prune-allowlist core/v1/Secret');
+    const current = await mounted();
+    expect(JSON.stringify(current)).not.toContain(btoa(read('old/secrets/storage.seed')));
+
+    for (const flags of ['', '--server-side --force-conflicts']) {
+      await expect(sh(`kubectl apply -k old ${flags}`)).rejects.toThrow('field is immutable');
+      expect(await mounted()).toEqual(current);
+    }
+    expect(await tokens()).toEqual(['admin', 'shop']);
+    await sh('k upgrade old; kubectl apply -k old');
+    expect(await mounted()).toEqual(current);
+  });
+
+  it('simultaneous grants all take effect, also while they move the secrets, and restart no pod', async () => {
+    const { sh, tokens, restarted } = setUp();
+    await sh('init a; kubectl apply -k a; clone a b; cp -a a c');
+    await sh(
+      'for each in a b c; do k grant $each $each & jobs="$jobs $!"; done; for job in $jobs; do wait $job; done',
+    );
+    expect(await tokens()).toEqual(['a', 'admin', 'b', 'c']);
+    expect(await restarted()).toEqual([]);
+    await sh('k renew b; k rotate b nkeys');
+    expect(await restarted()).toEqual(['nats']);
+    expect(await sh('k rotate c --continue 2>&1')).toContain('Step 2 of 3');
+    expect(await restarted()).toEqual(['nats', 'storage', 'coordinator']);
+  });
+
+  it('the next command completes a move that lost its connection after it had deleted a Secret', async () => {
+    const { home, sh, tokens, mounted } = setUp();
+    await sh('init a; kubectl apply -k a; clone a b');
+    const before = await mounted();
+    const kubectl = `#!/bin/sh\n[ -e cut ] && exit 1\ncase "$*" in delete*circlet-access*) touch cut; esac\nPATH=\${PATH#*:} exec kubectl "$@"`;
+    writeFileSync(join(home, 'kubectl'), kubectl, { mode: 0o755 });
+    await expect(sh('PATH=$PWD:$PATH k grant a shop')).rejects.toThrow('completes it');
+    await expect(tokens()).rejects.toThrow('NotFound');
+    await sh('k credentials b');
+    expect(await mounted()).toEqual(before);
+  });
+
+  it("no command touches another cluster's secrets, and the saved copy only replaces lost ones", async () => {
+    const { sh, tokens, mounted } = setUp();
+    await sh(
+      'init a; kubectl apply -k a; k grant a leaked; cp a/secrets/saved.json older.json; k revoke a leaked',
+    );
+    const before = await mounted();
+    await expect(sh('kubectl apply -f older.json')).rejects.toThrow('has been modified');
+    await sh('kubectl -n $NS delete secrets --all');
+    await expect(sh('k grant a shop')).rejects.toThrow('Disaster recovery');
+    await sh('kubectl create -f a/secrets/saved.json');
+    expect(await mounted()).toEqual(before);
+
+    expect(await sh('init other; k grant other shop 2>&1')).toContain('holds another cluster');
+    expect(await tokens()).toEqual(['admin']);
+    await sh('kubectl -n $NS delete secrets --all; kubectl apply -k other; k upgrade other');
+    await expect(sh('k revoke a shop')).rejects.toThrow('Switch the context');
+    expect(await tokens()).toEqual(['admin', 'shop']);
+  });
+
+  it('edit changes rights and S3 keys, and refuses a bad file and a lost update', async () => {
+    const { home, sh, tokens } = setUp();
+    await sh('init a; kubectl apply -k a; k grant a shop');
+    await expect(sh('echo {} | k edit a access.json')).rejects.toThrow('would refuse');
+    await expect(sh('init b; k edit a cluster < b/secrets/cluster')).rejects.toThrow('cannot change');
+    await expect(sh('echo key | k edit a s3.env')).rejects.toThrow('line 1');
+    await sh('echo CIRCLET_BACKUP_URL=s3://a=b | k edit a s3.env');
+    expect(
+      atob(await sh('kubectl -n $NS get secret circlet-backup-s3 -o jsonpath={.data.CIRCLET_BACKUP_URL}')),
+    ).toBe('s3://a=b');
+
+    const circlet = `${process.execPath} ${CIRCLET} kubernetes`;
+    const edit = (editor: string) => {
+      writeFileSync(join(home, 'editor'), editor);
+      return sh(`TMPDIR=$PWD EDITOR='sh editor' script -qec '${circlet} edit a access.json' /dev/null`);
+    };
+    await edit('sed -i s/shop/store/ $1');
+    await expect(edit(`sed -i s/store/lost/ $1; ${circlet} grant a blog`)).rejects.toMatchObject({
+      stdout: expect.stringMatching(/Your text is in.*another command/s),
+    });
+    expect(await tokens()).toEqual(['admin', 'blog', 'store']);
+  });
+
+  it("the move takes over a Gateway's CA, and leaves cert-manager's Secrets alone", async () => {
+    const { sh, read } = setUp();
+    // This API server has the resources of neither.
+    const apply = (overlay: string) => `kubectl apply -k ${overlay} 2>&1 | grep 'no matches for kind'`;
+    await sh(`init a --ingress gateway --host kv.example.org --gateway a/b/c; ${apply('a')}; k rotate a ca`);
+    expect(await sh(String.raw`kubectl -n $NS get configmap circlet-ca -o 'jsonpath={.data.ca\.crt}'`)).toBe(
+      read('a/secrets/ca.crt'),
+    );
+    expect(await sh('kubectl kustomize a')).not.toContain('BEGIN CERTIFICATE');
+
+    await sh(`kubectl -n $NS delete secrets --all; init b --cert-manager; ${apply('b')}
+      kubectl -n $NS create secret tls circlet-https --cert b/secrets/ca.crt --key b/secrets/ca.key; k upgrade b`);
+    expect(await sh('kubectl -n $NS get secret circlet-ca circlet-https -o jsonpath={..type}')).toBe(
+      'circlet/kept kubernetes.io/tls',
+    );
+  });
+});
