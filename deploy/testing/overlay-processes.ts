@@ -177,6 +177,7 @@ export class OverlayProcesses implements AsyncDisposable {
       ...Object.fromEntries(
         Object.entries(filesOf(pod)).map(([option, file]) => [`CIRCLET_${option}_FILE`, own(file)]),
       ),
+      POD_NAME: name,
       SERVER_NAME: `${name}@`,
       CIRCLET_NAME: name,
       CIRCLET_METRICS_PORT: `${pod.monitorPort}`,
