@@ -48,7 +48,7 @@ function writeArchive(platform: string): string {
   cpSync(join(import.meta.dirname, 'circlet.sh'), join(folder, 'circlet'));
   chmodSync(join(folder, 'circlet'), 0o755);
   addNode(platform, join(folder, 'node'));
-  // Whoever unpacks it, everyone can run it, and the builder's user id owns nothing.
+  // The files are readable by all users and carry no user id of the build machine.
   run('chmod', '-R', 'u+w,a+rX,go-w', folder);
   const file = resolve(out, `${name}.tar.gz`);
   run('tar', '-czf', file, '--owner=0', '--group=0', '--numeric-owner', '-C', scratch, name);
