@@ -9,8 +9,10 @@ import { join } from 'node:path';
 export function selfSigned(folder: string, days = 30) {
   const [certFile, keyFile] = [join(folder, 'ca.crt'), join(folder, 'key')];
   const subject = ['-subj', '/CN=test', '-addext', 'subjectAltName=IP:127.0.0.1,DNS:localhost'];
+  // The kind of key that `circlet kubernetes init` creates.
+  const newKey = ['-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes'];
   const files = ['-days', `${days}`, '-keyout', keyFile, '-out', certFile];
-  execFileSync('openssl', ['req', '-x509', '-newkey', 'rsa:2048', '-nodes', ...files, ...subject], {
+  execFileSync('openssl', ['req', '-x509', ...newKey, ...files, ...subject], {
     stdio: 'ignore',
   });
   return { certFile, keyFile, cert: readFileSync(certFile, 'utf8'), key: readFileSync(keyFile, 'utf8') };

@@ -14,7 +14,7 @@ const TINY: Readonly<Record<string, string>> = {
   'bench:busy-key': '--writes 100 --window 100 plain-64 lww-sequenced-64',
   'bench:churn': '--seconds 2',
   'bench:client': '--calls 50 --rounds 1',
-  'bench:gap': '--rate 20 --seconds 0.2 --warm-up 20 --no-etcd',
+  'bench:gap': '--rate 20 --seconds 0.2 --warm-up 20 --rounds 1 --no-etcd',
   'bench:import': '--megabytes 0.2',
   'bench:listing': '--keys 3000 --pages 100 --rounds 1 --seconds 1',
   'bench:messages': '--nodes 3 8 --keys 50 --seconds 10',

@@ -51,6 +51,7 @@ export async function startCassandra(settings: object): Promise<Target & AsyncDi
   for (const statement of SCHEMA) await driver.execute(statement, [], { readTimeout: READY_WITHIN_MS });
 
   const put = putWith(driver);
+  let faults = 0;
   const running = stack.move();
   return {
     name: 'cassandra',
@@ -86,14 +87,20 @@ export async function startCassandra(settings: object): Promise<Target & AsyncDi
       const speculativeExecution = new ConstantSpeculativeExecutionPolicy(IMPATIENT_MS, 2);
       return { default: put, impatient: putWith(connect({ policies: { speculativeExecution } })) };
     },
-    victims: ADDRESSES.map((address) => ({
-      kind: 'node',
-      choose: async () => ({
-        pid: processes.pid(address),
-        kill: () => processes.kill(address),
-        restart: () => nodes.start(address),
-      }),
-    })),
+    // The driver uses all nodes alike, so a round needs only one.
+    victims: [
+      {
+        kind: 'node',
+        async choose() {
+          const address = ADDRESSES[faults++ % ADDRESSES.length] as (typeof ADDRESSES)[number];
+          return {
+            pid: processes.pid(address),
+            kill: () => processes.kill(address),
+            restart: () => nodes.start(address),
+          };
+        },
+      },
+    ],
     async untilHealthy() {
       await untilAllUp();
       const write = "INSERT INTO bench.plain (key) VALUES ('ready')";

@@ -54,6 +54,7 @@ export async function circletTarget(name: string, cluster: BenchCluster): Promis
     },
     put: (client, key, value) => cluster.put(client, key, value),
     get: (client, key) => cluster.get(client, key),
+    replace: (client, key, value) => cluster.replace(client, key, value),
     batch: {
       async put(client, keys, value) {
         const put = { op: 'put', bucket: 'bench', valueBase64: value.toString('base64') };

@@ -1,11 +1,15 @@
+import { randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { freePorts } from '@circlet/cluster/free-ports.ts';
 import { untilSucceeds } from '@circlet/cluster/testing/until.ts';
 import { must } from '@circlet/shared/assert.ts';
-import { Client, credentials, type ServiceError, status } from '@grpc/grpc-js';
+import { selfSigned } from '@circlet/shared/testing/certificate.ts';
+import { Client, credentials, Metadata, type ServiceError, status } from '@grpc/grpc-js';
 import { loadSync, type ServiceDefinition } from '@grpc/proto-loader';
+import { Agent, fetch } from 'undici';
 import { fillInBatches, nameOf } from '../runner/filled-store.ts';
+import { hedged } from './hedged.ts';
 import { Processes } from './processes.ts';
 import { type AtomicTarget, IMPATIENT_MS, type Target, type WatchTarget, type Writer } from './target.ts';
 
@@ -41,38 +45,60 @@ interface Responses {
 interface Member {
   readonly name: string;
   readonly address: string;
+  readonly clientUrl: string;
   readonly peerUrl: string;
 }
 
 interface Status {
-  readonly header: { readonly member_id: string };
+  readonly header: { readonly member_id: string; readonly revision: string };
   readonly leader: string;
 }
 
-type Call = <M extends keyof Responses>(client: number, method: M, request: object) => Promise<Responses[M]>;
+type Call = <M extends keyof Responses>(
+  client: number,
+  method: M,
+  request: object,
+  deadline?: number,
+) => Promise<Responses[M]>;
+/** Calls etcd's JSON gateway. */
+type Post = (member: Member, path: string, request: object) => Promise<unknown>;
 
-/** Starts three etcd members with default settings, and connects to each over gRPC. */
-export async function startEtcd(program: string): Promise<Target & AsyncDisposable> {
+/**
+ * Starts three etcd members with default settings, and connects to each over gRPC. With `isSecure`, clients use TLS
+ * and a user's token, and members use mutual TLS.
+ */
+export async function startEtcd(program: string, isSecure = false): Promise<Target & AsyncDisposable> {
   await using stack = new AsyncDisposableStack();
   const processes = stack.use(new Processes());
   const ports = await freePorts(6);
+  const tls = isSecure ? selfSigned(processes.directory) : undefined;
+  const scheme = isSecure ? 'https' : 'http';
   const members = [0, 1, 2].map((i) => ({
     name: `e${i}`,
     address: `127.0.0.1:${ports[i]}`,
-    peerUrl: `http://127.0.0.1:${ports[3 + i]}`,
+    clientUrl: `${scheme}://127.0.0.1:${ports[i]}`,
+    peerUrl: `${scheme}://127.0.0.1:${ports[3 + i]}`,
   }));
-  const start = ({ name, address, peerUrl }: Member, state: 'new' | 'existing') => {
+  const start = ({ name, clientUrl, peerUrl }: Member, state: 'new' | 'existing') => {
     const flags = {
       name,
       'data-dir': join(processes.directory, name),
-      'listen-client-urls': `http://${address}`,
-      'advertise-client-urls': `http://${address}`,
+      'listen-client-urls': clientUrl,
+      'advertise-client-urls': clientUrl,
       'listen-peer-urls': peerUrl,
       'initial-advertise-peer-urls': peerUrl,
       'initial-cluster': members.map((member) => `${member.name}=${member.peerUrl}`).join(','),
       'initial-cluster-state': state,
       logger: 'zap',
       'log-level': 'error',
+      ...(tls && {
+        'cert-file': tls.certFile,
+        'key-file': tls.keyFile,
+        'peer-cert-file': tls.certFile,
+        'peer-key-file': tls.keyFile,
+        'peer-trusted-ca-file': tls.certFile,
+        'peer-client-cert-auth': true,
+      }),
     };
     processes.start(
       name,
@@ -82,21 +108,36 @@ export async function startEtcd(program: string): Promise<Target & AsyncDisposab
   };
   for (const member of members) start(member, 'new');
 
-  const connect = (target: string, options = {}) =>
-    stack.adopt(new Client(target, credentials.createInsecure(), options), (stub) => stub.close());
-  const stubs = members.map(({ address }) => connect(address));
-  const call: Call = (client, method, request) =>
-    send(stubs[client % stubs.length] as Client, method, request);
-  // etcd's own client, which is written in Go, balances in the same way.
-  const balanced = connect(`ipv4:${members.map(({ address }) => address).join()}`, {
-    'grpc.service_config': JSON.stringify({ loadBalancingConfig: [{ round_robin: {} }] }),
-    // A restarted member must be in use again before the next fault.
-    'grpc.max_reconnect_backoff_ms': 1_000,
+  const channel = tls ? credentials.createSsl(Buffer.from(tls.cert)) : credentials.createInsecure();
+  const stubs = members.map(({ address }) => {
+    const stub = new Client(address, channel, {
+      // A restarted member must be in use again before the next fault.
+      'grpc.max_reconnect_backoff_ms': 1_000,
+      ...(tls && { 'grpc.ssl_target_name_override': 'localhost' }),
+    });
+    return stack.adopt(stub, () => stub.close());
   });
+  const metadata = new Metadata();
+  const call: Call = (client, method, request, deadline) =>
+    send(stubs[client % stubs.length] as Client, method, request, metadata, deadline);
+  const gateway = stack.adopt(new Agent(tls && { connect: { ca: tls.cert } }), (agent) => agent.close());
+  const post: Post = async ({ clientUrl }, path, request) => {
+    const [token] = metadata.get('token');
+    const response = await fetch(`${clientUrl}/v3/${path}`, {
+      method: 'POST',
+      headers: token === undefined ? {} : { authorization: String(token) },
+      body: JSON.stringify(request),
+      dispatcher: gateway,
+    });
+    if (!response.ok) throw new Error(`etcd ${path}: ${await response.text()}`);
+    return await response.json();
+  };
+  // First attempts are spread over the members, as with etcd's own client. Each retry goes to the next member.
   const writerOf =
-    (deadlineMs: number): Writer =>
-    async (key, value) => {
-      await send(balanced, 'Put', { key: Buffer.from(nameOf(key)), value }, Date.now() + deadlineMs);
+    (patienceMs: number): Writer =>
+    (key, value) => {
+      const [first, request] = [randomInt(stubs.length), { key: Buffer.from(nameOf(key)), value }];
+      return hedged(patienceMs, (n) => call(first + n, 'Put', request, Date.now() + DEADLINE_MS));
     };
   const untilHealthy = async () => {
     for (const client of stubs.keys())
@@ -110,6 +151,7 @@ export async function startEtcd(program: string): Promise<Target & AsyncDisposab
     throw new Error(`etcd has no ${role}`);
   };
   await untilHealthy();
+  if (isSecure) metadata.set('token', await enableAuthentication(post, await memberIn('leader')));
 
   const running = stack.move();
   return {
@@ -127,6 +169,13 @@ export async function startEtcd(program: string): Promise<Target & AsyncDisposab
       await call(client, 'Put', { key: Buffer.from(nameOf(key)), value });
     },
     get: (client, key) => getKey(call, client, Buffer.from(nameOf(key))),
+    async compact() {
+      // A key that changes makes the revision one that has not been compacted yet.
+      await call(0, 'Put', { key: Buffer.from('ready') });
+      const leader = await memberIn('leader');
+      const { header } = (await post(leader, 'maintenance/status', {})) as Status;
+      await post(leader, 'kv/compaction', { revision: header.revision, physical: true });
+    },
     atomic: atomicTargetOf(call),
     watches: watchTargetOf(stubs, call),
     async wipeNode() {
@@ -149,8 +198,7 @@ export async function startEtcd(program: string): Promise<Target & AsyncDisposab
       };
     },
     writers: () => ({ default: writerOf(DEADLINE_MS), impatient: writerOf(IMPATIENT_MS) }),
-    // An election starts after a random time, so the leader takes three turns.
-    victims: (['leader', 'leader', 'leader', 'follower'] as const).map((kind) => ({
+    victims: (['leader', 'follower'] as const).map((kind) => ({
       kind,
       async choose() {
         const member = await memberIn(kind);
@@ -170,6 +218,7 @@ function send<M extends keyof Responses>(
   stub: Client,
   method: M,
   request: object,
+  metadata: Metadata,
   deadline = Infinity,
 ): Promise<Responses[M]> {
   const { path, requestSerialize, responseDeserialize } = must(METHODS[method], `etcd.proto has ${method}`);
@@ -179,20 +228,27 @@ function send<M extends keyof Responses>(
       requestSerialize,
       responseDeserialize,
       request,
+      metadata,
       { deadline },
       (error, response) => (response === undefined ? reject(error) : resolve(response as never)),
     );
   });
 }
 
-/** Calls etcd's JSON gateway. */
-async function post({ address }: Member, path: string, request: object): Promise<unknown> {
-  const response = await fetch(`http://${address}/v3/${path}`, {
-    method: 'POST',
-    body: JSON.stringify(request),
-  });
-  if (!response.ok) throw new Error(`etcd ${path}: ${await response.text()}`);
-  return await response.json();
+/** Returns the token of a user who may read and write every key. */
+async function enableAuthentication(post: Post, member: Member): Promise<string> {
+  const everyKey = { permType: 'READWRITE', key: btoa('\0'), range_end: btoa('\0') };
+  for (const name of ['root', 'bench']) {
+    await post(member, 'auth/user/add', { name, password: name });
+    await post(member, 'auth/role/add', { name });
+    await post(member, 'auth/user/grant', { user: name, role: name });
+  }
+  await post(member, 'auth/role/grant', { name: 'bench', perm: everyKey });
+  await post(member, 'auth/enable', {});
+  const { token } = (await post(member, 'auth/authenticate', { name: 'bench', password: 'bench' })) as {
+    readonly token: string;
+  };
+  return token;
 }
 
 /** The read is linearizable, which is etcd's default. */

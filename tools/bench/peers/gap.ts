@@ -3,15 +3,17 @@ import { setTimeout } from 'node:timers/promises';
 import { Command, Option } from 'commander';
 import { aboveZero, positive } from '../runner/flags.ts';
 import { measureAll, sendUntil } from '../runner/load.ts';
-import { print, printTable, tablePrinter } from '../runner/report.ts';
+import { print, printTable, type Row, tablePrinter } from '../runner/report.ts';
 import { Samples } from '../runner/rounds.ts';
 import { outageOf } from './outage.ts';
 import { type StoreOptions, storesOf, withStoreOptions } from './stores.ts';
-import type { Victim, Writer } from './target.ts';
+import type { Target, Victim, Writer } from './target.ts';
 
 type Options = StoreOptions &
-  Record<'rate' | 'seconds' | 'warmUp', number> & { fault?: Fault; process?: string };
+  Record<'rate' | 'seconds' | 'warmUp' | 'rounds', number> & { fault?: Fault; process?: string };
 type Fault = (typeof FAULTS)[number];
+type Writers = readonly (readonly [client: string, write: Writer])[];
+type Turn = ReturnType<typeof outageOf> & { readonly name: string };
 
 const FAULTS = ['frozen', 'killed'] as const;
 const VALUE = randomBytes(256);
@@ -24,12 +26,13 @@ let lastKey = 0;
 
 /**
  * How long writes stop when one process is frozen or killed. The stores run one after the other, and Circlet has
- * two coordinators and three NATS servers. Clients choose their servers, so every process takes its turn.
+ * two coordinators and three NATS servers. Clients choose their servers, so each of its processes takes a turn in a round.
  */
 export const preset = withStoreOptions(new Command('bench:gap'))
   .option('--rate <n>', 'writes per second of each client', aboveZero, 100)
   .option('--seconds <n>', 'a fault lasts until the writes of this long are acknowledged', aboveZero, 5)
   .option('--warm-up <n>', 'writes of each client before the first fault', positive, 5_000)
+  .option('--rounds <n>', 'repetitions of all faults', aboveZero, 3)
   .option('--zones <n>', "spread Circlet's processes over this many zones", aboveZero)
   .addOption(new Option('--fault <fault>', 'only this fault').choices(FAULTS))
   .option('--process <kind>', 'only processes of this kind, such as node or "NATS server"')
@@ -38,44 +41,55 @@ export const preset = withStoreOptions(new Command('bench:gap'))
     const [gaps, slowest] = [new Samples(), new Samples()];
     for (const start of storesOf(options, 1, 'faults')) {
       await using target = await start();
-      const victims = target.victims.filter(({ kind }) => kind === (options.process ?? kind));
-      if (victims.length === 0) print(`${target.name} has no process of the kind "${options.process}".`);
       const writers = Object.entries(target.writers());
       for (const [, write] of writers)
         await measureAll({ clients: 16, operations: options.warmUp, run: () => untilAcknowledged(write) });
-      for (const fault of options.fault === undefined ? FAULTS : [options.fault])
-        for (const { kind, choose } of victims) {
-          await target.untilHealthy();
-          for (const { client, gapMs, slowestMs, errors } of await disrupt(
-            await choose(),
-            fault,
-            writers,
-            options,
-          )) {
-            const name = `${target.name} ${kind} ${fault}, ${client} client`;
-            gaps.add(name, gapMs);
-            slowest.add(name, slowestMs);
-            printRow({ fault: name, 'gap, ms': gapMs, 'slowest write, ms': slowestMs, errors });
-          }
+      for (let round = 0; round < options.rounds; round++) {
+        const turns = await disruptInTurn(target, writers, options, printRow);
+        for (const [name, ofKind] of Map.groupBy(turns, (turn) => turn.name)) {
+          gaps.add(name, Math.max(...ofKind.map(({ gapMs }) => gapMs)));
+          slowest.add(name, Math.max(...ofKind.map(({ slowestMs }) => slowestMs)));
         }
+      }
     }
+    if (gaps.size === 0) return;
     printTable(
-      'The longest time without an acknowledged write, and the slowest write, over all processes of a kind.',
-      [...gaps].map(([name, each]) => ({
+      'The longest time without an acknowledged write, and the slowest write: the median and the range of the rounds.\n' +
+        'A round counts with the worst process of each kind.',
+      [...gaps.keys()].map((name) => ({
         fault: name,
-        'gap, ms': Math.max(...each),
-        'slowest write, ms': Math.max(...(slowest.get(name) ?? [])),
+        'gap, ms': gaps.spread(name).padStart(24),
+        'slowest write, ms': slowest.spread(name).padStart(24),
       })),
     );
   });
 
+/** Gives each chosen process each chosen fault, and returns what each client saw. */
+async function disruptInTurn(
+  target: Target,
+  writers: Writers,
+  options: Options,
+  printRow: (row: Row) => void,
+): Promise<readonly Turn[]> {
+  const victims = target.victims.filter(({ kind }) => kind === (options.process ?? kind));
+  if (victims.length === 0) print(`${target.name} has no process of the kind "${options.process}".`);
+  const turns: Turn[] = [];
+  for (const fault of options.fault === undefined ? FAULTS : [options.fault])
+    for (const { kind, choose } of victims) {
+      await target.untilHealthy();
+      await target.compact?.();
+      const outages = await disrupt(await choose(), fault, writers, options);
+      for (const { client, gapMs, slowestMs, errors } of outages) {
+        const name = `${target.name} ${kind} ${fault}, ${client} client`;
+        printRow({ fault: name, 'gap, ms': gapMs, 'slowest write, ms': slowestMs, errors });
+        turns.push({ name, gapMs, slowestMs });
+      }
+    }
+  return turns;
+}
+
 /** Writes new keys at a fixed rate through each client during one fault, and then repairs the fault. */
-async function disrupt(
-  victim: Victim,
-  fault: Fault,
-  writers: readonly (readonly [string, Writer])[],
-  { rate, seconds }: Options,
-) {
+async function disrupt(victim: Victim, fault: Fault, writers: Writers, { rate, seconds }: Options) {
   const sent: Promise<unknown>[] = [];
   const beganMs = performance.now();
   const lasted = (async () => {

@@ -12,7 +12,7 @@ import type { Target, WatchTarget } from './target.ts';
 import { watchWorkloadsOf } from './watch-workloads.ts';
 import { loadsOf, type Sizes, smallLoadOf, type Workload, workloadsOf } from './workloads.ts';
 
-type Options = Sizes & VolumeOptions & { rounds: number };
+type Options = Sizes & VolumeOptions;
 type Stores = ReturnType<typeof storesOf>;
 
 /** Atomic keys are loaded only after the rounds on plain keys, which thus compare stores of equal size. */
@@ -93,7 +93,7 @@ async function measureRequests(
     for (const target of targets)
       for (const load of stage.loadsOf(options, target))
         await measureAndPrint(`${target.name} ${load.name}`, target.servers, load);
-    if (options.cassandra !== undefined) for (const target of targets) await warmUp(target, workloads);
+    for (const target of targets) await warmUp(target, workloads);
     const samples = await compete(targets, workloads, options.rounds);
     summary.push(...workloads.map((workload) => summaryOf(workload, targets, samples)));
   }
@@ -115,6 +115,7 @@ async function measureRebuilds(
     await measureAndPrint(`${target.name} load`, target.servers, smallLoadOf(options, target));
   const samples = await runRounds(options.rounds, async (figures, round) => {
     for (const target of inTurn(round, targets)) {
+      await target.compact?.();
       if (isChosen('rebuild')) await rebuild(target, options.keys, figures);
       if (isChosen('busy-rebuild')) await busyRebuild(target, options, figures);
     }
@@ -190,8 +191,10 @@ function compete(
       for (const target of inTurn(round, targets)) {
         const phase = workload.phaseOf(target);
         const name = `${target.name} ${workload.name}`;
-        if (phase !== undefined)
-          samples.add(name, (await measureAndPrint(name, target.servers, phase))[workload.metric]);
+        if (phase === undefined) continue;
+        await target.compact?.();
+        const result = await measureAndPrint(name, target.servers, phase);
+        samples.add(name, result[workload.metric]);
       }
   });
 }

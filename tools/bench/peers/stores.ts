@@ -57,3 +57,9 @@ export function storesOf(
         ]),
   ];
 }
+
+/** Returns a function that starts etcd with TLS and authentication, unless etcd is left out. */
+export function secureEtcdOf(options: StoreOptions): (() => Promise<Target & AsyncDisposable>) | undefined {
+  const etcd = options.etcd ? findProgram('etcd') : undefined;
+  return etcd === undefined ? undefined : () => startEtcd(etcd, true);
+}

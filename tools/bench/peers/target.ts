@@ -11,6 +11,10 @@ export interface Target {
   fill(keys: number, value: Buffer): Promise<void>;
   put(client: number, key: number, value: Buffer): Promise<void>;
   get(client: number, key: number): Promise<unknown>;
+  /** A put that needs no context. Undefined if every put of the store is one. */
+  readonly replace?: (client: number, key: number, value: Buffer) => Promise<void>;
+  /** Drops the history that earlier phases have left. It runs before each phase, and is not measured. */
+  readonly compact?: () => Promise<void>;
   /** Undefined if the store is measured with single operations only. */
   readonly batch?: {
     put(client: number, keys: readonly number[], value: Buffer): Promise<void>;

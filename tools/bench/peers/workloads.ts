@@ -77,6 +77,14 @@ export function workloadsOf(sizes: Sizes): readonly Workload[] {
       phaseOf: (target) => ({ clients, operations, run: put(target) }),
     },
     {
+      name: 'replace',
+      title: `put with replace=1, ${clients} clients`,
+      metric,
+      comparedWith: 'put',
+      phaseOf: ({ replace }) =>
+        replace && { clients, operations, run: (client) => replace(client, randomInt(keys), pick(values)) },
+    },
+    {
       name: 'get',
       title: `get, ${clients} clients`,
       metric,

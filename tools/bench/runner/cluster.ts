@@ -54,14 +54,27 @@ export class BenchCluster {
     return cpuUs(this.local.pids());
   }
 
-  async put(client: number, key: Key, value: Buffer): Promise<void> {
-    const context = this.contexts.get(key) ?? this.filledContextOf?.(key);
+  put(client: number, key: Key, value: Buffer): Promise<void> {
+    return this.write(client, key, value, '', this.contexts.get(key) ?? this.filledContextOf?.(key));
+  }
+
+  replace(client: number, key: Key, value: Buffer): Promise<void> {
+    return this.write(client, key, value, '?replace=1', undefined);
+  }
+
+  private async write(
+    client: number,
+    key: Key,
+    value: Buffer,
+    query: string,
+    context: string | undefined,
+  ): Promise<void> {
     const headers = {
       'content-type': 'application/octet-stream',
       ...(context && { 'circlet-context': context }),
     };
-    const response = expectStatus(await this.http.request(client, 'PUT', pathOf(key), value, headers), 204);
-    this.contexts.set(key, String(response.headers['circlet-context']));
+    const response = await this.http.request(client, 'PUT', pathOf(key) + query, value, headers);
+    this.contexts.set(key, String(expectStatus(response, 204).headers['circlet-context']));
   }
 
   async get(client: number, key: Key, query = ''): Promise<BenchResponse> {

@@ -1,4 +1,5 @@
 import { setTimeout } from 'node:timers/promises';
+import { createSecureContext } from 'node:tls';
 import { Pool } from 'undici';
 import { cpuUs, deviceFlushes } from './cpu.ts';
 import { print } from './report.ts';
@@ -161,8 +162,8 @@ export function expectStatus(response: BenchResponse, ...expected: readonly numb
   throw new Error(`status ${response.status}: ${response.body.toString('utf8', 0, 500)}`);
 }
 
-/** With these, a client uses HTTPS. */
-export type Credentials = Readonly<Record<'ca' | 'token', string>>;
+/** With `ca`, a client uses HTTPS. */
+export type Credentials = Readonly<Record<'ca' | 'token', string | undefined>>;
 
 /** A minimal keep-alive HTTP client, so that the load generator takes little CPU from the servers. */
 export class Client {
@@ -170,13 +171,17 @@ export class Client {
   private readonly authorization: string | undefined;
 
   constructor(urls: readonly string[], connections: number, credentials?: Credentials) {
+    const { ca, token } = credentials ?? {};
     const options = { connections: Math.ceil(connections / urls.length), pipelining: 1 };
     this.pools = urls.map((url) =>
-      credentials
-        ? new Pool(url.replace('http:', 'https:'), { ...options, connect: { ca: credentials.ca } })
-        : new Pool(url, options),
+      ca === undefined
+        ? new Pool(url, options)
+        : new Pool(url.replace('http:', 'https:'), {
+            ...options,
+            connect: { secureContext: createSecureContext({ ca }) },
+          }),
     );
-    this.authorization = credentials && `Bearer ${credentials.token}`;
+    this.authorization = token && `Bearer ${token}`;
   }
 
   async request(

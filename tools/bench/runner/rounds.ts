@@ -10,6 +10,13 @@ export class Samples extends Map<string, number[]> {
     return median(this.get(name) ?? []);
   }
 
+  /** Formats the median, and the range of the rounds. */
+  spread(name: string, digits = 0): string {
+    const figures = this.get(name) ?? [];
+    const [low, high] = [Math.min(...figures), Math.max(...figures)];
+    return `${median(figures).toFixed(digits)} (${low.toFixed(digits)} to ${high.toFixed(digits)})`;
+  }
+
   /** Formats the median of the ratios within each round, and how uncertain that median is. */
   ratio(name: string, base: string): string {
     const ratios = (this.get(name) ?? []).map(

@@ -1,11 +1,8 @@
 import { execFileSync } from 'node:child_process';
-import { hash, randomUUID } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { until } from '@circlet/cluster/testing/until.ts';
-import { selfSigned } from '@circlet/shared/testing/certificate.ts';
-import { nkeys } from '@nats-io/transport-node';
 import {
   begin,
   beginBackup,
@@ -18,16 +15,26 @@ import {
 import { type BenchCluster, pathOf } from '../runner/cluster.ts';
 import { startCollector } from '../runner/collector.ts';
 import { measure, measureAll, poissonGapMs, sendUntil } from '../runner/load.ts';
+import { type Feature, type Restart, settingsWith } from './features.ts';
 import { CONNECTIONS, type Meter, type Outcome, percentiles } from './meter.ts';
 
 type IsDone = () => Promise<boolean>;
+type Row = (cluster: BenchCluster, meter: Meter) => Promise<void>;
 
 const CACHED_GETS_PER_SECOND = 100;
 /** More than the 2,000 requests that a coordinator admits. */
 const OVERLOAD_CONNECTIONS = 3_072;
 const POLL_MS = 250;
 
-const ROWS = { production, cold, overload };
+/** The production overlay has all three features. Each also runs alone, which shows what it costs. */
+const ROWS = {
+  tls: deployedWith('tls', ['tls']),
+  token: deployedWith('token', ['token']),
+  traces: deployedWith('traces', ['traces']),
+  production: deployedWith('production', ['tls', 'token', 'traces']),
+  cold,
+  overload,
+};
 
 /** Each resolves when its work has begun. A move comes last, because it leaves four nodes. */
 const JOBS: Readonly<Record<string, (cluster: BenchCluster, meter: Meter) => Promise<IsDone>>> = {
@@ -104,8 +111,6 @@ async function beginTransfer(cluster: BenchCluster, node: string): Promise<IsDon
   return async () => !(await isTransferring(cluster));
 }
 
-type Restart = Parameters<BenchCluster['restart']>[1];
-
 function onNodes(storage: Readonly<Record<string, string>>): Restart {
   return { envOfRole: { storage, coordinator: {} } };
 }
@@ -122,45 +127,17 @@ async function restart(
   await meter.warmUp(meter.overwrites(cluster));
 }
 
-/** HTTPS with a token, mutual TLS and an nkey for NATS, and 1 % of requests traced, as in the production overlay. */
-async function production(cluster: BenchCluster, meter: Meter): Promise<void> {
-  await using running = new AsyncDisposableStack();
-  const collector = await startCollector(running);
-  const { dataDir } = cluster.local.layout.shape;
-  const { certFile, keyFile, cert } = selfSigned(dataDir);
-  const [user, token] = [nkeys.createUser(), randomUUID()];
-  const [seedFile, accessFile] = [join(dataDir, 'seed'), join(dataDir, 'access.json')];
-  const grants = [{ buckets: ['bench'], may: ['read', 'write'] }];
-  writeFileSync(seedFile, user.getSeed());
-  writeFileSync(
-    accessFile,
-    JSON.stringify({ tokens: [{ name: 'bench', sha256: hash('sha256', token), grants }] }),
-  );
-  await restart(cluster, meter, {
-    credentials: { ca: cert, token },
-    natsAuthorization: `authorization { users: [{ nkey: ${user.getPublicKey()} }] }
-tls { cert_file: "${certFile}", key_file: "${keyFile}", ca_file: "${certFile}", verify: true }\n`,
-    env: {
-      ...collector.envOf(0.01),
-      CIRCLET_INSECURE_DEV: 'false',
-      CIRCLET_NATS_NKEY_FILE: seedFile,
-      CIRCLET_NATS_CA_FILE: certFile,
-      CIRCLET_NATS_CERT_FILE: certFile,
-      CIRCLET_NATS_KEY_FILE: keyFile,
-    },
-    envOfRole: {
-      storage: {},
-      coordinator: {
-        CIRCLET_TLS_CERT_FILE: certFile,
-        CIRCLET_TLS_KEY_FILE: keyFile,
-        CIRCLET_ACCESS_FILE: accessFile,
-      },
-    },
-  });
-  await meter.row('production', meter.overwrites(cluster));
-  // The pods export their last spans when they stop.
-  await cluster.local.supervisor.down();
-  meter.print('production', `${collector.traces} traces arrived, those of the warm-up included`);
+function deployedWith(title: string, features: readonly Feature[]): Row {
+  return async (cluster, meter) => {
+    await using running = new AsyncDisposableStack();
+    const collector = await startCollector(running);
+    await restart(cluster, meter, settingsWith(features, cluster.local.layout.shape.dataDir, collector));
+    await meter.rounds(title, meter.overwrites(cluster));
+    // The pods export their last spans when they stop.
+    await cluster.local.supervisor.down();
+    if (features.includes('traces'))
+      meter.print(title, `${collector.traces} traces arrived, those of the warm-up included`);
+  };
 }
 
 async function cold(cluster: BenchCluster, meter: Meter): Promise<void> {

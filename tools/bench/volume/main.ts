@@ -3,7 +3,7 @@ import { randomInt } from 'node:crypto';
 import { tmpdir } from 'node:os';
 import { setTimeout } from 'node:timers/promises';
 import { type Command, Option } from 'commander';
-import { type StoreOptions, storesOf } from '../peers/stores.ts';
+import { type StoreOptions, secureEtcdOf, storesOf } from '../peers/stores.ts';
 import type { AtomicTarget, Target } from '../peers/target.ts';
 import { aboveZero, checkoutsOf, positive } from '../runner/flags.ts';
 import { measureAll } from '../runner/load.ts';
@@ -16,7 +16,7 @@ import { Volumes } from './volumes.ts';
 export type VolumeOptions = Settings &
   StoreOptions & { volume?: number; only?: string[]; search?: string[]; circlet: boolean };
 
-const MIXES = ['overwrite', 'new-key', 'atomic'] as const;
+const MIXES = ['overwrite', 'replace', 'new-key', 'atomic'] as const;
 export const VOLUME_NAMES: readonly string[] = [...MIXES, ...CIRCLET_NAMES];
 const ATOMIC_KEYS = 5_000;
 const P99_MS_MAX = 50;
@@ -41,7 +41,7 @@ export function withVolumeOptions(command: Command): Command {
 
 /** Latency on a cloud's volume. One store runs at a time, and is loaded once, before its disks are limited. */
 export async function measureOnVolumes(iops: number, options: VolumeOptions): Promise<void> {
-  const { keys, only = VOLUME_NAMES, search = [] } = options;
+  const { only = VOLUME_NAMES, search = [] } = options;
   const chosen = MIXES.filter((name) => only.includes(name) || search.includes(name));
   const stores = storesOf(options, CONNECTIONS, 'load');
   const count = chosen.length > 0 ? stores.length : checkoutsOf(options).length;
@@ -51,30 +51,50 @@ export async function measureOnVolumes(iops: number, options: VolumeOptions): Pr
   for (const start of stores.slice(options.circlet ? 0 : 1, count)) {
     using volumes = new Volumes(iops);
     await using target = await start();
-    const meter = new Meter(target.name, options, volumes);
-    const beganMs = performance.now();
-    await target.fill(keys, meter.value);
+    const meter = new Meter(target, options, volumes);
     const overwrite = meter.overwrites(target);
+    const { atomic, replace } = target;
+    await load(meter);
     const mixes = {
       overwrite,
+      replace: replace && meter.overwrites({ put: replace, get: (client, key) => target.get(client, key) }),
       'new-key': { ...overwrite, put: newKeyPutOf(target, meter) },
-      atomic: chosen.includes('atomic') && target.atomic && (await atomicMixOf(target.atomic, meter)),
+      atomic: chosen.includes('atomic') && atomic && (await atomicMixOf(atomic, meter)),
     };
-    // Otherwise the first sync on a volume would pay for the load.
-    execFileSync('sync', ['--file-system', tmpdir()]);
-    meter.print('load', `${keys} keys in ${((performance.now() - beganMs) / 1000).toFixed(0)} s`);
-    volumes.attach(target.cluster?.servers.storage ?? Object.values(target.servers).flat());
+    limitDisks(meter);
     for (const name of chosen) {
       const mix = mixes[name];
       if (!mix) continue;
       // New keys run the code that overwrites have compiled.
       if (name !== 'new-key' || name === chosen[0])
         await meter.warmUp(mix, target.compilerCpuUs ? JVM_WARM_UPS : 1);
-      const outcome = await meter.row(name, mix);
+      const outcome = await meter.rounds(name, mix);
       if (search.includes(name)) await searchRate(meter, name, mix, outcome);
     }
     if (target.cluster) await measureCirclet(target.cluster, meter, only);
   }
+  const startSecureEtcd = secureEtcdOf(options);
+  if (startSecureEtcd === undefined || !only.includes('production')) return;
+  using volumes = new Volumes(iops);
+  await using etcd = await startSecureEtcd();
+  const meter = new Meter(etcd, options, volumes);
+  await load(meter);
+  limitDisks(meter);
+  await meter.warmUp(meter.overwrites(etcd));
+  await meter.rounds('production', meter.overwrites(etcd));
+}
+
+async function load(meter: Meter): Promise<void> {
+  const { keys } = meter.settings;
+  const beganMs = performance.now();
+  await meter.target.fill(keys, meter.value);
+  meter.print('load', `${keys} keys in ${((performance.now() - beganMs) / 1000).toFixed(0)} s`);
+}
+
+function limitDisks({ target, volumes }: Meter): void {
+  // Otherwise the first sync on a volume would pay for the load.
+  execFileSync('sync', ['--file-system', tmpdir()]);
+  volumes.attach(target.cluster?.servers.storage ?? Object.values(target.servers).flat());
 }
 
 function newKeyPutOf(target: Target, { settings, value }: Meter): Required<Mix>['put'] {

@@ -1,13 +1,19 @@
 import { randomBytes, randomInt } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
+import { must } from '@circlet/shared/assert.ts';
 import type { Target } from '../peers/target.ts';
-import { measure, poissonGapMs, sendUntil } from '../runner/load.ts';
+import { cpuUs } from '../runner/cpu.ts';
+import { measure, measureAll, poissonGapMs, sendUntil } from '../runner/load.ts';
 import { print } from '../runner/report.ts';
+import { runRounds } from '../runner/rounds.ts';
 import { quantile } from '../runner/statistics.ts';
 import type { Volumes } from './volumes.ts';
 
 export type Settings = Readonly<
-  Record<'keys' | 'valueBytes' | 'clients' | 'rate' | 'overloadRate' | 'seconds' | 'warmUp', number>
+  Record<
+    'keys' | 'valueBytes' | 'clients' | 'rate' | 'overloadRate' | 'seconds' | 'warmUp' | 'rounds',
+    number
+  >
 >;
 type Kind = 'put' | 'get';
 type Send = (client: number) => Promise<unknown>;
@@ -17,6 +23,8 @@ export type Mix = Readonly<Partial<Record<Kind, Send>>>;
 export interface Outcome {
   readonly p99Ms: Readonly<Record<Kind, number>>;
   readonly failures: number;
+  /** The figures by their name in a summary. */
+  readonly figures: Readonly<Record<string, number>>;
 }
 
 export const CONNECTIONS = 256;
@@ -25,13 +33,13 @@ const IN_FLIGHT_MAX = 8_192;
 
 /** Sends scheduled requests to one store, and prints a row for each measurement. */
 export class Meter {
-  readonly name: string;
+  readonly target: Target;
   readonly settings: Settings;
   readonly volumes: Volumes;
   readonly value: Buffer;
 
-  constructor(name: string, settings: Settings, volumes: Volumes) {
-    this.name = name;
+  constructor(target: Target, settings: Settings, volumes: Volumes) {
+    this.target = target;
     this.settings = settings;
     this.volumes = volumes;
     this.value = randomBytes(settings.valueBytes);
@@ -47,12 +55,28 @@ export class Meter {
   /** Compiles the servers' code in a closed loop, and then lets them catch up at the usual rate. */
   async warmUp({ put, get }: Required<Mix>, times = 1): Promise<void> {
     const { warmUp, rate } = this.settings;
-    // It uses every connection, or a row would begin with hundreds of handshakes.
+    // A pool opens a connection only when all others are busy. Without this burst, the first slow moment of a row
+    // would make the load generator spend a second on handshakes.
+    await measureAll({ clients: CONNECTIONS, operations: CONNECTIONS, run: get });
     const run = (_client: number, n: number) => (n % 2 === 0 ? put : get)(n);
     for (const pace of [{ msMax: 700 * warmUp * times }, { msMax: 300 * warmUp, perSecond: rate }]) {
       const { errors } = await measure({ clients: 16, operations: Infinity, run, ...pace });
       if (errors.length > 0) this.print('warm-up', `${errors.length} failed: ${String(errors[0])}`);
     }
+  }
+
+  /** Measures a row in each round, and prints the median and the range of its figures. Returns the last row. */
+  async rounds(title: string, mix: Mix): Promise<Outcome> {
+    const outcomes: Outcome[] = [];
+    const samples = await runRounds(this.settings.rounds, async (ofRounds) => {
+      await this.target.compact?.();
+      const outcome = await this.row(title, mix);
+      outcomes.push(outcome);
+      for (const [name, figure] of Object.entries(outcome.figures)) ofRounds.add(name, figure);
+    });
+    const cells = [...samples.keys()].map((name) => `${name} ${samples.spread(name)}`);
+    if (outcomes.length > 1) this.print('  median (range)', ...cells);
+    return must(outcomes.at(-1), 'there is a round');
   }
 
   /** Latency counts from the time at which a request was due, and only for requests that succeed. */
@@ -75,6 +99,8 @@ export class Meter {
       inFlight--;
     };
     const [before, beganMs] = [this.volumes.operations, performance.now()];
+    const servers = Object.entries(this.target.servers);
+    const cpuBeforeUs = servers.map(([, pids]) => cpuUs(pids));
     const arrivals = await sendUntil(end, () => poissonGapMs(rate), send);
     const {
       put = [],
@@ -85,6 +111,9 @@ export class Meter {
       (_, n) => String(results[n]),
     );
     const served = put.length + get.length;
+    const costsUs = servers.map(([, pids], i) => (cpuUs(pids) - (cpuBeforeUs[i] ?? 0)) / Math.max(1, served));
+    const costUs = costsUs.reduce((sum, us) => sum + us, 0);
+    const byRole = servers.map(([role], i) => `${role} ${costsUs[i]?.toFixed(0)}`);
     const statuses = Object.entries(failed).map(([status, each]) => `${each?.length} × ${status}`);
     this.print(
       title,
@@ -92,14 +121,23 @@ export class Meter {
       `put ${percentiles(put)}`,
       `get ${percentiles(get)}`,
       `${((this.volumes.operations - before) / Math.max(1, served)).toFixed(2)} disk ops`,
+      `${costUs.toFixed(0)} µs CPU (${byRole.join(', ')})`,
       `${served} served in ${((performance.now() - beganMs) / 1000).toFixed(1)} s`,
       `failed: ${statuses.join(', ') || 'none'}`,
     );
-    return { p99Ms: { put: quantile(put, 0.99), get: quantile(get, 0.99) }, failures: sent - served };
+    const p99Ms = { put: quantile(put, 0.99), get: quantile(get, 0.99) };
+    const figures = {
+      'put p50': quantile(put, 0.5),
+      'put p99': p99Ms.put,
+      'get p50': quantile(get, 0.5),
+      'get p99': p99Ms.get,
+      'µs CPU': costUs,
+    };
+    return { p99Ms, failures: sent - served, figures };
   }
 
   print(title: string, ...cells: readonly string[]): void {
-    print([this.name.padEnd(9), title.padEnd(18), ...cells].join('  '));
+    print([this.target.name.padEnd(9), title.padEnd(18), ...cells].join('  '));
   }
 }
 
