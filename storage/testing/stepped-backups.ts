@@ -1,8 +1,9 @@
 import { type BackupState, NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
 import type { BackupGroup, Backups } from '../src/core/backup/backups.ts';
+import { Hold } from '../src/core/backup/hold.ts';
 import { hasReapedSince, piecesOf } from '../src/core/backup/pieces.ts';
-import type { Store, Table } from '../src/core/store/store.ts';
+import type { Store } from '../src/core/store/store.ts';
 
 export interface MadeBackup {
   readonly epoch: number;
@@ -18,7 +19,7 @@ export class SteppedBackups implements Backups {
   /** The topology of the last tick. */
   topology: Topology | undefined;
   nextStampMs = 0;
-  copying: Table | undefined;
+  readonly hold = new Hold();
   hasEarlierData: boolean | undefined = false;
   readonly made: MadeBackup[] = [];
   /** Copies the next piece of the running backup, if there is one. */
@@ -37,15 +38,16 @@ export class SteppedBackups implements Backups {
     const [reader, pieces] = [piecesOf(this.store), [] as Uint8Array[]];
     this.state = { ...this.state, status: 'running' };
     this.schedule = 'later';
-    this.copying = group && 'hints';
     this.step = () => {
       const { value: piece } = reader.next();
-      this.copying = group && piece?.table;
       if (piece !== undefined) {
+        this.hold.onCopied(piece.table);
         pieces.push(piece.encoded);
         return;
       }
-      this.made.push({ epoch, pieces, group: hasReapedSince(this.store, epoch) ? undefined : group });
+      const isPart = this.hold.keepsRows && !hasReapedSince(this.store, epoch);
+      this.hold.end();
+      this.made.push({ epoch, pieces, group: isPart ? group : undefined });
       this.state = { ...this.state, status: 'done' };
       this.step = () => undefined;
     };

@@ -122,6 +122,13 @@ async function restore(from: string, dataDir = join(base, 'new')) {
   return await restoreBackup({ parts: found.parts, dataDir, clusterKey: DIGEST_KEY });
 }
 
+/** Does what the barrier does once all members hold. */
+function beginPart(pod: PodBackups, topology: Parameters<PodBackups['begin']>[0], group: BackupGroup): void {
+  pod.hold.begin();
+  pod.hold.beginCopying();
+  pod.begin(topology, group);
+}
+
 describe('restoring a backup', () => {
   it('a restored store has the same key states, a new disk id, and no topology', async () => {
     store.begin();
@@ -321,11 +328,11 @@ describe('scheduling and retention of backups', () => {
     const everyMs = 3_600_000;
     const first = backups({ everyMs });
     await vi.waitUntil(() => first.schedule === 'due', { timeout: 5_000, interval: 5 });
-    first.begin(inEpoch(1), {
+    beginPart(first, inEpoch(1), {
       id: '1',
       stampMs: Date.now(),
       nodes: ['a'],
-      generation: FOUNDING,
+      founding: FOUNDING,
       replicas: 1,
     });
     await vi.waitUntil(() => first.last?.completeMs, { timeout: 5_000, interval: 5 });
@@ -427,14 +434,15 @@ describe('cluster backups', () => {
     id: `id-${day}`,
     stampMs: Date.parse(`2026-12-${day}T06:00:00Z`),
     nodes: ['a', 'b'],
-    generation: FOUNDING,
+    founding: FOUNDING,
     replicas: 1,
     ...fields,
   });
   const podOf = (node: string, options = {}) =>
     backups({ origin: { cluster: 'test', clusterMark: 'ab', node }, ...options });
   async function makePart(pod: PodBackups, group: BackupGroup | undefined): Promise<void> {
-    pod.begin(inEpoch(7), group);
+    if (group === undefined) pod.begin(inEpoch(7));
+    else beginPart(pod, inEpoch(7), group);
     await waitForEnd(pod);
   }
   const listed = async () =>
@@ -482,7 +490,7 @@ describe('cluster backups', () => {
 
   it('a backup during which a reap round ended is no part of a cluster backup', async () => {
     const pod = podOf('a');
-    pod.begin(inEpoch(7), groupAt(17, { nodes: ['a'] }));
+    beginPart(pod, inEpoch(7), groupAt(17, { nodes: ['a'] }));
     const topology = { ...topologyOf(['a']), epoch: 9 };
     const reaped = { atMs: 0, expiredMs: 0, epochs: topology.owners.map(() => 7) };
     store.begin();
@@ -493,13 +501,13 @@ describe('cluster backups', () => {
   });
 
   it('a backup that is stuck lets its node delete again, and is then no part of a cluster backup', async () => {
-    vi.useFakeTimers({ toFake: ['performance'] });
     const pod = podOf('a');
-    pod.begin(inEpoch(7), groupAt(17, { nodes: ['a'] }));
-    expect(pod.copying).toBe('hints');
-    vi.advanceTimersByTime(601_000);
-    expect(pod.copying).toBeUndefined();
-    vi.useRealTimers();
+    beginPart(pod, inEpoch(7), groupAt(17, { nodes: ['a'] }));
+    pod.hold.tick(0);
+    pod.hold.tick(600_000);
+    expect(pod.hold.keepsHints).toBe(true);
+    pod.hold.tick(601_000);
+    expect(pod.hold.keepsRows).toBe(false);
     await waitForEnd(pod);
     expect([pod.state.status, await listed()]).toEqual(['done', []]);
   });

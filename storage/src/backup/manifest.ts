@@ -31,7 +31,7 @@ export interface Manifest {
   /** The size of the rows file. */
   readonly bytes: number;
   /** The cluster backup that this is a valid part of. Earlier releases ignore it. */
-  readonly partOf?: (Omit<BackupGroup, 'stampMs'> & { readonly name: string }) | undefined;
+  readonly partOf?: PartOf | undefined;
 }
 
 /**
@@ -103,3 +103,6 @@ function isGroup({ id, name, generation, nodes, absent, replicas }: Record<strin
     nodes.every((node) => typeof node === 'string' && NODE_NAME.test(node))
   );
 }
+
+/** A {@link BackupGroup} as the format stores it, in which the founding is called `generation`. */
+type PartOf = Omit<BackupGroup, 'stampMs' | 'founding'> & Readonly<Record<'name' | 'generation', string>>;

@@ -8,8 +8,9 @@ import {
 } from '@circlet/shared/protocol/backup.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
 import { type BackupGroup, type Backups, foundingOf } from '../core/backup/backups.ts';
+import { Hold } from '../core/backup/hold.ts';
 import { hasReapedSince } from '../core/backup/pieces.ts';
-import type { Store, Table } from '../core/store/store.ts';
+import type { Store } from '../core/store/store.ts';
 import { Catalog, isComplete } from './catalog.ts';
 import { Housekeeper, messageOf } from './housekeeper.ts';
 import { BackupUnusable, type Manifest } from './manifest.ts';
@@ -32,8 +33,6 @@ export interface PodBackupsOptions {
 
 /** The delay before retrying a failed backup. */
 const RETRY_MS = 5 * 60_000;
-/** A backup that is stuck for this long stops being part of a cluster backup, so that the node can delete again. */
-const STUCK_MS = 10 * 60_000;
 /** The delay before looking again at a repository that could not be read. Founders wait for it. */
 const INSPECT_AGAIN_MS = 5_000;
 /** The interval that is expected of an outside schedule, such as the CronJob's. */
@@ -44,6 +43,7 @@ const REASON_MAX = 200;
  * Runs a storage node's backups, one at a time: on an operator's request, and when the last one is too old.
  */
 export class PodBackups implements Backups {
+  readonly hold: Hold = new Hold();
   hasEarlierData: boolean | undefined;
   private readonly options: PodBackupsOptions;
   private readonly closing = new AbortController();
@@ -51,8 +51,6 @@ export class PodBackups implements Backups {
   /** Defined once the node is a member, and so knows its founding. */
   private housekeeper: Housekeeper | undefined;
   private earliestStampMs = 0;
-  /** Defined while the node keeps its data for a cluster backup. */
-  private hold: { readonly table: Table; readonly sinceMs: number } | undefined;
 
   constructor(options: PodBackupsOptions) {
     this.options = options;
@@ -93,11 +91,6 @@ export class PodBackups implements Backups {
     return this.stampMsFrom(Date.now());
   }
 
-  get copying(): Table | undefined {
-    if (this.hold !== undefined && performance.now() - this.hold.sinceMs > STUCK_MS) this.hold = undefined;
-    return this.hold?.table;
-  }
-
   tick(topology: Topology): void {
     this.housekeeperOf(topology).tick();
   }
@@ -108,7 +101,6 @@ export class PodBackups implements Backups {
     const { store } = this.options;
     const total = Math.round(store.count('rows') / (store.countedShare ?? 1)) + store.count('hints');
     this.update({ status: 'running', startedMs: begun.getTime(), copied: 0, total, reason: '' });
-    this.hold = group && { table: 'hints', sinceMs: performance.now() };
     void this.run(begun, topology, group);
   }
 
@@ -210,7 +202,7 @@ export class PodBackups implements Backups {
       };
       this.options.log({ level: 'info', event: 'backup_done', fields });
     } catch (error) {
-      this.hold = undefined;
+      this.hold.end();
       if (!signal.aborted) this.onFailure(error);
     }
     housekeeper.onBackupEnded(this.current.status === 'done');
@@ -232,14 +224,14 @@ export class PodBackups implements Backups {
       begun,
       progress: (table, copied) => {
         this.update({ copied });
-        this.hold &&= { table, sinceMs: performance.now() };
+        this.hold.onCopied(table);
       },
       onAllRead: () => {
-        const hasHeld = this.hold !== undefined;
-        this.hold = undefined;
+        const hasHeld = this.hold.keepsRows;
+        this.hold.end();
         if (group === undefined || !hasHeld || hasReapedSince(store, epoch)) return undefined;
-        const { stampMs: nameMs, ...rest } = group;
-        return { name: timestampOf(nameMs), ...rest };
+        const { stampMs, founding, ...rest } = group;
+        return { name: timestampOf(stampMs), generation: founding, ...rest };
       },
       nextTurn: this.options.nextTurn,
       signal: this.closing.signal,

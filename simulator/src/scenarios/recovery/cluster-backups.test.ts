@@ -179,7 +179,8 @@ describe('a cluster backup', () => {
     expect(world.until(() => isChecked, 200_000)).toBeDefined();
     world.run(100);
     story.request();
-    expect(world.storage.map((node) => story.of(node).copying)).toEqual(['hints', 'hints', 'hints']);
+    for (const node of world.storage)
+      expect(story.of(node)).toMatchObject({ state: { status: 'running' }, hold: { keepsHints: true } });
     expect(world.newest?.reaping).toBeUndefined();
     world.run(10_000);
     story.finish();
@@ -286,7 +287,7 @@ describe('a cluster backup', () => {
   ])('while %s absent, the others back up alone, and hold nothing', (_, replicas, nodes) => {
     const story = new BackupStory({ seed: 5, storage: 3, replicas });
     story.request(nodes, 4_000);
-    expect([story.of('n1').state.status, story.of('n1').copying]).toEqual(['running', undefined]);
+    expect(story.of('n1')).toMatchObject({ state: { status: 'running' }, hold: { keepsRows: false } });
     story.finish();
     expect(story.of('n1').made).toMatchObject([{ group: undefined }]);
   });

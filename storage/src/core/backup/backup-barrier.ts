@@ -1,3 +1,4 @@
+import { must } from '@circlet/shared/assert.ts';
 import { toHex, Writer } from '@circlet/shared/codec/bytes.ts';
 import { type SipKey, siphash } from '@circlet/shared/hash/siphash.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
@@ -20,21 +21,20 @@ export interface BarrierNode {
   readonly replicas: { readonly mayHaveLostCommits: boolean };
 }
 
-/** One member's hold. A boot numbers its holds. */
-interface Hold {
+/** Names one member's hold. A boot numbers its holds. */
+interface HoldId {
   readonly boot: string;
   readonly serial: number;
   readonly stampMs: number;
 }
 
 interface Attempt {
-  readonly own: Hold;
+  readonly own: HoldId;
   readonly topology: Topology;
   readonly isInvitation: boolean;
   /** The holds of all members that have begun one in this topology, including this node's. */
-  readonly holds: Map<string, Hold>;
+  readonly holds: Map<string, HoldId>;
   lastHeardMs: number;
-  isWaiting: boolean;
 }
 
 /** How long a node waits for one more member, before it goes on without the others. */
@@ -47,7 +47,7 @@ const WAIT_MS = 2_500;
  *                                                 --a member stays silent----> the same, for a degraded backup
  *                                                 --too many stay silent-----> copying alone
  *
- * A node that is holding deletes no hint and no row that it has not copied, and starts no reap round. No node
+ * A node's `Hold` keeps every hint and row that it has not copied, and lets no reap round start. No node
  * copies until all that take part are holding, so data cannot escape by moving to a node that has already copied its key.
  */
 export class BackupBarrier {
@@ -59,24 +59,33 @@ export class BackupBarrier {
   }
 
   get isHolding(): boolean {
-    return this.attempt?.isWaiting === true || this.node.options.backups?.copying !== undefined;
+    return this.node.options.backups?.hold.keepsRows === true;
   }
 
-  /** Hints are copied first, so they are held only briefly. */
   get isHoldingHints(): boolean {
-    return this.attempt?.isWaiting === true || this.node.options.backups?.copying === 'hints';
+    return this.node.options.backups?.hold.keepsHints === true;
+  }
+
+  private get isWaiting(): boolean {
+    return this.node.options.backups?.hold.isWaiting === true;
   }
 
   /** Runs once a second. */
   tick(step: Step): void {
     const { attempt } = this;
     const { name, ring, isMember, options } = this.node;
-    if (ring !== undefined && isMember) options.backups?.tick(ring.topology);
-    if (attempt?.isWaiting !== true) {
-      const schedule = options.backups?.schedule;
+    const { backups } = options;
+    if (backups === undefined) return;
+    backups.hold.tick(step.now.monoMs);
+    if (ring !== undefined && isMember) backups.tick(ring.topology);
+    if (!this.isWaiting) {
+      const { schedule } = backups;
       const isJoining = ring?.member(name)?.state === 'joining';
       // A node whose backups keep failing must not make the others back up again and again.
       if ((schedule === 'due' || schedule === 'retry') && !isJoining) this.begin(step, schedule === 'due');
+    } else if (attempt === undefined) {
+      // The host has rebuilt the machine, which has forgotten whom it waited for.
+      backups.hold.end();
     } else if (step.now.monoMs - attempt.lastHeardMs < WAIT_MS) this.announce(step, attempt);
     else this.copy(attempt, isEnough(attempt) ? this.groupOf(attempt) : undefined);
   }
@@ -85,39 +94,37 @@ export class BackupBarrier {
   begin(step: Step, isInvitation: boolean): void {
     const { name, ring, isMember, readiness, replicas, options } = this.node;
     const { backups, boot } = options;
-    if (backups === undefined || backups.state.status === 'running' || this.attempt?.isWaiting) return;
+    if (backups === undefined || backups.state.status === 'running' || this.isWaiting) return;
     if (ring === undefined || !isMember || !readiness.ready || ring.member(name)?.state === 'refilling')
       return;
     const { topology } = ring;
     if (replicas.mayHaveLostCommits) return backups.begin(topology);
+    backups.hold.begin();
     const own = { boot, serial: (this.attempt?.own.serial ?? 0) + 1, stampMs: backups.nextStampMs };
     const holds = new Map([[name, own]]);
-    this.attempt = { own, topology, isInvitation, holds, lastHeardMs: step.now.monoMs, isWaiting: true };
+    this.attempt = { own, topology, isInvitation, holds, lastHeardMs: step.now.monoMs };
     this.announce(step, this.attempt);
     this.copyIfAllHold(this.attempt);
   }
 
   onHold(step: Step, { name, boot }: FrameHeader, message: MessageOf<'backupHold'>): void {
     const { serial, stampMs, epoch, isInvitation, inReplyTo } = message;
-    const isKnown = (hold: Hold | undefined): boolean => hold?.boot === boot && hold.serial === serial;
+    const isKnown = (hold: HoldId | undefined): boolean => hold?.boot === boot && hold.serial === serial;
     const { options, replicas } = this.node;
     const isWilling = (options.backups?.schedule ?? 'later') !== 'later' && !replicas.mayHaveLostCommits;
     if (isInvitation && isWilling && !isKnown(this.attempt?.holds.get(name))) this.begin(step, false);
     const { attempt } = this;
     if (attempt === undefined || epoch !== attempt.topology.epoch) return;
     if (inReplyTo !== undefined && inReplyTo !== attempt.own.serial) return;
-    if (attempt.isWaiting && !isKnown(attempt.holds.get(name))) {
+    if (this.isWaiting && !isKnown(attempt.holds.get(name))) {
       attempt.holds.set(name, { boot, serial, stampMs });
       attempt.lastHeardMs = step.now.monoMs;
     }
     // A node that is already copying replies too, because the sender may have missed its announcement.
     if (inReplyTo === undefined && isKnown(attempt.holds.get(name)))
       step.effects.push(toPeer(name, { ...holdMessage(attempt), isInvitation: false, inReplyTo: serial }));
-    if (
-      inReplyTo === undefined &&
-      !attempt.isWaiting &&
-      attempt.holds.size === attempt.topology.members.length
-    ) {
+    const knowsAllHolds = attempt.holds.size === attempt.topology.members.length;
+    if (inReplyTo === undefined && !this.isWaiting && knowsAllHolds) {
       const holds = Array.from(attempt.holds, ([member, hold]) => ({ ...hold, name: member }));
       step.effects.push(toPeer(name, { kind: 'allHolds', holds }));
     }
@@ -127,7 +134,7 @@ export class BackupBarrier {
   /** Without this, two members that cannot reach each other would each record other holds than the rest. */
   onAllHolds({ holds }: MessageOf<'allHolds'>): void {
     const { attempt } = this;
-    if (attempt?.isWaiting !== true) return;
+    if (attempt === undefined || !this.isWaiting) return;
     if (!holds.some(({ boot, serial }) => boot === attempt.own.boot && serial === attempt.own.serial)) return;
     for (const hold of holds) attempt.holds.set(hold.name, hold);
     this.copyIfAllHold(attempt);
@@ -139,7 +146,7 @@ export class BackupBarrier {
   }
 
   private copyIfAllHold(attempt: Attempt): void {
-    if (attempt.isWaiting && absentOf(attempt).length === 0) this.copy(attempt, this.groupOf(attempt));
+    if (this.isWaiting && absentOf(attempt).length === 0) this.copy(attempt, this.groupOf(attempt));
   }
 
   private groupOf(attempt: Attempt): BackupGroup {
@@ -153,16 +160,18 @@ export class BackupBarrier {
       stampMs: Math.max(...holds.map(({ stampMs }) => stampMs)),
       nodes: members.map(({ name }) => name),
       ...(absent.length > 0 && { absent }),
-      generation: foundingOf(generation),
+      founding: foundingOf(generation),
       replicas,
     };
   }
 
   private copy(attempt: Attempt, group: BackupGroup | undefined): void {
-    attempt.isWaiting = false;
+    const backups = must(this.node.options.backups, 'only a node with backups holds');
+    if (group === undefined) backups.hold.end();
+    else backups.hold.beginCopying();
     // A node that has given up holds nothing, and must not tell a late peer otherwise.
     if (group === undefined) attempt.holds.clear();
-    this.node.options.backups?.begin(attempt.topology, group);
+    backups.begin(attempt.topology, group);
   }
 }
 

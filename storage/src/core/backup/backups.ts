@@ -2,7 +2,7 @@ import { toHex } from '@circlet/shared/codec/bytes.ts';
 import type { Address } from '@circlet/shared/host/machine.ts';
 import type { BackupState, LastBackups } from '@circlet/shared/protocol/backup.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
-import type { Table } from '../store/store.ts';
+import type { Hold } from './hold.ts';
 
 /**
  * The core's interface to this node's backups. The host writes them outside the node's steps
@@ -19,13 +19,12 @@ export interface Backups {
   readonly schedule: 'due' | 'retry' | 'soon' | 'later';
   /** The earliest time that the name of the next backup may have. */
   readonly nextStampMs: number;
-  /** The table that the running backup is copying, if it is part of a cluster backup. */
-  readonly copying: Table | undefined;
+  readonly hold: Hold;
   /** Whether there are backups with data of a cluster of this name. Undefined until the host has looked. */
   readonly hasEarlierData: boolean | undefined;
   /** Runs once a second while the node is a member. */
   tick(topology: Topology): void;
-  /** Starts a backup, unless one is already running. */
+  /** Starts a backup, unless one is already running. It is a part of `group` only if the hold lasts to its end. */
   begin(topology: Topology, group?: BackupGroup): void;
   /** Looks for cluster backups, and ends in the event `backupsListed`. */
   list(to: Address, id: number): void;
@@ -47,7 +46,7 @@ export interface BackupGroup {
   /** In a degraded backup, the members that take no part. */
   readonly absent?: readonly string[];
   /** See {@link foundingOf}. */
-  readonly generation: string;
+  readonly founding: string;
   /** N. */
   readonly replicas: number;
 }
