@@ -440,7 +440,10 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     const proxies = [proxy, await newProxy()];
     let hung: FaultProxy | undefined;
     for (const each of proxies)
-      each.fault = () => ((hung ??= each) === each ? afterForwarding(silence) : undefined);
+      each.fault = () => {
+        hung ??= each;
+        return hung === each ? afterForwarding(silence) : undefined;
+      };
     for (const sum of [1, 2, 3])
       expect(await call('increment', { ...ONE, urls: proxies.map(({ url }) => url) })).toBe(sum);
     expect(hung?.seen.length).toBeLessThan(3);

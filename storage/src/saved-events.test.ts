@@ -1,31 +1,48 @@
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { EventLog } from '@circlet/shared/diagnostics/event-log.ts';
-import { expect, it, onTestFinished } from 'vitest';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
+import { expect, it } from 'vitest';
 import { keepEvents } from './saved-events.ts';
 
-it('a node reloads its events, and only warns if their file is damaged or cannot be written', () => {
-  const folder = mkdtempSync(join(tmpdir(), 'circlet-events-'));
-  const file = join(folder, 'store.sqlite-events');
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  const warnings: string[] = [];
-  const startWithAlarm = (event: string): number => {
+/** A node that has raised the alarm `first`, and stopped. */
+function stoppedNode() {
+  const folder = temporaryFolder();
+  const startAndRaise = (alarm: string) => {
     const log = new EventLog();
+    const warnings: string[] = [];
     keepEvents(log, folder, (entry) => warnings.push(entry.event));
-    log.recordAlarm('n1', { level: 'alarm', event }, 1);
-    return log.events.length;
+    log.recordAlarm('n1', { level: 'alarm', event: alarm }, 1);
+    return { events: log.events.map(({ kind }) => kind), warnings };
   };
-  expect([startWithAlarm('a'), startWithAlarm('b')]).toEqual([1, 2]);
-  truncateSync(file, 9);
-  expect(startWithAlarm('c')).toBe(1);
-  writeFileSync(
-    file,
-    readFileSync(file).map((byte, i) => (i === 25 ? byte ^ 1 : byte)),
-  );
-  expect([startWithAlarm('d'), warnings.splice(0)]).toEqual([1, ['events_unreadable', 'events_unreadable']]);
-  // A write that fails leaves the earlier events.
+  startAndRaise('first');
+  return { file: join(folder, 'store.sqlite-events'), startAndRaise };
+}
+
+const truncate = (file: string) => truncateSync(file, 9);
+
+function flipBit(file: string) {
+  const bytes = readFileSync(file);
+  bytes[25]! ^= 1;
+  writeFileSync(file, bytes);
+}
+
+it('a node that restarts has its earlier events', () => {
+  expect(stoppedNode().startAndRaise('second')).toEqual({ events: ['first', 'second'], warnings: [] });
+});
+
+it.each([
+  ['is truncated', truncate],
+  ['has a flipped bit', flipBit],
+])('a node warns, and starts without its earlier events, if their file %s', (_, damage) => {
+  const { file, startAndRaise } = stoppedNode();
+  damage(file);
+  expect(startAndRaise('second')).toEqual({ events: ['second'], warnings: ['events_unreadable'] });
+});
+
+it('a node that cannot save an event warns, and its file keeps the earlier ones', () => {
+  const { file, startAndRaise } = stoppedNode();
   mkdirSync(`${file}.new`);
-  expect([startWithAlarm('e'), startWithAlarm('f')]).toEqual([2, 2]);
-  expect(warnings).toEqual(['events_not_saved', 'events_not_saved']);
+  expect(startAndRaise('unsaved').warnings).toEqual(['events_not_saved']);
+  expect(startAndRaise('third').events).toEqual(['first', 'third']);
 });

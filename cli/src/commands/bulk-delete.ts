@@ -163,7 +163,8 @@ class BulkDelete {
   #fail(key: string, error: CircletError): void {
     // Exit code 2 would promise that nothing was deleted.
     this.#exit ??= exitOf(error) === EXIT.unavailable ? EXIT.unavailable : EXIT.failure;
-    if (++this.#failed > FAILURES_NAMED) return;
+    this.#failed++;
+    if (this.#failed > FAILURES_NAMED) return;
     this.#failures.push(
       `cannot delete ${this.#bucket}/${key}: ${reasonOf(error)}. ${traceOf(error)}`.trimEnd(),
     );

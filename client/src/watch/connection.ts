@@ -52,14 +52,17 @@ export async function* eventsOf(
     const { status, headers } = stream;
     if (status >= 400) {
       let body: Uint8Array = new Uint8Array();
-      for (let chunk; body.length < PROBLEM_BYTES_MAX && (chunk = await read(stream)); )
+      while (body.length < PROBLEM_BYTES_MAX) {
+        const chunk = await read(stream);
+        if (!chunk) break;
         body = concat([body, chunk]);
+      }
       throw responseError({ status, headers, body }, false, url);
     }
     if (status !== 200 || !headers['content-type']?.startsWith('text/event-stream'))
       throw notAnEventStream(stream);
     const parser = new EventParser();
-    for (let chunk; (chunk = await read(stream)); ) {
+    for (let chunk = await read(stream); chunk; chunk = await read(stream)) {
       for (const { event, data, id } of parser.push(chunk)) {
         if (event === 'error') throw endOf(parseJson(data), headers);
         const known = watchEvent(stream, clock, event, data, id);

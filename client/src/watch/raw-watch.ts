@@ -71,8 +71,9 @@ export async function* rawWatch(
             yield event;
             continue;
           }
+          if (hasExpiries) timedBy ??= clock;
           // Values have expired too early, and a resumed stream would not send them again.
-          if (hasExpiries && clock.hasJumpedSince((timedBy ??= clock))) {
+          if (hasExpiries && timedBy !== undefined && clock.hasJumpedSince(timedBy)) {
             cursor = timedBy = undefined;
             break;
           }

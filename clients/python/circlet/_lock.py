@@ -15,6 +15,8 @@ from ._io import run
 from ._process import process
 
 TRUSTED = 0.9  # The share of a lease that the client counts on, since clocks run at different rates.
+RENEW_WITH_LEFT = 0.6  # The share of a lease that is left when the client renews it.
+RENEW_PAUSE_SECONDS_MIN = 0.05
 GIVE_UP_SECONDS = 2
 WAIT_SECONDS_MAX = 10  # Of one request. The next resumes its place in the queue.
 
@@ -37,53 +39,75 @@ class Lock:
         return self._owner is process() and not self._releasing.is_set() and monotonic() < self._end
 
     def _keep(self, http: Http, path: str, lease: str, on_lost: Callable[[], object]) -> None:
+        """The lock's thread: renews the lease until the block ends, and then releases the lock."""
+
         def send(method: str, end: float) -> None:
             run(http.send(Request(method, path, {"lease": lease}), end))
 
         try:
-            while (
-                not self._releasing.wait(max(0.05, self._end - monotonic() - self._ttl * 0.6)) and self.held
-            ):
-                began = monotonic()
-                try:
-                    # One request that hangs must leave time for another.
-                    send("PUT", min(self._end, began + min(ATTEMPT_SECONDS, self._ttl / 3)))
-                    if self.held:
-                        self._end = began + self._ttl * TRUSTED
-                except CircletError as error:
-                    log.warning("A lock was not renewed: %s", error.code)
-                    if not error.transient:
-                        self._end = -math.inf
+            self._wait_for_renewal()
+            while self.held:
+                self._renew(send)
+                self._wait_for_renewal()
             if not self._releasing.is_set():
                 on_lost()
                 self._releasing.wait()
+            self._release(send)
+        finally:
+            self._released.set_result(None)
+
+    def _wait_for_renewal(self) -> None:
+        """Returns early if the block ends."""
+        due = self._end - self._ttl * RENEW_WITH_LEFT
+        self._releasing.wait(max(RENEW_PAUSE_SECONDS_MIN, due - monotonic()))
+
+    def _renew(self, send: Callable[[str, float], None]) -> None:
+        began = monotonic()
+        # One request that hangs must leave time for another.
+        timeout = min(ATTEMPT_SECONDS, self._ttl / 3)
+        try:
+            send("PUT", min(self._end, began + timeout))
+        except CircletError as error:
+            log.warning("A lock was not renewed: %s", error.code)
+            if not error.transient:
+                self._mark_lost()
+            return
+        if self.held:
+            self._end = began + self._ttl * TRUSTED
+
+    def _release(self, send: Callable[[str, float], None]) -> None:
+        try:
             send("DELETE", monotonic() + min(ATTEMPT_SECONDS, self._ttl))
         except CircletError as error:
             if error.code != "lock_lost":
                 log.warning("A lock was not released, and ends with its lease: %s", error)
             elif not error.outcome_unknown:
-                self._end = -math.inf
-        finally:
-            self._released.set_result(None)
+                self._mark_lost()
+
+    def _mark_lost(self) -> None:
+        self._end = -math.inf
 
 
 async def _acquire(http: Http, path: str, ttl: int, end: float) -> tuple[Lock, str]:
     # A waiter that has died must not get a whole lease.
     headers = {"Idempotency-Key": uuid.uuid4().hex, "Circlet-TTL": str(ttl), "Circlet-Short-Lease": "true"}
     # The first request does not wait, so that it passes a hung coordinator quickly.
-    wait, failures, closings = 0, 0, http.closings
-    has_traces = False  # A request has taken a place, or may have won the lock.
+    wait = 0
+    failures = 0
+    closings = http.closings  # It rises when the application closes the client.
+    must_give_up = False  # A request has taken a place, or may have won the lock.
     try:
         while True:
             try:
                 won = await _request(http, path, headers, ttl, wait)
                 if http.closings == closings:
                     return won
-                has_traces = True
+                must_give_up = True
             except CircletError as error:
-                has_traces = has_traces or wait > 0 or error.outcome_unknown
-                is_passing = error.transient or error.code in ("lock_held", "lock_lost")
-                if monotonic() >= end or not is_passing:
+                if wait > 0 or error.outcome_unknown:
+                    must_give_up = True
+                is_worth_retrying = error.transient or error.code in ("lock_held", "lock_lost")
+                if monotonic() >= end or not is_worth_retrying:
                     raise
                 if error.transient:
                     http.warn(f"The wait for a lock goes on after {error}")
@@ -93,7 +117,7 @@ async def _acquire(http: Http, path: str, ttl: int, end: float) -> tuple[Lock, s
                 raise CircletError("aborted", "The client was closed while it waited for a lock.")
             wait = math.ceil(max(0, min(WAIT_SECONDS_MAX, end - monotonic())))
     except (CircletError, asyncio.CancelledError, KeyboardInterrupt) as error:
-        if has_traces or not isinstance(error, CircletError):
+        if must_give_up or not isinstance(error, CircletError):
             # A thread outlasts the cancellation, and the process waits for it.
             threading.Thread(target=_give_up, args=(http.for_threads(), path, headers), daemon=False).start()
         raise
@@ -164,7 +188,7 @@ class Mutex(AsyncContextDecorator):
 
     async def __aexit__(self, *failure: Any) -> None:
         # Blocks overlap after a lost lease. An exit stack can end a block that another caller began.
-        own = [each for each in self._blocks.copy() if each[0] == self._caller()]
-        ending = own[-1] if own else self._blocks[0]
-        self._blocks.remove(ending)
-        await ending[1].__aexit__(*failure)
+        own = [(caller, block) for caller, block in self._blocks.copy() if caller == self._caller()]
+        caller, block = own[-1] if own else self._blocks[0]
+        self._blocks.remove((caller, block))
+        await block.__aexit__(*failure)

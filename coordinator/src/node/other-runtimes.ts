@@ -67,7 +67,8 @@ class Connection {
       : undefined;
     outgoing.once('close', () => {
       clearTimeout(slowBody);
-      if (--this.requests === 0 && !this.socket.destroyed)
+      this.requests--;
+      if (this.requests === 0 && !this.socket.destroyed)
         this.idle = this.closeAfter(this.bounds.keepAliveTimeoutMs);
     });
   }

@@ -70,7 +70,8 @@ export class RefusedClients {
 
   /** Call it once a second. Returns the verdict on the last window. */
   check(wallMs: number): readonly Cause[] {
-    if (++this.seconds % WINDOW_SECONDS === 0) {
+    this.seconds++;
+    if (this.seconds % WINDOW_SECONDS === 0) {
       this.causes = this.judge(wallMs);
       this.beginWindow();
     }

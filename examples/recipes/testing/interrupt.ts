@@ -42,7 +42,8 @@ export async function interrupt<T>(
   let request: SeenRequest | undefined;
   let deliver: (() => Promise<unknown>) | undefined;
   proxy.fault = (seen) => {
-    if (++count < at) return undefined;
+    count++;
+    if (count < at) return undefined;
     request ??= seen;
     if (how === 'a pause before') {
       paused.resolve();

@@ -87,7 +87,8 @@ export class SdkThread implements Tracer {
   end(span: Span, endedMs = performance.now()): void {
     span.endedMs = endedMs;
     if (this.spans.push(span) >= CHUNK_SPANS) this.serializeChunk();
-    if (++this.count >= this.batchMax) this.flush();
+    this.count++;
+    if (this.count >= this.batchMax) this.flush();
     else this.timer ??= setTimeout(() => this.flush(), this.delayMs).unref();
   }
 

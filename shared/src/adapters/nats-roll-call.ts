@@ -74,7 +74,10 @@ export class RollCall {
     };
     connection.flush().then(onPong, () => over.resolve());
     let ticks = 0;
-    const ticker = setInterval(() => ++ticks === TICKS && over.resolve(), TICK_MS).unref();
+    const ticker = setInterval(() => {
+      ticks++;
+      if (ticks === TICKS) over.resolve();
+    }, TICK_MS).unref();
     await over.promise;
     clearInterval(ticker);
     for (const subscription of subscriptions) subscription.unsubscribe();

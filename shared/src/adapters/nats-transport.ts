@@ -192,8 +192,9 @@ class FailoverTransport implements NatsTransport {
   send(subject: string, frame: Uint8Array, token: number): void {
     const { current, hold } = this;
     // Frames sent while the bus is down are dropped; the machine knows that, and fails fast.
-    if (hold === undefined) current?.publish(subject, frame, token);
-    else if ((hold.bytes += frame.length) > HELD_BYTES_MAX) this.goDown();
+    if (hold === undefined) return current?.publish(subject, frame, token);
+    hold.bytes += frame.length;
+    if (hold.bytes > HELD_BYTES_MAX) this.goDown();
     else hold.frames.push([subject, Uint8Array.from(frame), token]);
   }
 

@@ -53,7 +53,10 @@ function endOfItem(text: string, start: number): number {
     if (code === QUOTE) at = endOfString(text, at) - 1;
     else if (code === OPEN_BRACKET || code === OPEN_BRACE) depth++;
     else if (code === COMMA && depth === 0) return at;
-    else if ((code === CLOSE_BRACKET || code === CLOSE_BRACE) && depth-- === 0) return at;
+    else if (code === CLOSE_BRACKET || code === CLOSE_BRACE) {
+      if (depth === 0) return at;
+      depth--;
+    }
   }
   return text.length;
 }

@@ -424,7 +424,8 @@ export class Host<Event, Timer, Answer> {
     let isLate = false;
     for (const event of events) {
       this.handle(event, now, effects);
-      if (++handled === queued || handled === this.groupLimit.events) break;
+      handled++;
+      if (handled === queued || handled === this.groupLimit.events) break;
       isLate = this.options.clock.now().monoMs - now.monoMs >= GROUP_MS_MAX;
       if (isLate) break;
     }

@@ -12,8 +12,9 @@ export function runBatch(
   const byKey = [...Map.groupBy(steps, ({ key }) => key).values()];
   let busy = byKey.length;
   const runInOrder = ([step, ...others]: readonly ClientStep[]) => {
-    if (step !== undefined) act(step, () => runInOrder(others));
-    else if (--busy === 0) ended();
+    if (step !== undefined) return act(step, () => runInOrder(others));
+    busy--;
+    if (busy === 0) ended();
   };
   for (const ofOneKey of byKey) runInOrder(ofOneKey);
 }

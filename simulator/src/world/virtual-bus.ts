@@ -256,7 +256,9 @@ export class VirtualBus {
    * often as recent ones.
    */
   private addToArchive(frame: Frame): void {
-    if (this.framesSeen++ % ARCHIVE_EVERY !== 0) return;
+    const isArchived = this.framesSeen % ARCHIVE_EVERY === 0;
+    this.framesSeen++;
+    if (!isArchived) return;
     if (this.archive.length < ARCHIVE_FRAMES) {
       this.archive.push(frame);
       return;

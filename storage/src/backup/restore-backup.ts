@@ -129,7 +129,8 @@ export async function filledStore(path: string, options: FillOptions): Promise<S
     await readBackups(parts, (piece, bytesRead) => {
       putPiece(store, clusterKey, piece, includes);
       progress?.(bytesRead);
-      if (++pieces % PIECES_PER_COMMIT > 0) return;
+      pieces++;
+      if (pieces % PIECES_PER_COMMIT > 0) return;
       store.commit();
       store.begin();
     });

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import type { StepSize } from '../core/background/job.ts';
+import type { SliceSize } from '../core/background/job.ts';
 import { piecesOf } from '../core/backup/pieces.ts';
 import type { Store, Table } from '../core/store/store.ts';
 import { FORMAT, HEADER_BYTES, type Manifest, MANIFEST_FILE, ROWS_FILE } from './manifest.ts';
@@ -21,7 +21,7 @@ export interface BackupOptions {
   /** Called right after the last piece has been read. Returns the cluster backup that this one is a part of. */
   readonly onAllRead: () => Manifest['partOf'];
   /** Resolves when the next piece may be read, or when `signal` aborts. */
-  readonly nextTurn: () => Promise<StepSize>;
+  readonly nextTurn: () => Promise<SliceSize>;
   readonly signal: AbortSignal;
 }
 
@@ -31,7 +31,7 @@ export async function writeBackup(options: BackupOptions): Promise<Manifest> {
   let partOf: Manifest['partOf'];
 
   async function* rows(): AsyncGenerator<Uint8Array> {
-    let size: StepSize;
+    let size: SliceSize;
     for (const pieces = piecesOf(store, () => size); ; ) {
       signal.throwIfAborted();
       size = await options.nextTurn();

@@ -1,13 +1,13 @@
-import type { HostJobName, JobCosts, JobName, StepSize, Work } from './background/job.ts';
+import type { HostJobName, JobCosts, JobName, SliceSize, Work } from './background/job.ts';
 import type { Components } from './components.ts';
 import type { Step } from './effects.ts';
 
-/** One kind of background work. A job without `isDue` and `run` follows messages, and its part submits the steps. */
+/** One kind of background work. A job without `isDue` and `run` follows messages, and its part submits the slices. */
 export interface Job extends JobCosts {
-  /** Checked once a second, and before each step. */
+  /** Checked once a second, and before each slice. */
   readonly isDue?: (node: Components) => boolean;
-  /** Takes one step. If it returns undefined, the job rests until the next second. */
-  readonly run?: (node: Components, step: Step, size: StepSize) => Work | undefined;
+  /** Runs one slice. If it returns undefined, the job rests until the next second. */
+  readonly run?: (node: Components, step: Step, size: SliceSize) => Work | undefined;
   /** The share that is done, from 0 to 1, or undefined while there is nothing to report. */
   readonly progress?: (node: Components) => number | undefined;
 }
@@ -95,7 +95,7 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
   // Deleted and expired data. A sweep writes its rows once the other owners have agreed.
   prune: { ...pruning(false), progress: (node) => node.pruner.progress },
   urgent_prune: { ...pruning(true), restoresCopies: true },
-  // Each step waits for the other owners, so small steps would fall behind the writes on a saturated node.
+  // Each slice waits for the other owners, so small slices would fall behind the writes on a saturated node.
   sweep: { rows: 'in order', rowsMin: 64, mustKeepUp: true },
 
   // Reads for clients and operators.

@@ -161,7 +161,8 @@ class SqliteEngine implements Engine {
       every(FULL_RETRY_MS, () => this.probeSpace()),
       every(1_000, () => {
         this.checkFiles();
-        if (++seconds % TIDY_EVERY_SECONDS === 0) store.tidyNames(true, 1);
+        seconds++;
+        if (seconds % TIDY_EVERY_SECONDS === 0) store.tidyNames(true, 1);
         run(
           'key_index',
           UPKEEP_PER_SECOND,

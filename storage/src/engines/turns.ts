@@ -1,13 +1,13 @@
-import type { HostJobName, HostJobs, StepSize } from '../core/background/job.ts';
+import type { HostJobName, HostJobs, SliceSize } from '../core/background/job.ts';
 
 /**
- * Lets the host's jobs wait for the node's runner. A commit group is synchronous, so a job that it resumes takes its
- * step after the commit, and before the timer by which the runner measures it.
+ * Lets the host's jobs wait for the node's runner. A commit group is synchronous, so a job that it resumes runs its
+ * slice after the commit, and before the timer by which the runner measures it.
  */
 export class Turns implements HostJobs {
   private readonly waiting = new Map<
     HostJobName,
-    { resume(size: StepSize): void; done: number | undefined }
+    { resume(size: SliceSize): void; done: number | undefined }
   >();
   private readonly onWaiting: (name: HostJobName) => void;
 
@@ -15,8 +15,8 @@ export class Turns implements HostJobs {
     this.onWaiting = onWaiting;
   }
 
-  /** Resolves when the job may take a step. `done` is the share that it has finished. */
-  async next(name: HostJobName, done?: number): Promise<StepSize> {
+  /** Resolves when the job may run a slice. `done` is the share that it has finished. */
+  async next(name: HostJobName, done?: number): Promise<SliceSize> {
     return await new Promise((resume) => {
       this.waiting.set(name, { resume, done });
       this.onWaiting(name);
@@ -27,7 +27,7 @@ export class Turns implements HostJobs {
     return this.waiting.has(name);
   }
 
-  grant(name: HostJobName, size: StepSize): void {
+  grant(name: HostJobName, size: SliceSize): void {
     this.waiting.get(name)?.resume(size);
     this.waiting.delete(name);
   }

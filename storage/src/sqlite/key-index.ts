@@ -118,7 +118,8 @@ export class KeyIndex {
     if (this.newest === undefined) this.planMerges();
     const newest = (this.newest ??= { run: this.addRun(0), changes: 0 });
     this.prepared(INSERT).run(newest.run, key, prefix, sign);
-    if (++newest.changes === this.sizes.first) this.newest = undefined;
+    newest.changes++;
+    if (newest.changes === this.sizes.first) this.newest = undefined;
     if (this.merges.length > 0) this.paidMoves += MOVES_PER_CHANGE;
     while (this.paidMoves > 0 && this.merges.length > 0) this.paidMoves -= this.step();
   }

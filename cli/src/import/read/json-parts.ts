@@ -15,11 +15,15 @@ export function partsOf(json: string): string[] {
   let start = 0;
   for (let at = 0; at < json.length; at++) {
     const char = json[at];
+    const isClosing = char === '}' || char === ']';
+    if (isClosing) depth--;
+    const endsPart = isClosing ? depth === 0 : depth === 1 && (char === ',' || char === ':');
     if (char === '"') {
       at = closingQuote(json, at);
     } else if (char === '{' || char === '[') {
-      if (++depth === 1) start = at + 1;
-    } else if (char === '}' || char === ']' ? --depth === 0 : depth === 1 && (char === ',' || char === ':')) {
+      depth++;
+      if (depth === 1) start = at + 1;
+    } else if (endsPart) {
       const part = json.slice(start, at).trim();
       if (part !== '') parts.push(part);
       start = at + 1;

@@ -10,7 +10,9 @@ export class Sample {
   #stride = 1;
 
   add(bucket: string, record: ImportRecord): void {
-    if (this.#seen++ % this.#stride !== 0) return;
+    const isSampled = this.#seen % this.#stride === 0;
+    this.#seen++;
+    if (!isSampled) return;
     this.#keys.push({
       bucket,
       key: record.key,

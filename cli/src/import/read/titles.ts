@@ -40,7 +40,8 @@ export function titlesAboveJson(head: Buffer, complete: boolean, mayBeText: bool
     if (ending === '') break;
     if (/[^ \t]/.test(line)) {
       const isTitle = JSON_COMMENT.test(line) || (mayBeText && !/["[\]{}]/.test(line));
-      if (!isTitle || ++withText > TITLE_ROWS_MAX) return NONE;
+      withText++;
+      if (!isTitle || withText > TITLE_ROWS_MAX) return NONE;
     }
     lines++;
   }

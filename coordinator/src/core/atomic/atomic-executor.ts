@@ -98,7 +98,8 @@ export class AtomicExecutor {
       this.get({ ...request, action: { kind: 'get' } }, (result) => {
         this.executor.close(request.id);
         if (result.kind === 'failed') differing.push(i);
-        if (--left === 0) this.step.send(addressOf(from), { kind: 'sweepAck', id, differing });
+        left--;
+        if (left === 0) this.step.send(addressOf(from), { kind: 'sweepAck', id, differing });
       });
     }
   }

@@ -142,7 +142,8 @@ export class ConsensusOperation implements Operation {
     }
     const proposal = this.proposals.settle(requestId, failure === 'internal');
     if (proposal === undefined) return;
-    if (failure === 'internal' && ++this.brokenLeads >= BROKEN_LEADS_MAX) {
+    if (failure === 'internal') this.brokenLeads++;
+    if (failure === 'internal' && this.brokenLeads >= BROKEN_LEADS_MAX) {
       this.fail(env, { code: 'internal', outcome: this.outcome });
     } else if (failure === 'busy' && proposal.status === 'open') {
       // Taking the key from a lead that is only busy would add ballots to the load.
@@ -363,7 +364,8 @@ export class ConsensusOperation implements Operation {
     this.rival = higherBid(this.rival, rival);
     env.count('atomic_outbid');
     const spread = (Math.imul(this.id + Math.floor(env.nowMs * 1000), 0x9e3779b1) >>> 0) / 2 ** 32;
-    if (this.timesOutbid++ === 0) this.propose(env);
+    this.timesOutbid++;
+    if (this.timesOutbid === 1) this.propose(env);
     else this.retryAfter(env, spread * Math.min(BACKOFF_MS_MAX, 4 * 2 ** this.timesOutbid));
   }
 

@@ -107,8 +107,10 @@ function excessOf(text: string, depthMax: number, itemsMax: number): 'depth' | '
     if (code === QUOTE) i = endOfString(text, i);
     else if (code === CLOSE_BRACKET || code === CLOSE_BRACE) depth--;
     else if (code === COMMA || code === OPEN_BRACKET || code === OPEN_BRACE) {
-      if (code !== COMMA && ++depth > depthMax) return 'depth';
-      if (++items > itemsMax) return 'items';
+      if (code !== COMMA) depth++;
+      items++;
+      if (depth > depthMax) return 'depth';
+      if (items > itemsMax) return 'items';
     }
   }
   return undefined;

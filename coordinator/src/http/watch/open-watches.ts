@@ -90,9 +90,9 @@ export class OpenWatches {
       const batch = this.closers.has(close) ? await watch.next(this.nowMs) : undefined;
       const elapsedMs = Math.floor(monotonicMs() - openedMs);
       const timed = batch && { ...batch, events: shown(batch.events, target), elapsedMs, atMs: this.nowMs };
-      if (kind !== 'stream' || batch?.isCurrent !== false || !isCutOff(port.cluster))
-        cutOffSinceMs = undefined;
-      else if (elapsedMs - (cutOffSinceMs ??= elapsedMs) >= CUT_OFF_MS_MAX) close(CUT_OFF);
+      const isStranded = kind === 'stream' && batch?.isCurrent === false && isCutOff(port.cluster);
+      cutOffSinceMs = isStranded ? (cutOffSinceMs ?? elapsedMs) : undefined;
+      if (cutOffSinceMs !== undefined && elapsedMs - cutOffSinceMs >= CUT_OFF_MS_MAX) close(CUT_OFF);
       if (ending !== undefined) throw new Refused(ending);
       if (this.options.authenticator === undefined) return timed;
       await this.authenticateAgain(request);

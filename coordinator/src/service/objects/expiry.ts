@@ -49,7 +49,7 @@ export async function keepingTtl(
   options: ObjectServiceOptions,
   write: ObjectWrite,
   atMs: number,
-): Promise<ObjectWrite | ObjectResult> {
+): Promise<{ readonly kind: 'kept'; readonly write: ObjectWrite } | ObjectResult> {
   const beganMs = options.monotonicMs();
   const { key, quorum } = write;
   const found = await submit(
@@ -72,10 +72,14 @@ export async function keepingTtl(
   }
   const values = found.kind === 'read' ? await valuesShown(options, write, found.read) : [];
   const inTime = { ...write, quorum: withTimeLeft(options, quorum, beganMs) };
-  if (values.length === 0) return inTime;
+  return { kind: 'kept', write: withExpiryOf(values, inTime, atMs) };
+}
+
+function withExpiryOf(values: readonly Sibling[], write: ObjectWrite, atMs: number): ObjectWrite {
+  if (values.length === 0) return write;
   const lastMs = lastExpiryOf(values);
-  if (lastMs === undefined) return { ...inTime, ttlSeconds: write.ttlSeconds ?? 0 };
-  return { ...inTime, keptTtl: exactTtl(atMs, lastMs) };
+  if (lastMs === undefined) return { ...write, ttlSeconds: write.ttlSeconds ?? 0 };
+  return { ...write, keptTtl: exactTtl(atMs, lastMs) };
 }
 
 /** Returns when the last of some values expires, or undefined if one never does. */

@@ -23,6 +23,8 @@ interface Seen {
   readonly claimedMs: Map<string, number>;
 }
 
+type Version = Extract<Answer, { readonly kind: 'found' | 'written' }>;
+
 /** More versions than one commit group writes. */
 const UNSEEN_MAX = 64n;
 
@@ -75,8 +77,9 @@ export class AtomicRows {
   /** A commit that a power failure interrupted is seen only by its result, without the versions before it. */
   onTornCommit(key: Uint8Array, after: KeyState): void {
     const seen = this.keys.get(latin1(key));
-    const last = seen && topValueOf(after, this.generation)?.value?.revision;
-    if (seen === undefined || last === undefined) return;
+    if (seen === undefined) return;
+    const last = topValueOf(after, this.generation)?.value?.revision;
+    if (last === undefined) return;
     // The last revision counts too, because a touch stores it again.
     for (let back = 0n; back <= UNSEEN_MAX && back <= last % REVISIONS_PER_EPOCH; back++)
       seen.ledger.onStored({ revision: last - back, isUnseen: true });
@@ -97,29 +100,14 @@ export class AtomicRows {
     if (ledger.excused !== undefined || this.losses.hasLossSince(ledger.key, sentMs)) return;
     const slots = nodesBySlot(ring, ledger.key);
     // In a later epoch, a node may have dropped or reaped its row.
-    if (
-      slots
-        .flat()
-        .some((node) => (this.copies.topologies.of(node)?.topology.epoch ?? 0) > ring.topology.epoch)
-    )
-      return;
-    const topAt = (node: string) => topValueOf(this.copies.rowOf(node, ledger.key)?.state, this.generation);
-    const includes = ({ value }: StoredVote) => {
-      const { revision = 0n, etag } = value ?? {};
-      return revision > answer.revision || (revision === answer.revision && etag === (answer.etag ?? etag));
-    };
-    const tops = slots.map((nodes) => nodes.map(topAt));
-    const rivals = tops.flat().flatMap((vote) => (vote === undefined || includes(vote) ? [] : [vote]));
-    const isSafe = (vote: StoredVote | undefined) =>
-      vote !== undefined && includes(vote) && rivals.every((rival) => compareVotes(vote, rival) > 0);
-    // A node that had a claim on top throughout the request may have promised to let the value go.
-    const wasClaimed = (node: string) =>
-      (this.keys.get(latin1(ledger.key))?.claimedMs.get(node) ?? sentMs) < sentMs &&
-      this.isClaimed(this.copies.rowOf(node, ledger.key)?.state);
+    const epochOf = (node: string) => this.copies.topologies.of(node)?.topology.epoch ?? 0;
+    if (slots.flat().some((node) => epochOf(node) > ring.topology.epoch)) return;
+
+    const keeping = this.nodesThatKeep(answer, ledger.key, slots.flat(), sentMs);
     for (const config of jointConfigsOf(ring, ledger.key)) {
-      const safe = config.slots.filter(
-        ({ nodes, slot }) => tops[slot]?.every(isSafe) && !nodes.some(wasClaimed),
-      ).length;
+      const isSafe = ({ slot }: (typeof config.slots)[number]) =>
+        slots[slot]?.every((node) => keeping.has(node));
+      const safe = config.slots.filter(isSafe).length;
       if (2 * safe > config.replicas) continue;
       this.options.blame(
         'I16',
@@ -129,6 +117,32 @@ export class AtomicRows {
     }
   }
 
+  /** Returns the nodes that would tell a later lead of this version or a later one, and outvote every rival. */
+  private nodesThatKeep(
+    version: Version,
+    key: Uint8Array,
+    nodes: readonly string[],
+    sentMs: number,
+  ): Set<string> {
+    const topAt = (node: string) => topValueOf(this.copies.rowOf(node, key)?.state, this.generation);
+    const votes = nodes.flatMap((node) => topAt(node) ?? []);
+    const rivals = votes.filter((vote) => !isAtOrAfter(vote, version));
+    const keeps = (node: string): boolean => {
+      const vote = topAt(node);
+      if (vote === undefined || !isAtOrAfter(vote, version)) return false;
+      // A node that had a claim on top throughout the request may have promised to let the value go.
+      if (this.isClaimedSince(sentMs, node, key)) return false;
+      return rivals.every((rival) => compareVotes(vote, rival) > 0);
+    };
+    return new Set(nodes.filter(keeps));
+  }
+
+  private isClaimedSince(sentMs: number, node: string, key: Uint8Array): boolean {
+    const claimedMs = this.keys.get(latin1(key))?.claimedMs.get(node);
+    if (claimedMs === undefined || claimedMs >= sentMs) return false;
+    return this.isClaimed(this.copies.rowOf(node, key)?.state);
+  }
+
   private isClaimed(state: KeyState | undefined): boolean {
     return state !== undefined && hasPendingClaim(registerOf(state, this.generation));
   }
@@ -136,4 +150,11 @@ export class AtomicRows {
   private get generation(): string {
     return this.copies.topologies.newest?.topology.generation ?? '';
   }
+}
+
+/** A version without an ETag matches any value of its revision. */
+function isAtOrAfter({ value }: StoredVote, version: Version): boolean {
+  const revision = value?.revision ?? 0n;
+  if (revision !== version.revision) return revision > version.revision;
+  return version.etag === undefined || version.etag === value?.etag;
 }

@@ -5,7 +5,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import { StepCost } from '@circlet/storage/core/background/step-cost.ts';
+import { SliceCost } from '@circlet/storage/core/background/slice-cost.ts';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { SqliteDisk } from '../../world/disks/sqlite-disk.ts';
 import { keyNamed, Story } from '../story.ts';
@@ -147,7 +147,7 @@ describe('backups from before a reap round', () => {
     story.written(story.remove('p', { key: deleted, context, w: 3 }));
     untilReaped(story);
     // Slow the scan down, as if there were a thousand times as many rows.
-    vi.spyOn(StepCost.prototype, 'nextRows').mockReturnValue(1);
+    vi.spyOn(SliceCost.prototype, 'nextRows').mockReturnValue(1);
     const held = () => keys.filter((key) => story.holds(A, key).length > 0).length;
     world.crash(A);
     world.crash(B);

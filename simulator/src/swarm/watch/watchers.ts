@@ -108,7 +108,9 @@ export class Watchers {
     this.events.check(name, watcher, seen);
     if (seen.kind === 'synced') this.copies.onSynced(watcher);
     if (seen.kind === 'cursor' && seen.isCurrent) this.copies.checkCurrent(name, watcher);
-    if (seen.kind === 'open' || due === undefined || --due.left > 0) return;
+    if (seen.kind === 'open' || due === undefined) return;
+    due.left--;
+    if (due.left > 0) return;
     each.due = undefined;
     this.takeBreak(each, due.step);
   }

@@ -46,7 +46,8 @@ export class Directory implements Repository {
       for await (const chunk of chunks) {
         signal?.throwIfAborted();
         await file.appendFile(chunk);
-        if ((unsynced += chunk.length) < SYNC_BYTES) continue;
+        unsynced += chunk.length;
+        if (unsynced < SYNC_BYTES) continue;
         await file.datasync();
         unsynced = 0;
       }

@@ -10,7 +10,7 @@ import type { Pruner } from '../reaping/pruner.ts';
 import type { Replicas, RowObserver } from '../replica/replicas.ts';
 import { RING_END, type Store, valueBytes } from '../store/store.ts';
 import { Inbox } from '../background/inbox.ts';
-import type { StepSize, Work } from '../background/job.ts';
+import type { SliceSize, Work } from '../background/job.ts';
 import type { RateLimits, Runner } from '../background/runner.ts';
 import { rowsAt } from '../transfer/positions.ts';
 import { type RepairRequest, Repairs } from '../scrub/repairs.ts';
@@ -88,7 +88,7 @@ export class AntiEntropy {
   private readonly repairs: Repairs;
   private state: TopologyState | undefined;
   /** What the scrub may still read in this second. */
-  private scrubQuota: StepSize | undefined;
+  private scrubQuota: SliceSize | undefined;
   /** A random fraction of the round interval, so that nodes that start together do not stay in step. */
   private readonly firstRoundFraction: number;
   private nextRoundMs: number | undefined;
@@ -203,7 +203,7 @@ export class AntiEntropy {
    * Reads the next rows before other owners drop their copies (rule 38). A fetch compares Merkle trees, in which a row
    * that has silently gone bad still looks intact.
    */
-  verify(step: Step, size: StepSize): Work | undefined {
+  verify(step: Step, size: SliceSize): Work | undefined {
     const { state } = this;
     if (state?.verifier === undefined || this.unverifiedVnodes === 0) return undefined;
     return this.scrub(step, state, state.verifier, size);
@@ -337,7 +337,7 @@ export class AntiEntropy {
     return exchange.isBusy && !this.pruner.isRunning;
   }
 
-  build(step: Step, size: StepSize): Work | undefined {
+  build(step: Step, size: SliceSize): Work | undefined {
     if (this.state === undefined) return undefined;
     const { trees, usage } = this.state;
     const entries = trees.build(size.rows, size.bytes);
@@ -382,7 +382,7 @@ export class AntiEntropy {
     return this.state?.scrub.progress;
   }
 
-  scrubNext(step: Step, size: StepSize): Work | undefined {
+  scrubNext(step: Step, size: SliceSize): Work | undefined {
     const { state, scrubQuota: quota } = this;
     if (state === undefined || quota === undefined) return undefined;
     const allowed = { rows: Math.min(size.rows, quota.rows), bytes: Math.min(size.bytes, quota.bytes) };
@@ -392,7 +392,7 @@ export class AntiEntropy {
     return read;
   }
 
-  private scrub(step: Step, { usage }: TopologyState, scrub: Scrub, { rows, bytes }: StepSize): Work {
+  private scrub(step: Step, { usage }: TopologyState, scrub: Scrub, { rows, bytes }: SliceSize): Work {
     const { monoMs } = step.now;
     const { suspects, vanished, unindexed, read } = scrub.runSlice(rows, step.now, bytes);
     for (const prefix of suspects) this.onCorruptRow(prefix, monoMs);

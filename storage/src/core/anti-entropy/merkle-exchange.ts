@@ -29,7 +29,7 @@ import { toPeer, type Step } from '../effects.ts';
 import { paginate, partBytes } from '../transfer/state-parts.ts';
 import { type Entry, type Store, valueBytes } from '../store/store.ts';
 import { BYTES_PER_ROW } from '../background/budget.ts';
-import type { StepSize, Work } from '../background/job.ts';
+import type { SliceSize, Work } from '../background/job.ts';
 import {
   dotsIn,
   partsOfEntries,
@@ -140,7 +140,7 @@ export class MerkleExchange {
   }
 
   /** Runs tasks until they have used up `size`. */
-  runSlice(step: Step, size: StepSize): Work {
+  runSlice(step: Step, size: SliceSize): Work {
     this.left = { ...size };
     while (this.isBusy && !this.isSpent) this.runTask(step);
     // The request follows the pushed rows, so the peer answers it when it has stored them.

@@ -1,4 +1,4 @@
-import type { JobCosts, StepSize, Work } from './job.ts';
+import type { JobCosts, SliceSize, Work } from './job.ts';
 
 /** All that decides how much background work clients meet. */
 export const BUDGET = {
@@ -8,15 +8,15 @@ export const BUDGET = {
   diskShare: { total: 0.7, min: 0.1 },
   /** The most of the thread and the volume that routine jobs take together. Jobs that restore copies take all the room that requests leave. */
   routineShare: 0.3,
-  /** The disk operations of one step beside clients. */
-  stepOperations: 24,
-  /** The work in one step, right after a request and at most. Shorter steps would mostly be commits. */
-  stepMs: { routine: 1.5, restoring: 4, max: 40 },
-  /** A step may take a hundredth of the time since the last request, so few requests meet a long one. */
+  /** The disk operations of one slice beside clients. */
+  sliceOperations: 24,
+  /** The work in one slice, right after a request and at most. Shorter slices would mostly be commits. */
+  sliceMs: { routine: 1.5, restoring: 4, max: 40 },
+  /** A slice may take a hundredth of the time since the last request, so few requests meet a long one. */
   quietPerWork: 100,
-  /** A step that is due lets requests go first for this long, so a saturated node still gives jobs some time. */
+  /** A slice that is due lets requests go first for this long, so a saturated node still gives jobs some time. */
   yieldMs: 15,
-  /** A step that met a frozen process or disk must not stop all jobs for several times as long. */
+  /** A slice that met a frozen process or disk must not stop all jobs for several times as long. */
   pauseMsMax: 500,
 } as const;
 
@@ -32,7 +32,7 @@ type Pause = Readonly<Record<'earliestMs' | 'latestMs', number>>;
 const NO_PAUSE: Pause = { earliestMs: Number.NEGATIVE_INFINITY, latestMs: Number.NEGATIVE_INFINITY };
 
 /**
- * Decides how long jobs pause after a step, so that they keep to their shares of the thread and the volume. It
+ * Decides how long jobs pause after a slice, so that they keep to their shares of the thread and the volume. It
  * counts disk operations, because a volume with a limit is fast until it stalls, and so time gives no warning.
  */
 export class Budget {
@@ -54,14 +54,14 @@ export class Budget {
     this.lastRequestMs = nowMs;
   }
 
-  /** Returns the time that a step may work, and the disk operations that it may cause. */
+  /** Returns the time that a slice may work, and the disk operations that it may cause. */
   allowance(job: JobCosts, nowMs: number): { readonly ms: number; readonly operations: number } {
-    const { stepMs, quietPerWork, stepOperations } = BUDGET;
+    const { sliceMs, quietPerWork, sliceOperations } = BUDGET;
     const isLimited = this.volume !== undefined && nowMs < this.protectedUntilMs;
     const owed = (this.owedPerSecond(job) * 2 * BUDGET.yieldMs) / 1000;
     return {
-      ms: clamp((nowMs - this.lastRequestMs) / quietPerWork, stepMs[kindOf(job)], stepMs.max),
-      operations: isLimited ? Math.max(stepOperations, owed) : Number.POSITIVE_INFINITY,
+      ms: clamp((nowMs - this.lastRequestMs) / quietPerWork, sliceMs[kindOf(job)], sliceMs.max),
+      operations: isLimited ? Math.max(sliceOperations, owed) : Number.POSITIVE_INFINITY,
     };
   }
 
@@ -86,8 +86,8 @@ export class Budget {
     this.backlog = { operations, atMs: nowMs, endsMs };
   }
 
-  /** Returns when the job's next step may begin. */
-  nextStepMs(job: JobCosts): number {
+  /** Returns when the job's next slice may begin. */
+  nextSliceMs(job: JobCosts): number {
     const { earliestMs, latestMs } = this.pauses[kindOf(job)];
     return Math.min(this.protectedUntilMs, clamp(this.backlog.endsMs, earliestMs, latestMs));
   }
@@ -110,7 +110,7 @@ export class Budget {
 const kindOf = ({ restoresCopies }: JobCosts) => (restoresCopies ? 'restoring' : 'routine');
 
 /**
- * Returns the disk operations of a step's rows. Writes are estimated, because they reach the volume only with a later
+ * Returns the disk operations of a slice's rows. Writes are estimated, because they reach the volume only with a later
  * checkpoint. `reads` were counted, but may include read-ahead and those of requests.
  */
 export function operationsOf(job: JobCosts, { rows, bytes, rowsWritten }: Work, reads: number): number {
@@ -121,8 +121,8 @@ export function operationsOf(job: JobCosts, { rows, bytes, rowsWritten }: Work, 
   );
 }
 
-/** Returns the size of a step of so many rows, which causes at most `writes`. */
-export function sizeOf(job: JobCosts, rows: number, writes: number): StepSize {
+/** Returns the size of a slice of so many rows, which causes at most `writes`. */
+export function sizeOf(job: JobCosts, rows: number, writes: number): SliceSize {
   const writable = job.isWriting ? writes * pagesPerWrite(job) * BYTES_PER_PAGE : BYTES_MAX;
   return { rows, bytes: Math.min(rows * BYTES_PER_ROW, writable, BYTES_MAX) };
 }

@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest';
 import type { Step } from '../effects.ts';
 import { Inbox } from './inbox.ts';
-import type { JobStep, Runner } from './runner.ts';
+import type { Slice, Runner } from './runner.ts';
 
 const STEP: Step = { now: { monoMs: 0, wallMs: 0 }, effects: [] };
 
 function inboxWithSteps() {
-  let job: JobStep | undefined;
+  let job: Slice | undefined;
   const runner: Pick<Runner, 'repeat'> = { repeat: (_step, _name, run) => void (job = run) };
   const takeStep = (rows: number) => job?.(STEP, { rows, bytes: Number.POSITIVE_INFINITY });
   return { inbox: new Inbox(runner, 'hint_merge'), takeStep };

@@ -1,14 +1,14 @@
 import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
 import type { Step } from '../effects.ts';
 import { partBytes } from '../transfer/state-parts.ts';
-import type { JobName, StepSize, Work } from './job.ts';
+import type { JobName, SliceSize, Work } from './job.ts';
 import type { Runner } from './runner.ts';
 
 /** Handles the next entries of a message. It is called once even for a message without entries. */
 type OnEntries = (step: Step, entries: readonly WireStatePart[], isLast: boolean) => void;
 
 /**
- * Holds rows that peers have sent, and hands them on in order, in steps of the size that the {@link Runner} allows.
+ * Holds rows that peers have sent, and hands them on in order, in slices of the size that the {@link Runner} allows.
  * To the protocol, the wait is like a delay on the bus. An instance lasts for one topology.
  */
 export class Inbox {
@@ -33,7 +33,7 @@ export class Inbox {
     this.runner.repeat(step, this.job, (later, size) => this.take(later, size));
   }
 
-  private take(step: Step, size: StepSize): Work | undefined {
+  private take(step: Step, size: SliceSize): Work | undefined {
     if (this.messages.length === 0) return undefined;
     const work = { rows: 0, bytes: 0 };
     const hasRoom = () => work.rows < size.rows && work.bytes < size.bytes;

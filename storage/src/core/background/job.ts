@@ -1,4 +1,4 @@
-/** These jobs cannot run inside a commit group, so the runner only tells the host when to take a step. */
+/** These jobs cannot run inside a commit group, so the runner only tells the host when to run a slice. */
 export type HostJobName = 'backup' | 'row_count' | 'key_index' | 'vacuum';
 
 /** `jobs.ts` describes each job. Operators see these names. */
@@ -23,14 +23,14 @@ export type JobName =
   | 'key_count'
   | 'watch_scan';
 
-/** How much one step may read or write. It may exceed this by one row. */
-export interface StepSize {
+/** How much one slice may read or write. It may exceed this by one row. */
+export interface SliceSize {
   readonly rows: number;
   readonly bytes: number;
 }
 
-/** What a step has read or written. */
-export interface Work extends StepSize {
+/** What a slice has read or written. */
+export interface Work extends SliceSize {
   /** The bytes that it sent to a peer or took from one, which count towards the job's rate limit. */
   readonly transferred?: number;
   /** How many of the rows it changes, if that may be few of them. */
@@ -46,7 +46,7 @@ export interface JobCosts {
   readonly isWriting?: true;
   /** It writes new pages, which lie side by side, so the kernel merges their writes. */
   readonly isAppending?: true;
-  /** The fewest rows of a step, if that is more than usual. */
+  /** The fewest rows of a slice, if that is more than usual. */
   readonly rowsMin?: number;
   /** Requests add to the job's work, so it gets at least two disk operations for each: one to keep up, and one to catch up. */
   readonly mustKeepUp?: true;
@@ -59,7 +59,7 @@ export interface JobCosts {
 /** The core's interface to the jobs that the host runs. */
 export interface HostJobs {
   isWaiting(name: HostJobName): boolean;
-  /** Lets the job take one step, right after this commit group. */
-  grant(name: HostJobName, size: StepSize): void;
+  /** Lets the job run one slice, right after this commit group. */
+  grant(name: HostJobName, size: SliceSize): void;
   progress(name: HostJobName): number | undefined;
 }

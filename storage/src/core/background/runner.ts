@@ -8,40 +8,40 @@ import {
   sizeOf,
   type Volume,
 } from './budget.ts';
-import type { JobCosts, JobName, RateLimit, StepSize, Work } from './job.ts';
-import { StepCost } from './step-cost.ts';
+import type { JobCosts, JobName, RateLimit, SliceSize, Work } from './job.ts';
+import { SliceCost } from './slice-cost.ts';
 
-/** One step of a job. Returns undefined if there was nothing to do. It must not throw. */
-export type JobStep = (step: Step, size: StepSize) => Work | undefined;
+/** One slice of a job. Returns undefined if there was nothing to do. It must not throw. */
+export type Slice = (step: Step, size: SliceSize) => Work | undefined;
 export type JobTable = Readonly<Record<JobName, JobCosts>>;
 /** In bytes per second. A limit may be infinite. */
 export type RateLimits = Readonly<Record<RateLimit, number>>;
 
 /**
- * Runs all background work of a node (`jobs.ts`) within one {@link Budget}. Jobs take turns, a step each.
+ * Runs all background work of a node (`jobs.ts`) within one {@link Budget}. Jobs take turns, a slice each.
  *
- * A step runs in a commit group of its own, on a timer. The host handles timers after the messages that have
- * arrived, so a request waits for at most the one step that is running. If requests have arrived, the step lets
+ * A slice runs in a commit group of its own, on a timer. The host handles timers after the messages that have
+ * arrived, so a request waits for at most the one slice that is running. If requests have arrived, the slice lets
  * their replies go first, for a limited time.
  *
- * The next timer shows how long the step took, commit included. {@link StepCost} turns that into the size of
- * later steps, and the budget into a pause.
+ * The next timer shows how long the slice took, commit included. {@link SliceCost} turns that into the size of
+ * later slices, and the budget into a pause.
  */
 export class Runner {
   private readonly jobs: JobTable;
   private readonly limits: RateLimits;
   private readonly volume: Volume | undefined;
   private readonly budget: Budget;
-  /** At most one step waits per job and peer, and steps run in arrival order. */
-  private readonly waiting = new Map<string, { readonly name: JobName; readonly run: JobStep }>();
-  private readonly costs = new Map<JobName, StepCost>();
+  /** At most one slice waits per job and peer, and slices run in arrival order. */
+  private readonly waiting = new Map<string, { readonly name: JobName; readonly run: Slice }>();
+  private readonly costs = new Map<JobName, SliceCost>();
   private timer: { readonly id: number; readonly dueMs: number } | undefined;
   private timers = 0;
-  /** Charges the last step, given the time at which it ended. */
+  /** Charges the last slice, given the time at which it ended. */
   private measure: ((endedMs: number) => void) | undefined;
   private hasNewRequests = false;
   private yieldingSinceMs: number | undefined;
-  /** When each rate limit allows the next step. */
+  /** When each rate limit allows the next slice. */
   private readonly allowedAtMs = { transfer: Number.NEGATIVE_INFINITY, repair: Number.NEGATIVE_INFINITY };
 
   constructor(jobs: JobTable, limits: RateLimits, volume: Volume | undefined) {
@@ -57,19 +57,19 @@ export class Runner {
     this.hasNewRequests = true;
   }
 
-  /** Discards the waiting steps, which belong to an earlier topology. */
+  /** Discards the waiting slices, which belong to an earlier topology. */
   clear(): void {
     this.waiting.clear();
   }
 
-  /** Queues one step, replacing any that waits for the same job and peer. */
-  submit(step: Step, name: JobName, run: JobStep, peer = ''): void {
+  /** Queues one slice, replacing any that waits for the same job and peer. */
+  submit(step: Step, name: JobName, run: Slice, peer = ''): void {
     this.waiting.set(`${name} ${peer}`, { name, run });
     this.wakeIn(step, this.waitMs(name, step.now.monoMs));
   }
 
-  /** Queues a step that runs again and again, until it has nothing to do. */
-  repeat(step: Step, name: JobName, run: JobStep): void {
+  /** Queues a slice that runs again and again, until it has nothing to do. */
+  repeat(step: Step, name: JobName, run: Slice): void {
     this.submit(step, name, (later, size) => {
       const work = run(later, size);
       if (work !== undefined) this.repeat(later, name, run);
@@ -86,11 +86,14 @@ export class Runner {
     this.hasNewRequests = false;
     const waiting = [...this.waiting];
     this.budget.observe(monoMs);
-    const pauseMs = (name: JobName) => timerMs(this.budget.nextStepMs(this.jobs[name]) - monoMs);
+    const pauseMs = (name: JobName) => timerMs(this.budget.nextSliceMs(this.jobs[name]) - monoMs);
     const waits = waiting.map(([, { name }]) => Math.max(pauseMs(name), this.waitMs(name, monoMs)));
     if (waits.length > 0) this.wakeIn(step, Math.min(...waits));
     const next = waiting[waits.indexOf(0)];
-    if (next && hasNewRequests && monoMs - (this.yieldingSinceMs ??= monoMs) < BUDGET.yieldMs) return;
+    if (next !== undefined && hasNewRequests) {
+      this.yieldingSinceMs ??= monoMs;
+      if (monoMs - this.yieldingSinceMs < BUDGET.yieldMs) return;
+    }
     this.yieldingSinceMs = undefined;
     if (next === undefined) return;
     const [key, { name, run }] = next;
@@ -98,10 +101,10 @@ export class Runner {
     this.run(step, name, run, hasNewRequests);
   }
 
-  private run(step: Step, name: JobName, run: JobStep, isBesideRequests: boolean): void {
+  private run(step: Step, name: JobName, run: Slice, isBesideRequests: boolean): void {
     const { monoMs } = step.now;
     const job = this.jobs[name];
-    const cost = this.costs.get(name) ?? new StepCost(job);
+    const cost = this.costs.get(name) ?? new SliceCost(job);
     this.costs.set(name, cost);
     const allowed = this.budget.allowance(job, monoMs);
     const { rows, bytes } = sizeOf(job, cost.nextRows(allowed.ms, allowed.operations), allowed.operations);
@@ -140,5 +143,5 @@ export class Runner {
 /** Timers are no more exact than a millisecond. */
 const timerMs = (ms: number): number => (ms >= 1 ? ms : 0);
 
-/** A low rate gets small steps, because a response is sent in one burst. */
+/** A low rate gets small slices, because a response is sent in one burst. */
 const BURST_MS = 30;

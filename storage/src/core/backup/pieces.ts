@@ -4,7 +4,7 @@ import { bytes, type Infer, list, optional, struct, varint, word } from '@circle
 import { type SipKey, sipKey } from '@circlet/shared/hash/siphash.ts';
 import { FULL_KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { decodeTopology, Ring } from '@circlet/shared/ring/topology.ts';
-import type { StepSize } from '../background/job.ts';
+import type { SliceSize } from '../background/job.ts';
 import { Pruner } from '../reaping/pruner.ts';
 import { lastRound } from '../reaping/round-record.ts';
 import { NO_HINT_FIELDS } from '../replica/replica.ts';
@@ -43,7 +43,7 @@ const piece = struct({
 });
 
 /** `allowed` is asked before each piece, and can make it smaller. */
-export function* piecesOf(store: Store, allowed?: () => StepSize): Generator<Piece, void> {
+export function* piecesOf(store: Store, allowed?: () => SliceSize): Generator<Piece, void> {
   let from = currentOrigin(store);
   const prunedRow = pruningOf(store);
   for (const table of TABLES) {

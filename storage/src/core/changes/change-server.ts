@@ -16,7 +16,7 @@ import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { send, type Step } from '../effects.ts';
 import type { Row } from '../store/row.ts';
 import type { Locator, Store } from '../store/store.ts';
-import type { StepSize, Work } from '../background/job.ts';
+import type { SliceSize, Work } from '../background/job.ts';
 import type { Runner } from '../background/runner.ts';
 import { LongPollTable } from './long-poll-table.ts';
 import { Journal, type KeyRange } from './journal.ts';
@@ -180,7 +180,7 @@ export class ChangeServer {
   }
 
   /** Serves one page of each waiting scan, as far as the step's size allows. */
-  private scan(step: Step, size: StepSize): Work {
+  private scan(step: Step, size: SliceSize): Work {
     const done = { rows: 0, bytes: 0 };
     while (done.rows < size.rows && done.bytes < size.bytes) {
       const poll = this.scans.shift();
@@ -194,7 +194,7 @@ export class ChangeServer {
     return done;
   }
 
-  private scanPage(step: Step, poll: Poll, size: StepSize): Work {
+  private scanPage(step: Step, poll: Poll, size: SliceSize): Work {
     const { store, stamps } = this;
     // Checked for every page, because a row may be removed before the scan reaches it.
     if (this.isOutdated(step, poll, stamps.floor)) return { rows: 0, bytes: 0 };
@@ -240,4 +240,4 @@ function refuse(step: Step, { to, id }: Request, reason: RefusalReason): void {
 const JOURNAL_IDLE_MS = 60_000;
 /** A saturated node serves this many full pages in two seconds, so coordinators need not give up on them. */
 const SCANS_MAX = 128;
-const UNLIMITED: StepSize = { rows: Number.POSITIVE_INFINITY, bytes: Number.POSITIVE_INFINITY };
+const UNLIMITED: SliceSize = { rows: Number.POSITIVE_INFINITY, bytes: Number.POSITIVE_INFINITY };

@@ -3,13 +3,13 @@ import { keyAfter } from '@circlet/shared/protocol/listing.ts';
 import { NO_DIGEST } from '@circlet/shared/protocol/replica.ts';
 import { decodeRow, type Row, stampOf } from '../store/row.ts';
 import type { Locator, Store } from '../store/store.ts';
-import type { StepSize } from '../background/job.ts';
+import type { SliceSize } from '../background/job.ts';
 
 export interface ScanPage {
   readonly keys: readonly ChangedKey[];
   /** The first key of the next page, unless this is the last. */
   readonly next: Uint8Array | undefined;
-  readonly work: StepSize;
+  readonly work: SliceSize;
 }
 
 /** Reads the rows of `found`, which are in key order, and returns those that were written after a stamp. */
@@ -17,7 +17,7 @@ export function changedAmong(
   store: Store,
   found: readonly Locator[],
   after: number,
-  size: StepSize,
+  size: SliceSize,
   isOwned: (at: Locator) => boolean,
 ): ScanPage {
   const keys: ChangedKey[] = [];
@@ -31,7 +31,8 @@ export function changedAmong(
       if (stampOf(row) > after || after === ORIGIN.stamp) keys.push({ key: at.key, digest: digestOf(row) });
       work.bytes += entry.value.length;
     }
-    if (++work.rows >= size.rows || work.bytes >= size.bytes || keys.length === CHANGED_KEYS_MAX)
+    work.rows++;
+    if (work.rows >= size.rows || work.bytes >= size.bytes || keys.length === CHANGED_KEYS_MAX)
       return { keys, next: keyAfter(at.key), work };
   }
   return { keys, next: undefined, work };

@@ -39,7 +39,8 @@ export class MarkWait {
     this.nextRoundMs = nowMs + ROUND_MS;
     // These get until the end of a round, because they may be cut off only from the peer that calls them down.
     for (const name of this.reportedDown) pending.delete(name);
-    if (this.roundsLeft-- <= 0) pending.clear();
+    this.roundsLeft--;
+    if (this.roundsLeft < 0) pending.clear();
     return [...pending];
   }
 }

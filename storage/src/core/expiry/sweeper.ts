@@ -10,7 +10,7 @@ import { IN_FLIGHT_MS_MAX } from '../replica/replica.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { decodeRow, type Row } from '../store/row.ts';
 import { type Locator, type Store, valueBytes } from '../store/store.ts';
-import type { StepSize, Work } from '../background/job.ts';
+import type { SliceSize, Work } from '../background/job.ts';
 import type { Runner } from '../background/runner.ts';
 import { scanRange } from '../transfer/positions.ts';
 import { firstExpiryOf, freeRows } from './expired-rows.ts';
@@ -177,7 +177,7 @@ export class Sweeper {
     if (batches.size === 0) this.node.runner.submit(step, 'sweep', (later, size) => this.read(later, size));
   }
 
-  private read(step: Step, size: StepSize): Work | undefined {
+  private read(step: Step, size: SliceSize): Work | undefined {
     const { sweep } = this;
     if (sweep?.ranges?.length === 0) {
       sweep.vnodes.shift();

@@ -2,7 +2,7 @@ import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { checkFullKey } from '@circlet/shared/ring/key.ts';
 import { Inbox } from '../background/inbox.ts';
-import type { JobStep, Runner } from '../background/runner.ts';
+import type { Slice, Runner } from '../background/runner.ts';
 import { log, toPeer, type Step } from '../effects.ts';
 import type { HintLedger } from './hint-ledger.ts';
 import { HintPulls } from './hint-pull.ts';
@@ -124,7 +124,7 @@ export class HintExchange {
     }
   }
 
-  private respondTo(target: string, { id, after }: MessageOf<'hintPull'>): JobStep {
+  private respondTo(target: string, { id, after }: MessageOf<'hintPull'>): Slice {
     return (step, size) => {
       if (this.hints === undefined) return undefined;
       const { pages, work } = this.hints.page(target, after, size);

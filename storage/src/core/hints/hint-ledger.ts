@@ -5,7 +5,7 @@ import { positionOf, prefixOf, vnodeOf } from '@circlet/shared/ring/position.ts'
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { HintPage } from '@circlet/shared/protocol/hint.ts';
 import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
-import type { StepSize, Work } from '../background/job.ts';
+import type { SliceSize, Work } from '../background/job.ts';
 import {
   addressOfHint,
   type HintAddress,
@@ -150,7 +150,7 @@ export class HintLedger {
   }
 
   /** Returns the hints for `target` among the next ones after the key `after`, which add up to about `size`. */
-  page(target: string, after: FullKey, size: StepSize): { readonly pages: Pages; readonly work: Work } {
+  page(target: string, after: FullKey, size: SliceSize): { readonly pages: Pages; readonly work: Work } {
     const entries: WireStatePart[] = [];
     const work = { rows: 0, bytes: 0 };
     let cursor: Locator | undefined = after.length === 0 ? undefined : locate(after);

@@ -3,7 +3,7 @@ import type { Step } from '../effects.ts';
 import type { HintLedger } from './hint-ledger.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { decodeRow } from '../store/row.ts';
-import type { StepSize, Work } from '../background/job.ts';
+import type { SliceSize, Work } from '../background/job.ts';
 import { partsOfRow } from '../transfer/state-parts.ts';
 import type { Entry, Store } from '../store/store.ts';
 import { ThrottledScan } from '../refill/throttled-scan.ts';
@@ -37,7 +37,7 @@ export class OwnHints {
     return this.scan.isDone || this.hints.held === 0;
   }
 
-  runSlice(step: Step, size: StepSize): Work | undefined {
+  runSlice(step: Step, size: SliceSize): Work | undefined {
     if (this.store.readOnly) return undefined;
     return this.scan.runSlice(size, (entries) => {
       for (const entry of entries) this.mergeHint(step, entry);

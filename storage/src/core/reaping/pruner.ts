@@ -8,7 +8,7 @@ import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { Row } from '../store/row.ts';
 import { type Locator, shareUpTo, type Store, valueBytes } from '../store/store.ts';
-import type { StepSize, Work } from '../background/job.ts';
+import type { SliceSize, Work } from '../background/job.ts';
 import { BusyRows } from './busy-rows.ts';
 
 /**
@@ -102,7 +102,7 @@ export class Pruner {
   }
 
   /** Runs one step of the background pass. `settle` prunes a stored row if necessary. */
-  runSlice({ rows, bytes }: StepSize, settle: (at: Locator, value: Uint8Array) => void): Work | undefined {
+  runSlice({ rows, bytes }: SliceSize, settle: (at: Locator, value: Uint8Array) => void): Work | undefined {
     if (!this.isRunning) return undefined;
     const { entries, isAll } = this.store.scanWithin('rows', this.cursor, { entries: rows, bytes });
     const last = entries.at(-1)?.at;

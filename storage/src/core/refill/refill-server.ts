@@ -14,8 +14,8 @@ import type { RefillRequest } from '@circlet/shared/protocol/refill.ts';
 import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { DuplicateFilter } from '@circlet/shared/protocol/pages.ts';
-import type { StepSize, Work } from '../background/job.ts';
-import type { JobStep, Runner } from '../background/runner.ts';
+import type { SliceSize, Work } from '../background/job.ts';
+import type { Slice, Runner } from '../background/runner.ts';
 import { partsOfEntries, scanRange } from '../transfer/positions.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
 import { paginate, partBytes } from '../transfer/state-parts.ts';
@@ -59,7 +59,7 @@ export class RefillServer {
     // Unpruned rows would bring back what the other owners have reaped. The requester retries.
     if (pruner.isRunning) return;
     const source = { store, trees, vnodes: ring.vnodes };
-    const respond: JobStep = (later, size) => {
+    const respond: Slice = (later, size) => {
       if (!this.answered.add(from, request.id)) return undefined;
       const ahead = this.leaves.get(from);
       const { pages, work } = refillPages(
@@ -95,7 +95,7 @@ export function refillPages(
   { store, trees, vnodes }: RefillSource,
   { id, vnode, first, end, rows, parts }: RefillRequest,
   leaves: readonly string[],
-  size: StepSize,
+  size: SliceSize,
 ): { readonly pages: readonly MessageOf<'refillResponse'>[]; readonly work: Work } {
   const have = new Map(rows.map(({ offset, hash }) => [first + offset, hash]));
   const entries: WireStatePart[] = [];

@@ -15,7 +15,7 @@ import { toPeer, type Step } from '../effects.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { AdaptiveTimeout } from '../transfer/adaptive-timeout.ts';
 import { Inbox } from '../background/inbox.ts';
-import type { StepSize, Work } from '../background/job.ts';
+import type { SliceSize, Work } from '../background/job.ts';
 import type { Runner } from '../background/runner.ts';
 import { partBytes } from '../transfer/state-parts.ts';
 import { type Store, valueBytes } from '../store/store.ts';
@@ -210,7 +210,7 @@ export class Refill {
     this.assignVnodes(step);
   }
 
-  private request(step: Step, source: Source, range: PendingRange, size: StepSize): Work {
+  private request(step: Step, source: Source, range: PendingRange, size: SliceSize): Work {
     const { vnode, first } = range;
     assert(source.current === range && source.open === undefined, 'a source has one request at a time');
     assert(first < range.end, 'a finished range is not requested');

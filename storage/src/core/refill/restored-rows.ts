@@ -4,7 +4,7 @@ import { BEFORE_ALL_ROUNDS, MERGE_FOREIGN, originOf } from '../backup/restored-s
 import type { Step } from '../effects.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { justBefore, type Store } from '../store/store.ts';
-import type { StepSize, Work } from '../background/job.ts';
+import type { SliceSize, Work } from '../background/job.ts';
 import { ThrottledScan } from './throttled-scan.ts';
 
 /**
@@ -73,12 +73,12 @@ export class RestoredRows {
   }
 
   /** `isThere` is true for a peer that is alive and was heard in this topology. */
-  runSlice(step: Step, size: StepSize, isThere: (name: string) => boolean): Work | undefined {
+  runSlice(step: Step, size: SliceSize, isThere: (name: string) => boolean): Work | undefined {
     if (this.store.readOnly) return undefined;
     return this.areCurrent ? this.convertToHints(step, size) : this.drop(size, isThere);
   }
 
-  private drop(size: StepSize, isThere: (name: string) => boolean): Work | undefined {
+  private drop(size: SliceSize, isThere: (name: string) => boolean): Work | undefined {
     this.outdated ??= this.outdatedVnodes();
     const { outdated, ring } = this;
     // Check in every step, because an owner that was alive may since have died with its disk.
@@ -90,7 +90,7 @@ export class RestoredRows {
     return work;
   }
 
-  private convertToHints(step: Step, size: StepSize): Work | undefined {
+  private convertToHints(step: Step, size: SliceSize): Work | undefined {
     this.hinting ??= new ThrottledScan(
       this.store,
       this.ring,

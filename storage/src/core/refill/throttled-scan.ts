@@ -1,7 +1,7 @@
 import { prefixesOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { type Entry, justBefore, type Locator, type Store, type Table, valueBytes } from '../store/store.ts';
-import type { StepSize, Work } from '../background/job.ts';
+import type { SliceSize, Work } from '../background/job.ts';
 
 /**
  * Scans some vnodes of a table once, in steps of the size that the runner allows. The limit applies to all vnodes
@@ -34,7 +34,7 @@ export class ThrottledScan {
   }
 
   /** Scans the next slice. Returns undefined if nothing was left. */
-  runSlice(size: StepSize, visit: (entries: readonly Entry[]) => void): Work | undefined {
+  runSlice(size: SliceSize, visit: (entries: readonly Entry[]) => void): Work | undefined {
     if (this.isDone) return undefined;
     let [rows, bytes] = [0, 0];
     // An empty scan has a cost too.

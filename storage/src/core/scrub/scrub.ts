@@ -7,7 +7,7 @@ import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { isPrunable } from '@circlet/shared/causality/prune.ts';
 import { decodeRow, type Row, stateOf } from '../store/row.ts';
 import { type Entry, type Locator, shareUpTo, type Store, valueBytes } from '../store/store.ts';
-import type { StepSize } from '../background/job.ts';
+import type { SliceSize } from '../background/job.ts';
 import { hashOf, type Trees } from '../anti-entropy/trees.ts';
 
 export interface ScrubFindings {
@@ -17,7 +17,7 @@ export interface ScrubFindings {
   readonly vanished: number;
   /** Rows that are missing from the key index, so that listings would omit them. */
   readonly unindexed: readonly Locator[];
-  readonly read: StepSize;
+  readonly read: SliceSize;
 }
 
 /** The combined hash of the rows of a leaf that were read so far. */
@@ -77,7 +77,7 @@ export class Scrub {
   }
 
   /** Returns what the scrub may read in the next second, or undefined while it rests between passes. */
-  quota(rows: number, monoMs: number): StepSize | undefined {
+  quota(rows: number, monoMs: number): SliceSize | undefined {
     return this.isResting(monoMs) ? undefined : { rows, bytes: bytesFor(rows) };
   }
 

@@ -10,7 +10,7 @@ import { isUpTo, type Trees } from '../anti-entropy/trees.ts';
 import type { Step } from '../effects.ts';
 import { decodeRow, type Row } from '../store/row.ts';
 import { type Locator, type ScanResult, shareUpTo, type Store, valueBytes } from '../store/store.ts';
-import type { StepSize, Work } from '../background/job.ts';
+import type { SliceSize, Work } from '../background/job.ts';
 import { BucketCounts, snapshotSchema } from './bucket-counts.ts';
 import { liveValueOf } from './live-value.ts';
 
@@ -167,7 +167,7 @@ export class Usage {
     return Math.round(WHOLE_SHARE * (1 - rowsIn(others) / rowsIn(all)));
   }
 
-  countNext({ rows, bytes }: StepSize): Work | undefined {
+  countNext({ rows, bytes }: SliceSize): Work | undefined {
     if (this.progress.kind !== 'counting') return undefined;
     const scanned = this.store.scanWithin('rows', this.progress.cursor, { entries: rows, bytes });
     this.count(scanned, false);

@@ -38,7 +38,8 @@ export class RowPrefetch implements Prefetch {
       return true;
     }
     if (this.held === HELD_MAX) return false;
-    if (this.held++ === 0) this.watchdog.refresh();
+    this.held++;
+    if (this.held === 1) this.watchdog.refresh();
     const waiting = this.byPrefix.get(prefix) ?? [];
     this.byPrefix.set(prefix, waiting);
     if (waiting.push(release) === 1)

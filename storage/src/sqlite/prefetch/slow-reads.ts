@@ -19,8 +19,11 @@ export class SlowReads {
   }
 
   record(beganMs: number, endedMs: number, bytes: number): void {
-    if (endedMs - beganMs > SLOW_MS + bytes / BYTES_PER_MS && ++this.slow === SLOW_READS)
-      this.untilMs = endedMs + LASTS_MS;
-    if (++this.reads === AMONG_READS) this.reads = this.slow = 0;
+    if (endedMs - beganMs > SLOW_MS + bytes / BYTES_PER_MS) {
+      this.slow++;
+      if (this.slow === SLOW_READS) this.untilMs = endedMs + LASTS_MS;
+    }
+    this.reads++;
+    if (this.reads === AMONG_READS) this.reads = this.slow = 0;
   }
 }

@@ -2,18 +2,18 @@ import { clamp } from './budget.ts';
 import type { JobCosts } from './job.ts';
 
 /**
- * Estimates what a step of one job takes: a fixed time, which is mostly the commit's fsync, and a time
- * for each row. A step that writes is now and then given a single row, to tell the two apart. Otherwise a slow
- * disk would make the steps ever smaller without making them shorter.
+ * Estimates what a slice of one job takes: a fixed time, which is mostly the commit's fsync, and a time
+ * for each row. A slice that writes is now and then given a single row, to tell the two apart. Otherwise a slow
+ * disk would make the slices ever smaller without making them shorter.
  */
-export class StepCost {
+export class SliceCost {
   private readonly isWriting: boolean;
   private readonly rowsMin: number;
   private rowOperations: number;
   private rowMs = FIRST_ROW_MS;
   private fixedMs = 0;
   private lastProbeMs = 0;
-  private steps = 0;
+  private slices = 0;
 
   constructor({ rows, isWriting, rowsMin }: JobCosts) {
     this.isWriting = isWriting === true;
@@ -21,9 +21,11 @@ export class StepCost {
     this.rowOperations = rows === 'scattered' ? 1 : 0;
   }
 
-  /** Returns the rows of the next step, which take `workMs`, or more if the fixed time would outweigh that. */
+  /** Returns the rows of the next slice, which take `workMs`, or more if the fixed time would outweigh that. */
   nextRows(workMs: number, operationsMax: number): number {
-    if (this.isWriting && this.steps++ % PROBE_EVERY === 0) return PROBE_ROWS;
+    const isProbe = this.isWriting && this.slices % PROBE_EVERY === 0;
+    this.slices++;
+    if (isProbe) return PROBE_ROWS;
     const rows = Math.max(workMs, WORK_PER_FIXED * this.fixedMs) / this.rowMs;
     return Math.round(clamp(Math.min(rows, operationsMax / this.rowOperations), this.rowsMin, ROWS_MAX));
   }
@@ -32,26 +34,26 @@ export class StepCost {
     if (rows > 0) this.rowOperations += (operations / rows - this.rowOperations) / 4;
   }
 
-  /** Records a step that was allowed `allowed` rows and handled `rows`. */
+  /** Records a slice that was allowed `allowed` rows and handled `rows`. */
   record(allowed: number, rows: number, tookMs: number): void {
     if (allowed === PROBE_ROWS) {
       // One probe can coincide with a checkpoint or a garbage collection.
       this.fixedMs = Math.min(tookMs, this.lastProbeMs);
       this.lastProbeMs = tookMs;
     } else if (rows >= this.rowsMin) {
-      // So can any other step, which must not move the estimate far.
+      // So can any other slice, which must not move the estimate far.
       const sample = Math.min(4 * this.rowMs, Math.max(ROW_MS_MIN, (tookMs - this.fixedMs) / rows));
       this.rowMs += (sample - this.rowMs) / 4;
     }
   }
 }
 
-/** Slower than most machines, so that the first steps are short. */
+/** Slower than most machines, so that the first slices are short. */
 const FIRST_ROW_MS = 0.05;
 const ROW_MS_MIN = 0.0005;
 const PROBE_EVERY = 32;
 const PROBE_ROWS = 1;
-/** Steps then spend at least 60% of their time on rows. */
+/** Slices then spend at least 60% of their time on rows. */
 const WORK_PER_FIXED = 1.5;
 /** Either is about two pages, which take two milliseconds if they miss the cache. */
 const ROWS_MIN = { 'in order': 8, scattered: 2 };
