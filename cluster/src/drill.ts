@@ -2,7 +2,7 @@ import { globSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { NodeList } from '@circlet/api/cluster.ts';
-import { degradedGuarantee } from '@circlet/shared/protocol/backup.ts';
+import { degradedGuarantee } from '@circlet/shared/protocol/operator-node/backup.ts';
 import { findNamedBackup } from '@circlet/storage/backup/find-backup.ts';
 import { restoreBackup } from '@circlet/storage/backup/restore-backup.ts';
 import { STORE_FILE } from '@circlet/storage/sqlite/store-file.ts';

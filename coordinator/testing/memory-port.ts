@@ -20,9 +20,9 @@ import {
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import type { BusFault, BusSplit } from '@circlet/shared/host/ports.ts';
-import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
-import { ListOrder } from '@circlet/shared/protocol/list-order.ts';
-import type { UsagePage } from '@circlet/shared/protocol/usage.ts';
+import type { HeartbeatAck } from '@circlet/shared/protocol/coordinator-node/heartbeat.ts';
+import { ListOrder } from '@circlet/shared/protocol/coordinator-node/list-order.ts';
+import type { UsagePage } from '@circlet/shared/protocol/operator-node/usage.ts';
 import { PreferenceLists } from '@circlet/shared/ring/preference-list.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { UsageRequest, UsageResponse } from '../src/core/admin/operator-requests.ts';

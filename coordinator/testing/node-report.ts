@@ -1,5 +1,5 @@
-import { NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
-import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
+import { NO_BACKUPS } from '@circlet/shared/protocol/operator-node/backup.ts';
+import type { HeartbeatAck } from '@circlet/shared/protocol/coordinator-node/heartbeat.ts';
 
 /** Returns the heartbeat ack of an empty storage node that is ready. */
 export function nodeReport(fields: Partial<HeartbeatAck> = {}): HeartbeatAck {

@@ -5,7 +5,7 @@ import type { KeyState, Sibling, WriteId } from '@circlet/shared/causality/key-s
 import { digestOf, encodeState } from '@circlet/shared/causality/state-codec.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
-import { NO_DIGEST, NO_STATE } from '@circlet/shared/protocol/replica.ts';
+import { NO_DIGEST, NO_STATE } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { Quorum } from '../src/core/client.ts';

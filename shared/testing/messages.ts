@@ -7,7 +7,7 @@ import type { Presence } from '../src/ring/founding.ts';
 import type { Dot } from '../src/causality/dot.ts';
 import type { FrameHeader } from '../src/protocol/frame.ts';
 import type { Message, MessageKind, MessageOf } from '../src/protocol/message.ts';
-import type { Lead } from '../src/protocol/replica.ts';
+import type { Lead } from '../src/protocol/coordinator-node/replica.ts';
 
 const CANDIDATE = {
   disk: fc.stringMatching(/^[0-9a-f]{32}$/),

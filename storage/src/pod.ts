@@ -18,7 +18,7 @@ import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import type { Checks } from '@circlet/shared/diagnostics/alarms.ts';
 import { EventLog } from '@circlet/shared/diagnostics/event-log.ts';
 import { processReport, type ReportSources } from '@circlet/shared/adapters/process-report.ts';
-import { REPORT_BYTES_MAX } from '@circlet/shared/protocol/diagnostics.ts';
+import { REPORT_BYTES_MAX } from '@circlet/shared/protocol/operator-node/diagnostics.ts';
 import { alarmChecks } from './alarm-checks.ts';
 import { clusterMarkOf } from './backup/manifest.ts';
 import { PodBackups, type PodBackupsOptions } from './backup/pod-backups.ts';

@@ -4,7 +4,7 @@ import { gunzipSync, gzipSync } from 'node:zlib';
 import { Reader } from '@circlet/shared/codec/bytes.ts';
 import type { EventLog } from '@circlet/shared/diagnostics/event-log.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
-import { clusterEvents } from '@circlet/shared/protocol/diagnostics.ts';
+import { clusterEvents } from '@circlet/shared/protocol/operator-node/diagnostics.ts';
 import { STORE_FILE } from './sqlite/store-file.ts';
 
 /**

@@ -1,5 +1,5 @@
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
-import type { ClusterEvent } from '@circlet/shared/protocol/diagnostics.ts';
+import type { ClusterEvent } from '@circlet/shared/protocol/operator-node/diagnostics.ts';
 
 const TEXTS: Readonly<Record<string, string>> = {
   store_missing: 'found its files deleted or replaced, and refuses writes.',

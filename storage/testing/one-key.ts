@@ -15,7 +15,7 @@ import {
   type WriteId,
 } from '@circlet/shared/causality/key-state.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
-import type { Lead } from '@circlet/shared/protocol/replica.ts';
+import type { Lead } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import {
   type StoredRow,
   lead,

@@ -1,4 +1,4 @@
-import { type BackupState, NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
+import { type BackupState, NO_BACKUPS } from '@circlet/shared/protocol/operator-node/backup.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
 import type { BackupGroup, Backups } from '../src/core/backup/backups.ts';
 import { Hold } from '../src/core/backup/hold.ts';

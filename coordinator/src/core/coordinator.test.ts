@@ -7,7 +7,11 @@ import { decodeState, encodeState } from '@circlet/shared/causality/state-codec.
 import { EVERY_STORAGE } from '@circlet/shared/host/machine.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { Message, MessageKind } from '@circlet/shared/protocol/message.ts';
-import { NO_DIGEST, NO_STATE, type RefusalReason } from '@circlet/shared/protocol/replica.ts';
+import {
+  NO_DIGEST,
+  NO_STATE,
+  type RefusalReason,
+} from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import { encodeTopology, NO_TOPOLOGY, NO_NODE, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
 import type { GetRequest, WriteRequest } from './client.ts';

@@ -1,8 +1,8 @@
 import type { BusFault, BusSplit } from '@circlet/shared/host/ports.ts';
-import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
-import type { JobReport } from '@circlet/shared/protocol/jobs.ts';
-import type { LastBackups } from '@circlet/shared/protocol/backup.ts';
-import type { MajorityLoss } from '@circlet/shared/protocol/majority-loss.ts';
+import type { HeartbeatAck } from '@circlet/shared/protocol/coordinator-node/heartbeat.ts';
+import type { JobReport } from '@circlet/shared/protocol/operator-node/jobs.ts';
+import type { LastBackups } from '@circlet/shared/protocol/operator-node/backup.ts';
+import type { MajorityLoss } from '@circlet/shared/protocol/node-node/majority-loss.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Ring, TopologyDigest } from '@circlet/shared/ring/topology.ts';
 import type { EventLog } from '@circlet/shared/diagnostics/event-log.ts';

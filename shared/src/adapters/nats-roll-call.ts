@@ -5,7 +5,7 @@ import type { SipKey } from '../hash/siphash.ts';
 import { EVERY_STORAGE, type Role } from '../host/machine.ts';
 import type { Identity } from '../host/outbox.ts';
 import { FrameBuilder, readHeader } from '../protocol/frame.ts';
-import { scoutName } from '../protocol/heartbeat.ts';
+import { scoutName } from '../protocol/coordinator-node/heartbeat.ts';
 import type { Message } from '../protocol/message.ts';
 import { subjectOf, undeliveredPrefix } from '../protocol/subjects.ts';
 import { NO_TOPOLOGY } from '../ring/topology.ts';

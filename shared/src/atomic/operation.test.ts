@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { EMPTY_VALUE, liveValue } from '../../testing/atomic.ts';
-import type { Propose } from '../protocol/atomic.ts';
+import type { Propose } from '../protocol/coordinator-node/atomic.ts';
 import { VALUE_BYTES_MAX } from '../protocol/limits.ts';
 import { runOperation } from './operation.ts';
 import { encodePatch } from './patch-codec.ts';

@@ -1,4 +1,4 @@
-import type { Propose, Verdict } from '../protocol/atomic.ts';
+import type { Propose, Verdict } from '../protocol/coordinator-node/atomic.ts';
 import { BODY_BYTES_MAX } from '../protocol/limits.ts';
 import { applyPatch } from './patch.ts';
 import { type ReceiptTerms, termsOf } from './receipt-terms.ts';

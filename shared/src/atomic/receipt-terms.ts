@@ -1,4 +1,4 @@
-import type { Propose } from '../protocol/atomic.ts';
+import type { Propose } from '../protocol/coordinator-node/atomic.ts';
 
 /**
  * What a write with an Idempotency-Key asks of its receipt. Such a write has no lane, so the terms travel in that

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { must } from '../assert.ts';
 import { toHex, Writer } from '../codec/bytes.ts';
 import { FRAME_BYTES_MAX, FULL_KEY_BYTES_MAX, STATE_PART_BYTES_MAX } from '../protocol/limits.ts';
-import { merge as mergeMessage } from '../protocol/replica.ts';
+import { merge as mergeMessage } from '../protocol/coordinator-node/replica.ts';
 import { contextOf, delta, emptyContext } from './context.ts';
 import { type Dot, makeActor } from './dot.ts';
 import {

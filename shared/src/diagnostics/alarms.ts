@@ -1,5 +1,5 @@
 import type { LogEvent } from '../host/machine.ts';
-import type { ClusterEvent } from '../protocol/diagnostics.ts';
+import type { ClusterEvent } from '../protocol/operator-node/diagnostics.ts';
 import { type EventLog, storyOf } from './event-log.ts';
 
 /** A present state that is normal for a moment, and raises an alarm if it lasts. */

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { type ClusterEvent, EVENTS_MAX } from '../protocol/diagnostics.ts';
+import { type ClusterEvent, EVENTS_MAX } from '../protocol/operator-node/diagnostics.ts';
 import { EventLog } from './event-log.ts';
 
 const event = (atMs: number, process: string, kind: string): ClusterEvent => ({

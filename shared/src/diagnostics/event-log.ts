@@ -1,7 +1,12 @@
 import { Writer } from '../codec/bytes.ts';
 import { crc32 } from '../hash/crc32.ts';
 import type { LogEvent } from '../host/machine.ts';
-import { type ClusterEvent, clusterEvents, EVENT_TEXT_MAX, EVENTS_MAX } from '../protocol/diagnostics.ts';
+import {
+  type ClusterEvent,
+  clusterEvents,
+  EVENT_TEXT_MAX,
+  EVENTS_MAX,
+} from '../protocol/operator-node/diagnostics.ts';
 
 /** A node that flaps, or repeats an alarm, replaces only its own events. */
 const PER_STORY_MAX = 6;

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import { cases } from '../../testing/cases.ts';
 import { must } from '../assert.ts';
-import { DOCUMENT_BYTES_MAX } from '../protocol/paxos.ts';
+import { DOCUMENT_BYTES_MAX } from '../protocol/node-node/paxos.ts';
 import { NODES_MAX, REPLICAS_MAX } from '../protocol/limits.ts';
 import {
   throughWire,

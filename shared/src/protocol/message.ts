@@ -1,6 +1,6 @@
 import { must } from '../assert.ts';
 import type { Infer, Schema } from '../codec/schema.ts';
-import { allowance, oversize } from './allowance.ts';
+import { allowance, oversize } from './coordinator-node/allowance.ts';
 import {
   pushGrant,
   pushRequest,
@@ -9,7 +9,7 @@ import {
   treeNodes,
   treeRoots,
   treeRows,
-} from './anti-entropy.ts';
+} from './node-node/anti-entropy.ts';
 import {
   epochAccept,
   epochAccepted,
@@ -17,8 +17,8 @@ import {
   epochPrepare,
   epochPromise,
   epochRefused,
-} from './paxos.ts';
-import { propose, proposeReply, proposeTtl, vote, voteReply } from './atomic.ts';
+} from './node-node/paxos.ts';
+import { propose, proposeReply, proposeTtl, vote, voteReply } from './coordinator-node/atomic.ts';
 import {
   backupHold,
   backupListRequest,
@@ -27,7 +27,7 @@ import {
   clusterBackups,
   lastBackups,
   allHolds,
-} from './backup.ts';
+} from './operator-node/backup.ts';
 import {
   candidate,
   changeRequest,
@@ -39,21 +39,28 @@ import {
   removalSupport,
   removeRequest,
   replicasRequest,
-} from './change.ts';
-import { changed, changes } from './changes.ts';
-import { foundingRequest, foundingResponse, topologyRequest, topologyResponse } from './cluster.ts';
-import { sweepAck, sweepAtomic, sweepCheck, sweepFree, sweepPoll, sweepPollAck } from './expiry.ts';
-import { runningJobs } from './jobs.ts';
-import { eventsRequest, eventsResponse, reportRequest, reportResponse } from './diagnostics.ts';
-import { diskMark, diskMarkAck } from './disk-mark.ts';
-import { heartbeat, heartbeatAck, rerouted, bucketsChanged, farServer, hintedVnodes } from './heartbeat.ts';
-import { hintAck, hintOffer, hintPage, hintPull, hintRefused } from './hint.ts';
-import { browse, list, listReply } from './listing.ts';
-import { discardRequest, discardResponse } from './hint-discard.ts';
-import { majorityLost, walTruncated } from './majority-loss.ts';
-import { swim } from './swim.ts';
-import { reapBusy, reapRequest, reapReady, reapReport } from './reaping.ts';
-import { refillLeaves, refillRequest, refillResponse, replace } from './refill.ts';
+} from './node-node/change.ts';
+import { changed, changes } from './coordinator-node/changes.ts';
+import { foundingRequest, foundingResponse, topologyRequest, topologyResponse } from './node-node/cluster.ts';
+import { sweepAck, sweepAtomic, sweepCheck, sweepFree, sweepPoll, sweepPollAck } from './node-node/expiry.ts';
+import { runningJobs } from './operator-node/jobs.ts';
+import { eventsRequest, eventsResponse, reportRequest, reportResponse } from './operator-node/diagnostics.ts';
+import { diskMark, diskMarkAck } from './node-node/disk-mark.ts';
+import {
+  heartbeat,
+  heartbeatAck,
+  rerouted,
+  bucketsChanged,
+  farServer,
+  hintedVnodes,
+} from './coordinator-node/heartbeat.ts';
+import { hintAck, hintOffer, hintPage, hintPull, hintRefused } from './node-node/hint.ts';
+import { browse, list, listReply } from './coordinator-node/listing.ts';
+import { discardRequest, discardResponse } from './operator-node/hint-discard.ts';
+import { majorityLost, walTruncated } from './node-node/majority-loss.ts';
+import { swim } from './node-node/swim.ts';
+import { reapBusy, reapRequest, reapReady, reapReport } from './node-node/reaping.ts';
+import { refillLeaves, refillRequest, refillResponse, replace } from './node-node/refill.ts';
 import {
   readReply,
   lead,
@@ -64,9 +71,9 @@ import {
   refused,
   sequencePassed,
   siblingLeft,
-} from './replica.ts';
+} from './coordinator-node/replica.ts';
 import { traced } from './traced.ts';
-import { liveKeys, usageRequest, usageResponse } from './usage.ts';
+import { liveKeys, usageRequest, usageResponse } from './operator-node/usage.ts';
 
 /**
  * Every message, with its tag on the wire. Append only: a retired tag stays reserved. A receiver skips

@@ -1,6 +1,6 @@
 import { bytes, type Infer, list, struct, varint } from '../codec/schema.ts';
 import { FRAME_BYTES_MAX, FULL_KEY_BYTES_MAX } from './limits.ts';
-import { digest, dot, writeId } from './replica.ts';
+import { digest, dot, writeId } from './coordinator-node/replica.ts';
 
 /**
  * One node's state of a key, for another node to merge: all of it, or one part of a state too large for a

@@ -1,5 +1,5 @@
 import { fromLatin1, latin1 } from '@circlet/shared/codec/bytes.ts';
-import type { Changed, Changes } from '@circlet/shared/protocol/changes.ts';
+import type { Changed, Changes } from '@circlet/shared/protocol/coordinator-node/changes.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { PairMap } from '../world/pair-map.ts';
 import type { Frame } from '../world/tap.ts';

@@ -1,7 +1,7 @@
 import type { NoResponse } from '@circlet/coordinator/core/admin/operator-requests.ts';
 import type { ListRequest, ListResponse } from '@circlet/coordinator/core/list/page.ts';
 import { must } from '@circlet/shared/assert.ts';
-import { keyAfter, prefixEnd } from '@circlet/shared/protocol/listing.ts';
+import { keyAfter, prefixEnd } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { ResponseChecks, Claims } from './response-checks.ts';

@@ -1,5 +1,8 @@
 import { must } from '@circlet/shared/assert.ts';
-import type { ChangeRequestMessage, ReplicasRequestMessage } from '@circlet/shared/protocol/change.ts';
+import type {
+  ChangeRequestMessage,
+  ReplicasRequestMessage,
+} from '@circlet/shared/protocol/node-node/change.ts';
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Match, Tap, TapAction } from './tap.ts';
 

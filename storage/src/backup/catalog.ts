@@ -1,4 +1,4 @@
-import type { ClusterBackupSummary } from '@circlet/shared/protocol/backup.ts';
+import type { ClusterBackupSummary } from '@circlet/shared/protocol/operator-node/backup.ts';
 import { isRestoredFounder, sourceOfDisk } from '@circlet/shared/ring/founding.ts';
 import { NoManifest } from './manifest.ts';
 import { type BackupName, markersIn, parseFolder, shortIdOf } from './names.ts';

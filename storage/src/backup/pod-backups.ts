@@ -5,7 +5,7 @@ import {
   type ClusterBackups,
   type LastBackups,
   NO_BACKUPS,
-} from '@circlet/shared/protocol/backup.ts';
+} from '@circlet/shared/protocol/operator-node/backup.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
 import { type BackupGroup, type Backups, foundingOf } from '../core/backup/backups.ts';
 import { Hold } from '../core/backup/hold.ts';

@@ -1,4 +1,4 @@
-import { degradedGuarantee } from '@circlet/shared/protocol/backup.ts';
+import { degradedGuarantee } from '@circlet/shared/protocol/operator-node/backup.ts';
 import { Catalog, clusterBackupsIn, isComplete, type ListedBackup } from './catalog.ts';
 import { findBackup, type Found, type OpenLocation } from './find-backup.ts';
 import { BackupUnusable } from './manifest.ts';

@@ -1,9 +1,9 @@
 import { hasLeft } from '@circlet/shared/placement/change.ts';
 import { Prng } from '@circlet/shared/prng.ts';
-import { NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
-import type { Filling } from '@circlet/shared/protocol/change.ts';
-import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
-import type { UsagePage } from '@circlet/shared/protocol/usage.ts';
+import { NO_BACKUPS } from '@circlet/shared/protocol/operator-node/backup.ts';
+import type { Filling } from '@circlet/shared/protocol/node-node/change.ts';
+import type { HeartbeatAck } from '@circlet/shared/protocol/coordinator-node/heartbeat.ts';
+import type { UsagePage } from '@circlet/shared/protocol/operator-node/usage.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { EventLog } from '@circlet/shared/diagnostics/event-log.ts';
 import type { Address } from '@circlet/shared/host/machine.ts';

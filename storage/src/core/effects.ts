@@ -1,7 +1,7 @@
 import type { HostEffect, HostEvent } from '@circlet/shared/host/host.ts';
 import type { Address, LogEvent, Now } from '@circlet/shared/host/machine.ts';
 import type { SwimTimer } from '@circlet/shared/swim/contract.ts';
-import type { ClusterBackups } from '@circlet/shared/protocol/backup.ts';
+import type { ClusterBackups } from '@circlet/shared/protocol/operator-node/backup.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { HostJobName } from './background/job.ts';
 

@@ -1,5 +1,5 @@
 import { encodeTopology, NO_TOPOLOGY } from '@circlet/shared/ring/topology.ts';
-import { NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
+import { NO_BACKUPS } from '@circlet/shared/protocol/operator-node/backup.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { describe, expect, it } from 'vitest';
 import { MemoryStore } from './store/memory-store.ts';

@@ -1,6 +1,6 @@
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { TIMEOUT_MS_MAX } from '@circlet/shared/protocol/limits.ts';
-import type { RefusalReason } from '@circlet/shared/protocol/replica.ts';
+import type { RefusalReason } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import { encodeTopology, NO_TOPOLOGY } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
 import { copyOf } from '../../testing/one-key.ts';

@@ -12,7 +12,7 @@ import {
   FRAME_BYTES_MAX,
 } from '@circlet/shared/protocol/limits.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
-import { NO_DIGEST } from '@circlet/shared/protocol/replica.ts';
+import { NO_DIGEST } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import { describe, expect, it } from 'vitest';
 import { locate } from './hints/hint-ledger.ts';
 import { copyOf, writes } from '../../testing/one-key.ts';

@@ -1,7 +1,7 @@
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import type { Machine, Now } from '@circlet/shared/host/machine.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
-import type { MajorityLoss } from '@circlet/shared/protocol/majority-loss.ts';
+import type { MajorityLoss } from '@circlet/shared/protocol/node-node/majority-loss.ts';
 import { publicNameOf } from '@circlet/shared/protocol/public-names.ts';
 import { isReplicaRequest, type Message } from '@circlet/shared/protocol/message.ts';
 import { decodeTopology, NO_TOPOLOGY, Ring, type Topology } from '@circlet/shared/ring/topology.ts';

@@ -1,6 +1,6 @@
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { Message, MessageKind, MessageOf, ReplicaRequest } from '@circlet/shared/protocol/message.ts';
-import type { PaxosMessage } from '@circlet/shared/protocol/paxos.ts';
+import type { PaxosMessage } from '@circlet/shared/protocol/node-node/paxos.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
 import type { AntiEntropyMessage } from './anti-entropy/anti-entropy.ts';
 import { MARK_HEARTBEAT_ID } from './cluster/disk-marks.ts';

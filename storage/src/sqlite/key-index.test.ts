@@ -1,7 +1,7 @@
 import { cpSync, readFileSync, writeFileSync } from 'node:fs';
 import { DatabaseSync } from 'node:sqlite';
 import { join } from 'node:path';
-import { prefixEnd } from '@circlet/shared/protocol/listing.ts';
+import { prefixEnd } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { seeds } from '@circlet/shared/testing/cases.ts';
 import { Prng } from '@circlet/shared/prng.ts';

@@ -1,4 +1,4 @@
-import { NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
+import { NO_BACKUPS } from '@circlet/shared/protocol/operator-node/backup.ts';
 import { describe, expect, it } from 'vitest';
 import type { NodeReport } from '../core/components.ts';
 import { topologyOf } from '../../testing/ring.ts';

@@ -1,8 +1,8 @@
 import type { MetricSample } from '@circlet/otel/metrics/instruments.ts';
-import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
-import type { Obstacle } from '@circlet/shared/protocol/reaping.ts';
+import type { HeartbeatAck } from '@circlet/shared/protocol/coordinator-node/heartbeat.ts';
+import type { Obstacle } from '@circlet/shared/protocol/node-node/reaping.ts';
 import type { Member, Topology } from '@circlet/shared/ring/topology.ts';
-import type { LastBackups } from '@circlet/shared/protocol/backup.ts';
+import type { LastBackups } from '@circlet/shared/protocol/operator-node/backup.ts';
 import type { NodeReport } from '../core/components.ts';
 import type { NodeStats } from '../core/node.ts';
 

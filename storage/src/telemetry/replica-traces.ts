@@ -16,7 +16,7 @@ import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { HostObserver, CommitGroup } from '@circlet/shared/host/observer.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { publicNameOf } from '@circlet/shared/protocol/public-names.ts';
-import { isListRequest } from '@circlet/shared/protocol/listing.ts';
+import { isListRequest } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import { type Attributes, SpanKind } from '@opentelemetry/api';
 import type { StorageEffect, StorageEvent } from '../core/effects.ts';

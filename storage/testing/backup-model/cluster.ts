@@ -1,5 +1,5 @@
 import { assert } from '@circlet/shared/assert.ts';
-import type { ClusterBackups } from '@circlet/shared/protocol/backup.ts';
+import type { ClusterBackups } from '@circlet/shared/protocol/operator-node/backup.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { Ring } from '@circlet/shared/ring/topology.ts';
 import { PodBackups } from '../../src/backup/pod-backups.ts';

@@ -10,7 +10,7 @@ import {
   epochPromise,
   epochRefused,
   ROUND_MAX,
-} from '@circlet/shared/protocol/paxos.ts';
+} from '@circlet/shared/protocol/node-node/paxos.ts';
 import * as fc from 'fast-check';
 
 export const SCHEMAS: {

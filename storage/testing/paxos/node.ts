@@ -1,5 +1,10 @@
 import { must } from '@circlet/shared/assert.ts';
-import type { Acceptance, Ballot, PaxosMessage, PaxosInstance } from '@circlet/shared/protocol/paxos.ts';
+import type {
+  Acceptance,
+  Ballot,
+  PaxosMessage,
+  PaxosInstance,
+} from '@circlet/shared/protocol/node-node/paxos.ts';
 import { encodeTopology, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { MemoryStore } from '../../src/core/store/memory-store.ts';
 import { DIGEST_KEY } from '../one-key.ts';

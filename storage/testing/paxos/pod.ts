@@ -1,5 +1,5 @@
 import { must } from '@circlet/shared/assert.ts';
-import type { Acceptance, PaxosMessage } from '@circlet/shared/protocol/paxos.ts';
+import type { Acceptance, PaxosMessage } from '@circlet/shared/protocol/node-node/paxos.ts';
 import { decodeTopology, encodeTopology, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { DIGEST_KEY } from '../one-key.ts';
 import { diskOf } from '../ring.ts';

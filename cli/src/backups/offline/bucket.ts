@@ -22,7 +22,7 @@ import { revisionNumber } from '@circlet/shared/atomic/revision.ts';
 import { asOf, isExpired, secondsLeft } from '@circlet/shared/causality/expiry.ts';
 import { emptyState, type KeyState, liveSiblings } from '@circlet/shared/causality/key-state.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
-import { keyAfter, prefixEnd } from '@circlet/shared/protocol/listing.ts';
+import { keyAfter, prefixEnd } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 import { fullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { filledStore } from '@circlet/storage/backup/restore-backup.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';

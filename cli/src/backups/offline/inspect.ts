@@ -1,5 +1,5 @@
 import type { ClusterBackup } from '@circlet/api/backups.ts';
-import { degradedGuarantee } from '@circlet/shared/protocol/backup.ts';
+import { degradedGuarantee } from '@circlet/shared/protocol/operator-node/backup.ts';
 import {
   clusterBackupsIn,
   isRestorable,

@@ -1,9 +1,9 @@
-import type { ClusterBackups } from '@circlet/shared/protocol/backup.ts';
-import type { ChangeRequestMessage, ChangeResponse } from '@circlet/shared/protocol/change.ts';
+import type { ClusterBackups } from '@circlet/shared/protocol/operator-node/backup.ts';
+import type { ChangeRequestMessage, ChangeResponse } from '@circlet/shared/protocol/node-node/change.ts';
 import type { Topology, TopologyDigest } from '@circlet/shared/ring/topology.ts';
-import type { DiscardResponse } from '@circlet/shared/protocol/hint-discard.ts';
-import type { UsagePage } from '@circlet/shared/protocol/usage.ts';
-import type { EventExchange } from '@circlet/shared/protocol/diagnostics.ts';
+import type { DiscardResponse } from '@circlet/shared/protocol/operator-node/hint-discard.ts';
+import type { UsagePage } from '@circlet/shared/protocol/operator-node/usage.ts';
+import type { EventExchange } from '@circlet/shared/protocol/operator-node/diagnostics.ts';
 
 /** A change of the member set or of N, as an operator requests it. */
 export type TopologyChange =

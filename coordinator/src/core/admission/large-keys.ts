@@ -1,5 +1,5 @@
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
-import { HEAVY_ROW_BYTES } from '@circlet/shared/protocol/allowance.ts';
+import { HEAVY_ROW_BYTES } from '@circlet/shared/protocol/coordinator-node/allowance.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 
 /**

@@ -1,7 +1,7 @@
 import { encodeTerms } from '@circlet/shared/atomic/receipt-terms.ts';
 import { FINGERPRINT_BYTES } from '@circlet/shared/atomic/receipts.ts';
 import { crc32 } from '@circlet/shared/hash/crc32.ts';
-import { CONDITION_TAGS_MAX } from '@circlet/shared/protocol/atomic.ts';
+import { CONDITION_TAGS_MAX } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
 import type { Condition } from '../client.ts';
 import { decodeBody, encodeBody, NO_META } from '../request/body.ts';
 import type { Command } from '../rpc/operation.ts';

@@ -1,6 +1,6 @@
 import { assert } from '@circlet/shared/assert.ts';
 import { type Bid, bidderOf, higherBid } from '@circlet/shared/atomic/ballot.ts';
-import type { ProposeReply, VoteReply } from '@circlet/shared/protocol/atomic.ts';
+import type { ProposeReply, VoteReply } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { type RingPosition, prefixOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';

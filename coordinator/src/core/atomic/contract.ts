@@ -1,4 +1,4 @@
-import type { TtlCondition } from '@circlet/shared/protocol/atomic.ts';
+import type { TtlCondition } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Condition, Failure } from '../client.ts';
 import type { OperationReport } from '../rpc/report.ts';

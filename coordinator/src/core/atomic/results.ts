@@ -3,7 +3,7 @@ import { registerOf, type RegisterValue, valueOf } from '@circlet/shared/atomic/
 import { revisionNumber } from '@circlet/shared/atomic/revision.ts';
 import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
-import type { Propose, ProposeReply } from '@circlet/shared/protocol/atomic.ts';
+import type { Propose, ProposeReply } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
 import type { AtomicFailure, AtomicResult, AtomicValue } from './contract.ts';
 import { etagOfTag } from './etag.ts';
 

@@ -1,4 +1,4 @@
-import type { ProposeReply, VoteReply } from '@circlet/shared/protocol/atomic.ts';
+import type { ProposeReply, VoteReply } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Operation, OperationEnv } from '../rpc/operation.ts';

@@ -2,7 +2,7 @@ import { must } from '@circlet/shared/assert.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { EVERY_STORAGE } from '@circlet/shared/host/machine.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
-import { COORDINATOR_HEARTBEAT_ID } from '@circlet/shared/protocol/heartbeat.ts';
+import { COORDINATOR_HEARTBEAT_ID } from '@circlet/shared/protocol/coordinator-node/heartbeat.ts';
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { TopologySightings } from '@circlet/shared/ring/topology-sightings.ts';

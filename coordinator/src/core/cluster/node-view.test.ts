@@ -1,4 +1,4 @@
-import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
+import type { HeartbeatAck } from '@circlet/shared/protocol/coordinator-node/heartbeat.ts';
 import { describe, expect, it } from 'vitest';
 import { NodeView } from './node-view.ts';
 import { nodeReport } from '../../../testing/node-report.ts';

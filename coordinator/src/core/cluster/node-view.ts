@@ -1,9 +1,9 @@
 import type { Address } from '@circlet/shared/host/machine.ts';
-import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
-import type { JobReport } from '@circlet/shared/protocol/jobs.ts';
+import type { HeartbeatAck } from '@circlet/shared/protocol/coordinator-node/heartbeat.ts';
+import type { JobReport } from '@circlet/shared/protocol/operator-node/jobs.ts';
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
-import type { LastBackups } from '@circlet/shared/protocol/backup.ts';
-import type { MajorityLoss } from '@circlet/shared/protocol/majority-loss.ts';
+import type { LastBackups } from '@circlet/shared/protocol/operator-node/backup.ts';
+import type { MajorityLoss } from '@circlet/shared/protocol/node-node/majority-loss.ts';
 import type { Absentee } from './absences.ts';
 import { ClockOffset, type Offset } from './clock-offset.ts';
 import { Latencies } from './latency.ts';

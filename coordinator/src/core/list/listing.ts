@@ -1,7 +1,7 @@
 import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { compareBytes } from '@circlet/shared/codec/bytes.ts';
-import { ListOrder } from '@circlet/shared/protocol/list-order.ts';
-import { isGone, type ListedName } from '@circlet/shared/protocol/listing.ts';
+import { ListOrder } from '@circlet/shared/protocol/coordinator-node/list-order.ts';
+import { isGone, type ListedName } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 import type { OperationEnv, Operation, OutgoingRequest, Reply, RequestFailure } from '../rpc/operation.ts';
 import { OWNER_POLL_MS } from '../cluster/absences.ts';
 import { countFor, patienceOf } from '../request/quorum.ts';

@@ -1,4 +1,4 @@
-import type { ListRange } from '@circlet/shared/protocol/list-order.ts';
+import type { ListRange } from '@circlet/shared/protocol/coordinator-node/list-order.ts';
 import type { QuorumLevel } from '../client.ts';
 import type { TraceBuffer } from '../rpc/trace-buffer.ts';
 

@@ -1,4 +1,4 @@
-import { NO_DIGEST, NO_STATE } from '@circlet/shared/protocol/replica.ts';
+import { NO_DIGEST, NO_STATE } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import { describe, expect, it } from 'vitest';
 import { OWNERS, ScriptedEnv } from '../../../testing/scripted-env.ts';
 import { answers, begin, repaired, X, XY, Y } from '../../../testing/scripted-read.ts';

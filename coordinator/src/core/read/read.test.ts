@@ -3,7 +3,7 @@ import { historyOf } from '@circlet/shared/causality/history.ts';
 import { emptyState } from '@circlet/shared/causality/key-state.ts';
 import { partsOf } from '@circlet/shared/causality/parts.ts';
 import { encodeState } from '@circlet/shared/causality/state-codec.ts';
-import { NO_DIGEST, NO_STATE } from '@circlet/shared/protocol/replica.ts';
+import { NO_DIGEST, NO_STATE } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import { describe, expect, it } from 'vitest';
 import { hintsFor, nodeReport } from '../../../testing/node-report.ts';
 import {

@@ -8,7 +8,7 @@ import {
 } from '@circlet/shared/causality/key-state.ts';
 import { assemble } from '@circlet/shared/causality/parts.ts';
 import { type SingleAttemptMask, idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
-import { type ReadReply, NO_DIGEST } from '@circlet/shared/protocol/replica.ts';
+import { type ReadReply, NO_DIGEST } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import type { Tally } from '../request/quorum.ts';
 import { type StateReply, statePartsOf } from '../rpc/operation.ts';
 

@@ -1,4 +1,4 @@
-import { isListRequest } from '@circlet/shared/protocol/listing.ts';
+import { isListRequest } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 import { toHex } from '@circlet/shared/codec/bytes.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { OperationEnv, Reply, RequestFailure } from './operation.ts';

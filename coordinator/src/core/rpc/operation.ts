@@ -1,10 +1,10 @@
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
-import type { Propose, Vote } from '@circlet/shared/protocol/atomic.ts';
-import type { Browse, List } from '@circlet/shared/protocol/listing.ts';
+import type { Propose, Vote } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
+import type { Browse, List } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
-import type { Lead, Merge, Read, RefusalReason } from '@circlet/shared/protocol/replica.ts';
+import type { Lead, Merge, Read, RefusalReason } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { NodeView } from '../cluster/node-view.ts';

@@ -1,7 +1,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
-import { isListRequest } from '@circlet/shared/protocol/listing.ts';
+import { isListRequest } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { PageAssembler } from '@circlet/shared/protocol/pages.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';

@@ -1,4 +1,4 @@
-import { isListRequest } from '@circlet/shared/protocol/listing.ts';
+import { isListRequest } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { OutgoingRequest } from './operation.ts';
 

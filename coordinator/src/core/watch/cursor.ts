@@ -1,6 +1,6 @@
 import { fromLatin1, latin1, toHex } from '@circlet/shared/codec/bytes.ts';
 import { type SipKey, siphash } from '@circlet/shared/hash/siphash.ts';
-import type { ChangePosition } from '@circlet/shared/protocol/changes.ts';
+import type { ChangePosition } from '@circlet/shared/protocol/coordinator-node/changes.ts';
 import type { WatchRange } from './contract.ts';
 import type { OwnerSetId } from './owner-set.ts';
 

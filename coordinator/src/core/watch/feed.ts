@@ -1,7 +1,7 @@
 import { assert } from '@circlet/shared/assert.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
-import type { Changed, ChangePosition } from '@circlet/shared/protocol/changes.ts';
+import type { Changed, ChangePosition } from '@circlet/shared/protocol/coordinator-node/changes.ts';
 import { HEARTBEAT_RETRY_MS } from '../cluster/node-view.ts';
 import type { Task } from './task-queue.ts';
 import { LAG_MS, type ResetReason, type WatchRange } from './contract.ts';

@@ -1,5 +1,5 @@
 import { compareBytes, latin1 } from '@circlet/shared/codec/bytes.ts';
-import { prefixEnd } from '@circlet/shared/protocol/listing.ts';
+import { prefixEnd } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 import { backoffMs, type Task } from './task-queue.ts';
 import type { WatchRange } from './contract.ts';
 import type { UnreadEnv, UnreadKeys } from './unread.ts';

@@ -5,7 +5,7 @@ import {
   type ChangePosition,
   type Changes,
   HOLD_MS,
-} from '@circlet/shared/protocol/changes.ts';
+} from '@circlet/shared/protocol/coordinator-node/changes.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Step } from '../step.ts';
 import { type TaskQueue, backoffMs, type Task } from './task-queue.ts';

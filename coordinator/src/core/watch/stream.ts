@@ -1,6 +1,10 @@
 import { assert } from '@circlet/shared/assert.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
-import { type Changed, type ChangePosition, ORIGIN } from '@circlet/shared/protocol/changes.ts';
+import {
+  type Changed,
+  type ChangePosition,
+  ORIGIN,
+} from '@circlet/shared/protocol/coordinator-node/changes.ts';
 import { HEARTBEAT_RETRY_MS } from '../cluster/node-view.ts';
 import {
   HEARTBEAT_MS,

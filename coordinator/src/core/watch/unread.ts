@@ -1,7 +1,7 @@
 import { assert } from '@circlet/shared/assert.ts';
 import { fromLatin1 } from '@circlet/shared/codec/bytes.ts';
-import { type ChangePosition, ORIGIN } from '@circlet/shared/protocol/changes.ts';
-import { NO_DIGEST } from '@circlet/shared/protocol/replica.ts';
+import { type ChangePosition, ORIGIN } from '@circlet/shared/protocol/coordinator-node/changes.ts';
+import { NO_DIGEST } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import type { Step } from '../step.ts';
 import { type TaskQueue, backoffMs, type Task } from './task-queue.ts';
 import type { ReadPool, ReadQueue } from './read-queue.ts';

@@ -4,7 +4,7 @@ import { plainTtl } from '@circlet/shared/causality/ttl.ts';
 import { digestOf } from '@circlet/shared/causality/state-codec.ts';
 import { fromLatin1, latin1 } from '@circlet/shared/codec/bytes.ts';
 import { emptyContext } from '@circlet/shared/causality/context.ts';
-import { type Changed, type Changes, ORIGIN } from '@circlet/shared/protocol/changes.ts';
+import { type Changed, type Changes, ORIGIN } from '@circlet/shared/protocol/coordinator-node/changes.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';

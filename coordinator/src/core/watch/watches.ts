@@ -1,5 +1,5 @@
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
-import type { Changed } from '@circlet/shared/protocol/changes.ts';
+import type { Changed } from '@circlet/shared/protocol/coordinator-node/changes.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';

@@ -1,5 +1,5 @@
 import type { ClusterSummary } from '@circlet/api/cluster.ts';
-import type { LastBackups } from '@circlet/shared/protocol/backup.ts';
+import type { LastBackups } from '@circlet/shared/protocol/operator-node/backup.ts';
 import { isoTimeOf } from '../parse/http-date.ts';
 
 /** Leaves a backup half an interval to finish. The alert CircletBackupOverdue uses the same factor. */

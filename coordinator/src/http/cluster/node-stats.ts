@@ -1,7 +1,7 @@
 import type { Liveness, NodeList } from '@circlet/api/cluster.ts';
-import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
-import { JOB_DONE } from '@circlet/shared/protocol/jobs.ts';
-import type { MajorityLoss } from '@circlet/shared/protocol/majority-loss.ts';
+import type { HeartbeatAck } from '@circlet/shared/protocol/coordinator-node/heartbeat.ts';
+import { JOB_DONE } from '@circlet/shared/protocol/operator-node/jobs.ts';
+import type { MajorityLoss } from '@circlet/shared/protocol/node-node/majority-loss.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { ClusterView } from '../../service/port.ts';
 import { isoTimeOf } from '../parse/http-date.ts';

@@ -1,4 +1,4 @@
-import { WHOLE_SHARE } from '@circlet/shared/protocol/usage.ts';
+import { WHOLE_SHARE } from '@circlet/shared/protocol/operator-node/usage.ts';
 import { expect, it, vi } from 'vitest';
 import { type TestApp, testApp } from '../../../testing/app.ts';
 import { NODES } from '../../../testing/memory-port.ts';

@@ -1,6 +1,6 @@
 import { KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
-import type { ListRange } from '@circlet/shared/protocol/list-order.ts';
-import { prefixEnd } from '@circlet/shared/protocol/listing.ts';
+import type { ListRange } from '@circlet/shared/protocol/coordinator-node/list-order.ts';
+import { prefixEnd } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 import { fullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { isUtf8 } from '../../node/builtins.ts';
 import { invalidParameter } from '../../service/problems.ts';

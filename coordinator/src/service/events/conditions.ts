@@ -1,5 +1,5 @@
 import { consequencesOf } from '@circlet/api/availability.ts';
-import type { ClusterEvent } from '@circlet/shared/protocol/diagnostics.ts';
+import type { ClusterEvent } from '@circlet/shared/protocol/operator-node/diagnostics.ts';
 import { isRemoved, replicasChangeOf, type Ring } from '@circlet/shared/ring/topology.ts';
 import { availabilityOf, isRefilling } from '../availability.ts';
 import { busOutage } from '../outage.ts';

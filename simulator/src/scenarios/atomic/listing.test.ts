@@ -1,5 +1,5 @@
 import { splitKey } from '@circlet/shared/ring/key.ts';
-import { prefixEnd } from '@circlet/shared/protocol/listing.ts';
+import { prefixEnd } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 import { describe, expect, it } from 'vitest';
 import { atomicKeyNamed } from '../atomic-calls.ts';
 import { keyNamed } from '../story.ts';

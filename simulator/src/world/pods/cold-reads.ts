@@ -1,6 +1,6 @@
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Prefetch } from '@circlet/shared/host/ports.ts';
-import { isListRequest } from '@circlet/shared/protocol/listing.ts';
+import { isListRequest } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 
 /** Imitates a store that has outgrown its memory: a request waits for `load`, and only those of one key keep their order. */
 export function coldReads(load: (done: () => void) => void): Prefetch {

@@ -20,7 +20,7 @@ import {
   wholeVnode,
 } from '@circlet/shared/merkle/range.ts';
 import { TREE_DEPTH } from '@circlet/shared/merkle/tree.ts';
-import { ROWS_LISTED_MAX, type TreeNodes } from '@circlet/shared/protocol/anti-entropy.ts';
+import { ROWS_LISTED_MAX, type TreeNodes } from '@circlet/shared/protocol/node-node/anti-entropy.ts';
 import { STATE_PART_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';

@@ -1,4 +1,4 @@
-import { JOB_DONE, type JobReport } from '@circlet/shared/protocol/jobs.ts';
+import { JOB_DONE, type JobReport } from '@circlet/shared/protocol/operator-node/jobs.ts';
 
 interface Sample {
   readonly atMs: number;

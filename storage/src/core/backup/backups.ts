@@ -1,6 +1,6 @@
 import { toHex } from '@circlet/shared/codec/bytes.ts';
 import type { Address } from '@circlet/shared/host/machine.ts';
-import type { BackupState, LastBackups } from '@circlet/shared/protocol/backup.ts';
+import type { BackupState, LastBackups } from '@circlet/shared/protocol/operator-node/backup.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
 import type { Hold } from './hold.ts';
 

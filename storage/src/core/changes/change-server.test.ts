@@ -10,9 +10,9 @@ import {
   HELD_MAX,
   HOLD_MS,
   ORIGIN,
-} from '@circlet/shared/protocol/changes.ts';
+} from '@circlet/shared/protocol/coordinator-node/changes.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
-import { NO_DIGEST } from '@circlet/shared/protocol/replica.ts';
+import { NO_DIGEST } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import { encodeTopology, type Topology } from '@circlet/shared/ring/topology.ts';
 import { atomicSibling, liveValue } from '@circlet/shared/testing/atomic.ts';

@@ -8,9 +8,9 @@ import {
   type Changes,
   HELD_MAX,
   HOLD_MS,
-} from '@circlet/shared/protocol/changes.ts';
-import { prefixEnd } from '@circlet/shared/protocol/listing.ts';
-import type { RefusalReason } from '@circlet/shared/protocol/replica.ts';
+} from '@circlet/shared/protocol/coordinator-node/changes.ts';
+import { prefixEnd } from '@circlet/shared/protocol/coordinator-node/listing.ts';
+import type { RefusalReason } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { send, type Step } from '../effects.ts';

@@ -1,6 +1,6 @@
 import { assert } from '@circlet/shared/assert.ts';
 import { fromLatin1 } from '@circlet/shared/codec/bytes.ts';
-import { CHANGED_KEYS_MAX, type ChangedKey } from '@circlet/shared/protocol/changes.ts';
+import { CHANGED_KEYS_MAX, type ChangedKey } from '@circlet/shared/protocol/coordinator-node/changes.ts';
 
 /** One key, or all keys with a prefix, as a binary string. */
 export interface KeyRange {

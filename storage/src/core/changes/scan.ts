@@ -1,6 +1,10 @@
-import { CHANGED_KEYS_MAX, type ChangedKey, ORIGIN } from '@circlet/shared/protocol/changes.ts';
-import { keyAfter } from '@circlet/shared/protocol/listing.ts';
-import { NO_DIGEST } from '@circlet/shared/protocol/replica.ts';
+import {
+  CHANGED_KEYS_MAX,
+  type ChangedKey,
+  ORIGIN,
+} from '@circlet/shared/protocol/coordinator-node/changes.ts';
+import { keyAfter } from '@circlet/shared/protocol/coordinator-node/listing.ts';
+import { NO_DIGEST } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import { decodeRow, type Row, stampOf } from '../store/row.ts';
 import type { Locator, Store } from '../store/store.ts';
 import type { SliceSize } from '../background/job.ts';

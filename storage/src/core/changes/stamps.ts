@@ -1,7 +1,7 @@
 import { DecodeError, fromLatin1, Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import { type Infer, list, struct, u32, varint } from '@circlet/shared/codec/schema.ts';
 import { crc32 } from '@circlet/shared/hash/crc32.ts';
-import { type ChangePosition, ORIGIN } from '@circlet/shared/protocol/changes.ts';
+import { type ChangePosition, ORIGIN } from '@circlet/shared/protocol/coordinator-node/changes.ts';
 import type { Store } from '../store/store.ts';
 import { hasStampMark, setStampMark } from '../store/trees-record.ts';
 

@@ -1,4 +1,4 @@
-import { scoutName } from '@circlet/shared/protocol/heartbeat.ts';
+import { scoutName } from '@circlet/shared/protocol/coordinator-node/heartbeat.ts';
 import { expect, it } from 'vitest';
 import { Coordinators } from './coordinators.ts';
 import type { Step } from '../effects.ts';

@@ -1,5 +1,5 @@
-import { CHANGED_MAX } from '@circlet/shared/protocol/change.ts';
-import { FOLLOWS, isScout } from '@circlet/shared/protocol/heartbeat.ts';
+import { CHANGED_MAX } from '@circlet/shared/protocol/node-node/change.ts';
+import { FOLLOWS, isScout } from '@circlet/shared/protocol/coordinator-node/heartbeat.ts';
 import { send, type Step } from '../effects.ts';
 
 /**

@@ -1,7 +1,7 @@
 import { nodeName } from '@circlet/shared/causality/dot.ts';
 import { Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import { bool, type Infer, list, struct } from '@circlet/shared/codec/schema.ts';
-import { type Mark, mark } from '@circlet/shared/protocol/disk-mark.ts';
+import { type Mark, mark } from '@circlet/shared/protocol/node-node/disk-mark.ts';
 import { NODES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { diskId } from '@circlet/shared/ring/topology.ts';
 import type { Store } from '../store/store.ts';

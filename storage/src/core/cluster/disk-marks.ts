@@ -1,4 +1,4 @@
-import type { Mark } from '@circlet/shared/protocol/disk-mark.ts';
+import type { Mark } from '@circlet/shared/protocol/node-node/disk-mark.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';

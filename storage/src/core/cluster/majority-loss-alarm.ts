@@ -1,5 +1,5 @@
 import { Reader, Writer } from '@circlet/shared/codec/bytes.ts';
-import { type MajorityLoss, majorityLost } from '@circlet/shared/protocol/majority-loss.ts';
+import { type MajorityLoss, majorityLost } from '@circlet/shared/protocol/node-node/majority-loss.ts';
 import { lacksData, type Ring } from '@circlet/shared/ring/topology.ts';
 import { log, type Step, toPeer } from '../effects.ts';
 import type { Store } from '../store/store.ts';

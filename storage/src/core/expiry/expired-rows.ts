@@ -2,7 +2,7 @@ import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { asOf } from '@circlet/shared/causality/expiry.ts';
 import { outlineOf } from '@circlet/shared/causality/state-codec.ts';
 import { endOf } from '@circlet/shared/causality/ttl.ts';
-import type { SweptRow } from '@circlet/shared/protocol/expiry.ts';
+import type { SweptRow } from '@circlet/shared/protocol/node-node/expiry.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Step } from '../effects.ts';
 import { mergeInto, NOT_A_HINT } from '../replica/replica.ts';

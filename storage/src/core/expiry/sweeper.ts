@@ -1,6 +1,6 @@
 import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
-import { SWEEP_ROWS_MAX, type SweptRow } from '@circlet/shared/protocol/expiry.ts';
+import { SWEEP_ROWS_MAX, type SweptRow } from '@circlet/shared/protocol/node-node/expiry.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';

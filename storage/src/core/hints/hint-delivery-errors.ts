@@ -1,4 +1,4 @@
-import type { HintFailureReason } from '@circlet/shared/protocol/hint.ts';
+import type { HintFailureReason } from '@circlet/shared/protocol/node-node/hint.ts';
 
 /**
  * Remembers the last hint delivery error for each target, for operators. It is purely diagnostic, and is lost

@@ -1,4 +1,4 @@
-import type { DiscardRequest, DiscardResponse } from '@circlet/shared/protocol/hint-discard.ts';
+import type { DiscardRequest, DiscardResponse } from '@circlet/shared/protocol/operator-node/hint-discard.ts';
 import { log, type Step } from '../effects.ts';
 import type { HintLedger, HintObserver } from './hint-ledger.ts';
 import type { Locator, Store } from '../store/store.ts';

@@ -3,7 +3,7 @@ import { emptyContext } from '@circlet/shared/causality/context.ts';
 import { emptyState } from '@circlet/shared/causality/key-state.ts';
 import { completePart } from '@circlet/shared/causality/parts.ts';
 import { decodeState, encodeState } from '@circlet/shared/causality/state-codec.ts';
-import type { HintPage } from '@circlet/shared/protocol/hint.ts';
+import type { HintPage } from '@circlet/shared/protocol/node-node/hint.ts';
 import { STATE_PART_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { beginChange, cancelChange, finishChange, switchReads } from '@circlet/shared/placement/change.ts';

@@ -3,7 +3,7 @@ import { prefixesOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, prefixOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import type { HintPage } from '@circlet/shared/protocol/hint.ts';
+import type { HintPage } from '@circlet/shared/protocol/node-node/hint.ts';
 import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
 import type { SliceSize, Work } from '../background/job.ts';
 import {

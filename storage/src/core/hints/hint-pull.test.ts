@@ -1,4 +1,4 @@
-import type { HintPage } from '@circlet/shared/protocol/hint.ts';
+import type { HintPage } from '@circlet/shared/protocol/node-node/hint.ts';
 import { describe, expect, it } from 'vitest';
 import { HintPulls } from './hint-pull.ts';
 import { keyOf } from '../../../testing/ring.ts';

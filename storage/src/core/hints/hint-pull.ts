@@ -1,6 +1,6 @@
 import { must } from '@circlet/shared/assert.ts';
 import { toHex } from '@circlet/shared/codec/bytes.ts';
-import type { HintAck, HintPage, HintPull } from '@circlet/shared/protocol/hint.ts';
+import type { HintAck, HintPage, HintPull } from '@circlet/shared/protocol/node-node/hint.ts';
 import { PageAssembler } from '@circlet/shared/protocol/pages.ts';
 import { NO_KEY } from './hint-ledger.ts';
 import { AdaptiveTimeout } from '../transfer/adaptive-timeout.ts';

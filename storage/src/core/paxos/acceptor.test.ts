@@ -1,5 +1,5 @@
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
-import type { PaxosMessage } from '@circlet/shared/protocol/paxos.ts';
+import type { PaxosMessage } from '@circlet/shared/protocol/node-node/paxos.ts';
 import { describe, expect, it } from 'vitest';
 import { NO_VOTE } from './acceptor.ts';
 import {

@@ -7,7 +7,7 @@ import {
   ballot,
   type PaxosInstance,
   paxosInstance,
-} from '@circlet/shared/protocol/paxos.ts';
+} from '@circlet/shared/protocol/node-node/paxos.ts';
 import { compareBallots, sameBallot } from './ballot.ts';
 
 /**

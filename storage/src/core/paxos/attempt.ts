@@ -1,4 +1,4 @@
-import type { Acceptance, Ballot } from '@circlet/shared/protocol/paxos.ts';
+import type { Acceptance, Ballot } from '@circlet/shared/protocol/node-node/paxos.ts';
 import { compareBallots } from './ballot.ts';
 
 /**

@@ -1,4 +1,4 @@
-import { type Ballot, ROUND_MAX } from '@circlet/shared/protocol/paxos.ts';
+import { type Ballot, ROUND_MAX } from '@circlet/shared/protocol/node-node/paxos.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { compareBallots, higher, outbid, sameBallot } from './ballot.ts';

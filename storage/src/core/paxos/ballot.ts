@@ -1,4 +1,4 @@
-import { type Ballot, ROUND_MAX } from '@circlet/shared/protocol/paxos.ts';
+import { type Ballot, ROUND_MAX } from '@circlet/shared/protocol/node-node/paxos.ts';
 
 /**
  * Orders ballots (Lamport's proposal numbers) by round, then by node name. A node never starts the same

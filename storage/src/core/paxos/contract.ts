@@ -1,4 +1,4 @@
-import type { PaxosMessage } from '@circlet/shared/protocol/paxos.ts';
+import type { PaxosMessage } from '@circlet/shared/protocol/node-node/paxos.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
 import type { VoteStore } from './acceptor.ts';
 

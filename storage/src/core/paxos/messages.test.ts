@@ -1,7 +1,11 @@
 import { must } from '@circlet/shared/assert.ts';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import { bitFlips, truncations, readOrRefusal } from '@circlet/shared/testing/corruption.ts';
-import { DOCUMENT_BYTES_MAX, type PaxosMessage, ROUND_MAX } from '@circlet/shared/protocol/paxos.ts';
+import {
+  DOCUMENT_BYTES_MAX,
+  type PaxosMessage,
+  ROUND_MAX,
+} from '@circlet/shared/protocol/node-node/paxos.ts';
 import { FRAME_BYTES_MAX, NODES_MAX, REPLICAS_MAX } from '@circlet/shared/protocol/limits.ts';
 import { VNODES_MAX } from '@circlet/shared/ring/position.ts';
 import {

@@ -4,7 +4,7 @@ import {
   type Ballot,
   type PaxosMessage,
   ROUND_MAX,
-} from '@circlet/shared/protocol/paxos.ts';
+} from '@circlet/shared/protocol/node-node/paxos.ts';
 import { withDisk } from '@circlet/shared/placement/change.ts';
 import { decodeTopology, encodeTopology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';

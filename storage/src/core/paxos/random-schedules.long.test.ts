@@ -1,6 +1,6 @@
 import { must } from '@circlet/shared/assert.ts';
 import { toHex } from '@circlet/shared/codec/bytes.ts';
-import type { Acceptance } from '@circlet/shared/protocol/paxos.ts';
+import type { Acceptance } from '@circlet/shared/protocol/node-node/paxos.ts';
 import type { Ring, Topology } from '@circlet/shared/ring/topology.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';

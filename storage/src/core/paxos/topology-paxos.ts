@@ -8,7 +8,7 @@ import type {
   EpochPrepare,
   EpochPromise,
   EpochRefused,
-} from '@circlet/shared/protocol/paxos.ts';
+} from '@circlet/shared/protocol/node-node/paxos.ts';
 import type { Ring, Topology } from '@circlet/shared/ring/topology.ts';
 import { accept, NO_VOTE, promise, readVote, type Vote, type VoteStore, writeVote } from './acceptor.ts';
 import { withAcceptor, type Attempt, newAttempt, highestAccepted, withPromise } from './attempt.ts';

@@ -1,7 +1,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import { bitFlips, readOrRefusal } from '@circlet/shared/testing/corruption.ts';
-import type { PaxosMessage } from '@circlet/shared/protocol/paxos.ts';
+import type { PaxosMessage } from '@circlet/shared/protocol/node-node/paxos.ts';
 import {
   decodeTopology,
   encodeTopology,

@@ -1,6 +1,6 @@
 import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
 import { DecodeError, equalBytes } from '@circlet/shared/codec/bytes.ts';
-import type { PaxosInstance } from '@circlet/shared/protocol/paxos.ts';
+import type { PaxosInstance } from '@circlet/shared/protocol/node-node/paxos.ts';
 import {
   decodeTopology,
   encodeTopology,

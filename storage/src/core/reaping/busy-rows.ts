@@ -3,7 +3,7 @@ import { fromLatin1, latin1 } from '@circlet/shared/codec/bytes.ts';
 import { type SipKey, siphash } from '@circlet/shared/hash/siphash.ts';
 import { EMPTY_FULL_HASH, rowHash, fullHash } from '@circlet/shared/merkle/hash.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
-import { BUSY_ROWS_MAX, type BusyRow } from '@circlet/shared/protocol/reaping.ts';
+import { BUSY_ROWS_MAX, type BusyRow } from '@circlet/shared/protocol/node-node/reaping.ts';
 import type { StoredRow } from '../replica/replica.ts';
 import { stateOf } from '../store/row.ts';
 import type { Locator } from '../store/store.ts';

@@ -1,5 +1,5 @@
 import { EMPTY_FULL_HASH, rowHash, fullHash, xor } from '@circlet/shared/merkle/hash.ts';
-import type { BusyRow, ReapReport } from '@circlet/shared/protocol/reaping.ts';
+import type { BusyRow, ReapReport } from '@circlet/shared/protocol/node-node/reaping.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 
 /**

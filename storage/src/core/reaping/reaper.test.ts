@@ -1,5 +1,5 @@
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
-import type { ReapReady } from '@circlet/shared/protocol/reaping.ts';
+import type { ReapReady } from '@circlet/shared/protocol/node-node/reaping.ts';
 import { describe, expect, it } from 'vitest';
 import { IN_FLIGHT_MS_MAX } from '../replica/replica.ts';
 import { copyOf } from '../../../testing/one-key.ts';

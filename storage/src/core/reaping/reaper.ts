@@ -7,7 +7,7 @@ import type { Liveness } from '@circlet/shared/swim/member.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
-import type { BusyRow, Obstacle, ReapReady, ReapReport } from '@circlet/shared/protocol/reaping.ts';
+import type { BusyRow, Obstacle, ReapReady, ReapReport } from '@circlet/shared/protocol/node-node/reaping.ts';
 import { type Ring, successorOf, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
 import { toPeer, type Step } from '../effects.ts';

@@ -1,4 +1,4 @@
-import type { PaxosMessage } from '@circlet/shared/protocol/paxos.ts';
+import type { PaxosMessage } from '@circlet/shared/protocol/node-node/paxos.ts';
 import type { Ring, Topology } from '@circlet/shared/ring/topology.ts';
 import { log, type Step, toPeer } from '../effects.ts';
 import type { PaxosOutcome } from '../paxos/contract.ts';

@@ -1,5 +1,5 @@
 import { assert } from '@circlet/shared/assert.ts';
-import type { Filling } from '@circlet/shared/protocol/change.ts';
+import type { Filling } from '@circlet/shared/protocol/node-node/change.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';

@@ -10,7 +10,7 @@ import {
   wholeVnode,
 } from '@circlet/shared/merkle/range.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
-import type { RefillRequest } from '@circlet/shared/protocol/refill.ts';
+import type { RefillRequest } from '@circlet/shared/protocol/node-node/refill.ts';
 import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { DuplicateFilter } from '@circlet/shared/protocol/pages.ts';

@@ -1,4 +1,4 @@
-import type { Allowance } from '@circlet/shared/protocol/allowance.ts';
+import type { Allowance } from '@circlet/shared/protocol/coordinator-node/allowance.ts';
 
 /** How many bytes each coordinator process has room for in the reply to a read (`protocol/allowance.ts`). */
 export class Allowances {

@@ -26,8 +26,8 @@ import { encodeState } from '@circlet/shared/causality/state-codec.ts';
 import { latin1, Writer } from '@circlet/shared/codec/bytes.ts';
 import { crc32 } from '@circlet/shared/hash/crc32.ts';
 import { type SipKey, siphash } from '@circlet/shared/hash/siphash.ts';
-import type { Propose, ProposeReply } from '@circlet/shared/protocol/atomic.ts';
-import { NO_STATE } from '@circlet/shared/protocol/replica.ts';
+import type { Propose, ProposeReply } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
+import { NO_STATE } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import { type Row, stateFields, stateOf } from '../store/row.ts';
 import { mint, type Minter, nextRow, NOT_A_HINT } from './replica.ts';
 

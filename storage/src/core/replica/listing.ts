@@ -5,9 +5,9 @@ import { type KeyState, liveSiblings } from '@circlet/shared/causality/key-state
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
-import { ListOrder } from '@circlet/shared/protocol/list-order.ts';
-import { isGone, type ListedName } from '@circlet/shared/protocol/listing.ts';
-import { NO_DIGEST } from '@circlet/shared/protocol/replica.ts';
+import { ListOrder } from '@circlet/shared/protocol/coordinator-node/list-order.ts';
+import { isGone, type ListedName } from '@circlet/shared/protocol/coordinator-node/listing.ts';
+import { NO_DIGEST } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import { isRow, type Replicas } from './replicas.ts';
 import { stateOf } from '../store/row.ts';
 import type { Store } from '../store/store.ts';

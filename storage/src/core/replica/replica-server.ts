@@ -4,12 +4,16 @@ import { emptyState, isAmong } from '@circlet/shared/causality/key-state.ts';
 import { partsOf } from '@circlet/shared/causality/parts.ts';
 import { decodeState, encodeState } from '@circlet/shared/causality/state-codec.ts';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
-import { HEAVY_ROW_BYTES } from '@circlet/shared/protocol/allowance.ts';
+import { HEAVY_ROW_BYTES } from '@circlet/shared/protocol/coordinator-node/allowance.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { CLOCK_ERROR_MS, STATE_PART_BYTES_MAX, TIMEOUT_MS_MAX } from '@circlet/shared/protocol/limits.ts';
-import { isListRequest } from '@circlet/shared/protocol/listing.ts';
+import { isListRequest } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 import type { MessageOf, ReplicaRequest } from '@circlet/shared/protocol/message.ts';
-import { NO_DIGEST, NO_STATE, type RefusalReason } from '@circlet/shared/protocol/replica.ts';
+import {
+  NO_DIGEST,
+  NO_STATE,
+  type RefusalReason,
+} from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import { checkFullKey, type FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { log, send, type Step } from '../effects.ts';

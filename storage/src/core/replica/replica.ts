@@ -34,7 +34,7 @@ import {
   SIBLINGS_BYTES_MAX,
   TIMEOUT_MS_MAX,
 } from '@circlet/shared/protocol/limits.ts';
-import type { Lead, LeadReply, RefusalReason } from '@circlet/shared/protocol/replica.ts';
+import type { Lead, LeadReply, RefusalReason } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import { type Row, type StateFields, stateFields, stateOf } from '../store/row.ts';
 import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 

@@ -4,7 +4,7 @@ import { decodeState, digestOfEncoded } from '@circlet/shared/causality/state-co
 import { DecodeError, latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { Now } from '@circlet/shared/host/machine.ts';
-import { NO_DIGEST } from '@circlet/shared/protocol/replica.ts';
+import { NO_DIGEST } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
 import { checkFullKey, type FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, prefixOf, vnodeOf } from '@circlet/shared/ring/position.ts';

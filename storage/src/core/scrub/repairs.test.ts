@@ -1,4 +1,4 @@
-import type { RowsResponse } from '@circlet/shared/protocol/anti-entropy.ts';
+import type { RowsResponse } from '@circlet/shared/protocol/node-node/anti-entropy.ts';
 import { describe, expect, it } from 'vitest';
 import { Repairs } from './repairs.ts';
 

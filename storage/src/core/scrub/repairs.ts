@@ -1,4 +1,4 @@
-import type { RowsResponse } from '@circlet/shared/protocol/anti-entropy.ts';
+import type { RowsResponse } from '@circlet/shared/protocol/node-node/anti-entropy.ts';
 import { PageAssembler } from '@circlet/shared/protocol/pages.ts';
 import { IN_FLIGHT_MS_MAX } from '../replica/replica.ts';
 

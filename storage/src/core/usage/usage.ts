@@ -3,7 +3,11 @@ import { id, struct } from '@circlet/shared/codec/schema.ts';
 import { EMPTY_HASH, fullHash, isEmptyHash, xor } from '@circlet/shared/merkle/hash.ts';
 import { wholeVnode } from '@circlet/shared/merkle/range.ts';
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
-import { USAGE_PAGE_BUCKETS, type UsagePage, WHOLE_SHARE } from '@circlet/shared/protocol/usage.ts';
+import {
+  USAGE_PAGE_BUCKETS,
+  type UsagePage,
+  WHOLE_SHARE,
+} from '@circlet/shared/protocol/operator-node/usage.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { isUpTo, type Trees } from '../anti-entropy/trees.ts';

@@ -1,5 +1,5 @@
 import type { Prefetch } from '@circlet/shared/host/ports.ts';
-import { isListRequest } from '@circlet/shared/protocol/listing.ts';
+import { isListRequest } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 import type { ReplicaRequest } from '@circlet/shared/protocol/message.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import type { RowPages } from './row-pages.ts';

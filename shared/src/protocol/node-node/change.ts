@@ -1,6 +1,17 @@
-import { nodeName } from '../causality/dot.ts';
-import { ascii, bool, bytes, type Infer, list, optional, struct, u8, varint, word } from '../codec/schema.ts';
-import { diskId, topologyDigest, zoneName } from '../ring/topology.ts';
+import { nodeName } from '../../causality/dot.ts';
+import {
+  ascii,
+  bool,
+  bytes,
+  type Infer,
+  list,
+  optional,
+  struct,
+  u8,
+  varint,
+  word,
+} from '../../codec/schema.ts';
+import { diskId, topologyDigest, zoneName } from '../../ring/topology.ts';
 import { DOCUMENT_BYTES_MAX } from './paxos.ts';
 
 /**

@@ -1,13 +1,13 @@
-import { nodeName } from '../causality/dot.ts';
-import { toHex } from '../codec/bytes.ts';
-import { ascii, bool, type Infer, list, optional, struct, varint, word } from '../codec/schema.ts';
-import { VNODES_MAX } from '../ring/position.ts';
-import { zoneName } from '../ring/topology.ts';
-import { backupState } from './backup.ts';
-import { filling } from './change.ts';
-import { hintFailureReason } from './hint.ts';
-import { NODES_MAX } from './limits.ts';
-import { reapReady } from './reaping.ts';
+import { nodeName } from '../../causality/dot.ts';
+import { toHex } from '../../codec/bytes.ts';
+import { ascii, bool, type Infer, list, optional, struct, varint, word } from '../../codec/schema.ts';
+import { VNODES_MAX } from '../../ring/position.ts';
+import { zoneName } from '../../ring/topology.ts';
+import { backupState } from '../operator-node/backup.ts';
+import { filling } from '../node-node/change.ts';
+import { hintFailureReason } from '../node-node/hint.ts';
+import { NODES_MAX } from '../limits.ts';
+import { reapReady } from '../node-node/reaping.ts';
 
 /**
  * A coordinator sends every storage node a heartbeat about once a second. The round trip measures

@@ -1,7 +1,7 @@
-import { bootId, nodeName } from '../causality/dot.ts';
-import { type Infer, list, optional, struct, varint } from '../codec/schema.ts';
-import { diskId } from '../ring/topology.ts';
-import { NODES_MAX } from './limits.ts';
+import { bootId, nodeName } from '../../causality/dot.ts';
+import { type Infer, list, optional, struct, varint } from '../../codec/schema.ts';
+import { diskId } from '../../ring/topology.ts';
+import { NODES_MAX } from '../limits.ts';
 
 /** A point in the history of one disk. A copy of the disk that was made before that point lacks the mark. */
 export const mark = struct({

@@ -1,6 +1,6 @@
-import { bootId, nodeName } from '../causality/dot.ts';
-import { ascii, bool, type Infer, list, optional, struct, varint, word } from '../codec/schema.ts';
-import { NODES_MAX } from './limits.ts';
+import { bootId, nodeName } from '../../causality/dot.ts';
+import { ascii, bool, type Infer, list, optional, struct, varint, word } from '../../codec/schema.ts';
+import { NODES_MAX } from '../limits.ts';
 
 const reason = ascii(200, /^[ -~]*$/);
 

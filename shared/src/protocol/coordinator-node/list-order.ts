@@ -1,4 +1,4 @@
-import { compareBytes, latin1 } from '../codec/bytes.ts';
+import { compareBytes, latin1 } from '../../codec/bytes.ts';
 import { keyAfter, prefixEnd } from './listing.ts';
 
 /** What a listing covers. The bounds are `from` inclusive and `end` exclusive, in both directions. */

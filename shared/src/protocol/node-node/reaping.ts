@@ -1,5 +1,5 @@
-import { type Infer, id, list, struct, varint, word } from '../codec/schema.ts';
-import { VNODES_MAX } from '../ring/position.ts';
+import { type Infer, id, list, struct, varint, word } from '../../codec/schema.ts';
+import { VNODES_MAX } from '../../ring/position.ts';
 
 /**
  * Reap rounds (rule 8), driven by one storage node, the initiator:

@@ -1,7 +1,7 @@
-import { bool, bytes, type Infer, list, struct, varint, word } from '../codec/schema.ts';
-import { FRAME_MESSAGES_MAX, FULL_KEY_BYTES_MAX } from './limits.ts';
-import { digest } from './replica.ts';
-import { statePart } from './state-part.ts';
+import { bool, bytes, type Infer, list, struct, varint, word } from '../../codec/schema.ts';
+import { FRAME_MESSAGES_MAX, FULL_KEY_BYTES_MAX } from '../limits.ts';
+import { digest } from '../coordinator-node/replica.ts';
+import { statePart } from '../state-part.ts';
 
 /**
  * Hinted handoff between storage nodes, paced by the node that recovered (rule 5):

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { DecodeError, Reader, Writer } from '../codec/bytes.ts';
-import { bitFlips, truncations, readOrRefusal } from '../../testing/corruption.ts';
-import type { Infer, Schema } from '../codec/schema.ts';
+import { DecodeError, Reader, Writer } from '../../codec/bytes.ts';
+import { bitFlips, truncations, readOrRefusal } from '../../../testing/corruption.ts';
+import type { Infer, Schema } from '../../codec/schema.ts';
 import {
   candidate,
   CHANGED_MAX,
@@ -13,7 +13,7 @@ import {
   moved,
 } from './change.ts';
 import { DOCUMENT_BYTES_MAX } from './paxos.ts';
-import { FrameBuilder } from './frame.ts';
+import { FrameBuilder } from '../frame.ts';
 
 function written<S extends Schema<unknown>>(schema: S, value: Infer<S>): Uint8Array {
   const writer = new Writer();

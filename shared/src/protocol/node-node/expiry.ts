@@ -1,7 +1,7 @@
-import { bytes, type Infer, list, struct, varint } from '../codec/schema.ts';
-import { VNODES_MAX } from '../ring/position.ts';
-import { FULL_KEY_BYTES_MAX } from './limits.ts';
-import { digest } from './replica.ts';
+import { bytes, type Infer, list, struct, varint } from '../../codec/schema.ts';
+import { VNODES_MAX } from '../../ring/position.ts';
+import { FULL_KEY_BYTES_MAX } from '../limits.ts';
+import { digest } from '../coordinator-node/replica.ts';
 
 /**
  * A sweep frees the bytes of expired values (rule 41). The first owner of a vnode drives it:

@@ -1,5 +1,5 @@
-import { binary, bool, type Infer, list, struct, varint } from '../codec/schema.ts';
-import { BUCKET_BYTES_MAX } from './limits.ts';
+import { binary, bool, type Infer, list, struct, varint } from '../../codec/schema.ts';
+import { BUCKET_BYTES_MAX } from '../limits.ts';
 
 /** With the longest names and numbers, a page takes 580 kB. */
 export const USAGE_PAGE_BUCKETS = 4_000;

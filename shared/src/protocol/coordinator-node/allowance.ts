@@ -1,4 +1,4 @@
-import { type Infer, optional, struct, varint } from '../codec/schema.ts';
+import { type Infer, optional, struct, varint } from '../../codec/schema.ts';
 
 /**
  * A coordinator cannot know how many bytes a read will return, so it tells storage nodes how many it has room

@@ -1,6 +1,6 @@
-import { bytes, struct } from '../codec/schema.ts';
-import { presence } from '../ring/founding.ts';
-import { FRAME_BYTES_MAX } from './limits.ts';
+import { bytes, struct } from '../../codec/schema.ts';
+import { presence } from '../../ring/founding.ts';
+import { FRAME_BYTES_MAX } from '../limits.ts';
 
 /**
  * Messages by which all processes agree on the topology. A process that receives a frame from a later epoch

@@ -1,4 +1,4 @@
-import { ascii, bytes, type Infer, list, optional, struct, u32, varint } from '../codec/schema.ts';
+import { ascii, bytes, type Infer, list, optional, struct, u32, varint } from '../../codec/schema.ts';
 
 export const EVENTS_MAX = 200;
 export const EVENT_TEXT_MAX = 240;

@@ -1,8 +1,8 @@
-import { FANOUT } from '../merkle/range.ts';
-import { VNODES_MAX } from '../ring/position.ts';
-import { bool, type Infer, id, list, struct, u8, varint } from '../codec/schema.ts';
-import { FRAME_MESSAGES_MAX } from './limits.ts';
-import { statePart } from './state-part.ts';
+import { FANOUT } from '../../merkle/range.ts';
+import { VNODES_MAX } from '../../ring/position.ts';
+import { bool, type Infer, id, list, struct, u8, varint } from '../../codec/schema.ts';
+import { FRAME_MESSAGES_MAX } from '../limits.ts';
+import { statePart } from '../state-part.ts';
 
 /**
  * Anti-entropy between two owners. The exchange is stateless: the receiver compares each message with its

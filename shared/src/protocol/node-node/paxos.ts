@@ -1,7 +1,7 @@
-import { nodeName } from '../causality/dot.ts';
-import { DecodeError } from '../codec/bytes.ts';
-import { bytes, type Infer, optional, type Schema, struct, varint } from '../codec/schema.ts';
-import { topologyDigest } from '../ring/topology.ts';
+import { nodeName } from '../../causality/dot.ts';
+import { DecodeError } from '../../codec/bytes.ts';
+import { bytes, type Infer, optional, type Schema, struct, varint } from '../../codec/schema.ts';
+import { topologyDigest } from '../../ring/topology.ts';
 
 /**
  * The members of one epoch choose the next epoch's topology by single-decree Paxos (rule 11):

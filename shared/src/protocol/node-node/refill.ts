@@ -1,9 +1,9 @@
 import { ROWS_LISTED_MAX } from './anti-entropy.ts';
-import { FANOUT } from '../merkle/range.ts';
-import { type Infer, id, list, struct, varint } from '../codec/schema.ts';
-import { diskId } from '../ring/topology.ts';
-import { FRAME_MESSAGES_MAX } from './limits.ts';
-import { statePart } from './state-part.ts';
+import { FANOUT } from '../../merkle/range.ts';
+import { type Infer, id, list, struct, varint } from '../../codec/schema.ts';
+import { diskId } from '../../ring/topology.ts';
+import { FRAME_MESSAGES_MAX } from '../limits.ts';
+import { statePart } from '../state-part.ts';
 
 /**
  * How a member whose disk was lost comes back with an empty one (rule 13):

@@ -1,4 +1,4 @@
-import { ascii, type Infer, list, optional, struct, varint } from '../codec/schema.ts';
+import { ascii, type Infer, list, optional, struct, varint } from '../../codec/schema.ts';
 
 /** The value of `done` that means all of a job. */
 export const JOB_DONE = 10_000;

@@ -1,8 +1,19 @@
-import { FINGERPRINT_BYTES, RECEIPT_BYTES, WRITER_BYTES } from '../atomic/receipts.ts';
-import { TAG_BYTES } from '../atomic/register.ts';
-import { actorId, nodeName } from '../causality/dot.ts';
-import { bool, bytes, type Infer, id, list, optional, struct, u32, varint, word } from '../codec/schema.ts';
-import { BODY_BYTES_MAX, FRAME_BYTES_MAX, FULL_KEY_BYTES_MAX, REPLICAS_MAX } from './limits.ts';
+import { FINGERPRINT_BYTES, RECEIPT_BYTES, WRITER_BYTES } from '../../atomic/receipts.ts';
+import { TAG_BYTES } from '../../atomic/register.ts';
+import { actorId, nodeName } from '../../causality/dot.ts';
+import {
+  bool,
+  bytes,
+  type Infer,
+  id,
+  list,
+  optional,
+  struct,
+  u32,
+  varint,
+  word,
+} from '../../codec/schema.ts';
+import { BODY_BYTES_MAX, FRAME_BYTES_MAX, FULL_KEY_BYTES_MAX, REPLICAS_MAX } from '../limits.ts';
 
 /**
  * Requests from a coordinator about one atomic key (rules 26 to 31). Ids and deadlines are as in `replica.ts`.

@@ -1,6 +1,6 @@
-import { nodeName } from '../causality/dot.ts';
-import { type Infer, list, struct, varint } from '../codec/schema.ts';
-import { NODES_MAX } from './limits.ts';
+import { nodeName } from '../../causality/dot.ts';
+import { type Infer, list, struct, varint } from '../../codec/schema.ts';
+import { NODES_MAX } from '../limits.ts';
 
 /**
  * Messages for the alarm `majority_lost`. They only inform operators: no read or write depends on them.

@@ -1,5 +1,5 @@
-import { bool, bytes, type Infer, list, optional, struct, u32, varint, word } from '../codec/schema.ts';
-import { FULL_KEY_BYTES_MAX } from './limits.ts';
+import { bool, bytes, type Infer, list, optional, struct, u32, varint, word } from '../../codec/schema.ts';
+import { FULL_KEY_BYTES_MAX } from '../limits.ts';
 import { digest } from './replica.ts';
 
 /**

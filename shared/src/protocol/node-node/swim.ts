@@ -1,6 +1,6 @@
-import { nodeName } from '../causality/dot.ts';
-import { bool, list, struct, varint, word } from '../codec/schema.ts';
-import { liveness } from './heartbeat.ts';
+import { nodeName } from '../../causality/dot.ts';
+import { bool, list, struct, varint, word } from '../../codec/schema.ts';
+import { liveness } from '../coordinator-node/heartbeat.ts';
 
 /** SWIM gossip among storage nodes. It tracks reachability and never affects ownership. */
 export const swim = struct({

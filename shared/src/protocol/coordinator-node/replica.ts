@@ -1,7 +1,7 @@
-import { actorId } from '../causality/dot.ts';
-import { contextSchema } from '../causality/context.ts';
-import { WRITE_ID_BYTES } from '../causality/key-state.ts';
-import { SINGLE_ATTEMPT_MASK_BYTES_MAX } from '../causality/single-attempt-mask.ts';
+import { actorId } from '../../causality/dot.ts';
+import { contextSchema } from '../../causality/context.ts';
+import { WRITE_ID_BYTES } from '../../causality/key-state.ts';
+import { SINGLE_ATTEMPT_MASK_BYTES_MAX } from '../../causality/single-attempt-mask.ts';
 import {
   binary,
   bool,
@@ -15,15 +15,15 @@ import {
   u32,
   varint,
   word,
-} from '../codec/schema.ts';
-import { nodeName } from '../causality/dot.ts';
+} from '../../codec/schema.ts';
+import { nodeName } from '../../causality/dot.ts';
 import {
   BODY_BYTES_MAX,
   DOTS_PER_WRITE_MAX,
   FRAME_BYTES_MAX,
   FULL_KEY_BYTES_MAX,
   NODES_MAX,
-} from './limits.ts';
+} from '../limits.ts';
 
 /**
  * Requests from a coordinator to a storage node about one key. Each has an id, which the reply repeats, and a

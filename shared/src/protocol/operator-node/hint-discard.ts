@@ -1,5 +1,5 @@
-import { nodeName } from '../causality/dot.ts';
-import { type Infer, optional, struct, varint, word } from '../codec/schema.ts';
+import { nodeName } from '../../causality/dot.ts';
+import { type Infer, optional, struct, varint, word } from '../../codec/schema.ts';
 
 /**
  * Messages by which an operator discards hints. There is no other way to drop an undelivered hint (rule 6).

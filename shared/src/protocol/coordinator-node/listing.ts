@@ -1,6 +1,6 @@
-import { bool, bytes, id, type Infer, list as listOf, struct, varint, word } from '../codec/schema.ts';
-import { VNODES_MAX } from '../ring/position.ts';
-import { FULL_KEY_BYTES_MAX, KEY_BYTES_MAX } from './limits.ts';
+import { bool, bytes, id, type Infer, list as listOf, struct, varint, word } from '../../codec/schema.ts';
+import { VNODES_MAX } from '../../ring/position.ts';
+import { FULL_KEY_BYTES_MAX, KEY_BYTES_MAX } from '../limits.ts';
 
 /**
  * A coordinator requests an owner's keys, in byte order:
