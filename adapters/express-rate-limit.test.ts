@@ -20,7 +20,8 @@ it('of 200 parallel hits on two servers with a limit of 50, exactly 50 pass', as
     servers.flatMap((base) => Array.from({ length: 100 }, () => fetch(base, { method: 'HEAD' }))),
   );
   const refused = responses.filter(({ status }) => status === 429);
-  expect([responses.filter(({ ok }) => ok).length, refused.length]).toEqual([50, 150]);
+  expect(responses.filter(({ ok }) => ok)).toHaveLength(50);
+  expect(refused).toHaveLength(150);
   expect(warn).toHaveBeenCalledWith(expect.stringContaining('count together'));
   expect(Number(refused[0]?.headers.get('retry-after'))).toBeCloseTo(500, -2);
 });
@@ -37,9 +38,11 @@ it("a hit can be taken back, but not below zero, and a reset spares another limi
   await store.decrement('ada');
   expect(await store.get('ada')).toEqual({ totalHits: 1, resetTime });
   await store.resetKey('ada');
-  expect([await store.get('ada'), await store.get('bob')]).toMatchObject([undefined, { totalHits: 1 }]);
+  expect(await store.get('ada')).toBeUndefined();
+  expect(await store.get('bob')).toMatchObject({ totalHits: 1 });
   await store.resetAll();
-  expect([await store.get('bob'), await other.get('ada')]).toMatchObject([undefined, { totalHits: 1 }]);
+  expect(await store.get('bob')).toBeUndefined();
+  expect(await other.get('ada')).toMatchObject({ totalHits: 1 });
 });
 
 it('limiters count apart, also with equal settings, and each counts with its like on another server', async () => {
@@ -118,9 +121,7 @@ it('a window ends between whole seconds, and two servers then begin one new wind
     now.mockReturnValue(ms);
     return new Set(await Promise.all(servers.map(async (store) => (await store.increment('ada')).totalHits)));
   };
-  expect([await hitsAt(0), await hitsAt(500_000), await hitsAt(600_200)]).toEqual([
-    new Set([1, 2]),
-    new Set([3, 4]),
-    new Set([1, 2]),
-  ]);
+  expect(await hitsAt(0)).toEqual(new Set([1, 2]));
+  expect(await hitsAt(500_000)).toEqual(new Set([3, 4]));
+  expect(await hitsAt(600_200)).toEqual(new Set([1, 2]));
 });

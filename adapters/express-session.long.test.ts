@@ -31,7 +31,9 @@ it.each([
       }
     };
     await Promise.all(Array.from({ length: USERS }, user));
-    expect([await one.sessions(), one.errors, two.errors]).toEqual([{}, [], []]);
+    expect(await one.sessions()).toEqual({});
+    expect(one.errors).toEqual([]);
+    expect(two.errors).toEqual([]);
     expect(overlaps).toBeGreaterThan(RACES / 2);
   },
 );

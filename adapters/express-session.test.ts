@@ -16,7 +16,9 @@ it.each(['/page', '/click'])(
     const cookie = await one.login();
     const two = await sessionServer(url, path, () => one.visit('/logout', cookie));
     expect(await two.visit(path, cookie)).toBe('ada');
-    expect([await one.visit('/page', cookie), await one.sessions(), two.errors]).toEqual(['nobody', {}, []]);
+    expect(await one.visit('/page', cookie)).toBe('nobody');
+    expect(await one.sessions()).toEqual({});
+    expect(two.errors).toEqual([]);
   },
 );
 

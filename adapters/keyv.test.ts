@@ -29,13 +29,12 @@ it.each([
     expect.closeTo(500, -2),
     undefined,
   ]);
-  expect([await one.getMany(['a', 'c']), await one.has('b'), await one.delete('b')]).toEqual([
-    [1, undefined],
-    true,
-    true,
-  ]);
+  expect(await one.getMany(['a', 'c'])).toEqual([1, undefined]);
+  expect(await one.has('b')).toBe(true);
+  expect(await one.delete('b')).toBe(true);
   await one.clear();
-  expect([await one.getMany(['a']), await other.getMany(['a'])]).toEqual([[undefined], [3]]);
+  expect(await one.getMany(['a'])).toEqual([undefined]);
+  expect(await other.getMany(['a'])).toEqual([3]);
 });
 
 it('two servers that set a key at once leave a value that both can read', async () => {
@@ -44,7 +43,8 @@ it('two servers that set a key at once leave a value that both can read', async 
   );
   for (const value of ['a', 'b']) await client.raw.put('raced', 'keyv:k', JSON.stringify({ value }));
   const [first, second] = await Promise.all(servers.map((keyv) => keyv.get('k')));
-  expect([first, second]).toEqual([expect.stringMatching(/^[ab]$/), first]);
+  expect(first).toMatch(/^[ab]$/);
+  expect(second).toEqual(first);
 });
 
 it('a store refuses an option that it would ignore', () => {
@@ -64,7 +64,8 @@ it('a store under two namespaces of Keyv 5 warns, and refuses to clear either', 
   const users = new Keyv({ store, namespace: 'users' });
   await users.set('ada', 1);
   await expect(pages.clear()).rejects.toThrow('its own KeyvCirclet');
-  expect([await users.get('ada'), warn.mock.calls.length]).toEqual([1, 1]);
+  expect(await users.get('ada')).toBe(1);
+  expect(warn.mock.calls).toHaveLength(1);
 });
 
 it('Keyv 5 emits the error of a get that it reports as a miss', async () => {
@@ -72,7 +73,8 @@ it('Keyv 5 emits the error of a get that it reports as a miss', async () => {
   proxy.next(respond(403, { code: 'forbidden' }));
   const errors: unknown[] = [];
   const keyv = new Keyv(new KeyvCirclet({ url: proxy.url })).on('error', (error) => errors.push(error));
-  expect([await keyv.get('a'), errors]).toMatchObject([undefined, [{ code: 'forbidden' }]]);
+  expect(await keyv.get('a')).toBeUndefined();
+  expect(errors).toMatchObject([{ code: 'forbidden' }]);
 });
 
 it('a subclass whose namespace is a field clears only that namespace', async () => {

@@ -66,7 +66,8 @@ async function expectSameResults<S>(
     for (const [at, { call, isFirst, ...given }] of steps.entries()) {
       const outcomeOn = (store: S) => Promise.allSettled([calls[call]?.(store, given)]);
       const where = { run, at, call };
-      expect([where, await outcomeOn(isFirst ? first : second)]).toEqual([where, await outcomeOn(own)]);
+      expect(where).toEqual(where);
+      expect(await outcomeOn(isFirst ? first : second)).toEqual(await outcomeOn(own));
     }
   }
 }

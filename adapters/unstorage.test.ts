@@ -18,7 +18,8 @@ it('values of every type come back equal, one at a time and in batches', async (
   ]);
   await storage.setItem('a/0?query', 'replaced');
   await storage.setItemRaw('bytes', Uint8Array.of(0, 255));
-  expect([await storage.getItem('a:0'), await storage.getItem('missing')]).toEqual(['replaced', null]);
+  expect(await storage.getItem('a:0')).toBe('replaced');
+  expect(await storage.getItem('missing')).toBeNull();
   expect([...(await storage.getItemRaw('bytes'))]).toEqual([0, 255]);
 });
 
@@ -28,7 +29,8 @@ it('keys are listed, removed and cleared, also below a mount point', async () =>
   for (const key of ['a:1', 'a:2:deep', 'ab', 'b']) await data.setItem(key, 1);
   expect(await data.getKeys('a')).toEqual(['a:1', 'a:2:deep']);
   await data.removeItem('b');
-  expect([await data.hasItem('b'), await data.hasItem('ab')]).toEqual([false, true]);
+  expect(await data.hasItem('b')).toBe(false);
+  expect(await data.hasItem('ab')).toBe(true);
   await storage.clear();
   expect(await storage.getKeys()).toEqual([]);
 });
@@ -88,7 +90,8 @@ it('a watch that the cluster refuses warns, and still reports its own writes', a
   const seen: string[] = [];
   await storage.watch((_event, key) => seen.push(key));
   await storage.setItem('a', 1);
-  expect([seen, warn.mock.calls]).toEqual([['a'], [[expect.stringContaining("only this process's")]]]);
+  expect(seen).toEqual(['a']);
+  expect(warn.mock.calls).toEqual([[expect.stringContaining("only this process's")]]);
 });
 
 it("an update through the driver's instance never starts from nothing, because the newest value wins", async () => {

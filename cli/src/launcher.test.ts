@@ -114,7 +114,8 @@ test.each([
   const { status, stderr } = spawnSync(process.execPath, [join(scratch, folder, 'bin/circlet.mjs')], {
     encoding: 'utf8',
   });
-  expect([status, stderr.split('\n')]).toEqual([1, [expect.stringMatching(line), '']]);
+  expect(status).toBe(1);
+  expect(stderr.split('\n')).toEqual([expect.stringMatching(line), '']);
 });
 
 test.each([

@@ -26,7 +26,8 @@ test.each([
   [['cluster', 'cancel']],
 ])('%j --help lists the common options and the exit codes', async (command) => {
   const result = await callCli([...command, '--help']);
-  expect([result.code, result.stderr]).toEqual([0, '']);
+  expect(result.code).toBe(0);
+  expect(result.stderr).toBe('');
   expect(result.stdout.toString()).toContain('CIRCLET_URL');
   expect(result.stdout.toString()).toContain(EXIT_CODES_HELP);
 });
@@ -144,7 +145,8 @@ test.each(['dev', 'storage', 'coordinator'])(
   async (server) => {
     expect((await callCli(['--help'])).stdout.toString()).toMatch(new RegExp(`^  ${server} `, 'm'));
     const { code, stderr } = await callCli(['--url', proxy.url, server]);
-    expect([code, stderr]).toEqual([2, expect.stringContaining(`"${server}" comes first`)]);
+    expect(code).toBe(2);
+    expect(stderr).toContain(`"${server}" comes first`);
   },
 );
 
@@ -179,10 +181,10 @@ test('a command that reaches no coordinator reports each URL and advice in one l
 test('a command that reaches another program advises checking --url', async () => {
   proxy.fault = () => respond(200, '<html>');
   const result = await callCli(['status', '--url', proxy.url]);
-  expect([result.code, result.stderr]).toEqual([
-    1,
+  expect(result.code).toBe(1);
+  expect(result.stderr).toBe(
     'circlet: cannot read the status: not a response of the Circlet HTTP API (200, the body is not JSON). Check that --url names a Circlet coordinator.\n',
-  ]);
+  );
 });
 
 test.each([
@@ -228,9 +230,11 @@ test('with two of three replicas stopped, each command that needs a quorum exits
   expect(await run('get', 'k', '--atomic')).toMatchObject(refused);
   expect(await run('increment', 'k')).toMatchObject(refused);
   const listed = await run('ls', '-o', 'json');
-  expect([listed.code, jsonOf(listed)]).toMatchObject([0, { degraded: true }]);
+  expect(listed.code).toBe(0);
+  expect(jsonOf(listed)).toMatchObject({ degraded: true });
   expect(listed.stderr).toContain('recent writes may be missing');
   expect((await run('ls', '--atomic', '--retry-for', '0s')).code).toBe(5);
   const deleted = await run('delete', '--all', '--yes', '--retry-for', '0s', '-o', 'json');
-  expect([deleted.code, jsonOf(deleted)]).toMatchObject([5, { deleted: 0, complete: false }]);
+  expect(deleted.code).toBe(5);
+  expect(jsonOf(deleted)).toMatchObject({ deleted: 0, complete: false });
 });

@@ -67,9 +67,11 @@ test('get and delete accept every key that ls prints, and ls never prints one ke
     const sorted = keys.toSorted((a, b) => Buffer.from(a).compare(Buffer.from(b)));
     const oneLine = sorted.filter((key) => !/[\n\r]/.test(key));
     const lines = await circlet(['ls', '--', name]);
-    expect([lines.code, split(lines, '\n')]).toEqual([oneLine.length < keys.length ? 1 : 0, oneLine]);
+    expect(lines.code).toEqual(oneLine.length < keys.length ? 1 : 0);
+    expect(split(lines, '\n')).toEqual(oneLine);
     const all = await circlet(['ls', '-0', '--', name]);
-    expect([all.code, split(all, '\0')]).toEqual([0, sorted]);
+    expect(all.code).toBe(0);
+    expect(split(all, '\0')).toEqual(sorted);
     for (const key of split(all, '\0')) {
       expect((await circlet(['get', '--', name, key])).stdout.toString()).toBe(key);
       expect((await circlet(['delete', '--', name, key])).code).toBe(0);
@@ -95,7 +97,8 @@ test('JSON for a terminal has the same meaning and no character that a terminal 
   fc.assert(
     fc.property(anyKey, (key) => {
       const json = printableJson(JSON.stringify(key));
-      expect([JSON.parse(json), printable(json)]).toEqual([key, json]);
+      expect(JSON.parse(json)).toEqual(key);
+      expect(printable(json)).toEqual(json);
     }),
   );
 });
@@ -189,7 +192,8 @@ const endless = edit<object>((page) => ({ ...page, keys: ['k'], cursor: 'YQ' }))
 test('ls says that its listing is cut short when a later page fails', async () => {
   proxy.next(endless, problem('internal'));
   const result = await circlet(['ls', bucket, '--retry-for', '0s']);
-  expect([result.code, result.stdout.toString()]).toEqual([1, 'k\n']);
+  expect(result.code).toBe(1);
+  expect(result.stdout.toString()).toBe('k\n');
   expect(result.stderr).toContain('the listing stopped after 1 key: cannot list');
 });
 
@@ -223,7 +227,8 @@ test('a put that cannot print its result says that it was applied', async () => 
   const stdout = openSync(join(folder, 'out'), 'r');
   const result = await runCli(['put', bucket, 'k', 'v', '-o', 'json', '--url', proxy.url], { stdout });
   closeSync(stdout);
-  expect([result.code, await texts('k')]).toEqual([1, ['v']]);
+  expect(result.code).toBe(1);
+  expect(await texts('k')).toEqual(['v']);
   expect(result.stderr).toMatch(/cannot write to stdout: .* The cluster has made the change\.\n$/);
 });
 

@@ -188,7 +188,8 @@ describe('concurrent values', () => {
       merge: ([first], { deleted }) => (deleted ? undefined : first),
     });
     expect(await deleteWins.get('k')).toBeUndefined();
-    expect([await deleteWins.has('k'), await all(deleteWins.entries())]).toEqual([false, []]);
+    expect(await deleteWins.has('k')).toBe(false);
+    expect(await all(deleteWins.entries())).toEqual([]);
     expect(await circlet.bucket(name).has('k')).toBe(true);
   });
 

@@ -71,7 +71,8 @@ describe('frozen coordinators', () => {
     async (count) => {
       const { client, open } = clientOf([...Array(count).fill(frozen), healthy]);
       expect((await timed(client.bucket('b').set('k', 1))).ms).toBeLessThan(1_000);
-      expect([open.now, vi.getTimerCount()]).toEqual([0, 0]);
+      expect(open.now).toBe(0);
+      expect(vi.getTimerCount()).toBe(0);
     },
   );
 
@@ -147,7 +148,9 @@ describe('deadlineMs', () => {
   it('the deadline ends a call to a frozen coordinator, and the error names that coordinator', async () => {
     const { keys, open } = clientOf([frozen], { deadlineMs: 300 });
     const { result, ms } = await timed(failureOf(keys.increment('k')));
-    expect([ms, open.now, vi.getTimerCount()]).toEqual([300, 0, 0]);
+    expect(ms).toBe(300);
+    expect(open.now).toBe(0);
+    expect(vi.getTimerCount()).toBe(0);
     expect(result).toMatchObject({ code: 'deadline_exceeded', outcome: 'unknown', retryable: true });
     expect(result.message).toContain('coordinator-0.invalid: no response');
   });
@@ -196,7 +199,8 @@ describe('the pool of connections', () => {
     const slow: Script = () => ({ afterMs: 200 });
     const { keys, open, sent } = clientOf([slow, slow]);
     await timed(Promise.all(range(1_000).map((i) => keys.get(`k${i}`))));
-    expect([open.most, sent.length]).toEqual([128, 1_000]);
+    expect(open.most).toBe(128);
+    expect(sent).toHaveLength(1_000);
   });
 
   it('calls that wait for a connection to a frozen coordinator fail with the first timeout, unsent', async () => {
@@ -243,7 +247,8 @@ describe('locks', () => {
       clientOf([script], { retry: false }).keys.lock('k', { ttlSeconds: 3 }),
     );
     await timed(sleep(10_000));
-    expect([lock.signal.aborted, lock.token]).toEqual([false, 1n]);
+    expect(lock.signal.aborted).toBe(false);
+    expect(lock.token).toBe(1n);
   });
 
   it.each([
@@ -253,11 +258,9 @@ describe('locks', () => {
     const { keys, sent } = clientOf([({ method }) => (method === 'PUT' ? UNAVAILABLE : {})]);
     const { signal } = (await timed(keys.lock('k', { ttlSeconds: 2, renew }))).result;
     await timed(sleep(1_990));
-    expect([signal.reason.code, signal.reason.cause?.status, sent.length > 1]).toEqual([
-      'lock_lost',
-      status,
-      renew,
-    ]);
+    expect(signal.reason.code).toBe('lock_lost');
+    expect(signal.reason.cause?.status).toEqual(status);
+    expect(sent.length > 1).toEqual(renew);
   });
 
   it('a standby outlives an outage, also with a deadline for calls', async () => {

@@ -19,11 +19,10 @@ it('deleteAll deletes the keys with a prefix in batches, or all keys, and counts
   expect(await bucket.deleteAll({ prefix: 'a/', onProgress: ({ deleted }) => counts.push(deleted) })).toBe(
     260,
   );
-  expect([counts, await all(bucket.keys())]).toEqual([
-    [256, 260],
-    ['a', 'b'],
-  ]);
-  expect([await bucket.deleteAll(), await bucket.deleteAll()]).toEqual([2, 0]);
+  expect(counts).toEqual([256, 260]);
+  expect(await all(bucket.keys())).toEqual(['a', 'b']);
+  expect(await bucket.deleteAll()).toBe(2);
+  expect(await bucket.deleteAll()).toBe(0);
 });
 
 it.each([
@@ -37,7 +36,9 @@ it.each([
 ])('deleteAll(%o) is refused and deletes nothing', async (options) => {
   const bucket = await filled(['k']);
   const error = await failureOf(bucket.deleteAll(options as DeleteAllOptions));
-  expect([error.code, error.outcome, await bucket.get('k')]).toEqual(['invalid_parameter', 'none', 'old']);
+  expect(error.code).toBe('invalid_parameter');
+  expect(error.outcome).toBe('none');
+  expect(await bucket.get('k')).toBe('old');
 });
 
 it('a write between the read and the delete of deleteAll survives', async () => {
@@ -64,5 +65,7 @@ it('deleteAll throws when a later batch fails, and its outcome says that keys we
   const handle = connect({ url: proxy.url }).bucket(bucket.name);
   const error = await failureOf(handle.deleteAll({ onProgress: (progress) => ({ deleted } = progress) }));
   expect(error).toBeInstanceOf(BatchError);
-  expect([error.outcome, deleted, await all(bucket.keys())]).toEqual(['unknown', 256, ['99']]);
+  expect(error.outcome).toBe('unknown');
+  expect(deleted).toBe(256);
+  expect(await all(bucket.keys())).toEqual(['99']);
 });

@@ -57,7 +57,8 @@ describe.each([
     proxy.failNext('POST', loseResponse);
     await raw.batch(['a', 'b'].map((key) => ({ op: 'put', bucket: name, key, value: key })));
     expect(count('POST')).toBe(2);
-    expect([await valuesOf(name, 'a'), await valuesOf(name, 'b')]).toEqual([['a'], ['b']]);
+    expect(await valuesOf(name, 'a')).toEqual(['a']);
+    expect(await valuesOf(name, 'b')).toEqual(['b']);
   });
 
   it('the retry of a put with replace says that it is one, also in a batch', async () => {
@@ -396,7 +397,8 @@ describe('when replicas are down', () => {
     await numbers.set(one, 1);
     await numbers.set(one, 2);
     await numbers.setMany([[many, 3]]);
-    expect([await numbers.get(one), await numbers.get(many)]).toEqual([2, 3]);
+    expect(await numbers.get(one)).toBe(2);
+    expect(await numbers.get(many)).toBe(3);
     for (const refused of [
       () => numbers.update(untouched, (n = 0) => n + 1),
       () => numbers.delete(untouched),
@@ -427,7 +429,8 @@ describe('when replicas are down', () => {
     await cluster.startReplica('storage-0');
     await numbers.set('a', 3);
     await numbers.setMany([['b', 3]]);
-    expect([await numbers.get('a'), await numbers.get('b')]).toEqual([3, 3]);
+    expect(await numbers.get('a')).toBe(3);
+    expect(await numbers.get('b')).toBe(3);
   });
 
   it('a client does not read a value older than its own write from a replica that missed it', async () => {

@@ -15,7 +15,8 @@ it.each([
   [521, undefined, false],
 ])('a response with status %i and the body %j ends a long-lived call: %s', (status, body, isFinal) => {
   const error = problemError(body, status, {}, false);
-  expect([isFinalRefusal(error), isTransient(error)]).toEqual([isFinal, !isFinal]);
+  expect(isFinalRefusal(error)).toEqual(isFinal);
+  expect(isTransient(error)).toEqual(!isFinal);
 });
 
 it("an abort, a caller's mistake and a bug are neither refusals nor transient", () => {

@@ -32,15 +32,14 @@ describe.each(['bucket', 'atomic'] as const)('a handle from %s()', (kind) => {
       requests: 1,
     });
     const entry = await numbers.getEntry('k');
-    expect([entry?.value, (Date.parse(entry?.expiresAt ?? '') - Date.now()) / 1000]).toEqual([
-      1,
-      expect.closeTo(5000, -2),
-    ]);
+    expect(entry?.value).toBe(1);
+    expect((Date.parse(entry?.expiresAt ?? '') - Date.now()) / 1000).toEqual(expect.closeTo(5000, -2));
     await numbers.touch('k', { ttlSeconds: 0 });
     expect(await numbers.getEntry('k')).toMatchObject({ ttlSeconds: undefined, expiresAt: undefined });
     await numbers.touch('k');
     expect(await ttlOf('k')).toBe(1);
-    expect([await numbers.touch('missing'), await numbers.getEntry('missing')]).toEqual([false, undefined]);
+    expect(await numbers.touch('missing')).toBe(false);
+    expect(await numbers.getEntry('missing')).toBeUndefined();
   });
 
   it("touch refuses to guess a TTL, and does not take an earlier release's 404 for a missing key", async () => {
@@ -58,7 +57,8 @@ describe.each(['bucket', 'atomic'] as const)('a handle from %s()', (kind) => {
     await numbers.set('k', 2, { keepTtl: true });
     await numbers.setMany([['k', 3]], { ttlSeconds: 5000, keepTtl: true });
     await numbers.update('k', (n = 0) => n + 1, { keepTtl: true });
-    expect([await numbers.getEntry('k'), await ttlOf('k')]).toMatchObject([{ value: 4, expiresAt }, 1]);
+    expect(await numbers.getEntry('k')).toMatchObject({ value: 4, expiresAt });
+    expect(await ttlOf('k')).toBe(1);
   });
 
   it('has takes one request and downloads no value', async () => {
@@ -67,17 +67,16 @@ describe.each(['bucket', 'atomic'] as const)('a handle from %s()', (kind) => {
     const statuses: number[] = [];
     proxy.fault = () => (forward) => forward().then((reply) => (statuses.push(reply.status), reply));
     expect(await requestsOf(() => numbers.has('k'))).toEqual({ result: true, requests: 1 });
-    expect([await numbers.has('missing'), statuses]).toEqual([false, [304, 404]]);
+    expect(await numbers.has('missing')).toBe(false);
+    expect(statuses).toEqual([304, 404]);
   });
 
   it('delete returns whether the key had a value', async () => {
     const { numbers } = await setUp();
     await numbers.set('k', 0);
-    expect([await numbers.delete('k'), await numbers.delete('k'), await numbers.delete('new')]).toEqual([
-      true,
-      false,
-      false,
-    ]);
+    expect(await numbers.delete('k')).toBe(true);
+    expect(await numbers.delete('k')).toBe(false);
+    expect(await numbers.delete('new')).toBe(false);
   });
 
   it('an update that returns UNCHANGED writes nothing and returns the current value', async () => {
@@ -115,7 +114,8 @@ describe.each(['bucket', 'atomic'] as const)('a handle from %s()', (kind) => {
       ['new', 1],
       ['k', 1, { ttl: 5 } as never],
     ]);
-    expect([(await failureOf(mistaken)).outcome, await numbers.has('new')]).toEqual(['none', false]);
+    expect((await failureOf(mistaken)).outcome).toBe('none');
+    expect(await numbers.has('new')).toBe(false);
   });
 
   it('the calls for many keys apply in call order, and deleteAll counts what it deletes', async () => {
@@ -130,7 +130,8 @@ describe.each(['bucket', 'atomic'] as const)('a handle from %s()', (kind) => {
       ['b', 2],
       ['a/1', 1],
     ]);
-    expect([await numbers.deleteAll({ prefix: 'a/' }), await all(numbers.keys())]).toEqual([39, ['b']]);
+    expect(await numbers.deleteAll({ prefix: 'a/' })).toBe(39);
+    expect(await all(numbers.keys())).toEqual(['b']);
   });
 
   it('getMany reports a key that fails, with the values of the others', async () => {
@@ -138,7 +139,8 @@ describe.each(['bucket', 'atomic'] as const)('a handle from %s()', (kind) => {
     await numbers.set('good', 1);
     await direct.raw.put(name, 'bad', 'not JSON', { atomic: kind === 'atomic' });
     const { errors, values } = (await failureOf(numbers.getMany(['bad', 'good']))) as BatchError;
-    expect([[...errors], [...values]]).toMatchObject([[['bad', { code: 'invalid_value' }]], [['good', 1]]]);
+    expect([...errors]).toMatchObject([['bad', { code: 'invalid_value' }]]);
+    expect([...values]).toMatchObject([['good', 1]]);
   });
 });
 

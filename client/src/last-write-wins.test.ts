@@ -32,11 +32,13 @@ it('set and setMany in an lww bucket take one request each, and has downloads no
     { keepTtl: true },
   );
   await numbers.set('k', 3, { keepTtl: true });
-  expect([methods(), await stored()]).toEqual([['PUT', 'POST', 'PUT'], ['3']]);
+  expect(methods()).toEqual(['PUT', 'POST', 'PUT']);
+  expect(await stored()).toEqual(['3']);
   expect((await numbers.getEntry('k'))?.ttlSeconds).toBeCloseTo(1000, -2);
   let status = 0;
   proxy.fault = () => (forward) => forward().then((reply) => (({ status } = reply), reply));
-  expect([await numbers.has('k'), status]).toEqual([true, 304]);
+  expect(await numbers.has('k')).toBe(true);
+  expect(status).toBe(304);
 });
 
 it('set prints one warning if its values may lack the TTL of their bucket', async () => {
@@ -67,7 +69,8 @@ it('the retry of a set in an lww bucket does not win over a write that came in b
   proxy.fault = () =>
     proxy.seen.length === 1 ? loseResponse : (forward) => direct.bucket(name).set('k', 2).then(forward);
   await numbers.set('k', 1);
-  expect([proxy.seen.length, await stored()]).toEqual([2, ['2']]);
+  expect(proxy.seen).toHaveLength(2);
+  expect(await stored()).toEqual(['2']);
 });
 
 it.each(['set', 'setMany'] as const)(
@@ -77,9 +80,11 @@ it.each(['set', 'setMany'] as const)(
     const write = (n: number) => (call === 'set' ? numbers.set('k', n) : numbers.setMany([['k', n]]));
     await leaveLww();
     await write(1);
-    expect([methods().length, await stored()]).toEqual([3, ['1']]);
+    expect(methods()).toHaveLength(3);
+    expect(await stored()).toEqual(['1']);
     await write(2);
-    expect([methods().length, await stored()]).toEqual([2, ['2']]);
+    expect(methods()).toHaveLength(2);
+    expect(await stored()).toEqual(['2']);
   },
 );
 

@@ -34,10 +34,8 @@ it('a listing with a total asks each page for no more than is left, and counts f
     ...prefixes,
     ...objects.flatMap(({ siblings }) => siblings.map(({ value }) => textOf(value))),
   ]);
-  expect([limits, values]).toEqual([
-    [3, 1],
-    [['a/', 'b'], ['c']],
-  ]);
+  expect(limits).toEqual([3, 1]);
+  expect(values).toEqual([['a/', 'b'], ['c']]);
 });
 
 it('raw.keyPage with values: "meta" gives summaries in place of objects', async () => {

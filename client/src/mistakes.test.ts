@@ -41,7 +41,8 @@ it('null is an option that was not given', async () => {
   });
   const client = connect(wrong({ url, token: null, retry: null, fetch: null, traceparent: null, r: null }));
   const counters = client.atomic(name, wrong({ format: null, schema: null }));
-  expect([await counters.increment('n', 1, none), await counters.increment('n', 1, none)]).toEqual([1, 2]);
+  expect(await counters.increment('n', 1, none)).toBe(1);
+  expect(await counters.increment('n', 1, none)).toBe(2);
   expect(await counters.get('n', wrong(null))).toBe(2);
   const put = wrong({ op: 'put', bucket: name, key: 'k', value: 'v', idempotencyKey: null, context: null });
   await client.raw.batch([put, put]);
@@ -88,9 +89,8 @@ it('every option of every call refuses a value of another type, and nothing is s
 it('an option may be a number where a header takes text, and digits where it takes a number', async () => {
   const counters = circlet.atomic(newBucket());
   const options = wrong({ idempotencyKey: 17, ttlSeconds: '500' });
-  expect([await counters.increment('n', 1, options), await counters.increment('n', 1, options)]).toEqual([
-    1, 1,
-  ]);
+  expect(await counters.increment('n', 1, options)).toBe(1);
+  expect(await counters.increment('n', 1, options)).toBe(1);
   expect((await counters.getEntry('n'))?.ttlSeconds).toBeGreaterThan(400);
 });
 

@@ -68,10 +68,8 @@ for (const name of ['nginx', 'caddy'] as const)
 
     const address = `${url}/v1/atomic/${bucket}/k`;
     const read = await fetch(address);
-    expect([read.headers.get('content-encoding'), await read.json()]).toEqual([
-      PROXIES[name].encoding,
-      { ...value, updated: true },
-    ]);
+    expect(read.headers.get('content-encoding')).toEqual(PROXIES[name].encoding);
+    expect(await read.json()).toEqual({ ...value, updated: true });
     const headers = { 'if-match': read.headers.get('circlet-etag') ?? '' };
     expect((await fetch(address, { method: 'PUT', headers, body: '1' })).status).toBe(204);
   });

@@ -314,7 +314,8 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
       expect(await call('ttl', { atomic })).toBeCloseTo(1000, -2);
       expect(await call('touch', { atomic, ttl: 5000 })).toBe(true);
       expect(await call('ttl', { atomic })).toBeCloseTo(5000, -2);
-      expect([await call('delete', { atomic }), await call('delete', { atomic })]).toEqual([true, false]);
+      expect(await call('delete', { atomic })).toBe(true);
+      expect(await call('delete', { atomic })).toBe(false);
       await call('add', { atomic, value: [3] });
       expect(await call('get', { atomic })).toEqual([3]);
     }
@@ -413,7 +414,8 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     await direct.atomic(bucket).delete('k');
     expect(await call('add', { atomic: true, value: [8] })).toEqual([7, 8]);
     proxy.failNext('DELETE', rival);
-    expect([await call('remove', ATOMIC), await call('remove', ATOMIC)]).toEqual([false, true]);
+    expect(await call('remove', ATOMIC)).toBe(false);
+    expect(await call('remove', ATOMIC)).toBe(true);
   },
 
   async 'an error says whether the outcome is unknown, and names no key or token'({ call, proxy }) {

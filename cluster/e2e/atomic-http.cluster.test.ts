@@ -84,11 +84,9 @@ it('a retry through the other coordinator gets the first response, even after a 
   expect(revisionOf(await send('DELETE', 'likes/1'))).toBeGreaterThan(revisionOf(first));
   turn++;
   const retry = await patch('likes/1', INCREMENT, numbered(5));
-  expect([await retry.json(), tagOf(retry), revisionOf(retry)]).toEqual([
-    { counter: 1 },
-    tagOf(first),
-    revisionOf(first),
-  ]);
+  expect(await retry.json()).toEqual({ counter: 1 });
+  expect(tagOf(retry)).toEqual(tagOf(first));
+  expect(revisionOf(retry)).toEqual(revisionOf(first));
   expect((await patch('likes/1', { ...INCREMENT, by: 2 }, numbered(5))).status).toBe(422);
   expect(await problemOf(await patch('likes/1', INCREMENT, numbered(4)))).toMatchObject({
     code: 'sequence_passed',
@@ -100,7 +98,8 @@ it('a replayed response says so, and a full key tells when its short receipts en
   const short = (id: number) => ({ 'idempotency-key': `${id}`, 'circlet-idempotency-ttl': '60' });
   const replayed = async (id: number) =>
     (await patch('views/full', INCREMENT, short(id))).headers.get('circlet-replayed');
-  expect([await replayed(0), await replayed(0)]).toEqual([null, 'true']);
+  expect(await replayed(0)).toBeNull();
+  expect(await replayed(0)).toBe('true');
   await Promise.all(Array.from({ length: 120 }, (_, id) => replayed(id)));
   const { status, headers } = await send('PUT', 'views/full', {}, 'x'.repeat(512 * 1024));
   expect(status).toBe(409);
@@ -125,24 +124,21 @@ it('a patch keeps the type, metadata and expiry, and cannot grow a value beyond 
   await patch('docs/1', { op: 'unset', path: ['text'] }, { 'circlet-ttl': '60' });
   const response = await send('GET', 'docs/1');
   expect(Object.fromEntries(response.headers)).toMatchObject(headers);
-  expect([await response.text(), response.headers.get('circlet-ttl')]).toEqual(['{}', null]);
+  expect(await response.text()).toBe('{}');
+  expect(response.headers.get('circlet-ttl')).toBeNull();
 });
 
 it('a touch and a put that keeps the expiry are seen through the other coordinator', async () => {
   const put = await send('PUT', 'sessions/1', { 'circlet-ttl': '60' }, 'a');
   const url = `${cluster.urls[turn++ % 2]}/v1/touch/atomic/sessions/1`;
   const touch = await fetch(url, { method: 'POST', headers: { 'circlet-ttl': '600' } });
-  expect([tagOf(touch), revisionOf(touch), touch.headers.get('circlet-ttl')]).toEqual([
-    tagOf(put),
-    revisionOf(put),
-    '600',
-  ]);
+  expect(tagOf(touch)).toEqual(tagOf(put));
+  expect(revisionOf(touch)).toEqual(revisionOf(put));
+  expect(touch.headers.get('circlet-ttl')).toBe('600');
   await send('PUT', 'sessions/1', { 'circlet-ttl': 'keep', 'if-match': tagOf(put) }, 'b');
   const read = await send('GET', 'sessions/1');
-  expect([await read.text(), read.headers.get('circlet-expires')]).toEqual([
-    'b',
-    touch.headers.get('circlet-expires'),
-  ]);
+  expect(await read.text()).toBe('b');
+  expect(read.headers.get('circlet-expires')).toEqual(touch.headers.get('circlet-expires'));
 });
 
 it('of simultaneous takes through two coordinators, one gets the value', async () => {
@@ -158,7 +154,9 @@ it('the retry of a delete says that the key existed', async () => {
   await send('PUT', 'jobs/2');
   const existed = async (key: string) =>
     (await send('DELETE', 'jobs/2', { 'idempotency-key': key })).headers.get('circlet-existed');
-  expect([await existed('a'), await existed('a'), await existed('b')]).toEqual(['true', 'true', 'false']);
+  expect(await existed('a')).toBe('true');
+  expect(await existed('a')).toBe('true');
+  expect(await existed('b')).toBe('false');
 });
 
 it('an expired lock can be taken again, with a higher revision', async () => {

@@ -165,7 +165,8 @@ async function writeSamples(bucket: string): Promise<() => Promise<void>> {
     expect(await call(increment(counter, 'writer', 1))).toEqual(first);
     expect((await get(counter)).text).toBe('1');
     const next = await call({ method: 'PUT', key: value, body: 'next', headers: { 'if-match': etag ?? '' } });
-    expect([next.status, next.revision > revision]).toEqual([204, true]);
+    expect(next.status).toBe(204);
+    expect(next.revision > revision).toBe(true);
     expect((await get(value)).text).toBe('next');
   };
 }

@@ -114,7 +114,8 @@ it('after a change of N, founders restart with the old --replicas and warn, or w
     await configure(setting);
     await cluster.supervisor.up();
     await untilHealthy();
-    expect([await replicasNow(), warnings()]).toEqual([4, 1]);
+    expect(await replicasNow()).toBe(4);
+    expect(warnings()).toBe(1);
     expect(await exported()).toBe(expected);
   }
 }, 180_000);
@@ -144,5 +145,6 @@ it('founders without --replicas take N from the backup', async () => {
   for (const name of NAMES) await restore(name, must(backups.at(-1), 'the new backup').name);
   await cluster.supervisor.up();
   await untilHealthy();
-  expect([await replicasNow(), await exported()]).toEqual([2, backedUp]);
+  expect(await replicasNow()).toBe(2);
+  expect(await exported()).toEqual(backedUp);
 }, 180_000);

@@ -98,9 +98,11 @@ describe.each([
     afterAll(() => edge.child.stop(0));
 
     it('the coordinator returns siblings, and accepts a context from a coordinator on Node', async () => {
-      expect([await put(`${kv}/k`, '1'), await put(`${kv}/k`, '2')]).toEqual([204, 204]);
+      expect(await put(`${kv}/k`, '1')).toBe(204);
+      expect(await put(`${kv}/k`, '2')).toBe(204);
       const both = await at(`${kv}/k`, { headers: { accept: 'application/json' } });
-      expect([both.status, await both.json()]).toMatchObject([300, { siblings: [{}, {}] }]);
+      expect(both.status).toBe(300);
+      expect(await both.json()).toMatchObject({ siblings: [{}, {}] });
       const context = (await fetch(`${cluster.urls[0]}${kv}/k`)).headers.get('circlet-context') ?? '';
       expect(await put(`${kv}/k`, '3', { 'circlet-context': context })).toBe(204);
       expect(await (await at(`${kv}/k`)).text()).toBe('3');

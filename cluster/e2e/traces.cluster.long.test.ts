@@ -109,7 +109,8 @@ describe('traces', () => {
     const { id, traceparent } = traced();
     expect((await clientAt(url).put('b', 'k', 'v', { traceparent })).traceId).toBe(id);
     const [server, write, ...calls] = await settled(id, 11);
-    expect([server, write]).toEqual(['coordinator PUT /v1/kv/{bucket}/{key}', '  coordinator write']);
+    expect(server).toBe('coordinator PUT /v1/kv/{bucket}/{key}');
+    expect(write).toBe('  coordinator write');
     expect(calls.slice(0, 3)).toEqual([
       `    coordinator lead ${lead} minted`,
       '      storage lead',
@@ -183,7 +184,8 @@ describe('traces', () => {
     const error = await failureOf(
       clientAt(url).put('b', 'strict', 'v', { w: 3, sloppy: false, timeoutMs: 500, traceparent }),
     );
-    expect([error?.status, error?.traceId]).toEqual([503, id]);
+    expect(error?.status).toBe(503);
+    expect(error?.traceId).toEqual(id);
     expect(error?.explanation).toMatchObject({
       traceId: id,
       operations: [{ does: 'write', need: 3 }],

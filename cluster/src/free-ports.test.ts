@@ -4,7 +4,8 @@ import { freePorts } from './free-ports.ts';
 
 it('freePorts returns no ephemeral port, and no port twice', async () => {
   const ports = [...(await freePorts(200)), ...(await freePorts(200))];
-  expect([new Set(ports).size, ports.filter((port) => port >= 32_768)]).toEqual([400, []]);
+  expect(new Set(ports).size).toBe(400);
+  expect(ports.filter((port) => port >= 32_768)).toEqual([]);
 });
 
 it('freePorts skips a port that is in use', async () => {

@@ -304,7 +304,8 @@ it.for(['its turn', 'the next check'])('a waiter whose token is revoked is refus
   revoke();
   if (when === 'its turn') await release(first);
   else vi.advanceTimersByTime(5_000);
-  expect([(await waiting).status, await js.has(KEY)]).toEqual([401, when !== 'its turn']);
+  expect((await waiting).status).toBe(401);
+  expect(await js.has(KEY)).toEqual(when !== 'its turn');
 });
 
 it.each([

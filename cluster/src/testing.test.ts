@@ -83,7 +83,8 @@ describe('a test cluster', () => {
       expect(await response.text()).toBe('2');
       expect(response.headers.get('Access-Control-Allow-Origin')).toBe(ORIGIN);
     }
-    expect([await isListening(other.url), await isListening(cluster.url)]).toEqual([false, true]);
+    expect(await isListening(other.url)).toBe(false);
+    expect(await isListening(cluster.url)).toBe(true);
     await other.stop();
     await expect(other.startReplica('storage-0')).rejects.toThrow('the cluster has been stopped');
   });

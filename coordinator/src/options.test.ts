@@ -31,9 +31,10 @@ it.each(['0.0.0.0', '::', '10.0.0.1', 'example.org'])('%s is not loopback', (hos
 
 it('--cors-origins is a list of origins, and empty by default', () => {
   const { fallback, parse } = coordinatorOptions.corsOrigins;
-  expect([fallback, parse('https://a.example.org, http://localhost:5173')]).toEqual([
-    [],
-    ['https://a.example.org', 'http://localhost:5173'],
+  expect(fallback).toEqual([]);
+  expect(parse('https://a.example.org, http://localhost:5173')).toEqual([
+    'https://a.example.org',
+    'http://localhost:5173',
   ]);
 });
 

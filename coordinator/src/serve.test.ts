@@ -26,9 +26,11 @@ it('during its stop delay a coordinator answers on open connections, and tells t
     return (await raw.nextResponse()).headers['connection'];
   };
   const [busy, idle] = [await RawClient.open(api.port), await RawClient.open(api.port)];
-  expect([await ask(busy), await ask(idle)]).toEqual(['keep-alive', 'keep-alive']);
+  expect(await ask(busy)).toBe('keep-alive');
+  expect(await ask(idle)).toBe('keep-alive');
   const closing = api.close(600_000, 10_000);
-  expect([await ask(busy), await ask(await RawClient.open(api.port))]).toEqual(['close', 'close']);
+  expect(await ask(busy)).toBe('close');
+  expect(await ask(await RawClient.open(api.port))).toBe('close');
   expect(idle.isClosed).toBe(false);
   delay.resolve();
   await Promise.all([closing, idle.closed()]);

@@ -168,8 +168,10 @@ describe.runIf(PROMTOOL)('status, the console and an alert', () => {
     await expect.poll(() => cluster.console(), PATIENCE).toMatch(/^Serving Every node is up\./);
     await expect.poll(() => cluster.circlet('status'), PATIENCE).toMatchObject({ code: 0 });
     const mended = await cluster.scrape();
-    for (const each of new Set([alert, 'CircletAlarm']))
-      expect([each, await cluster.fires(each, healthy, mended)]).toEqual([each, false]);
+    for (const each of new Set([alert, 'CircletAlarm'])) {
+      expect(each).toEqual(each);
+      expect(await cluster.fires(each, healthy, mended)).toBe(false);
+    }
   });
 });
 

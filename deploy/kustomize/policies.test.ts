@@ -252,7 +252,8 @@ describe.each([...OVERLAYS, ...(hasKubectl ? ['generated'] : [])])('the %s overl
       env: { SERVER_NAME: 'nats-0@zone-a' },
       encoding: 'utf8',
     });
-    expect([status, status === 0 ? '' : stderr]).toEqual([0, '']);
+    expect(status).toBe(0);
+    expect(status === 0 ? '' : stderr).toBe('');
   });
 });
 

@@ -122,7 +122,9 @@ it.each([
       merged(reconcilers, 'bad', 'tea'),
       merged(reconcilers, 'good', 'trouble', 'tea'),
     ]);
-    expect([bad, waiting, good]).toEqual([`(${failure})`, '(busy)', 'trouble']);
+    expect(bad).toBe(`(${failure})`);
+    expect(waiting).toBe('(busy)');
+    expect(good).toBe('trouble');
     expect(await merged(reconcilers, 'bad', 'tea')).toBe('(busy)');
     await vi.waitFor(async () => expect(await merged(reconcilers, 'bad', 'tea')).toBe('tea'), 20_000);
   },

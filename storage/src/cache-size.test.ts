@@ -14,6 +14,7 @@ it.each([
   (setting, limit, cache, events) => {
     const logged: string[] = [];
     const kiB = cacheKiBFor(1024 * setting, limit && 1024 * limit, ({ event }) => logged.push(event));
-    expect([Math.floor(kiB / 1024), logged]).toEqual([cache, events]);
+    expect(Math.floor(kiB / 1024)).toEqual(cache);
+    expect(logged).toEqual(events);
   },
 );

@@ -27,7 +27,8 @@ it('the memory engine replaces a store that the cluster has found outdated', asy
   const open = await choose('--engine memory');
   const engine = open();
   const error = new StoreOutdated();
-  expect([engine.isFatal(error), engine.isFatal(new Error())]).toEqual([true, false]);
+  expect(engine.isFatal(error)).toBe(true);
+  expect(engine.isFatal(new Error())).toBe(false);
   engine.onFatalError(error);
   expect(open().store.disk).not.toBe(engine.store.disk);
 });

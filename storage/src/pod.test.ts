@@ -171,10 +171,8 @@ describe('a storage node', () => {
     for (const n of [1, 2])
       expect(await first.coordinator.lead(n)).toMatchObject({ kind: 'leadReply', outcome: 'minted' });
     stop(first);
-    expect([
-      existsSync(join(dataDir, 'store.sqlite')),
-      existsSync(join(dataDir, 'store.sqlite-wal')),
-    ]).toEqual([true, false]);
+    expect(existsSync(join(dataDir, 'store.sqlite'))).toBe(true);
+    expect(existsSync(join(dataDir, 'store.sqlite-wal'))).toBe(false);
     const second = await startPod(dataDir);
     expect(await second.coordinator.handshake()).toMatchObject({ ready: true, writable: true, keys: 1 });
     expect(await second.coordinator.lead(3)).toMatchObject({ outcome: 'minted' });

@@ -40,7 +40,8 @@ export function describeRepository(name: string, open: () => Repository | Promis
       const repository = await open();
       const odd = 'é +%41&=12:00';
       await fill(repository, `${odd}/${odd}`);
-      expect([await repository.list(''), await repository.list(odd)]).toEqual([[odd], [odd]]);
+      expect(await repository.list('')).toEqual([odd]);
+      expect(await repository.list(odd)).toEqual([odd]);
       expect(await text(repository.read(`${odd}/${odd}`))).toBe(`${odd}/${odd}`);
     });
 

@@ -306,8 +306,10 @@ export function conforms(engine: Engine): void {
     put(store, 'rows', at(1), 'row');
     put(store, 'hints', at(1), 'hint');
     inTransaction(store, () => store.delete('rows', at(1)));
-    expect([got(store, 'rows', at(1)), got(store, 'hints', at(1))]).toEqual(['absent', 'hint']);
-    expect([store.count('rows'), store.count('hints')]).toEqual([0, 1]);
+    expect(got(store, 'rows', at(1))).toBe('absent');
+    expect(got(store, 'hints', at(1))).toBe('hint');
+    expect(store.count('rows')).toBe(0);
+    expect(store.count('hints')).toBe(1);
   });
 
   it('a scan of keys has the same bounds in both directions, and its limit cuts the far end', () => {
@@ -317,19 +319,13 @@ export function conforms(engine: Engine): void {
     expect(keys('a', 'z', 9, true)).toEqual([]);
     ['c', 'a', 'd', 'bb', 'b'].forEach((key, i) => put(store, 'rows', at(i, key), 'v'));
     put(store, 'hints', at(9, 'ba'), 'v');
-    expect([keys('b', 'd', 9, false), keys('b', 'd', 2, false)]).toEqual([
-      ['b', 'bb', 'c'],
-      ['b', 'bb'],
-    ]);
-    expect([keys('b', 'd', 9, true), keys('b', 'd', 2, true)]).toEqual([
-      ['c', 'bb', 'b'],
-      ['c', 'bb'],
-    ]);
-    expect([keys('0', 'z', 1, true), keys('0', 'a', 9, true), keys('c', 'c', 9, true)]).toEqual([
-      ['d'],
-      [],
-      [],
-    ]);
+    expect(keys('b', 'd', 9, false)).toEqual(['b', 'bb', 'c']);
+    expect(keys('b', 'd', 2, false)).toEqual(['b', 'bb']);
+    expect(keys('b', 'd', 9, true)).toEqual(['c', 'bb', 'b']);
+    expect(keys('b', 'd', 2, true)).toEqual(['c', 'bb']);
+    expect(keys('0', 'z', 1, true)).toEqual(['d']);
+    expect(keys('0', 'a', 9, true)).toEqual([]);
+    expect(keys('c', 'c', 9, true)).toEqual([]);
   });
 
   it('metadata is empty at first, and keeps the last bytes written under each name', () => {
@@ -388,7 +384,8 @@ export function conforms(engine: Engine): void {
     store.rollback();
     expect(everything(store, 'rows', 10)).toEqual(['1 a=a', '1 b=b']);
     expect(everything(store, 'hints', 10)).toEqual(['2 key 2=hint']);
-    expect([store.count('rows'), store.count('hints')]).toEqual([2, 1]);
+    expect(store.count('rows')).toBe(2);
+    expect(store.count('hints')).toBe(1);
     expect(store.readMeta('m')).toEqual(bytes('old'));
     expect(store.readMeta('n')).toBeUndefined();
   });
@@ -464,7 +461,8 @@ export function conforms(engine: Engine): void {
     expect(store.disk).toBe(disk);
     expect(store.scan('rows', undefined, 10).map((entry) => entry.at.prefix)).toEqual([1, 4]);
     expect(got(store, 'hints', at(3))).toBe('hint');
-    expect([store.count('rows'), store.count('hints')]).toEqual([2, 1]);
+    expect(store.count('rows')).toBe(2);
+    expect(store.count('hints')).toBe(1);
     expect(store.readMeta('m')).toEqual(bytes('meta'));
   });
 }

@@ -25,7 +25,8 @@ it.each([
   [1, ['FAILED', 'passed'], [step('a', 'kill -KILL $$'), audit('true')]],
 ])('verify exits with %i when the results of its steps are %j', async (exitCode, results, lane) => {
   const outcome = await runSteps([[lane]], {});
-  expect([outcome.exitCode, resultsIn(outcome.table)]).toEqual([exitCode, results]);
+  expect(outcome.exitCode).toEqual(exitCode);
+  expect(resultsIn(outcome.table)).toEqual(results);
 });
 
 it("the lanes of one of verify's stages run side by side, and the next stage waits for all of them", async () => {

@@ -13,5 +13,6 @@ it.each([
     env: { CI, PATH: '/nonexistent' },
     encoding: 'utf8',
   });
-  expect([run.status, run.stderr.includes('CI allows no skipped test')]).toEqual([status, status === 1]);
+  expect(run.status).toEqual(status);
+  expect(run.stderr.includes('CI allows no skipped test')).toEqual(status === 1);
 });

@@ -97,7 +97,8 @@ test('putBatch sends the fields of each put, and gives each its own result', asy
   const written = { context: expect.any(String), etag: expect.any(String) };
   expect(results).toStrictEqual([written, written, expect.any(ProblemError)]);
   expect(proxy.calls()[0]?.[1]).toMatchObject({ operations: [fields, {}, {}] });
-  expect([await values('view'), await values('text')]).toEqual([[bytes('cd')], [bytes('Zürich')]]);
+  expect(await values('view')).toEqual([bytes('cd')]);
+  expect(await values('text')).toEqual([bytes('Zürich')]);
 });
 
 test('when all coordinators are down, the error names them and has the outcome none', async () => {

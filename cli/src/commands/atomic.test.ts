@@ -83,7 +83,8 @@ describe('commands with --atomic', () => {
     await atomic('put', 'k', 'v');
     proxy.fault = ({ method }) => (method === 'DELETE' ? problem('quorum_unavailable') : undefined);
     const result = await atomic('delete', '--all', '--yes', '--retry-for', '0s', '-o', 'json');
-    expect([result.code, jsonOf(result)]).toMatchObject([5, { deleted: 0, failed: 1 }]);
+    expect(result.code).toBe(5);
+    expect(jsonOf(result)).toMatchObject({ deleted: 0, failed: 1 });
   });
 
   test.each([

@@ -80,10 +80,8 @@ describe('backup', () => {
     const [before, earlier] = [backupList(node('a')), clusterList([])];
     proxy.next(before, earlier, before, respond(202, node('a')), backupList(done('a')), earlier);
     const result = await run('--all', ...flags);
-    expect([result.code, result.stderr]).toEqual([
-      code,
-      expect.stringContaining('not a complete cluster backup'),
-    ]);
+    expect(result.code).toEqual(code);
+    expect(result.stderr).toContain('not a complete cluster backup');
   });
 
   test('backup --all waits while NATS restarts, and does not take an earlier backup for the new one', async () => {
@@ -133,7 +131,8 @@ describe('backup', () => {
       respond(200, { backups: [degraded] }),
     );
     const { code, stdout, stderr } = await run('--all');
-    expect([code, stdout.toString()]).toEqual([EXIT.failure, expect.stringContaining('degraded: without b')]);
+    expect(code).toEqual(EXIT.failure);
+    expect(stdout.toString()).toContain('degraded: without b');
     expect(stderr).toMatch(
       /can be restored. It has every write that was acknowledged with w=2.*cannot back up [ab]: .*409/s,
     );

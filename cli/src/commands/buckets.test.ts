@@ -60,7 +60,8 @@ test.each([
     await set(bucket, { r: 1 });
     proxy.fault = ({ path }) => (path === '/v1/usage' ? fault : undefined);
     const { code, stdout, stderr } = await run();
-    expect([code, stderr]).toEqual([0, expect.stringContaining(warning)]);
+    expect(code).toBe(0);
+    expect(stderr).toContain(warning);
     expect(stdout.toString()).toMatch(new RegExp(`^${bucket} .* r=1 `, 'm'));
   },
 );
@@ -83,7 +84,8 @@ test('buckets -o json prints the responses of the coordinator', async () => {
 test('buckets set changes the given properties, resets empty ones and keeps the others', async () => {
   await set(bucket, { r: 1, w: 'all' });
   const result = await run('set', bucket, 'r=', 'sloppy=false', 'valueBytes=100', 'reconcile=lww');
-  expect([result.code, result.stderr]).toEqual([0, '']);
+  expect(result.code).toBe(0);
+  expect(result.stderr).toBe('');
   expect(result.stdout.toString()).toContain('w=all sloppy=false');
   expect(proxy.calls()).toEqual([
     [`PATCH /v1/buckets/${bucket}`, { r: null, sloppy: false, valueBytes: 100, reconcile: 'lww' }],
@@ -99,7 +101,8 @@ test('buckets set reads and replaces the properties if the coordinator has no PA
 
 test('buckets set reports a refusal by the cluster, and sends nothing for malformed arguments', async () => {
   const refused = await run('set', bucket, 'r=4');
-  expect([refused.code, refused.stdout.length]).toEqual([EXIT.usage, 0]);
+  expect(refused.code).toEqual(EXIT.usage);
+  expect(refused.stdout).toHaveLength(0);
   expect(refused.stderr).toContain('r must be at most 3, the number of replicas of a key.');
   expect((await run('set', bucket, 'r')).code).toBe(EXIT.usage);
   expect((await run('set', '..', 'r=1')).code).toBe(EXIT.usage);

@@ -51,11 +51,10 @@ test('delete --all empties a bucket of several pages, and no other bucket', asyn
   await client().put(`${bucket}x`, 'a', 'other');
   proxy.next(undefined, firstKeyOnly);
   const result = await remove('--all', '--yes', '-o', 'json');
-  expect([result.code, jsonOf(result)]).toEqual([
-    0,
-    { bucket, prefix: null, counted: 3, deleted: 3, failed: 0, complete: true },
-  ]);
-  expect([await left(), (await stored(`${bucket}x`)).size]).toEqual([[], 1]);
+  expect(result.code).toBe(0);
+  expect(jsonOf(result)).toEqual({ bucket, prefix: null, counted: 3, deleted: 3, failed: 0, complete: true });
+  expect(await left()).toEqual([]);
+  expect((await stored(`${bucket}x`)).size).toBe(1);
 });
 
 test('a bulk delete that finds no key succeeds without a confirmation', async () => {
@@ -73,7 +72,8 @@ test.each([
   [['--all', '--yes', '--context', 'c'], 'are for one key'],
 ])('delete %j is refused before any request', async (args, message) => {
   const result = await remove(...args);
-  expect([result.code, proxy.seen]).toEqual([2, []]);
+  expect(result.code).toBe(2);
+  expect(proxy.seen).toEqual([]);
   expect(result.stderr).toContain(message);
 });
 
@@ -86,7 +86,8 @@ test.each([
 ])('in a bulk delete without --yes, %s', async (_, nodeArgs, stdin, code, remaining, message) => {
   await fill('k');
   const result = await runCli(commandOf(['--all']), { nodeArgs, stdin });
-  expect([result.code, await left()]).toEqual([code, remaining]);
+  expect(result.code).toEqual(code);
+  expect(await left()).toEqual(remaining);
   expect(result.stderr).toContain(`${bucket} has 1 key.`);
   expect(result.stderr).toContain(message);
 });
@@ -99,7 +100,8 @@ test('a write after the listing survives a bulk delete, even when the delete is 
   };
   proxy.next(undefined, undefined, writeThenDrop, problem('overloaded'));
   expect((await remove('--all', '--yes')).code).toBe(0);
-  expect([await left(), await texts('a')]).toEqual([['a'], ['new']]);
+  expect(await left()).toEqual(['a']);
+  expect(await texts('a')).toEqual(['new']);
 });
 
 test('a bulk delete goes on until the siblings that the listing omitted are gone too', async () => {
@@ -113,7 +115,8 @@ test('a bulk delete goes on until the siblings that the listing omitted are gone
     return reply;
   };
   proxy.next(undefined, omitOne);
-  expect([(await remove('--all', '--yes')).code, await left()]).toEqual([0, []]);
+  expect((await remove('--all', '--yes')).code).toBe(0);
+  expect(await left()).toEqual([]);
 });
 
 test('a bulk delete retries only the deletes that failed transiently', async () => {
@@ -133,7 +136,8 @@ test('a bulk delete with an incomplete listing deletes the listed keys and exits
   proxy.fault = ({ method }) =>
     method === 'GET' ? edit<KeyPage>((page) => ({ ...page, complete: false, missing: [7] })) : undefined;
   const result = await remove('--all', '--yes', '-o', 'json');
-  expect([result.code, jsonOf(result)]).toMatchObject([5, { deleted: 1, complete: false }]);
+  expect(result.code).toBe(5);
+  expect(jsonOf(result)).toMatchObject({ deleted: 1, complete: false });
   expect(result.stderr).toMatch(/has at least 1 key\.\n.*keys may be missing/);
 });
 
@@ -142,7 +146,8 @@ test('a bulk delete names the key that the cluster refuses, goes on, and exits 1
   const refuse = edit<BatchAnswer>(() => ({ results: [{ status: 403, problem: problemBody('forbidden') }] }));
   proxy.next(undefined, firstKeyOnly, refuse);
   const result = await remove('--all', '--yes');
-  expect([result.code, result.stdout.toString()]).toEqual([1, 'deleted 1 key, 1 failed\n']);
+  expect(result.code).toBe(1);
+  expect(result.stdout.toString()).toBe('deleted 1 key, 1 failed\n');
   expect(result.stderr).toContain(`cannot delete ${bucket}/a: forbidden`);
 });
 
@@ -153,7 +158,8 @@ test.each([
   await fill('a', 'b');
   proxy.next(...before, problem('overloaded'));
   const result = await remove('--all', '--yes', '--retry-for', '0s', '-o', 'json');
-  expect([result.code, jsonOf(result)]).toMatchObject([5, { ...report, complete: false }]);
+  expect(result.code).toBe(5);
+  expect(jsonOf(result)).toMatchObject({ ...report, complete: false });
   expect(result.stderr).toContain(`deleted ${report.deleted} of the 2 keys counted.`);
 });
 
@@ -167,6 +173,7 @@ test('Ctrl-C lets a bulk delete finish its page, and reports how far it got', as
   proxy.next(undefined, firstKeyOnly, interrupt);
   const running = startCli(commandOf(['--all', '--yes']));
   const result = await running.done;
-  expect([result.code, await left()]).toEqual([130, ['b', 'c']]);
+  expect(result.code).toBe(130);
+  expect(await left()).toEqual(['b', 'c']);
   expect(result.stderr).toContain('deleted 1 of the 3 keys counted.');
 });

@@ -166,7 +166,8 @@ describe('cluster plan', () => {
   ])('the change %j is a one-line usage error, and nothing is sent', async (words, message) => {
     for (const command of [['plan'], ['commit', DIGEST]]) {
       const result = await run(...command, ...words);
-      expect([result.code, result.stdout.length]).toEqual([EXIT.usage, 0]);
+      expect(result.code).toEqual(EXIT.usage);
+      expect(result.stdout).toHaveLength(0);
       expect(result.stderr).toMatch(message);
       expect(result.stderr.trim().split('\n')).toHaveLength(1);
     }
@@ -256,10 +257,8 @@ describe('cluster commit', () => {
     await run('commit', DIGEST, 'replace', 'a', 'b', '--lose-data');
     expect(proxy.calls().at(-1)?.[1]).toEqual({ verb: 'replace', names: ['a', 'b'], loseData: true });
     const result = await run('commit', DIGEST, 'leave', 'a', '--lose-data');
-    expect([result.code, result.stderr]).toEqual([
-      2,
-      expect.stringContaining('--lose-data applies only to replace'),
-    ]);
+    expect(result.code).toBe(2);
+    expect(result.stderr).toContain('--lose-data applies only to replace');
   });
 
   test('commit retries until the change is chosen, and prints the epoch', async () => {
@@ -292,12 +291,14 @@ describe('cluster commit', () => {
 
   test('commit fails on an internal error, and is not retried', async () => {
     proxy.next(problem('internal'));
-    expect([(await run('commit', DIGEST, 'join', 'n4')).code, proxy.seen.length]).toEqual([EXIT.failure, 1]);
+    expect((await run('commit', DIGEST, 'join', 'n4')).code).toEqual(EXIT.failure);
+    expect(proxy.seen).toHaveLength(1);
   });
 
   test('commit with a malformed digest is a usage error', async () => {
     const result = await run('commit', 'join', 'join', 'n4');
-    expect([result.code, proxy.seen.length]).toEqual([EXIT.usage, 0]);
+    expect(result.code).toEqual(EXIT.usage);
+    expect(proxy.seen).toHaveLength(0);
     expect(result.stderr).toBe(
       'circlet: a digest is 32 hexadecimal digits: copy the command that the plan printed.\n',
     );
@@ -319,12 +320,12 @@ describe('cluster cancel', () => {
 
   test('cancel fails when no change is in progress', async () => {
     const result = await run('cancel');
-    expect([result.code, result.stderr]).toEqual([
-      EXIT.failure,
+    expect(result.code).toEqual(EXIT.failure);
+    expect(result.stderr).toEqual(
       expect.stringMatching(
         /^circlet: cannot cancel the change: change_refused \(409\): The cluster refuses this change: no change is under way\. \[trace \w{32}\]\n$/,
       ),
-    ]);
+    );
   });
 });
 
@@ -349,7 +350,8 @@ describe('cluster watch', () => {
   test('watch prints a line per node at each interval until the move ends', async () => {
     proxy.next(moving(200, 0), moving(50, 30 * MIB), moving(0, 40 * MIB, 'switching'), still);
     const result = await run('watch', '--every', '50ms');
-    expect([result.code, result.stderr]).toEqual([0, '']);
+    expect(result.code).toBe(0);
+    expect(result.stderr).toBe('');
     const lines = result.stdout.toString().split('\n');
     expect(lines).toHaveLength(10);
     expect(lines[0]).toBe('n4  filling  0/200  0%  0 B  -  ETA -');
@@ -411,7 +413,8 @@ describe('cluster watch', () => {
   test('watch survives a brief outage of the coordinator', async () => {
     proxy.next(moving(200, 0), drop, problem('not_ready'), still);
     const result = await run('watch', '--every', '50ms');
-    expect([result.code, result.stderr]).toEqual([0, '']);
+    expect(result.code).toBe(0);
+    expect(result.stderr).toBe('');
   });
 });
 
@@ -429,7 +432,8 @@ describe('the admin URL', () => {
 
   test('watch does not retry its first request', async () => {
     proxy.next(drop);
-    expect([(await run('watch')).code, proxy.seen.length]).toEqual([EXIT.unavailable, 1]);
+    expect((await run('watch')).code).toEqual(EXIT.unavailable);
+    expect(proxy.seen).toHaveLength(1);
   });
 
   test('a cluster command sent to the public port advises naming the admin listener', async () => {
@@ -452,19 +456,19 @@ describe('the admin URL', () => {
   test('an admin command with --url but without --admin is refused, instead of using the local cluster', async () => {
     for (const named of [{ args: ['--url', proxy.url] }, { args: [], env: { CIRCLET_URL: proxy.url } }]) {
       const result = await callCli(['hints', ...named.args], named);
-      expect([result.code, result.stderr]).toEqual([
-        EXIT.usage,
+      expect(result.code).toEqual(EXIT.usage);
+      expect(result.stderr).toBe(
         'circlet: --url or CIRCLET_URL is set, but the admin listener of that cluster cannot be derived from it: name it with --admin or CIRCLET_ADMIN.\n',
-      ]);
+      );
     }
   });
 
   test('an --admin that is not an HTTP URL is a usage error', async () => {
     const result = await run('watch', '--admin', 'ftp://x');
-    expect([result.code, result.stderr]).toEqual([
-      EXIT.usage,
+    expect(result.code).toEqual(EXIT.usage);
+    expect(result.stderr).toBe(
       "circlet: option '--admin <url>' argument 'ftp://x' is invalid. Give a URL such as http://127.0.0.1:8080. (see --help)\n",
-    ]);
+    );
   });
 });
 

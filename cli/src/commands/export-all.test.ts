@@ -41,10 +41,14 @@ test('import --all restores every bucket of export --all, with its properties, a
   expect(exported.toString()).toContain('{"bucket":"empty","properties":{"reconcile":"lww"}}\n');
   expect(exported.toString()).toContain('{"bucket":"users","key":"k","contentType":"text/plain",');
   const first = await callCli(['import', '--all', file, '--batch', '9', '--url', other.url, '-o', 'json']);
-  expect([first.code, jsonOf(first)]).toMatchObject([
-    0,
-    { bucket: null, stored: 4, repeatedKeys: 0, properties: { stored: 2, failures: [] }, warnings: [] },
-  ]);
+  expect(first.code).toBe(0);
+  expect(jsonOf(first)).toMatchObject({
+    bucket: null,
+    stored: 4,
+    repeatedKeys: 0,
+    properties: { stored: 2, failures: [] },
+    warnings: [],
+  });
   await target.updateBucket('users', { valueBytes: null });
   expect((await importAll(exported.toString(), '--replace')).code).toBe(0);
   const copy = await callCli(['export', '--all', '--url', other.url]);
@@ -61,7 +65,8 @@ test('import --all keeps the other properties of a bucket unless --replace is gi
   expect((await importAll(line, '--if-absent')).code).toBe(0);
   expect((await target.getBucket('own')).properties).toEqual({ r: 1 });
   const { code, stderr } = await importAll(`{"bucket":"odd","properties":{"r":7}}\n${line}`, '--replace');
-  expect([code, stderr]).toEqual([1, expect.stringMatching(/properties of odd: .*r must be at most 3/)]);
+  expect(code).toBe(1);
+  expect(stderr).toMatch(/properties of odd: .*r must be at most 3/);
   expect((await target.getBucket('own')).properties).toEqual({ w: 1 });
 });
 
@@ -101,7 +106,9 @@ test.each([
   '%j is refused if it does not fit the file or the arguments, and sends nothing',
   async (args, stdin, message) => {
     const { code, stderr } = await callCli([...args, '--url', proxy.url], { stdin });
-    expect([code, stderr, proxy.seen]).toEqual([EXIT.usage, expect.stringContaining(message), []]);
+    expect(code).toEqual(EXIT.usage);
+    expect(stderr).toContain(message);
+    expect(proxy.seen).toEqual([]);
   },
 );
 

@@ -46,10 +46,8 @@ test.each([[[]], [['--batch', '10']]])(
     expect((await run('export', bucket, '--file', file)).stderr).toContain('exported 4 keys (3 atomic)');
     for (let round = 0; round < 2; round++) {
       const result = await run('import', copy, file, ...options, '-o', 'json');
-      expect([result.code, jsonOf(result)]).toMatchObject([
-        0,
-        { stored: 4, repeatedKeys: 0, unchanged: 3 * round },
-      ]);
+      expect(result.code).toBe(0);
+      expect(jsonOf(result)).toMatchObject({ stored: 4, repeatedKeys: 0, unchanged: 3 * round });
     }
     expect(await stored(copy)).toEqual(await stored());
     const { objects } = await raw.keyPage(copy, { atomic: true, values: true });
@@ -91,10 +89,8 @@ test('import --atomic converts the ordinary keys of an export, except one that h
 test('import --atomic stores one record of a repeated key, and its report does not speak of siblings', async () => {
   writeFileSync(file, '{"name":"ada","user":1}\n{"name":"ada","user":2}\n');
   const { code, stdout } = await run('import', copy, file, '--key', 'name', '--atomic');
-  expect([code, stdout.toString()]).toEqual([
-    1,
-    expect.stringMatching(/1 \(exists 1\)[^]*only one of them is stored/),
-  ]);
+  expect(code).toBe(1);
+  expect(stdout.toString()).toMatch(/1 \(exists 1\)[^]*only one of them is stored/);
   expect(stdout.toString()).not.toContain('sibling');
 });
 
@@ -163,14 +159,13 @@ test('a server without atomic routes is exported with a warning, and an import f
   await run('export', bucket, '--file', file);
   onAtomicRoutes(problem('not_found', { reason: 'no_route' }));
   const { code, stdout, stderr } = await run('export', bucket);
-  expect([code, linesOf(stdout).length, stderr]).toEqual([
-    0,
-    1,
-    expect.stringContaining('only ordinary keys'),
-  ]);
+  expect(code).toBe(0);
+  expect(linesOf(stdout)).toHaveLength(1);
+  expect(stderr).toContain('only ordinary keys');
   expect((await run('export', bucket, '--atomic')).code).toBe(1);
   const result = await run('import', copy, file, '-o', 'json');
-  expect([result.code, jsonOf(result)]).toMatchObject([1, { stored: 1, failures: { no_atomic_keys: 2 } }]);
+  expect(result.code).toBe(1);
+  expect(jsonOf(result)).toMatchObject({ stored: 1, failures: { no_atomic_keys: 2 } });
 });
 
 test.each([
@@ -192,5 +187,6 @@ test('a bucket whose name is too long for atomic keys is still exported', async 
   const name = 'n'.repeat(128);
   await raw.put(name, 'k', 'v');
   const { code, stdout } = await run('export', name);
-  expect([code, linesOf(stdout).length]).toEqual([0, 1]);
+  expect(code).toBe(0);
+  expect(linesOf(stdout)).toHaveLength(1);
 });

@@ -168,7 +168,8 @@ describe.each([
     await client.put(bucket, 'b', 'bob', { context: (await client.get(bucket, 'b')).context });
     const again = await people(names, '-o', 'json');
     expect(jsonOf(again)).toMatchObject({ stored: 1, failed: 2, failures: { superseded: 2 } });
-    expect([again.code, again.stderr]).toEqual([1, expect.stringContaining('Run it with --replace')]);
+    expect(again.code).toBe(1);
+    expect(again.stderr).toContain('Run it with --replace');
     expect(jsonOf(await people(names, '--replace', '-o', 'json'))).toMatchObject({ stored: 3, unchanged: 1 });
     expect(await people(names)).toMatchObject({ code: 0, stderr: '' });
     for (const name of names) expect(await texts(name.charAt(0))).toEqual([name]);
@@ -236,10 +237,8 @@ test('an import beside another value or a delete warns of siblings and names --r
   await client.put(bucket, 'a', 'other');
   await addDelete(bucket, 'b');
   const result = await run('import', bucket, fileOf({ id: 'a' }, { id: 'b' }, { id: 'c' }), '--key', 'id');
-  expect([result.code, result.stderr]).toEqual([
-    0,
-    expect.stringMatching(/2 of 3 keys checked now have siblings.*--replace/),
-  ]);
+  expect(result.code).toBe(0);
+  expect(result.stderr).toMatch(/2 of 3 keys checked now have siblings.*--replace/);
 });
 
 test('import --if-absent either skips a key or stores all its siblings', async () => {
@@ -247,7 +246,8 @@ test('import --if-absent either skips a key or stores all its siblings', async (
   for (let i = 0; i < 2; i++) {
     const result = await run('import', bucket, EARLIER_EXPORT, '--if-absent', '-o', 'json');
     expect(jsonOf(result)).toMatchObject({ stored: 3, alreadyThere: 1 });
-    expect([await texts('html'), await texts('sib')]).toEqual([['other'], ['a', 'b']]);
+    expect(await texts('html')).toEqual(['other']);
+    expect(await texts('sib')).toEqual(['a', 'b']);
   }
 });
 
@@ -284,10 +284,8 @@ test('an lww bucket keeps a value of a key that has a concurrent delete, and the
   await client.setBucket(bucket, { reconcile: 'lww' });
   const siblings = [{ contentType: 'text/plain', value: 'a' }, { deleted: true }];
   const result = await run('import', bucket, fileOf({ key: 'k', siblings }));
-  expect([result.code, result.stderr]).toEqual([
-    0,
-    expect.stringContaining('reconcile=lww, which keeps one value'),
-  ]);
+  expect(result.code).toBe(0);
+  expect(result.stderr).toContain('reconcile=lww, which keeps one value');
   expect(await texts('k')).toEqual(['a']);
 });
 
@@ -328,22 +326,22 @@ test.each([
   [{ key: 'k', valueBase64: '' }, 'the field "contentType" is missing'],
 ])('the line %j of an export fails alone, and the import says why', async (line, why) => {
   const result = await run('import', bucket, fileOf({ ...text, key: 'good' }, line));
-  expect([result.code, result.stderr]).toEqual([1, expect.stringContaining(why)]);
+  expect(result.code).toBe(1);
+  expect(result.stderr).toContain(why);
   expect((await client.keyPage(bucket)).keys).toEqual(['good']);
 });
 
 test('importing a file that is not an export needs --key', async () => {
   const result = await run('import', bucket, fileOf({ key: 'k', value: 1 }));
-  expect([result.code, result.stderr]).toEqual([2, expect.stringContaining("'--key <field>'")]);
+  expect(result.code).toBe(2);
+  expect(result.stderr).toContain("'--key <field>'");
 });
 
 test('an import with a token that may not read warns that values with a TTL were not read back', async () => {
   proxy.fault = ({ method }) => (method === 'POST' ? problem('forbidden') : undefined);
   const result = await run('import', bucket, fileOf({ ...text, ttlSeconds: 600 }));
-  expect([result.code, result.stderr]).toEqual([
-    0,
-    expect.stringContaining('1 record with a TTL could not be read back'),
-  ]);
+  expect(result.code).toBe(0);
+  expect(result.stderr).toContain('1 record with a TTL could not be read back');
 });
 
 test('a refused import leaves the earlier errors file, and one with --skip adds to it', async () => {

@@ -58,10 +58,8 @@ test('a key with more values than any response holds is marked, and export and g
   await overfill('k');
   const partial = { siblingsOmitted: 1, siblings: Array.from({ length: 15 }, () => ({})) };
   const result = await run();
-  expect([result.code, result.stderr]).toEqual([
-    1,
-    expect.stringContaining('the export is incomplete: 1 key had'),
-  ]);
+  expect(result.code).toBe(1);
+  expect(result.stderr).toContain('the export is incomplete: 1 key had');
   expect(jsonOf(result)).toMatchObject(partial);
   const got = await callCli(['get', '--url', proxy.url, bucket, 'k', '-o', 'json']);
   expect(got.stderr).toContain('has 16 concurrent values');
@@ -74,7 +72,8 @@ test.each([
 ])('export --file %s fails with the reason why the file cannot be written', async (file, why) => {
   await put('k', 'one');
   const result = await run('--file', file);
-  expect([result.code, result.stderr]).toEqual([1, `circlet: cannot write ${file}: ${why}.\n`]);
+  expect(result.code).toBe(1);
+  expect(result.stderr).toBe(`circlet: cannot write ${file}: ${why}.\n`);
 });
 
 test('export keeps the text of a JSON value, and adds valueText if it has line breaks', async () => {
@@ -98,8 +97,10 @@ test.each([
   writeFileSync(file, 'earlier');
   if (args.length === 0) proxy.next(edit<KeyPage>((page) => ({ ...page, complete: false, missing: [3] })));
   const result = await run('--file', file, ...args);
-  expect([result.code, result.stderr]).toEqual([code, expect.stringContaining(message)]);
-  expect([readFileSync(file, 'utf8'), readdirSync(dirname(file))]).toEqual(['earlier', ['b.ndjson']]);
+  expect(result.code).toEqual(code);
+  expect(result.stderr).toContain(message);
+  expect(readFileSync(file, 'utf8')).toBe('earlier');
+  expect(readdirSync(dirname(file))).toEqual(['b.ndjson']);
 });
 
 test('a failed export to stdout ends with a truncated line, so that importing it fails', async () => {
@@ -116,5 +117,6 @@ test('a failed export to stdout ends with a truncated line, so that importing it
     `${bucket}-copy`,
     join(folder, 'part.ndjson'),
   ]);
-  expect([imported.code, imported.stderr]).toEqual([1, expect.stringContaining('the export is incomplete')]);
+  expect(imported.code).toBe(1);
+  expect(imported.stderr).toContain('the export is incomplete');
 });

@@ -60,10 +60,8 @@ test('get of a deleted key exits with 3, and its JSON output has the context', a
   await client.put(bucket, 'k', Buffer.from('v'));
   await client.delete(bucket, 'k');
   const result = await get(bucket, 'k', '-o', 'json');
-  expect([result.code, result.stderr]).toEqual([
-    3,
-    `circlet: ${bucket}/k not found: it was deleted or has expired.\n`,
-  ]);
+  expect(result.code).toBe(3);
+  expect(result.stderr).toBe(`circlet: ${bucket}/k not found: it was deleted or has expired.\n`);
   expect(jsonOf(result)).toEqual({
     bucket,
     key: 'k',
@@ -182,10 +180,8 @@ test('get --output writes the value to a file, and leaves the file alone when th
 test('get --output into a missing directory fails with the reason', async () => {
   await client.put(bucket, 'k', everyByte);
   const result = await get(bucket, 'k', '--output', '/no/such/folder/x');
-  expect([result.code, result.stderr]).toEqual([
-    1,
-    'circlet: cannot write /no/such/folder/x: no such file or directory.\n',
-  ]);
+  expect(result.code).toBe(1);
+  expect(result.stderr).toBe('circlet: cannot write /no/such/folder/x: no such file or directory.\n');
 });
 
 test('get sends its quorum, timeout and context options to the coordinator', async () => {

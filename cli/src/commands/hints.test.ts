@@ -81,7 +81,8 @@ test('hints reports that no node holds hints when every node has reported', asyn
 test('hints does not claim that there are none when a node has not reported', async () => {
   proxy.next(fakeResponse({ hints: [], omitted: 0, unheard: ['n7'] }));
   const result = await run([]);
-  expect([result.code, result.stdout.toString()]).toEqual([0, 'unknown whether any node holds hints\n']);
+  expect(result.code).toBe(0);
+  expect(result.stdout.toString()).toBe('unknown whether any node holds hints\n');
   expect(result.stderr).toContain('The coordinator has no current report from n7.');
 });
 
@@ -130,7 +131,8 @@ test('lose-data previews the hints, asks for confirmation, and continues until t
 test.each(['', '\n', 'yes\n', 'n3\n'])('lose-data discards nothing when the user types %j', async (typed) => {
   proxy.next(fakeResponse(SHOWN));
   const result = await run(LOSE, typed);
-  expect([result.code, result.stdout.length]).toEqual([EXIT.usage, 0]);
+  expect(result.code).toEqual(EXIT.usage);
+  expect(result.stdout).toHaveLength(0);
   expect(result.stderr).toContain('nothing was discarded: type the name of the target, or give --yes.');
   expect(proxy.seen).toHaveLength(1);
 });
@@ -148,11 +150,9 @@ test('lose-data --yes skips the confirmation, and -o json reports the previewed 
 
 test('lose-data needs no confirmation when the holder has no hints for the target', async () => {
   const result = await run(['lose-data', '--holder', 'storage-3', '--target', 'storage-1']);
-  expect([result.code, result.stdout.toString(), result.stderr]).toEqual([
-    0,
-    'storage-3 holds no hints for storage-1\n',
-    '',
-  ]);
+  expect(result.code).toBe(0);
+  expect(result.stdout.toString()).toBe('storage-3 holds no hints for storage-1\n');
+  expect(result.stderr).toBe('');
 });
 
 test('lose-data reports its progress when the holder invalidates the preview', async () => {
@@ -161,7 +161,8 @@ test('lose-data reports its progress when the holder invalidates the preview', a
   });
   proxy.next(fakeResponse(SHOWN), discardResponse('losing', 500), refusal);
   const result = await run([...LOSE, '--yes']);
-  expect([result.code, result.stdout.length]).toEqual([EXIT.failure, 0]);
+  expect(result.code).toEqual(EXIT.failure);
+  expect(result.stdout).toHaveLength(0);
   expect(result.stderr).toContain('500 of 1,200 hints were discarded; the rest remain.');
   expect(result.stderr).toContain('cannot discard the hints: change_refused (409): The preview has expired.');
 });
@@ -175,9 +176,7 @@ test('hints for a stopped replica are listed, and lose-data discards them', asyn
   await expect.poll(held, { timeout: 20_000 }).not.toEqual([]);
   const [, holder = ''] = /^(storage-\d) +storage-1 +\d/m.exec((await run([])).stdout.toString()) ?? [];
   const result = await run(['lose-data', '--holder', holder, '--target', 'storage-1'], 'storage-1\n');
-  expect([result.code, result.stdout.toString()]).toEqual([
-    0,
-    expect.stringMatching(/^discarded \d hints?, \d+ B\n$/),
-  ]);
+  expect(result.code).toBe(0);
+  expect(result.stdout.toString()).toMatch(/^discarded \d hints?, \d+ B\n$/);
   await expect.poll(held, { timeout: 20_000 }).not.toContainEqual(expect.objectContaining({ holder }));
 });

@@ -59,7 +59,9 @@ describe.each([[[]], [['--batch', '4']], [['--replace']], [['--if-absent']]])(
         settledUpTo: 6,
         warnings: [expect.stringContaining('left out 4 values that have expired. --restart-ttls')],
       });
-      expect([await ttls('gone'), await ttls('none'), await ttls('gone', true)]).toEqual([[], [], []]);
+      expect(await ttls('gone')).toEqual([]);
+      expect(await ttls('none')).toEqual([]);
+      expect(await ttls('gone', true)).toEqual([]);
       for (const found of [await ttls('live'), await ttls('some'), await ttls('live', true)])
         expect(found).toEqual([about(600)]);
     });
@@ -69,7 +71,8 @@ describe.each([[[]], [['--batch', '4']], [['--replace']], [['--if-absent']]])(
       await load(lines, '--w', 'all', ...args);
       clock.aheadMs = 100_000;
       expect(await load(lines, ...args)).toMatchObject({ stored: 3, failed: 0 });
-      expect([await texts('live'), await texts('some')]).toEqual([['a'], ['b']]);
+      expect(await texts('live')).toEqual(['a']);
+      expect(await texts('some')).toEqual(['b']);
     });
 
     test.each([false, true])(
@@ -96,18 +99,21 @@ test('the time that an import waits for the cluster counts against each TTL', as
   });
   const lines = [100, 600].map((seconds) => ({ key: `k${seconds}`, ...expiring('a', seconds) }));
   expect(await load(lines, '--concurrency', '1')).toMatchObject({ stored: 1, expired: 1 });
-  expect([await ttls('k100'), await ttls('k600')]).toEqual([[], [about(400)]]);
+  expect(await ttls('k100')).toEqual([]);
+  expect(await ttls('k600')).toEqual([about(400)]);
 });
 
 test('import --restart-ttls stores expired values with the time that they had left', async () => {
   expect(await load(mixed(), '--restart-ttls')).toMatchObject({ stored: 6, expired: 0, warnings: [] });
-  expect([await ttls('gone'), await ttls('gone', true)]).toEqual([[about(3600)], [about(3600)]]);
+  expect(await ttls('gone')).toEqual([about(3600)]);
+  expect(await ttls('gone', true)).toEqual([about(3600)]);
 });
 
 test('import --restart-ttls does not make a value permanent that has only "expiresAt"', async () => {
   const lines = [-1, 600].map((left) => ({ key: `k${left}`, ...expiring('a', left), ttlSeconds: undefined }));
   expect(await load(lines, '--restart-ttls')).toMatchObject({ stored: 1, expired: 1 });
-  expect([await ttls('k-1'), await ttls('k600')]).toEqual([[], [about(600)]]);
+  expect(await ttls('k-1')).toEqual([]);
+  expect(await ttls('k600')).toEqual([about(600)]);
 });
 
 test('an importer whose clock is behind gives no more time than the export states', async () => {

@@ -77,7 +77,8 @@ const firstAttempt = (headers: IncomingHttpHeaders): boolean =>
 test('import stores each NDJSON line byte for byte under its key, and prints a report', async () => {
   const file = input('people.ndjson', [...people(20), '{"id":"ü/x",  "n":1.0}']);
   const result = await importFile(file, '-o', 'json');
-  expect([result.code, result.stderr]).toEqual([0, '']);
+  expect(result.code).toBe(0);
+  expect(result.stderr).toBe('');
   expect(reportIn(result)).toMatchObject({
     bucket,
     source: file,
@@ -175,7 +176,8 @@ test('import retries 503, 429, lost responses and unknown outcomes until each re
   proxy.fault = ({ path, headers }) =>
     firstAttempt(headers) ? faults[Number(/\d+$/.exec(path)) % 6] : undefined;
   const result = await importFile(input('people.ndjson', people(12)), '-o', 'json');
-  expect([result.code, result.stderr]).toEqual([0, '']);
+  expect(result.code).toBe(0);
+  expect(result.stderr).toBe('');
   const report = reportIn(result);
   expect(report).toMatchObject({
     stored: 12,
@@ -338,10 +340,8 @@ test('import finishes its work, then fails in one line if stdout is on a full di
   const args = ['import', bucket, input('people.ndjson', people(3)), '--key', 'id', '--url', proxy.url];
   const result = await runCli(args, { stdout: full });
   closeSync(full);
-  expect([result.code, result.stderr]).toEqual([
-    1,
-    'circlet: cannot write to stdout: no space left on the device.\n',
-  ]);
+  expect(result.code).toBe(1);
+  expect(result.stderr).toBe('circlet: cannot write to stdout: no space left on the device.\n');
   expect(await valueCount()).toBe(3);
 });
 
@@ -503,7 +503,8 @@ test.each([
   [['b', 'f.csv'], 2, "required option '--key <field>' not specified (see --help)"],
 ])('import %j fails with the reason', async (args, code, message) => {
   const result = await callCli(['import', ...args]);
-  expect([result.code, result.stderr]).toEqual([code, `circlet: ${message}\n`]);
+  expect(result.code).toEqual(code);
+  expect(result.stderr).toBe(`circlet: ${message}\n`);
 });
 
 test('import advises correcting the input when every failed record is malformed', async () => {
@@ -517,20 +518,16 @@ test('import --errors refuses a link to the input file', async () => {
   const file = input('people.ndjson', people(3));
   symlinkSync(file, join(folder, 'link.ndjson'));
   const result = await importFile(file, '--errors', join(folder, 'link.ndjson'));
-  expect([result.code, result.stderr]).toEqual([
-    2,
-    'circlet: --errors would overwrite the input. Name another file.\n',
-  ]);
+  expect(result.code).toBe(2);
+  expect(result.stderr).toBe('circlet: --errors would overwrite the input. Name another file.\n');
   expect(readFileSync(file, 'utf8').split('\n').length).toBe(4);
 });
 
 test('an import of no records warns', async () => {
   const result = await importFile(input('empty.ndjson', []), '-o', 'json');
   expect(reportIn(result)).toMatchObject({ records: 0, stored: 0, failed: 0 });
-  expect([result.code, result.stderr]).toEqual([
-    0,
-    'circlet: the input holds no records, so nothing was imported.\n',
-  ]);
+  expect(result.code).toBe(0);
+  expect(result.stderr).toBe('circlet: the input holds no records, so nothing was imported.\n');
 });
 
 const fromStdin = () => ['import', bucket, '-', '--format', 'csv', '--key', 'id', '--url', proxy.url];

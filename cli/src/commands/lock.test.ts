@@ -27,7 +27,9 @@ test('lock passes the token, input and arguments to the command, exits as it did
   const script = 'echo "$CIRCLET_FENCING_TOKEN $0 $(cat)"; exit 42';
   const { code, stdout, stderr } = await lock([], [...sh(script), '--url'], 'input').done;
   const [token = '', ...rest] = stdout.toString().trim().split(' ');
-  expect([code, stderr, rest]).toEqual([42, '', ['--url', 'input']]);
+  expect(code).toBe(42);
+  expect(stderr).toBe('');
+  expect(rest).toEqual(['--url', 'input']);
   await using next = await locks().lock('k', { waitMs: 0 });
   expect(next.token - BigInt(token)).toBe(2n);
 });
@@ -35,12 +37,15 @@ test('lock passes the token, input and arguments to the command, exits as it did
 test('lock does not run the command if the lock stays held, and leaves the queue when it is interrupted', async () => {
   await using _ = await locks().lock('k');
   const { code, stdout } = await lock(['--wait', '0s'], ['echo', 'ran']).done;
-  expect([code, stdout.length]).toEqual([7, 0]);
+  expect(code).toBe(7);
+  expect(stdout).toHaveLength(0);
   const { child, done } = lock([], ['echo', 'ran']);
   const queue = () => locks().get('.circlet-lock-queue:k');
   await expect.poll(queue).toBeDefined();
   child.kill('SIGINT');
-  expect([(await done).stdout.length, child.signalCode, await queue()]).toEqual([0, 'SIGINT', undefined]);
+  expect((await done).stdout).toHaveLength(0);
+  expect(child.signalCode).toBe('SIGINT');
+  expect(await queue()).toBeUndefined();
 });
 
 test.each([
@@ -69,7 +74,8 @@ test('lock exits with 127 for a missing program, and with 5 if no coordinator li
     lock(['--url', await deadUrl(), '--wait', '0s'], ['true']).done,
   ]);
   expect(missing).toMatchObject({ code: 127, stderr: expect.stringContaining('cannot run no-such-program') });
-  expect([unreachable.code, await locks().has('k')]).toEqual([5, false]);
+  expect(unreachable.code).toBe(5);
+  expect(await locks().has('k')).toBe(false);
 });
 
 test.each(['SIGTERM', 'SIGHUP'] as const)(
@@ -79,7 +85,8 @@ test.each(['SIGTERM', 'SIGHUP'] as const)(
     const { child, running, done } = lock(['--ttl', '2s'], sh(script));
     await running;
     child.kill(signal);
-    expect([(await done).code, await locks().has('k')]).toEqual([9, false]);
+    expect((await done).code).toBe(9);
+    expect(await locks().has('k')).toBe(false);
   },
 );
 

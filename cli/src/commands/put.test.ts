@@ -48,11 +48,9 @@ test('put stores a value from stdin or a file byte for byte', async () => {
   expect((await put([bucket, 'stdin', '-'], binary)).code).toBe(0);
   expect((await put([bucket, 'file', '--file', file])).code).toBe(0);
   expect((await put([bucket, 'empty', '-'], Buffer.alloc(0))).code).toBe(0);
-  expect([await values('stdin'), await values('file'), await values('empty')]).toEqual([
-    [binary],
-    [binary],
-    [Buffer.alloc(0)],
-  ]);
+  expect(await values('stdin')).toEqual([binary]);
+  expect(await values('file')).toEqual([binary]);
+  expect(await values('empty')).toEqual([Buffer.alloc(0)]);
 });
 
 test('put accepts a value that looks like an option after --', async () => {
@@ -64,7 +62,8 @@ test('put --ttl sends the TTL in seconds, and requires a unit', async () => {
   expect((await put([bucket, 'k', 'v', '--ttl', '15m'])).code).toBe(0);
   expect(proxy.seen[0]?.headers['circlet-ttl']).toBe('900');
   const refused = await put([bucket, 'k', 'v', '--ttl', '900']);
-  expect([refused.code, refused.stderr]).toEqual([2, expect.stringContaining('whole seconds with a unit')]);
+  expect(refused.code).toBe(2);
+  expect(refused.stderr).toContain('whole seconds with a unit');
 });
 
 test('put sends the type, metadata and context, and -o json returns the next context', async () => {
@@ -121,7 +120,8 @@ test('put reports after a 429 that nothing was written, and with --retry-for sto
     /^circlet: cannot write b\d+\/k: overloaded \(429\).* Nothing was written\. .*\n$/,
   );
   expect((await put([bucket, 'k', 'v', '--retry-for', '30s'])).code).toBe(0);
-  expect([proxy.seen.length, await valueCount()]).toEqual([3, 1]);
+  expect(proxy.seen).toHaveLength(3);
+  expect(await valueCount()).toBe(1);
 });
 
 test('put reports an unknown outcome, and the suggested repeat stores the value only once', async () => {
@@ -133,36 +133,35 @@ test('put reports an unknown outcome, and the suggested repeat stores the value 
   );
   const key = /--idempotency-key ([\w-]+)/.exec(result.stderr)?.[1] ?? '';
   expect((await put([bucket, 'k', 'v', '--idempotency-key', key])).code).toBe(0);
-  expect([proxy.sent('PUT').length, await valueCount()]).toEqual([2, 1]);
+  expect(proxy.sent('PUT')).toHaveLength(2);
+  expect(await valueCount()).toBe(1);
   // The same holds for a retry within one run.
   expect((await put([bucket, 'l', 'v', '--retry-for', '30s'])).code).toBe(0);
-  expect([proxy.sent('PUT').length, await valueCount()]).toEqual([4, 2]);
+  expect(proxy.sent('PUT')).toHaveLength(4);
+  expect(await valueCount()).toBe(2);
 });
 
 test('a refusal by the second coordinator does not hide that the first may have stored the value', async () => {
   proxy.next(loseResponse, problem('overloaded', { outcome: 'none' }));
   const result = await put([bucket, 'k', 'v', '--url', `${proxy.url}/second`]);
-  expect([result.code, await texts('k')]).toEqual([5, ['v']]);
+  expect(result.code).toBe(5);
+  expect(await texts('k')).toEqual(['v']);
   expect(result.stderr).toContain('The write may have happened');
 });
 
 test('put --no-idempotency-key sends no key, and does not retry after an unknown outcome', async () => {
   proxy.fault = () => timedOut;
   const result = await put([bucket, 'k', 'v', '--no-idempotency-key', '--retry-for', '5s']);
-  expect([result.code, proxy.sent('PUT').map(({ headers }) => headers['idempotency-key'])]).toEqual([
-    5,
-    [undefined],
-  ]);
+  expect(result.code).toBe(5);
+  expect(proxy.sent('PUT').map(({ headers }) => headers['idempotency-key'])).toEqual([undefined]);
   expect(result.stderr).toContain('running it again is a second write');
 });
 
 test('put --sequence is sent with its --idempotency-key, and refused without one', async () => {
   expect((await put([bucket, 'k', 'v', '--idempotency-key', 'job', '--sequence', '7'])).code).toBe(0);
   const result = await put([bucket, 'k', 'v', '--sequence', '8']);
-  expect([result.code, result.stderr]).toEqual([
-    2,
-    expect.stringContaining('--sequence needs --idempotency-key'),
-  ]);
+  expect(result.code).toBe(2);
+  expect(result.stderr).toContain('--sequence needs --idempotency-key');
   expect(proxy.sent('PUT')).toMatchObject([
     { headers: { 'idempotency-key': 'job', 'circlet-sequence': '7' } },
   ]);
@@ -204,7 +203,8 @@ test('put still reports an unknown outcome when a later attempt fails its condit
 test('a retried put --if-absent does not fail on its own first attempt', async () => {
   proxy.next(loseResponse);
   const result = await put([bucket, 'k', 'v', '--if-absent', '--retry-for', '30s']);
-  expect([result.code, await valueCount()]).toEqual([0, 1]);
+  expect(result.code).toBe(0);
+  expect(await valueCount()).toBe(1);
 });
 
 test('the same idempotency key with another value is refused', async () => {
@@ -216,12 +216,12 @@ test('the same idempotency key with another value is refused', async () => {
 
 test('put reports in one line that the cluster refused a value over the limit', async () => {
   const result = await put([bucket, 'k', '-'], Buffer.alloc(VALUE_BYTES_MAX + 1));
-  expect([result.code, result.stderr]).toEqual([
-    1,
+  expect(result.code).toBe(1);
+  expect(result.stderr).toEqual(
     expect.stringMatching(
       /^circlet: cannot write b\d+\/k: value_too_large \(413\): The body is larger than 524288 bytes, .* Nothing was written\. \[trace \w{32}\]\n$/,
     ),
-  ]);
+  );
 });
 
 test('put with the context of another key is refused', async () => {
@@ -304,7 +304,8 @@ test('put --replace repeats while siblings are omitted, and succeeds only when n
   for (const value of ['a', 'b']) await put([bucket, 'k', value]);
   proxy.next(omitOne, undefined, drop);
   const broken = await put([bucket, 'k', 'new', '--replace']);
-  expect([broken.code, await texts('k')]).toEqual([5, ['new', 'omitted']]);
+  expect(broken.code).toBe(5);
+  expect(await texts('k')).toEqual(['new', 'omitted']);
   expect(broken.stderr).toMatch(/k has the new value, but 1 older value may remain\. Run it again\./);
   proxy.next(omitOne);
   expect(await put([bucket, 'k', 'newer', '--replace'])).toMatchObject({ code: 0, stderr: '' });
@@ -314,18 +315,17 @@ test('put --replace repeats while siblings are omitted, and succeeds only when n
 test('put --replace writes nothing when its read fails', async () => {
   proxy.next(problem('quorum_unavailable'));
   const result = await put([bucket, 'k', 'v', '--replace']);
-  expect([result.code, proxy.sent('PUT')]).toEqual([5, []]);
+  expect(result.code).toBe(5);
+  expect(proxy.sent('PUT')).toEqual([]);
   expect(result.stderr).toContain(`cannot read ${bucket}/k to replace it: quorum_unavailable (503)`);
 });
 
 test('put --replace writes nothing when its read returns no context', async () => {
   proxy.next(respond(200, 'old', { 'circlet-trace-id': 'feed' }));
   const result = await put([bucket, 'k', 'v', '--replace']);
-  expect([result.code, result.stderr, proxy.sent('PUT')]).toEqual([
-    1,
-    expect.stringContaining('no context'),
-    [],
-  ]);
+  expect(result.code).toBe(1);
+  expect(result.stderr).toContain('no context');
+  expect(proxy.sent('PUT')).toEqual([]);
 });
 
 test('put --replace retries a lost response as the same write, without reading again', async () => {
@@ -338,10 +338,8 @@ test('put --replace retries a lost response as the same write, without reading a
 
 test('put --file fails with the reason when the file cannot be read', async () => {
   const result = await put([bucket, 'k', '--file', '/no/such/file']);
-  expect([result.code, result.stderr]).toEqual([
-    1,
-    'circlet: cannot read /no/such/file: no such file or directory.\n',
-  ]);
+  expect(result.code).toBe(1);
+  expect(result.stderr).toBe('circlet: cannot read /no/such/file: no such file or directory.\n');
 });
 
 test('delete succeeds for an existing key and for a missing one', async () => {
@@ -387,10 +385,10 @@ test('a delete without a context sends no idempotency key, and refuses one', asy
   const deletes = proxy.seen.filter(({ method }) => method === 'DELETE');
   expect(deletes.map((each) => each.headers['idempotency-key'])).toEqual([undefined]);
   const refused = await callCli(['delete', '--url', proxy.url, bucket, 'k', '--idempotency-key', 'mine']);
-  expect([refused.code, refused.stderr]).toEqual([
-    2,
+  expect(refused.code).toBe(2);
+  expect(refused.stderr).toBe(
     'circlet: --idempotency-key needs --context: a delete that may be repeated has to name what it deletes. Read the key first.\n',
-  ]);
+  );
 });
 
 test('a delete with a context keeps the values that the context does not cover', async () => {

@@ -34,7 +34,8 @@ test('reconcile check refuses a non-commutative module with a counter-example', 
     stderr: 'circlet: a coordinator would refuse first, and leave siblings as they are.\n',
   });
   const json = await callCli(['reconcile', 'check', file, '-o', 'json']);
-  expect([json.code, jsonOf(json)]).toEqual([1, { name: 'first', status: 'refused', refused }]);
+  expect(json.code).toBe(1);
+  expect(jsonOf(json)).toEqual({ name: 'first', status: 'refused', refused });
 });
 
 test('reconcile check warns when merge throws on most generated values', async () => {
@@ -57,9 +58,7 @@ test('reconcile check warns when merge throws on most generated values', async (
 test('reconcile check fails for a missing file and for a file that is not a module', async () => {
   const folder = temporaryFolder();
   const result = await callCli(['reconcile', 'check', join(folder, 'gone.ts')]);
-  expect([result.code, result.stderr]).toEqual([
-    1,
-    expect.stringMatching(/gone\.ts: no such file or directory/),
-  ]);
+  expect(result.code).toBe(1);
+  expect(result.stderr).toMatch(/gone\.ts: no such file or directory/);
   expect((await callCli(['reconcile', 'check', 'cart.json'])).code).toBe(2);
 });

@@ -46,7 +46,8 @@ test('status gives the age of the last backups, and warns if a complete one is o
   show([node('storage-0', 'a')], { backups });
   const { code, stdout, stderr } = await run('status');
   expect(stdout.toString()).toMatch(/^Last complete backup: 2d\w* ago. Last degraded backup: 2h\w* ago.$/m);
-  expect([code, stderr]).toEqual([0, expect.stringContaining('A complete backup is overdue')]);
+  expect(code).toBe(0);
+  expect(stderr).toContain('A complete backup is overdue');
   expect(jsonOf(await run('status', '-o', 'json'))).toMatchObject({ cluster: { backups } });
 });
 
@@ -148,7 +149,8 @@ test('status exits with 6 when a node is down', async () => {
     node('storage-1', 'b', { status: 'down', liveKeys: null, keys: null, bytes: null }),
   ]);
   const result = await run('status');
-  expect([result.code, result.stderr]).toEqual([6, 'circlet: 1 node is down: storage-1.\n']);
+  expect(result.code).toBe(6);
+  expect(result.stderr).toBe('circlet: 1 node is down: storage-1.\n');
   expect(result.stdout.toString()).toContain('DN     storage-1  b        256        -         -');
   const asJson = await run('status', '-o', 'json');
   expect(asJson.code).toBe(6);
@@ -251,7 +253,8 @@ test('status reports a coordinator without NATS, and shows its nodes as unknown 
     { outage: NO_NATS },
   );
   const result = await run('status');
-  expect([result.code, result.stderr]).toEqual([6, 'circlet: Writes fail (bus_down). No NATS.\n']);
+  expect(result.code).toBe(6);
+  expect(result.stderr).toBe('circlet: Writes fail (bus_down). No NATS.\n');
   expect(result.stdout.toString().match(/^\?N /gm)).toHaveLength(3);
   expect(result.stdout.toString()).not.toContain('down');
   expect(jsonOf(await run('status', '-o', 'json'))).toMatchObject({ cluster: { outage: NO_NATS } });
@@ -271,14 +274,16 @@ test('status names a split of NATS as the reason why a node looks down', async (
 test('status exits with 6 when writes fail although every node is up', async () => {
   show([node('s0', 'a')], { outage: { reason: 'too_few_members', detail: 'One pod.' } });
   const result = await run('status');
-  expect([result.code, result.stderr]).toEqual([6, 'circlet: Writes fail (too_few_members). One pod.\n']);
+  expect(result.code).toBe(6);
+  expect(result.stderr).toBe('circlet: Writes fail (too_few_members). One pod.\n');
 });
 
 test('status exits with 6 when keys are unavailable although no node is down', async () => {
   const unavailable = { write: 0, read: 0, quorumRead: 0.3, atomic: 0.3, vnodes: [1] };
   show([node('s0', 'a', { state: 'refilling' }), node('s1', 'a', { status: 'suspect' })], { unavailable });
   const { code, stderr } = await run('status');
-  expect([code, stderr]).toEqual([6, 'circlet: 30% of atomic keys and locks cannot be changed.\n']);
+  expect(code).toBe(6);
+  expect(stderr).toBe('circlet: 30% of atomic keys and locks cannot be changed.\n');
 });
 
 test('status lists an event from a clock that ran ahead last, and not as recent', async () => {
@@ -293,10 +298,8 @@ test('status lists an event from a clock that ran ahead last, and not as recent'
 test('status names a node whose disk is full and exits with 6', async () => {
   show(['s0', 's1', 's2'].map((name) => node(name, 'a', name === 's1' ? { diskFull: true } : {})));
   const result = await run('status');
-  expect([result.code, result.stderr]).toEqual([
-    6,
-    expect.stringContaining('1 node is out of disk space: s1.'),
-  ]);
+  expect(result.code).toBe(6);
+  expect(result.stderr).toContain('1 node is out of disk space: s1.');
 });
 
 test('status warns for a day that atomic keys may have gone back, once for all nodes that report it', async () => {
@@ -310,21 +313,19 @@ test('status warns for a day that atomic keys may have gone back, once for all n
     reporting('s2', 25, ['s0', 's2']),
   ]);
   const result = await run('status');
-  expect([result.code, result.stderr]).toEqual([
-    0,
+  expect(result.code).toBe(0);
+  expect(result.stderr).toEqual(
     expect.stringMatching(
       /^circlet: Atomic keys of 77 vnodes may have gone back: s1, s2 lost data 23h.* ago\. [^\n]+\n$/,
     ),
-  ]);
+  );
 });
 
 test('status warns of fewer nodes than replicas, and exits with 0 while default writes succeed', async () => {
   show([node('s0', 'a'), node('s1', 'a')]);
   const result = await run('status');
-  expect([result.code, result.stderr]).toEqual([
-    0,
-    expect.stringContaining('fewer nodes than its 3 replicas'),
-  ]);
+  expect(result.code).toBe(0);
+  expect(result.stderr).toContain('fewer nodes than its 3 replicas');
 });
 
 test('locate shows nodes as unknown when the coordinator has no NATS, and explains why', async () => {
@@ -333,7 +334,8 @@ test('locate shows nodes as unknown when the coordinator has no NATS, and explai
     { outage: NO_NATS },
   );
   const result = await run('locate', 'b', 'k');
-  expect([result.code, result.stderr]).toEqual([0, 'circlet: No NATS.\n']);
+  expect(result.code).toBe(0);
+  expect(result.stderr).toBe('circlet: No NATS.\n');
   expect(result.stdout.toString().match(/ unknown$/gm)).toHaveLength(3);
   expect(jsonOf(await run('locate', 'b', 'k', '-o', 'json'))).toMatchObject({
     preferenceList: cluster.replicas.map(() => ({ status: 'unknown' })),

@@ -17,10 +17,8 @@ async function take(...args: string[]) {
 test('take prints the value that it deleted, even if another client wrote first, and then exits with 3', async () => {
   await set('old');
   proxy.failNext('DELETE', (forward) => set('new').then(forward));
-  expect([await take(), await take()]).toEqual([
-    [0, 'new'],
-    [3, ''],
-  ]);
+  expect(await take()).toEqual([0, 'new']);
+  expect(await take()).toEqual([3, '']);
 });
 
 test('take prints the value also when the response to its delete is lost', async () => {

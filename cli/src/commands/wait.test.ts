@@ -23,7 +23,8 @@ test('wait outlasts a missing coordinator and a refill, and reports each once', 
   const faults = [() => Promise.resolve('drop' as const), refilling, refilling];
   proxy.fault = ({ path }) => (path === '/v1/cluster/nodes' ? faults.shift() : undefined);
   const { code, stdout, stderr } = await wait();
-  expect([code, stdout.toString()]).toEqual([0, 'epoch 1: healthy, with 3 nodes\n']);
+  expect(code).toBe(0);
+  expect(stdout.toString()).toBe('epoch 1: healthy, with 3 nodes\n');
   expect(stderr).toMatch(/^waiting: .*\nwaiting: storage-0 is refilling\n$/);
 });
 

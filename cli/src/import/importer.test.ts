@@ -81,7 +81,8 @@ test('the importer sends every record once and counts it', async () => {
       .toSorted(),
   );
   expect(tally).toMatchObject({ read: 10, stored: 10, failed: 0, settled: 10, position: 300 });
-  expect([importer.settledUpTo, importer.unsettled]).toEqual([10, 0]);
+  expect(importer.settledUpTo).toBe(10);
+  expect(importer.unsettled).toBe(0);
 });
 
 test('the importer reaches its concurrency limit and never exceeds it', async () => {
@@ -121,7 +122,8 @@ test('malformed and refused records fail alone, and a transient failure is retri
   expect(Object.fromEntries(tally.errors)).toEqual({ value_too_large: 1, overloaded: 2, internal: 1 });
   expect(Object.fromEntries(tally.failures)).toEqual({ malformed: 1, value_too_large: 1 });
   expect(new Set(sentKeys).size).toBe(1);
-  expect([importer.settledUpTo, importer.unsettled]).toEqual([5, 0]);
+  expect(importer.settledUpTo).toBe(5);
+  expect(importer.unsettled).toBe(0);
 });
 
 test('the importer resends only the records of a batch that failed transiently', async () => {
@@ -155,7 +157,9 @@ test('the importer resends a whole batch whose request failed', async () => {
     { batch: 3 },
   );
   await importer.run(chunksOf(numbers(1, 3).map((n) => record(n))));
-  expect([calls, tally.stored, tally.retries]).toEqual([2, 3, 3]);
+  expect(calls).toBe(2);
+  expect(tally.stored).toBe(3);
+  expect(tally.retries).toBe(3);
 });
 
 test('equal records are distinct writes, and the importer counts repeated keys', async () => {
@@ -187,7 +191,9 @@ async function sentAfter(skip: number): Promise<[string | undefined, number]> {
     { skip },
   );
   await importer.run(chunksOf([record(1, 'k', 'same'), malformed(2), record(3, 'k', 'same')]));
-  expect([tally.settled, tally.skipped, tally.failed]).toEqual([3, skip, skip === 0 ? 1 : 0]);
+  expect(tally.settled).toBe(3);
+  expect(tally.skipped).toEqual(skip);
+  expect(tally.failed).toEqual(skip === 0 ? 1 : 0);
   return [sentKeys.at(-1), sentKeys.length];
 }
 
@@ -235,7 +241,8 @@ test.each([
   const { importer, tally } = setup((items) => Promise.resolve(items.map(() => refusal)));
   const ending = await importer.run(chunksOf(numbers(1, 1_000).map((n) => record(n))));
   expect(ending).toEqual({ kind: 'refused', error: refusal });
-  expect([tally.failed, importer.settledUpTo]).toEqual([0, 0]);
+  expect(tally.failed).toBe(0);
+  expect(importer.settledUpTo).toBe(0);
 });
 
 test('a stopped import counts its requests in flight and starts no new one', async () => {
@@ -255,7 +262,9 @@ test('a stopped import counts its requests in flight and starts no new one', asy
   for (const respond of responders.slice(1)) respond();
   responders[0]?.();
   expect(await running).toEqual({ kind: 'stopped' });
-  expect([calls, tally.stored, importer.settledUpTo]).toEqual([5, 5, 5]);
+  expect(calls).toBe(5);
+  expect(tally.stored).toBe(5);
+  expect(importer.settledUpTo).toBe(5);
 });
 
 test('a record that awaits a retry when the import stops is neither stored nor failed', async () => {
@@ -268,7 +277,8 @@ test('a record that awaits a retry when the import stops is neither stored nor f
   const ending = await importer.run(chunksOf(numbers(1, 100).map((n) => record(n))));
   expect(ending.kind).toBe('stopped');
   expect(failed).toEqual([]);
-  expect([importer.settledUpTo, importer.unsettled]).toEqual([2, 1]);
+  expect(importer.settledUpTo).toBe(2);
+  expect(importer.unsettled).toBe(1);
   expect(tally.read).toBeLessThan(100);
 });
 

@@ -55,7 +55,8 @@ test('a mistaken grant, revoke or rotate names its cause and changes no file', a
     rotate: 'say what',
   })) {
     const { code, stderr } = await run(directory, line);
-    expect([code !== 0, stderr]).toEqual([true, expect.stringContaining(cause)]);
+    expect(code !== 0).toBe(true);
+    expect(stderr).toContain(cause);
   }
   expect(filesIn(directory)).toEqual(before);
 });

@@ -54,7 +54,8 @@ test('kubernetes init changes nothing in a directory that has an overlay', async
   const directory = await newOverlay();
   const before = filesIn(directory);
   const { code, stderr } = await init(directory, '--registry none');
-  expect([code, stderr]).toEqual([1, expect.stringContaining('already has kustomization.yaml')]);
+  expect(code).toBe(1);
+  expect(stderr).toContain('already has kustomization.yaml');
   expect(filesIn(directory)).toEqual(before);
 });
 
@@ -63,7 +64,8 @@ test('kubernetes init removes what it has written when a later file exists', asy
   mkdirSync(directory);
   writeFileSync(join(directory, 'certificates.yaml'), 'mine');
   const { code, stderr } = await init(directory, '--registry none --cert-manager');
-  expect([code, stderr]).toEqual([1, expect.stringMatching(/nothing was written.*certificates\.yaml/)]);
+  expect(code).toBe(1);
+  expect(stderr).toMatch(/nothing was written.*certificates\.yaml/);
   expect(readdirSync(directory)).toEqual(['certificates.yaml']);
   expect(filesIn(directory)).toEqual({ 'certificates.yaml': 'mine' });
 });
@@ -89,7 +91,8 @@ test.each([
 ])('kubernetes init --restore with %o writes nothing, and says "%s"', async (env, message) => {
   const directory = overlayPath();
   const { code, stderr } = await init(directory, DRILL, { ...KEYS, ...env });
-  expect([code !== 0, stderr]).toEqual([true, expect.stringContaining(message)]);
+  expect(code !== 0).toBe(true);
+  expect(stderr).toContain(message);
   expect(existsSync(directory)).toBe(false);
 });
 
@@ -116,7 +119,8 @@ test.each([
 ])('"kubernetes init DIR %s" writes nothing, and says "%s"', async (flags, message) => {
   const directory = overlayPath();
   const { code, stderr } = await init(directory, flags);
-  expect([code, stderr]).toEqual([2, expect.stringContaining(message)]);
+  expect(code).toBe(2);
+  expect(stderr).toContain(message);
   expect(existsSync(directory)).toBe(false);
 });
 

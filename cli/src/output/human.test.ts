@@ -46,11 +46,9 @@ test.each([
 
 test('counts are formatted with separators and plurals', () => {
   expect(formatCount(1_234_567.8)).toBe('1,234,568');
-  expect([plural(1, 'record'), plural(0, 'record'), plural(2, 'copy', 'copies')]).toEqual([
-    '1 record',
-    '0 records',
-    '2 copies',
-  ]);
+  expect(plural(1, 'record')).toBe('1 record');
+  expect(plural(0, 'record')).toBe('0 records');
+  expect(plural(2, 'copy', 'copies')).toBe('2 copies');
 });
 
 test('printable escapes the characters that could fool a terminal, and no others', () => {

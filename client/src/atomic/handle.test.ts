@@ -140,21 +140,17 @@ describe('atomic keys', () => {
     expect(first).toMatchObject({ ...expiry, value: 1 });
     const refusal = await failureOf(hit());
     expect(refusal).toMatchObject({ code: 'out_of_range', problem: expiry });
-    expect([first.expiresAt, refusal.problem?.expiresAt, proxy.seen.length]).toEqual([
-      expiresAt,
-      expiresAt,
-      2,
-    ]);
+    expect(first.expiresAt).toEqual(expiresAt);
+    expect(refusal.problem?.expiresAt).toEqual(expiresAt);
+    expect(proxy.seen).toHaveLength(2);
   });
 
   it('an increment with keepTtl gives its TTL only to a counter that has none', async () => {
     const { near } = await setUp();
     const ttlAfter = async (options: IncrementOptions) =>
       (await near.incrementEntry('k', 1, options)).ttlSeconds;
-    expect([await ttlAfter({ keepTtl: true }), await ttlAfter({ ttlSeconds: 500 })]).toEqual([
-      undefined,
-      undefined,
-    ]);
+    expect(await ttlAfter({ keepTtl: true })).toBeUndefined();
+    expect(await ttlAfter({ ttlSeconds: 500 })).toBeUndefined();
     expect(await ttlAfter({ ttlSeconds: 500, keepTtl: true })).toBeCloseTo(500, -2);
     expect(await ttlAfter({ ttlSeconds: 9000, keepTtl: true })).toBeCloseTo(500, -2);
   });
@@ -163,7 +159,8 @@ describe('atomic keys', () => {
     const { name, far } = await setUp();
     await far.set('k', 7);
     const results = await Promise.all(range(10).map(() => newClient().atomic(name).take('k')));
-    expect([results.filter((value) => value !== undefined), await far.has('k')]).toEqual([[7], false]);
+    expect(results.filter((value) => value !== undefined)).toEqual([7]);
+    expect(await far.has('k')).toBe(false);
   });
 
   it('take returns the value that it deleted, after another write and a lost response', async () => {
@@ -174,7 +171,8 @@ describe('atomic keys', () => {
       if (proxy.sent('DELETE').length === 1) await far.set('k', 2);
       return proxy.sent('DELETE').length === 2 ? loseResponse : undefined;
     };
-    expect([await near.take('k'), await far.has('k')]).toEqual([2, false]);
+    expect(await near.take('k')).toBe(2);
+    expect(await far.has('k')).toBe(false);
   });
 
   it('take keeps a value that it cannot decode', async () => {

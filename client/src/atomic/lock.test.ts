@@ -49,7 +49,8 @@ it('the wait for a held lock ends at waitMs or with the signal', async () => {
   for (const waitMs of [0, 50])
     expect(await failureOf(near.lock('k', { waitMs }))).toMatchObject({ code: 'lock_held', outcome: 'none' });
   expect((await failureOf(near.lock('k', { signal: AbortSignal.timeout(50) }))).code).toBe('aborted');
-  expect([await held.release(), await held.release()]).toEqual([true, true]);
+  expect(await held.release()).toBe(true);
+  expect(await held.release()).toBe(true);
   expect(held.signal.reason).toMatchObject({ code: 'lock_released' });
   expect(await (await near.lock('k', { waitMs: 0 })).release()).toBe(true);
 });
@@ -149,7 +150,8 @@ it.each([200, 302, 400, 403, 404, 412, 500])(
     proxy.fault = () => (faults-- > 0 ? respond(status) : undefined);
     const lock = await near.lock('k');
     faults = 3;
-    expect([await lock.release(), await far.has('k')]).toEqual([true, false]);
+    expect(await lock.release()).toBe(true);
+    expect(await far.has('k')).toBe(false);
   },
 );
 

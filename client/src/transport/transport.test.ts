@@ -31,11 +31,9 @@ it.each([
     await response;
     vi.advanceTimersByTime(2_010);
     const { code, message, summary } = await failure;
-    expect([code, message, summary]).toEqual([
-      'no_response',
-      `${url}: no response within 2010 ms`,
-      `${url}: no answer within 2010 ms`,
-    ]);
+    expect(code).toBe('no_response');
+    expect(message).toBe(`${url}: no response within 2010 ms`);
+    expect(summary).toBe(`${url}: no answer within 2010 ms`);
   },
 );
 

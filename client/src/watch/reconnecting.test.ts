@@ -49,7 +49,8 @@ describe.each([
     const circlet = client(server.url, transport);
     const stop = new AbortController();
     for await (const { key } of circlet.bucket('b').watch({ signal: stop.signal })) {
-      expect([key, server.isOpen()]).toEqual(['a', true]);
+      expect(key).toBe('a');
+      expect(server.isOpen()).toBe(true);
       if (how === 'break') break;
       setImmediate(() => (how === 'close' ? circlet.close() : stop.abort()));
     }
@@ -174,7 +175,8 @@ describe('a reset', () => {
       .mirror({ onChange: ({ key }) => void shown.push([key, Object.fromEntries(mirror)]) });
     server.send(null);
     await expect.poll(() => decoded).toContain(2);
-    expect([mirror.current, Object.fromEntries(mirror)]).toEqual([false, { same: 1, new: 1, gone: 1 }]);
+    expect(mirror.current).toBe(false);
+    expect(Object.fromEntries(mirror)).toEqual({ same: 1, new: 1, gone: 1 });
     server.send(SYNCED, cursor('c2'));
     await expect.poll(() => mirror.current).toBe(true);
     expect(shown).toEqual(['new', 'gone'].map((key) => [key, { same: 1, new: 2 }]));
@@ -198,11 +200,14 @@ describe('a mirror', () => {
     vi.advanceTimersByTime(3_900);
     expect(mirror.size).toBe(2);
     await vi.advanceTimersByTimeAsync(1_100);
-    expect([[...mirror.keys()], onChange.mock.calls]).toEqual([['b'], [[{ type: 'delete', key: 'a' }]]]);
+    expect([...mirror.keys()]).toEqual(['b']);
+    expect(onChange.mock.calls).toEqual([[{ type: 'delete', key: 'a' }]]);
     await mirror.close();
-    expect([mirror.get('b'), vi.getTimerCount()]).toEqual([1, 0]);
+    expect(mirror.get('b')).toBe(1);
+    expect(vi.getTimerCount()).toBe(0);
     vi.advanceTimersByTime(month * 1000);
-    expect([mirror.get('b'), mirror.size]).toEqual([undefined, 0]);
+    expect(mirror.get('b')).toBeUndefined();
+    expect(mirror.size).toBe(0);
   });
 
   it('a mirror says when its coordinator stays behind, and when an error has closed it', async () => {
@@ -239,7 +244,8 @@ describe('a mirror', () => {
     expect(seen).toEqual([false]);
     server.send(change('a', 1), SYNCED, cursor('c1', false));
     const mirror = await opening;
-    expect([mirror.current, inspect(mirror)]).toEqual([false, "Map(1) { 'a' => 1 }"]);
+    expect(mirror.current).toBe(false);
+    expect(inspect(mirror)).toBe("Map(1) { 'a' => 1 }");
     server.send(cursor('c2'));
     await vi.waitUntil(() => mirror.current, { interval: 1 });
     expect(seen).toEqual([false, true]);
@@ -310,7 +316,8 @@ describe('the age of events', () => {
     server.send(heartbeat(0));
     await vi.waitUntil(() => mirror.current);
     vi.advanceTimersByTime(30_000);
-    expect([[...mirror.keys()], server.requests.length]).toEqual([keys, streams]);
+    expect([...mirror.keys()]).toEqual(keys);
+    expect(server.requests.length).toEqual(streams);
   });
 
   it('a watch reports the expiry of each sibling once, although the stream repeats it', async () => {

@@ -70,5 +70,6 @@ it.each(['bucket', 'atomic'] as const)(
 
 it('a coordinator points to the query if the path of a watch has a key', async () => {
   const response = await fetch(`${cluster.url}/v1/watch/kv/f/a`);
-  expect([response.status, await response.text()]).toEqual([400, expect.stringContaining('?key=')]);
+  expect(response.status).toBe(400);
+  expect(await response.text()).toContain('?key=');
 });

@@ -108,7 +108,8 @@ describe('the search for traces', () => {
     store.take(exportOf(span(own, 'b', { attributes }), span('1', 'a', { attributes })));
     const found = (query: string, withConsole = false) =>
       searchTraces(store, query, withConsole).traces.map(({ id }) => id);
-    expect([found('carts 503'), found('carts 204')]).toEqual([[trace('1')], []]);
+    expect(found('carts 503')).toEqual([trace('1')]);
+    expect(found('carts 204')).toEqual([]);
     expect(found('carts', true)).toEqual([trace('1'), own]);
   });
 

@@ -33,7 +33,8 @@ describe.skipIf(NO_CHROMIUM)("the live updates of the console's keys", () => {
     await expectTexts(page, '.key-table a', ['banner', 'search']);
     await page.getByLabel('Select search').check();
     await expectTexts(page, '.live', ['paused', 'paused']);
-    expect([await draft.inputValue(), await page.locator('.value').count()]).toEqual(['mine', 0]);
+    expect(await draft.inputValue()).toBe('mine');
+    expect(await page.locator('.value').count()).toBe(0);
     await page.getByRole('button', { name: 'Cancel' }).click();
     await expectTexts(page, '.value pre', ['theirs']);
   });

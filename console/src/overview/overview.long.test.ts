@@ -68,7 +68,8 @@ describe.skipIf(NO_CHROMIUM)('the overview', () => {
     const tops = await page
       .locator('.verdict dd')
       .evaluateAll((all) => all.map((each) => each.getBoundingClientRect().top));
-    expect([tops.length, new Set(tops).size]).toEqual([9, 1]);
+    expect(tops).toHaveLength(9);
+    expect(new Set(tops).size).toBe(1);
     await expectToFit(page, 'overview-figures');
   });
 

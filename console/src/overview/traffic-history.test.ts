@@ -46,7 +46,8 @@ it('requests that failed a moment ago are counted, although their interval is to
 
 it('the rates of coordinators that answer in turn are added, until a coordinator is 15 minutes out of date', () => {
   const [a, b] = [gets('a', [0, 10], { 0: [100, 0, 0] }), gets('b', [0, 10], { 0: [50, 0, 0] })];
-  expect([readRates(recentOf(a, b, a)), recentOf(a, b, a).coordinators]).toEqual([{ 10: 15 }, 2]);
+  expect(readRates(recentOf(a, b, a))).toEqual({ 10: 15 });
+  expect(recentOf(a, b, a).coordinators).toBe(2);
   expect(recentOf(a, b, gets('a', [20, 911], {}))).toMatchObject({ coordinators: 1, requests: 0 });
 });
 

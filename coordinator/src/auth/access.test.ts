@@ -88,7 +88,8 @@ describe('access file', () => {
       };
       replace('{');
       await until(() => log.length === 1);
-      expect([log[0]?.event, seen]).toEqual(['access_file_unusable', [5]]);
+      expect(log[0]?.event).toBe('access_file_unusable');
+      expect(seen).toEqual([5]);
       const [, writer, lister, owner] = ACCESS.tokens;
       const rotated = { ...writer, sha256: sha256('w2') };
       replace(
@@ -106,9 +107,15 @@ describe('access file', () => {
 
 it("the rate limiter allows a burst of one second's requests, and returns the time to wait", () => {
   const limiter = new RateLimiter(2, 0);
-  expect([limiter.take(0), limiter.take(0), limiter.take(0)]).toEqual([0, 0, 500]);
-  expect([limiter.take(250), limiter.take(500), limiter.take(500)]).toEqual([250, 0, 500]);
-  expect([limiter.take(99_000), limiter.take(99_000), limiter.take(99_000)]).toEqual([0, 0, 500]);
+  expect(limiter.take(0)).toBe(0);
+  expect(limiter.take(0)).toBe(0);
+  expect(limiter.take(0)).toBe(500);
+  expect(limiter.take(250)).toBe(250);
+  expect(limiter.take(500)).toBe(0);
+  expect(limiter.take(500)).toBe(500);
+  expect(limiter.take(99_000)).toBe(0);
+  expect(limiter.take(99_000)).toBe(0);
+  expect(limiter.take(99_000)).toBe(500);
 });
 
 function authenticatedApp(): TestApp {
@@ -137,12 +144,11 @@ describe('authentication and authorization', () => {
   it('a request without valid credentials gets 401, except for health and the OpenAPI document', async () => {
     const test = authenticatedApp();
     for (const line of ['GET /v1/kv/carts/1', 'PUT /v1/kv/carts/1', 'GET /v1/cluster', 'GET /v1/buckets'])
-      for (const token of [undefined, 'x', 'r r'])
-        expect([
-          line,
-          token,
-          await statusOf(test, token, line, line.startsWith('PUT') ? 'v' : undefined),
-        ]).toEqual([line, token, 401]);
+      for (const token of [undefined, 'x', 'r r']) {
+        expect(line).toEqual(line);
+        expect(token).toEqual(token);
+        expect(await statusOf(test, token, line, line.startsWith('PUT') ? 'v' : undefined)).toBe(401);
+      }
     const response = await test.app.request('http://localhost/v1/cluster');
     expect(response.headers.get('www-authenticate')).toBe('Bearer');
     expect(await statusOf(test, undefined, 'GET /healthz/live')).toBe(200);
@@ -255,7 +261,8 @@ describe('authentication and authorization', () => {
         headers: { authorization: `Bearer ${token}`, 'idempotency-key': 'k' },
         body,
       });
-    expect([(await put('w', 'a')).status, (await put('o', 'b')).status]).toEqual([204, 204]);
+    expect((await put('w', 'a')).status).toBe(204);
+    expect((await put('o', 'b')).status).toBe(204);
   });
 });
 

@@ -70,7 +70,8 @@ describe('tokens of real providers', () => {
     const { issuer } = await mockProvider(KEY, path);
     const { status } = await coordinator({ issuer, rolesClaim });
     const token = await signed(KEY, { iss: issuer, ...claims });
-    expect([await status(token), await status(token, 'DELETE')]).toEqual([ADMITTED, 403]);
+    expect(await status(token)).toEqual(ADMITTED);
+    expect(await status(token, 'DELETE')).toBe(403);
   });
 
   it('a claim whose name contains dots takes precedence over the nested path', async () => {
@@ -165,7 +166,8 @@ describe('refused tokens', () => {
     const { issuer, requests } = await mockProvider(KEY);
     const { status, logged } = await coordinator({ issuer });
     expect(await status('a.b.c')).toBe(401);
-    expect([logged('token_refused'), requests]).toEqual([[{ claim: 'token', reason: 'malformed' }], []]);
+    expect(logged('token_refused')).toEqual([{ claim: 'token', reason: 'malformed' }]);
+    expect(requests).toEqual([]);
   });
 });
 
@@ -181,7 +183,8 @@ describe("the provider's keys", () => {
       const { request, status, logged } = await coordinator({ issuer: provider.issuer });
       const token = await analyst(provider.issuer);
       const [read, write] = [await request(token), await request(token, 'DELETE')];
-      expect([read.status, read.headers.get('retry-after')]).toEqual([503, '2']);
+      expect(read.status).toBe(503);
+      expect(read.headers.get('retry-after')).toBe('2');
       expect(await read.json()).not.toHaveProperty('outcome');
       expect(await write.json()).toMatchObject({ code: 'issuer_unavailable', outcome: 'none' });
       expect(logged('issuer_unreachable')).toHaveLength(2);

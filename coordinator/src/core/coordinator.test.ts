@@ -853,7 +853,8 @@ describe('requests lost with a stalled NATS server', () => {
     const id = rig.request(put);
     rig.replyToLead('a');
     rig.handle({ kind: 'rerouted' });
-    expect([rig.to('b', 'merge').length, rig.to('c', 'merge').length]).toEqual([2, 2]);
+    expect(rig.to('b', 'merge')).toHaveLength(2);
+    expect(rig.to('c', 'merge')).toHaveLength(2);
     rig.receive('b', { kind: 'mergeReply', id: rig.lastTo('b', 'merge').id });
     expect(rig.responses.get(id)).toMatchObject({ kind: 'written' });
   });

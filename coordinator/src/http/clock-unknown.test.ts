@@ -18,7 +18,10 @@ describe('a coordinator that has not compared its clock with the storage nodes',
     const problem = await problemOfResponse(await app.request(path, method === 'PUT' ? PUT : {}));
     expect(problem).toMatchObject({ status: 503, code: 'not_ready', reason: 'clock_unknown' });
     expect(problem.outcome).toBe(outcome);
-    expect([port.submitted, port.atomicSubmitted, port.listed, port.keys]).toEqual([[], [], [], 0]);
+    expect(port.submitted).toEqual([]);
+    expect(port.atomicSubmitted).toEqual([]);
+    expect(port.listed).toEqual([]);
+    expect(port.keys).toBe(0);
   });
 
   it('a coordinator that has never reached the bus names the bus, not its clock', async () => {

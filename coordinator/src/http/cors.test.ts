@@ -29,7 +29,9 @@ it('without --cors-origins, a preflight gets 405 and no response has CORS header
   const { app } = testApp();
   const refused = await app.request(KEY, preflight(ORIGIN));
   const read = await app.request(KEY, { headers: { origin: ORIGIN } });
-  expect([refused.status, corsHeaders(refused), corsHeaders(read)]).toEqual([405, {}, {}]);
+  expect(refused.status).toBe(405);
+  expect(corsHeaders(refused)).toEqual({});
+  expect(corsHeaders(read)).toEqual({});
 });
 
 describe('with --cors-origins', () => {
@@ -45,7 +47,8 @@ describe('with --cors-origins', () => {
 
   it('a request from a listed origin still needs a token, and the page can read the 401', async () => {
     const response = await authenticatedApp().request(KEY, { headers: { origin: ORIGIN } });
-    expect([response.status, response.headers.get('access-control-allow-origin')]).toEqual([401, ORIGIN]);
+    expect(response.status).toBe(401);
+    expect(response.headers.get('access-control-allow-origin')).toEqual(ORIGIN);
   });
 
   it('a listed origin can read the context, the tag and the metadata', async () => {
@@ -64,7 +67,8 @@ describe('with --cors-origins', () => {
       const refused = await app.request(KEY, preflight(origin));
       expect(await refused.json()).toMatchObject({ status: 403, reason: 'origin' });
       const read = await app.request(KEY, { headers: { origin } });
-      expect([corsHeaders(refused), corsHeaders(read)]).toEqual([{}, {}]);
+      expect(corsHeaders(refused)).toEqual({});
+      expect(corsHeaders(read)).toEqual({});
     },
   );
 

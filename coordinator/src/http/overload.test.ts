@@ -54,7 +54,8 @@ describe('responses that a client does not read', () => {
     const stalled = neverReading(port, head('GET /v1/kv/b/k').repeat(3));
     await expect.poll(() => responses.bytes).toBeGreaterThan(7_500_000);
     const refused = await exchange(port, head('GET /v1/kv/b/k'));
-    expect([refused.status, refused.headers['retry-after']]).toEqual([429, '1']);
+    expect(refused.status).toBe(429);
+    expect(refused.headers['retry-after']).toBe('1');
     expect((await exchange(port, head('GET /v1/kv/b/s'))).status).toBe(200);
     stalled.destroy();
     await expect.poll(() => responses.bytes).toBe(0);
@@ -143,7 +144,8 @@ describe('a batch under overload', () => {
     port.failures.push(overloaded(undefined));
     const response = await batch([get('a'), { ...get('a'), op: 'delete' }, get('b')]);
     expect(await statusesOf(response)).toEqual([200, 204, 200]);
-    expect([response.headers.get('retry-after'), responses.bytes]).toEqual([null, 0]);
+    expect(response.headers.get('retry-after')).toBeNull();
+    expect(responses.bytes).toBe(0);
   });
 
   it('a batch fails its remaining gets, with Retry-After, once a get is rejected alone', async () => {
@@ -151,7 +153,8 @@ describe('a batch under overload', () => {
     await put('abc');
     port.failures.push(...Array.from({ length: 4 }, () => overloaded(undefined)));
     const response = await batch([get('a'), get('b'), get('c')]);
-    expect([await statusesOf(response), response.headers.get('retry-after')]).toEqual([[429, 429, 429], '1']);
+    expect(await statusesOf(response)).toEqual([429, 429, 429]);
+    expect(response.headers.get('retry-after')).toBe('1');
   });
 
   it('a large batch is rejected whole when the budget is full, and a small one still runs', async () => {
@@ -191,7 +194,8 @@ describe('a listing with values under overload', () => {
     const first = JSON.parse(await (await app.request('/v1/kv/b?values=1')).text());
     expect(first).toMatchObject({ objects: [{ key: 'a' }], complete: true });
     const refused = await app.request(`/v1/kv/b?values=1&cursor=${first.cursor}`);
-    expect([refused.status, refused.headers.get('retry-after')]).toEqual([429, '1']);
+    expect(refused.status).toBe(429);
+    expect(refused.headers.get('retry-after')).toBe('1');
     port.submit = submit;
     const rest = JSON.parse(await (await app.request(`/v1/kv/b?values=1&cursor=${first.cursor}`)).text());
     expect(rest).toMatchObject({ objects: [{ key: 'b' }, { key: 'c' }], cursor: null });
@@ -219,6 +223,7 @@ describe('a listing with values under overload', () => {
     const page = JSON.parse(await (await app.request('/v1/kv/b?values=1')).text());
     expect(page).toMatchObject({ bucket: 'b', cursor: expect.any(String), complete: true, missing: [] });
     expect(page.objects[12]).toMatchObject({ status: 200, valueBase64: btoa(LARGE) });
-    expect([page.objects.length, port.submitted.length]).toEqual([13, 16]);
+    expect(page.objects).toHaveLength(13);
+    expect(port.submitted).toHaveLength(16);
   });
 });

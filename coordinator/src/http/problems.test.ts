@@ -31,7 +31,8 @@ describe('the outcome of a failed request', () => {
   it('an invalid request to an admin route that writes has the outcome none', async () => {
     for (const route of ADMIN_ROUTES.filter(({ method }) => method === 'POST')) {
       const problem = await problemOfResponse(await new AdminTest().send('POST', pathOf(route.path), {}));
-      expect([problem.status, problem.outcome]).toEqual([400, 'isPreview' in route ? undefined : 'none']);
+      expect(problem.status).toBe(400);
+      expect(problem.outcome).toEqual('isPreview' in route ? undefined : 'none');
     }
   });
 
@@ -134,7 +135,8 @@ describe('what a problem tells the client', () => {
   it('a PATCH of another media type is told which one is accepted', async () => {
     const init = { method: 'PATCH', body: '{}', headers: { 'content-type': 'application/merge-patch+json' } };
     const { status, headers } = await testApp().app.request('/v1/atomic/b/k', init);
-    expect([status, headers.get('accept-patch')]).toEqual([415, 'application/json']);
+    expect(status).toBe(415);
+    expect(headers.get('accept-patch')).toBe('application/json');
   });
 
   it('a prefix of 1,025 bytes is refused as too long', async () => {

@@ -34,7 +34,8 @@ it('a failed request under an unsampled traceparent is the root of a trace, and 
   const { put, spans, failures } = rig();
   const traceId = 'a'.repeat(32);
   const response = await put('caf%C3%A9', { traceparent: `00-${traceId}-${'b'.repeat(16)}-00` });
-  expect([traced(response), await response.json()]).toMatchObject(['true', { traceId, traced: true }]);
+  expect(traced(response)).toBe('true');
+  expect(await response.json()).toMatchObject({ traceId, traced: true });
   expect(spans).toMatchObject([{ traceId, parentId: undefined, error: 'quorum_unavailable' }]);
   expect(JSON.stringify(spans)).not.toContain('caf');
   expect(await failures()).toMatchObject([
@@ -64,7 +65,8 @@ it('traces that the exporter may have lost are neither claimed nor listed', asyn
 it('a flood of one failure is traced up to the rate, and leaves room for other routes, codes and buckets', async () => {
   const { app, put, spans } = rig({ tracePolicy: { failuresPerSecond: 1 } });
   for (let i = 0; i < 60; i++) await put();
-  expect([spans.length, traced(await put())]).toEqual([51, 'false']);
+  expect(spans).toHaveLength(51);
+  expect(traced(await put())).toBe('false');
   const rare = [await put('other'), await put('b', { 'circlet-ttl': 'x' }), await app.request('/v1/kv/b/k')];
   expect(rare.map(traced)).toEqual(['true', 'true', 'true']);
   vi.advanceTimersByTime(1_000);
@@ -103,11 +105,9 @@ it('a trace with too many operations keeps the failed ones, and says how many sp
     return Promise.resolve();
   };
   await put();
-  expect([spans.length, spans[0]?.error, spans.at(-1)?.attributes['circlet.spans.omitted']]).toEqual([
-    1_001,
-    'quorum not met',
-    200,
-  ]);
+  expect(spans).toHaveLength(1_001);
+  expect(spans[0]?.error).toBe('quorum not met');
+  expect(spans.at(-1)?.attributes['circlet.spans.omitted']).toBe(200);
 });
 
 it('the list of failures names 20 buckets for a code, and counts only the last 15 minutes', async () => {

@@ -89,6 +89,7 @@ describe('empty values', () => {
     const send = await start();
     await send('PATCH atomic/b/n', JSON_TYPE, bodyOf({ op: 'increment', path: null }));
     const set = await send('PATCH atomic/b/n', JSON_TYPE, bodyOf({ op: 'set', path: null, value: 7 }));
-    expect([set.status, (await send('GET atomic/b/n')).text]).toEqual([400, '1']);
+    expect(set.status).toBe(400);
+    expect((await send('GET atomic/b/n')).text).toBe('1');
   });
 });

@@ -58,11 +58,13 @@ it('a burst of requests starts 128 at a time, in order', async () => {
 it('waiting requests count against --requests-max, and a request over the limit does not wait behind them', async () => {
   const { count, begun: started, ask: send } = rig(100);
   send(128 + 100);
-  expect([started.length, count.isFull]).toEqual([128, true]);
+  expect(started).toHaveLength(128);
+  expect(count.isFull).toBe(true);
   send();
   expect(started.at(-1)).toBe(228);
   await iteration();
-  expect([started.length, count.isFull]).toEqual([229, false]);
+  expect(started).toHaveLength(229);
+  expect(count.isFull).toBe(false);
 });
 
 it('no more than 8,192 requests wait, however many are pipelined', () => {

@@ -754,6 +754,7 @@ it.each([
   const running = await start();
   for (const headers of ['', `${HOST}Bad Header\r\n`]) {
     const { status, body } = await exchange(running, `${method} /v1/kv/b/k HTTP/1.1\r\n${headers}\r\n`);
-    expect([status, JSON.parse(body).outcome]).toEqual([400, outcome]);
+    expect(status).toBe(400);
+    expect(JSON.parse(body).outcome).toEqual(outcome);
   }
 });

@@ -140,7 +140,8 @@ describe('request traces', () => {
     emit({ type: 'settled', result });
     emit({ type: 'over' });
     const [span] = exporter.getFinishedSpans();
-    expect([span?.events[0]?.name, span?.status.message]).toEqual([event, status]);
+    expect(span?.events[0]?.name).toEqual(event);
+    expect(span?.status.message).toEqual(status);
   });
 
   it('the span of a request that gets no reply ends 10 s after its operation', () => {

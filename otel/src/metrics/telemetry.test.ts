@@ -43,7 +43,8 @@ it('an unreadable gauge is counted and does not affect the other metrics', async
   telemetry.count({ event: 'started', level: 'info' });
   server = await serveHealth(HEALTH, telemetry, '127.0.0.1', 0);
   const first = await scrape();
-  expect([first.status, first.text.includes('circlet_hint_count')]).toEqual([200, false]);
+  expect(first.status).toBe(200);
+  expect(first.text.includes('circlet_hint_count')).toBe(false);
   expect(first.text).toContain('event="started"');
   expect((await scrape()).text).toContain('circlet_events_total{event="gauges_unreadable",level="warn"} 1');
 });

@@ -47,14 +47,16 @@ describe('the SDK thread', { timeout: 3 * WITHIN_MS }, () => {
     end(6_000);
     expect(await thread.isOn).toBe(true);
     await thread.stop(WITHIN_MS);
-    expect([arrived().length, warned()]).toEqual([6_000, []]);
+    expect(arrived()).toHaveLength(6_000);
+    expect(warned()).toEqual([]);
   });
 
   it('spans beyond the queue limit are dropped with a single warning', async () => {
     const { thread, end, arrived, warned } = await started({ OTEL_BSP_MAX_QUEUE_SIZE: '10' });
     end(100);
     await thread.stop(WITHIN_MS);
-    expect([arrived().length, warned()]).toEqual([10, ['spans_not_sent']]);
+    expect(arrived()).toHaveLength(10);
+    expect(warned()).toEqual(['spans_not_sent']);
     expect([-3_600_000, 0, 3_600_000].map((ms) => thread.mayHaveLost(performance.now() + ms))).toEqual([
       false,
       true,

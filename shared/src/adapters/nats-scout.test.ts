@@ -157,7 +157,9 @@ it('no process moves or reports a split while most nodes are really down', async
   bus.startAll();
   await pass(60_000);
   expect(bus.visits).toBeGreaterThan(0);
-  expect([bus.moves, bus.log.mock.calls, bus.pod('c0').scout?.split]).toEqual([[], [], undefined]);
+  expect(bus.moves).toEqual([]);
+  expect(bus.log.mock.calls).toEqual([]);
+  expect(bus.pod('c0').scout?.split).toBeUndefined();
 });
 
 it('a node that starts or stops while a process looks at the other servers does not make it move', async () => {
@@ -167,7 +169,8 @@ it('a node that starts or stops while a process looks at the other servers does 
   bus.start('c0');
   await pass(10_000);
   expect(bus.visits).toBeGreaterThan(2);
-  expect([bus.moves, bus.log.mock.calls]).toEqual([[], []]);
+  expect(bus.moves).toEqual([]);
+  expect(bus.log.mock.calls).toEqual([]);
 });
 
 it('nodes that are so slow that they answer only some calls make no process move', async () => {
@@ -178,7 +181,8 @@ it('nodes that are so slow that they answer only some calls make no process move
   bus.start('c0');
   await pass(10_000);
   expect(bus.visits).toBeGreaterThan(2);
-  expect([bus.moves, bus.log.mock.calls]).toEqual([[], []]);
+  expect(bus.moves).toEqual([]);
+  expect(bus.log.mock.calls).toEqual([]);
 });
 
 it('a coordinator that reaches a majority stays, and reports the split once and until it heals', async () => {
@@ -191,7 +195,8 @@ it('a coordinator that reaches a majority stays, and reports the split once and 
   await pass(10_000);
   bus.sides = [0, 0, 0];
   await pass(5_000);
-  expect([bus.moves, bus.pod('c0').scout?.split]).toEqual([[], undefined]);
+  expect(bus.moves).toEqual([]);
+  expect(bus.pod('c0').scout?.split).toBeUndefined();
   expect(bus.log.mock.calls).toEqual([
     [{ level: 'warn', event: 'nats_split', fields: { server: 'nats-1', cutOffFrom: 'nats-0' } }],
   ]);
@@ -201,7 +206,8 @@ it('a node of a large, healthy cluster calls six members a second, and visits no
   const bus = new Bus(Object.fromEntries(Array.from({ length: 100 }, (_, i) => [`s${i}`, i % 3])));
   bus.start('s0');
   await pass(10_500);
-  expect([bus.calls, bus.visits]).toEqual([60, 0]);
+  expect(bus.calls).toBe(60);
+  expect(bus.visits).toBe(0);
 });
 
 it('while a third of 30 nodes is down, a node still calls only six a second', async () => {

@@ -12,5 +12,6 @@ it.each([
   const { status, stderr } = spawnSync(process.execPath, ['--input-type=module', '--eval', script], {
     encoding: 'utf8',
   });
-  expect([status, stderr.includes('pod: ended unexpectedly')]).toEqual([code, code === 1]);
+  expect(status).toEqual(code);
+  expect(stderr.includes('pod: ended unexpectedly')).toEqual(code === 1);
 });

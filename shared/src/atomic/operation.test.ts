@@ -87,7 +87,8 @@ describe('an operation on an atomic value', () => {
     expect(run(created, { ...increment(1), ...later }).value.content?.expiresAtMs).toBe(6_000);
     expect(run(created, later).value.content?.expiresAtMs).toBe(8_000);
     const renewed = run(created, { ...increment(1), ...later, atMs: 6_000 }).value;
-    expect([textOf(renewed), renewed.content?.expiresAtMs]).toEqual(['1', 11_000]);
+    expect(textOf(renewed)).toBe('1');
+    expect(renewed.content?.expiresAtMs).toBe(11_000);
   });
 
   it.each([
@@ -141,7 +142,8 @@ describe('receipts (rule 29)', () => {
       const { value } = run(first.value, { action: 'delete', writer: 'writer-2' });
       const repeat = run(value, request);
       expect(repeat).toMatchObject({ verdict: 'repeated', receipt: first.receipt });
-      expect([repeat.value, repeat.receipt?.counter]).toEqual([value, by]);
+      expect(repeat.value).toEqual(value);
+      expect(repeat.receipt?.counter).toEqual(by);
     },
   );
 

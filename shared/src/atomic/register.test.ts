@@ -69,7 +69,8 @@ describe('atomic keys and revisions', () => {
   it('a revision grows by one within an epoch, jumps with a later one, and ignores an earlier one', () => {
     const next = (epoch: number) =>
       revisionNumber(nextRevision({ epoch: 9_000, count: 5 }, { epoch, count: 0 }));
-    expect([next(9_000), next(2)]).toEqual([9_000n * 2n ** 40n + 6n, 9_000n * 2n ** 40n + 6n]);
+    expect(next(9_000)).toEqual(9_000n * 2n ** 40n + 6n);
+    expect(next(2)).toEqual(9_000n * 2n ** 40n + 6n);
     expect(next(9_001)).toBe(9_001n * 2n ** 40n);
   });
 

@@ -508,7 +508,8 @@ describe('one dot under two different writes (a violation of design principle 3)
   it('two bodies of one write under one dot are reported, and every replica keeps the same one', () => {
     const [one, two] = [4, 3].map((check) => delta(emptyContext, attempt(0, 'a', 1, { check })));
     const [left, right] = [merge(x, must(one, 'a copy'), NONE), merge(must(two, 'a copy'), x, NONE)];
-    expect([left.doubleDots, right.doubleDots]).toEqual([1, 1]);
+    expect(left.doubleDots).toBe(1);
+    expect(right.doubleDots).toBe(1);
     expect(merge(must(one, 'a copy'), must(two, 'a copy'), NONE).state.siblings).toMatchObject([
       { check: 3 },
     ]);

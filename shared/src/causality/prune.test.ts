@@ -119,7 +119,8 @@ describe('pruning', () => {
   it('pruning turns an expired value into a tombstone, and removes it in the next round', () => {
     const brief = { ...written('a1'), packedTtl: plainTtl(900), check: 7, body: Uint8Array.of(1) };
     const plain = { ...state(['a1'], []), siblings: [brief] };
-    expect([isPrunable(plain, 899_999), prune(plain, 7, 899_999)]).toEqual([false, plain]);
+    expect(isPrunable(plain, 899_999)).toBe(false);
+    expect(prune(plain, 7, 899_999)).toEqual(plain);
     const first = prune(plain, 7, 900_000);
     expect(first).toEqual({
       ...state(['a1'], []),

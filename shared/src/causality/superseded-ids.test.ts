@@ -47,10 +47,8 @@ describe('the superseded ids of a sequenced writer', () => {
 
   it('the newest sequenced id distinguishes a retry from different content under the same number', () => {
     const supersededIds = compacted([idOf('w', 1), idOf('w', 2)]);
-    expect([
-      isSuperseded(supersededIds, idOf('w', 2)),
-      isSuperseded(supersededIds, idOf('w', 2, 'xyz')),
-    ]).toEqual([true, false]);
+    expect(isSuperseded(supersededIds, idOf('w', 2))).toBe(true);
+    expect(isSuperseded(supersededIds, idOf('w', 2, 'xyz'))).toBe(false);
   });
 
   it('a run that outgrows its id keeps its newest numbers, up to the highest sequence number', () => {

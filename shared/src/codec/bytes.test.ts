@@ -127,7 +127,8 @@ describe('Reader', () => {
   it('a reader stays inside its window', () => {
     const reader = new Reader(Uint8Array.of(9, 1, 2, 9), 1, 3);
     expect(reader.left).toBe(2);
-    expect([reader.u8(), reader.u8()]).toEqual([1, 2]);
+    expect(reader.u8()).toBe(1);
+    expect(reader.u8()).toBe(2);
     expect(() => reader.u8()).toThrow('truncated');
     expect(() => reader.bytes(1)).toThrow('truncated');
     expect(() => reader.latin1(1)).toThrow('truncated');

@@ -17,10 +17,13 @@ it("two coordinators' records of the same outages merge into one, in either orde
     b.record(event(i * 5_000 + 300, 'n1', kind));
   }
   const { events } = a;
-  expect([events.length, a.digest === b.digest]).toEqual([3, false]);
+  expect(events).toHaveLength(3);
+  expect(a.digest === b.digest).toBe(false);
   a.merge(b.events, 0);
   b.merge(events, 0);
-  expect([a.events, b.events, a.digest]).toEqual([events, events, b.digest]);
+  expect(a.events).toEqual(events);
+  expect(b.events).toEqual(events);
+  expect(a.digest).toEqual(b.digest);
 });
 
 it("a flapping node displaces no other node's events", () => {

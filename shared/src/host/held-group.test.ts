@@ -104,7 +104,8 @@ describe('a commit that is synced in the background', () => {
     expect(rig.log).toEqual([]);
     sync.end();
     rig.settle();
-    expect([rig.log.slice(0, 3), replies()]).toEqual([['begin', 'handle start', 'handle read'], [3]]);
+    expect(rig.log.slice(0, 3)).toEqual(['begin', 'handle start', 'handle read']);
+    expect(replies()).toEqual([3]);
   });
 
   it('a clean stop finishes the sync, and performs the held effects once', () => {

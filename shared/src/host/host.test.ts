@@ -117,7 +117,8 @@ describe('a failed commit', () => {
       'handle start',
       'commit',
     ]);
-    expect([rig.host.boot, rig.boots]).toEqual([bootOf(1), [bootOf(0), bootOf(1)]]);
+    expect(rig.host.boot).toEqual(bootOf(1));
+    expect(rig.boots).toEqual([bootOf(0), bootOf(1)]);
     rig.script = () => [sendTo('p', heartbeat(1))];
     rig.arrive(heartbeat(1));
     rig.settle();
@@ -175,7 +176,8 @@ describe('a failed commit', () => {
     rig.settle();
     rig.host.stop();
     expect(rig.log.at(-1)).toBe('fatal Error: disk is full');
-    expect([rig.frames, rig.boots]).toEqual([[], [bootOf(0)]]);
+    expect(rig.frames).toEqual([]);
+    expect(rig.boots).toEqual([bootOf(0)]);
   });
 
   it('a host ends the process when rebuilt machines keep failing', () => {
@@ -649,10 +651,8 @@ it.each([
   const rig = new Rig().started();
   rig.bus.frame(frameOf({ ...PEER, role, toBoot: undefined }, read(1)), channel);
   rig.settle();
-  expect([rig.log.includes('handle read'), rig.events()]).toEqual([
-    isHandled,
-    isHandled ? [] : ['bad_frame'],
-  ]);
+  expect(rig.log.includes('handle read')).toEqual(isHandled);
+  expect(rig.events()).toEqual(isHandled ? [] : ['bad_frame']);
 });
 
 describe('duplicate frames (rule 14)', () => {

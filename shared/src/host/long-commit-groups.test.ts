@@ -50,17 +50,20 @@ it('a host that is behind queues at most two pushed repairs, but never drops req
   rig.defer();
   rig.arrive(rows(0), rows(0), rows(0), rows(7));
   rig.settle();
-  expect([handled(), rig.events()]).toEqual([4, ['repair_shed', 'repair_shed']]);
+  expect(handled()).toBe(4);
+  expect(rig.events()).toEqual(['repair_shed', 'repair_shed']);
 
   rig.forget();
   rig.arrive(rows(0), rows(0), rows(0));
   rig.settle();
-  expect([handled(), rig.events()]).toEqual([3, []]);
+  expect(handled()).toBe(3);
+  expect(rig.events()).toEqual([]);
 
   rig.forget();
   rig.arrive({ kind: 'pushRequest', pushed: 0 }, rows(0), rows(0));
   rig.defer();
   rig.arrive(rows(0), rows(0), rows(0));
   rig.settle();
-  expect([handled(), rig.events()]).toEqual([5, []]);
+  expect(handled()).toBe(5);
+  expect(rig.events()).toEqual([]);
 });

@@ -91,10 +91,8 @@ describe('the edges of the window', () => {
     const highest = 3 * WINDOW;
     window.isFirst(A, highest, 0);
     expect(window.isFirst(A, highest - WINDOW, 0)).toBe(false);
-    expect([window.isFirst(A, highest - WINDOW + 1, 0), window.isFirst(A, highest - WINDOW + 1, 0)]).toEqual([
-      true,
-      false,
-    ]);
+    expect(window.isFirst(A, highest - WINDOW + 1, 0)).toBe(true);
+    expect(window.isFirst(A, highest - WINDOW + 1, 0)).toBe(false);
   });
 
   it.each([WINDOW - 1, WINDOW, WINDOW + 1, 2 * WINDOW, 100 * WINDOW, 2 ** 40])(
@@ -120,7 +118,8 @@ describe('the edges of the window', () => {
       for (let n = 0; n < 64; n++) window.isFirst(A, n, 0);
       for (let n = 0; n < 64; n++) expect(window.isFirst(A, base + n, 0)).toBe(true);
       for (let n = 0; n < 64; n++) {
-        expect([window.isFirst(A, base + n, 0), window.isFirst(A, n, 0)]).toEqual([false, false]);
+        expect(window.isFirst(A, base + n, 0)).toBe(false);
+        expect(window.isFirst(A, n, 0)).toBe(false);
       }
     },
   );
@@ -179,7 +178,8 @@ describe('tracked senders', () => {
       expect(window.isFull(boot(i), 0)).toBe(false);
       window.isFirst(boot(i), 0, 0);
     }
-    expect([window.isFull(boot(0), 0), window.isFull(A, 0)]).toEqual([false, true]);
+    expect(window.isFull(boot(0), 0)).toBe(false);
+    expect(window.isFull(A, 0)).toBe(true);
     // Two minutes later all of them have been forgotten.
     expect(window.isFull(A, 121_000)).toBe(false);
   });

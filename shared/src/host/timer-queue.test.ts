@@ -17,11 +17,13 @@ describe('TimerQueue', () => {
       [20, 'b'],
     ] as const)
       queue.push(dueMs, item);
-    expect([queue.nextMs, queue.pop(9)]).toEqual([10, undefined]);
+    expect(queue.nextMs).toBe(10);
+    expect(queue.pop(9)).toBeUndefined();
     expect(drained(queue, 20)).toEqual(['a', 'b']);
     expect(queue.nextMs).toBe(30);
     queue.clear();
-    expect([queue.nextMs, queue.pop(99)]).toEqual([undefined, undefined]);
+    expect(queue.nextMs).toBeUndefined();
+    expect(queue.pop(99)).toBeUndefined();
   });
 
   it('a timer queue returns items with equal times in insertion order', () => {

@@ -49,7 +49,8 @@ describe('ranges', () => {
           const range = rangeOf(at, level, q);
           const [first, end] = prefixesOf(range, q);
           expect(Number.isInteger(first) && Number.isInteger(end)).toBe(true);
-          expect([rangeOf(first, level, q), rangeOf(end - 1, level, q)]).toEqual([range, range]);
+          expect(rangeOf(first, level, q)).toEqual(range);
+          expect(rangeOf(end - 1, level, q)).toEqual(range);
           expect(range.vnode).toBe(rangeOf(at, 0, q).vnode);
         }
       }),
@@ -84,7 +85,8 @@ describe('row hashes', () => {
         expect(rowHash(0, fullHash(hash))).toEqual(hash);
       }),
     );
-    expect([shortHash(EMPTY_HASH), fullHash(EMPTY_HASH)]).toEqual([EMPTY_SHORT_HASH, EMPTY_FULL_HASH]);
+    expect(shortHash(EMPTY_HASH)).toEqual(EMPTY_SHORT_HASH);
+    expect(fullHash(EMPTY_HASH)).toEqual(EMPTY_FULL_HASH);
   });
 });
 
@@ -111,7 +113,8 @@ describe('MerkleTree', () => {
       fc.property(fc.nat({ max: LEAVES - 1 }), words, words, (leaf, stays, goes) => {
         const tree = new MerkleTree();
         for (const row of [goes, stays, goes]) tree.toggle(leaf, row);
-        expect([tree.hash(2, leaf), tree.hash(0, 0)]).toEqual([stays, stays]);
+        expect(tree.hash(2, leaf)).toEqual(stays);
+        expect(tree.hash(0, 0)).toEqual(stays);
       }),
     );
   });
@@ -119,9 +122,10 @@ describe('MerkleTree', () => {
   it('a Merkle tree counts the non-empty leaves below a node', () => {
     const tree = new MerkleTree();
     for (const leaf of [0, 1, 15, 16, 255]) tree.toggle(leaf, [1, 2, 3, 4]);
-    expect([tree.leavesWithRows(0, 0), tree.leavesWithRows(1, 0), tree.leavesWithRows(1, 1)]).toEqual([
-      5, 3, 1,
-    ]);
-    expect([tree.leavesWithRows(2, 1), tree.leavesWithRows(2, 2)]).toEqual([1, 0]);
+    expect(tree.leavesWithRows(0, 0)).toBe(5);
+    expect(tree.leavesWithRows(1, 0)).toBe(3);
+    expect(tree.leavesWithRows(1, 1)).toBe(1);
+    expect(tree.leavesWithRows(2, 1)).toBe(1);
+    expect(tree.leavesWithRows(2, 2)).toBe(0);
   });
 });

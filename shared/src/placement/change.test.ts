@@ -62,8 +62,10 @@ describe('random membership changes', { timeout: 30_000 }, () => {
         expect(document).toMatchObject({ cluster: before.cluster, replicas: before.replicas });
       }
       expect(documents.map(({ epoch }) => epoch - before.epoch)).toEqual(documents.map((_, i) => i + 1));
-      for (const { filling, switching } of waves)
-        expect([filling.move?.since, switching.move?.since]).toEqual([filling.epoch, filling.epoch]);
+      for (const { filling, switching } of waves) {
+        expect(filling.move?.since).toEqual(filling.epoch);
+        expect(switching.move?.since).toEqual(filling.epoch);
+      }
     });
   });
 
@@ -72,7 +74,8 @@ describe('random membership changes', { timeout: 30_000 }, () => {
       for (const { before, filling, switching, after } of waves) {
         expect(ownersOf(filling)).toEqual(ownersOf(before));
         expect(ownersOf(switching)).toEqual(ownersOf(after));
-        expect([filling.move?.phase, switching.move?.phase]).toEqual(['filling', 'switching']);
+        expect(filling.move?.phase).toBe('filling');
+        expect(switching.move?.phase).toBe('switching');
         expect(after.move?.phase).toBe(after === end ? undefined : 'filling');
       }
     });

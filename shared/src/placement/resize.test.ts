@@ -60,7 +60,8 @@ it('a change of N ends in the placement that the planner gives the new N and the
 it('each phase of a change of N writes to the owners that the other phase reads', () => {
   forAllChanges((before, replicas) => {
     const { filling, switching } = runChange(before, to(replicas));
-    expect([filling.replicas, filling.owners]).toEqual([before.replicas, before.owners]);
+    expect(filling.replicas).toEqual(before.replicas);
+    expect(filling.owners).toEqual(before.owners);
     expect(sorted(otherSide(filling))).toEqual(sorted(ownersOf(switching)));
     expect(sorted(otherSide(switching))).toEqual(sorted(ownersOf(filling)));
     for (const each of [filling, switching])
@@ -84,7 +85,9 @@ it('cancelling a change of N leaves every owner in its slot', () => {
 it('lowering N in a balanced cluster copies no vnode, and raising it copies only the new replicas', () => {
   const transfers = (from: number, replicas: number) =>
     transfersOf(beginChange(clusterOf(6, { replicas: from }), to(replicas))).length;
-  expect([transfers(5, 3), transfers(3, 1), transfers(3, 5)]).toEqual([0, 0, 2 * 16]);
+  expect(transfers(5, 3)).toBe(0);
+  expect(transfers(3, 1)).toBe(0);
+  expect(transfers(3, 5)).toEqual(2 * 16);
 });
 
 it.each([

@@ -53,9 +53,7 @@ it('a reassembled response is exactly one that was sent, under loss, reordering,
 
 it('a page whose index is not below the count does not complete a response', () => {
   const assembler = new PageAssembler();
-  expect([assembler.add('a', 0, 2), assembler.add('a', 2, 2), assembler.add('a', 1, 2)]).toEqual([
-    false,
-    false,
-    true,
-  ]);
+  expect(assembler.add('a', 0, 2)).toBe(false);
+  expect(assembler.add('a', 2, 2)).toBe(false);
+  expect(assembler.add('a', 1, 2)).toBe(true);
 });

@@ -360,13 +360,13 @@ describe('Ring', () => {
   it('a ring counts a slot that is being added and has no owner yet', () => {
     const growing = ring(GROWING);
     expect(growing.slots).toBe(3);
-    expect([growing.owners(0), growing.transitionReplicas(0)]).toEqual([
-      ['a', 'b'],
-      [undefined, undefined, 'd'],
-    ]);
+    expect(growing.owners(0)).toEqual(['a', 'b']);
+    expect(growing.transitionReplicas(0)).toEqual([undefined, undefined, 'd']);
     expect(growing.slotOf(0, 'd')).toBe(2);
     expect(growing.writeReplicas(1)).toEqual(['b', 'a', 'd']);
-    expect([ring(OWNED).slots, ring(FILLING).slots, ring(SWITCHING).slots]).toEqual([2, 2, 2]);
+    expect(ring(OWNED).slots).toBe(2);
+    expect(ring(FILLING).slots).toBe(2);
+    expect(ring(SWITCHING).slots).toBe(2);
   });
 
   it('a topology digest changes with the phase and with the key', () => {

@@ -25,5 +25,6 @@ it('deleting from a bitset does not affect its copy', () => {
   const bits = Bits.of(1, 40);
   const copy = bits.copy();
   bits.delete(40);
-  expect([bits.has(40), copy.has(40)]).toEqual([false, true]);
+  expect(bits.has(40)).toBe(false);
+  expect(copy.has(40)).toBe(true);
 });

@@ -215,10 +215,12 @@ describe('exemptions', () => {
     ledger.conclude(a, 'ok', 20, 2, 2);
     ledger.conclude(b, 'unknown', 20);
     ledger.checkFinalState([b.writeId]);
-    expect([ledger.excusedByUnknown, blamed]).toEqual([1, []]);
+    expect(ledger.excusedByUnknown).toBe(1);
+    expect(blamed).toEqual([]);
     ledger.conclude(b, 'ok', 30, 2, 2);
     ledger.checkFinalState([b.writeId]);
-    expect([ledger.excusedByUnknown, blamed]).toEqual([0, []]);
+    expect(ledger.excusedByUnknown).toBe(0);
+    expect(blamed).toEqual([]);
   });
 
   it('the ledger accepts a write both beside and superseded by one whose retry had read more', () => {

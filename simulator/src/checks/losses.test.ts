@@ -140,7 +140,8 @@ describe('lost disks', () => {
     hint('b', 0b111);
     lose('a');
     placement.checkOwnerChange();
-    expect([record.copies, blamed]).toEqual([1, []]);
+    expect(record.copies).toBe(1);
+    expect(blamed).toEqual([]);
   });
 
   it('losing a disk that had no copy does not excuse two copies on one disk', () => {

@@ -211,7 +211,8 @@ describe('restoring a backup', () => {
     await restore(path);
     const copy = open(join(base, 'new'));
     copy.countMoreRows();
-    expect([copy.count('rows'), copy.count('hints')]).toEqual([KEYS.length + 1, 0]);
+    expect(copy.count('rows')).toEqual(KEYS.length + 1);
+    expect(copy.count('hints')).toBe(0);
     const found = copy.get('rows', locate(key));
     const before = store.get('rows', locate(key));
     if (found.kind !== 'found' || before.kind !== 'found') throw new Error('the row is gone');
@@ -338,7 +339,8 @@ describe('scheduling and retention of backups', () => {
     await vi.waitUntil(() => first.last?.completeMs, { timeout: 5_000, interval: 5 });
     const next = backups({ everyMs });
     await vi.waitUntil(() => next.state.lastCompleteMs > 0, { timeout: 5_000, interval: 5 });
-    expect([first.schedule, next.schedule]).toEqual(['later', 'later']);
+    expect(first.schedule).toBe('later');
+    expect(next.schedule).toBe('later');
     vi.setSystemTime(new Date('2026-12-17T06:31:00Z'));
     expect(first.schedule).toBe('soon');
     vi.setSystemTime(new Date('2026-12-17T07:01:00Z'));
@@ -372,7 +374,8 @@ describe('scheduling and retention of backups', () => {
     const next = backups({ everyMs, keep: 1 });
     await vi.waitUntil(() => next.schedule === 'due', { timeout: 5_000, interval: 5 });
     const { manifest } = await makeBackup(next);
-    expect([manifest.begun.slice(0, 10), next.schedule]).toEqual(['2026-12-17', 'soon']);
+    expect(manifest.begun.slice(0, 10)).toBe('2026-12-17');
+    expect(next.schedule).toBe('soon');
     await vi.waitUntil(() => readdirSync(join(base, 'backups')).length === 1, {
       timeout: 5_000,
       interval: 5,
@@ -497,7 +500,8 @@ describe('cluster backups', () => {
     store.writeMeta('topology', encodeTopology({ ...topology, reaped }));
     store.commit();
     await waitForEnd(pod);
-    expect([pod.state.status, await listed()]).toEqual(['done', []]);
+    expect(pod.state.status).toBe('done');
+    expect(await listed()).toEqual([]);
   });
 
   it('a backup that is stuck lets its node delete again, and is then no part of a cluster backup', async () => {
@@ -509,7 +513,8 @@ describe('cluster backups', () => {
     pod.hold.tick(601_000);
     expect(pod.hold.keepsRows).toBe(false);
     await waitForEnd(pod);
-    expect([pod.state.status, await listed()]).toEqual(['done', []]);
+    expect(pod.state.status).toBe('done');
+    expect(await listed()).toEqual([]);
   });
 
   it('a node finds the data of an earlier cluster of its name, even with another secret', async () => {
@@ -520,7 +525,8 @@ describe('cluster backups', () => {
     };
     expect(await hasEarlierData('test')).toBe(false);
     await makeBackup();
-    expect([await hasEarlierData('test'), await hasEarlierData('other')]).toEqual([true, false]);
+    expect(await hasEarlierData('test')).toBe(true);
+    expect(await hasEarlierData('other')).toBe(false);
   });
 
   it('a node that cannot read its backups does not take that for none, and looks again', async () => {
@@ -530,7 +536,8 @@ describe('cluster backups', () => {
     vi.useFakeTimers({ toFake: ['setTimeout'] });
     const pod = backups({ repository });
     await vi.advanceTimersByTimeAsync(0);
-    expect([pod.hasEarlierData, pod.state.reason]).toEqual([undefined, 'the store is down']);
+    expect(pod.hasEarlierData).toBeUndefined();
+    expect(pod.state.reason).toBe('the store is down');
     await vi.advanceTimersByTimeAsync(5_000);
     vi.useRealTimers();
     await expect.poll(() => [pod.hasEarlierData, pod.state.status]).toEqual([true, 'none']);

@@ -224,10 +224,8 @@ class Months {
     const existing = this.finishedOf(cluster).filter((parts) => this.exists(parts) && this.isReadable(parts));
     const complete = existing.findLast(isComplete);
     for (const { backups, listed } of cluster.running.values()) {
-      expect([backups.state.status, backups.last?.completeMs]).toEqual([
-        'done',
-        complete ? begunOf(complete) : 0,
-      ]);
+      expect(backups.state.status).toBe('done');
+      expect(backups.last?.completeMs).toEqual(complete ? begunOf(complete) : 0);
       backups.list({ role: 'coordinator', name: 'c' }, 1);
       await this.settle();
       const shown = must(listed.pop(), 'a response').backups;

@@ -124,7 +124,8 @@ it('backups of single nodes restore a cluster together, unless their rows show d
   const paths = [place(RELEASE.format5, `a-${NAME}`), place(RELEASE.format6, `b-${NAME}`)];
   await expect(run('x', ...paths, '--initial-members', 'x')).rejects.toThrow('is from another founding');
   const { keys, store } = await run('x', ...paths, '--initial-members', 'x', '--merge-foreign');
-  expect([keys, store?.readMeta(MERGE_FOREIGN)?.[0]]).toEqual([5, 1]);
+  expect(keys).toBe(5);
+  expect(store?.readMeta(MERGE_FOREIGN)?.[0]).toBe(1);
   await expect(run('x', ...paths, '--merge-foreign', '--if-any')).rejects.toThrow('exclude each other');
   paths[0] = place(RELEASE.format6, `c-${NAME}`);
   expect(await run('x', ...paths, '--initial-members', 'x')).toMatchObject({ keys: 5 });
@@ -173,7 +174,8 @@ it('a restore takes N from the backup unless --replicas is given, and remembers 
   const args = [join(backups, NAME), '--initial-members', 'a,b,c'];
   const [taken, told] = [await run('a', ...args), await run('a', ...args, '--replicas', '3')];
   expect([taken, told].map(({ store }) => store?.readMeta(RESTORED_REPLICAS)?.[0])).toEqual([1, 3]);
-  expect([taken.warned, told.keys]).toEqual(['', 5]);
+  expect(taken.warned).toBe('');
+  expect(told.keys).toBe(5);
   expect(taken.keys).toBeLessThan(5);
   const [share, own] = [taken, await run('a', backups)].map(({ store }) => store && originOf(store));
   expect(share).toEqual({ incarnation: own?.incarnation, epoch: 0 });
@@ -192,7 +194,8 @@ it('if the newest backup is unreadable, only an unattended restore takes an olde
   place(RELEASE.format6, `a-${NAME}`, { format: 3 });
   await expect(run('a', backups)).rejects.toThrow('restore it with the version that made it');
   const { keys, store } = await run('a', backups, '--if-any', '--initial-members', 'a');
-  expect([keys, store?.readMeta(ONLY_TO_REJOIN)?.[0]]).toEqual([5, 1]);
+  expect(keys).toBe(5);
+  expect(store?.readMeta(ONLY_TO_REJOIN)?.[0]).toBe(1);
 });
 
 it('an unattended restore finds in the node’s own location that a backup from elsewhere was restored before', async () => {

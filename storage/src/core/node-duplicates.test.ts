@@ -138,7 +138,8 @@ describe('a lead request that the bus delivers twice (rule 14)', () => {
     const context = contextOf(state, new Set([copyOf(1).writeId]));
     a.deliver(a.frame(a.lead(copyOf(2), { context })));
     const after = must(a.stored(), 'the key is stored');
-    expect([writes(after), after.supersededIds]).toEqual([[2], []]);
+    expect(writes(after)).toEqual([2]);
+    expect(after.supersededIds).toEqual([]);
     expect(a.deliver(frame)).toEqual([]);
     expect(a.stored()).toEqual(after);
   });

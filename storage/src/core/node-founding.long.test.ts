@@ -160,7 +160,8 @@ describe('founding by a single initial member', () => {
     net.run(500);
     expect(epochs(net)).toEqual(['a 0']);
     net.run(700);
-    expect([epochs(net), ready(net)]).toEqual([['a 1'], ['a true']]);
+    expect(epochs(net)).toEqual(['a 1']);
+    expect(ready(net)).toEqual(['a true']);
     expect(documentOf(net.pod('a'))).toEqual(foundTopology(DIGEST_KEY, alone, [diskOf('a')]));
   });
 
@@ -261,7 +262,8 @@ describe('signing the roster', () => {
     expect(a.epoch).toBe(0);
     expect(reasons(net, 'a')).toEqual(['warn: c: other disk', 'warn: c: other roster']);
     announce('c', { roster: DISKS });
-    expect([a.epoch, documentOf(a)]).toEqual([1, foundTopology(DIGEST_KEY, CONFIG, DISKS)]);
+    expect(a.epoch).toBe(1);
+    expect(documentOf(a)).toEqual(foundTopology(DIGEST_KEY, CONFIG, DISKS));
   });
 
   // B signed a roster with C's previous disk. A cannot compare that with its own roster until it has signed
@@ -277,7 +279,8 @@ describe('signing the roster', () => {
     announce('c', { disk: OTHER_DISK, roster });
     expect(a.epoch).toBe(0);
     announce('b', { roster: DISKS });
-    expect([a.epoch, reasons(net, 'a')]).toEqual([0, ['warn: b: other roster']]);
+    expect(a.epoch).toBe(0);
+    expect(reasons(net, 'a')).toEqual(['warn: b: other roster']);
   });
 
   it('a founder ignores an announcement with a forged MAC or in the name of another node', () => {
@@ -302,7 +305,8 @@ describe('signing the roster', () => {
     expect(reasons(net, 'a')).toEqual(['warn: b: forged']);
     expect(net.events('a')).toHaveLength(forged.length);
     announce('c', presenceOf('c', { roster: DISKS }));
-    expect([a.epoch, a.store.readMeta('signature')]).toEqual([0, signature]);
+    expect(a.epoch).toBe(0);
+    expect(a.store.readMeta('signature')).toEqual(signature);
     announce('b', good);
     expect(a.epoch).toBe(1);
   });
@@ -343,17 +347,20 @@ describe('a second cluster is never founded beside the first', () => {
     net.loses = (from, to) => from === 'a' || to === 'a';
     const b = net.start('b', { founding: CONFIG, store: new MemoryStore(OTHER_DISK) });
     net.run(60_000);
-    expect([b.epoch, net.pod('c').epoch]).toEqual([0, 0]);
+    expect(b.epoch).toBe(0);
+    expect(net.pod('c').epoch).toBe(0);
     expect(reasons(net, 'c')).toEqual(['warn: b: other disk']);
     // Replaying all the unsigned announcements does not help either.
     replay(net, 3, (message) => !isSigned(message));
     net.run(10_000);
-    expect([b.epoch, net.pod('c').epoch]).toEqual([0, 0]);
+    expect(b.epoch).toBe(0);
+    expect(net.pod('c').epoch).toBe(0);
     // With the signatures of A and of B's first disk, C has what A had: it founds the same cluster, and B
     // adopts it.
     replay(net, 3);
     net.run(10_000);
-    expect([documentOf(b), documentOf(net.pod('c'))]).toEqual([first, first]);
+    expect(documentOf(b)).toEqual(first);
+    expect(documentOf(net.pod('c'))).toEqual(first);
 
     // A is back. There is one cluster, and B's new disk is not a member until it has replaced the old one.
     net.loses = (_, __, message) => message.kind === 'replace';
@@ -452,10 +459,8 @@ describe('a disk that changes during founding', () => {
     net.start('b', { founding: CONFIG, store: new MemoryStore(OTHER_DISK) });
     net.run(60_000);
     expect(epochs(net)).toEqual(['a 0', 'b 0', 'c 0']);
-    expect([reasons(net, 'a'), reasons(net, 'c')]).toEqual([
-      ['warn: b: other disk'],
-      ['warn: b: other disk'],
-    ]);
+    expect(reasons(net, 'a')).toEqual(['warn: b: other disk']);
+    expect(reasons(net, 'c')).toEqual(['warn: b: other disk']);
     expect(reasons(net, 'b').toSorted()).toEqual(['warn: a: other roster', 'warn: c: other roster']);
     expect(net.logs.filter(({ level }) => level === 'alarm')).toEqual([]);
     // The remedy: the nodes that signed start with empty disks too.
@@ -559,7 +564,8 @@ describe('founding under reordering, duplication, loss and crashes', () => {
         const world = new FoundingWorld();
         expectOneCluster(world, run(world, steps));
         world.settle();
-        expect([world.epochs(), world.documents.size]).toEqual([[1, 1, 1], 1]);
+        expect(world.epochs()).toEqual([1, 1, 1]);
+        expect(world.documents.size).toBe(1);
         expect(world.logs.filter(({ level }) => level === 'warn' || level === 'alarm')).toEqual([]);
       }),
       { numRuns: 1000 },
@@ -598,7 +604,8 @@ describe('founding under reordering, duplication, loss and crashes', () => {
         world.settle();
         expect(crashed).toBe(true);
         world.settle();
-        expect([world.epochs(), world.documents.size]).toEqual([[1, 1, 1], 1]);
+        expect(world.epochs()).toEqual([1, 1, 1]);
+        expect(world.documents.size).toBe(1);
       }
     }
   });
@@ -728,7 +735,8 @@ describe('a founder beside an existing cluster', () => {
     expect(a.epoch).toBe(7);
     for (const name of ['b', 'c'])
       net.fromPeer(a, { name, ...NO_RING }, foundingResponse(name, { roster: DISKS }));
-    expect([a.epoch, documentOf(a)]).toEqual([7, topologyOf(NAMES, 7)]);
+    expect(a.epoch).toBe(7);
+    expect(documentOf(a)).toEqual(topologyOf(NAMES, 7));
   });
 
   it('a node keeps the highest epoch it has received, also across a restart', () => {
@@ -747,7 +755,8 @@ describe('a founder beside an existing cluster', () => {
     for (const toBoot of [undefined, 'earlierboot']) {
       net.fromPeer(a, { name: 'c', ...NO_RING, toBoot }, topologyResponse(7));
     }
-    expect([a.epoch, a.store.readMeta('topology')]).toEqual([0, undefined]);
+    expect(a.epoch).toBe(0);
+    expect(a.store.readMeta('topology')).toBeUndefined();
   });
 
   it('a node ignores a topology of another cluster, and a malformed one', () => {

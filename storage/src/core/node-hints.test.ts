@@ -50,7 +50,8 @@ describe('hinted handoff', () => {
     net.run(20_000);
     expect(writes(stored(a))).toEqual([1, 2]);
     expect(writes(stored(a, OTHER))).toEqual([3]);
-    expect([held(net, e), e.store.count('hints')]).toEqual([[], 0]);
+    expect(held(net, e)).toEqual([]);
+    expect(e.store.count('hints')).toBe(0);
     expect(net.logs.filter(({ level }) => level === 'alarm')).toEqual([]);
   });
 
@@ -65,7 +66,8 @@ describe('hinted handoff', () => {
       if (at % 2 === 0) net.start('e', { store: e.store });
       else net.start('a', { store });
       net.run(40_000);
-      expect([writes(stored(net.pod('a'))), writes(stored(net.pod('a'), OTHER))]).toEqual([[1], [2]]);
+      expect(writes(stored(net.pod('a')))).toEqual([1]);
+      expect(writes(stored(net.pod('a'), OTHER))).toEqual([2]);
       expect(net.pod('e').store.count('hints')).toBe(0);
     }
   });
@@ -87,7 +89,9 @@ describe('hinted handoff', () => {
       if (trouble !== 'half of all frames are lost') net.doubles = true;
       const a = startA(net);
       net.run(200_000);
-      expect([held(net, e), e.store.count('hints'), a.store.count('rows')]).toEqual([[], 0, 40]);
+      expect(held(net, e)).toEqual([]);
+      expect(e.store.count('hints')).toBe(0);
+      expect(a.store.count('rows')).toBe(40);
     },
   );
 
@@ -138,7 +142,8 @@ describe('the target of hints', () => {
     expect(stranger.store.count('rows')).toBe(0);
     const a = startA(net);
     net.run(30_000);
-    expect([writes(stored(a)), held(net, e)]).toEqual([[1], []]);
+    expect(writes(stored(a))).toEqual([1]);
+    expect(held(net, e)).toEqual([]);
   });
 
   it('an owner pulls no hints while its disk is full, and all of them afterwards', () => {
@@ -147,10 +152,12 @@ describe('the target of hints', () => {
     const a = startA(net);
     Object.assign(a.store, { readOnly: true });
     net.run(20_000);
-    expect([a.store.count('rows'), held(net, e)]).toEqual([0, ['a 1']]);
+    expect(a.store.count('rows')).toBe(0);
+    expect(held(net, e)).toEqual(['a 1']);
     Object.assign(a.store, { readOnly: false });
     net.run(10_000);
-    expect([a.store.count('rows'), held(net, e)]).toEqual([1, []]);
+    expect(a.store.count('rows')).toBe(1);
+    expect(held(net, e)).toEqual([]);
   });
 });
 
@@ -230,7 +237,8 @@ describe('the holder of hints', () => {
     expect(net.fromCoordinator(next, smaller)).toMatchObject([{ outcome: 'minted' }]);
     startA(net);
     net.run(20_000);
-    expect([writes(stored(net.pod('a'))), held(net, next)]).toEqual([[5], []]);
+    expect(writes(stored(net.pod('a')))).toEqual([5]);
+    expect(held(net, next)).toEqual([]);
   });
 
   it('a holder reports its hints and the last delivery error in heartbeat acks', () => {
@@ -277,7 +285,8 @@ describe('the holder of hints', () => {
     net.loses = (_, to, message) => to === 'e' && message.kind === 'hintAck';
     const a = startA(net);
     net.run(10_000);
-    expect([writes(stored(a)), held(net, e)]).toEqual([[1], ['a 2']]);
+    expect(writes(stored(a))).toEqual([1]);
+    expect(held(net, e)).toEqual(['a 2']);
     store.readOnly = true;
     net.loses = () => false;
     net.sent.length = 0;
@@ -293,7 +302,8 @@ describe('the holder of hints', () => {
     expect(net.fromCoordinator(e, read(net))).toMatchObject([{ kind: 'readReply', role: 'holder' }]);
     store.readOnly = false;
     net.run(10_000);
-    expect([held(net, e), e.store.count('hints')]).toEqual([[], 0]);
+    expect(held(net, e)).toEqual([]);
+    expect(e.store.count('hints')).toBe(0);
   });
 
   it('a duplicate attempt adds its target slot to a hint that already holds the write', () => {
@@ -322,7 +332,8 @@ describe('the holder of hints', () => {
     expect(held(net, e)).toEqual(['x 1']);
     const heir = net.start('x', { store: storeWith('x', next) });
     net.run(30_000);
-    expect([writes(stored(heir)), held(net, e)]).toEqual([[1], []]);
+    expect(writes(stored(heir))).toEqual([1]);
+    expect(held(net, e)).toEqual([]);
   });
 
   it('a hint that replaces a corrupt one is counted once, and the backlog ends at zero', () => {
@@ -332,7 +343,8 @@ describe('the holder of hints', () => {
     net.fromCoordinator(e, lead(net, copyOf(2), { hintSlots: FOR_A }));
     startA(net);
     net.run(20_000);
-    expect([held(net, e), e.store.count('hints')]).toEqual([[], 0]);
+    expect(held(net, e)).toEqual([]);
+    expect(e.store.count('hints')).toBe(0);
   });
 
   // The corrupt row's targets are unknown, and it may have held the only copy of a write for B.
@@ -349,12 +361,14 @@ describe('the holder of hints', () => {
     expect(net.fromCoordinator(holder, read(net))).toMatchObject([{ role: 'holder', content: 'suspect' }]);
     net.run(20_000);
     // C gets the hint at once; A and B get it when they are back.
-    expect([writes(stored(net.pod('c'))), held(net, holder)]).toEqual([[2], ['a 1', 'b 1']]);
+    expect(writes(stored(net.pod('c')))).toEqual([2]);
+    expect(held(net, holder)).toEqual(['a 1', 'b 1']);
     startA(net);
     net.start('b', { store: storeWith('b', FIVE) });
     net.run(30_000);
     expect(['a', 'b'].map((name) => writes(stored(net.pod(name))))).toEqual([[2], [2]]);
-    expect([held(net, holder), holder.store.count('hints')]).toEqual([[], 0]);
+    expect(held(net, holder)).toEqual([]);
+    expect(holder.store.count('hints')).toBe(0);
   });
 
   it('a holder with a corrupt hint still refuses writes without valid hint slots', () => {

@@ -208,7 +208,8 @@ describe('topology exchange', () => {
       { name: 'b', ...later, toBoot: a.boot },
       { kind: 'topologyResponse', document: encodeTopology(LATER) },
     );
-    expect([a.epoch, a.topology]).toEqual([5, later.topology]);
+    expect(a.epoch).toBe(5);
+    expect(a.topology).toEqual(later.topology);
     expect(a.store.readMeta('topology')).toEqual(encodeTopology(LATER));
     expect(net.fromPeer(a, { name: 'b', ...later }, PING)).toMatchObject([{ kind: 'swim', step: 'ack' }]);
   });
@@ -221,7 +222,10 @@ describe('topology exchange', () => {
       { kind: 'topologyResponse', document: encodeTopology(LATER) },
     );
     net.run(5000);
-    for (const each of net.pods.values()) expect([each.epoch, isReady(each)]).toEqual([5, true]);
+    for (const each of net.pods.values()) {
+      expect(each.epoch).toBe(5);
+      expect(isReady(each)).toBe(true);
+    }
     net.fromPeer(
       net.pod('a'),
       { name: 'z', ...later, toBoot: net.pod('a').boot },
@@ -283,7 +287,8 @@ describe('topology exchange', () => {
     expect(net.fromPeer(a, { name: 'b', ...from }, response)).toEqual([]);
     expect(net.fromPeer(a, { name: 'b', ...from }, PING)).toEqual([]);
     for (let i = 0; i < 2; i++) expect(net.fromCoordinator(a, response, from)).toEqual([ours]);
-    expect([a.epoch, isReady(a)]).toEqual([1, true]);
+    expect(a.epoch).toBe(1);
+    expect(isReady(a)).toBe(true);
     net.run(3_000);
     expect(net.fromPeer(a, { name: 'b', ...from }, PING)).toEqual([{ kind: 'topologyRequest' }]);
   });

@@ -60,7 +60,8 @@ it('a blocking commit during a background sync moves the WAL watermark past both
   const recordedEnd = () => Buffer.from(watermark(), 'hex').readUInt32BE(8);
   const { end } = readCommittedWal((at, bytes) => readFileSync(`${path}-wal`).subarray(at, at + bytes));
   expect(recordedEnd()).toBe(end);
-  expect([await ended, recordedEnd()]).toEqual([undefined, end]);
+  expect(await ended).toBeUndefined();
+  expect(recordedEnd()).toEqual(end);
   store.close();
 });
 
@@ -69,7 +70,8 @@ it('a store that is closed during a background sync keeps the commit', () => {
   store.commits.commitUnsynced()?.syncInBackground(() => expect.unreachable());
   store.close();
   const again = new SqliteStore({ path, cacheKiB: 1024 });
-  expect([storedWrites(again, 1).size, again.mayHaveLostCommits]).toEqual([1, false]);
+  expect(storedWrites(again, 1).size).toBe(1);
+  expect(again.mayHaveLostCommits).toBe(false);
   again.close();
 });
 
@@ -83,6 +85,7 @@ it('a disk counts as slow after eight slow syncs in a row, until the next fast o
     return store.commits.isDiskSlow;
   };
   const verdicts = [0.2, 5, 5, 5, 5, 5, 5, 5, 5, 5, 0.2].map((syncMs) => isSlowAfter(syncMs));
-  expect([verdicts.indexOf(true), verdicts.slice(-2)]).toEqual([8, [true, false]]);
+  expect(verdicts.indexOf(true)).toBe(8);
+  expect(verdicts.slice(-2)).toEqual([true, false]);
   store.close();
 });

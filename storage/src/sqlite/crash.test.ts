@@ -25,7 +25,8 @@ function syncs(name: string, count: number, sync: SyncMode): number {
   ];
   const strace = ['-f', '-qq', '-e', 'trace=fsync,fdatasync', '-o', log];
   const { stdout, stderr } = spawnSync('strace', [...strace, ...child], { encoding: 'utf8' });
-  expect([ackedIn(stdout).length, stderr]).toEqual([count, '']);
+  expect(ackedIn(stdout).length).toEqual(count);
+  expect(stderr).toBe('');
   return readFileSync(log, 'utf8').match(/f(?:data)?sync\(\d+\) += 0/g)?.length ?? 0;
 }
 

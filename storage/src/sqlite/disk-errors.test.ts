@@ -105,7 +105,8 @@ describe.skipIf(!canMount)('a full disk', () => {
       }
     })();
     expect(String(failure)).toContain('full');
-    expect([isDiskFull(failure), isFatalStoreError(failure)]).toEqual([true, false]);
+    expect(isDiskFull(failure)).toBe(true);
+    expect(isFatalStoreError(failure)).toBe(false);
     expect(committed).toBeGreaterThan(50);
     expect(storedWrites(store, committed + 1).size).toBe(committed);
     expect(store.count('rows')).toBe(committed);
@@ -217,12 +218,14 @@ describe('classification of store errors', () => {
     ['BUSY', 5, false, false],
     ['CONSTRAINT', 19, false, false],
   ])('SQLite error %s (code %s) is fatal: %s; means a full disk: %s', (_, code, isFatal, isFull) => {
-    expect([isFatalStoreError(failing(code)), isDiskFull(failing(code))]).toEqual([isFatal, isFull]);
+    expect(isFatalStoreError(failing(code))).toEqual(isFatal);
+    expect(isDiskFull(failing(code))).toEqual(isFull);
   });
 
   it('an error without a numeric SQLite code is neither fatal nor a full disk', () => {
     for (const other of [undefined, null, 'full', new Error('full'), { errcode: '10' }]) {
-      expect([isFatalStoreError(other), isDiskFull(other)]).toEqual([false, false]);
+      expect(isFatalStoreError(other)).toBe(false);
+      expect(isDiskFull(other)).toBe(false);
     }
   });
 });

@@ -53,10 +53,8 @@ it.each([
   const store = open(path);
   expect(new Map([...EXPECTED.keys()].map((key) => [key, got(store, 'rows', at(key))]))).toEqual(EXPECTED);
   const present = [...EXPECTED.values()].filter((value) => value !== 'absent').length;
-  expect([store.count('rows'), store.scanKeys(Uint8Array.of(0), Uint8Array.of(9), 999).length]).toEqual([
-    present,
-    present,
-  ]);
+  expect(store.count('rows')).toEqual(present);
+  expect(store.scanKeys(Uint8Array.of(0), Uint8Array.of(9), 999).length).toEqual(present);
   store.close();
   using database = new DatabaseSync(path);
   expect(formatOf(database)).toBe(5);

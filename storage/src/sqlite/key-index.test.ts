@@ -43,7 +43,8 @@ it('the scrub finds and restores corrupt entries of the key index', () => {
   while (!trees.isComplete) trees.build(1_000);
   const scrubbed = (monoMs: number) => new Scrub(store, trees, 1).runSlice(1_000, { monoMs, wallMs: 0 });
   const { unindexed, suspects } = scrubbed(0);
-  expect([unindexed.length, suspects]).toEqual([2, []]);
+  expect(unindexed).toHaveLength(2);
+  expect(suspects).toEqual([]);
   store.begin();
   for (const each of unindexed) store.reindex(each);
   store.commit();
@@ -196,7 +197,8 @@ it('a small store has format 8 while names are pending, and format 5 with all it
   expect(node.query('PRAGMA user_version')).toBe(8);
   node.store.close();
   using file = new DatabaseSync(join(node.folder, 'store.sqlite'));
-  expect([formatOf(file), file.prepare('SELECT count(*) AS n FROM names').get()]).toEqual([5, { n: 101 }]);
+  expect(formatOf(file)).toBe(5);
+  expect(file.prepare('SELECT count(*) AS n FROM names').get()).toEqual({ n: 101 });
   expect(
     file.prepare("SELECT hex(substr(value, 5)) AS format FROM meta WHERE name = 'format'").get(),
   ).toEqual({ format: '05' });
@@ -211,7 +213,8 @@ it('"downgrade" gives format 5 to a store that was killed', async () => {
   const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
   await downgrade(['--data-dir', killed]).finally(() => write.mockRestore());
   using file = new DatabaseSync(join(killed, 'store.sqlite'));
-  expect([formatOf(file), file.prepare('SELECT count(*) AS n FROM names').get()]).toEqual([5, { n: 101 }]);
+  expect(formatOf(file)).toBe(5);
+  expect(file.prepare('SELECT count(*) AS n FROM names').get()).toEqual({ n: 101 });
   await expect(downgrade(['--data-dir', join(root, 'none')])).rejects.toThrow('has no store');
 });
 
@@ -222,6 +225,7 @@ it('a store that is closed on a full disk keeps its pending names', () => {
   connectionOf(store).exec('PRAGMA max_page_count = 1');
   store.close();
   const again = new SqliteStore({ path: join(root, 'full', 'store.sqlite'), cacheKiB: 1024 });
-  expect([formatOf(connectionOf(again)), namesIn(again).length]).toEqual([8, 200]);
+  expect(formatOf(connectionOf(again))).toBe(8);
+  expect(namesIn(again)).toHaveLength(200);
   again.close();
 });

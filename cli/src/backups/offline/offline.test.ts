@@ -15,7 +15,8 @@ test.each([RELEASE.format5, RELEASE.format6])(
   'export reads the siblings of a key from a backup of release %s',
   async (commit) => {
     const { code, stdout, stderr } = await callCli(['export', 'carts', '--from-backup', released(commit)]);
-    expect([code, stderr]).toEqual([0, expect.stringContaining('a backup of storage-0 alone')]);
+    expect(code).toBe(0);
+    expect(stderr).toContain('a backup of storage-0 alone');
     const siblings = ['one', 'three', 'two'].map((value) => ({ value }));
     expect(JSON.parse(stdout.toString())).toMatchObject({ key: 'siblings', siblings });
   },
@@ -38,12 +39,10 @@ test('export reads the atomic keys with a prefix from a backup', async () => {
 test('export --all reads every bucket of a backup', async () => {
   const { code, stdout } = await callCli(['export', '--all', '--from-backup', released(RELEASE.format6)]);
   const lines = stdout.toString().trim().split('\n');
-  expect([code, lines.map((line) => JSON.parse(line) as unknown)]).toMatchObject([
-    0,
-    [
-      { bucket: 'carts', key: 'siblings' },
-      ...['counter', 'name', 'post'].map((atomicKey) => ({ bucket: 'shop', atomicKey })),
-    ],
+  expect(code).toBe(0);
+  expect(lines.map((line) => JSON.parse(line) as unknown)).toMatchObject([
+    { bucket: 'carts', key: 'siblings' },
+    ...['counter', 'name', 'post'].map((atomicKey) => ({ bucket: 'shop', atomicKey })),
   ]);
 });
 
@@ -61,7 +60,8 @@ test('verify and export refuse a truncated backup by its name, and export writes
     ['export', 'carts', '--from-backup'],
   ]) {
     const result = await callCli([...args, copy]);
-    expect([result.code, result.stdout.toString()]).toEqual([EXIT.failure, '']);
+    expect(result.code).toEqual(EXIT.failure);
+    expect(result.stdout.toString()).toBe('');
     expect(result.stderr).toContain(`${copy} is damaged (its length differs from the manifest)`);
   }
 });
@@ -75,7 +75,8 @@ test('backup --from tells foundings apart, lists backups of single nodes, and wa
   expect(stdout.toString()).toMatch(
     /^BACKUP OF ONE NODE .* FOUNDING\n(storage-0-\S+ .* circlet +[\da-f]{8}\n){2}$/,
   );
-  expect([code, stderr]).toEqual([0, expect.stringMatching(/left out: .*12T060000Z.*2 foundings/s)]);
+  expect(code).toBe(0);
+  expect(stderr).toMatch(/left out: .*12T060000Z.*2 foundings/s);
 });
 
 test("backup --from shows what a drill was restored from, and takes no node that rejoined for a drill's", async () => {

@@ -126,7 +126,8 @@ describe('planning a topology change', () => {
 
     const silent = startChange();
     silent.advance(9_999);
-    expect([silent.recipients, silent.responses.size]).toEqual([['a', 'b', 'c'], 0]);
+    expect(silent.recipients).toEqual(['a', 'b', 'c']);
+    expect(silent.responses.size).toBe(0);
     silent.advance(1);
     expect(silent.responses.get(7)).toEqual({ kind: 'noResponse', why: 'silent' });
   });
@@ -184,7 +185,8 @@ describe('invalid change responses', () => {
     expect(commit.respondFrom('a', planned)).toBe(false);
     const other = { status: 'planned', document: encodeTopology({ ...NEXT, cluster: 'other' }) } as const;
     expect(plan.respondFrom('a', other)).toBe(false);
-    expect([plan.responses.size, commit.responses.size]).toEqual([0, 0]);
+    expect(plan.responses.size).toBe(0);
+    expect(commit.responses.size).toBe(0);
   });
 
   it('a change response with a corrupt topology is rejected, and another member is tried', () => {

@@ -34,7 +34,8 @@ describe('admission of large transfers', () => {
   it('admission starts transfers that fit the window, queues those within the budget in order, and refuses the rest', () => {
     const { admission, running, refused, enter, finish } = rig(2 * WINDOW_BYTES);
     for (const name of 'abcde') enter(name, WINDOW_BYTES / 2);
-    expect([[...running.keys()], refused]).toEqual([['a', 'b'], ['e']]);
+    expect([...running.keys()]).toEqual(['a', 'b']);
+    expect(refused).toEqual(['e']);
     finish('b');
     expect([...running.keys()]).toEqual(['a', 'c']);
     for (const name of 'acd') finish(name);
@@ -54,7 +55,8 @@ describe('admission of large transfers', () => {
     const { running, refused, enter } = rig(MIB);
     enter('a', 8 * MIB);
     enter('b', 8 * MIB);
-    expect([[...running.keys()], refused]).toEqual([['a'], ['b']]);
+    expect([...running.keys()]).toEqual(['a']);
+    expect(refused).toEqual(['b']);
   });
 
   it('a transfer that has queued for half of its time is refused, and its bytes are freed', () => {
@@ -67,7 +69,9 @@ describe('admission of large transfers', () => {
     at(2_500);
     transfers.expire(wake.timer.id);
     finish('a');
-    expect([running.size, refused, admission.largeBytes]).toEqual([0, ['b'], 0]);
+    expect(running.size).toBe(0);
+    expect(refused).toEqual(['b']);
+    expect(admission.largeBytes).toBe(0);
   });
 
   it('a transfer is refused at once behind a stalled queue', () => {

@@ -26,13 +26,16 @@ function ackHeartbeat(
 describe('failure detection', () => {
   it('a node is unusable before its first message', () => {
     const view = new NodeView('n1');
-    expect([view.isUsable(0), view.isReachable(0), view.isWorthTrying(0)]).toEqual([false, false, false]);
+    expect(view.isUsable(0)).toBe(false);
+    expect(view.isReachable(0)).toBe(false);
+    expect(view.isWorthTrying(0)).toBe(false);
     expect(view.address).toEqual({ role: 'storage', name: 'n1', boot: undefined });
   });
 
   it('a node is usable once it acknowledges a heartbeat, and is addressed by its boot id', () => {
     const view = readyNode(10);
-    expect([view.isUsable(10), view.isWritable(10)]).toEqual([true, true]);
+    expect(view.isUsable(10)).toBe(true);
+    expect(view.isWritable(10)).toBe(true);
     expect(view.address.boot).toBe('boot1');
   });
 
@@ -55,7 +58,8 @@ describe('failure detection', () => {
   it('a node without a subscriber is skipped until it acknowledges a heartbeat, but is tried as a last resort', () => {
     const view = readyNode(10);
     view.markMissing();
-    expect([view.isUsable(11), view.isWorthTrying(11)]).toEqual([false, true]);
+    expect(view.isUsable(11)).toBe(false);
+    expect(view.isWorthTrying(11)).toBe(true);
     // Any other message may have been in flight when the node crashed.
     view.recordMessage('boot1', 12);
     expect(view.isUsable(12)).toBe(false);
@@ -66,7 +70,8 @@ describe('failure detection', () => {
   it('a node that let a request time out is skipped until its next message, even as a last resort', () => {
     const view = readyNode(10);
     view.recordTimeout(20, 270);
-    expect([view.isUsable(300), view.isWorthTrying(300)]).toEqual([false, false]);
+    expect(view.isUsable(300)).toBe(false);
+    expect(view.isWorthTrying(300)).toBe(false);
     view.recordMessage('boot1', 301);
     expect(view.isUsable(301)).toBe(true);
   });
@@ -87,7 +92,9 @@ describe('failure detection', () => {
     const view = readyNode(10);
     view.recordMessage('boot2', 20);
     expect(view.address.boot).toBe('boot2');
-    expect([view.clock.best, view.lastReport, view.isUsable(20)]).toEqual([undefined, undefined, false]);
+    expect(view.clock.best).toBeUndefined();
+    expect(view.lastReport).toBeUndefined();
+    expect(view.isUsable(20)).toBe(false);
     expect(view.toNodeClock(5_000)).toBe(0);
     ackHeartbeat(view, 30, {}, 'boot2');
     expect(view.isUsable(30)).toBe(true);
@@ -112,15 +119,18 @@ describe('failure detection', () => {
   it('a node gets a heartbeat every second, and every 200 ms while it is unusable', () => {
     const view = readyNode(1_000);
     view.heartbeatSentMs = 1_000;
-    expect([view.isHeartbeatDue(1_500), view.isHeartbeatDue(2_000)]).toEqual([false, true]);
+    expect(view.isHeartbeatDue(1_500)).toBe(false);
+    expect(view.isHeartbeatDue(2_000)).toBe(true);
     view.markMissing();
-    expect([view.isHeartbeatDue(1_100), view.isHeartbeatDue(1_200)]).toEqual([false, true]);
+    expect(view.isHeartbeatDue(1_100)).toBe(false);
+    expect(view.isHeartbeatDue(1_200)).toBe(true);
   });
 
   it('a node that missed the last heartbeat gets another after 200 ms', () => {
     const view = readyNode(1_000);
     view.heartbeatSentMs = 2_000;
-    expect([view.isHeartbeatDue(2_100), view.isHeartbeatDue(2_200)]).toEqual([false, true]);
+    expect(view.isHeartbeatDue(2_100)).toBe(false);
+    expect(view.isHeartbeatDue(2_200)).toBe(true);
   });
 
   it('a heartbeat ack reveals a jump of the node’s clock', () => {

@@ -47,7 +47,8 @@ describe('quorum reads', () => {
     prompt.env.replyToRead(prompt.operation, 'c', XY);
     prompt.env.replyToRead(prompt.operation, 'c', XY);
     late.env.advance(late.operation, 20);
-    expect([answers(prompt), answers(late)]).toEqual([['XY'], ['X']]);
+    expect(answers(prompt)).toEqual(['XY']);
+    expect(answers(late)).toEqual(['X']);
   });
 
   it('a read whose digests arrive first waits for the state without sending more requests', () => {

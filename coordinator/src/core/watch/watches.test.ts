@@ -315,7 +315,8 @@ describe('reading the keys that owners report', () => {
       rig.wait(200);
       return client.last.isCurrent;
     };
-    expect([isCurrentAfter('a'), isCurrentAfter('b')]).toEqual([true, false]);
+    expect(isCurrentAfter('a')).toBe(true);
+    expect(isCurrentAfter('b')).toBe(false);
     rig.down.delete('a');
     rig.cluster.node('a').recordMessage('next boot', rig.nowMs);
     rig.wait(200);
@@ -362,10 +363,14 @@ describe('cursors', () => {
     rig.reply('a', 12, { good: X });
     expect(rig.reads.map(({ key }) => key)).toEqual(['good']);
     rig.read(X);
-    expect([client.take(), client.stamps, client.last.isCurrent]).toEqual([['good=X'], [10, 10, 10], false]);
+    expect(client.take()).toEqual(['good=X']);
+    expect(client.stamps).toEqual([10, 10, 10]);
+    expect(client.last.isCurrent).toBe(false);
     rig.wait(200);
     rig.read(X);
-    expect([client.take(), client.stamps, client.last.isCurrent]).toEqual([['bad=X'], [12, 10, 10], true]);
+    expect(client.take()).toEqual(['bad=X']);
+    expect(client.stamps).toEqual([12, 10, 10]);
+    expect(client.last.isCurrent).toBe(true);
   });
 
   it('lets the cursor advance on a key that changes during every read', () => {
@@ -388,7 +393,9 @@ describe('cursors', () => {
     rig.wait(4_000);
     expect(second.stamps).toEqual([10, 10, 10]);
     rig.read(X);
-    expect([first.take(), second.take(), second.stamps]).toEqual([['k=X'], ['k=X'], [11, 10, 10]]);
+    expect(first.take()).toEqual(['k=X']);
+    expect(second.take()).toEqual(['k=X']);
+    expect(second.stamps).toEqual([11, 10, 10]);
   });
 
   it('gives a resumed stream no read that began before it, and may be older than its cursor', () => {
@@ -403,7 +410,9 @@ describe('cursors', () => {
     for (const node of OWNERS) rig.reply(node, 13, { k: Y });
     const resumed = rig.open(PREFIX, client.last.cursor);
     rig.read(X);
-    expect([client.stamps, first.take(), resumed.take()]).toEqual([[12, 12, 12], ['k=X'], []]);
+    expect(client.stamps).toEqual([12, 12, 12]);
+    expect(first.take()).toEqual(['k=X']);
+    expect(resumed.take()).toEqual([]);
   });
 
   it('reads again for a stream that joined during a read, even if a later report names its result', () => {
@@ -414,7 +423,8 @@ describe('cursors', () => {
     rig.list([]);
     rig.reply('b', 11, { k: X });
     while (rig.reads.length > 0) rig.read(X);
-    expect([first.take(), second.take()]).toEqual([['k=X'], ['reset start', 'synced', 'k=X']]);
+    expect(first.take()).toEqual(['k=X']);
+    expect(second.take()).toEqual(['reset start', 'synced', 'k=X']);
   });
 
   it('keeps the positions of a cursor while the coordinator knows no topology', () => {
@@ -445,7 +455,8 @@ describe('cursors', () => {
     rig.reply('c', 30);
     expect(rig.reply('c', 30, { k: X }).since).toEqual(ORIGIN);
     rig.read(X);
-    expect([client.take(), client.stamps]).toEqual([['k=X'], [10, 10, 30]]);
+    expect(client.take()).toEqual(['k=X']);
+    expect(client.stamps).toEqual([10, 10, 30]);
   });
 
   it('fits a header with 255 nodes, and decodes only what it issued for the same range', () => {
@@ -477,7 +488,8 @@ describe('resets', () => {
     const client = rig.synced();
     const { cursor } = client.last;
     rig.adopt(changes);
-    expect([client.take(), rig.open(PREFIX, cursor).take()]).toEqual([events, events]);
+    expect(client.take()).toEqual(events);
+    expect(rig.open(PREFIX, cursor).take()).toEqual(events);
   });
 
   it('resets only the stream whose cursor a node calls outdated', () => {
@@ -489,7 +501,8 @@ describe('resets', () => {
     rig.reply('a', 20, {}, { status: 'reaped' });
     expect(second.last.cursor).toBeUndefined();
     rig.list([]);
-    expect([first.take(), second.take()]).toEqual([[], ['reset reaped', 'synced']]);
+    expect(first.take()).toEqual([]);
+    expect(second.take()).toEqual(['reset reaped', 'synced']);
   });
 
   it('drops a read that began before a node reported a loss', () => {
@@ -510,7 +523,8 @@ describe('resets', () => {
     rig.list(['k']);
     rig.read(undefined);
     rig.wait(4_000);
-    expect([client.take(), client.last.cursor]).toEqual([['reset start'], undefined]);
+    expect(client.take()).toEqual(['reset start']);
+    expect(client.last.cursor).toBeUndefined();
     rig.read(X);
     expect(client.take()).toEqual(['k=X', 'synced']);
   });
@@ -551,10 +565,13 @@ describe('bounds', () => {
     slow.isReading = true;
     slow.take();
     rig.pull(slow);
-    expect([slow.take().length, slow.stamps]).toEqual([1_024, [14, 10, 10]]);
+    expect(slow.take()).toHaveLength(1_024);
+    expect(slow.stamps).toEqual([14, 10, 10]);
     expect(rig.reply('a', 18, { late: X }).since).toEqual(at(14));
     rig.read(X);
-    expect([slow.take(), slow.stamps, fast.take()]).toEqual([['late=X'], [18, 10, 10], []]);
+    expect(slow.take()).toEqual(['late=X']);
+    expect(slow.stamps).toEqual([18, 10, 10]);
+    expect(fast.take()).toEqual([]);
   });
 
   it('the watch of a prefix reports the expiry of each of 600 listed keys', () => {
@@ -580,6 +597,7 @@ describe('bounds', () => {
     expect(rig.reads).toMatchObject([{ key: 'k', atMs: 1_050 }]);
     rig.read(expiring);
     rig.wait(2_000);
-    expect([client.take().length, rig.reads]).toEqual([2, []]);
+    expect(client.take()).toHaveLength(2);
+    expect(rig.reads).toEqual([]);
   });
 });

@@ -350,7 +350,8 @@ describe('writes while new members are not ready', () => {
   it('a write waits for new members, and succeeds once they are ready', () => {
     const write = upTo(['a', 'b', 'c']);
     const { env, operation } = write;
-    expect([env.sent, write.results]).toEqual([[], []]);
+    expect(env.sent).toEqual([]);
+    expect(write.results).toEqual([]);
     for (const node of ['f', 'g']) env.bringUp(node);
     env.awaitsMembers = false;
     env.advance(operation, 20);

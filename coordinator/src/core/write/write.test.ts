@@ -52,7 +52,8 @@ describe('quorum writes', () => {
     const write = begin({}, new ScriptedEnv(), {}, context);
     write.env.replyToLead(write.operation, 'a');
     for (const { hintSlots, clearsSuspect, singleAttempt, state } of merges(write)) {
-      expect([hintSlots, clearsSuspect]).toEqual([0, false]);
+      expect(hintSlots).toBe(0);
+      expect(clearsSuspect).toBe(false);
       expect(singleAttempt).toEqual([idOf('S'), idOf('X')]);
       expect(state.supersededIds).toEqual([idOf('T')]);
       expect(state.history).toEqual(historyOf([dotOf('a'), dotOf('b', 4)]));

@@ -82,7 +82,8 @@ describe('POST /v1/backups/{node}', () => {
   it('a backup request is passed to the named pod and gets 202', async () => {
     const test = withBackups();
     const response = await test.send('POST', '/v1/backups/node-1');
-    expect([response.status, test.backedUp]).toEqual([202, ['node-1']]);
+    expect(response.status).toBe(202);
+    expect(test.backedUp).toEqual(['node-1']);
   });
 
   it.each([
@@ -125,6 +126,7 @@ describe('POST /v1/backups/{node}', () => {
     expect((await test.send('POST', '/v1/backups/nobody')).status).toBe(400);
     expect((await test.send('POST', '/v1/backups/', undefined)).status).toBe(400);
     const page = await test.send('POST', '/v1/backups/node-1', undefined, { origin: 'http://evil.example' });
-    expect([page.status, test.backedUp]).toEqual([400, []]);
+    expect(page.status).toBe(400);
+    expect(test.backedUp).toEqual([]);
   });
 });

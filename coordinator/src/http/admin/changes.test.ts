@@ -201,7 +201,8 @@ describe('replacing a dead member that holds hints', () => {
     });
     test.changeResponses.push(planned);
     const refused = await problemOfResponse(await commit(test, REPLACE));
-    expect([refused.status, refused.code]).toEqual([409, 'change_refused']);
+    expect(refused.status).toBe(409);
+    expect(refused.code).toBe('change_refused');
     expect(refused.detail).toContain(why);
     expect(test.changeRequests.map(({ planDigest }) => planDigest)).toEqual([undefined]);
     test.changeResponses.push(changeResponse('proposed', {}));
@@ -373,7 +374,8 @@ describe('the admin and public listeners', () => {
     ['DELETE', `/v1/changes/${HEX}`, 'POST'],
   ])('%s %s is a 405 on the admin listener', async (method, path, allow) => {
     const response = await new AdminTest().send(method, path);
-    expect([response.status, response.headers.get('allow')]).toEqual([405, allow]);
+    expect(response.status).toBe(405);
+    expect(response.headers.get('allow')).toEqual(allow);
   });
 
   it('the admin listener rejects changes that have an Origin header', async () => {

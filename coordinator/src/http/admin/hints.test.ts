@@ -58,7 +58,8 @@ describe('GET /v1/hints', () => {
         lastError: null,
       },
     ]);
-    expect([omitted, unheard]).toEqual([0, ['node-3']]);
+    expect(omitted).toBe(0);
+    expect(unheard).toEqual(['node-3']);
   });
 
   it('the hint list marks every member as unheard while the coordinator has no NATS', async () => {
@@ -70,7 +71,9 @@ describe('GET /v1/hints', () => {
     const held = Array.from({ length: 1_500 }, (_, i) => hintsFor('node-2', { oldestAgeMs: i }));
     test.cluster.status.set('node-1', { reachable: true, lastReport: nodeReport({ hintsHeld: held }) });
     const { hints, omitted } = await list();
-    expect([hints.length, omitted, hints.at(-1)?.oldestAgeMs]).toEqual([1_000, 500, 500]);
+    expect(hints).toHaveLength(1_000);
+    expect(omitted).toBe(500);
+    expect(hints.at(-1)?.oldestAgeMs).toBe(500);
   });
 });
 
@@ -87,7 +90,8 @@ describe('POST /v1/hints/losses', () => {
     const responses = [];
     for (const path of ['', '/5', '/5']) {
       const response = await test.send('POST', `/v1/hints/losses${path}`, PAIR);
-      expect([response.status, response.headers.get('cache-control')]).toEqual([200, 'no-store']);
+      expect(response.status).toBe(200);
+      expect(response.headers.get('cache-control')).toBe('no-store');
       responses.push(discardSchema.strict().parse(await response.json()));
     }
     const sums = { look: 5, keys: 3, bytes: 30 };

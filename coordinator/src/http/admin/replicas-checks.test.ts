@@ -120,7 +120,8 @@ it('the plan of a replacement during a change of N is not shown as one, and esti
   test.changeResponses.push(changeResponse('planned', { document: changeTo(4) }));
   const response = await test.send('POST', '/v1/changes', { verb: 'replace', names: ['node-1', 'new'] });
   const { replicasChange, disk } = planSchema.parse(await response.json());
-  expect([replicasChange, disk]).toEqual([undefined, undefined]);
+  expect(replicasChange).toBeUndefined();
+  expect(disk).toBeUndefined();
 });
 
 const REMOVAL = { verb: 'remove', names: ['node-1'] };

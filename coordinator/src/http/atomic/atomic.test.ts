@@ -50,7 +50,8 @@ describe('an atomic key', () => {
     const test = testApp();
     const headers = { 'content-type': 'text/x', 'circlet-meta-a': 'b', 'circlet-ttl': '60' };
     const put = await send(test, 'PUT', { headers, body: 'value' });
-    expect([put.status, put.headers.get('circlet-revision')]).toEqual([204, '9223372036854775809']);
+    expect(put.status).toBe(204);
+    expect(put.headers.get('circlet-revision')).toBe('9223372036854775809');
     test.clock.ms += 1_500;
     const expected = {
       ...headers,
@@ -64,11 +65,9 @@ describe('an atomic key', () => {
     const [get, head] = [await send(test, 'GET'), await send(test, 'HEAD')];
     expect(headersOf(get)).toMatchObject(expected);
     expect(headersOf(head)).toMatchObject({ ...expected, 'content-length': '5' });
-    expect([await get.text(), await head.text(), get.headers.has('circlet-context')]).toEqual([
-      'value',
-      '',
-      false,
-    ]);
+    expect(await get.text()).toBe('value');
+    expect(await head.text()).toBe('');
+    expect(get.headers.has('circlet-context')).toBe(false);
   });
 
   it('is separate from the key of the same name under /v1/kv, and has its own location', async () => {
@@ -87,11 +86,9 @@ describe('an atomic key', () => {
     const test = testApp();
     await send(test, 'PUT');
     const { status, headers } = await send(test, 'DELETE');
-    expect([status, headers.get('circlet-revision'), headers.get('etag')]).toEqual([
-      204,
-      `${FIRST_REVISION + 1n}`,
-      null,
-    ]);
+    expect(status).toBe(204);
+    expect(headers.get('circlet-revision')).toBe(`${FIRST_REVISION + 1n}`);
+    expect(headers.get('etag')).toBeNull();
     expect(await problemOf(send(test, 'GET'))).toMatchObject({ code: 'not_found' });
   });
 
@@ -115,11 +112,9 @@ describe('an atomic key', () => {
       [{ 'if-match': '*' }, 200],
     ] as const) {
       const response = await send(test, 'GET', { headers });
-      expect([response.status, etag(response), response.headers.get('circlet-revision')]).toEqual([
-        status,
-        tag,
-        `${FIRST_REVISION}`,
-      ]);
+      expect(response.status).toEqual(status);
+      expect(etag(response)).toEqual(tag);
+      expect(response.headers.get('circlet-revision')).toBe(`${FIRST_REVISION}`);
     }
   });
 
@@ -140,11 +135,9 @@ describe('an atomic key', () => {
     await setProperties(test, { valueBytes: 2 });
     expect(await statusOf(test, 'PUT', { body: '100' })).toBe(413);
     await send(test, 'PUT', { body: '98' });
-    expect([await statusOf(test, 'PATCH'), await statusOf(test, 'PATCH'), await textOf(test)]).toEqual([
-      200,
-      413,
-      '99',
-    ]);
+    expect(await statusOf(test, 'PATCH')).toBe(200);
+    expect(await statusOf(test, 'PATCH')).toBe(413);
+    expect(await textOf(test)).toBe('99');
   });
 });
 
@@ -316,7 +309,8 @@ describe('a PATCH of an atomic key', () => {
       {"value": {"id": 12345678901234567890}, "op": "set", "path": ["__proto__"]},
       {"op": "increment", "path": ["n"], "by": 5}, {"op": "increment", "path": ["n"]}]}\n`;
     const response = await send(test, 'PATCH', { body });
-    expect([response.status, await response.json()]).toEqual([200, { counter: 5 }]);
+    expect(response.status).toBe(200);
+    expect(await response.json()).toEqual({ counter: 5 });
     expect(etag(response)).toBe(etag(await send(test, 'GET')));
     expect(await textOf(test)).toBe('{"tags":["a","b"],"__proto__":{"id": 12345678901234567890},"n":6}');
     expect(
@@ -441,11 +435,9 @@ describe.each(['GET', 'PUT', 'PATCH', 'DELETE'])('a %s of an atomic key', (metho
     const test = testApp();
     test.port.up = 1;
     const { status, code, outcome } = await problemOf(send(test, method));
-    expect([status, code, outcome]).toEqual([
-      503,
-      'quorum_unavailable',
-      method === 'GET' ? undefined : 'none',
-    ]);
+    expect(status).toBe(503);
+    expect(code).toBe('quorum_unavailable');
+    expect(outcome).toEqual(method === 'GET' ? undefined : 'none');
   });
 
   it('is timed under its own operation', async () => {
@@ -538,7 +530,8 @@ it.each<[string, Options, Right[]]>([
     const test = appWith(
       ...(['read', 'write', 'list', 'admin'] as const).filter((right) => right !== missing),
     );
-    expect([await statusOf(test, method, options), test.port.atomicSubmitted]).toEqual([403, []]);
+    expect(await statusOf(test, method, options)).toBe(403);
+    expect(test.port.atomicSubmitted).toEqual([]);
   }
 });
 

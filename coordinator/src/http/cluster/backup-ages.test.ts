@@ -22,8 +22,6 @@ it('backups are overdue one and a half intervals after the newest complete one t
 });
 
 it('a cluster that has made no backup yet differs from one that has no backup location', () => {
-  expect([backupAges([report(0)], 99 * HOUR_MS)?.lastCompleteAt, backupAges([], 0)]).toEqual([
-    null,
-    undefined,
-  ]);
+  expect(backupAges([report(0)], 99 * HOUR_MS)?.lastCompleteAt).toBeNull();
+  expect(backupAges([], 0)).toBeUndefined();
 });

@@ -15,7 +15,8 @@ it('GET /v1/cluster/traffic counts requests by operation, outcome and latency, u
   metrics.recordDuration('put', 503, 0.02);
   clock.ms += 500;
   const { instance, clockMs, boundsMs, requests } = await read();
-  expect([instance, clockMs]).toEqual([first.instance, first.clockMs + 500]);
+  expect(instance).toEqual(first.instance);
+  expect(clockMs).toEqual(first.clockMs + 500);
   expect(
     requests.map(({ operation, outcome, counts }) => [operation, outcome, boundsMs[counts.indexOf(1)]]),
   ).toEqual([

@@ -20,14 +20,16 @@ function withConsole(options: Partial<MountConsoleOptions> = {}) {
 describe('serving the console', () => {
   it('a browser at / is sent to the console', async () => {
     const response = await withConsole().get('/', { accept: 'text/html,application/xml;q=0.9,*/*;q=0.8' });
-    expect([response.status, response.headers.get('location')]).toEqual([302, '/console']);
+    expect(response.status).toBe(302);
+    expect(response.headers.get('location')).toBe('/console');
   });
 
   it.each(['*/*', 'application/json', 'text/html;q=0'])(
     'a client at / that accepts %s gets the usual 404',
     async (accept) => {
       const response = await withConsole().get('/', { accept });
-      expect([response.status, await response.json()]).toMatchObject([404, { reason: 'no_route' }]);
+      expect(response.status).toBe(404);
+      expect(await response.json()).toMatchObject({ reason: 'no_route' });
     },
   );
 
@@ -35,7 +37,8 @@ describe('serving the console', () => {
     '%s is the page, under a strict policy',
     async (path) => {
       const response = await withConsole().get(path);
-      expect([await response.text(), response.headers.get('cache-control')]).toEqual(['page', 'no-cache']);
+      expect(await response.text()).toBe('page');
+      expect(response.headers.get('cache-control')).toBe('no-cache');
       const policy = response.headers.get('content-security-policy');
       expect(policy).toContain("default-src 'none'");
       expect(policy).not.toMatch(/unsafe|\*|http/);
@@ -85,7 +88,8 @@ describe('serving the console', () => {
 
   it('a console that does not compile is a 503 and one warning', async () => {
     const { get, log } = withConsole({ loadFiles: () => Promise.reject(new Error('no vite')) });
-    expect([(await get('/console')).status, (await get('/console')).status]).toEqual([503, 503]);
+    expect((await get('/console')).status).toBe(503);
+    expect((await get('/console')).status).toBe(503);
     expect(log).toEqual([
       { level: 'warn', event: 'console_unavailable', fields: { reason: 'Error: no vite' } },
     ]);

@@ -87,7 +87,8 @@ describe('a patch of bucket properties', () => {
   ])('the patch %j is refused, and changes nothing', async (changes, reason) => {
     const test = testApp();
     const response = await patch(test, changes);
-    expect([response.status, await response.json()]).toMatchObject([400, { reason }]);
+    expect(response.status).toBe(400);
+    expect(await response.json()).toMatchObject({ reason });
     expect(await stored(test)).toMatchObject({ version: 0 });
   });
 });
@@ -244,8 +245,10 @@ describe('bucket properties', () => {
 
   it('setting properties on an invalid bucket name gets 400', async () => {
     const test = testApp();
-    for (const name of ['', '%00circlet', '%ff', 'a'.repeat(129), 'a/b', '%2E'])
-      expect([name, (await setProperties(test, {}, name)).status]).toEqual([name, 400]);
+    for (const name of ['', '%00circlet', '%ff', 'a'.repeat(129), 'a/b', '%2E']) {
+      expect(name).toEqual(name);
+      expect((await setProperties(test, {}, name)).status).toBe(400);
+    }
   });
 });
 
@@ -279,7 +282,8 @@ describe('last-write-wins buckets', () => {
     test.clock.ms += 50;
     await setProperties(test, { reconcile: 'lww' });
     const read = await get(test);
-    expect([read.status, await read.text()]).toEqual([200, 'late']);
+    expect(read.status).toBe(200);
+    expect(await read.text()).toBe('late');
     // No 304: a client may have received the same ETag with all siblings, before the bucket became `lww`.
     expect((await get(test, { 'if-none-match': etag(read) })).status).toBe(200);
     expect((await put(test, 'next', { 'circlet-context': context(read) })).status).toBe(204);
@@ -350,7 +354,8 @@ describe('last-write-wins buckets', () => {
       }
       await setProperties(test, { reconcile: 'lww' });
       const read = await get(test);
-      expect([read.status, (await read.text()).trim()]).toEqual([200, `${siblings}`]);
+      expect(read.status).toBe(200);
+      expect((await read.text()).trim()).toBe(`${siblings}`);
       expect(context(read).length).toBeLessThan(2_000);
       expect((await put(test, 'next', { 'circlet-context': context(read) })).status).toBe(204);
       expect(await (await get(test)).text()).toBe('next');
@@ -391,7 +396,8 @@ describe('last-write-wins buckets', () => {
     for (const value of ['a', 'b', 'c']) expect((await put(test, value)).status).toBe(204);
     await setProperties(test, {});
     const read = await get(test);
-    expect([read.status, await read.text()]).toEqual([200, 'c']);
+    expect(read.status).toBe(200);
+    expect(await read.text()).toBe('c');
   });
 
   it('If-None-Match: * passes when a delete has won in an lww bucket', async () => {
@@ -420,7 +426,8 @@ describe('last-write-wins buckets', () => {
     const beganMs = test.clock.ms;
     await put(test, 'first', { 'if-none-match': '*' }, '?timeout=1300');
     const left = test.port.submitted.slice(-5).map(({ quorum }) => quorum.timeoutMs);
-    expect([test.clock.ms - beganMs, left]).toEqual([1_500, [1_300, 1_000, 700, 400, 100]]);
+    expect(test.clock.ms - beganMs).toBe(1_500);
+    expect(left).toEqual([1_300, 1_000, 700, 400, 100]);
   });
 
   it('If-Match: * fails when a delete has won in an lww bucket', async () => {
@@ -547,7 +554,8 @@ describe('buckets with a reconciler', () => {
         expect(read.status).toBe(300);
         return;
       }
-      expect([read.status, await read.text()]).toEqual([200, 'purple']);
+      expect(read.status).toBe(200);
+      expect(await read.text()).toBe('purple');
       // The context covers both siblings.
       await put(test, 'blue', { 'circlet-context': context(read) });
       expect(await (await get(test)).text()).toBe('blue');

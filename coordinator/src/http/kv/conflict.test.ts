@@ -59,5 +59,6 @@ it('a page of a listed origin can read Circlet-Conflict', async () => {
 
 it('a response with one value has no Circlet-Conflict', async () => {
   const { status, headers } = await (await twoValues('lww')).request(KEY);
-  expect([status, headers.get('circlet-conflict')]).toEqual([200, null]);
+  expect(status).toBe(200);
+  expect(headers.get('circlet-conflict')).toBeNull();
 });

@@ -73,7 +73,9 @@ describe('explanations', () => {
         ...(method === 'PUT' ? { body: 'v' } : {}),
       });
       const header = response.headers.get('circlet-explain');
-      expect([method, response.status, header !== null]).toEqual([method, response.status, hasHeader]);
+      expect(method).toEqual(method);
+      expect(response.status).toEqual(response.status);
+      expect(header !== null).toEqual(hasHeader);
       if (header !== null)
         expect(JSON.parse(header)).toMatchObject({ traceId: response.headers.get('circlet-trace-id') });
     }

@@ -164,6 +164,7 @@ describe('key listings', () => {
     '?w=1',
   ])('a listing with the query %s gets 400', async (query) => {
     const { status, code } = await problemOfResponse(await testApp().app.request(`/v1/kv/b${query}`));
-    expect([status, code]).toEqual([400, 'invalid_parameter']);
+    expect(status).toBe(400);
+    expect(code).toBe('invalid_parameter');
   });
 });

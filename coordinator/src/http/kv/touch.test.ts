@@ -34,17 +34,18 @@ describe('touch', () => {
     const before = await get(test);
     test.clock.ms += 30_400;
     const touched = await touch(test, '100');
-    expect([touched.status, touched.headers.get('circlet-ttl'), expiresIn(test, touched)]).toEqual([
-      204,
-      '100',
-      100_000,
-    ]);
+    expect(touched.status).toBe(204);
+    expect(touched.headers.get('circlet-ttl')).toBe('100');
+    expect(expiresIn(test, touched)).toBe(100_000);
     test.clock.ms += 99_999;
     const after = await get(test);
-    expect([await after.text(), etag(after), expiresIn(test, after)]).toEqual(['v', etag(before), 1]);
+    expect(await after.text()).toBe('v');
+    expect(etag(after)).toEqual(etag(before));
+    expect(expiresIn(test, after)).toBe(1);
     expect(after.headers.get('last-modified')).toBe(before.headers.get('last-modified'));
     const cached = await test.app.request(PATH, { headers: { 'if-none-match': etag(before) } });
-    expect([cached.status, expiresIn(test, cached)]).toEqual([304, 1]);
+    expect(cached.status).toBe(304);
+    expect(expiresIn(test, cached)).toBe(1);
     test.clock.ms += 1;
     expect((await get(test)).status).toBe(404);
   });
@@ -55,7 +56,8 @@ describe('touch', () => {
     expect((await touch(test, '0')).headers.get('circlet-ttl')).toBeNull();
     test.clock.ms += 1e9;
     const response = await get(test);
-    expect([response.status, expiresIn(test, response)]).toEqual([200, undefined]);
+    expect(response.status).toBe(200);
+    expect(expiresIn(test, response)).toBeUndefined();
   });
 
   it('a touch of a missing, expired or deleted key is a 404 with a reason, and creates nothing', async () => {
@@ -137,7 +139,8 @@ describe('Circlet-TTL: keep', () => {
         await put(test, `v${i}`, { 'circlet-ttl': 'keep, 5', ...headers });
       }
       const response = await get(test);
-      expect([await response.text(), expiresIn(test, response)]).toEqual(['v9', 58_500]);
+      expect(await response.text()).toBe('v9');
+      expect(expiresIn(test, response)).toBe(58_500);
     },
   );
 

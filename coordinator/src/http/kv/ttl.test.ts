@@ -44,7 +44,8 @@ describe('expiry', () => {
     ]);
     test.clock.ms += 60_000;
     const last = await get(test);
-    expect([last.status, await last.text()]).toEqual([200, 'lasting']);
+    expect(last.status).toBe(200);
+    expect(await last.text()).toBe('lasting');
     const headers = { 'if-match': etag(last), 'circlet-context': context(last) };
     expect((await put(test, 'next', headers)).status).toBe(204);
     expect(await (await get(test)).text()).toBe('next');

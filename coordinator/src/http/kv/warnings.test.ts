@@ -27,7 +27,8 @@ it.each([
     for (const key of ['New%20York', 'New+York'])
       await app.request(`/v1/kv/b/${key}`, { method: 'PUT', body: '' });
     const page = JSON.parse(await (await app.request(`/v1/kv/b?${query}`)).text());
-    expect([page.keys, page.warning]).toEqual([keys, warning]);
+    expect(page.keys).toEqual(keys);
+    expect(page.warning).toEqual(warning);
   },
 );
 
@@ -43,7 +44,8 @@ it.each([
   const { app } = testApp();
   const headers = Object.fromEntries(meta.map((name) => [`circlet-meta-${name}`, 'v']));
   const put = await app.request('/v1/kv/b/k', { method: 'PUT', body: '', headers });
-  expect([put.status, put.headers.get('circlet-warning')?.match(/meta_\w+/g)]).toEqual([204, warnings]);
+  expect(put.status).toBe(204);
+  expect(put.headers.get('circlet-warning')?.match(/meta_\w+/g)).toEqual(warnings);
   expect(Object.fromEntries((await app.request('/v1/kv/b/k')).headers)).toMatchObject(headers);
 });
 

@@ -23,5 +23,6 @@ it('/openapi.json passes "redocly lint" with the recommended rules', async () =>
   // One warning is expected: routes without credentials or input have no 4xx response.
   const isExpected = (line: string) => /^operation-4xx-response #\/paths\/~1(healthz|openapi)/.test(line);
   const lines = problems.map(({ ruleId, location }) => `${ruleId} ${location[0]?.pointer}`);
-  expect([status, lines.filter((line) => !isExpected(line))]).toEqual([0, []]);
+  expect(status).toBe(0);
+  expect(lines.filter((line) => !isExpected(line))).toEqual([]);
 });

@@ -118,7 +118,8 @@ describe('the OpenAPI document', () => {
     const names = all.filter((each) => each.in === 'header').map(({ name }) => name);
     const headers = Object.fromEntries([...names, 'Circlet-Meta-A'].map((name) => [name, '1']));
     const response = await testApp().app.request('/v1/access', { headers });
-    expect([response.status, response.headers.get('circlet-warning')]).toEqual([200, null]);
+    expect(response.status).toBe(200);
+    expect(response.headers.get('circlet-warning')).toBeNull();
   });
 
   it('the OpenAPI document lists each problem code under its status', () => {

@@ -242,7 +242,8 @@ describe('the bounds of watches', () => {
     abort.abort();
     await expect(waiting).rejects.toThrow('aborted');
     await expect.poll(() => metrics.watches.open, POLL).toEqual({ stream: 0, wait: 0 });
-    expect([(await watch(0)).isClosed, (await watch(1)).isClosed]).toEqual([true, true]);
+    expect((await watch(0)).isClosed).toBe(true);
+    expect((await watch(1)).isClosed).toBe(true);
     await openStream(url('watch/kv/b'));
   });
 

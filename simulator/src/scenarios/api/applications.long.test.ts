@@ -76,8 +76,10 @@ describe('bucket properties over HTTP', () => {
         world.heal();
         // The longer wait spans two reap rounds, which remove dead values from all disks.
         world.run(oneOf([30_000, 500_000]));
-        for (const app of apps)
-          expect([round, possible]).toEqual([round, expect.arrayContaining([await read(app)])]);
+        for (const app of apps) {
+          expect(round).toEqual(round);
+          expect(possible).toEqual(expect.arrayContaining([await read(app)]));
+        }
       }
     },
   );

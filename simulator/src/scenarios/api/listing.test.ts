@@ -119,7 +119,8 @@ describe('key listings', () => {
     world.crash('n1');
     world.run(3_000);
     const [one, three] = [1, 3].map((r) => story.list('p', { r }));
-    expect([one?.missing.length, three?.missing.length]).toEqual([0, 64]);
+    expect(one?.missing.length).toBe(0);
+    expect(three?.missing.length).toBe(64);
     expect(keysOf(one as ListResponse)).toHaveLength(500);
   });
 
@@ -134,7 +135,8 @@ describe('key listings', () => {
     world.start('n3');
     world.run(10_000);
     const { missing, names: found } = story.list('p', { r: 2 });
-    expect([missing.length > 0, found.map(({ isUnsure }) => isUnsure)]).toEqual([true, [true]]);
+    expect(missing.length > 0).toBe(true);
+    expect(found.map(({ isUnsure }) => isUnsure)).toEqual([true]);
   });
 
   it('a listing includes a key that one owner reports and another owner has missed', async () => {
@@ -147,14 +149,18 @@ describe('key listings', () => {
     world.run(3_000);
     // Two blind puts leave siblings, so an owner cannot tell whether a key is visible, and the coordinator
     // must read it.
-    for (let i = 0; i < 20; i++) expect([await put(`${i}`), await put(`${i}`)]).toEqual([204, 204]);
+    for (let i = 0; i < 20; i++) {
+      expect(await put(`${i}`)).toBe(204);
+      expect(await put(`${i}`)).toBe(204);
+    }
     world.restart('n3');
     world.run(1_500);
     const rows = world.storage.map((node) => world.store(node).count('rows'));
     expect(Math.min(...rows)).toBeLessThan(20);
     const page = z.object({ keys: z.array(z.string()), complete: z.boolean() });
     const { keys, complete } = page.parse(await (await client.request('/v1/kv/b')).json());
-    expect([keys.length, complete]).toEqual([20, true]);
+    expect(keys).toHaveLength(20);
+    expect(complete).toBe(true);
   });
 });
 

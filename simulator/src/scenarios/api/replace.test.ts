@@ -107,7 +107,8 @@ describe('PUT with replace=1', () => {
       const held = world.tap({ from: 'p', kind: 'lead' }, 'hold');
       const delayed = replace(p, 'X', first);
       while (held.seen === 0) await q.request(PATH);
-      expect([await replace(q, 'X', first), await replace(q, 'Y', next)]).toEqual(['204', '204']);
+      expect(await replace(q, 'X', first)).toBe('204');
+      expect(await replace(q, 'Y', next)).toBe('204');
       held.release();
       expect(await delayed).toBe(expected);
       expect(values()).toEqual(['Y']);
@@ -211,13 +212,12 @@ describe('PUT with replace=1', () => {
       expect(await replace(p, 'Y', ifPresent)).toBe('412');
       await put(p, 'W');
       expect(await replace(p, 'X', { ...numbered(1), 'circlet-ttl': '60' })).toBe('204');
-      expect([await replace(p, 'Y', ifPresent), await replace(q, 'Y', ifPresent)]).toEqual([
-        '204',
-        '204 replayed',
-      ]);
+      expect(await replace(p, 'Y', ifPresent)).toBe('204');
+      expect(await replace(q, 'Y', ifPresent)).toBe('204 replayed');
       expect(await replace(p, 'Z', { 'if-none-match': '*' })).toBe('412');
       const found = await q.request(PATH);
-      expect([await found.text(), found.headers.get('circlet-ttl')]).toEqual(['Y', '60']);
+      expect(await found.text()).toBe('Y');
+      expect(found.headers.get('circlet-ttl')).toBe('60');
       expect(await replace(p, 'Z', contextOf(found))).toBe('400');
     },
   );
@@ -238,7 +238,9 @@ it('a get with single=1 ignores deletes and equal values, and reports other sibl
   expect((await put(p, 'X', { 'circlet-ttl': '60' })).headers.get('circlet-warning')).toMatch(/^sibling: /);
   await put(p, 'X', { 'circlet-ttl': '90' });
   const one = await get();
-  expect([one.status, await one.text(), one.headers.get('circlet-ttl')]).toEqual([200, 'X', '90']);
+  expect(one.status).toBe(200);
+  expect(await one.text()).toBe('X');
+  expect(one.headers.get('circlet-ttl')).toBe('90');
   expect(remarksOf(await put(p, 'Y', { 'if-match': one.headers.get('etag') ?? '' }))).toBe('204');
   await put(p, 'Y', { 'circlet-meta-by': 'another' });
   const several = await get();

@@ -62,7 +62,8 @@ it('usage is an estimate with a node down, and incomplete once a vnode lacks a m
   const { world, usage } = cluster({});
   world.crash('n1');
   const estimate = await usage();
-  expect([estimate.complete, Math.abs(keysIn(estimate) - 200) < 15]).toEqual([true, true]);
+  expect(estimate.complete).toBe(true);
+  expect(Math.abs(keysIn(estimate) - 200) < 15).toBe(true);
   world.crash('n2');
   world.crash('n3');
   expect((await usage()).complete).toBe(false);
@@ -82,7 +83,8 @@ it('usage does without a node that refills its disk', async () => {
   world.wipe('n1');
   world.start('n1');
   world.until(() => world.memberState('n1') === 'refilling' && world.usable('q').includes('n1'), 60_000);
-  expect([world.memberState('n1'), await usage()]).toEqual(['refilling', ALL]);
+  expect(world.memberState('n1')).toBe('refilling');
+  expect(await usage()).toEqual(ALL);
   tap.stop();
 });
 
@@ -97,7 +99,8 @@ it('usage stays close during a move, and is exact after it', async () => {
     if (during.complete) expect(Math.abs(keysIn(during) - 200)).toBeLessThan(10);
     world.run(200);
   }
-  expect([world.memberState('n4'), await usage()]).toEqual(['active', ALL]);
+  expect(world.memberState('n4')).toBe('active');
+  expect(await usage()).toEqual(ALL);
 });
 
 it('a node counts again after a crash, a corrupt row, and a clock that was ahead', () => {
@@ -132,9 +135,7 @@ it('usage lists more buckets than one page of a node holds', async () => {
   }
   world.run(1_000);
   const { buckets, complete } = await usage();
-  expect([buckets.length, buckets.every(({ ordinary }) => ordinary.keys === 1), complete]).toEqual([
-    4_100,
-    true,
-    true,
-  ]);
+  expect(buckets).toHaveLength(4_100);
+  expect(buckets.every(({ ordinary }) => ordinary.keys === 1)).toBe(true);
+  expect(complete).toBe(true);
 });

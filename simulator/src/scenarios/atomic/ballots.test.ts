@@ -84,6 +84,7 @@ describe('competing leads of an atomic key', () => {
     const shown = atomic.read('r');
     resume();
     atomic.cutOff({ q: [A] });
-    expect([shown, atomic.read('q')]).toEqual(['X', 'X']);
+    expect(shown).toBe('X');
+    expect(atomic.read('q')).toBe('X');
   });
 });

@@ -18,7 +18,8 @@ describe('a touch of an atomic key', () => {
     const { expiresAtMs } = atomic.written('q', touch(5_000));
     late.release();
     atomic.story.settle();
-    expect([late.seen, atomic.written('q', increment()).expiresAtMs]).toEqual([1, expiresAtMs]);
+    expect(late.seen).toBe(1);
+    expect(atomic.written('q', increment()).expiresAtMs).toEqual(expiresAtMs);
   });
 
   it('a touch whose reply is lost reports its own result, and leaves a later value alone', () => {

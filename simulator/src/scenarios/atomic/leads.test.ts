@@ -55,7 +55,8 @@ describe('the lead of an atomic key (rule 31)', () => {
     atomic.story.settle();
     const claims = world.logCount('atomic_claimed');
     for (let i = 0; i < 5; i++) atomic.written('q', increment());
-    expect([world.logCount('atomic_claimed'), world.logCount('atomic_redirected')]).toEqual([claims, 1]);
+    expect(world.logCount('atomic_claimed')).toEqual(claims);
+    expect(world.logCount('atomic_redirected')).toBe(1);
     expect(atomic.read('r')).toBe(8);
   });
 
@@ -77,7 +78,8 @@ describe('the lead of an atomic key (rule 31)', () => {
     const proposals = world.tap({ kind: 'propose' }, 'watch');
     const beganMs = world.nowMs;
     expect(atomic.written('p', increment()).counter).toBe(2);
-    expect([proposals.seen, world.nowMs - beganMs < 100]).toEqual([1, true]);
+    expect(proposals.seen).toBe(1);
+    expect(world.nowMs - beganMs < 100).toBe(true);
   });
 });
 

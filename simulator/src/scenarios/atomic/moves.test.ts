@@ -72,7 +72,8 @@ describe('an atomic key whose slot moves', () => {
     switchReads();
     atomic.cutOff({ r: [lead] });
     // The old owner still votes for its slot, and so brings the value along.
-    expect([atomic.holds('n4'), atomic.read('r')]).toEqual(['before', 'X']);
+    expect(atomic.holds('n4')).toBe('before');
+    expect(atomic.read('r')).toBe('X');
   });
 });
 

@@ -31,7 +31,8 @@ describe('concurrent operations on an atomic key', () => {
     atomic.written('p', put('X'));
     atomic.story.settle();
     const consensus = atomic.world.tap({ kind: ['propose', 'vote'] }, 'watch');
-    expect([atomic.read('q'), consensus.seen]).toEqual(['X', 0]);
+    expect(atomic.read('q')).toBe('X');
+    expect(consensus.seen).toBe(0);
   });
 });
 
@@ -64,7 +65,8 @@ describe('retries of a write to an atomic key', () => {
     world.crashOn('p', { kind: 'voteReply' }, 'beforeCommit');
     atomic.send('p', increment(), once);
     atomic.cutOff({ q: [A] });
-    expect([world.isRunning('p'), atomic.holds(B)]).toEqual([false, 11]);
+    expect(world.isRunning('p')).toBe(false);
+    expect(atomic.holds(B)).toBe(11);
     atomic.written('q', increment());
     expect(atomic.written('q', increment(), once)).toMatchObject({ counter: 11, isRepeat: true });
     expect(atomic.read('q')).toBe(12);
@@ -78,7 +80,8 @@ describe('retries of a write to an atomic key', () => {
     atomic.cutOff({ q: [A] });
     atomic.written('q', increment(100));
     atomic.cutOff({ p: [atomic.B] });
-    expect([atomic.holds(A), atomic.holds(C)]).toEqual([11, 110]);
+    expect(atomic.holds(A)).toBe(11);
+    expect(atomic.holds(C)).toBe(110);
     expect(atomic.written('p', increment(), once)).toMatchObject({ counter: 111, isRepeat: false });
   });
 

@@ -78,6 +78,7 @@ describe('reap rounds and atomic keys', () => {
     atomic.cutOff({ q: [A] });
     atomic.written('q', put('new', { condition: 'absent' }));
     atomic.cutOff({ r: [B] });
-    expect([atomic.read('r'), atomic.holds(C)]).toEqual(['new', 'new']);
+    expect(atomic.read('r')).toBe('new');
+    expect(atomic.holds(C)).toBe('new');
   });
 });

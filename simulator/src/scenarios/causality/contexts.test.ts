@@ -73,7 +73,9 @@ describe('the context of a retry whose write is already superseded', () => {
     story.put('q', 'W', { context: seen.context, ...strict, w: 1 });
     story.settle(6_000);
     lost.stop();
-    expect([story.holds(A), story.holds(B), story.holds(C)]).toEqual([['W'], ['X', 'Z'], ['X', 'Z']]);
+    expect(story.holds(A)).toEqual(['W']);
+    expect(story.holds(B)).toEqual(['X', 'Z']);
+    expect(story.holds(C)).toEqual(['X', 'Z']);
     // X's client retries through a coordinator that cannot reach B and C, so A and the fallbacks acknowledge.
     world.partition('p', [B, C]);
     world.run(3_000);
@@ -109,10 +111,8 @@ describe('the context of a retry whose write is already superseded', () => {
     // A never returns, and it had the only copy of W.
     world.crash(A);
     world.run(3_000);
-    expect([story.holds(B), story.holds(C)]).toEqual([
-      ['X', 'Z'],
-      ['X', 'Z'],
-    ]);
+    expect(story.holds(B)).toEqual(['X', 'Z']);
+    expect(story.holds(C)).toEqual(['X', 'Z']);
     story.written(story.put('q', 'P', { context }));
     story.settle();
     // No surviving write has seen Z, so Z must remain.

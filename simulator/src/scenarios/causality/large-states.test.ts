@@ -37,10 +37,8 @@ describe('a state that is larger than a frame (rule 3)', () => {
     expect(trimmed(story.holds(A))).toEqual(values);
     expect(trimmed(story.found(story.get('q', { r: 3 })).values)).toEqual(['small', ...values]);
     story.settle();
-    expect([trimmed(story.holds(B)), trimmed(story.holds(C))]).toEqual([
-      ['small', ...values],
-      ['small', ...values],
-    ]);
+    expect(trimmed(story.holds(B))).toEqual(['small', ...values]);
+    expect(trimmed(story.holds(C))).toEqual(['small', ...values]);
     expect(story.ownersAgree()).toBe(true);
   });
 

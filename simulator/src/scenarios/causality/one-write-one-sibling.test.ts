@@ -77,7 +77,8 @@ describe('retries of one write (rules 2 and 14)', () => {
     world.run(10);
     world.crash(A);
     world.run(3_000);
-    expect([story.holds(B), story.holds(C)]).toEqual([['X'], ['X']]);
+    expect(story.holds(B)).toEqual(['X']);
+    expect(story.holds(C)).toEqual(['X']);
     expect(story.found(story.get('q', { context })).values).toEqual(['X']);
   });
 });

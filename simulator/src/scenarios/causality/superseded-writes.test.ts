@@ -23,7 +23,9 @@ function duplicateAttempts(seed: number) {
   world.isolate(A);
   const context = story.written(put);
   lost.stop();
-  expect([story.holds(A), story.holds(B), story.holds(C)]).toEqual([['X'], ['X'], ['X']]);
+  expect(story.holds(A)).toEqual(['X']);
+  expect(story.holds(B)).toEqual(['X']);
+  expect(story.holds(C)).toEqual(['X']);
   expect(story.stateAt(A)?.siblings[0]?.dots).not.toEqual(story.stateAt(B)?.siblings[0]?.dots);
   return { story, context, response: story.response(put) };
 }
@@ -85,7 +87,9 @@ describe('a superseded write whose duplicate attempt turns up later (rule 1)', (
     story.untilDrained();
     expect(story.found(story.get('p', { r: 3 })).values).toEqual([]);
     story.settle();
-    expect([story.holds(A), story.holds(B), story.holds(C)]).toEqual([[], [], []]);
+    expect(story.holds(A)).toEqual([]);
+    expect(story.holds(B)).toEqual([]);
+    expect(story.holds(C)).toEqual([]);
   });
 
   it('a delete removes a duplicate attempt although the replicas that stored the delete never saw the write', () => {
@@ -101,7 +105,9 @@ describe('a superseded write whose duplicate attempt turns up later (rule 1)', (
     expect(read.values).toEqual(['X']);
     world.run(2_000);
     copies.stop();
-    expect([story.holds(A), story.holds(B), story.holds(C)]).toEqual([['X'], ['X'], []]);
+    expect(story.holds(A)).toEqual(['X']);
+    expect(story.holds(B)).toEqual(['X']);
+    expect(story.holds(C)).toEqual([]);
     world.crash(B);
     story.written(story.remove('q', { context: read.context }));
     world.heal();
@@ -188,7 +194,9 @@ describe('a key with more superseded ids than a context can carry', () => {
     world.run(6_000);
     expect(story.holds(A)).toEqual(['X']);
     story.written(story.put('p', 'Z', { context: later.context, sloppy: false, w: 3 }));
-    expect([story.holds(A), story.holds(B), story.holds(C)]).toEqual([['Z'], ['Z'], ['Z']]);
+    expect(story.holds(A)).toEqual(['Z']);
+    expect(story.holds(B)).toEqual(['Z']);
+    expect(story.holds(C)).toEqual(['Z']);
   });
 });
 
@@ -385,7 +393,8 @@ function replacedElsewhere(seed: number, overwrites: number) {
   const seen = story.found(story.get('q'));
   story.written(story.put('q', 'Y', { context: seen.context }));
   const later = story.found(story.get('q'));
-  expect([seen.values, later.values]).toEqual([['X'], ['Y']]);
+  expect(seen.values).toEqual(['X']);
+  expect(later.values).toEqual(['Y']);
   world.heal();
   for (const pod of [B, D, E]) world.isolate(pod);
   world.run(6_000);
@@ -417,7 +426,8 @@ function afterOverwrites(seed: number): readonly string[] {
   story.written(story.put('q', 'Y', { context: seen.context, sloppy: false }));
   story.settle(6_000);
   const later = story.found(story.get('q', { sloppy: false }));
-  expect([later.values, story.holds(A)]).toEqual([['Y'], ['X']]);
+  expect(later.values).toEqual(['Y']);
+  expect(story.holds(A)).toEqual(['X']);
   world.heal();
   world.run(3_000);
   story.written(story.remove('q', { context: later.context, sloppy: false, w: 3 }));

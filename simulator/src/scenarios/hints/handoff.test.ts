@@ -39,7 +39,8 @@ describe('hinted handoff (rules 5 and 6)', () => {
     world.run(3_000);
     story.untilDrained();
     const all = ['for A', 'for B', 'led by D'];
-    expect([story.holds(A), story.holds(B)]).toEqual([all, all]);
+    expect(story.holds(A)).toEqual(all);
+    expect(story.holds(B)).toEqual(all);
     expect(story.found(story.get('q', { r: 3 })).values).toEqual(all);
     expect(world.alarms).toEqual([]);
   });
@@ -64,10 +65,8 @@ describe('hinted handoff (rules 5 and 6)', () => {
     world.run(3_000);
     story.untilDrained();
     expect(story.holds(A)).toEqual(['X', 'Y']);
-    expect([story.holds(B), story.holds(C)]).toEqual([
-      ['X', 'Y'],
-      ['X', 'Y'],
-    ]);
+    expect(story.holds(B)).toEqual(['X', 'Y']);
+    expect(story.holds(C)).toEqual(['X', 'Y']);
   });
 
   // @rule 6

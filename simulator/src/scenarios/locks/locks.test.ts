@@ -31,7 +31,8 @@ describe('handovers', () => {
       last = next;
     }
     locks.release('q', last);
-    expect([locks.stored('lock'), locks.stored('queue')]).toEqual(['absent', 'absent']);
+    expect(locks.stored('lock')).toBe('absent');
+    expect(locks.stored('queue')).toBe('absent');
   });
 
   it('a waiter of another coordinator has its whole lease when it is granted the lock', () => {
@@ -311,7 +312,8 @@ describe('clients of 0.1.0', () => {
     locks.stored('queue', put({ [EARLIER]: locks.wallMs + 600_000 }));
     const release = locks.send('p', { kind: 'release', holder: owner.holder });
     locks.world.run(PROMPT_MS);
-    expect([locks.stored('lock'), release.result]).toEqual(['absent', undefined]);
+    expect(locks.stored('lock')).toBe('absent');
+    expect(release.result).toBeUndefined();
     expect(locks.result(release, 1_500)?.kind).toBe('ended');
     locks.world.run(PROMPT_MS);
     expect(locks.stored('queue')).toBe('absent');

@@ -38,7 +38,8 @@ it.each(['A', 'AB', 'AC', 'BC', 'ABC', 'p', 'pA', 'pBC', 'pABC'])(
       expect(nameOf(atomic.result(counted)), `at ${atMs} ms`).toBe('written');
       story.settle();
       const found = story.found(story.get('p', { r: 3 }));
-      expect([found.values, atomic.read('p')]).toEqual([[`v${i}`], i + 1]);
+      expect(found.values).toEqual([`v${i}`]);
+      expect(atomic.read('p')).toEqual(i + 1);
       ({ context } = found);
     }
   },

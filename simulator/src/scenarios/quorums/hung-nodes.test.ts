@@ -45,7 +45,8 @@ it('no write is led twice when most nodes pause together', () => {
   load.run(100, 900);
   for (const node of ['n1', 'n2']) world.thaw(node);
   load.finish();
-  expect([load.counts, world.logCount('write_led_again')]).toEqual([{ written: 120 }, 0]);
+  expect(load.counts).toEqual({ written: 120 });
+  expect(world.logCount('write_led_again')).toBe(0);
 });
 
 it('a node that is always slow keeps the lead of its atomic keys', () => {
@@ -57,7 +58,8 @@ it('a node that is always slow keeps the lead of its atomic keys', () => {
     load.run(0, 300);
   }
   load.finish();
-  expect([load.counts, story.world.logCount('atomic_lead_replaced')]).toEqual([{ written: 30 }, 0]);
+  expect(load.counts).toEqual({ written: 30 });
+  expect(story.world.logCount('atomic_lead_replaced')).toBe(0);
 });
 
 it('a write that needs every owner waits for one that has been found hung', () => {

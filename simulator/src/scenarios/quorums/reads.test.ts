@@ -26,7 +26,9 @@ describe('read repair', () => {
       world.heal();
       world.run(4_000);
     }
-    expect([story.holds(A), story.holds(B), story.holds(C)]).toEqual([['1'], ['2'], ['3']]);
+    expect(story.holds(A)).toEqual(['1']);
+    expect(story.holds(B)).toEqual(['2']);
+    expect(story.holds(C)).toEqual(['3']);
     expect(story.found(story.get('q', { r: 3 })).values).toEqual(['1', '2', '3']);
     story.settle();
     expect(story.ownersAgree()).toBe(true);

@@ -80,7 +80,8 @@ describe('deletes', () => {
     copies.release();
     story.written(remove);
     story.settle();
-    expect([story.holds(B), story.holds(C)]).toEqual([[], []]);
+    expect(story.holds(B)).toEqual([]);
+    expect(story.holds(C)).toEqual([]);
     world.heal();
     world.run(3_000);
     story.untilDrained();
@@ -121,7 +122,8 @@ describe('a write that is superseded before its retry (rule 22)', () => {
     world.isolate(C);
     world.run(3_000);
     for (const node of story.fallbacks) world.crash(node);
-    expect([story.holds(B), story.holds(C)]).toEqual([[], []]);
+    expect(story.holds(B)).toEqual([]);
+    expect(story.holds(C)).toEqual([]);
     story.written(story.put('p', 'X', { idempotencyKey: 'k', w: 2 }));
     expect(story.holds(B)).toEqual(['Y']);
     world.crash(A);

@@ -526,7 +526,8 @@ it('hints on a replaced disk that reappears beside its successor bring no reaped
   expect([A, B, C].map((id) => story.row(id))).toEqual([undefined, undefined, undefined]);
   world.crash(A);
   story.written(story.put('p', 'Y', { w: 3 }));
-  expect([story.row('twin', 'hints') !== undefined, story.holds(D)]).toEqual([true, ['X']]);
+  expect(story.row('twin', 'hints') !== undefined).toBe(true);
+  expect(story.holds(D)).toEqual(['X']);
   world.heal();
   world.run(10_000);
   // Slow down the successor, so that the old disk responds first.

@@ -58,7 +58,8 @@ it('a draining node that restarts still leaves, and joins again with an empty di
   world.crash('n4');
   world.start('n4');
   expect(world.until(() => !world.isRunning('n4'), 120_000)).toBeDefined();
-  expect([world.logCount('drained'), world.newest?.members.length]).toEqual([1, 3]);
+  expect(world.logCount('drained')).toBe(1);
+  expect(world.newest?.members.length).toBe(3);
   world.wipe('n4');
   world.start('n4');
   expect(
@@ -129,7 +130,8 @@ it('a node that an operator removes does not ask to join again while it leaves',
   story.world.run(5_000);
   story.world.operator.change('n1', { verb: 'leave', names: ['n4'] });
   story.world.run(90_000);
-  expect([calls.seen, membersOf(story)]).toEqual([0, ['n1', 'n2', 'n3']]);
+  expect(calls.seen).toBe(0);
+  expect(membersOf(story)).toEqual(['n1', 'n2', 'n3']);
 });
 
 it('a node that joins without a zone does not keep later nodes from getting theirs', () => {

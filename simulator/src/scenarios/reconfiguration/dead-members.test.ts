@@ -79,7 +79,8 @@ describe('two nodes that both die while joining a cluster of three (rule 10)', (
       for (const name of ['n4', 'n5']) world.crash(name);
       for (const forMs of [0, 20_000]) {
         world.run(forMs);
-        expect([failedWrites(story, true), failedWrites(story, false)]).toEqual([0, 0]);
+        expect(failedWrites(story, true)).toBe(0);
+        expect(failedWrites(story, false)).toBe(0);
       }
       expect(world.newest?.move?.phase).toBe(phase);
       slow.stop();
@@ -104,7 +105,8 @@ describe('two nodes that both die while joining a cluster of three (rule 10)', (
     expect(failedWrites(story, true)).toBe(0);
     expect(world.operator.change('n1', { verb: 'cancel', names: [] })).toBeUndefined();
     world.run(5_000);
-    expect([failedWrites(story, true), failedWrites(story, false)]).toEqual([0, 0]);
+    expect(failedWrites(story, true)).toBe(0);
+    expect(failedWrites(story, false)).toBe(0);
     expect(world.newest?.members.map(({ name, state }) => `${name} ${state}`)).toEqual(
       ['n1', 'n2', 'n3', 'n4', 'n5'].map((name) => `${name} active`),
     );

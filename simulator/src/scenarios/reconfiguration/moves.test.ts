@@ -417,7 +417,8 @@ describe('membership changes (rule 10)', () => {
     world.run(5_000);
     expect(world.operator.change(A, { verb: 'leave', names: [D] })).toBeUndefined();
     untilMoved(story);
-    expect([world.newest?.members.length, world.logCount('hint_lost')]).toEqual([4, 1]);
+    expect(world.newest?.members.length).toBe(4);
+    expect(world.logCount('hint_lost')).toBe(1);
   });
 
   // The node has already reported that it holds no hints, so a hint that it accepted now would leave with it.
@@ -433,7 +434,8 @@ describe('membership changes (rule 10)', () => {
     world.isolate(C);
     const quorum = { w: 3, timeoutMs: 1_000 };
     expect(story.failed(story.put('p', 'X', quorum))).toMatchObject({ need: 3, got: 2 });
-    expect([story.row(D, 'hints'), story.holds(A).length + story.holds(B).length]).toEqual([undefined, 2]);
+    expect(story.row(D, 'hints')).toBeUndefined();
+    expect(story.holds(A).length + story.holds(B).length).toBe(2);
     // With only the leaving node reachable, the error must be quorum_unavailable, not overloaded.
     for (const owner of [A, B]) world.isolate(owner);
     world.run(3_000);
@@ -444,7 +446,8 @@ describe('membership changes (rule 10)', () => {
     silent.stop();
     world.heal();
     untilMoved(story);
-    expect([world.newest?.members.length, story.hints()]).toEqual([3, 0]);
+    expect(world.newest?.members.length).toBe(3);
+    expect(story.hints()).toBe(0);
   });
 
   it('a leaving node accepts no new hint for a key whose earlier hint was corrupt', () => {

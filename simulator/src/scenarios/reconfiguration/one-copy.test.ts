@@ -80,7 +80,9 @@ describe('membership changes with one replica (rule 10)', () => {
     moveReports.stop();
     untilMoved(story);
     world.run(5_000);
-    expect([story.holds(A, key), story.holds('n1', key), story.holds(D, key)]).toEqual([[], [], ['V']]);
+    expect(story.holds(A, key)).toEqual([]);
+    expect(story.holds('n1', key)).toEqual([]);
+    expect(story.holds(D, key)).toEqual(['V']);
     setWeight(story, 1);
     untilMoved(story);
     lostPulls.stop();

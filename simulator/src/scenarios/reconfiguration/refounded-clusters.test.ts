@@ -120,7 +120,8 @@ describe('contexts from before a cluster was founded again from backups', () => 
     world.run(5_000);
     expect(becomeActive(story)).toBe(true);
     world.run(10_000);
-    expect([world.newest?.reaped?.atMs, world.logCount('foreign_rows_dropped')]).toEqual([rounds, 0]);
+    expect(world.newest?.reaped?.atMs).toEqual(rounds);
+    expect(world.logCount('foreign_rows_dropped')).toBe(0);
     expect(story.found(story.get('p', { r: 3 })).values).toEqual([]);
   });
 });

@@ -35,7 +35,8 @@ describe.each(CHANGES)('crashes while N goes from %i to %i', (from, to) => {
       world.run(10_000);
       world.startAll();
       cluster.finish();
-      expect([cluster.topology.replicas, cluster.misplaced()]).toEqual([to, []]);
+      expect(cluster.topology.replicas).toEqual(to);
+      expect(cluster.misplaced()).toEqual([]);
       expect(cluster.readAll()).toEqual(intact('during'));
     },
   );
@@ -57,7 +58,8 @@ describe.each(CHANGES)('crashes while N goes from %i to %i', (from, to) => {
       expect(world.until(() => !world.isRunning('n4'), 60_000)).toBeDefined();
       world.startAll();
       cluster.finish();
-      expect([cluster.topology.replicas, cluster.misplaced()]).toEqual([to, []]);
+      expect(cluster.topology.replicas).toEqual(to);
+      expect(cluster.misplaced()).toEqual([]);
       expect(cluster.readAll()).toEqual(intact('before'));
     },
   );

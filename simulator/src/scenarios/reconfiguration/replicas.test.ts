@@ -191,7 +191,8 @@ describe('hints while N changes', () => {
     story.written(story.put('p', 'V', { w: 1 }));
     story.settle();
     const held = () => replicas.slice(0, 2).flatMap((owner) => story.holds(owner));
-    expect([held(), story.row(holder, 'hints')?.hintSlots]).toEqual([['V'], 0b100]);
+    expect(held()).toEqual(['V']);
+    expect(story.row(holder, 'hints')?.hintSlots).toBe(0b100);
     return { pages, held };
   }
 
@@ -204,7 +205,8 @@ describe('hints while N changes', () => {
     expect(cluster.topology).toMatchObject({ move: { phase: 'switching', resize: { replicas: 3 } } });
     pages.stop();
     cluster.finish();
-    expect([held(), cluster.story.hints()]).toEqual([['V', 'V'], 0]);
+    expect(held()).toEqual(['V', 'V']);
+    expect(cluster.story.hints()).toBe(0);
   });
 
   it('a hint for a slot that a cancelled change of N removed reaches the remaining owners', () => {

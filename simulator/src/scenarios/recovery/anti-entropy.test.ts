@@ -113,7 +113,9 @@ describe('convergence without reads (invariant 3)', () => {
     expect(story.holds(C)).toEqual(['V']);
     world.heal();
     world.run(ROUNDS_MS);
-    expect([story.holds(A), story.holds(B), story.holds(C)]).toEqual([[], [], []]);
+    expect(story.holds(A)).toEqual([]);
+    expect(story.holds(B)).toEqual([]);
+    expect(story.holds(C)).toEqual([]);
     expect(story.ownersAgree()).toBe(true);
   });
 });

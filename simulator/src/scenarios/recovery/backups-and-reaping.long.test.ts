@@ -128,7 +128,8 @@ describe('backups from before a reap round', () => {
     world.start(wiped);
     untilRefilling(story, wiped);
     world.run(30_000);
-    expect([story.holds(restored, deleted), story.holds(wiped, deleted)]).toEqual([['gone'], []]);
+    expect(story.holds(restored, deleted)).toEqual(['gone']);
+    expect(story.holds(wiped, deleted)).toEqual([]);
     world.start(intact);
     untilActive(story);
     for (const id of [restored, wiped, intact]) expect(story.holds(id, deleted)).toEqual([]);
@@ -159,7 +160,8 @@ describe('backups from before a reap round', () => {
     world.run(15_000);
     const left = held();
     world.run(60_000);
-    expect([left > 0, held()]).toEqual([true, left]);
+    expect(left > 0).toBe(true);
+    expect(held()).toEqual(left);
   });
 
   it('a restored disk that was replaced before it had dropped its old rows brings nothing back when it is reattached', () => {
@@ -268,7 +270,8 @@ it('a backup from after the last reap round brings back a write that only it has
   world.restore(A, backup);
   world.heal();
   world.run(1_000);
-  expect([story.holds(B), story.holds(C)]).toEqual([[], []]);
+  expect(story.holds(B)).toEqual([]);
+  expect(story.holds(C)).toEqual([]);
   world.start(A);
   untilRefilling(story, A);
   untilActive(story);
@@ -304,7 +307,8 @@ it.each(['was rolled back', 'had its WAL truncated'])(
     else world.replaceDisk('n2', older);
     world.start('n2');
     world.run(500);
-    expect([story.holds('n2'), world.newest?.reaped]).toEqual([['gone'], undefined]);
+    expect(story.holds('n2')).toEqual(['gone']);
+    expect(world.newest?.reaped).toBeUndefined();
     const backup = world.takeBackup('n2');
     world.crash('n2');
     slow.stop();
@@ -338,7 +342,8 @@ it('a backup taken during a reap round, after its disk reported to the round, re
   world.heal();
   slow.stop();
   untilReaped(story);
-  expect([story.holds('n1'), story.holds('n3')]).toEqual([[], []]);
+  expect(story.holds('n1')).toEqual([]);
+  expect(story.holds('n3')).toEqual([]);
   world.restore('n2', backup);
   world.start('n2');
   untilRefilling(story, 'n2');

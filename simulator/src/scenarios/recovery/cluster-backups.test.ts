@@ -277,7 +277,8 @@ describe('a cluster backup', () => {
     deliver();
     world.run(5_000);
     story.finish();
-    expect([story.parts?.[0]?.group?.absent, story.restored()()]).toEqual([[C], ['X']]);
+    expect(story.parts?.[0]?.group?.absent).toEqual([C]);
+    expect(story.restored()()).toEqual(['X']);
     expect(story.of(A).topology).toEqual(world.newest);
   });
 
@@ -300,7 +301,8 @@ describe('a cluster backup', () => {
     const replies = story.world.tap({ from: 'n1', kind: 'backupHold' }, 'watch');
     announced.release();
     story.world.run(200);
-    expect([announced.seen > 0, replies.seen]).toEqual([true, 0]);
+    expect(announced.seen > 0).toBe(true);
+    expect(replies.seen).toBe(0);
   });
 
   it('two cluster backups in quick succession are both complete, and take the latest time that a node asks for', () => {
@@ -405,7 +407,8 @@ describe('founding a cluster beside backups', () => {
     (nodes) => {
       const { world, start } = afterTotalLoss(nodes);
       start();
-      expect([world.newest, world.logCount('founding_refused')]).toEqual([undefined, nodes]);
+      expect(world.newest).toBeUndefined();
+      expect(world.logCount('founding_refused')).toEqual(nodes);
     },
   );
 
@@ -414,7 +417,8 @@ describe('founding a cluster beside backups', () => {
     for (const id of world.storage) world.start(id);
     for (const id of world.storage) story.of(id).hasEarlierData = undefined;
     world.run(20_000);
-    expect([world.newest, world.logCount('founding_refused')]).toEqual([undefined, 3]);
+    expect(world.newest).toBeUndefined();
+    expect(world.logCount('founding_refused')).toBe(3);
     for (const id of world.storage) story.of(id).hasEarlierData = false;
     expect(world.until(() => areActive(story), 5_000)).toBeDefined();
   });
@@ -428,10 +432,8 @@ describe('founding a cluster beside backups', () => {
     );
     start();
     expect(world.newest?.epoch).toBeGreaterThanOrEqual(epoch);
-    expect([story.found(story.get('p', { r: 3 })).values, world.logCount('founding_refused')]).toEqual([
-      ['X'],
-      0,
-    ]);
+    expect(story.found(story.get('p', { r: 3 })).values).toEqual(['X']);
+    expect(world.logCount('founding_refused')).toBe(0);
   });
 
   it.each([
@@ -446,7 +448,8 @@ describe('founding a cluster beside backups', () => {
     store.commit();
     world.replaceDisk('n2', disk);
     start();
-    expect([world.newest, world.logCount('founding_refused')]).toEqual([undefined, 1]);
+    expect(world.newest).toBeUndefined();
+    expect(world.logCount('founding_refused')).toBe(1);
   });
 
   it.each([
@@ -461,10 +464,8 @@ describe('founding a cluster beside backups', () => {
     world.replaceDisk('n1', restored(`${source}11111111`));
     world.replaceDisk('n2', restored(`${otherSource ?? source}22222222`));
     start();
-    expect([world.newest === undefined, world.logCount('founding_refused')]).toEqual([
-      refusals > 0,
-      refusals,
-    ]);
+    expect(world.newest === undefined).toEqual(refusals > 0);
+    expect(world.logCount('founding_refused')).toEqual(refusals);
   });
 
   it('one lost disk is refilled beside backups, without an alarm', () => {

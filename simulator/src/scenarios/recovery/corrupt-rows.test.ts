@@ -27,7 +27,8 @@ describe('a repaired corrupt row', () => {
       expect(story.found(story.get('q', { ...slow, r: 2 })).values).toEqual(['V']);
       world.run(2_000);
     }
-    expect([story.isSuspect(A), story.holds(A)]).toEqual([true, ['V']]);
+    expect(story.isSuspect(A)).toBe(true);
+    expect(story.holds(A)).toEqual(['V']);
     toC.release();
     story.written(call);
     toB.stop();
@@ -40,7 +41,8 @@ describe('a repaired corrupt row', () => {
     world.run(3_000);
     story.found(story.get('q', strict));
     story.settle();
-    expect([story.isSuspect(A), story.holds(A)]).toEqual([false, ['U', 'V']]);
+    expect(story.isSuspect(A)).toBe(false);
+    expect(story.holds(A)).toEqual(['U', 'V']);
   });
 
   it('a coordinator that was frozen does not clear a suspect row with replies from before the freeze', () => {
@@ -90,10 +92,12 @@ describe('a repaired corrupt row', () => {
     story.corrupt(B);
     story.written(story.put('p', 'W', { w: 3 }));
     read();
-    expect([story.isSuspect(A), story.isSuspect(B)]).toEqual([true, true]);
+    expect(story.isSuspect(A)).toBe(true);
+    expect(story.isSuspect(B)).toBe(true);
     story.untilRepairable();
     read();
-    expect([story.isSuspect(A), story.isSuspect(B)]).toEqual([false, false]);
+    expect(story.isSuspect(A)).toBe(false);
+    expect(story.isSuspect(B)).toBe(false);
     expect(story.found(story.get('p', { r: 3, sloppy: false })).values).toEqual(['V', 'W']);
     expect(story.ownersAgree()).toBe(true);
   });
@@ -109,13 +113,13 @@ describe('a repaired corrupt row', () => {
     world.until(() => lost.seen === 2, 1_000);
     lost.stop();
     world.run(6_000);
-    expect([story.holds(A), story.holds(B), story.holds(C)]).toEqual([['W'], ['V'], ['V']]);
+    expect(story.holds(A)).toEqual(['W']);
+    expect(story.holds(B)).toEqual(['V']);
+    expect(story.holds(C)).toEqual(['V']);
     story.found(story.get('q'));
     story.settle();
-    expect([story.holds(B), story.holds(C)]).toEqual([
-      ['V', 'W'],
-      ['V', 'W'],
-    ]);
+    expect(story.holds(B)).toEqual(['V', 'W']);
+    expect(story.holds(C)).toEqual(['V', 'W']);
     expect(story.isSuspect(A)).toBe(true);
   });
 

@@ -85,7 +85,8 @@ describe('a node on an older copy of its disk', () => {
     expect(nameOf(atomic.run('q', lock('bob')))).toBe('precondition_failed');
     world.restart(A);
     world.run(MARKED_MS);
-    expect([alarmed(world), world.node(A).isRefilling]).toEqual([[A], false]);
+    expect(alarmed(world)).toEqual([A]);
+    expect(world.node(A).isRefilling).toBe(false);
   });
 
   it('a rolled-back node waits for the only peer that knows, which stalls for four seconds', () => {
@@ -139,7 +140,8 @@ describe('a node on an older copy of its disk', () => {
     world.run(2 * MARKED_MS);
     world.restart(A);
     world.run(MARKED_MS);
-    expect([world.node(A).isRefilling, world.logCount('log_cut_short')]).toEqual([true, 0]);
+    expect(world.node(A).isRefilling).toBe(true);
+    expect(world.logCount('log_cut_short')).toBe(0);
   });
 
   it('a rollback that a full disk cannot record is noticed again after a restart', () => {
@@ -183,7 +185,8 @@ describe('a node on an older copy of its disk', () => {
     world.run(RECOVERY_MS);
     late.release();
     world.run(MARKED_MS);
-    expect([alarmed(world), world.node(A).isRefilling]).toEqual([[A], false]);
+    expect(alarmed(world)).toEqual([A]);
+    expect(world.node(A).isRefilling).toBe(false);
   });
 
   it('a watcher drops a write that only the rolled-back disk had', () => {
@@ -278,7 +281,8 @@ describe('a node on its current disk', () => {
     const writes = world.storage.map((node) => vi.spyOn(world.store(node), 'writeMeta'));
     const marks = world.tap({ kind: 'diskMark' }, 'watch');
     world.run(30_000);
-    expect([marks.seen, writes.flatMap(({ mock }) => mock.calls)]).toEqual([0, []]);
+    expect(marks.seen).toBe(0);
+    expect(writes.flatMap(({ mock }) => mock.calls)).toEqual([]);
   });
 
   it.each([

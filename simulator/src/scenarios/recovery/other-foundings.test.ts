@@ -71,11 +71,9 @@ describe('the backup of a drill', () => {
     world.until(() => world.store('n1').count('rows') <= keys.length, 10_000);
     world.restart('n1');
     world.run(30_000);
-    expect([valuesOf(story), story.holds('n1'), world.logCount('foreign_rows_dropped')]).toEqual([
-      ['paid'],
-      ['paid'],
-      1,
-    ]);
+    expect(valuesOf(story)).toEqual(['paid']);
+    expect(story.holds('n1')).toEqual(['paid']);
+    expect(world.logCount('foreign_rows_dropped')).toBe(1);
   });
 
   it('a member that goes back to a snapshot from before it dropped the rows of a drill drops them again', () => {
@@ -89,7 +87,8 @@ describe('the backup of a drill', () => {
     world.replaceDisk('n1', snapshot);
     world.start('n1');
     world.run(90_000);
-    expect([valuesOf(story), story.holds('n1')]).toEqual([['paid'], ['paid']]);
+    expect(valuesOf(story)).toEqual(['paid']);
+    expect(story.holds('n1')).toEqual(['paid']);
   });
 
   it('a new node that has restored the backup of a drill can join the original cluster, without its rows', () => {
@@ -99,7 +98,8 @@ describe('the backup of a drill', () => {
     world.run(6_000);
     expect(world.operator.change('n1', { verb: 'join', names: ['n4'] })).toBeUndefined();
     world.run(60_000);
-    expect([world.memberState('n4'), valuesOf(story)]).toEqual(['active', ['paid']]);
+    expect(world.memberState('n4')).toBe('active');
+    expect(valuesOf(story)).toEqual(['paid']);
   });
 });
 

@@ -58,10 +58,8 @@ describe('a strict write while a partitioned member is replaced (rule 13)', () =
     world.run(3_000);
     world.isolate(C);
     story.written(story.put('p', 'W', strict));
-    expect([story.holds(A), story.holds(B)]).toEqual([
-      ['V', 'W'],
-      ['V', 'W'],
-    ]);
+    expect(story.holds(A)).toEqual(['V', 'W']);
+    expect(story.holds(B)).toEqual(['V', 'W']);
   });
 });
 

@@ -46,7 +46,8 @@ describe('restoring one node from a backup', () => {
     story.written(story.remove('p', { key: deleted, context: gone, w: 3 }));
     world.crash(A);
     world.restore(A, backup);
-    expect([story.holds(A), story.holds(A, deleted)]).toEqual([['old'], ['gone']]);
+    expect(story.holds(A)).toEqual(['old']);
+    expect(story.holds(A, deleted)).toEqual(['gone']);
     const refill = world.tap({ to: A, kind: 'refillResponse' }, 'drop');
     world.start(A);
     world.until(() => refill.seen > 0, 60_000);
@@ -58,8 +59,10 @@ describe('restoring one node from a backup', () => {
     refill.stop();
     world.heal();
     expect(world.until(() => areActive(story), 60_000)).toBeDefined();
-    for (const node of [A, B, C])
-      expect([story.holds(node), story.holds(node, deleted)]).toEqual([['new'], []]);
+    for (const node of [A, B, C]) {
+      expect(story.holds(node)).toEqual(['new']);
+      expect(story.holds(node, deleted)).toEqual([]);
+    }
     expect(story.found(story.get('q', { r: 3, ...strict, key: kept })).values).toEqual(['kept']);
   });
 

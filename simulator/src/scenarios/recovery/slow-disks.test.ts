@@ -37,7 +37,8 @@ function syncing() {
 it('a read of another key does not wait for the sync of a write', () => {
   const { story, world, A, put, otherKey } = syncing();
   expect(story.found(story.get('q', { key: otherKey })).values).toEqual(['other']);
-  expect([world.isSyncing(A), put.isDone]).toEqual([true, false]);
+  expect(world.isSyncing(A)).toBe(true);
+  expect(put.isDone).toBe(false);
   story.written(put);
 });
 
@@ -54,7 +55,8 @@ it('a write that a power cut undoes during its sync was neither acknowledged nor
   const get = story.get('q');
   world.run(SYNC_MS / 2);
   world.cutPower(A);
-  expect([story.response(put).kind, story.response(get).kind]).toEqual(['failed', 'failed']);
+  expect(story.response(put).kind).toBe('failed');
+  expect(story.response(get).kind).toBe('failed');
   world.start(A);
   story.settle(5_000);
   expect(world.store(A).mayHaveLostCommits).toBe(false);

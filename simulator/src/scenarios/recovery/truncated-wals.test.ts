@@ -116,7 +116,8 @@ describe('an owner whose WAL was truncated by a bit flip', () => {
     world.crash(B);
     world.run(3_000);
     const read = story.response(story.get('q', { r: 2, sloppy: false }));
-    expect([isWritten, read.kind]).toEqual([true, 'failed']);
+    expect(isWritten).toBe(true);
+    expect(read.kind).toBe('failed');
   });
 
   it('a node with a truncated WAL remembers its Paxos vote', () => {
@@ -129,7 +130,8 @@ describe('an owner whose WAL was truncated by a bit flip', () => {
     world.crash(A);
     // The WAL holds little else, so a flip in its last frames removes the commit with the vote.
     world.changeDisk(A, (disk) => expect(disk.flipWalBit?.(() => 0.99)).toBe(true));
-    expect([world.store(A).mayHaveLostCommits, vote()]).toEqual([true, before]);
+    expect(world.store(A).mayHaveLostCommits).toBe(true);
+    expect(vote()).toEqual(before);
   });
 
   it('an owner with a truncated WAL is not authoritative through a hint that it still holds for the key', () => {
@@ -168,7 +170,8 @@ describe('an owner whose WAL was truncated by a bit flip', () => {
     const { world, A, B, C } = story;
     const weigh = (weight: number) => world.operator.change(A, { verb: 'weight', names: [A], weight });
     world.crash(C);
-    expect([weigh(3), weigh(4)]).toEqual([undefined, undefined]);
+    expect(weigh(3)).toBeUndefined();
+    expect(weigh(4)).toBeUndefined();
     const epoch = world.newest?.epoch;
     world.crash(A);
     // The whole WAL is lost.

@@ -24,7 +24,8 @@ describe('hinted handoff with corrupt rows', () => {
     for (const key of good) expect(story.holds(A, key)).toEqual(['X']);
     for (const key of bad) expect(story.row(A, 'rows', key)).toBeUndefined();
     // The corrupt hints are discarded with an alarm, because their targets can no longer be read.
-    expect([story.hints(), world.logCount('hint_lost') > 0]).toEqual([0, true]);
+    expect(story.hints()).toBe(0);
+    expect(world.logCount('hint_lost') > 0).toBe(true);
     // The other owners still have those writes, and read repair delivers them.
     for (const key of bad) expect(story.found(story.get('q', { key, r: 3 })).values).toEqual(['X']);
     story.settle();
@@ -45,7 +46,8 @@ describe('hinted handoff with corrupt rows', () => {
     story.corrupt(A);
     pages.release();
     story.untilDrained();
-    expect([story.isSuspect(A), story.holds(A)]).toEqual([true, ['Y']]);
+    expect(story.isSuspect(A)).toBe(true);
+    expect(story.holds(A)).toEqual(['Y']);
     world.heal();
     world.run(3_000);
     for (const other of [B, C]) {
@@ -59,6 +61,7 @@ describe('hinted handoff with corrupt rows', () => {
     story.untilRepairable();
     story.found(story.get('q'));
     story.settle();
-    expect([story.isSuspect(A), story.holds(A)]).toEqual([false, ['X', 'Y']]);
+    expect(story.isSuspect(A)).toBe(false);
+    expect(story.holds(A)).toEqual(['X', 'Y']);
   });
 });

@@ -119,11 +119,9 @@ describe('a node whose disk is full or failing', () => {
       const put = story.put('p', 'X', { timeoutMs: 2_000 });
       story.written(put);
       expect(world.isRunning(A)).toBe(false);
-      expect([story.holds(A), story.holds(B), story.holds(C)]).toEqual([
-        how === 'kept' ? ['X'] : [],
-        ['X'],
-        ['X'],
-      ]);
+      expect(story.holds(A)).toEqual(how === 'kept' ? ['X'] : []);
+      expect(story.holds(B)).toEqual(['X']);
+      expect(story.holds(C)).toEqual(['X']);
       world.restart(A);
       world.run(3_000);
       story.untilDrained();

@@ -56,7 +56,8 @@ for (const [how, forgetting] of Object.entries(FORGETTING)) {
       put('jim', story.written(story.put('p', 'bob')));
       // The fallbacks crash before their handoff, so B and C do not get these two writes.
       swap(fallbacks, [B, C]);
-      expect([story.holds(B), story.holds(C)]).toEqual([[], []]);
+      expect(story.holds(B)).toEqual([]);
+      expect(story.holds(C)).toEqual([]);
       put('joe', put('jon'));
       swap([B, C], []);
       forget();
@@ -69,10 +70,8 @@ for (const [how, forgetting] of Object.entries(FORGETTING)) {
       story.untilDrained();
       expect(story.found(story.get('q', { r: 2 })).values).toEqual(['anne', 'joe']);
       story.settle();
-      expect([story.holds(B), story.holds(C)]).toEqual([
-        ['anne', 'joe'],
-        ['anne', 'joe'],
-      ]);
+      expect(story.holds(B)).toEqual(['anne', 'joe']);
+      expect(story.holds(C)).toEqual(['anne', 'joe']);
     });
 
     // kv679_dataloss_fb2: the row is lost just before a handoff, and further handoffs bring older states, the

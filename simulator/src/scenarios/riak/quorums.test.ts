@@ -119,7 +119,8 @@ describe('monotonic reads', () => {
     expect(story.found(story.get('q', { context: shown.context })).values).toEqual(['new']);
     story.settle();
     // That read has repaired the other owners.
-    expect([story.holds(B), story.holds(C)]).toEqual([['new'], ['new']]);
+    expect(story.holds(B)).toEqual(['new']);
+    expect(story.holds(C)).toEqual(['new']);
   });
 });
 

@@ -62,7 +62,8 @@ describe('copies of a write', () => {
     world.restart(B);
     world.run(3_000);
     story.untilDrained();
-    expect([story.holds(B), story.holds(C)]).toEqual([['X'], []]);
+    expect(story.holds(B)).toEqual(['X']);
+    expect(story.holds(C)).toEqual([]);
     const { context } = story.found(story.get('q', { r: 2 }));
     story.settle();
     expect(story.holds(C)).toEqual(['X']);

@@ -157,7 +157,8 @@ describe('an overloaded node', () => {
     const next = story.put('p', 'X', { w: 3, sloppy: false });
     story.written(next);
     expect(next.tookMs).toBeLessThan(10);
-    expect([story.holds(A), story.holds(D)]).toEqual([['X'], []]);
+    expect(story.holds(A)).toEqual(['X']);
+    expect(story.holds(D)).toEqual([]);
     expect(world.logCount('request_shed')).toBe(shed);
   });
 });

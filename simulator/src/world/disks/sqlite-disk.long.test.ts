@@ -182,9 +182,11 @@ describe('unusable database files', () => {
     const file = join(filesOf(disk), 'store.sqlite');
     writeFileSync(file, Buffer.alloc(readFileSync(file).length, 'x'));
     const next = disk.open();
-    expect([got(next, 'rows', at(1)), next.disk === store.disk]).toEqual(['absent', false]);
+    expect(got(next, 'rows', at(1))).toBe('absent');
+    expect(next.disk === store.disk).toBe(false);
     put(next, 'rows', at(2), 'value');
-    expect([disk.open().disk, got(disk.open(), 'rows', at(2))]).toEqual([next.disk, 'value']);
+    expect(disk.open().disk).toEqual(next.disk);
+    expect(got(disk.open(), 'rows', at(2))).toBe('value');
   });
 
   it('a foreign database fails every open, and the disk opens once its own file is back', () => {
@@ -519,7 +521,8 @@ describe('the committed part of the WAL', () => {
     commitNumbered(store, 0);
     const full = walOf(disk);
     const { end, frame } = committedWal(full);
-    expect([end, frame]).toEqual([full.length, 4096 + 24]);
+    expect(end).toEqual(full.length);
+    expect(frame).toEqual(4096 + 24);
     expect(committedWal(Buffer.concat([full, Buffer.alloc(3 * frame, 1)])).end).toBe(end);
     expect(committedWal(full.subarray(0, -1)).end).toBe(32);
     // A transaction that outgrows the cache spills into the WAL before it commits.

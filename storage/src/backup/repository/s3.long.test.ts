@@ -104,7 +104,8 @@ describe.skipIf(WEED === undefined)('with SeaweedFS', () => {
         ? respond(200, '', { etag: `"${createHash('md5').update(request.body).digest('hex')}"` })
         : undefined;
     await expect(repository.write('file', [CONTENT])).rejects.toThrow('the store lost a part of the upload');
-    expect([await direct.list(''), await uploads()]).toEqual([[], []]);
+    expect(await direct.list('')).toEqual([]);
+    expect(await uploads()).toEqual([]);
     expect(proxy.seen.filter(isCompletion)).toEqual([]);
   });
 

@@ -19,5 +19,6 @@ it('a job that has stood still for four times its usual pause has no time left t
 });
 
 it('a job that has just begun or has ended is not reported', () => {
-  expect([reportAfter(0), reportAfter(0, 0.5, undefined)]).toEqual([[], []]);
+  expect(reportAfter(0)).toEqual([]);
+  expect(reportAfter(0, 0.5, undefined)).toEqual([]);
 });

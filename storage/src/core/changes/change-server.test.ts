@@ -424,7 +424,8 @@ describe('on SQLite files', () => {
       expect(status).toBe('lost');
       stop(true);
       w.restart(open());
-      expect([w.follow(since).status, w.follow(position).status]).toEqual(['lost', 'current']);
+      expect(w.follow(since).status).toBe('lost');
+      expect(w.follow(position).status).toBe('current');
       stop(false);
     },
   );

@@ -48,7 +48,8 @@ it('while N switches from 3 to 1, a vnode is lost only with a majority of its ol
   const replicas = new Ring(switching, DIGEST_KEY).writeReplicas(0);
   const lost = (disks: number) =>
     lostMajorities(ringWithLostDisks(switching, replicas.slice(0, disks)), 'a', []);
-  expect([lost(1).size, lost(2).size]).toEqual([0, 1]);
+  expect(lost(1).size).toBe(0);
+  expect(lost(2).size).toBe(1);
 });
 
 it('a moving slot is lost with its owner while filling, and only with both of its nodes while switching', () => {
@@ -56,9 +57,11 @@ it('a moving slot is lost with its owner while filling, and only with both of it
   const filling = beginChange(oneVnode(3), { kind: 'replace', name: 'a', by, isDead: false });
   const isLost = (topology: Topology, ...names: string[]) =>
     lostMajorities(ringWithLostDisks(topology, names), 'c', []).size > 0;
-  expect([isLost(filling, 'a', 'b'), isLost(filling, 'p', 'b')]).toEqual([true, false]);
+  expect(isLost(filling, 'a', 'b')).toBe(true);
+  expect(isLost(filling, 'p', 'b')).toBe(false);
   const switching = switchReads(filling);
-  expect([isLost(switching, 'a', 'b'), isLost(switching, 'p', 'b')]).toEqual([false, false]);
+  expect(isLost(switching, 'a', 'b')).toBe(false);
+  expect(isLost(switching, 'p', 'b')).toBe(false);
   expect(isLost(switching, 'a', 'p', 'b')).toBe(true);
 });
 

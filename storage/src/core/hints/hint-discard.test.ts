@@ -44,7 +44,8 @@ describe('discarding hints', () => {
     net.run(60_000);
     const preview = request(net, e);
     expect(preview).toMatchObject({ status: 'shown', keys: 1_200, oldestAgeMs: 60_000 });
-    expect([hintCount(e), discarded(net)]).toEqual([1_200, []]);
+    expect(hintCount(e)).toBe(1_200);
+    expect(discarded(net)).toEqual([]);
     expect(request(net, e, preview.previewId)).toMatchObject({ status: 'losing', keys: 500 });
     expect(hintCount(e)).toBe(700);
     expect(discardAll(net, e, preview.previewId)).toMatchObject({
@@ -52,7 +53,8 @@ describe('discarding hints', () => {
       keys: 1_200,
       bytes: preview.bytes,
     });
-    expect([hintCount(e), discarded(net)]).toEqual([0, [500, 500, 200]]);
+    expect(hintCount(e)).toBe(0);
+    expect(discarded(net)).toEqual([500, 500, 200]);
     // A repeated request gets the same response, in case the first was lost.
     expect(request(net, e, preview.previewId)).toMatchObject({
       status: 'lost',
@@ -83,13 +85,15 @@ describe('discarding hints', () => {
   it('discarding the hints for one target keeps them for their other targets', () => {
     const { net, e } = holding(KEYS.slice(0, 10), FOR_A | FOR_B);
     expect(discardAll(net, e, request(net, e).previewId)).toMatchObject({ status: 'lost', keys: 10 });
-    expect([request(net, e).keys, request(net, e, undefined, 'b').keys, hintCount(e)]).toEqual([0, 10, 10]);
+    expect(request(net, e).keys).toBe(0);
+    expect(request(net, e, undefined, 'b').keys).toBe(10);
+    expect(hintCount(e)).toBe(10);
     net.start('b', { store: storeWith('b', FIVE) });
     net.start('a', { store: storeWith('a', FIVE) });
     net.run(20_000);
-    expect([net.pod('a').store.count('rows'), net.pod('b').store.count('rows'), hintCount(e)]).toEqual([
-      0, 10, 0,
-    ]);
+    expect(net.pod('a').store.count('rows')).toBe(0);
+    expect(net.pod('b').store.count('rows')).toBe(10);
+    expect(hintCount(e)).toBe(0);
   });
 
   it('hints delivered after the preview do not count as discarded, and a late ack changes nothing', () => {
@@ -105,7 +109,8 @@ describe('discarding hints', () => {
     net.fromPeer(e, a, { kind: 'hintAck', entries: half });
     expect(discardAll(net, e, previewId)).toMatchObject({ status: 'lost', keys: 6 });
     net.fromPeer(e, a, { kind: 'hintAck', entries: acked() });
-    expect([hintCount(e), discarded(net)]).toEqual([0, [6]]);
+    expect(hintCount(e)).toBe(0);
+    expect(discarded(net)).toEqual([6]);
   });
 });
 

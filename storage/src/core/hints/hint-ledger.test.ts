@@ -128,7 +128,8 @@ describe('hint targets and acknowledgements', () => {
     expect(holder.row(KEY)?.hintSlots).toBe(0b001);
     holder.acknowledge('a', KEY, digest);
     expect(holder.backlogs).toEqual([]);
-    expect([holder.ledger.held, holder.row(KEY)]).toEqual([0, undefined]);
+    expect(holder.ledger.held).toBe(0);
+    expect(holder.row(KEY)).toBeUndefined();
   });
 
   // Rule 5: F leads w1 for A and B, and w2 for A only. A acknowledges both. With one row per target, B's row
@@ -141,7 +142,8 @@ describe('hint targets and acknowledgements', () => {
     const third = holder.take(KEY, 0b010);
     const dots = stateOf(third).siblings.flatMap((sibling) => sibling.dots.map(({ counter }) => counter));
     expect(dots.toSorted((a, b) => a - b)).toEqual([1, 2, 3]);
-    expect([holder.ledger.held, third.hintSlots]).toEqual([1, 0b010]);
+    expect(holder.ledger.held).toBe(1);
+    expect(third.hintSlots).toBe(0b010);
   });
 
   // Rule 5: A pulls state s1. Before its ack arrives, F merges w2 into the hint. The ack names s1.
@@ -277,7 +279,8 @@ describe('hint pages', () => {
     expect(frames.length).toBeGreaterThan(1);
     frames.forEach(({ more, next }, i) => {
       const isLast = i === frames.length - 1;
-      expect([more, next.length > 0 || isLast]).toEqual([!isLast, isLast]);
+      expect(more).toEqual(!isLast);
+      expect(next.length > 0 || isLast).toEqual(isLast);
     });
   });
 
@@ -377,7 +380,9 @@ describe('hint totals after a restart', () => {
 
   it('a ledger on an empty store has no backlog', () => {
     const holder = new Holder();
-    expect([holder.backlogs, holder.ledger.held, holder.oldestAtMs]).toEqual([[], 0, undefined]);
+    expect(holder.backlogs).toEqual([]);
+    expect(holder.ledger.held).toBe(0);
+    expect(holder.oldestAtMs).toBeUndefined();
   });
 });
 
@@ -400,7 +405,8 @@ describe('hints for a moving slot (rule 10)', () => {
     expect(countsOf(holder)).toEqual([1, 1]);
     holder.acknowledge('a', key, digest);
     expect(countsOf(holder)).toEqual([0, 1]);
-    expect([holder.sent('a'), holder.sent('g')]).toEqual([[], [key]]);
+    expect(holder.sent('a')).toEqual([]);
+    expect(holder.sent('g')).toEqual([key]);
     // The acknowledgement survives a restart of the holder.
     holder.restart(ringIn(FILLING));
     expect(countsOf(holder)).toEqual([0, 1]);
@@ -463,7 +469,8 @@ describe('hints for a moving slot (rule 10)', () => {
         expect(holder.ledger.blocksMove).toBe(true);
         holder.acknowledge(target, key, digest);
       }
-      expect([holder.backlogs, holder.ledger.blocksMove]).toEqual([[], false]);
+      expect(holder.backlogs).toEqual([]);
+      expect(holder.ledger.blocksMove).toBe(false);
     },
   );
 
@@ -516,7 +523,8 @@ describe('the age of the oldest hint', () => {
     holder.ledger.scanSlice();
     expect(holder.oldestAtMs).toBe(302);
     keys.forEach((key, i) => holder.acknowledge('a', key, must(rows[i], 'a row').digest));
-    expect([holder.ledger.held, holder.oldestAtMs]).toEqual([0, undefined]);
+    expect(holder.ledger.held).toBe(0);
+    expect(holder.oldestAtMs).toBeUndefined();
   });
 
   it('the age of the oldest hint is correct when large hints spread a scan over many slices', () => {
@@ -553,19 +561,23 @@ const withCorruptHints = (count: number, which: readonly number[], restarts = tr
 describe('corrupt hints', () => {
   it('a scan deletes a corrupt hint, whose targets are unknown, and reports it once', () => {
     const { holder } = withCorruptHints(5, [1, 3]);
-    expect([holder.ledger.held, holder.ledger.countFor('a')]).toEqual([5, 3]);
+    expect(holder.ledger.held).toBe(5);
+    expect(holder.ledger.countFor('a')).toBe(3);
     expect(holder.sent('a')).toHaveLength(3);
     expect(holder.ledger.scanSlice()).toBe(2);
-    expect([holder.ledger.held, holder.ledger.countFor('a')]).toEqual([3, 3]);
+    expect(holder.ledger.held).toBe(3);
+    expect(holder.ledger.countFor('a')).toBe(3);
     holder.restart();
-    expect([holder.ledger.scanSlice(), holder.ledger.held]).toEqual([0, 3]);
+    expect(holder.ledger.scanSlice()).toBe(0);
+    expect(holder.ledger.held).toBe(3);
   });
 
   it('a hint corrupted while its holder runs is found by the next scan, reported once, and no longer offered', () => {
     const { holder } = withCorruptHints(5, [1, 3], false);
     expect(holder.ledger.countFor('a')).toBe(5);
     expect(holder.ledger.scanSlice()).toBe(2);
-    expect([holder.ledger.held, holder.ledger.countFor('a')]).toEqual([3, 3]);
+    expect(holder.ledger.held).toBe(3);
+    expect(holder.ledger.countFor('a')).toBe(3);
     expect(holder.ledger.scanSlice()).toBe(0);
   });
 

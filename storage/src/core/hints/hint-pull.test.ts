@@ -60,7 +60,8 @@ describe('a pull', () => {
     const { ack, pull } = pulls.onPageMerged('h', page(id, taken, 'b'), taken, 10);
     expect(ack.entries).toEqual(taken.map(({ key, digest }) => ({ key, digest })));
     expect(pull).toEqual({ id: id + 1, after: keyOf('b') });
-    expect([pulls.expects('h', page(id, [])), pulls.expects('h', page(id + 1, []))]).toEqual([false, true]);
+    expect(pulls.expects('h', page(id, []))).toBe(false);
+    expect(pulls.expects('h', page(id + 1, []))).toBe(true);
   });
 
   it('a pull does not acknowledge entries that were not merged', () => {

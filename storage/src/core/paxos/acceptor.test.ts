@@ -155,7 +155,10 @@ describe('messages of a completed Paxos instance', () => {
       'late',
       'late',
     ]);
-    for (const { outbound, chosen } of verdicts) expect([outbound, chosen]).toEqual([[], undefined]);
+    for (const { outbound, chosen } of verdicts) {
+      expect(outbound).toEqual([]);
+      expect(chosen).toBeUndefined();
+    }
     expect(node.store.writes).toBe(writes);
     expect(node.paxos.tick(60_000).outbound).toEqual([]);
   });

@@ -34,7 +34,9 @@ describe('Paxos in a single-node cluster', () => {
   it('a single node chooses durably in the step that proposes, without any message', () => {
     const node = new Node('a', alone);
     const { refused: refusal, outbound, chosen } = node.paxos.propose(topologyOf(['a', 'b'], 2), 0);
-    expect([refusal, outbound, chosen]).toEqual([undefined, [], topologyOf(['a', 'b'], 2)]);
+    expect(refusal).toBeUndefined();
+    expect(outbound).toEqual([]);
+    expect(chosen).toEqual(topologyOf(['a', 'b'], 2));
     expect(node.vote(alone).accepted).toMatchObject({ ballot: ballot(1, 'a') });
     node.paxos.adopt(ringOf(must(chosen, 'a document was chosen')), 0);
     expect(node.paxos.proposal).toBe('won');
@@ -98,7 +100,8 @@ describe('the Paxos proposer', () => {
     node.paxos.propose(next('a'), 0);
     node.paxos.tick(9_000);
     expect(kinds(node.receive('b', prepare(ballot(2, 'b')), 9_500))).toEqual(['epochPromise to b']);
-    expect([kinds(node.paxos.tick(10_500)), node.paxos.proposal]).toEqual([[], 'given_up']);
+    expect(kinds(node.paxos.tick(10_500))).toEqual([]);
+    expect(node.paxos.proposal).toBe('given_up');
     expect(kinds(node.receive('b', accept(ballot(2, 'b'), documentOf('b')), 11_000))).toEqual([
       'epochAccepted to b',
     ]);

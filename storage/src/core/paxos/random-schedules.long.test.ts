@@ -230,7 +230,10 @@ function runSchedule(steps: readonly ScheduleStep[]): World {
 }
 
 function expectOneDocumentEach({ documents }: World): void {
-  for (const [epoch, epochDocuments] of documents) expect([epoch, epochDocuments.size]).toEqual([epoch, 1]);
+  for (const [epoch, epochDocuments] of documents) {
+    expect(epoch).toEqual(epoch);
+    expect(epochDocuments.size).toBe(1);
+  }
 }
 
 const schedules = (steps: fc.Arbitrary<ScheduleStep>) => fc.array(steps, { maxLength: 120, size: 'max' });

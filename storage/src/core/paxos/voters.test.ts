@@ -144,7 +144,9 @@ describe('invalid successor documents', () => {
     const node = new Node('a');
     const { refused: refusal, outbound } = node.paxos.propose(topology, 0);
     expect(refusal).toMatchObject({ unsound: expect.stringMatching(reason) as string });
-    expect([outbound, node.store.writes, node.paxos.proposal]).toEqual([[], 0, 'none']);
+    expect(outbound).toEqual([]);
+    expect(node.store.writes).toBe(0);
+    expect(node.paxos.proposal).toBe('none');
   });
 
   it.each([
@@ -174,11 +176,9 @@ describe('invalid successor documents', () => {
       const { document: stored } = must(node.vote().accepted, 'the document was accepted');
       expect(stored).toEqual(document);
       const topology = decodeTopology(stored);
-      expect([topology.epoch, topology.cluster, validateTopology(topology)]).toEqual([
-        2,
-        BASE.cluster,
-        undefined,
-      ]);
+      expect(topology.epoch).toBe(2);
+      expect(topology.cluster).toEqual(BASE.cluster);
+      expect(validateTopology(topology)).toBeUndefined();
     }
     expect(Math.min(refusals, valid)).toBeGreaterThan(100);
   });

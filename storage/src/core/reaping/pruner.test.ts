@@ -22,5 +22,6 @@ it('a node prunes only the vnodes of the last round, since it may have restored 
     pruner.adopt(new Ring({ ...topology, reaped: { atMs: 0, expiredMs: 5, epochs } }, DIGEST_KEY), true);
     return pruner.pruningFor(at, row) !== undefined;
   };
-  expect([isPruned(9), isPruned(5)]).toEqual([true, false]);
+  expect(isPruned(9)).toBe(true);
+  expect(isPruned(5)).toBe(false);
 });

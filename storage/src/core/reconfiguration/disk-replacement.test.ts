@@ -89,7 +89,8 @@ describe('replacing a lost disk (rule 13)', () => {
     const backups = Object.assign(new SteppedBackups(store), { schedule: 'due' as const });
     const a = net.start('a', { store, seed: 77, backups });
     net.run(20_000);
-    expect([stateOfA(a)?.state, backups.state.status]).toEqual(['refilling', 'none']);
+    expect(stateOfA(a)?.state).toBe('refilling');
+    expect(backups.state.status).toBe('none');
     net.loses = () => false;
     net.run(60_000);
     backups.finish();
@@ -129,7 +130,8 @@ describe('replacing a lost disk (rule 13)', () => {
     net.crash('c');
     const a = startNew(net);
     net.run(30_000);
-    expect([storedTopology(net.pod('b')).epoch, a.node.readiness.ready]).toEqual([1, false]);
+    expect(storedTopology(net.pod('b')).epoch).toBe(1);
+    expect(a.node.readiness.ready).toBe(false);
     net.start('c', { store });
     net.run(60_000);
     expect(stateOfA(a)).toMatchObject({ disk: NEW_DISK, state: 'active' });
@@ -202,7 +204,8 @@ it("a refill source responds once to each of a peer's last 256 requests, and rem
     return net.messages('refillResponse').length > 0;
   };
   for (let id = 1; id <= 257; id++) expect(isAnswered(id)).toBe(true);
-  expect([isAnswered(2), isAnswered(1)]).toEqual([false, true]);
+  expect(isAnswered(2)).toBe(false);
+  expect(isAnswered(1)).toBe(true);
 });
 
 describe('what may replace a member', () => {
@@ -236,7 +239,8 @@ describe('what may replace a member', () => {
     expect(storedTopology(a).epoch).toBe(1);
     expect(net.messages('replace', 'a')).toEqual([]);
     expect(net.events('a')).toContain('disk_not_in_topology');
-    expect([a.node.hasUnknownDisk, net.pod('b').node.hasUnknownDisk]).toEqual([true, false]);
+    expect(a.node.hasUnknownDisk).toBe(true);
+    expect(net.pod('b').node.hasUnknownDisk).toBe(false);
   });
 
   it('a replaced disk that comes back stays fenced', () => {

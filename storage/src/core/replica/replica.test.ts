@@ -339,7 +339,8 @@ describe('rule 2: idempotency keys', () => {
     attempt(a, '1', 'v1');
     const before = a.bytes;
     expect(attempt(a, '1', 'v2')).toEqual({ kind: 'refused', reason: 'idempotency_mismatch' });
-    expect([a.bytes, a.serial]).toEqual([before, 1]);
+    expect(a.bytes).toEqual(before);
+    expect(a.serial).toBe(1);
   });
 
   // @rule 2
@@ -434,7 +435,8 @@ describe('the limit on superseded ids', () => {
     put(a, X);
     const [before, serial] = [a.bytes, a.serial];
     expect(a.lead(leadOf(Y, seen(a), plainKey))).toEqual({ kind: 'refused', reason: 'history_full' });
-    expect([a.bytes, a.serial]).toEqual([before, serial]);
+    expect(a.bytes).toEqual(before);
+    expect(a.serial).toEqual(serial);
     expect(put(a, Z).dots[0]?.counter).toBe(2);
   });
 
@@ -462,7 +464,8 @@ describe('the limit on superseded ids', () => {
     const a = full();
     put(a, X);
     expect(a.lead(leadOf(tombstone(2), seen(a)))).toMatchObject({ outcome: 'minted' });
-    expect([writes(a.state), a.state.supersededIds.length]).toEqual([[2], SUPERSEDED_IDS_MAX + 1]);
+    expect(writes(a.state)).toEqual([2]);
+    expect(a.state.supersededIds.length).toEqual(SUPERSEDED_IDS_MAX + 1);
     // A single-attempt tombstone leaves no superseded id when the next put replaces it.
     const { history } = seen(a);
     const singleAttempt = { history, writes: [{ writeId: tombstone(2).writeId, singleAttempt: true }] };
@@ -480,7 +483,8 @@ describe('the limit on superseded ids', () => {
     const both = seen(a);
     expect(a.lead(leadOf(Z, both, plainKey))).toEqual({ kind: 'refused', reason: 'history_full' });
     expect(a.lead(leadOf(Z, one, plainKey))).toMatchObject({ outcome: 'minted' });
-    expect([writes(a.state), a.state.supersededIds.length]).toEqual([[2, 3], SUPERSEDED_IDS_MAX]);
+    expect(writes(a.state)).toEqual([2, 3]);
+    expect(a.state.supersededIds.length).toEqual(SUPERSEDED_IDS_MAX);
   });
 
   it('a full history accepts a put that adds no id: a blind one, or one over single-attempt or superseded writes', () => {
@@ -493,7 +497,8 @@ describe('the limit on superseded ids', () => {
     expect(a.lead(leadOf(copyOf(4), { ...emptyContext, writes: known }))).toMatchObject({
       outcome: 'minted',
     });
-    expect([writes(a.state), a.state.supersededIds.length]).toEqual([[2, 3, 4], SUPERSEDED_IDS_MAX]);
+    expect(writes(a.state)).toEqual([2, 3, 4]);
+    expect(a.state.supersededIds.length).toEqual(SUPERSEDED_IDS_MAX);
   });
 
   it('single-attempt writes do not fill the history, however many are superseded at once', () => {
@@ -504,7 +509,8 @@ describe('the limit on superseded ids', () => {
       a.merge(delta, [copy.writeId]);
     }
     expect(a.lead(leadOf(copyOf(200), seen(a)))).toMatchObject({ outcome: 'minted' });
-    expect([writes(a.state), a.state.supersededIds]).toEqual([[200], []]);
+    expect(writes(a.state)).toEqual([200]);
+    expect(a.state.supersededIds).toEqual([]);
   });
 
   it('a lead with a full history still reports a write that it holds or knows as superseded', () => {
@@ -558,7 +564,8 @@ describe('suspect rows', () => {
   it('a merge turns a corrupt row into a suspect one, and does not repair it', () => {
     const { a, b } = suspect();
     a.merge(b.state);
-    expect([isSuspect(a), writes(a.state)]).toEqual([true, [1]]);
+    expect(isSuspect(a)).toBe(true);
+    expect(writes(a.state)).toEqual([1]);
     expect(a.row.suspectSince).toEqual({ boot: a.boot, monoMs: a.monoMs });
   });
 
@@ -572,7 +579,8 @@ describe('suspect rows', () => {
     a.merge(b.state, [], afterMs);
     expect(isSuspect(a)).toBe(true);
     a.merge(b.state, [], afterMs + 1);
-    expect([isSuspect(a), writes(a.state)]).toEqual([false, [1, 2]]);
+    expect(isSuspect(a)).toBe(false);
+    expect(writes(a.state)).toEqual([1, 2]);
   });
 
   it('the wait of a suspect row starts again after a restart, and after another corruption', () => {
@@ -599,7 +607,8 @@ describe('suspect rows', () => {
   it('an empty suspect row is kept until it is repaired, and then deleted', () => {
     const { a } = suspect();
     expect(a.merge(emptyState, [], Number.POSITIVE_INFINITY)).toHaveProperty('row');
-    expect([isSuspect(a), writes(a.state)]).toEqual([true, []]);
+    expect(isSuspect(a)).toBe(true);
+    expect(writes(a.state)).toEqual([]);
     expect(a.merge(emptyState)).not.toHaveProperty('row');
     expect(a.merge(emptyState, [], Number.POSITIVE_INFINITY)).toEqual({ kind: 'vacant' });
     expect(a.merge(emptyState)).toEqual({ kind: 'vacant' });
@@ -669,12 +678,10 @@ describe('parts of a state', () => {
     expect(parts).toHaveLength(3);
     expect(deliver(2)).toBe('incomplete');
     expect(b.bytes).toBeUndefined();
-    expect([deliver(0), deliver(2), deliver(1), deliver(2)]).toEqual([
-      'merged',
-      'incomplete',
-      'merged',
-      'merged',
-    ]);
+    expect(deliver(0)).toBe('merged');
+    expect(deliver(2)).toBe('incomplete');
+    expect(deliver(1)).toBe('merged');
+    expect(deliver(2)).toBe('merged');
     expect(b.row.digest).toBe(a.row.digest);
   });
 });
@@ -748,7 +755,8 @@ describe('rows', () => {
   it('a hint accumulates target slots and keeps the age of its oldest write', () => {
     const f = new Replica('f');
     f.lead(leadOf(X), 0b001);
-    expect([f.row.hintSlots, f.row.hintedAtMs]).toEqual([0b001, 50]);
+    expect(f.row.hintSlots).toBe(0b001);
+    expect(f.row.hintedAtMs).toBe(50);
     const later = mergeInto(f.before, { state: joined(), requires: [] }, [], undefined, f.minter, {
       hintSlots: 0b100,
       wallMs: 99,

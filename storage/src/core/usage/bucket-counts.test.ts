@@ -36,7 +36,8 @@ it.each([
   counts.advance(expiresAtMs - 1);
   expect(all(counts)).toEqual([{ name: 'a', keys: 1, bytes: 3 }]);
   counts.advance(expiresAtMs + lateSeconds * 1000);
-  expect([all(counts), counts.keys]).toEqual([[], 0]);
+  expect(all(counts)).toEqual([]);
+  expect(counts.keys).toBe(0);
 });
 
 it('no live key is missed, whatever is overwritten, expires or is saved, and in the end the counts are exact', () => {
@@ -87,9 +88,13 @@ it('buckets beyond the limit share one count until their keys are gone', () => {
   for (const name of ['a', 'b', 'c']) counts.add(name, forever(1));
   counts.remove('a', forever(1));
   counts.add('c', forever(1));
-  expect([all(counts).map(({ name }) => name), counts.keys, counts.isCapped]).toEqual([['b'], 3, true]);
+  expect(all(counts).map(({ name }) => name)).toEqual(['b']);
+  expect(counts.keys).toBe(3);
+  expect(counts.isCapped).toBe(true);
   counts.remove('c', forever(1));
   counts.remove('c', forever(1));
   counts.add('c', forever(1));
-  expect([all(counts).map(({ name }) => name), counts.keys, counts.isCapped]).toEqual([['b', 'c'], 2, false]);
+  expect(all(counts).map(({ name }) => name)).toEqual(['b', 'c']);
+  expect(counts.keys).toBe(2);
+  expect(counts.isCapped).toBe(false);
 });

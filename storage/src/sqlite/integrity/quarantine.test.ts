@@ -38,7 +38,9 @@ it('an intact store is opened unchanged', () => {
   const path = fresh();
   const disk = filled(path);
   const { store, aside } = openWithQuarantine(path);
-  expect([store.disk, store.count('rows'), aside]).toEqual([disk, 1_000, []]);
+  expect(store.disk).toEqual(disk);
+  expect(store.count('rows')).toBe(1_000);
+  expect(aside).toEqual([]);
   store.close();
 });
 
@@ -63,12 +65,14 @@ it.each<[string, (bytes: Buffer) => Buffer]>([
   writeFileSync(path, damaged);
   expect(() => open(path)).toThrow(StoreDamaged);
   const { store, aside } = openWithQuarantine(path);
-  expect([store.count('rows'), aside]).toEqual([0, [`${path}.damaged`]]);
+  expect(store.count('rows')).toBe(0);
+  expect(aside).toEqual([`${path}.damaged`]);
   expect(store.disk).not.toBe(disk);
   expect(readFileSync(`${path}.damaged`).equals(damaged)).toBe(true);
   store.close();
   const again = openWithQuarantine(path);
-  expect([again.store.disk, again.aside]).toEqual([store.disk, []]);
+  expect(again.store.disk).toEqual(store.disk);
+  expect(again.aside).toEqual([]);
   again.store.close();
 });
 
@@ -81,7 +85,8 @@ it('a store found corrupt while in use is quarantined at the next start', () => 
   intact.store.close();
   markIfCorrupt(path, Object.assign(new Error('database disk image is malformed'), { errcode: 11 }));
   const { store, aside } = openWithQuarantine(path);
-  expect([store.count('rows'), aside]).toEqual([0, [`${path}.damaged`]]);
+  expect(store.count('rows')).toBe(0);
+  expect(aside).toEqual([`${path}.damaged`]);
   store.close();
   const after = openWithQuarantine(path);
   expect(after.aside).toEqual([]);
@@ -95,7 +100,8 @@ it('a quarantined file survives a crash in the middle of the quarantine', () => 
   markIfCorrupt(path, Object.assign(new Error('database disk image is malformed'), { errcode: 11 }));
   renameSync(path, `${path}.damaged`);
   const { store } = openWithQuarantine(path);
-  expect([store.count('rows'), readFileSync(`${path}.damaged`).equals(bytes)]).toEqual([0, true]);
+  expect(store.count('rows')).toBe(0);
+  expect(readFileSync(`${path}.damaged`).equals(bytes)).toBe(true);
   store.close();
 });
 

@@ -39,7 +39,9 @@ it('requests for one key share a load and keep their order, even if prefetching 
   admit('k', 'second');
   loads.pop()?.();
   await vi.advanceTimersByTimeAsync(0);
-  expect([released, loads, prefetch.isActive]).toEqual([['first', 'second'], [], false]);
+  expect(released).toEqual(['first', 'second']);
+  expect(loads).toEqual([]);
+  expect(prefetch.isActive).toBe(false);
 });
 
 it('at most 1,024 requests wait for the disk, and all go to the node when no load ends', () => {
@@ -61,6 +63,7 @@ it.each([
   (every, bytes, isCommon) => {
     const reads = new SlowReads();
     for (let i = 0; i < 2_000; i++) reads.record(i, i + (i % every === 0 ? 1 : 0.01), bytes);
-    expect([reads.areCommon(2_000), reads.areCommon(40_000)]).toEqual([isCommon, false]);
+    expect(reads.areCommon(2_000)).toEqual(isCommon);
+    expect(reads.areCommon(40_000)).toBe(false);
   },
 );
