@@ -8,10 +8,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { hasHistory, previousReleaseIn } from '../../cluster/testing/earlier-release.ts';
 import { type ApiServer, HAS_API_SERVER, startApiServer } from '../testing/api-server.ts';
 
-if (!HAS_API_SERVER)
-  process.stderr.write(
-    'SKIPPED: two operators, until "deploy/testing/kubernetes/cluster/cluster.sh install" has run\n',
-  );
+if (!HAS_API_SERVER) process.stderr.write('SKIPPED: two operators, which need kube-apiserver and etcd\n');
 
 interface Listed {
   metadata: { name: string; generation: number };
@@ -76,7 +73,8 @@ describe.runIf(CAN_RUN)('operators who share a cluster', { timeout: 600_000 }, (
       kubectl apply -k old; kubectl apply -f old/secrets/applications; clone old new`);
     expect(await sh('k grant old unapplied 2>&1')).toMatch(/circlet kubernetes upgrade.*kubectl apply -k/s);
     expect(await sh('k credentials old')).not.toContain('unapplied');
-    await expect(sh('k upgrade old')).rejects.toThrow("differ from the cluster's Secrets: access.json.");
+    expect(await sh('k upgrade old 2>&1')).toContain("differ from the cluster's Secrets: access.json.");
+    expect(read('old/kustomization.yaml')).toContain('secretGenerator');
 
     await sh('k upgrade new; k revoke new leaked');
     await expect(sh('k renew new')).rejects.toThrow('circlet kubernetes rotate new ca');

@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { createPrivateKey } from 'node:crypto';
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { atExit } from '@circlet/shared/testing/at-exit.ts';
@@ -8,11 +8,10 @@ import { issue, newAuthority, newKey } from '../../cli/src/kubernetes/authority.
 import { Child } from '../../cluster/src/child.ts';
 import { freePorts } from '../../cluster/src/free-ports.ts';
 import { until } from '../../cluster/testing/until.ts';
-import { HOME } from './kubernetes/settings.ts';
+import { findProgram, SEARCH_PATH } from '../../tools/scripts/ensure-programs.ts';
 
-/** Where `kubernetes/cluster/cluster.sh install` puts its programs. */
-const BIN = join(HOME, 'tools/conda/bin');
-export const HAS_API_SERVER = existsSync(join(BIN, 'kube-apiserver'));
+export const HAS_API_SERVER =
+  findProgram('kube-apiserver') !== undefined && findProgram('etcd') !== undefined;
 
 export interface ApiServer {
   /** The variables with which kubectl reaches it. */
@@ -59,7 +58,13 @@ export async function startApiServer(): Promise<ApiServer> {
   }).map(([name, flags]) => {
     const args = Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`);
     return new Child(
-      { name, command: join(BIN, name), args, env: {}, logFile: join(home, `${name}.log`) },
+      {
+        name,
+        command: findProgram(name as 'etcd' | 'kube-apiserver') ?? name,
+        args,
+        env: {},
+        logFile: join(home, `${name}.log`),
+      },
       () => undefined,
     );
   });
@@ -78,7 +83,7 @@ export async function startApiServer(): Promise<ApiServer> {
   };
   const env = {
     KUBECONFIG: file('kubeconfig', JSON.stringify(config)),
-    PATH: `${BIN}:${process.env['PATH']}`,
+    PATH: SEARCH_PATH,
   };
   await until(
     'the API server is ready',

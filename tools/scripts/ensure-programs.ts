@@ -31,6 +31,7 @@ const FOR_VERIFY = {
   'redis-server': { debian: 'redis-server' },
   etcd: { debian: 'etcd-server' },
   etcdctl: { debian: 'etcd-client' },
+  'kube-apiserver': { conda: 'kubernetes-server=1.34' },
   weed: { conda: 'seaweedfs' },
   actionlint: { conda: 'actionlint' },
   'jaeger-all-in-one': { conda: 'jaeger' },

@@ -5,7 +5,7 @@ import { Failure } from '../output/failure.ts';
 import { shellWord } from '../output/shell.ts';
 import { say, sayWarning } from '../output/terminal.ts';
 import { ATTEMPTS, ClusterSecrets } from './cluster/cluster-secrets.ts';
-import { convert, requireApplied } from './cluster/convert.ts';
+import { convert, differingFiles } from './cluster/convert.ts';
 import { Conflict, kubectl } from './cluster/kubectl.ts';
 import { CLUSTER_ID, clusterIdOf } from './cluster/layout.ts';
 import { readText } from './files.ts';
@@ -45,7 +45,14 @@ export async function openSecrets(
     );
     return folder;
   }
-  requireApplied(folder, cluster);
+  const differing = differingFiles(folder, cluster);
+  // Only the user knows whether they are older or newer.
+  if (differing.length > 0) {
+    sayWarning(
+      `the secrets stay in ${folder.path('')}, because these files differ from the cluster's Secrets: ${differing.join(', ')}. If yours are newer, apply the overlay. If they are older, an apply would undo a colleague's change, so move them away. Then run ${upgrade}.`,
+    );
+    return folder;
+  }
   say('Moving the secrets into the cluster.');
   cluster.takeOver();
   await convert(folder, cluster);

@@ -1,7 +1,6 @@
 import { createPrivateKey, hash, X509Certificate } from 'node:crypto';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { EXIT } from '../../output/exit-codes.ts';
 import { Failure } from '../../output/failure.ts';
 import { writeOutputFile } from '../../output/output-file.ts';
 import { say, sayWarning } from '../../output/terminal.ts';
@@ -21,9 +20,9 @@ import { generatedBy, withoutGenerated } from './generators.ts';
 import { decode, kubectlGet } from './kubectl.ts';
 import { CLUSTER_ID, filesOf, LAYOUT, withFiles } from './layout.ts';
 
-/** Only the user knows whether a file that differs from the cluster is older or newer. */
-export function requireApplied(folder: SecretsFolder, cluster: ClusterSecrets): void {
-  const differing = generatedBy(folder.kustomization, 'secretGenerator').flatMap((secret) => {
+/** Returns the files that an apply would change in the cluster. */
+export function differingFiles(folder: SecretsFolder, cluster: ClusterSecrets): string[] {
+  return generatedBy(folder.kustomization, 'secretGenerator').flatMap((secret) => {
     const data = cluster.held[secret] ?? {};
     // A clone has ca.crt, so removing it would not be the user's choice.
     return filesOf(secret).filter(
@@ -33,11 +32,6 @@ export function requireApplied(folder: SecretsFolder, cluster: ClusterSecrets): 
         !isDeepStrictEqual(withFiles(secret, data, { [file]: folder.read(file) }), data),
     );
   });
-  if (differing.length > 0)
-    throw new Failure(
-      `nothing was changed, because these files in ${folder.path('')} differ from the cluster's Secrets: ${differing.join(', ')}. If yours are newer, apply the overlay. If they are older, move them away. Then run this again.`,
-      EXIT.failure,
-    );
 }
 
 /** Makes an overlay carry no Secret that the cluster keeps. Each step can be repeated, and the last marks it as done. */

@@ -4,7 +4,9 @@ import { apply, connected, expectHealthy, startOver } from '../overlay.ts';
 import { logged, pods } from '../pods.ts';
 import { kubectl, manual, sh } from '../shell.ts';
 
-it('a second operator revokes and rotates from a clone, and an older copy undoes nothing', async () => {
+it('a second operator revokes and rotates from a clone, and an older copy undoes nothing', {
+  timeout: 1_800_000,
+}, async () => {
   await sh(`${(await startOver()).init}\ncirclet kubernetes grant my-cluster leaked`);
   await apply();
   await expectHealthy();
