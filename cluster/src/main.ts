@@ -85,7 +85,7 @@ program
   .option('--zones <n>', 'zones to spread the processes over', wholeNumber(1, 16), 1)
   .option('--port <n>', 'port of the first coordinator', wholeNumber(1, 65_000), 8080)
   .option('--replicas <n>', 'copies of every key in a new cluster', wholeNumber(1, 7), 3)
-  .option('--vnodes <n>', 'partitions of the ring, a power of two', wholeNumber(1, 4096), 256)
+  .option('--vnodes <n>', 'vnodes of the ring, a power of two', wholeNumber(1, 4096), 256)
   .option('--reconcilers <dir>', 'modules that merge concurrent values (docs/concepts/reconciliation.md)')
   .addOption(allowedHostsOption())
   .action(up);

@@ -73,7 +73,7 @@ export function topologyWarnings(
   overruled(
     'vnodes',
     owners.length,
-    `the cluster was founded with --vnodes ${owners.length}, and keeps that`,
+    `the cluster was created with --vnodes ${owners.length}, and keeps that`,
   );
   const self = members.find(({ name }) => name === options.name);
   if (self !== undefined) {

@@ -109,7 +109,7 @@ export const storageOptions = {
     help: 'Number of complete cluster backups to keep. Degraded and failed backups never displace them.',
   }),
   foundEmpty: flag({
-    help: 'Found an empty cluster even if there are backups of an earlier one. Without it, founders that have all lost their disks wait for a restore.',
+    help: 'Create an empty cluster even if there are backups of an earlier one. Without it, initial members that have all lost their disks wait for a restore.',
   }),
   allowedHosts,
   metricsHost,
@@ -127,10 +127,10 @@ export const restoreOnlyOptions = {
     pattern: CLUSTER_BACKUP_NAME,
     expected: 'the time in the name of a backup, such as 2026-12-17T060000Z',
     fallback: '',
-    help: 'With --if-any, restore although another founding of this cluster has made later backups, up to this one.',
+    help: 'With --if-any, restore although another incarnation of this cluster has made later backups, up to this one.',
   }),
   mergeForeign: flag({
-    help: "Merge the rows into a cluster of another founding, where the backup's writes and deletes then replace values. Without it, the node drops such rows.",
+    help: "Merge the rows into a cluster of another incarnation, where the backup's writes and deletes then replace values. Without it, the node drops such rows.",
   }),
 } as const;
 

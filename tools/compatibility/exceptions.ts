@@ -26,6 +26,16 @@ export const EXCEPTIONS: readonly Exception[] = [
     runs: ['clients'],
     why: 'The list of the allowed changes lacks `remove`.',
   },
+  {
+    title: 'backup --from tells foundings apart',
+    runs: ['clients'],
+    why: 'The table for people says "incarnation" instead of "founding". The JSON is unchanged.',
+  },
+  {
+    title: 'status prints a header and a line for each node',
+    runs: ['clients'],
+    why: 'The first line for people says "vnodes", as the column does, instead of "partitions". The JSON is unchanged.',
+  },
   ...SCRIPTED_LOCKS.map((title) => ({
     title,
     runs: ['clients' as const],

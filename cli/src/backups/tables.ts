@@ -45,7 +45,7 @@ export const SINGLE_COLUMNS: readonly Column<SingleBackup>[] = [
 
 export const MAKER_COLUMNS: readonly Column<Maker>[] = [
   { title: 'CLUSTER', value: ({ cluster }) => cluster },
-  { title: 'FOUNDING', value: ({ founding }) => founding ?? '-' },
+  { title: 'INCARNATION', value: ({ founding }) => founding ?? '-' },
 ];
 
 export const RESTORED_COLUMN: Column<Maker> = {

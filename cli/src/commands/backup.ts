@@ -83,7 +83,7 @@ async function listAt(location: string, names: readonly string[], options: Optio
   explainDegraded(backups);
   if (foundings > 1)
     say(
-      `These are the backups of ${foundings} foundings. Each restore founds a new cluster, and so does a drill.`,
+      `These are the backups of ${foundings} incarnations. Each restore creates a new cluster, and so does a drill.`,
     );
   if (isAnyRestored)
     say(

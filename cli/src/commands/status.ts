@@ -174,7 +174,7 @@ function headerOf(cluster: ClusterInfo, nodes: number): string {
     cluster.replicasChange === undefined
       ? `N=${cluster.replicas}`
       : formatReplicasChange(cluster.replicasChange),
-    plural(cluster.partitions, 'partition'),
+    plural(cluster.partitions, 'vnode'),
     plural(nodes, 'node'),
     `version ${printable(cluster.version)}`,
   ];

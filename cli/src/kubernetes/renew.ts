@@ -46,7 +46,7 @@ async function renew(store: SecretStore, host: string | undefined): Promise<stri
   store.change(renewed);
   for (const [name, text] of Object.entries(renewed))
     say(`${store.path(name)} is valid until ${dayOf(new X509Certificate(text))}.`);
-  say(`The pods reload their certificates within two minutes${ofTheApply(store)}`);
+  say(`The pods reload their certificates within 90 s${ofTheApply(store)}`);
   return applyCommands(store, []);
 }
 

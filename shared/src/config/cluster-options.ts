@@ -71,14 +71,14 @@ export const foundingOptions = {
   initialMembers: words({
     fallback: [],
     scope: 'cluster',
-    help: 'The founding nodes of a new cluster, as name[=zone[:weight]], separated by commas. Without it, the node can only join an existing cluster.',
+    help: 'The first nodes of a new cluster, as name[=zone[:weight]], separated by commas. Without it, the node can only join an existing cluster.',
   }),
   vnodes: integer({
     min: 1,
     max: VNODES_MAX,
     fallback: 256,
     scope: 'cluster',
-    help: 'Number of vnodes, a power of two. It is fixed at founding, so allow three for each node that you may ever have.',
+    help: 'Number of vnodes, a power of two. It is fixed when the cluster is created, so allow three for each node that you may ever have.',
   }),
   replicas: integer({
     min: 1,

@@ -37,7 +37,7 @@ export async function findNamedBackup(given: string): Promise<Exclude<Found, { k
   if (newest === undefined) throw new BackupUnusable(`${given} is not a backup`);
   const advice =
     new Set(backups.map(({ founding }) => founding)).size > 1
-      ? `It holds those of several foundings, which "circlet backup --from ${given}" lists`
+      ? `It holds those of several incarnations, which "circlet backup --from ${given}" lists`
       : `Name one in it, such as ${found.catalog.repository.locationOf(newest)}`;
   throw new BackupUnusable(`${given} is not a backup. ${advice}`);
 }
@@ -53,7 +53,7 @@ async function findClusterBackup(catalog: Catalog, path: ClusterBackupPath): Pro
   const choices = new Set(named.map((each) => uniqueNameOf(each, named)));
   if (choices.size > 1)
     throw new BackupUnusable(
-      `several foundings have a backup named ${stamp} in ${location}: name ${[...choices].join(' or ')} instead, as "circlet backup --from" lists them`,
+      `several incarnations have a backup named ${stamp} in ${location}: name ${[...choices].join(' or ')} instead, as "circlet backup --from" lists them`,
     );
   const [backup] = named;
   const error = unreadable.find((each) => each.stamp === stamp)?.error;

@@ -244,7 +244,7 @@ class Months {
     const isShared =
       this.location.written.filter(({ manifest }) => manifest.partOf?.name === name).length > last.length;
     if (isShared) this.reached.add('shared name');
-    const ambiguous = { why: expect.stringContaining('several foundings') };
+    const ambiguous = { why: expect.stringContaining('several incarnations') };
     expect(await this.plan(cluster, `/${name}`)).toMatchObject(isShared ? ambiguous : expected);
     if (cluster.restoredFrom === undefined) return;
     this.reached.add('setting left behind');

@@ -24,7 +24,7 @@ beforeEach(() => {
   backups = join(root, `backups-${++runs}`);
 });
 
-/** Copies the backup that a release wrote. That of 47e5820 has one key, and that of 3fdbc69 has this one and four more. */
+/** Copies the backup that a release wrote. That of format 5 has one key, and that of format 6 has this one and four more. */
 function place(commit: string, folder: string, fields = {}): string {
   const path = join(backups, folder);
   cpSync(join(import.meta.dirname, '../../testing/backups', commit), path, { recursive: true });
@@ -122,7 +122,7 @@ it.each([
 
 it('backups of single nodes restore a cluster together, unless their rows show different foundings', async () => {
   const paths = [place(RELEASE.format5, `a-${NAME}`), place(RELEASE.format6, `b-${NAME}`)];
-  await expect(run('x', ...paths, '--initial-members', 'x')).rejects.toThrow('is from another founding');
+  await expect(run('x', ...paths, '--initial-members', 'x')).rejects.toThrow('is from another incarnation');
   const { keys, store } = await run('x', ...paths, '--initial-members', 'x', '--merge-foreign');
   expect(keys).toBe(5);
   expect(store?.readMeta(MERGE_FOREIGN)?.[0]).toBe(1);
@@ -151,7 +151,7 @@ it("a restored cluster is founded again from a named backup, or from the newest 
     const { store, said } = await run('a', path, '--initial-members', 'a');
     return { said, mayFound: store?.readMeta(ONLY_TO_REJOIN) === undefined };
   };
-  expect(await restored(backups)).toEqual({ said: expect.stringContaining('founds none'), mayFound: false });
+  expect(await restored(backups)).toEqual({ said: expect.stringContaining('creates none'), mayFound: false });
   expect(await restored(own)).toMatchObject({ mayFound: true });
   rmSync(predecessors, { recursive: true });
   expect(await restored(backups)).toMatchObject({ mayFound: true });

@@ -145,7 +145,7 @@ function warnOfReplicas(before: number, { replicas }: Options, effect: string): 
 }
 
 const foundsOtherReplicas = (before: number, { replicas }: Options): string =>
-  `A cluster that is founded on it has all its keys, and N=${replicas}: "circlet cluster plan replicas ${before}" changes that.`;
+  `A cluster that is created on it has all its keys, and N=${replicas}: "circlet cluster plan replicas ${before}" changes that.`;
 
 async function fill(
   parts: readonly NodeBackup[],

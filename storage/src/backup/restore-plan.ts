@@ -56,7 +56,7 @@ export async function planRestore(request: RestoreRequest): Promise<RestorePlan>
   const successor = later.findLast(({ founding }) => founding !== parts[0]?.founding);
   if (successor !== undefined)
     return skip(
-      `${paths[0]} may have been restored already, because another founding of this cluster made ${locationOf(successor)} since. Name a later backup, unless that founding was a drill, or set CIRCLET_DESPITE_BACKUP=${successor.stamp} to restore this one regardless`,
+      `${paths[0]} may have been restored already, because another incarnation of this cluster made ${locationOf(successor)} since. Name a later backup, unless that incarnation was a drill, or set CIRCLET_DESPITE_BACKUP=${successor.stamp} to restore this one regardless`,
     );
   checkOrigins(parts, request);
   if (only?.kind === 'node') return { ...only, isOnlyToRejoin: false, notes: [] };
@@ -86,7 +86,7 @@ function checkOrigins(
   const otherFounding = parts.find(({ founding }) => founding !== parts[0]?.founding);
   if (otherFounding !== undefined && !mergeForeign)
     throw new BackupUnusable(
-      `${locationOf(otherFounding)} is from another founding than the first backup, so the writes and deletes of one cluster would replace values of the other: leave it out, or add --merge-foreign`,
+      `${locationOf(otherFounding)} is from another incarnation than the first backup, so the writes and deletes of one cluster would replace values of the other: leave it out, or add --merge-foreign`,
     );
 }
 
@@ -129,7 +129,7 @@ async function planNewest(catalog: Catalog, request: RestoreRequest): Promise<Re
   const notes: string[] = [];
   if (ofFounding.length < ofCluster.length)
     notes.push(
-      'the location has backups of several foundings, so the node keeps these keys only if the running cluster made this backup, and founds none. To found a cluster, empty the data directory, and name a backup that "circlet backup --from LOCATION" lists, or first delete the backups of the other foundings',
+      'the location has backups of several incarnations, so the node keeps these keys only if the running cluster made this backup, and creates none. To create a cluster, empty the data directory, and name a backup that "circlet backup --from LOCATION" lists, or first delete the backups of the other incarnations',
     );
   if (newer !== undefined)
     notes.push(

@@ -73,10 +73,10 @@ test('backup --from tells foundings apart, lists backups of single nodes, and wa
   truncateSync(join(location, 'storage-0-2026-12-12T060000Z/backup.json'), 10);
   const { code, stdout, stderr } = await callCli(['backup', '--from', location]);
   expect(stdout.toString()).toMatch(
-    /^BACKUP OF ONE NODE .* FOUNDING\n(storage-0-\S+ .* circlet +[\da-f]{8}\n){2}$/,
+    /^BACKUP OF ONE NODE .* INCARNATION\n(storage-0-\S+ .* circlet +[\da-f]{8}\n){2}$/,
   );
   expect(code).toBe(0);
-  expect(stderr).toMatch(/left out: .*12T060000Z.*2 foundings/s);
+  expect(stderr).toMatch(/left out: .*12T060000Z.*2 incarnations/s);
 });
 
 test("backup --from shows what a drill was restored from, and takes no node that rejoined for a drill's", async () => {

@@ -43,7 +43,7 @@ export class ForeignRows {
     const { generation, epoch } = ring.topology;
     setOrigin(store, { incarnation: generation, epoch });
     const reason =
-      'the restored backup is from another founding than the running cluster, so the node refills instead';
+      'the restored backup is from another incarnation than the running cluster, so the node refills instead';
     step.effects.push(log('warn', 'foreign_rows_dropped', { reason }));
   }
 }

@@ -22,16 +22,16 @@ export function obstacleToFounding(
 ): string | undefined {
   const restored = roster.filter((disk) => disk.startsWith(RESTORED_DISK)).length;
   if (store.readMeta(ONLY_TO_REJOIN) !== undefined)
-    return `this node was restored from its own backup, but the founders alone lack the keys of other nodes, --replicas differs from the backup's N, or the location has backups that are unreadable or of another founding: empty all disks, and ${RESTORE}`;
+    return `this node was restored from its own backup, but the initial members alone lack the keys of other nodes, --replicas differs from the backup's N, or the location has backups that are unreadable or of another incarnation: empty all disks, and ${RESTORE}`;
   if (restored < roster.length && originOf(store)?.epoch === BEFORE_ALL_ROUNDS)
-    return 'this node has its share of a cluster backup, but another founder has not: empty its disk, and restore it too';
+    return 'this node has its share of a cluster backup, but another initial member has not: empty its disk, and restore it too';
   if (mixesFoundings(store, roster))
-    return `the founders were restored from the backups of different foundings, so the writes and deletes of one cluster would replace values of the other: empty all disks, and ${RESTORE}`;
+    return `the initial members were restored from the backups of different incarnations, so the writes and deletes of one cluster would replace values of the other: empty all disks, and ${RESTORE}`;
   if (restored > 0 || backups === undefined || foundEmpty === true || backups.hasEarlierData === false)
     return undefined;
   return backups.hasEarlierData === true
-    ? `every founder has an empty disk, but the backup location has data of a cluster of this name: ${RESTORE}, with --new-secrets if its secrets are lost, or ${OVERRIDE}. If a restore has run, its output says why it took nothing`
-    : `every founder has an empty disk, and this node cannot read its backup location yet (see backup_failed): mend that, or ${OVERRIDE}`;
+    ? `every initial member has an empty disk, but the backup location has data of a cluster of this name: ${RESTORE}, with --new-secrets if its secrets are lost, or ${OVERRIDE}. If a restore has run, its output says why it took nothing`
+    : `every initial member has an empty disk, and this node cannot read its backup location yet (see backup_failed): mend that, or ${OVERRIDE}`;
 }
 
 function mixesFoundings(store: Store, roster: Roster): boolean {
@@ -44,4 +44,4 @@ function mixesFoundings(store: Store, roster: Roster): boolean {
 }
 
 const RESTORE = 'restore a cluster backup (docs/operations/backup.md)';
-const OVERRIDE = 'start all founders with --found-empty';
+const OVERRIDE = 'start all initial members with --found-empty';

@@ -98,5 +98,5 @@ export class SplitBrainGuard {
  */
 const RECENT_MS = 2_000;
 const FORMER_CLUSTER_ADVICE =
-  'this disk belongs to an earlier cluster of the same name, which was wiped and founded again: ' +
+  'this disk belongs to an earlier cluster of the same name, which was wiped and created again: ' +
   'to join the new cluster, start this node with an empty data directory';
