@@ -34,37 +34,39 @@ const mutantPlugin: Plugin = {
 const ONE_BY_ONE = { fileParallelism: false, testTimeout: 180_000, hookTimeout: 120_000 };
 
 /**
- * The quick tests share processes, which saves loading and compiling the sources for each file. These cannot,
+ * Most tests share processes, which saves loading and compiling the sources for each file. These cannot,
  * because they mock a module, or use what a process has only once: its tracer, or the client's connections.
  */
 const ISOLATED = [
-  'cli/src/commands/import-expiry.test.ts',
-  'coordinator/src/serve.test.ts',
+  'cli/src/commands/import-expiry.integration.test.ts',
+  'coordinator/src/serve.integration.test.ts',
   '{otel,cluster,client}/src/**/*.test.ts',
 ];
-const QUICK = {
-  testTimeout: 60_000,
-  // Hooks start clusters, and a loaded machine can stall for longer than the defaults allow.
-  hookTimeout: 60_000,
-  expect: { poll: { timeout: 10_000 } },
-};
-const NOT_QUICK = [...exclude, '**/*.{cluster,long,waiting}.test.ts'];
+const SHARED = { isolate: false, restoreMocks: true, unstubEnvs: true, unstubGlobals: true };
 
-/**
- * `npm test` runs `unit`, `isolated` and `cluster`; `npm run test:long` runs the rest. A file with `cluster` or `waiting` in its name
- * needs nats-server. `waiting` tests take long but little CPU, and run beside `cluster-long`.
- */
+const SETUP = ['cluster/testing/fail-on-logged-errors.ts', 'tools/testing/fixed-seed.ts'];
+/** A loaded machine can stall for longer than the defaults allow. */
+const PATIENT = { testTimeout: 60_000, hookTimeout: 60_000, expect: { poll: { timeout: 10_000 } } };
+/** These tests only compute, so their time depends on the machine's load alone. */
+const QUICK = { ...PATIENT, testTimeout: 600_000, setupFiles: [...SETUP, 'tools/testing/no-real-parts.ts'] };
+const NOT_QUICK = [...exclude, '**/*.{smoke,integration,cluster,long,waiting,release}.test.ts'];
+
+/** A file's name chooses its project, and tools/scripts/test.ts says which command runs which. */
 const PROJECTS = {
-  unit: {
-    include: ['**/*.test.ts'],
-    exclude: [...NOT_QUICK, ...ISOLATED],
-    isolate: false,
-    restoreMocks: true,
-    unstubEnvs: true,
-    unstubGlobals: true,
-    ...QUICK,
-  },
+  unit: { include: ['**/*.test.ts'], exclude: [...NOT_QUICK, ...ISOLATED], ...SHARED, ...QUICK },
   isolated: { include: ISOLATED, exclude: NOT_QUICK, ...QUICK },
+  smoke: { include: ['**/*.smoke.test.ts'], exclude, testTimeout: 600_000 },
+  integration: {
+    include: ['**/*.integration.test.ts'],
+    exclude: [...exclude, ...ISOLATED],
+    ...SHARED,
+    ...PATIENT,
+  },
+  'integration-isolated': {
+    include: ISOLATED.map((pattern) => pattern.replace('*.test', '*.integration.test')),
+    exclude,
+    ...PATIENT,
+  },
   cluster: { include: ['**/*.cluster.test.ts'], exclude, ...ONE_BY_ONE },
   long: {
     include: ['**/*.long.test.ts'],
@@ -74,6 +76,7 @@ const PROJECTS = {
   },
   'cluster-long': { include: ['**/*.cluster.long.test.ts'], exclude, ...ONE_BY_ONE },
   waiting: { include: ['**/*.waiting.test.ts'], exclude, ...ONE_BY_ONE },
+  release: { include: ['**/*.release.test.ts'], exclude, ...ONE_BY_ONE },
 };
 
 export default defineConfig({
@@ -89,7 +92,7 @@ export default defineConfig({
         name,
         env: { KUBECONFIG: devNull },
         fsModuleCache: true,
-        setupFiles: ['cluster/testing/fail-on-logged-errors.ts'],
+        setupFiles: SETUP,
         ...test,
       },
     })),

@@ -136,7 +136,7 @@ it('"cluster up" prints ready, writes cluster.json, and updates it when single p
   up.child.kill('SIGTERM');
   await until('everything is stopped', () => Promise.resolve(up.child.exitCode !== null));
   expect(up.child.exitCode).toBe(0);
-  for (const pid of pids) expect(existsSync(`/proc/${pid}`)).toBe(false);
+  for (const pid of pids) expect(() => process.kill(pid, 0)).toThrow('ESRCH');
 });
 
 it('"cluster add-storage" starts a pod that is not a member, and the next "up" starts it again', async () => {

@@ -4,7 +4,7 @@ import type { Now } from '@circlet/shared/host/machine.ts';
 import { addressOf } from '@circlet/shared/protocol/frame.ts';
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import { encodeTopology } from '@circlet/shared/ring/topology.ts';
-import { afterEach, expect, it, vi } from 'vitest';
+import { afterEach, expect, it } from 'vitest';
 import { TOPOLOGY } from '../testing/scripted-env.ts';
 import { nodeReport } from '../testing/memory-port.ts';
 import { hostFakeNode, podOn, type FakeNode } from '../testing/pod.ts';
@@ -62,7 +62,7 @@ it('a coordinator pod carries operator requests to a member over the bus, and re
   );
   const change = { verb: 'weight', names: ['a'], weight: 2 } as const;
   expect(await pod.change(change, undefined)).toEqual({ kind: 'noResponse', why: 'not_ready' });
-  await vi.waitFor(() => expect(pod.cluster.node('b').lastReport).toBeDefined(), 5_000);
+  await expect.poll(() => pod.cluster.node('b').lastReport).toBeDefined();
   const discard = { holder: 'b', target: 'a', previewId: undefined };
   expect(await pod.discardHints(discard)).toMatchObject({ kind: 'discard', status: 'shown', keys: 1 });
   expect(await pod.discardHints({ ...discard, holder: 'c' })).toEqual({

@@ -3,7 +3,7 @@ import { atomicKey } from '@circlet/shared/atomic/key.ts';
 import { addressOf } from '@circlet/shared/protocol/frame.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { encodeTopology } from '@circlet/shared/ring/topology.ts';
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { nodeReport } from '../testing/node-report.ts';
 import { KEY, OWNERS, QUORUM, TOPOLOGY } from '../testing/scripted-env.ts';
 import { hostFakeNode, podOn } from '../testing/pod.ts';
@@ -35,7 +35,7 @@ async function rig(reply: (id: number) => Message | undefined) {
   );
   const pod = podOn(bus);
   onTestFinished(() => [pod, ...hosts].forEach((each) => each.stop()));
-  await vi.waitFor(() => expect(OWNERS.every((name) => pod.cluster.node(name).reachable)).toBe(true), 5_000);
+  await expect.poll(() => OWNERS.every((name) => pod.cluster.node(name).reachable)).toBe(true);
   const get = (flags: { readonly isInternal?: true } = {}) =>
     pod.submit({ kind: 'get', key: KEY, quorum: QUORUM, atMs: 0, atLeast: undefined, ...flags });
   return { pod, get, received };
@@ -77,7 +77,7 @@ it('eight reads of the bucket registry are admitted beyond --requests-max, and n
   for (let i = 0; i < 8; i++) void get({ isInternal: true });
   expect(await get({ isInternal: true })).toMatchObject(OVERLOADED);
   const reads = () => received.filter(({ kind }) => kind === 'read').length;
-  await vi.waitFor(() => expect(reads()).toBeGreaterThanOrEqual(18 * OWNERS.length), 1_000);
+  await expect.poll(() => reads()).toBeGreaterThanOrEqual(18 * OWNERS.length);
 });
 
 it('unsent responses that fill the budget block a client’s large read, but not a read of the bucket registry', async () => {
@@ -89,7 +89,7 @@ it('unsent responses that fill the budget block a client’s large read, but not
   expect(await get()).toMatchObject(OVERLOADED);
   isLarge = false;
   void get({ isInternal: true });
-  await vi.waitFor(() => expect(received).toContainEqual(expect.objectContaining({ bytes: 200_000 })), 5_000);
+  await expect.poll(() => received).toContainEqual(expect.objectContaining({ bytes: 200_000 }));
 });
 
 it('a read that its replicas refuse as busy fails as overloaded, not as quorum_unavailable', async () => {

@@ -2,7 +2,7 @@ import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
 import type { HostEffect, HostEvent } from '@circlet/shared/host/host.ts';
 import { addressOf } from '@circlet/shared/protocol/frame.ts';
 import { encodeTopology, type Topology } from '@circlet/shared/ring/topology.ts';
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { nodeReport } from '../testing/node-report.ts';
 import { KEY, OWNERS, QUORUM, TOPOLOGY } from '../testing/scripted-env.ts';
 import { objectParams } from './http/parse/quorum-params.ts';
@@ -34,7 +34,7 @@ it('the default quorum is a majority of the configured N, even with fewer member
     new TopologySource({ ...TOPOLOGY, replicas: 5, members, owners: [[0, 1]] }),
   );
   const pod = podOn(bus);
-  await vi.waitFor(() => expect(pod.cluster.ring?.topology.members).toHaveLength(2), 5_000);
+  await expect.poll(() => pod.cluster.ring?.topology.members).toHaveLength(2);
   expect(pod.cluster.replicas).toBe(5);
   expect(objectParams('', pod.cluster.replicas).quorum).toMatchObject({ r: 3, w: 3 });
   pod.stop();
@@ -59,7 +59,7 @@ it('an explanation reports the nodes that were skipped at the start, even if the
   const pod = podOn(bus);
   onTestFinished(() => [pod, ...hosts].forEach((each) => each.stop()));
   const readiness = () => OWNERS.map((name) => pod.cluster.node(name)?.lastReport?.ready);
-  await vi.waitFor(() => expect(readiness()).toEqual([true, true, false]), 5_000);
+  await expect.poll(() => readiness()).toEqual([true, true, false]);
   const quorum = { ...QUORUM, timeoutMs: 1_500 };
   const response = pod.submit({
     kind: 'get',

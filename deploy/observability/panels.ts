@@ -259,7 +259,7 @@ const NO_BACKUP_SINCE = `max_over_time(timestamp(${LAST_BACKUP} > 0)[15d:10m]) o
 
 /**
  * One Prometheus may watch several clusters, so every rule keeps the label `namespace`. Each alert has a section in
- * docs/operations/alerts.md that says what to do, and a case in alerts.test.ts.
+ * docs/operations/alerts.md that says what to do, and a case in alerts.integration.test.ts.
  */
 const lasting = (alarm: string): string => `max by (namespace) (circlet_alarm_active{event="${alarm}"}) == 1`;
 

@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto';
 
 /**
  * How many cases a randomised test tries. `npm test` tries a fifth of them, and the same ones every time.
- * `npm run test:long` sets CIRCLET_ALL_CASES, and tries all.
+ * `npm run test:long` sets CIRCLET_ALL_CASES, and tries all, with new seeds for properties.
  */
 export const TRIES_ALL: boolean = process.env['CIRCLET_ALL_CASES'] !== undefined;
 
@@ -22,6 +22,6 @@ export function newSeeds(count: number): readonly number[] {
 }
 
 /** Returns the parameters for `fc.assert`. */
-export function runs(all: number): { readonly numRuns: number; readonly seed?: number } {
-  return { numRuns: cases(all), ...(!TRIES_ALL && { seed: 1 }) };
+export function runs(all: number): { readonly numRuns: number } {
+  return { numRuns: cases(all) };
 }

@@ -1,10 +1,10 @@
-import { existsSync, mkdtempSync, realpathSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, onTestFinished, TestRunner } from 'vitest';
+import { scratchRoot } from './scratch-root.ts';
 
-/** A memory file system if there is one: the tests check which calls are made, not the disk underneath. */
-const ROOT = realpathSync(existsSync('/dev/shm') ? '/dev/shm' : tmpdir());
+/** The tests check which calls are made, not the disk underneath. */
+const ROOT = realpathSync(scratchRoot());
 
 /** Creates a folder that is removed after the running test or, outside a test, after the file's tests. */
 export function temporaryFolder(): string {

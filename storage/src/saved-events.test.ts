@@ -13,7 +13,7 @@ function stoppedNode() {
     const warnings: string[] = [];
     keepEvents(log, folder, (entry) => warnings.push(entry.event));
     log.recordAlarm('n1', { level: 'alarm', event: alarm }, 1);
-    return { events: log.events.map(({ kind }) => kind), warnings };
+    return { events: log.events.map(({ topic }) => topic), warnings };
   };
   startAndRaise('first');
   return { file: join(folder, 'store.sqlite-events'), startAndRaise };

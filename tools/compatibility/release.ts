@@ -50,7 +50,7 @@ export class Release {
   /** A test is about a non-public module if it mocks one, or imports the one of its own name and never runs the CLI. */
   isOfPublicCode(test: string): boolean {
     const text = this.read(test);
-    const module = test.replace(/(\.long)?\.test\.ts$/, '.ts');
+    const module = test.replace(/(\.long|\.integration)?\.test\.ts$/, '.ts');
     if (/vi\.mock\(|spyOn\(\w+\.prototype/.test(text)) return false;
     return (
       !text.includes(`'./${basename(module)}'`) || CLIENTS.includes(module) || /(call|run)Cli/.test(text)

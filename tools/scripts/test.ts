@@ -4,9 +4,13 @@ import { findNatsServer, NATS_SERVER_MISSING } from '@circlet/cluster/nats-serve
 import { SEARCH_PATH } from './ensure-programs.ts';
 import { runLabelled } from './run-labelled.ts';
 
-/** `npm test` and `npm run test:long`. The projects are described in vitest.config.ts. */
-const isLong = process.argv[2] === '--long';
-const filters = process.argv.slice(isLong ? 3 : 2);
+/** `npm test`, `npm run test:integration` and `npm run test:long`. vitest.config.ts has the projects. */
+const [first = '', ...rest] = process.argv.slice(2);
+const tier = first === '--long' || first === '--integration' ? first : 'quick';
+const filters = tier === 'quick' ? process.argv.slice(2) : rest;
+
+const QUICK = ['unit', 'isolated', 'smoke'];
+const INTEGRATION = ['integration', 'integration-isolated'];
 
 /**
  * The long tests that `.ci/run` includes (`--ci`), and `npm run verify` therefore leaves out (`--except-ci`): browsers, other
@@ -26,27 +30,34 @@ const CI_PACKAGE = {
 
 process.env['PATH'] = SEARCH_PATH;
 const hasNats = findNatsServer() !== undefined;
-if (!hasNats && process.env['CI']) throw new Error(NATS_SERVER_MISSING);
-if (!hasNats) process.stdout.write(`SKIPPED: the tests with real processes. ${NATS_SERVER_MISSING}\n`);
-
 const failed: string[] = [];
-if (isLong && filters.join() === '--ci') await runLongOfCi();
-else if (isLong && filters.join() === '--except-ci') await runLongExceptCi();
-else if (filters.length > 0) await runFiltered(filters);
-else if (isLong) await runLong([]);
-else await Promise.all([vitest(['unit', 'isolated']), hasNats && vitest(['cluster'])]);
+if (tier === 'quick' && filters.length === 0) await vitest(QUICK);
+else await runWithRealParts();
 
 if (failed.length > 0) {
   process.stderr.write(`FAILED: ${failed.join('; ')}\n`);
   process.exitCode = 1;
 }
 
+async function runWithRealParts(): Promise<unknown> {
+  if (!hasNats && process.env['CI']) throw new Error(NATS_SERVER_MISSING);
+  if (!hasNats) process.stdout.write(`SKIPPED: the tests that need NATS. ${NATS_SERVER_MISSING}\n`);
+  if (tier === '--long' && filters.join() === '--ci') return await runLongOfCi();
+  if (tier === '--long' && filters.join() === '--except-ci') return await runLongExceptCi();
+  if (filters.length > 0) return await runFiltered(filters);
+  if (tier === '--long') return await runLong([]);
+  return await Promise.all([vitest(INTEGRATION), hasNats && vitest(['cluster'])]);
+}
+
 function runFiltered(args: readonly string[]): Promise<void> {
-  const quick = ['unit', 'isolated', ...(hasNats ? ['cluster'] : [])];
+  const integration = [...INTEGRATION, ...(hasNats ? ['cluster'] : [])];
   const long = ['long', ...(hasNats ? ['cluster-long', 'waiting'] : [])];
-  // With a path, `npm test` runs whatever tests are there, long or not.
+  if (tier === '--long') return vitest(long, args);
+  if (tier === '--integration') return vitest(integration, args);
+  // With a path, `npm test` runs whatever tests are there. A release's test must be named itself.
   const hasPath = args.some((path) => existsSync(path));
-  return vitest(isLong ? long : [...quick, ...(hasPath ? long : [])], args);
+  const release = args.some((path) => path.endsWith('.release.test.ts')) ? ['release'] : [];
+  return vitest([...QUICK, ...integration, ...(hasPath ? long : []), ...release], args);
 }
 
 async function runLongOfCi(): Promise<void> {
@@ -68,23 +79,23 @@ async function runLong(args: readonly string[]): Promise<void> {
 /** Leaves half of the cores to `cluster-long`, whose processes have real timeouts. */
 async function runLongBesideClusters(args: readonly string[]): Promise<void> {
   const half = [...args, '--maxWorkers=50%'];
-  // `npm test` tries only some cases of the randomised tests.
+  // The other tiers try only some cases of the randomised tests, and the same ones every time.
   const env = { CIRCLET_ALL_CASES: '1' };
   await Promise.all([
-    vitest(['unit'], [...randomisedTests(), ...half], env),
+    vitest(['unit', 'isolated', ...INTEGRATION], [...randomisedTests(), ...half], env),
     hasNats && vitest(['waiting'], args),
   ]);
   await vitest(['long'], half, env);
 }
 
 /**
- * Returns the tests that import shared/testing/cases.ts, directly or through a helper. `vitest related` would compile
+ * Returns the tests that import fast-check, or shared/testing/cases.ts directly or through a helper. `vitest related` would compile
  * every source to find them, which takes two minutes.
  */
 function randomisedTests(): readonly string[] {
   const helpers = globSync('*/testing/*.ts').filter((file) => imports(file, '/cases.ts'));
-  const names = ['cases.ts', ...helpers.map((file) => basename(file))];
-  return testFiles().filter((file) => names.some((name) => imports(file, `testing/${name}`)));
+  const names = ['fast-check', 'testing/cases.ts', ...helpers.map((file) => `testing/${basename(file)}`)];
+  return testFiles().filter((file) => names.some((name) => imports(file, name)));
 }
 
 function imports(file: string, name: string): boolean {

@@ -11,6 +11,8 @@ import { runSteps, type Stage } from './run-steps.ts';
  */
 const SEEDS = 200;
 const SLOWEST_FILES = 20;
+/** This step runs only if it is named. */
+const FOR_RELEASES = 'bench:presets';
 const firstSeed = randomInt(10_000_000, 1_000_000_000);
 
 const LANES: Stage = [
@@ -28,6 +30,7 @@ const LANES: Stage = [
       note: ` (seeds ${firstSeed} to ${firstSeed + SEEDS - 1})`,
     },
     { name: 'sim:mutants' },
+    { name: FOR_RELEASES, command: ['npm', 'test', '--', 'tools/bench/presets.release.test.ts'] },
   ],
 ];
 /** Both lanes run real processes with real timeouts, and fail each other's tests if they must share two cores. */
@@ -39,7 +42,8 @@ const STAGES: readonly Stage[] = [
 ];
 
 const names = STAGES.flat(2).map(({ name }) => name);
-const wanted = process.argv.length > 2 ? process.argv.slice(2) : names;
+const wanted =
+  process.argv.length > 2 ? process.argv.slice(2) : names.filter((name) => name !== FOR_RELEASES);
 const unknown = wanted.find((name) => !names.includes(name));
 if (unknown !== undefined) {
   process.stderr.write(`verify: there is no step "${unknown}". The steps are ${names.join(', ')}.\n`);

@@ -7,7 +7,13 @@ it.each([
   { CI: '', title: 'power cut', status: 0 },
   { CI: 'true', title: 'no test has this title', status: 0 },
 ])('without strace, the tests matching $title exit with $status if CI is $CI', ({ CI, title, status }) => {
-  const args = ['node_modules/vitest/vitest.mjs', 'run', 'storage/src/sqlite/power-cut.test.ts', '-t', title];
+  const args = [
+    'node_modules/vitest/vitest.mjs',
+    'run',
+    'storage/src/sqlite/power-cut.integration.test.ts',
+    '-t',
+    title,
+  ];
   const run = spawnSync(process.execPath, args, {
     cwd: join(import.meta.dirname, '../..'),
     env: { CI, PATH: '/nonexistent' },

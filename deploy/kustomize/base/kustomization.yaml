@@ -17,7 +17,7 @@ resources:
   - nats/disruption-budget.yaml
   - nats/service-account.yaml
 configMapGenerator:
-  # Settings shared by all pods. The first two cannot change after the cluster is founded. CIRCLET_REPLICAS is
+  # Settings shared by all pods. The first two cannot change after the cluster is created. CIRCLET_REPLICAS is
   # not set, so that a new cluster has N=3 and a restored one has the N of its backup.
   - name: circlet
     literals:

@@ -1,5 +1,5 @@
 import { Duplex } from 'node:stream';
-import { expect, it, vi } from 'vitest';
+import { expect, it } from 'vitest';
 import { fromLatin1, latin1 } from '../codec/bytes.ts';
 import { FrameSocket } from './nats-socket.ts';
 
@@ -55,6 +55,6 @@ it('a receiver that throws ends the connection, not the process', async () => {
     throw new Error('a bug');
   });
   socket.push('MSG a 1 1\r\nx\r\n');
-  await vi.waitFor(() => expect(socket.destroyed).toBe(true));
+  await expect.poll(() => socket.destroyed).toBe(true);
   expect(errors).toEqual([new Error('a bug')]);
 });

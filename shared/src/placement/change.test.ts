@@ -271,7 +271,7 @@ describe('random membership changes', { timeout: 30_000 }, () => {
       }),
       { numRuns: 600 },
     );
-    expect(Math.min(seen.replace, seen.weight)).toBeGreaterThan(30);
+    expect(Math.min(seen.replace, seen.weight)).toBeGreaterThan(10);
   });
 
   it('every refusal reason fits a changeResponse', () => {

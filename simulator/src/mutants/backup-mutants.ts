@@ -4,7 +4,7 @@ const MODEL: NamedTest = {
   file: 'storage/src/backup/location-model.long.test.ts',
   title: 'clusters that share a backup location for months keep, list and restore only their own backups',
 };
-const OTHER_FOUNDINGS = 'simulator/src/scenarios/recovery/other-foundings.test.ts';
+const OTHER_FOUNDINGS = 'simulator/src/scenarios/recovery/other-foundings.integration.test.ts';
 const TOKENS: NamedTest = {
   file: OTHER_FOUNDINGS,
   title: 'each of several restores within minutes issues higher tokens, whichever backup it takes',
@@ -202,7 +202,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     from: 'for (const hold of holds) attempt.holds.set(hold.name, hold);',
     to: '',
     killedBy: {
-      file: 'simulator/src/scenarios/recovery/cluster-backups.test.ts',
+      file: 'simulator/src/scenarios/recovery/cluster-backups.integration.test.ts',
       title: 'a cluster backup is complete although two members cannot reach each other',
     },
   },
@@ -213,7 +213,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     from: 'if (group === undefined) attempt.holds.clear();',
     to: '',
     killedBy: {
-      file: 'simulator/src/scenarios/recovery/cluster-backups.test.ts',
+      file: 'simulator/src/scenarios/recovery/cluster-backups.integration.test.ts',
       title: 'a node that has given up on a cluster backup does not tell a peer that it holds',
     },
   },

@@ -55,7 +55,7 @@ export const DEFAULT_MUTANTS: readonly Mutant[] = [
     from: '? earlier : later;',
     to: '? later : later;',
     killedBy: {
-      file: 'simulator/src/scenarios/api/buckets.test.ts',
+      file: 'simulator/src/scenarios/api/buckets.integration.test.ts',
       title: 'simultaneous patches of different properties through two coordinators both hold',
     },
   },
@@ -66,7 +66,7 @@ export const DEFAULT_MUTANTS: readonly Mutant[] = [
     from: 'if (this.isStale) return undefined;',
     to: '',
     killedBy: {
-      file: 'simulator/src/scenarios/api/buckets.test.ts',
+      file: 'simulator/src/scenarios/api/buckets.integration.test.ts',
       title: 'a put waits for slow owners of the properties, and gets the TTL of its bucket',
     },
   },

@@ -1,7 +1,7 @@
 import type { Mutant } from './mutant.ts';
 
 const SWEEPER = 'storage/src/core/expiry/sweeper.ts';
-const SWEEPS = 'simulator/src/scenarios/reaping/sweeps.test.ts';
+const SWEEPS = 'simulator/src/scenarios/reaping/sweeps.integration.test.ts';
 
 /** Bugs in how expired and replaced values are freed. */
 export const EXPIRY_MUTANTS: readonly Mutant[] = [
@@ -83,7 +83,7 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     from: 'keys === 0',
     to: 'keys >= 0',
     killedBy: {
-      file: 'simulator/src/scenarios/api/buckets.test.ts',
+      file: 'simulator/src/scenarios/api/buckets.integration.test.ts',
       title:
         'a retry of a last-write-wins put that is hidden on fallbacks does not let an older put beat the last one',
     },
@@ -95,7 +95,7 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
     from: 'writtenAtMs < latestMs',
     to: 'writtenAtMs <= latestMs',
     killedBy: {
-      file: 'simulator/src/scenarios/api/buckets.test.ts',
+      file: 'simulator/src/scenarios/api/buckets.integration.test.ts',
       title: 'two last-write-wins puts that are retried on each other’s replica do not replace each other',
     },
   },

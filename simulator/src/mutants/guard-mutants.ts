@@ -15,11 +15,11 @@ const SLOTS = {
   title: 'pods without the API stop after a calm minute, and never close together',
 };
 const TOKEN = {
-  file: 'storage/src/kubernetes/api.test.ts',
+  file: 'storage/src/kubernetes/api.integration.test.ts',
   title: 'an expired token makes the view unknown, unless there is a spare one',
 };
 const ORPHAN = {
-  file: 'storage/src/kubernetes/api.test.ts',
+  file: 'storage/src/kubernetes/api.integration.test.ts',
   title: 'a StatefulSet counts as deleted only if its pods go with it',
 };
 const REPLACED = {

@@ -31,7 +31,7 @@ const WATCH_FEED = 'coordinator/src/core/watch/feed.ts';
 const WATCH_OWNER_SET = 'coordinator/src/core/watch/owner-set.ts';
 const DISK_HISTORY = 'storage/src/core/cluster/disk-history.ts';
 const DISK_MARKS = 'storage/src/core/cluster/disk-marks.ts';
-const OLDER_DISKS = 'simulator/src/scenarios/recovery/older-disks.test.ts';
+const OLDER_DISKS = 'simulator/src/scenarios/recovery/older-disks.integration.test.ts';
 const CHANGE_SERVER = 'storage/src/core/changes/change-server.ts';
 const BUCKETS = 'coordinator/src/service/buckets/buckets.ts';
 const LAST_WRITE = 'coordinator/src/service/buckets/last-write.ts';
@@ -63,8 +63,8 @@ const RECONFIGURATION = 'storage/src/core/reconfiguration/reconfiguration.ts';
 const RANGE_CLEANUP = 'storage/src/core/refill/range-cleanup.ts';
 const REFILL_SERVER = 'storage/src/core/refill/refill-server.ts';
 const REFILL = 'storage/src/core/refill/refill.ts';
-const CLUSTER_BACKUPS = 'simulator/src/scenarios/recovery/cluster-backups.test.ts';
-const REPLICAS_SCENARIOS = 'simulator/src/scenarios/reconfiguration/replicas.test.ts';
+const CLUSTER_BACKUPS = 'simulator/src/scenarios/recovery/cluster-backups.integration.test.ts';
+const REPLICAS_SCENARIOS = 'simulator/src/scenarios/reconfiguration/replicas.integration.test.ts';
 const RESTORED_ROWS = 'storage/src/core/refill/restored-rows.ts';
 const SOURCES = 'storage/src/core/refill/sources.ts';
 const THROTTLED_SCAN = 'storage/src/core/refill/throttled-scan.ts';
@@ -259,7 +259,7 @@ export const MUTANTS: readonly Mutant[] = [
     from: 'if (merged === message.entries.length) this.onPageMerged',
     to: 'if (merged > 0) this.onPageMerged',
     killedBy: {
-      file: 'simulator/src/scenarios/recovery/pacing.test.ts',
+      file: 'simulator/src/scenarios/recovery/pacing.integration.test.ts',
       title: 'an idle cluster refills a node without pauses, and sends each row once',
     },
   },
@@ -1084,7 +1084,7 @@ export const MUTANTS: readonly Mutant[] = [
     from: 'historyOf(all.flatMap(({ dots }) => dots))',
     to: 'historyOf(siblings.flatMap(({ dots }) => dots))',
     killedBy: {
-      file: 'simulator/src/scenarios/reaping/busy-keys.test.ts',
+      file: 'simulator/src/scenarios/reaping/busy-keys.integration.test.ts',
       title: 'a tombstone that one owner has not pruned does not return beside the write that replaced it',
     },
   },
@@ -1361,7 +1361,7 @@ export const MUTANTS: readonly Mutant[] = [
     from: 'operation.mayHaveDuplicateAttempt && !write.keyed',
     to: 'false',
     killedBy: {
-      file: 'simulator/src/scenarios/causality/superseded-writes.test.ts',
+      file: 'simulator/src/scenarios/causality/superseded-writes.integration.test.ts',
       title:
         'the coordinator reports a write that two leads accepted, so that its id is never declared settled',
     },
@@ -1386,7 +1386,7 @@ export const MUTANTS: readonly Mutant[] = [
     from: 'const nowMs = expiryTime(state, wallMs);',
     to: 'const nowMs = expiryTime(state, wallMs) + 60_000;',
     killedBy: {
-      file: 'simulator/src/scenarios/causality/busy-keys.test.ts',
+      file: 'simulator/src/scenarios/causality/busy-keys.integration.test.ts',
       title: 'a write keeps many siblings that are about to expire',
     },
   },
@@ -1397,7 +1397,7 @@ export const MUTANTS: readonly Mutant[] = [
     from: 'expiryTime(written, hinting.wallMs));',
     to: '0);',
     killedBy: {
-      file: 'simulator/src/scenarios/causality/busy-keys.test.ts',
+      file: 'simulator/src/scenarios/causality/busy-keys.integration.test.ts',
       title:
         'expired siblings do not count towards the limit on the number of siblings, and a write removes them from every replica',
     },
@@ -1455,7 +1455,7 @@ export const MUTANTS: readonly Mutant[] = [
     to: 'const REFRESH_MS = 60_000;',
     and: { file: BUCKETS, from: 'return this.isConfirmed ? rules', to: 'return true ? rules' },
     killedBy: {
-      file: 'simulator/src/scenarios/api/buckets.test.ts',
+      file: 'simulator/src/scenarios/api/buckets.integration.test.ts',
       title:
         'a coordinator that reads last-write-wins from only one owner and an old hint lets no put replace another',
     },

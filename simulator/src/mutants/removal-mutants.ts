@@ -1,7 +1,7 @@
 import type { Mutant } from './mutant.ts';
 
 const CHANGE = 'shared/src/placement/change.ts';
-const SCENARIOS = 'simulator/src/scenarios/reconfiguration/removals.test.ts';
+const SCENARIOS = 'simulator/src/scenarios/reconfiguration/removals.integration.test.ts';
 
 /** Bugs in the removal of a dead member. */
 export const REMOVAL_MUTANTS: readonly Mutant[] = [

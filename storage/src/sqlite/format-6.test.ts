@@ -10,7 +10,7 @@ import { rowsInJournal } from './format-6.ts';
 import { SqliteStore } from './sqlite-store.ts';
 import { formatOf } from './store-format.ts';
 
-/** Commit 3fdbc69 made these writes, six of seven through its journal, and was killed. Chunks have been reused. */
+/** The release of format 6 made these writes, six of seven through its journal, and was killed. Chunks have been reused. */
 const FILE = gunzipSync(readFileSync(join(import.meta.dirname, '../../testing/sqlite/format-6.sqlite.gz')));
 const EXPECTED = new Map(
   Array.from({ length: 700 }, (_, i) => [

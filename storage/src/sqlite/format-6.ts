@@ -4,7 +4,7 @@ import { prepareQuery } from './chain-table.ts';
 import { StoreDamaged } from './errors.ts';
 
 /**
- * Reads the journal of format 6, which commit 3fdbc69 leaves behind when it is killed. It holds rows that are newer
+ * Reads the journal of format 6, which that release leaves behind when it is killed. It holds rows that are newer
  * than those in `rows`, in chunks of one page:
  *
  *     sequence number  bytes used  seal  (tag  chain length  chain)*  padding

@@ -34,7 +34,7 @@ interface OutstandingRequest extends SentRequest {
   readonly isRetry: boolean;
   /** The parts received so far of a reply in several messages. */
   parts: PageAssembler<Uint8Array> | undefined;
-  /** The lead has reported that the row is heavy (`protocol/allowance.ts`). */
+  /** The lead has reported that the row is heavy (`protocol/coordinator-node/allowance.ts`). */
   isHeavy: boolean;
   /** The request was pending when a NATS server failed. */
   mayBeLost: boolean;

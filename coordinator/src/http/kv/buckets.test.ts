@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import type { Reconcilers } from '../../service/buckets/reconcile.ts';
 import { CLOCK_OFF_MS_MAX } from '../../service/buckets/wall-clock.ts';
 import { context, EPOCH_MS, etag, problemOfResponse, type TestApp, testApp } from '../../../testing/app.ts';
@@ -232,10 +232,10 @@ describe('bucket properties', () => {
       return result;
     });
     const listing = other.app.request('/v1/buckets');
-    await vi.waitFor(() => expect(held).toHaveLength(1));
+    await expect.poll(() => held).toHaveLength(1);
     await setProperties(test, { reconcile: 'lww' }, 'a');
     const setting = setProperties(other, { r: 1 });
-    await vi.waitFor(() => expect(held).toHaveLength(2));
+    await expect.poll(() => held).toHaveLength(2);
     isHolding = false;
     held.toReversed().forEach((go) => go());
     await Promise.all([listing, setting]);

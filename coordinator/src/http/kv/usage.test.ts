@@ -42,7 +42,7 @@ it('simultaneous requests for usage share a round of requests to the nodes, but 
     return page;
   });
   const early = usageOf(test);
-  await vi.waitFor(() => expect(spy).toHaveBeenCalled());
+  await expect.poll(() => spy).toHaveBeenCalled();
   report(test, ['b']);
   const late = Promise.all([usageOf(test), usageOf(test), usageOf(test)]);
   await test.app.request('/v1/access');

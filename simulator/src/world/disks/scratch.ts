@@ -1,6 +1,6 @@
-import { accessSync, constants, mkdtempSync, readdirSync, rmSync, statfsSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { scratchRoot } from '@circlet/shared/testing/scratch-root.ts';
 
 /**
  * The directory for this process's simulated disks, created on first use and removed on exit. If the process
@@ -10,32 +10,17 @@ import { join } from 'node:path';
 let directory: string | undefined;
 
 export function scratch(): string {
-  directory ??= newScratch(memoryOr(tmpdir()));
+  directory ??= newScratch(scratchRoot());
   return directory;
 }
 
 const PREFIX = 'circlet-sim-';
-const SHARED_MEMORY = '/dev/shm';
-const TMPFS = 0x01021994;
-/** Five disks with full WALs (16 MB), each copied once, need 200 MB. Containers often have only 64 MB. */
-const ROOM_BYTES_MIN = 512 * 1024 * 1024;
 
 function newScratch(root: string): string {
   sweep(root);
   const path = mkdtempSync(join(root, `${PREFIX}${process.pid}-`));
   process.once('exit', () => rmSync(path, { recursive: true, force: true }));
   return path;
-}
-
-/** Prefers tmpfs, because every commit syncs: 5 us in memory against 100 us to 10 ms on a disk. */
-function memoryOr(otherwise: string): string {
-  try {
-    const { type, bavail, bsize } = statfsSync(SHARED_MEMORY);
-    accessSync(SHARED_MEMORY, constants.W_OK);
-    return type === TMPFS && bavail * bsize >= ROOM_BYTES_MIN ? SHARED_MEMORY : otherwise;
-  } catch {
-    return otherwise;
-  }
 }
 
 function sweep(root: string): void {

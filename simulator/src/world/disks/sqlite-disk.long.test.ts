@@ -593,7 +593,7 @@ describe('scratch files', () => {
   });
 
   it('a removed disk leaks no file descriptors', () => {
-    const descriptors = () => readdirSync('/proc/self/fd').length;
+    const descriptors = () => readdirSync('/dev/fd').length;
     const before = descriptors();
     for (let i = 0; i < 20; i++) {
       const disk = newDisk();

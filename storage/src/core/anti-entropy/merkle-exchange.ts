@@ -52,7 +52,7 @@ import {
 import { hashOf, type Trees } from './trees.ts';
 
 /**
- * Finds and sends the rows in which two owners differ (messages: `protocol/anti-entropy.ts` in shared).
+ * Finds and sends the rows in which two owners differ (messages: `protocol/node-node/anti-entropy.ts` in shared).
  *
  * Each message from a peer becomes a task. A task compares the message with the local data and responds one
  * level closer to the rows. The newest task runs first, so the descent is depth-first and few tasks are

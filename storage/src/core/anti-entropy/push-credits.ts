@@ -2,7 +2,7 @@ import { type Step, toPeer } from '../effects.ts';
 
 /**
  * The sender's side of flow control for pushed rows (`pushRequest` and `pushGrant` in
- * `protocol/anti-entropy.ts` of shared). It counts the bytes pushed to each peer since this node started, and each
+ * `protocol/node-node/anti-entropy.ts` of shared). It counts the bytes pushed to each peer since this node started, and each
  * grant names the count up to which it may push. A lost push therefore uses up no credit for good, and a repeated
  * or late grant adds none.
  */

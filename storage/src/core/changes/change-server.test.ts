@@ -410,7 +410,7 @@ describe('on SQLite files', () => {
     (isClean) => {
       const { w, open, stop, since } = onFile();
       stop(isClean);
-      // Commits 47e5820 and 3fdbc69 write a row like this, and erase saved trees only if there are any.
+      // The releases of formats 5 and 6 write a row like this, and erase saved trees only if there are any.
       const earlier = open();
       putRow(earlier, keyOf('unstamped'), stateWith(1));
       if (earlier.readDerived('trees')?.length) earlier.writeMeta('trees', new Uint8Array(0));

@@ -43,7 +43,7 @@ interface Poll extends Request, Pick<Changes, 'scan' | 'mayHold'> {
 }
 
 /**
- * Tells coordinators which keys have changed (`protocol/changes.ts` of shared). A request is served from the journal
+ * Tells coordinators which keys have changed (`protocol/coordinator-node/changes.ts` of shared). A request is served from the journal
  * if that reaches back to its position, and otherwise by a scan for later stamps. Without requests, the server only
  * issues stamps.
  *

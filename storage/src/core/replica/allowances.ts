@@ -1,6 +1,6 @@
 import type { Allowance } from '@circlet/shared/protocol/coordinator-node/allowance.ts';
 
-/** How many bytes each coordinator process has room for in the reply to a read (`protocol/allowance.ts`). */
+/** How many bytes each coordinator process has room for in the reply to a read (`protocol/coordinator-node/allowance.ts`). */
 export class Allowances {
   /** The default allowance of each coordinator, by boot id, least recently renewed first. */
   private readonly defaults = new Map<string, number>();

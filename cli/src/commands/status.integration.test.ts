@@ -80,7 +80,7 @@ test('status prints a header and a line for each node', async () => {
     stderr: expect.stringContaining('Give each zone the same number of nodes (a: 1, b: 1, c: 2).'),
     stdout: Buffer.from(
       [
-        `cluster local  epoch 1  N=3  256 partitions  5 nodes  version ${version}`,
+        `cluster local  epoch 1  N=3  256 vnodes  5 nodes  version ${version}`,
         'STATE  NAME        ZONE  VNODES     KEYS     BYTES  HINTS HELD  OWED  OLDEST',
         'UN     storage-0   a        256  120,000  13.2 MiB           0     0       -',
         'SN     storage-1   b        256  120,000  13.2 MiB       1,200     3   3m20s',

@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { KeyPage } from '@circlet/api/objects.ts';
 import { edit } from '@circlet/cluster/testing/fault-proxy.ts';
@@ -66,15 +66,19 @@ test('a key with more values than any response holds is marked, and export and g
   expect(jsonOf(got)).toMatchObject(partial);
 });
 
-test.each([
+test.for([
   ['/dev/full', 'no space left on the device'],
   ['/nowhere/b.ndjson', 'no such file or directory'],
-])('export --file %s fails with the reason why the file cannot be written', async (file, why) => {
-  await put('k', 'one');
-  const result = await run('--file', file);
-  expect(result.code).toBe(1);
-  expect(result.stderr).toBe(`circlet: cannot write ${file}: ${why}.\n`);
-});
+] as const)(
+  'export --file %s fails with the reason why the file cannot be written',
+  async ([file, why], { skip }) => {
+    skip(file === '/dev/full' && !existsSync(file), 'only Linux has this device');
+    await put('k', 'one');
+    const result = await run('--file', file);
+    expect(result.code).toBe(1);
+    expect(result.stderr).toBe(`circlet: cannot write ${file}: ${why}.\n`);
+  },
+);
 
 test('export keeps the text of a JSON value, and adds valueText if it has line breaks', async () => {
   const json = { 'content-type': 'application/json' };

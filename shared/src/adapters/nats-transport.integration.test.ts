@@ -47,9 +47,9 @@ it('the transport reconnects again when a server dies right after a reconnect', 
     name: 'a',
   });
   transport.listen({ frame: () => undefined, undelivered: () => undefined, connected });
-  await vi.waitFor(() => expect(connected).toHaveBeenLastCalledWith(true), 5_000);
+  await expect.poll(() => connected).toHaveBeenLastCalledWith(true);
   sockets[1]?.destroy();
   await vi.waitFor(() => expect(sockets).toHaveLength(4), 20_000);
-  await vi.waitFor(() => expect(connected).toHaveBeenLastCalledWith(true), 5_000);
+  await expect.poll(() => connected).toHaveBeenLastCalledWith(true);
   await transport.close();
 }, 40_000);

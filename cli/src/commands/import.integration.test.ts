@@ -1,4 +1,12 @@
-import { appendFileSync, closeSync, openSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  closeSync,
+  existsSync,
+  openSync,
+  readFileSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import type { IncomingHttpHeaders } from 'node:http';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
@@ -335,7 +343,8 @@ test('import --if-absent counts keys with another value, and acknowledges its ow
   expect(await valueCount()).toBe(11);
 });
 
-test('import finishes its work, then fails in one line if stdout is on a full disk', async () => {
+test('import finishes its work, then fails in one line if stdout is on a full disk', async ({ skip }) => {
+  skip(!existsSync('/dev/full'), 'only Linux has this device');
   const full = openSync('/dev/full', 'w');
   const args = ['import', bucket, input('people.ndjson', people(3)), '--key', 'id', '--url', proxy.url];
   const result = await runCli(args, { stdout: full });

@@ -30,20 +30,27 @@ const TINY: Readonly<Record<string, string>> = {
 /** These exit with 1 if a ratio is too high, which says nothing at a tiny size. */
 const JUDGED_BY_SPEED = ['bench:busy-key', 'bench:startup'];
 
+const SCRIPTS = Object.keys(manifest.scripts).filter((script) => script.startsWith('bench'));
+
+function runTiny(script: string) {
+  const flags = TINY[script]?.split(' ').filter((word) => word !== '') ?? [];
+  const options = { cwd: ROOT, encoding: 'utf8', timeout: 580_000 } as const;
+  return spawnSync('npm', ['run', '--silent', script, '--', ...flags], options);
+}
+
+it('every benchmark has a tiny size', () => {
+  expect(Object.keys(TINY).toSorted()).toEqual(SCRIPTS.toSorted());
+});
+
 // A preset fails by itself if a request fails, a record is lost or owners do not converge.
-it.each(Object.keys(manifest.scripts).filter((script) => script.startsWith('bench')))(
+it.each(SCRIPTS)(
   'npm run %s runs at a tiny size without an error, and every figure is a number',
   (script) => {
-    expect(TINY).toHaveProperty([script]);
-    const args = ['run', '--silent', script, '--', ...(TINY[script]?.match(/\S+/g) ?? [])];
-    const { status, stdout, stderr } = spawnSync('npm', args, {
-      cwd: ROOT,
-      encoding: 'utf8',
-      timeout: 580_000,
-    });
+    const { status: exitCode, stdout, stderr } = runTiny(script);
     process.stdout.write(stdout);
     expect(stderr).toBe('');
-    expect(status).toBeOneOf(JUDGED_BY_SPEED.includes(script) ? [0, 1] : [0]);
+    const isOnlyTooSlow = exitCode === 1 && JUDGED_BY_SPEED.includes(script);
+    if (!isOnlyTooSlow) expect(exitCode).toBe(0);
     expect(stdout).toMatch(/\d/);
     expect(stdout).not.toMatch(/NaN|Infinity|undefined/);
   },
