@@ -35,7 +35,9 @@ export function commands(
   page = 'kubernetes',
 ): string {
   const markdown = readFileSync(join(ROOT, `docs/operations/${page}.md`), 'utf8');
-  const blocks = Array.from(markdown.matchAll(/```(?:sh|yaml)\n(.*?)```/gs), ([, block = '']) => block);
+  const blocks = Array.from(markdown.matchAll(/```(sh|yaml|console)\n(.*?)```/gs), ([, kind, block = '']) =>
+    kind === 'console' ? (block.match(/(?<=^\$ ).*\n/gm) ?? []).join('') : block,
+  );
   const [found, ...others] = blocks.filter((block) => block.includes(part));
   if (found === undefined || others.length > 0)
     throw new Error(`${page}.md must have exactly one block with "${part}"`);
