@@ -49,7 +49,11 @@ const COMMENT = /^\s*(\/\/|\/?\*|#)|\s(\/\/|#) /;
 const TOP_FOLDERS = new Set(files.filter((file) => file.includes('/')).map((file) => file.split('/')[0]));
 
 /** Sources whose paths name files that they create. */
-const FIXTURES = ['simulator/src/campaign/commit.integration.test.ts', 'tools/scripts/lint.long.test.ts'];
+const FIXTURES = [
+  'simulator/src/campaign/commit.integration.test.ts',
+  'tools/scripts/lint.long.test.ts',
+  'tools/docs/test-map.ts',
+];
 /** Build output, hidden folders, elided paths and placeholders. */
 const NOT_IN_REPOSITORY = /^(dist\/|node_modules\/|\.\w|\.\.\.|NAME\.)/;
 

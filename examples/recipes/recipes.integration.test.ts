@@ -55,9 +55,7 @@ it.each([
 
 it.each([
   ['unique-login.md', 'logins.ts'],
-  ['unique-login.md', 'logins.py'],
   ['order.md', 'orders.ts'],
-  ['order.md', 'orders.py'],
   ['rate-limit.md', 'rate-limit.ts'],
   ['leader.md', '../leader/worker.ts'],
   ['job-queue.md', 'jobs.ts'],

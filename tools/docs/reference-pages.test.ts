@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { CONFIGURATION_PAGE, configurationPage } from './configuration.ts';
 import { METRICS_PAGE, metricsPage } from './metrics.ts';
 import { protocolRules } from './protocol-page.ts';
-import { ruleTags, TEST_MAP_PAGE, testMapPage } from './test-map.ts';
+import { ruleTags, testMapPage } from './test-map.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 
@@ -24,8 +24,9 @@ it('docs/reference/metrics.md is up to date (npm run docs:metrics)', () => {
   expect(readFileSync(METRICS_PAGE, 'utf8')).toBe(metricsPage());
 });
 
-it('docs/internals/test-map.md is up to date (npm run docs:test-map)', () => {
-  expect(readFileSync(TEST_MAP_PAGE, 'utf8')).toBe(testMapPage());
+it('the test map (npm run docs:test-map) links a tagged test under its rule', () => {
+  const [, rule32 = ''] = testMapPage().split(/^## \[3[23]\. /m);
+  expect(rule32).toContain('(../../storage/src/core/backup/backup-barrier.test.ts)');
 });
 
 it('every rule of the protocol has a tagged test, and every tag names a rule', () => {

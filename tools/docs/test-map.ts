@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { anchorOf, protocolRules, type Rule } from './protocol-page.ts';
 import { repositoryFiles, ROOT } from './repository-files.ts';
 
-export const TEST_MAP_PAGE = new URL('../../docs/internals/test-map.md', import.meta.url);
+/** Git ignores it, because it only repeats the comments. */
+const PAGE = join(ROOT, 'docs/internals/test-map.md');
 
 export interface RuleTag {
   readonly rule: number;
@@ -46,4 +47,7 @@ function sectionOf({ number, title }: Rule, tags: readonly RuleTag[]): string {
   return [`## [${heading}](protocol.md#${anchorOf(heading)})`, '', ...items].join('\n');
 }
 
-if (import.meta.main) writeFileSync(TEST_MAP_PAGE, testMapPage());
+if (import.meta.main) {
+  writeFileSync(PAGE, testMapPage());
+  process.stdout.write(`Wrote ${PAGE}.\n`);
+}
