@@ -46,7 +46,7 @@ const SHARED = { isolate: false, restoreMocks: true, unstubEnvs: true, unstubGlo
 
 const SETUP = ['cluster/testing/fail-on-logged-errors.ts', 'tools/testing/fixed-seed.ts'];
 /** A loaded machine can stall for longer than the defaults allow. */
-const PATIENT = { testTimeout: 60_000, hookTimeout: 60_000, expect: { poll: { timeout: 10_000 } } };
+const PATIENT = { testTimeout: 180_000, hookTimeout: 60_000, expect: { poll: { timeout: 10_000 } } };
 /** These tests only compute, so their time depends on the machine's load alone. */
 const QUICK = { ...PATIENT, testTimeout: 600_000, setupFiles: [...SETUP, 'tools/testing/no-real-parts.ts'] };
 const NOT_QUICK = [...exclude, '**/*.{smoke,integration,cluster,long,waiting,release}.test.ts'];

@@ -2,7 +2,7 @@
 
 const ADVICE: Readonly<Record<string, string>> = {
   nats_server_lost:
-    'Repair NATS, or take a server that is gone for good out of --nats-servers. Without a server, every request fails.',
+    'Repair NATS, or take a server that is gone for good out of --nats-servers. If the last one is lost too, every request fails.',
   drain_refused:
     'To keep the node, restart it, or on Kubernetes scale up again. Otherwise Kubernetes kills the pod when its grace period ends.',
   clients_refused:

@@ -57,6 +57,13 @@ describe('nats_server_lost', () => {
     expect(coordinator.pass(1)).toEqual(['The NATS server nats-1:4222 is unreachable.']);
   });
 
+  it('is raised after 45 s if two servers are unreachable at once', () => {
+    const coordinator = new Coordinator();
+    coordinator.bus.unreachable.set('nats-0:4222', 'refused').set('nats-1:4222', 'refused');
+    expect(coordinator.pass(45)).toEqual([]);
+    expect(coordinator.pass(1)).toEqual(['2 NATS servers are unreachable at once.']);
+  });
+
   it('is not raised by a slow rollout, in which some server is always away', () => {
     const coordinator = new Coordinator();
     for (const server of ['nats-2', 'nats-1', 'nats-0']) {

@@ -4,6 +4,8 @@ import type { RefusedClients } from './telemetry/refused-clients.ts';
 
 /** A server that is replaced is away for less than a minute, or two if its machine must pull the image. */
 const NATS_SECONDS = 180;
+/** No rollout takes two servers at once, but one that is back can count as unreachable for another 30 s. */
+const SEVERAL_NATS_SECONDS = 45;
 
 type Bus = Pick<NatsTransport, 'unreachable' | 'split'>;
 
@@ -24,6 +26,12 @@ function lostServers({ unreachable, split }: Bus): Cause[] {
       text: `The NATS server ${server} is unreachable.`,
       fields: { error },
     }));
+  if (unreachable.size > 1)
+    causes.push({
+      subject: 'several',
+      afterSeconds: SEVERAL_NATS_SECONDS,
+      text: `${unreachable.size} NATS servers are unreachable at once.`,
+    });
   if (split !== undefined)
     causes.push({ afterSeconds: NATS_SECONDS, text: 'NATS servers have lost the routes between them.' });
   return causes;

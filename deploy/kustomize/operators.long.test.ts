@@ -73,12 +73,13 @@ describe.runIf(CAN_RUN)('operators who share a cluster', { timeout: 600_000 }, (
       kubectl apply -k old; kubectl apply -f old/secrets/applications; clone old new`);
     expect(await sh('k grant old unapplied 2>&1')).toMatch(/circlet kubernetes upgrade.*kubectl apply -k/s);
     expect(await sh('k credentials old')).not.toContain('unapplied');
-    expect(await sh('k upgrade old 2>&1')).toContain("differ from the cluster's Secrets: access.json.");
+    expect(await sh('k upgrade old 2>&1')).toContain('An apply would add unapplied.');
     expect(read('old/kustomization.yaml')).toContain('secretGenerator');
 
     await sh('k upgrade new; k revoke new leaked');
     await expect(sh('k renew new')).rejects.toThrow('circlet kubernetes rotate new ca');
-    await sh(`${rotated('new', 'ca')}; ${rotated('new', 'nkeys')}; k renew new`);
+    expect(await sh(`(${rotated('new', 'ca')}) 2>&1`)).toContain('ca.crt has changed. Commit it');
+    await sh(`${rotated('new', 'nkeys')}; k renew new`);
     const { stringData } = JSON.parse(read('new/secrets/applications/shop.json'));
     expect(stringData['ca.crt']).toBe(read('new/secrets/ca.crt'));
     await sh('kubectl apply -k new --prune --all --prune-allowlist core/v1/Secret');
@@ -143,6 +144,9 @@ describe.runIf(CAN_RUN)('operators who share a cluster', { timeout: 600_000 }, (
     const { home, sh, tokens } = setUp();
     await sh('init a; kubectl apply -k a; k grant a shop');
     await expect(sh('echo {} | k edit a access.json')).rejects.toThrow('would refuse');
+    await expect(sh(`echo '{"tokens":[]}' | k edit a access.json`)).rejects.toThrow(
+      "would remove admin, shop, and lock out the operator's token",
+    );
     await expect(sh('init b; k edit a cluster < b/secrets/cluster')).rejects.toThrow('cannot change');
     await expect(sh('echo key | k edit a s3.env')).rejects.toThrow('line 1');
     await sh('echo CIRCLET_BACKUP_URL=s3://a=b | k edit a s3.env');
@@ -155,7 +159,7 @@ describe.runIf(CAN_RUN)('operators who share a cluster', { timeout: 600_000 }, (
       writeFileSync(join(home, 'editor'), editor);
       return sh(`TMPDIR=$PWD EDITOR='sh editor' script -qec '${circlet} edit a access.json' /dev/null`);
     };
-    await edit('sed -i s/shop/store/ $1');
+    expect(await edit('sed -i s/shop/store/ $1')).toContain('add store and remove shop');
     await expect(edit(`sed -i s/store/lost/ $1; ${circlet} grant a blog`)).rejects.toMatchObject({
       stdout: expect.stringMatching(/Your text is in.*another command/s),
     });

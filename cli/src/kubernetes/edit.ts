@@ -7,11 +7,12 @@ import { parseSecrets, SecretsError } from '@circlet/shared/adapters/secrets.ts'
 import { EXIT } from '../output/exit-codes.ts';
 import { Failure } from '../output/failure.ts';
 import { say } from '../output/terminal.ts';
+import type { TokenEntry } from '../support/new-token.ts';
 import { clusterIdOf, S3_ENV } from './cluster/layout.ts';
 import { readText } from './files.ts';
 import { openSecrets } from './open-secrets.ts';
 import type { SecretStore } from './secret-store.ts';
-import { ACCESS, checkAccess } from './tokens.ts';
+import { ACCESS, checkAccess, effectOnTokens, isOperators, tokensIn, tokensOf } from './tokens.ts';
 
 const REFUSED = 'nothing was changed';
 
@@ -26,12 +27,17 @@ export async function editSecret(directory: string, name: string): Promise<void>
   const before = textOf(store, name);
   const save = (text: string): void => {
     if (text === before) return say(`${name} is unchanged.`);
-    check(name, text, before);
+    if (name === ACCESS) checkTokens(store, text);
+    else check(name, text, before);
     store.reload();
     if (textOf(store, name) !== before)
       throw new Failure(`${REFUSED}, because another command has changed ${name}.`, EXIT.failure);
+    const effect =
+      name === ACCESS
+        ? `Within 90 s, the coordinators load it, and ${effectOnTokens(store, text)}.`
+        : 'Pods that use it restart in turn.';
     store.change({ [name]: text });
-    say(name === ACCESS ? 'The coordinators load it within 90 s.' : 'Pods that use it restart in turn.');
+    say(effect);
   };
   if (!process.stdin.isTTY) return save(await readAll(process.stdin));
 
@@ -52,8 +58,17 @@ export async function editSecret(directory: string, name: string): Promise<void>
 
 const textOf = (store: SecretStore, name: string): string => (store.has(name) ? store.read(name) : '');
 
+function checkTokens(store: SecretStore, text: string): void {
+  checkAccess(text, `${REFUSED}, because the coordinators would refuse this`);
+  const hasOperators = (tokens: TokenEntry[]): boolean => tokens.some((entry) => isOperators(store, entry));
+  if (hasOperators(tokensIn(store)) && !hasOperators(tokensOf(text)))
+    throw new Failure(
+      `${REFUSED}, because this would ${effectOnTokens(store, text)}, and lock out the operator's token, which the backup job uses too. Give the whole file, or use "grant", "revoke" or "rotate".`,
+      EXIT.failure,
+    );
+}
+
 function check(name: string, text: string, before: string): void {
-  if (name === ACCESS) return checkAccess(text, `${REFUSED}, because the coordinators would refuse this`);
   const problem = name === S3_ENV ? problemOfVariables(text) : problemOfSecretsFile(text, before);
   if (problem !== undefined) throw new Failure(`${REFUSED}: ${problem}.`, EXIT.failure);
 }

@@ -12,7 +12,7 @@ import { readText } from './files.ts';
 import { progressIn } from './rotation/progress.ts';
 import type { SecretStore } from './secret-store.ts';
 import { SecretsFolder } from './secrets-folder.ts';
-import { ACCESS } from './tokens.ts';
+import { ACCESS, checkAccess, effectOnTokens } from './tokens.ts';
 import { movesSecrets } from './upstream.ts';
 
 export const isConverted = (directory: string): boolean => existsSync(join(directory, CLUSTER_ID));
@@ -33,7 +33,10 @@ export async function openSecrets(
   if (cluster.state !== undefined) {
     cluster.reload();
     if (purpose === 'upgrade') await convert(folder, cluster);
-    else sayWarning(`this copy of the overlay is too old to apply. Pull the current one, or run ${upgrade}.`);
+    else
+      sayWarning(
+        `the cluster keeps the secrets, so this command goes ahead there. Before you apply this copy of the overlay, pull the current one, or run ${upgrade}.`,
+      );
     return cluster;
   }
   if (purpose === 'read') return cluster;
@@ -48,8 +51,9 @@ export async function openSecrets(
   const differing = differingFiles(folder, cluster);
   // Only the user knows whether they are older or newer.
   if (differing.length > 0) {
+    const effect = differing.includes(ACCESS) ? ` An apply would ${effectOfApply(folder, cluster)}.` : '';
     sayWarning(
-      `the secrets stay in ${folder.path('')}, because these files differ from the cluster's Secrets: ${differing.join(', ')}. If yours are newer, apply the overlay. If they are older, an apply would undo a colleague's change, so move them away. Then run ${upgrade}.`,
+      `the secrets stay in ${folder.path('')}, because these files differ from the cluster's Secrets: ${differing.join(', ')}.${effect} If you made all these changes, apply the overlay. Otherwise DO NOT APPLY it, which would undo a colleague's change, but move the files away. Then run ${upgrade}.`,
     );
     return folder;
   }
@@ -57,6 +61,11 @@ export async function openSecrets(
   cluster.takeOver();
   await convert(folder, cluster);
   return cluster;
+}
+
+function effectOfApply(folder: SecretsFolder, cluster: ClusterSecrets): string {
+  checkAccess(folder.read(ACCESS), `${folder.path(ACCESS)} is invalid`);
+  return cluster.has(ACCESS) ? effectOnTokens(cluster, folder.read(ACCESS)) : 'add all tokens';
 }
 
 /** Runs a change, and runs it again if another command was first. */
@@ -74,7 +83,7 @@ export async function changeSecrets<T>(
 }
 
 async function openConverted(directory: string): Promise<ClusterSecrets> {
-  const cluster = new ClusterSecrets(directory);
+  const cluster = readCluster(directory);
   if (cluster.state === undefined || cluster.id !== readText(join(directory, CLUSTER_ID)).trim())
     throw new Failure(
       `in kubectl's context, the namespace ${cluster.namespace} does not hold the secrets of ${directory}, so nothing was changed. Switch the context. If the namespace was lost, see "Disaster recovery" in docs/operations/kubernetes.md.`,
@@ -85,6 +94,15 @@ async function openConverted(directory: string): Promise<ClusterSecrets> {
   const folder = new SecretsFolder(directory);
   if (folder.has(ACCESS) && cluster.has(ACCESS)) await convert(folder, cluster);
   return cluster;
+}
+
+function readCluster(directory: string): ClusterSecrets {
+  try {
+    return new ClusterSecrets(directory);
+  } catch (error) {
+    if (!(error instanceof Failure)) throw error;
+    throw new Failure(`nothing was changed, because ${error.message}`, EXIT.failure);
+  }
 }
 
 /** An overlay that still carries its secrets also works without Kubernetes, as before its first apply. */

@@ -1,4 +1,5 @@
 import { hash } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 import { AccessError, parseAccess } from '@circlet/api/access-file.ts';
 import { EXIT } from '../output/exit-codes.ts';
 import { Failure } from '../output/failure.ts';
@@ -37,6 +38,25 @@ export function checkAccess(text: string, consequence: string): void {
       ? new Failure(`${consequence}: ${error.message}.`, EXIT.failure)
       : error;
   }
+}
+
+/** Says which tokens an access file would add, remove and change, as in "add shop and remove blog". */
+export function effectOnTokens(store: SecretStore, text: string): string {
+  const before = new Map(tokensIn(store).map((entry) => [entry.name, entry]));
+  const after = new Map(tokensOf(text).map((entry) => [entry.name, entry]));
+  const kept = [...after.keys()].filter((name) => before.has(name));
+  const names = {
+    add: [...after.keys()].filter((name) => !before.has(name)),
+    remove: [...before.keys()].filter((name) => !after.has(name)),
+    change: kept.filter((name) => !isDeepStrictEqual(before.get(name), after.get(name))),
+  };
+  const effects = Object.entries(names).filter(([, each]) => each.length > 0);
+  return effects.map(([verb, each]) => `${verb} ${each.join(', ')}`).join(' and ') || 'change no token';
+}
+
+/** `text` must have passed {@link checkAccess}. */
+export function tokensOf(text: string): TokenEntry[] {
+  return (JSON.parse(text) as { tokens?: TokenEntry[] }).tokens ?? [];
 }
 
 /** Whether this is the entry of secrets/token, which the backup job uses too. */

@@ -3,6 +3,7 @@ import { basename, dirname } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { EXIT } from '../../output/exit-codes.ts';
 import { Failure } from '../../output/failure.ts';
+import { say } from '../../output/terminal.ts';
 import type { Files } from '../files.ts';
 import { PROGRESS } from '../rotation/progress.ts';
 import { type Changes, jsonText, SecretStore } from '../secret-store.ts';
@@ -250,6 +251,11 @@ export class ClusterSecrets extends SecretStore {
 
   private copyToFolder(): void {
     const folder = new SecretsFolder(this.directory);
+    // The one file of the folder that git tracks.
+    if (folder.has('ca.crt') && this.has('ca.crt') && folder.read('ca.crt') !== this.read('ca.crt'))
+      say(
+        `${folder.path('ca.crt')} has changed. Commit it, or if a colleague has, discard it before you pull.`,
+      );
     // The objects keep their resourceVersion, so that this copy can create lost ones, but overwrite no newer one.
     const items = this.objects.filter(
       (each) =>

@@ -40,7 +40,7 @@ export function kubectl(args: readonly string[], input?: object): string {
   if (status === 0) return stdout;
   // Without a process, there is no stderr.
   const why = (stderr as string | null)?.trim().split('\n').at(-1) || error?.message;
-  const message = `"kubectl ${args.join(' ')}" failed: ${why?.replace(/\.$/, '')}.`;
+  const message = `"kubectl ${args.join(' ')}" failed: ${why?.replace(/[.?]$/, '')}.`;
   const isConflict = /^Error from server \((Conflict|AlreadyExists|NotFound)\)/.test(why ?? '');
   throw new (isConflict ? Conflict : Failure)(message, EXIT.failure);
 }

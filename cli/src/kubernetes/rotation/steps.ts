@@ -68,7 +68,7 @@ function handOver(store: SecretStore, name: string, text: string): Step {
   const application = applicationOf(store, name);
   if (application !== undefined)
     return {
-      effect: `${name} gets the new token. Restart its pods after the apply.`,
+      effect: `${name} gets the new token. Apply its Secret, and then restart its pods.`,
       changes: () => withData([application], { CIRCLET_TOKEN: text }),
     };
   if (isOperators(store, tokenNamed(store, name)))
@@ -177,7 +177,7 @@ const ca: Rotation<{ readonly old: string; readonly authority: Authority }> = {
       'ca.crt': bundle,
       ...withData(applicationsIn(store), { 'ca.crt': bundle }),
     });
-    const clients = `Restart the applications after the apply, and give ${store.path('ca.crt')} to all clients that have no Secret from "grant" before you continue.`;
+    const clients = `Apply the applications' Secrets, restart them, and give ${store.path('ca.crt')} to all clients that have no Secret from "grant" before you continue.`;
     return [
       {
         effect: `The pods trust a second CA. ${clients} ${BOTH_CERTIFICATES}`,
