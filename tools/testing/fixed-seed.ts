@@ -1,5 +1,5 @@
 import { TRIES_ALL } from '@circlet/shared/testing/cases.ts';
-import fc from 'fast-check';
+import { configureGlobal } from 'fast-check';
 
 /** Vitest runs this before each test file. With a fixed seed, only a change can make a property fail in CI. */
-if (!TRIES_ALL) fc.configureGlobal({ seed: 1 });
+if (!TRIES_ALL) configureGlobal({ seed: 1 });

@@ -76,7 +76,8 @@ function giveImages(): void {
 }
 
 function takeDown(): void {
-  if (isOwn) run(CLUSTER_SH, 'down');
+  // In a session of its own, because after Ctrl-C `npm run verify` signals all that its steps have started.
+  if (isOwn) run('setsid', '--wait', CLUSTER_SH, 'down');
   else run('kubectl', 'delete', 'namespace', '--ignore-not-found', NAMESPACE, CLIENT_NAMESPACE);
   rmSync(WORK, { recursive: true, force: true });
 }
