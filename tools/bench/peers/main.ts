@@ -23,6 +23,7 @@ const STAGES = [
 const ANY_SIZES: Sizes = { clients: 1, keys: 1, operations: 1, valueBytes: 1 };
 const NAMES = STAGES.flatMap((stage) => stage.workloadsOf(ANY_SIZES).map(({ name }) => name));
 const WATCH_NAMES = watchWorkloadsOf(ANY_SIZES).map(({ name }) => name);
+const CPU_NAMES = [...NAMES, ...WATCH_NAMES, 'rebuild', 'busy-rebuild'];
 /** A JVM is warm once its compilers take less than this share of its CPU. */
 const WARM_COMPILER_SHARE = 0.05;
 const WARM_UPS_MAX = 10;
@@ -39,16 +40,12 @@ export const preset = withVolumeOptions(withStoreOptions(new Command('bench')))
   .option('--rounds <n>', 'repetitions of the phases', positive, 3)
   .addOption(
     new Option('--only <names...>', 'workloads to run').choices([
-      ...NAMES,
-      ...WATCH_NAMES,
-      'rebuild',
-      'busy-rebuild',
-      ...VOLUME_NAMES,
+      ...new Set([...CPU_NAMES, ...VOLUME_NAMES]),
     ]),
   )
   .action(async (options: Options, command: Command) => {
     const { volume, only } = options;
-    const misplaced = only?.find((name) => VOLUME_NAMES.includes(name) === (volume === undefined));
+    const misplaced = only?.find((name) => !(volume === undefined ? CPU_NAMES : VOLUME_NAMES).includes(name));
     if (misplaced)
       command.error(`error: the workload ${misplaced} runs only ${volume ? 'without' : 'with'} --volume`);
     if (volume !== undefined) return await measureOnVolumes(volume, options);
