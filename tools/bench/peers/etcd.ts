@@ -156,6 +156,7 @@ export async function startEtcd(program: string, isSecure = false): Promise<Targ
   const running = stack.move();
   return {
     name: 'etcd',
+    isCompiledAhead: true,
     get servers() {
       return { etcd: processes.pids };
     },

@@ -24,6 +24,8 @@ export interface Target {
   readonly atomic?: AtomicTarget | undefined;
   /** Undefined if the store has no watches. */
   readonly watches?: WatchTarget | undefined;
+  /** Whether it has no just-in-time compiler, and so needs only a short warm-up. */
+  readonly isCompiledAhead?: true;
   /** The CPU time of its just-in-time compilers so far, if they take long to finish. */
   readonly compilerCpuUs?: () => number;
   /**

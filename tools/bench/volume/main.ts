@@ -20,7 +20,6 @@ const MIXES = ['overwrite', 'replace', 'new-key', 'atomic'] as const;
 export const VOLUME_NAMES: readonly string[] = [...MIXES, ...CIRCLET_NAMES];
 const ATOMIC_KEYS = 5_000;
 const P99_MS_MAX = 50;
-const JVM_WARM_UPS = 10;
 
 export function withVolumeOptions(command: Command): Command {
   return command
@@ -66,8 +65,7 @@ export async function measureOnVolumes(iops: number, options: VolumeOptions): Pr
       const mix = mixes[name];
       if (!mix) continue;
       // New keys run the code that overwrites have compiled.
-      if (name !== 'new-key' || name === chosen[0])
-        await meter.warmUp(mix, target.compilerCpuUs ? JVM_WARM_UPS : 1);
+      if (name !== 'new-key' || name === chosen[0]) await meter.warmUp(mix);
       const outcome = await meter.rounds(name, mix);
       if (search.includes(name)) await searchRate(meter, name, mix, outcome);
     }

@@ -27,6 +27,8 @@ export interface Outcome {
   readonly figures: Readonly<Record<string, number>>;
 }
 
+/** V8 and the JVM both keep compiling for tens of thousands of requests, on the cores that serve them. */
+const JIT_WARM_UPS = 10;
 export const CONNECTIONS = 256;
 /** Beyond this, a request fails as `unsent`, so that an overloaded store does not leave minutes of backlog. */
 const IN_FLIGHT_MAX = 8_192;
@@ -53,8 +55,9 @@ export class Meter {
   }
 
   /** Compiles the servers' code in a closed loop, and then lets them catch up at the usual rate. */
-  async warmUp({ put, get }: Required<Mix>, times = 1): Promise<void> {
+  async warmUp({ put, get }: Required<Mix>): Promise<void> {
     const { warmUp, rate } = this.settings;
+    const times = this.target.isCompiledAhead === true ? 1 : JIT_WARM_UPS;
     // A pool opens a connection only when all others are busy. Without this burst, the first slow moment of a row
     // would make the load generator spend a second on handshakes.
     await measureAll({ clients: CONNECTIONS, operations: CONNECTIONS, run: get });
