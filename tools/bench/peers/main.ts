@@ -1,5 +1,5 @@
 import { Command, Option } from 'commander';
-import { cpuUs, peakMiB } from '../runner/cpu.ts';
+import { peakMiB } from '../runner/cpu.ts';
 import { positive } from '../runner/flags.ts';
 import { measureAndPrint } from '../runner/load.ts';
 import { print, printTable, type Row } from '../runner/report.ts';
@@ -9,6 +9,7 @@ import { atomicLoadsOf, atomicWorkloadsOf } from './atomic-workloads.ts';
 import { BUSY_REBUILD_ROW, busyRebuild, REBUILD_ROWS, rebuild } from './rebuild.ts';
 import { storesOf, withStoreOptions } from './stores.ts';
 import type { Target, WatchTarget } from './target.ts';
+import { untilCompiled } from './warm-up.ts';
 import { watchWorkloadsOf } from './watch-workloads.ts';
 import { loadsOf, type Sizes, smallLoadOf, type Workload, workloadsOf } from './workloads.ts';
 
@@ -24,9 +25,6 @@ const ANY_SIZES: Sizes = { clients: 1, keys: 1, operations: 1, valueBytes: 1 };
 const NAMES = STAGES.flatMap((stage) => stage.workloadsOf(ANY_SIZES).map(({ name }) => name));
 const WATCH_NAMES = watchWorkloadsOf(ANY_SIZES).map(({ name }) => name);
 const CPU_NAMES = [...NAMES, ...WATCH_NAMES, 'rebuild', 'busy-rebuild'];
-/** A JVM is warm once its compilers take less than this share of its CPU. */
-const WARM_COMPILER_SHARE = 0.05;
-const WARM_UPS_MAX = 10;
 
 /**
  * Server CPU per operation of Circlet, beside etcd, Cassandra and another checkout. The stores take turns in each
@@ -161,20 +159,13 @@ async function measureWatches(
 }
 
 /** Runs each workload once, and on a JVM until it is compiled. */
-async function warmUp(target: Target, workloads: readonly Workload[]): Promise<void> {
-  const { servers, compilerCpuUs = () => 0 } = target;
-  const pids = Object.values(servers).flat();
-  for (let pass = 1; pass <= WARM_UPS_MAX; pass++) {
-    const [compilerUs, allUs] = [compilerCpuUs(), cpuUs(pids)];
+function warmUp(target: Target, workloads: readonly Workload[]): Promise<void> {
+  return untilCompiled(target, async () => {
     for (const workload of workloads) {
       const phase = workload.phaseOf(target);
-      if (phase !== undefined) await measureAndPrint(`${target.name} warm-up`, servers, phase);
+      if (phase !== undefined) await measureAndPrint(`${target.name} warm-up`, target.servers, phase);
     }
-    const share = (compilerCpuUs() - compilerUs) / (cpuUs(pids) - allUs);
-    if (share > 0) print(`${target.name} spent ${(100 * share).toFixed(0)} % of that CPU on compiling`);
-    if (!(share >= WARM_COMPILER_SHARE)) return;
-  }
-  print(`${target.name} is not warm yet, so its figures are too high: raise --operations.`);
+  });
 }
 
 function compete(

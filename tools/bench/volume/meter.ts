@@ -2,8 +2,9 @@ import { randomBytes, randomInt } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import { must } from '@circlet/shared/assert.ts';
 import type { Target } from '../peers/target.ts';
+import { untilCompiled } from '../peers/warm-up.ts';
 import { cpuUs } from '../runner/cpu.ts';
-import { measure, measureAll, poissonGapMs, sendUntil } from '../runner/load.ts';
+import { measure, measureAll, type Phase, poissonGapMs, sendUntil } from '../runner/load.ts';
 import { print } from '../runner/report.ts';
 import { runRounds } from '../runner/rounds.ts';
 import { quantile } from '../runner/statistics.ts';
@@ -62,10 +63,12 @@ export class Meter {
     // would make the load generator spend a second on handshakes.
     await measureAll({ clients: CONNECTIONS, operations: CONNECTIONS, run: get });
     const run = (_client: number, n: number) => (n % 2 === 0 ? put : get)(n);
-    for (const pace of [{ msMax: 700 * warmUp * times }, { msMax: 300 * warmUp, perSecond: rate }]) {
+    const load = async (pace: Pick<Phase, 'msMax' | 'perSecond'>) => {
       const { errors } = await measure({ clients: 16, operations: Infinity, run, ...pace });
       if (errors.length > 0) this.print('warm-up', `${errors.length} failed: ${String(errors[0])}`);
-    }
+    };
+    await untilCompiled(this.target, () => load({ msMax: 700 * warmUp * times }));
+    await load({ msMax: 300 * warmUp, perSecond: rate });
   }
 
   /** Measures a row in each round, and prints the median and the range of its figures. Returns the last row. */
