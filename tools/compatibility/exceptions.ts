@@ -36,6 +36,11 @@ export const EXCEPTIONS: readonly Exception[] = [
     runs: ['clients'],
     why: 'The first line for people says "vnodes", as the column does, instead of "partitions". The JSON is unchanged.',
   },
+  {
+    title: '--help lists the common options and the exit codes',
+    runs: ['clients'],
+    why: 'The text for exit code 6 lacks lasting alarms, during which `status` wrongly exited with 0.',
+  },
   ...SCRIPTED_LOCKS.map((title) => ({
     title,
     runs: ['clients' as const],

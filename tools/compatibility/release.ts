@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { previousReleaseIn } from '@circlet/cluster/testing/earlier-release.ts';
 import { atExit } from '@circlet/shared/testing/at-exit.ts';
+import manifest from '../../package.json' with { type: 'json' };
 
 export const ROOT: string = join(import.meta.dirname, '../..');
 
@@ -33,6 +34,9 @@ export class Release {
     this.#redirect(CLIENTS);
     rmSync(join(this.root, 'cli/bin/circlet.mjs'));
     symlinkSync(join(ROOT, 'cli/bin/circlet.mjs'), join(this.root, 'cli/bin/circlet.mjs'));
+    // The release's tests expect `--version` to print that of their own manifest.
+    const own = JSON.parse(this.read('package.json')) as object;
+    writeFileSync(join(this.root, 'package.json'), JSON.stringify({ ...own, version: manifest.version }));
     const sources = ['clients/python/{circlet,pyproject.toml}', 'clients/go/{*.go,go.mod}'];
     for (const path of this.files(...sources)) rmSync(join(this.root, path), { recursive: true });
     for (const path of globSync(sources, { cwd: ROOT }))
