@@ -12,7 +12,7 @@ import { clusterIdOf, S3_ENV } from './cluster/layout.ts';
 import { readText } from './files.ts';
 import { openSecrets } from './open-secrets.ts';
 import type { SecretStore } from './secret-store.ts';
-import { ACCESS, checkAccess, effectOnTokens, isOperators, tokensIn, tokensOf } from './tokens.ts';
+import { ACCESS, checkAccess, effectOnTokens, isOperators, tokensOf } from './tokens.ts';
 
 const REFUSED = 'nothing was changed';
 
@@ -27,14 +27,14 @@ export async function editSecret(directory: string, name: string): Promise<void>
   const before = textOf(store, name);
   const save = (text: string): void => {
     if (text === before) return say(`${name} is unchanged.`);
-    if (name === ACCESS) checkTokens(store, text);
+    if (name === ACCESS) checkTokens(store, text, before);
     else check(name, text, before);
     store.reload();
     if (textOf(store, name) !== before)
       throw new Failure(`${REFUSED}, because another command has changed ${name}.`, EXIT.failure);
     const effect =
       name === ACCESS
-        ? `Within 90 s, the coordinators load it, and ${effectOnTokens(store, text)}.`
+        ? `Within 90 s, the coordinators load it, and ${effectOnTokens(before, text)}.`
         : 'Pods that use it restart in turn.';
     store.change({ [name]: text });
     say(effect);
@@ -58,12 +58,12 @@ export async function editSecret(directory: string, name: string): Promise<void>
 
 const textOf = (store: SecretStore, name: string): string => (store.has(name) ? store.read(name) : '');
 
-function checkTokens(store: SecretStore, text: string): void {
+function checkTokens(store: SecretStore, text: string, before: string): void {
   checkAccess(text, `${REFUSED}, because the coordinators would refuse this`);
   const hasOperators = (tokens: TokenEntry[]): boolean => tokens.some((entry) => isOperators(store, entry));
-  if (hasOperators(tokensIn(store)) && !hasOperators(tokensOf(text)))
+  if (hasOperators(tokensOf(before)) && !hasOperators(tokensOf(text)))
     throw new Failure(
-      `${REFUSED}, because this would ${effectOnTokens(store, text)}, and lock out the operator's token, which the backup job uses too. Give the whole file, or use "grant", "revoke" or "rotate".`,
+      `${REFUSED}, because this would ${effectOnTokens(before, text)}, and lock out the operator's token, which the backup job uses too. Give the whole file, or use "grant", "revoke" or "rotate".`,
       EXIT.failure,
     );
 }

@@ -12,7 +12,7 @@ import { readText } from './files.ts';
 import { progressIn } from './rotation/progress.ts';
 import type { SecretStore } from './secret-store.ts';
 import { SecretsFolder } from './secrets-folder.ts';
-import { ACCESS, checkAccess, effectOnTokens } from './tokens.ts';
+import { ACCESS, effectOnTokens } from './tokens.ts';
 import { movesSecrets } from './upstream.ts';
 
 export const isConverted = (directory: string): boolean => existsSync(join(directory, CLUSTER_ID));
@@ -51,7 +51,10 @@ export async function openSecrets(
   const differing = differingFiles(folder, cluster);
   // Only the user knows whether they are older or newer.
   if (differing.length > 0) {
-    const effect = differing.includes(ACCESS) ? ` An apply would ${effectOfApply(folder, cluster)}.` : '';
+    const applied = cluster.has(ACCESS) ? cluster.read(ACCESS) : '';
+    const effect = differing.includes(ACCESS)
+      ? ` An apply would ${effectOnTokens(applied, folder.read(ACCESS))}.`
+      : '';
     sayWarning(
       `the secrets stay in ${folder.path('')}, because these files differ from the cluster's Secrets: ${differing.join(', ')}.${effect} If you made all these changes, apply the overlay. Otherwise DO NOT APPLY it, which would undo a colleague's change, but move the files away. Then run ${upgrade}.`,
     );
@@ -61,11 +64,6 @@ export async function openSecrets(
   cluster.takeOver();
   await convert(folder, cluster);
   return cluster;
-}
-
-function effectOfApply(folder: SecretsFolder, cluster: ClusterSecrets): string {
-  checkAccess(folder.read(ACCESS), `${folder.path(ACCESS)} is invalid`);
-  return cluster.has(ACCESS) ? effectOnTokens(cluster, folder.read(ACCESS)) : 'add all tokens';
 }
 
 /** Runs a change, and runs it again if another command was first. */

@@ -40,10 +40,10 @@ export function checkAccess(text: string, consequence: string): void {
   }
 }
 
-/** Says which tokens an access file would add, remove and change, as in "add shop and remove blog". */
-export function effectOnTokens(store: SecretStore, text: string): string {
-  const before = new Map(tokensIn(store).map((entry) => [entry.name, entry]));
-  const after = new Map(tokensOf(text).map((entry) => [entry.name, entry]));
+/** Says which tokens the second access file adds, removes and changes, as in "add shop and remove blog". */
+export function effectOnTokens(oldText: string, newText: string): string {
+  const before = new Map(tokensOf(oldText).map((entry) => [entry.name, entry]));
+  const after = new Map(tokensOf(newText).map((entry) => [entry.name, entry]));
   const kept = [...after.keys()].filter((name) => before.has(name));
   const names = {
     add: [...after.keys()].filter((name) => !before.has(name)),
@@ -54,8 +54,14 @@ export function effectOnTokens(store: SecretStore, text: string): string {
   return effects.map(([verb, each]) => `${verb} ${each.join(', ')}`).join(' and ') || 'change no token';
 }
 
-/** `text` must have passed {@link checkAccess}. */
+/** An invalid file has no tokens, so that it can still be compared and replaced. */
 export function tokensOf(text: string): TokenEntry[] {
+  try {
+    parseAccess(text);
+  } catch (error) {
+    if (error instanceof AccessError) return [];
+    throw error;
+  }
   return (JSON.parse(text) as { tokens?: TokenEntry[] }).tokens ?? [];
 }
 
