@@ -18,7 +18,8 @@ it.each([
     let overlaps = 0;
     const user = async () => {
       while (begun < RACES) {
-        if (++begun === 50 && stopping !== undefined) await cluster.stopReplica(stopping);
+        begun++;
+        if (begun === 50 && stopping !== undefined) await cluster.stopReplica(stopping);
         const cookie = await one.login();
         expect(await two.visit('/page', cookie)).toBe('ada');
         const [, ...seen] = await Promise.all([

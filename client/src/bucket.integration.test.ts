@@ -150,7 +150,8 @@ describe('concurrent values', () => {
       connect({ url })
         .bucket<number[]>(name)
         .update('k', async (list = []) => {
-          if (++readers === 2) bothHaveRead.resolve();
+          readers++;
+          if (readers === 2) bothHaveRead.resolve();
           await bothHaveRead.promise;
           return [...list, item];
         });

@@ -164,7 +164,8 @@ describe('deadlineMs', () => {
       values.update('other', () => new Promise(() => undefined)),
     ];
     const { result, ms } = await timed(Promise.all(calls.map((call) => failureOf(call))));
-    expect([ms, ...result.map(({ outcome }) => outcome)]).toEqual([300, 'unknown', 'none', 'none']);
+    expect(ms).toBe(300);
+    expect(result.map(({ outcome }) => outcome)).toEqual(['unknown', 'none', 'none']);
     expect((await timed(values.set('k', 3, { deadlineMs: 500 }))).ms).toBe(400);
   });
 
@@ -206,7 +207,8 @@ describe('the pool of connections', () => {
   it('calls that wait for a connection to a frozen coordinator fail with the first timeout, unsent', async () => {
     const { keys } = clientOf([frozen], { retry: false, maxConnections: 1 });
     const { result, ms } = await timed(Promise.all(range(3).map((i) => failureOf(keys.set(`k${i}`, 1)))));
-    expect([ms, ...result.map(({ outcome }) => outcome)]).toEqual([7_000, 'unknown', 'none', 'none']);
+    expect(ms).toBe(7_000);
+    expect(result.map(({ outcome }) => outcome)).toEqual(['unknown', 'none', 'none']);
   });
 
   it('a lock is renewed while other calls take all connections', async () => {

@@ -138,7 +138,8 @@ it('an error after a lost response does not advise sending the write again', asy
   let puts = 0;
   proxy.fault = async ({ method }) => {
     if (method !== 'PUT') return undefined;
-    if (++puts === 1) return loseResponse;
+    puts++;
+    if (puts === 1) return loseResponse;
     await Promise.all([cluster.stopReplica('storage-0'), cluster.stopReplica('storage-1')]);
     return undefined;
   };

@@ -50,7 +50,8 @@ async function setUp(): Promise<Setup> {
   const proxy = await proxyTo(cluster.url);
   let puts = 0;
   proxy.fault = ({ method }) => {
-    if (method === 'PUT' && ++puts <= 2) return loseResponse;
+    if (method === 'PUT') puts++;
+    if (method === 'PUT' && puts <= 2) return loseResponse;
     return method === 'DELETE' ? afterForwarding(silence) : undefined;
   };
   const bucket = newBucket();

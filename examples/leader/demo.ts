@@ -24,7 +24,9 @@ async function nextChange(): Promise<string> {
   for (;;) {
     const [name, { format }] = (await once(jobs, 'job')) as [string, Job];
     const text = `${name} writes ${format}`;
-    if (text !== last) return (last = text);
+    if (text === last) continue;
+    last = text;
+    return text;
   }
 }
 

@@ -186,7 +186,10 @@ it('await using releases a lock, and throws lock_lost unless the owner has learn
   };
   await hold(() => far.get('k'));
   expect((await failureOf(hold(() => far.delete('k')))).code).toBe('lock_lost');
-  await hold(async (lock) => expect([await far.delete('k'), await lock.release()]).toEqual([true, false]));
+  await hold(async (lock) => {
+    expect(await far.delete('k')).toBe(true);
+    expect(await lock.release()).toBe(false);
+  });
 });
 
 it('an uncontended lock takes two requests', async () => {

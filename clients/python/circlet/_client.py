@@ -99,10 +99,12 @@ class _Keys(Generic[V]):
         values, errors = {}, {}
         for key in unique:
             state = states[key]
+            if isinstance(state, CircletError):
+                errors[key] = state
+                continue
             try:
-                if isinstance(state, CircletError):
-                    errors[key] = state
-                elif entry := self._entry(state):
+                entry = self._entry(state)
+                if entry:
                     values[key] = entry.value
             except CircletError as error:
                 errors[key] = error
@@ -144,7 +146,8 @@ class _Keys(Generic[V]):
         )
         async with aclosing(states):
             async for state in states:
-                if entry := await self._resolve(state["key"], state):
+                entry = await self._resolve(state["key"], state)
+                if entry:
                     yield state["key"], entry.value
 
     def watch(
@@ -302,7 +305,10 @@ class AsyncBucket(_Keys[V]):
         """Returns whether the key had a value. It reads first, so that a retry deletes no later write."""
         end, existed = self._http.end(deadline), False
         async with self._turn(key, end):
-            while (state := await self._read(key, end))["status"] != 404:
+            while True:
+                state = await self._read(key, end)
+                if state["status"] == 404:
+                    break
                 await self._write(
                     Request("DELETE", self._path(key), {}, _headers(None, state["context"])), end
                 )

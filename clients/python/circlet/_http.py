@@ -143,7 +143,8 @@ class Http:
             tls.load_verify_locations(self._ca_file)
         elif any(each.startswith("https") for each in self.urls):
             tls = httpx.create_ssl_context()  # Loading the public authorities is slow.
-            if extra := os.environ.get("NODE_EXTRA_CA_CERTS"):
+            extra = os.environ.get("NODE_EXTRA_CA_CERTS")
+            if extra:
                 tls.load_verify_locations(extra)
         return tls
 
@@ -209,7 +210,8 @@ class Http:
         # Two attempts at a replace can both store their value, and a late touch changes a later value.
         may_overlap = not replaces and not request.path.startswith("/v1/touch/")
         for failures in count():
-            if (left := end - monotonic()) <= 0:
+            left = end - monotonic()
+            if left <= 0:
                 break
             # A hung coordinator gets little time while others are untried.
             untried = max(0, len(self.urls) - 1 - failures)

@@ -84,8 +84,10 @@ async def watch(
         try:
             if state["status"] == 500:
                 change = Change("error", key, error=problem_error(state["problem"]))
-            elif entry := await resolve(key, state):
-                change = Change("set", key, entry.value)
+            else:
+                entry = await resolve(key, state)
+                if entry:
+                    change = Change("set", key, entry.value)
         except CircletError as error:
             if error.transient:
                 raise
@@ -118,7 +120,8 @@ async def watch(
                     else:
                         states = [{"status": 500, **data}]
                     for state in states:
-                        if change := await change_of(state):
+                        change = await change_of(state)
+                        if change:
                             yield change
         except CircletError as error:
             failures, error.outcome_unknown = failures + 1, False

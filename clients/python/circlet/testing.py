@@ -91,7 +91,8 @@ class Cluster:
 def start_cluster(*, replica_count: int = 3, reconcilers: str | os.PathLike[str] | None = None) -> Cluster:
     """Runs the program that CIRCLET_BIN names, or else `circlet` from the PATH."""
     name = os.environ.get("CIRCLET_BIN") or "circlet"
-    if not (program := shutil.which(name)):
+    program = shutil.which(name)
+    if not program:
         raise RuntimeError(
             f"A test cluster needs the program {name}. Unpack Circlet's archive, as its docs/install.md "
             "describes. Then put its `circlet` on the PATH, or set CIRCLET_BIN to that file."

@@ -125,7 +125,8 @@ class Failures(WithBucket):
     def job(self, work: Callable[[], object]) -> list[str]:
         """Runs `work` in a fork that is then killed. Returns its last write's writer and number."""
         reader, writer = os.pipe()
-        if (pid := os.fork()) == 0:
+        pid = os.fork()
+        if pid == 0:
             try:
                 with requests() as seen:
                     work()

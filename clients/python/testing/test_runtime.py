@@ -107,7 +107,8 @@ class Runtime(unittest.TestCase):
                 await asyncio.Future()
 
         async def main() -> None:
-            task = asyncio.create_task(hold(inside := asyncio.Event()))
+            inside = asyncio.Event()
+            task = asyncio.create_task(hold(inside))
             await inside.wait()
             while task.cancel():
                 await asyncio.sleep(0)

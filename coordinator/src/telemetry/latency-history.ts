@@ -34,10 +34,16 @@ export class LatencyHistory {
     if (interval?.index !== index)
       this.slots[index % INTERVALS_KEPT] = interval = { index, durations: new Map() };
     let outcomes = interval.durations.get(operation);
-    if (outcomes === undefined) interval.durations.set(operation, (outcomes = new Map()));
+    if (outcomes === undefined) {
+      outcomes = new Map();
+      interval.durations.set(operation, outcomes);
+    }
     const outcome = outcomeOfStatus(status);
     let histogram = outcomes.get(outcome);
-    if (histogram === undefined) outcomes.set(outcome, (histogram = new Histogram(DURATIONS)));
+    if (histogram === undefined) {
+      histogram = new Histogram(DURATIONS);
+      outcomes.set(outcome, histogram);
+    }
     histogram.add(seconds);
   }
 

@@ -66,11 +66,16 @@ export class RecentFailures {
   private entryOf({ code, status, bucket: named }: RequestFailure): Entry {
     const kind = `${code} ${status}`;
     let entries = this.byCode.get(kind);
-    if (entries === undefined) this.byCode.set(kind, (entries = new Map()));
+    if (entries === undefined) {
+      entries = new Map();
+      this.byCode.set(kind, entries);
+    }
     const bucket = entries.has(named) || entries.size < BUCKETS_MAX ? named : undefined;
     let entry = entries.get(bucket);
-    if (entry === undefined)
-      entries.set(bucket, (entry = { code, status, bucket, counts: new Map(), lastMs: 0, traces: [] }));
+    if (entry === undefined) {
+      entry = { code, status, bucket, counts: new Map(), lastMs: 0, traces: [] };
+      entries.set(bucket, entry);
+    }
     return entry;
   }
 

@@ -30,7 +30,8 @@ export class TraceBudget {
     let allowance = this.kinds.get(kind);
     if (allowance === undefined) {
       const limiter = new RateLimiter(this.perSecond, nowMs, BURST_SECONDS);
-      this.kinds.set(kind, (allowance = { limiter, buckets: new Set(), sinceMs: nowMs }));
+      allowance = { limiter, buckets: new Set(), sinceMs: nowMs };
+      this.kinds.set(kind, allowance);
     }
     const { limiter, buckets } = allowance;
     if (limiter.take(nowMs, Math.ceil(spans / SPANS_PER_TRACE)) === 0) return true;

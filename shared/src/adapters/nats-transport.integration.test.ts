@@ -22,7 +22,8 @@ const server = createServer((socket) => {
       sockets.push(socket);
     }
     for (const _ of data.toString('latin1').matchAll(/PING\r\n/g)) {
-      if (left-- > 0) socket.write('PONG\r\n');
+      left--;
+      if (left >= 0) socket.write('PONG\r\n');
       else socket.destroy();
     }
   });

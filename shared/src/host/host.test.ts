@@ -93,7 +93,8 @@ describe('commit groups', () => {
 const failCommits = (rig: Rig, times: number) => {
   let left = times;
   rig.commits = () => {
-    if (left-- > 0) throw new Error('disk is full');
+    left--;
+    if (left >= 0) throw new Error('disk is full');
   };
 };
 

@@ -174,7 +174,8 @@ class FailingStore extends MemoryStore {
   }
 
   private fail(): void {
-    if (--this.callsLeft < 0) throw new Error('the store fails');
+    this.callsLeft--;
+    if (this.callsLeft < 0) throw new Error('the store fails');
   }
 }
 

@@ -221,7 +221,10 @@ export class KeyIndex {
   /** Statements are prepared on first use, because the table of runs does not always exist. */
   private prepared(sql: string): StatementSync {
     let statement = this.statements.get(sql);
-    if (statement === undefined) this.statements.set(sql, (statement = prepareQuery(this.database, sql)));
+    if (statement === undefined) {
+      statement = prepareQuery(this.database, sql);
+      this.statements.set(sql, statement);
+    }
     return statement;
   }
 }

@@ -236,7 +236,9 @@ describe('a take of an atomic key', () => {
     const put = await send(test, 'PUT', { ...ttl('60', headers), body: 'job' });
     const responses = await Promise.all([1, 2, 3].map(() => send(test, 'DELETE', TAKE)));
     const [taken = put, ...others] = responses.toSorted((a, b) => a.status - b.status);
-    expect([taken.status, await taken.text(), ...expiryOf(taken)]).toEqual([200, 'job', null, null]);
+    expect(taken.status).toBe(200);
+    expect(await taken.text()).toBe('job');
+    expect(expiryOf(taken)).toEqual([null, null]);
     expect(headersOf(taken)).toMatchObject({ ...headers, etag: etag(put) });
     for (const other of others) expect(await other.json()).toMatchObject({ status: 404, reason: 'no_value' });
     expect(await statusOf(test, 'GET')).toBe(404);

@@ -14,7 +14,10 @@ export class HintTargets {
 
   readonly of = (address: HintAddress): readonly string[] => {
     let nodes = this.known.get(address);
-    if (nodes === undefined) this.known.set(address, (nodes = this.find(address)));
+    if (nodes === undefined) {
+      nodes = this.find(address);
+      this.known.set(address, nodes);
+    }
     return nodes;
   };
 

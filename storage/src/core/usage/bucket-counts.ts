@@ -160,10 +160,14 @@ export class BucketCounts {
 
   private slotOf(count: Count, end: number): Amount {
     let ending = this.slots.get(end);
-    if (ending === undefined) this.slots.set(end, (ending = new Map<Count, Amount>()));
+    if (ending === undefined) {
+      ending = new Map<Count, Amount>();
+      this.slots.set(end, ending);
+    }
     let slot = ending.get(count);
     if (slot === undefined) {
-      ending.set(count, (slot = { keys: 0, bytes: 0 }));
+      slot = { keys: 0, bytes: 0 };
+      ending.set(count, slot);
       this.slotCount++;
     }
     return slot;
