@@ -1,5 +1,5 @@
 import { NODE_NAME } from '@circlet/shared/causality/dot.ts';
-import { CHANGED_MAX } from '@circlet/shared/protocol/node-node/change.ts';
+import { CHANGED_MAX } from '@circlet/shared/protocol/operator-node/change-request.ts';
 import { REPLICAS_MAX } from '@circlet/shared/protocol/limits.ts';
 import { WEIGHT_MAX } from '@circlet/shared/ring/topology.ts';
 import * as z from 'zod';

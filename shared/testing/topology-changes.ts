@@ -4,7 +4,7 @@ import { cases, runs } from './cases.ts';
 import { must } from '../src/assert.ts';
 import { Reader, Writer } from '../src/codec/bytes.ts';
 import { sipKey } from '../src/hash/siphash.ts';
-import { changeResponse } from '../src/protocol/node-node/change.ts';
+import { changeResponse } from '../src/protocol/operator-node/change-request.ts';
 import {
   beginChange,
   type Candidate,

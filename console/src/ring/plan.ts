@@ -1,6 +1,6 @@
 import { NODE_NAME } from '@circlet/shared/causality/dot.ts';
 import { beginChange, type Change, ChangeRefused, transfersOf } from '@circlet/shared/placement/change.ts';
-import { CHANGED_MAX } from '@circlet/shared/protocol/node-node/change.ts';
+import { CHANGED_MAX } from '@circlet/shared/protocol/operator-node/change-request.ts';
 import { type Topology, ZONE } from '@circlet/shared/ring/topology.ts';
 import type { Owners } from './ownership.ts';
 

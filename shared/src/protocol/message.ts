@@ -20,26 +20,23 @@ import {
 } from './node-node/paxos.ts';
 import { propose, proposeReply, proposeTtl, vote, voteReply } from './coordinator-node/atomic.ts';
 import {
-  backupHold,
   backupListRequest,
   backupListResponse,
   backupRequest,
   clusterBackups,
   lastBackups,
-  allHolds,
 } from './operator-node/backup.ts';
+import { backupHold, allHolds } from './node-node/backup-hold.ts';
+import { candidate, moved, draining } from './node-node/change.ts';
 import {
-  candidate,
   changeRequest,
   changeResponse,
-  moved,
   releaseRequest,
   releaseResponse,
-  draining,
   removalSupport,
   removeRequest,
   replicasRequest,
-} from './node-node/change.ts';
+} from './operator-node/change-request.ts';
 import { changed, changes } from './coordinator-node/changes.ts';
 import { foundingRequest, foundingResponse, topologyRequest, topologyResponse } from './node-node/cluster.ts';
 import { sweepAck, sweepAtomic, sweepCheck, sweepFree, sweepPoll, sweepPollAck } from './node-node/expiry.ts';

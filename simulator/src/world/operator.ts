@@ -2,7 +2,7 @@ import { must } from '@circlet/shared/assert.ts';
 import type {
   ChangeRequestMessage,
   ReplicasRequestMessage,
-} from '@circlet/shared/protocol/node-node/change.ts';
+} from '@circlet/shared/protocol/operator-node/change-request.ts';
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Match, Tap, TapAction } from './tap.ts';
 

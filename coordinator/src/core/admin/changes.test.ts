@@ -1,6 +1,9 @@
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import type { Address } from '@circlet/shared/host/machine.ts';
-import type { ChangeRequestMessage, ChangeResponse } from '@circlet/shared/protocol/node-node/change.ts';
+import type {
+  ChangeRequestMessage,
+  ChangeResponse,
+} from '@circlet/shared/protocol/operator-node/change-request.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { encodeTopology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-import type { ChangeResponse } from '@circlet/shared/protocol/node-node/change.ts';
+import type { ChangeResponse } from '@circlet/shared/protocol/operator-node/change-request.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { decodeTopology } from '@circlet/shared/ring/topology.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';

@@ -1,5 +1,8 @@
 import type { ClusterBackups } from '@circlet/shared/protocol/operator-node/backup.ts';
-import type { ChangeRequestMessage, ChangeResponse } from '@circlet/shared/protocol/node-node/change.ts';
+import type {
+  ChangeRequestMessage,
+  ChangeResponse,
+} from '@circlet/shared/protocol/operator-node/change-request.ts';
 import type { Topology, TopologyDigest } from '@circlet/shared/ring/topology.ts';
 import type { DiscardResponse } from '@circlet/shared/protocol/operator-node/hint-discard.ts';
 import type { UsagePage } from '@circlet/shared/protocol/operator-node/usage.ts';

@@ -2,16 +2,14 @@ import { describe, expect, it } from 'vitest';
 import { DecodeError, Reader, Writer } from '../../codec/bytes.ts';
 import { bitFlips, truncations, readOrRefusal } from '../../../testing/corruption.ts';
 import type { Infer, Schema } from '../../codec/schema.ts';
+import { candidate, filling, moved } from './change.ts';
 import {
-  candidate,
   CHANGED_MAX,
   type ChangeRequestMessage,
   changeRequest,
   type ChangeResponse,
   changeResponse,
-  filling,
-  moved,
-} from './change.ts';
+} from '../operator-node/change-request.ts';
 import { DOCUMENT_BYTES_MAX } from './paxos.ts';
 import { FrameBuilder } from '../frame.ts';
 

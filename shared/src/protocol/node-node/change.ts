@@ -1,86 +1,17 @@
-import { nodeName } from '../../causality/dot.ts';
-import {
-  ascii,
-  bool,
-  bytes,
-  type Infer,
-  list,
-  optional,
-  struct,
-  u8,
-  varint,
-  word,
-} from '../../codec/schema.ts';
-import { diskId, topologyDigest, zoneName } from '../../ring/topology.ts';
-import { DOCUMENT_BYTES_MAX } from './paxos.ts';
+import { bool, type Infer, struct, u8, varint } from '../../codec/schema.ts';
+import { diskId, zoneName } from '../../ring/topology.ts';
 
 /**
  * Messages for membership changes (rule 10):
  *
- *     node -> member         candidate       I have an empty disk and am in no topology
- *     node -> member         volunteer       the same, but join me without an operator; from a member: my zone changed
- *     coordinator -> member  changeRequest   plan this change, or commit it if the plan is still the same
- *     coordinator -> member  replicasRequest the same for a change of N
- *     coordinator -> member  removeRequest   the same for the removal of dead members
- *     member -> coordinator  changeResponse  the topology that would begin it
- *     member -> member       moved           whether I am ready for the next phase of the move
- *     member -> member       draining        I want to leave, so let us do that in one move
- *     coordinator -> member  releaseRequest  can you, and the coordinators that use you, follow a change of N?
- *     member -> coordinator  releaseResponse I can, and have this much room; these coordinators cannot
- *     member -> coordinator  removalSupport  comes first: I can follow a removal too; these coordinators cannot
+ *     node -> member    candidate  I have an empty disk and am in no topology
+ *     node -> member    volunteer  the same, but join me without an operator; from a member: my zone changed
+ *     member -> member  moved      whether I am ready for the next phase of the move
+ *     member -> member  draining   I want to leave, so let us do that in one move
  */
 export const candidate = struct({ disk: diskId, zone: zoneName, weight: u8 });
 
-/** The most nodes named in one change. */
-export const CHANGED_MAX = 32;
-
-export const changeRequest = struct({
-  id: varint,
-  verb: word('join', 'leave', 'replace', 'weight', 'cancel'),
-  /** The nodes that join or leave; for `replace`, the old member and the new one; empty for `cancel`. */
-  names: list(nodeName, CHANGED_MAX),
-  /** The new weight, for the verb `weight`. */
-  weight: u8,
-  /** The digest of the planned topology; only that exact topology is proposed. Absent to request a plan. */
-  commits: optional(topologyDigest),
-});
-
-export const replicasRequest = struct({ id: varint, replicas: u8, commits: optional(topologyDigest) });
-
-export const removeRequest = struct({
-  id: varint,
-  names: list(nodeName, CHANGED_MAX),
-  commits: optional(topologyDigest),
-});
-
 export const draining = struct({});
-
-export const changeResponse = struct({
-  id: varint,
-  /**
-   * `chosen`: the requested topology is or was in force. `proposed`: Paxos is still running, so repeat the
-   * request.
-   */
-  status: word('planned', 'proposed', 'chosen', 'refused'),
-  /** The digest of `document`. */
-  digest: topologyDigest,
-  /** The topology that begins the change; empty when there is none. */
-  document: bytes(DOCUMENT_BYTES_MAX),
-  /** Why the change is refused, worded for an operator. */
-  reason: ascii(200, /^[ -~]*$/),
-});
-
-/** A member of an earlier release does not respond. */
-export const releaseRequest = struct({ id: varint });
-
-export const releaseResponse = struct({
-  id: varint,
-  earlierCoordinators: list(nodeName, CHANGED_MAX),
-  /** The free space on the member's volume. Absent if it keeps its data in memory. */
-  freeBytes: optional(varint),
-});
-
-export const removalSupport = struct({ earlierCoordinators: list(nodeName, CHANGED_MAX) });
 
 /** The sender's progress in the move of the topology that its frame names. */
 export const moved = struct({
@@ -98,8 +29,4 @@ export const filling = struct({
 });
 
 export type Candidate = Infer<typeof candidate>;
-export type ChangeRequestMessage = Infer<typeof changeRequest>;
-export type ReplicasRequestMessage = Infer<typeof replicasRequest>;
-export type RemoveRequestMessage = Infer<typeof removeRequest>;
-export type ChangeResponse = Infer<typeof changeResponse>;
 export type Filling = Infer<typeof filling>;

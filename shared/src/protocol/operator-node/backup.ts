@@ -1,5 +1,5 @@
-import { bootId, nodeName } from '../../causality/dot.ts';
-import { ascii, bool, type Infer, list, optional, struct, varint, word } from '../../codec/schema.ts';
+import { nodeName } from '../../causality/dot.ts';
+import { ascii, bool, type Infer, list, struct, varint, word } from '../../codec/schema.ts';
 import { NODES_MAX } from '../limits.ts';
 
 const reason = ascii(200, /^[ -~]*$/);
@@ -40,25 +40,6 @@ export const NO_BACKUPS: BackupState = {
   reason: '',
   lastCompleteMs: 0,
 };
-
-/** Tells another member that the sender keeps all its data until it has made its next backup (rule 32). */
-export const backupHold = struct({
-  /** Counts the holds of the sender's boot. */
-  serial: varint,
-  /** The epoch in which the hold began. */
-  epoch: varint,
-  /** The earliest time that the sender accepts in the backup's name. */
-  stampMs: varint,
-  /** The sender's schedule started this backup, and the receiver should start one too. */
-  isInvitation: bool,
-  /** The serial of the receiver's hold that this message answers. A reply gets no reply. */
-  inReplyTo: optional(varint),
-});
-
-/** The holds of all members, for a member that is still waiting because it cannot reach one of them. */
-export const allHolds = struct({
-  holds: list(struct({ name: nodeName, boot: bootId, serial: varint, stampMs: varint }), NODES_MAX),
-});
 
 export const CLUSTER_BACKUPS_LISTED_MAX = 100;
 

@@ -9,8 +9,8 @@ const STUCK_MS = 10 * 60_000;
  *
  *     none --begin--> waiting --beginCopying--> hints --onCopied--> rows --end--> none
  *
- * The barrier reports the first two events, and the copier the last two. A process has one hold, because the copier
- * goes on when the host rebuilds the node's machine.
+ * The barrier reports the first two events, and the copier the last two. The barrier also ends a hold that it gives up.
+ * A process has one hold, because the copier goes on when the host rebuilds the node's machine.
  */
 export class Hold {
   private phase: 'none' | 'waiting' | Table = 'none';

@@ -1,4 +1,4 @@
-import { CHANGED_MAX } from '@circlet/shared/protocol/node-node/change.ts';
+import { CHANGED_MAX } from '@circlet/shared/protocol/operator-node/change-request.ts';
 import { FOLLOWS, isScout } from '@circlet/shared/protocol/coordinator-node/heartbeat.ts';
 import { send, type Step } from '../effects.ts';
 

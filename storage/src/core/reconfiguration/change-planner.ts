@@ -6,7 +6,7 @@ import type {
   ChangeResponse,
   RemoveRequestMessage,
   ReplicasRequestMessage,
-} from '@circlet/shared/protocol/node-node/change.ts';
+} from '@circlet/shared/protocol/operator-node/change-request.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { NODES_MAX } from '@circlet/shared/protocol/limits.ts';
 import {
