@@ -132,12 +132,17 @@ export async function startEtcd(program: string, isSecure = false): Promise<Targ
     if (!response.ok) throw new Error(`etcd ${path}: ${await response.text()}`);
     return await response.json();
   };
-  // First attempts are spread over the members, as with etcd's own client. Each retry goes to the next member.
+  // First attempts are spread over the members, as with etcd's own client. While the leader is frozen, a put hangs on
+  // every member, so a client cannot tell which to avoid. Only a retry on all of them never waits for the frozen one.
   const writerOf =
-    (patienceMs: number): Writer =>
+    (patienceMs: number, retriesOn: 'next' | 'all'): Writer =>
     (key, value) => {
-      const [first, request] = [randomInt(stubs.length), { key: Buffer.from(nameOf(key)), value }];
-      return hedged(patienceMs, (n) => call(first + n, 'Put', request, Date.now() + DEADLINE_MS));
+      const first = randomInt(stubs.length);
+      const request = { key: Buffer.from(nameOf(key)), value };
+      const put = (member: number) => call(member, 'Put', request, Date.now() + DEADLINE_MS);
+      return hedged(patienceMs, (n) =>
+        n > 0 && retriesOn === 'all' ? Promise.any([...stubs.keys()].map(put)) : put(first + n),
+      );
     };
   const untilHealthy = async () => {
     for (const client of stubs.keys())
@@ -198,7 +203,7 @@ export async function startEtcd(program: string, isSecure = false): Promise<Targ
         await untilSucceeds('the new member serves a read', read, REBUILD_WITHIN_MS);
       };
     },
-    writers: () => ({ default: writerOf(DEADLINE_MS), impatient: writerOf(IMPATIENT_MS) }),
+    writers: () => ({ default: writerOf(DEADLINE_MS, 'next'), impatient: writerOf(IMPATIENT_MS, 'all') }),
     victims: (['leader', 'follower'] as const).map((kind) => ({
       kind,
       async choose() {

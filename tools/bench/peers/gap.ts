@@ -8,6 +8,7 @@ import { Samples } from '../runner/rounds.ts';
 import { outageOf } from './outage.ts';
 import { type StoreOptions, storesOf, withStoreOptions } from './stores.ts';
 import type { Target, Victim, Writer } from './target.ts';
+import { untilCompiled } from './warm-up.ts';
 
 type Options = StoreOptions &
   Record<'rate' | 'seconds' | 'warmUp' | 'rounds', number> & { fault?: Fault; process?: string };
@@ -42,8 +43,10 @@ export const preset = withStoreOptions(new Command('bench:gap'))
     for (const start of storesOf(options, 1, 'faults')) {
       await using target = await start();
       const writers = Object.entries(target.writers());
-      for (const [, write] of writers)
-        await measureAll({ clients: 16, operations: options.warmUp, run: () => untilAcknowledged(write) });
+      await untilCompiled(target, async () => {
+        for (const [, write] of writers)
+          await measureAll({ clients: 16, operations: options.warmUp, run: () => untilAcknowledged(write) });
+      });
       for (let round = 0; round < options.rounds; round++) {
         const turns = await disruptInTurn(target, writers, options, printRow);
         for (const [name, ofKind] of Map.groupBy(turns, (turn) => turn.name)) {
