@@ -108,5 +108,7 @@ function testFiles(): readonly string[] {
 
 async function vitest(projects: readonly string[], args: readonly string[] = [], env = {}): Promise<void> {
   const command = ['vitest', 'run', ...args, ...projects.map((name) => `--project=${name}`)];
-  if ((await runLabelled('', command, env)) !== 0) failed.push(`the tests of ${projects.join(', ')}`);
+  const status = await runLabelled('', command, env);
+  const chosen = args === filters && filters.length > 0 ? filters.join(' ') : projects.join(', ');
+  if (status !== 0) failed.push(`the tests of ${chosen}`);
 }

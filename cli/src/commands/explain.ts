@@ -140,6 +140,7 @@ function barOf({ call, endMs }: Row): string {
 }
 
 function replyText({ call, skipped }: Row): string {
+  if (skipped === 'missing' && call === undefined) return 'passed over: missing from the bus';
   if (call === undefined) return skipped === undefined ? 'not asked' : `passed over: ${withSpaces(skipped)}`;
   if (call.outcome === undefined) return 'not waited for';
   return [withSpaces(call.outcome), call.digest, call.isHint ? '(as a hint)' : undefined]
