@@ -138,7 +138,13 @@ export class PodNetwork implements AsyncDisposable {
         ? [must(findNatsServer(), 'nats-server')]
         : [process.execPath, join(ROOT, role, `bin/${role}.mjs`)];
     const command = [...inside, ...this.family.wrapper, ...program, ...(container.args ?? []).map(rooted)];
-    const env = Object.fromEntries(settings.map(([variable, value]) => [variable, rooted(value)]));
+    const env: Record<string, string> = {};
+    // As in Kubernetes, a value can refer to an earlier variable.
+    for (const [variable, value] of settings)
+      env[variable] = rooted(value).replaceAll(
+        /\$\((\w+)\)/g,
+        (text, earlier: string) => env[earlier] ?? text,
+      );
     return { container, child: this.spawn(name, command, env) };
   }
 
