@@ -56,7 +56,8 @@ export function operationRecord(
 export function callRecord({ node, request, sentMs, deadlineMs }: SentRequest): CallRecord {
   return {
     node,
-    kind: request.kind,
+    // A trace has one name for the two messages that list keys.
+    kind: request.kind === 'browse' ? 'list' : request.kind,
     wanted: request.kind === 'read' ? request.want : undefined,
     hintSlots: request.kind === 'lead' || request.kind === 'merge' ? request.hintSlots : 0,
     sentMs,
