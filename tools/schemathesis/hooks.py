@@ -87,6 +87,9 @@ def make_valid(case):
         headers["Circlet-TTL"] = "1"
     if "lease" in case.query:
         case.query["lease"] = case.query["lease"].split("-")[0] + "-1"
+    # A release needs a lease or the acquisition's Idempotency-Key, and the document can only call each optional.
+    if case.path.startswith("/v1/locks/") and case.method == "DELETE" and "lease" not in case.query:
+        headers.setdefault("Idempotency-Key", "acquisition")
     if "If-Match" in headers and case.method not in ("GET", "HEAD"):
         headers.pop("If-None-Match", None)
     # These writes of ordinary keys need a context for their Idempotency-Key.
