@@ -59,9 +59,10 @@ export class Warnings {
   }
 
   #droppedFields(): string | false {
-    const names = Array.from(this.#dropped, (name, i) =>
-      i < DROPPED_NAMED_MAX ? JSON.stringify(name) : 'and others',
-    );
+    // Records are stored concurrently, so the order in which their fields were met varies.
+    const names = [...this.#dropped]
+      .toSorted((a, b) => a.localeCompare(b, 'en', { numeric: true }))
+      .map((name, i) => (i < DROPPED_NAMED_MAX ? JSON.stringify(name) : 'and others'));
     return (
       names.length > 0 &&
       `--value dropped the ${names.length === 1 ? 'field' : 'fields'} ${names.join(', ')}. To keep another store's expiry and binary values, see docs/migrating.md.`
