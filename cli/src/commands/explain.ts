@@ -86,7 +86,7 @@ function exitOf({ status, code }: Explained): ExitCode {
   return status === 404 ? EXIT.notFound : EXIT.unavailable;
 }
 
-function formatExplanation({ traceId, operations }: Explanation): string {
+export function formatExplanation({ traceId, operations }: Explanation): string {
   return `${operations.map(formatOperation).join('\n')}\ntrace ${traceId}\n`;
 }
 
@@ -140,14 +140,14 @@ function barOf({ call, endMs }: Row): string {
 }
 
 function replyText({ call, skipped }: Row): string {
-  if (skipped === 'missing' && call === undefined) return 'passed over: missing from the bus';
-  if (call === undefined) return skipped === undefined ? 'not asked' : `passed over: ${withSpaces(skipped)}`;
+  if (call === undefined) return skipped === undefined ? 'not asked' : `passed over: ${reasonText(skipped)}`;
   if (call.outcome === undefined) return 'not waited for';
   return [withSpaces(call.outcome), call.digest, call.isHint ? '(as a hint)' : undefined]
     .filter((word) => word !== undefined)
     .join(' ');
 }
 
+const reasonText = (code: string) => (code === 'missing' ? 'missing from the bus' : withSpaces(code));
 const withSpaces = (code: string) => code.replaceAll('_', ' ');
 const formatMs = (ms: number | undefined) => (ms === undefined ? '-' : ms.toFixed(2));
 
