@@ -15,7 +15,7 @@ import {
 import { type BenchCluster, pathOf } from '../runner/cluster.ts';
 import { startCollector } from '../runner/collector.ts';
 import { measure, measureAll, poissonGapMs, sendUntil } from '../runner/load.ts';
-import { type Feature, type Restart, settingsWith } from './features.ts';
+import { type Feature, type Restart, settingsWith } from '../runner/features.ts';
 import { CONNECTIONS, type Meter, type Outcome, percentiles } from './meter.ts';
 
 type IsDone = () => Promise<boolean>;
@@ -24,6 +24,7 @@ type Row = (cluster: BenchCluster, meter: Meter) => Promise<void>;
 const CACHED_GETS_PER_SECOND = 100;
 /** More than the 2,000 requests that a coordinator admits. */
 const OVERLOAD_CONNECTIONS = 3_072;
+const CONNECTIONS_PER_BURST = 256;
 const POLL_MS = 250;
 
 /** The production overlay has all three features. Each also runs alone, which shows what it costs. */
@@ -148,6 +149,8 @@ async function cold(cluster: BenchCluster, meter: Meter): Promise<void> {
     cluster,
     meter,
     onNodes({ LD_PRELOAD: library, COLD_READS: flag, CIRCLET_CACHE_KIB: '2048' }),
+    // The gets of the cached key must not wait for a connection.
+    meter.settings.clients + CONNECTIONS,
   );
   writeFileSync(flag, '');
   const { clients, seconds } = meter.settings;
@@ -178,7 +181,7 @@ async function overload(cluster: BenchCluster, meter: Meter): Promise<void> {
   // With few connections, the excess would wait in the client and never reach the coordinator.
   await restart(cluster, meter, {}, OVERLOAD_CONNECTIONS);
   // Bursts open them beforehand, or the row would measure how fast the coordinator accepts connections.
-  for (let clients = CONNECTIONS; clients <= OVERLOAD_CONNECTIONS; clients += CONNECTIONS)
+  for (let clients = CONNECTIONS_PER_BURST; clients <= OVERLOAD_CONNECTIONS; clients += CONNECTIONS_PER_BURST)
     await measureAll({
       clients,
       operations: clients,

@@ -4,7 +4,7 @@ import { must } from '@circlet/shared/assert.ts';
 import type { Target } from '../peers/target.ts';
 import { untilCompiled } from '../peers/warm-up.ts';
 import { cpuUs } from '../runner/cpu.ts';
-import { measure, measureAll, type Phase, poissonGapMs, sendUntil } from '../runner/load.ts';
+import { measure, type Phase, poissonGapMs, sendUntil } from '../runner/load.ts';
 import { print } from '../runner/report.ts';
 import { runRounds } from '../runner/rounds.ts';
 import { quantile } from '../runner/statistics.ts';
@@ -30,7 +30,11 @@ export interface Outcome {
 
 /** V8 and the JVM both keep compiling for tens of thousands of requests, on the cores that serve them. */
 const JIT_WARM_UPS = 10;
-export const CONNECTIONS = 256;
+/**
+ * The limit of Circlet's own clients. A TLS handshake takes the load generator longer than the time between two
+ * requests, so after one slow moment it keeps opening connections until it reaches this limit.
+ */
+export const CONNECTIONS = 64;
 /** Beyond this, a request fails as `unsent`, so that an overloaded store does not leave minutes of backlog. */
 const IN_FLIGHT_MAX = 8_192;
 
@@ -59,9 +63,6 @@ export class Meter {
   async warmUp({ put, get }: Required<Mix>): Promise<void> {
     const { warmUp, rate } = this.settings;
     const times = this.target.isCompiledAhead === true ? 1 : JIT_WARM_UPS;
-    // A pool opens a connection only when all others are busy. Without this burst, the first slow moment of a row
-    // would make the load generator spend a second on handshakes.
-    await measureAll({ clients: CONNECTIONS, operations: CONNECTIONS, run: get });
     const run = (_client: number, n: number) => (n % 2 === 0 ? put : get)(n);
     const load = async (pace: Pick<Phase, 'msMax' | 'perSecond'>) => {
       const { errors } = await measure({ clients: 16, operations: Infinity, run, ...pace });

@@ -3,8 +3,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { selfSigned } from '@circlet/shared/testing/certificate.ts';
 import { nkeys } from '@nats-io/transport-node';
-import type { BenchCluster } from '../runner/cluster.ts';
-import type { Collector } from '../runner/collector.ts';
+import type { BenchCluster } from './cluster.ts';
+import type { Collector } from './collector.ts';
 
 export type Feature = 'tls' | 'token' | 'traces';
 export type Restart = Parameters<BenchCluster['restart']>[1];
