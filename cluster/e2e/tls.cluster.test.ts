@@ -13,6 +13,8 @@ import { until } from '../testing/until.ts';
 /** A cluster configured like the Kubernetes components `https` and `nats-tls`. */
 const folder = mkdtempSync(join(tmpdir(), 'circlet-tls-'));
 const { certFile, keyFile, cert, key } = selfSigned(folder);
+/** HTTPS has files of its own, because a test rewrites those of NATS, and the coordinator would find them half written. */
+const https = selfSigned(mkdtempSync(join(folder, 'https-')));
 let cluster: LocalCluster;
 /** Opened first, so that its timeout runs during the other tests. */
 let silent: Socket;
@@ -36,8 +38,8 @@ tls { cert_file: "${certFile}", key_file: "${keyFile}", ca_file: "${certFile}", 
     envOfRole: {
       storage: {},
       coordinator: {
-        CIRCLET_TLS_CERT_FILE: certFile,
-        CIRCLET_TLS_KEY_FILE: keyFile,
+        CIRCLET_TLS_CERT_FILE: https.certFile,
+        CIRCLET_TLS_KEY_FILE: https.keyFile,
         OTEL_TRACES_EXPORTER: 'console',
       },
     },
@@ -57,7 +59,9 @@ it('a value is written and read with every hop encrypted', async () => {
     `https://localhost:${cluster.layout.shape.port}`,
   ];
   const run = (...args: readonly string[]) =>
-    promisify(execFile)(process.execPath, [...cli, ...args], { env: { NODE_EXTRA_CA_CERTS: certFile } });
+    promisify(execFile)(process.execPath, [...cli, ...args], {
+      env: { NODE_EXTRA_CA_CERTS: https.certFile },
+    });
   await run('put', 'b', 'k', 'v');
   expect((await run('get', 'b', 'k')).stdout).toBe('v');
   await expect.poll(() => logOf('coordinator-0'), { timeout: 30_000 }).toMatch(/url\.scheme.*https/);
