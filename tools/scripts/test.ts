@@ -14,7 +14,7 @@ const INTEGRATION = ['integration', 'integration-isolated'];
 
 /**
  * The long tests that `.ci/run` includes (`--ci`), and `npm run verify` therefore leaves out (`--except-ci`): browsers, other
- * runtimes and proxies, real processes under kills, and the Python and Go clients. Of the package's tests, CI runs one group.
+ * runtimes and proxies, real processes under kills, and the Python and Go clients.
  */
 const CI_FILES = [
   'console/',
@@ -23,10 +23,6 @@ const CI_FILES = [
   'cluster/e2e/failover.cluster.long.test.ts',
   'clients/clients.long.test.ts',
 ];
-const CI_PACKAGE = {
-  file: 'tools/scripts/build/package.cluster.long.test.ts',
-  group: 'the package installed from a tarball',
-};
 
 process.env['PATH'] = SEARCH_PATH;
 const hasNats = findNatsServer() !== undefined;
@@ -42,7 +38,7 @@ if (failed.length > 0) {
 async function runWithRealParts(): Promise<unknown> {
   if (!hasNats && process.env['CI']) throw new Error(NATS_SERVER_MISSING);
   if (!hasNats) process.stdout.write(`SKIPPED: the tests that need NATS. ${NATS_SERVER_MISSING}\n`);
-  if (tier === '--long' && filters.join() === '--ci') return await runLongOfCi();
+  if (tier === '--long' && filters.join() === '--ci') return await runFiltered(CI_FILES);
   if (tier === '--long' && filters.join() === '--except-ci') return await runLongExceptCi();
   if (filters.length > 0) return await runFiltered(filters);
   if (tier === '--long') return await runLong([]);
@@ -60,16 +56,11 @@ function runFiltered(args: readonly string[]): Promise<void> {
   return vitest([...QUICK, ...integration, ...(hasPath ? long : []), ...release], args);
 }
 
-async function runLongOfCi(): Promise<void> {
-  await runFiltered(CI_FILES);
-  await runFiltered([CI_PACKAGE.file, '-t', CI_PACKAGE.group]);
-}
-
 function runLongExceptCi(): Promise<void> {
   const files = testFiles().filter(
     (file) => /\.(long|waiting)\./.test(file) && !CI_FILES.some((path) => file.startsWith(path)),
   );
-  return runLong([...files, `--testNamePattern=^(?!${CI_PACKAGE.group})`]);
+  return runLong(files);
 }
 
 async function runLong(args: readonly string[]): Promise<void> {
