@@ -28,6 +28,7 @@ jobs:
             exit 1
           fi
       - run: .ci/run
+      - run: npm run test:long -- tools/scripts/build/package.cluster.long.test.ts -t 'the package installed from a tarball'
       # npm accepts provenance only from the repository that the package names.
       - run: npm pkg set repository.type=git "repository.url=git+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY.git"
       - run: npm pack --ignore-scripts=false
