@@ -28,7 +28,7 @@ const CPU_NAMES = [...NAMES, ...WATCH_NAMES, 'rebuild', 'busy-rebuild'];
 
 /**
  * Server CPU per operation of Circlet, beside etcd, Cassandra and another checkout. The stores take turns in each
- * round. Compare only ratios within one run: absolute figures vary threefold between machines.
+ * round. Compare only ratios within one run: absolute figures vary fourfold between machines.
  */
 export const preset = withVolumeOptions(withStoreOptions(new Command('bench')))
   .option('--clients <n>', 'callers in the closed loop', positive, 64)
