@@ -98,7 +98,10 @@ export async function measureAndPrint(name: string, servers: Servers, phase: Pha
     ...Object.entries(cpuUsByRole).map(([role, us]) => `${role} ${us.toFixed(0)}`),
   ];
   print(cells.join('  '));
-  if (errors.length > 0) process.exitCode = 1;
+  if (errors.length > 0) {
+    print(`  first error: ${String(errors[0])}`);
+    process.exitCode = 1;
+  }
   return result;
 }
 
