@@ -54,6 +54,20 @@ it('at most 1,024 requests wait for the disk, and all go to the node when no loa
   expect(released).toHaveLength(1_024);
 });
 
+/** Records 2,000 reads, of which one in `every` takes a millisecond and reads `blocks` from the disk. */
+function afterReads({ every = 10, bytes = 300, blocks = 8, counts = { fsRead: 800, fsWrite: 800 } }) {
+  const usage = { ...process.resourceUsage(), ...counts };
+  const spy = vi.spyOn(process, 'resourceUsage').mockReturnValue(usage);
+  const reads = new SlowReads();
+  for (let i = 0; i < 2_000; i++) {
+    const isSlow = i % every === 0;
+    if (isSlow) usage.fsRead += blocks;
+    reads.record(i, i + (isSlow ? 1 : 0.01), bytes);
+  }
+  spy.mockRestore();
+  return reads;
+}
+
 it.each([
   [10, 300, true],
   [100, 300, false],
@@ -61,9 +75,17 @@ it.each([
 ])(
   'if one in %i reads of %i bytes takes a millisecond, slow reads count as common: %s',
   (every, bytes, isCommon) => {
-    const reads = new SlowReads();
-    for (let i = 0; i < 2_000; i++) reads.record(i, i + (i % every === 0 ? 1 : 0.01), bytes);
+    const reads = afterReads({ every, bytes });
     expect(reads.areCommon(2_000)).toEqual(isCommon);
     expect(reads.areCommon(40_000)).toBe(false);
   },
 );
+
+it('reads that wait for a CPU, and not for the disk, do not start prefetching', () => {
+  expect(afterReads({ blocks: 0 }).areCommon(2_000)).toBe(false);
+});
+
+it('slow reads start prefetching on a system that does not count disk operations', () => {
+  const reads = afterReads({ blocks: 0, counts: { fsRead: 0, fsWrite: 0 } });
+  expect(reads.areCommon(2_000)).toBe(true);
+});
