@@ -133,6 +133,11 @@ export default defineConfig({
       files: [`${workspace}/src/**/*.{ts,tsx}`],
       rules: forbidImports(...ladder(workspace)),
     })),
+    // The command words the errors of files as the servers do.
+    {
+      files: ['cli/src/main.ts', 'cli/src/output/failure.ts'],
+      rules: forbidImports(...ladder('cli', 'shared')),
+    },
     // An overlay holds the servers' secrets file. The commands load this folder on demand.
     { files: ['cli/src/kubernetes/*.ts'], rules: forbidImports(...ladder('cli', 'shared')) },
     // Reading a backup without a cluster needs the servers' formats. The commands load this folder on demand.

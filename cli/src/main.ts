@@ -1,3 +1,4 @@
+import { fileErrorText } from '@circlet/shared/adapters/file-errors.ts';
 import { CommanderError } from 'commander';
 import { EXIT, type ExitCode } from './output/exit-codes.ts';
 import { Failure } from './output/failure.ts';
@@ -11,6 +12,11 @@ function conclude(error: unknown): ExitCode {
   if (error instanceof Failure) {
     sayError(error.message);
     return error.exit;
+  }
+  const ofFile = fileErrorText(error);
+  if (ofFile !== undefined) {
+    sayError(`${ofFile}.`);
+    return EXIT.failure;
   }
   const debug = process.env['CIRCLET_DEBUG'] !== undefined && error instanceof Error;
   sayError(

@@ -1,6 +1,7 @@
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { fileCause, makeDirectory, UnwritableError } from '@circlet/shared/adapters/file-errors.ts';
 import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
 import { newSecrets, parseSecrets, readSecrets, type Secrets } from '@circlet/shared/adapters/secrets.ts';
 import { foundingConfig } from '@circlet/shared/config/cluster-options.ts';
@@ -214,12 +215,13 @@ async function enginesIn(dataDir: string | undefined): Promise<(name: string) =>
 
 export function secretsIn(dataDir: string | undefined): Secrets {
   if (dataDir === undefined) return parseSecrets(newSecrets(), 'new secrets');
-  mkdirSync(dataDir, { recursive: true });
+  makeDirectory(dataDir);
   const path = join(dataDir, 'secrets');
   try {
     writeFileSync(path, newSecrets(), { flag: 'wx', mode: 0o600 });
   } catch (error) {
-    if (!(error instanceof Error && 'code' in error && error.code === 'EEXIST')) throw error;
+    if (!(error instanceof Error && 'code' in error && error.code === 'EEXIST'))
+      throw new UnwritableError(path, fileCause(error), { cause: error });
   }
   return readSecrets(path);
 }

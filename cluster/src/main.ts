@@ -1,7 +1,13 @@
-import { mkdirSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { Command } from 'commander';
 import { refuseRepeatedSelectors } from '@circlet/api/repeated-options.ts';
+import {
+  fileErrorText,
+  makeDirectory,
+  UnwritableError,
+  whyUnwritable,
+} from '@circlet/shared/adapters/file-errors.ts';
 import { type Command as ControlCommand, isUp, sendControl, serveControl } from './control.ts';
 import { untilJoinable } from './joinable.ts';
 import { planLayout, PortTaken } from './layout.ts';
@@ -33,7 +39,9 @@ async function up(options: UpOptions, parsed: Command): Promise<void> {
   if (natsServer === undefined) throw new Error(NATS_SERVER_MISSING);
   for (const warning of environmentWarnings(process.env)) warn(warning);
   const dataDir = resolve(options.data);
-  mkdirSync(dataDir, { recursive: true });
+  makeDirectory(dataDir);
+  const why = whyUnwritable(dataDir);
+  if (why !== undefined) throw new UnwritableError(dataDir, why);
   if (await isUp(dataDir))
     throw new Error(`a cluster is already up in ${dataDir}: stop it first, or choose another --data`);
   rmSync(resolve(dataDir, 'cluster.json'), { force: true });
@@ -112,6 +120,8 @@ for (const [verb, description] of Object.entries(verbs)) {
 
 refuseRepeatedSelectors(program);
 program.parseAsync().catch((error: unknown) => {
-  process.stderr.write(`cluster: ${error instanceof Error ? error.message : String(error)}\n`);
+  process.stderr.write(
+    `cluster: ${fileErrorText(error) ?? (error instanceof Error ? error.message : String(error))}\n`,
+  );
   process.exit(error instanceof PortTaken ? 69 : 1);
 });

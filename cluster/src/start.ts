@@ -5,6 +5,7 @@ import { Command, InvalidArgumentError, Option } from 'commander';
 import { coordinatorOptions } from '@circlet/coordinator/options.ts';
 import { ignoredLogEvent, unknownVariables } from '@circlet/shared/config/ignored-settings.ts';
 import { refuseRepeatedSelectors } from '@circlet/api/repeated-options.ts';
+import { fileErrorText } from '@circlet/shared/adapters/file-errors.ts';
 import { stopOnSignal } from '@circlet/shared/adapters/signals.ts';
 import { sendLastSpans } from '@circlet/otel/traces/tracing.ts';
 import { createLogger, writeLog, terminalDestination } from '@circlet/otel/log.ts';
@@ -145,6 +146,8 @@ async function adminPortFor(port: number, host: string): Promise<number> {
 }
 
 main().catch((error: unknown) => {
-  process.stderr.write(`circlet: ${error instanceof Error ? error.message : String(error)}\n`);
+  process.stderr.write(
+    `circlet: ${fileErrorText(error) ?? (error instanceof Error ? error.message : String(error))}\n`,
+  );
   process.exit(1);
 });

@@ -1,5 +1,6 @@
 import { CircletError, type Problem } from '@circlet/client/index.ts';
 import { RETRYABLE_STATUS } from '@circlet/client/problems.ts';
+import { fileCause } from '@circlet/shared/adapters/file-errors.ts';
 import { codeOf } from '../support/client-results.ts';
 import { EXIT, type ExitCode } from './exit-codes.ts';
 import { formatDuration } from './duration.ts';
@@ -118,23 +119,7 @@ export function exitOf(error: CircletError): ExitCode {
   return error.status === 400 ? EXIT.usage : EXIT.failure;
 }
 
-/** Turns a file or pipe error into a `Failure`, worded as `cat` would rather than as Node does. */
+/** Turns a file or pipe error into a `Failure`. */
 export function fileFailure(action: string, error: unknown): Failure {
-  const code = error instanceof Error && 'code' in error ? String(error.code) : '';
-  const why = FILE_REASONS[code] ?? (error instanceof Error ? error.message : String(error));
-  return new Failure(`cannot ${action}: ${why}.`, EXIT.failure);
+  return new Failure(`cannot ${action}: ${fileCause(error)}.`, EXIT.failure);
 }
-
-const FILE_REASONS: Readonly<Record<string, string>> = {
-  ENOENT: 'no such file or directory',
-  EACCES: 'permission denied',
-  EPERM: 'not permitted',
-  EISDIR: 'it is a directory',
-  ENOTDIR: 'part of the path is not a directory',
-  ENOSPC: 'no space left on the device',
-  EROFS: 'the file system is read-only',
-  EDQUOT: 'the disk quota is used up',
-  EFBIG: 'the file is too large',
-  ELOOP: 'too many levels of symbolic links',
-  EPIPE: 'its reader has closed the pipe',
-};
