@@ -2,7 +2,7 @@ import { devNull } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig, type Plugin } from 'vitest/config';
 import { type Mutate, mutatorOf } from './simulator/src/mutants/apply.ts';
-import { CI_REPORTERS } from './tools/testing/strict-reporter.ts';
+import StrictReporter from './tools/testing/strict-reporter.ts';
 
 const exclude = ['**/node_modules/**', '**/dist/**', '.tools/**'];
 
@@ -83,7 +83,7 @@ export default defineConfig({
   test: {
     // Vitest would leave one core to itself: that is half of a machine with two.
     maxWorkers: '100%',
-    ...(CI_REPORTERS.length > 0 && { reporters: ['default', ...CI_REPORTERS] }),
+    reporters: ['default', new StrictReporter()],
     projects: Object.entries(PROJECTS).map(([name, test]) => ({
       resolve,
       plugins: [mutantPlugin],

@@ -2,6 +2,7 @@ import first from './releases/47e5820.json' with { type: 'json' };
 import second from './releases/3fdbc69.json' with { type: 'json' };
 import third from './releases/44b1ef3.json' with { type: 'json' };
 import fourth from './releases/5fc0820.json' with { type: 'json' };
+import fifth from './releases/cabb4f8.json' with { type: 'json' };
 
 /** The released commits. Three builds called themselves 0.1.0, so the changelog names them by their store format. */
 export const RELEASE = {
@@ -9,10 +10,11 @@ export const RELEASE = {
   format6: '3fdbc69',
   format8: '44b1ef39',
   v020: '5fc08206',
+  v030: 'cabb4f8f',
 } as const;
 
-/** `npm run verify -- compatibility` runs this release's tests against today's code. */
-export const LAST_RELEASE: string = RELEASE.v020;
+/** `npm run verify -- compatibility` runs the tests of each release from 0.2.0 to this one against today's code. */
+export const LAST_RELEASE: string = RELEASE.v030;
 
 /** A release, with the messages that it added. */
 export interface Release {
@@ -21,4 +23,4 @@ export interface Release {
   readonly frames: readonly { readonly kind: string; readonly hex: string; readonly says: string }[];
 }
 
-export const RELEASES: readonly Release[] = [first, second, third, fourth];
+export const RELEASES: readonly Release[] = [first, second, third, fourth, fifth];

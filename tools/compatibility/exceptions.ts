@@ -1,4 +1,6 @@
-/** A test of the last release that expects a wrong result, or requests that were no part of its promise. */
+import { RELEASE } from '@circlet/shared/testing/releases.ts';
+
+/** A released test that expects a wrong result, or requests that were no part of its promise. */
 interface Exception {
   /** The test's title, or a part that no other title has. */
   readonly title: string;
@@ -20,7 +22,7 @@ const SCRIPTED_LOCKS = [
   'lock kills a command and its children that ignore SIGTERM when the lease is not renewed',
 ];
 
-export const EXCEPTIONS: readonly Exception[] = [
+const OF_V020: readonly Exception[] = [
   {
     title: 'the change ["explode","n4"] is a one-line usage error',
     runs: ['clients'],
@@ -47,3 +49,8 @@ export const EXCEPTIONS: readonly Exception[] = [
     why: 'It scripts the responses to requests of /v1/atomic, and locks now use /v1/locks.',
   })),
 ];
+
+/** By the commit of the release. */
+export const EXCEPTIONS: Readonly<Record<string, readonly Exception[]>> = {
+  [RELEASE.v020]: OF_V020,
+};

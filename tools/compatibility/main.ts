@@ -8,24 +8,28 @@ import { runLabelled } from '../scripts/run-labelled.ts';
 import { EXCEPTIONS } from './exceptions.ts';
 import { Release, ROOT } from './release.ts';
 
-/** Checks that released programs keep working; docs/internals/testing.md says how. Usage: `[--only RUN] [PATH...]`. */
+/** Checks that released programs keep working; docs/internals/testing.md says how. Usage: `[--only RUN] [--release COMMIT] [PATH...]`. */
 const { values, positionals: paths } = parseArgs({
-  options: { only: { type: 'string' } },
+  options: { only: { type: 'string' }, release: { type: 'string' } },
   allowPositionals: true,
 });
-const RUNS: Readonly<Record<string, () => boolean | Promise<boolean>>> = {
-  types: () => [...new Set([RELEASE.format8, RELEASE.v020, LAST_RELEASE])].map(compiles).every(Boolean),
-  clients: () => passes('clients'),
-  servers: () => passes('servers'),
-};
+const COMMITS: readonly string[] = Object.values(RELEASE);
+const since = (first: string) =>
+  COMMITS.slice(COMMITS.indexOf(first), COMMITS.indexOf(LAST_RELEASE) + 1).toReversed();
+const RUNS = [
+  ...since(RELEASE.format8).map((commit) => ({ run: 'types' as const, commit })),
+  ...since(RELEASE.v020).flatMap((commit) =>
+    (['clients', 'servers'] as const).map((run) => ({ run, commit })),
+  ),
+];
 
 /** These tests build or unpack another commit, and so are not about the code that the release's entry points lead to. */
 const NEEDS_GIT = /earlier-release|'archive'|cloneRepository/;
 /** The tests with this title lint the Python and Go sources. */
 const LINT = 'sources pass';
 
-async function passes(run: 'clients' | 'servers'): Promise<boolean> {
-  const release = new Release(LAST_RELEASE);
+async function passes(run: 'clients' | 'servers', commit: string): Promise<boolean> {
+  const release = new Release(commit);
   if (run === 'clients') release.useTodaysClients();
   const tests = release
     .files('{adapters,cli,client,clients}/**/*.test.ts')
@@ -36,14 +40,20 @@ async function passes(run: 'clients' | 'servers'): Promise<boolean> {
         ? release.isOfPublicCode(test)
         : /(use|start)Cluster|lusterForFile/.test(release.read(test)),
     );
-  if (tests.length === 0) throw new Error(`the run "${run}" has no test below ${paths.join(', ')}`);
-  const excepted = EXCEPTIONS.filter(({ runs }) => runs.includes(run));
-  for (const { title, why } of excepted) say(`[${run}] left out: ${title}\n  ${why}`);
+  const label = `[${run} ${commit}] `;
+  const empty = paths.filter((path) => !tests.some((test) => test.startsWith(path)));
+  if (tests.length === 0 || empty.length > 0) {
+    say(`${label}has no test below ${empty.join(', ')}`);
+    return false;
+  }
+  const excepted = (EXCEPTIONS[commit] ?? []).filter(({ runs }) => runs.includes(run));
+  for (const { title, why } of excepted) say(`${label}left out: ${title}\n  ${why}`);
   const titles = [LINT, ...excepted.map(({ title }) => title.replaceAll(/\W/g, '\\$&'))];
   // A released test that depends on timing cannot be mended, so it gets a second try.
   const vitest = ['vitest', 'run', '--retry=1', `--testNamePattern=^(?!.*(${titles.join('|')}))`, ...tests];
+  const reporters = ['--reporter=default', `--reporter=${join(ROOT, 'tools/testing/strict-reporter.ts')}`];
   const env = { PATH: `${join(ROOT, 'node_modules/.bin')}:${SEARCH_PATH}` };
-  return (await runLabelled(`[${run}] `, ['env', '-C', release.root, ...vitest], env)) === 0;
+  return (await runLabelled(label, ['env', '-C', release.root, ...vitest, ...reporters], env)) === 0;
 }
 
 const PUBLIC_OR_HELPER = /\/testing\/|\/(index|client|express-[\w-]+|keyv|unstorage)\.ts$/;
@@ -75,11 +85,17 @@ function say(text: string): void {
   process.stdout.write(`${text}\n`);
 }
 
+const chosen = RUNS.filter(
+  ({ run, commit }) => run === (values.only ?? run) && commit === (values.release ?? commit),
+);
+if (chosen.length === 0)
+  throw new Error(
+    `--only and --release must match one of: ${RUNS.map(({ run, commit }) => `${run} ${commit}`).join(', ')}`,
+  );
 const failed: string[] = [];
-for (const name of values.only === undefined ? Object.keys(RUNS) : [values.only]) {
-  const run = RUNS[name];
-  if (run === undefined) throw new Error(`--only takes one of ${Object.keys(RUNS).join(', ')}`);
-  if (!(await run())) failed.push(name);
+for (const { run, commit } of chosen) {
+  const hasPassed = run === 'types' ? compiles(commit) : await passes(run, commit);
+  if (!hasPassed) failed.push(`${run} ${commit}`);
 }
 if (failed.length > 0) {
   process.stderr.write(`FAILED: ${failed.join(', ')}\n`);

@@ -2,10 +2,11 @@ import { appendFileSync } from 'node:fs';
 import type { Reporter, TestModule, Vitest } from 'vitest/node';
 
 /**
- * Fails a run in which a test was skipped. Tests skip when the machine lacks a program, root or the git history,
+ * Fails a run in which no test ran, and with CI one in which any was skipped. `.ci/run` and `npm run verify` set CI.
+ * Tests skip when the machine lacks a program, root or the git history,
  * which suits a laptop, but would let CI pass without them. It also records each file's time for `npm run verify`.
  */
-class StrictReporter implements Reporter {
+export default class StrictReporter implements Reporter {
   private titleFilter: RegExp | undefined;
 
   onInit({ config }: Vitest): void {
@@ -23,6 +24,14 @@ class StrictReporter implements Reporter {
   }
 
   onTestRunEnd(files: readonly TestModule[]): void {
+    const tests = files.flatMap((file) => Array.from(file.children.allTests()));
+    if (tests.every((test) => test.result().state === 'skipped')) {
+      process.stderr.write(
+        'FAILED, as no test ran. Check the paths and -t, and what the skipped tests need.\n',
+      );
+      process.exitCode = 1;
+    }
+    if (!process.env['CI']) return;
     for (const file of files) {
       for (const { fullName } of file.children.allTests('skipped')) {
         if (this.titleFilter?.test(fullName) === false) continue;
@@ -35,5 +44,4 @@ class StrictReporter implements Reporter {
   }
 }
 
-/** `.ci/run` and `npm run verify` set CI. */
-export const CI_REPORTERS: readonly Reporter[] = process.env['CI'] ? [new StrictReporter()] : [];
+export const CI_REPORTERS: readonly Reporter[] = [new StrictReporter()];
