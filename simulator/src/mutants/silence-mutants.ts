@@ -21,6 +21,28 @@ export const SILENCE_MUTANTS: readonly Mutant[] = [
     killedBy: { file: SCENARIOS, title: 'a put does not give up on owners that come back while NATS stalls' },
   },
   {
+    name: 'hints-count-at-the-deadline',
+    breaks: 'rule 44: a short timeout acknowledges a write while its owners are only restarting',
+    file: 'coordinator/src/core/write/write.ts',
+    from: 'if (this.awaitsOwners(env)) this.failWithoutOwners(env);',
+    to: 'if (!this.isHeld) this.failWithoutOwners(env);',
+    killedBy: {
+      file: 'simulator/src/scenarios/quorums/short-timeouts.test.ts',
+      title: 'a put with a short timeout is not acknowledged without most owners until they are down',
+    },
+  },
+  {
+    name: 'second-read-forgets-the-write',
+    breaks: 'I12: a touch that was sent before a reap round is reported as not applied',
+    file: 'coordinator/src/core/request/request-executor.ts',
+    from: 'this.interrupted.set(request.id, failure);',
+    to: '',
+    killedBy: {
+      file: 'simulator/src/scenarios/reaping/lost-leads.test.ts',
+      title: 'the outcome of a touch stays unknown if its second read fails',
+    },
+  },
+  {
     name: 'stalls-count-as-absence',
     breaks: 'rule 44: after an outage of NATS, the nodes that reconnect last are down',
     file: 'coordinator/src/core/cluster/absences.ts',

@@ -67,6 +67,11 @@ export class RequestExecutor {
   private readonly smallBytesMax: number;
   /** The unanswered requests whose write may have a second dot. */
   private readonly withDuplicateAttempt = new Set<number>();
+  /**
+   * The requests that read again because of a reap round, each with the failure of its interrupted write. That write may
+   * have reached a replica, so no later refusal may replace its outcome `unknown`.
+   */
+  private readonly interrupted = new Map<number, Failure>();
   /** The operation reports collected so far, by request id. */
   private readonly reports = new Map<number, readonly OperationReport[]>();
 
@@ -95,7 +100,7 @@ export class RequestExecutor {
       return;
     }
     if (request.kind === 'touch') {
-      this.readFirst(request, request.quorum, deadlineMs, (read) => this.touch(request, read, deadlineMs));
+      this.readThenTouch(request, deadlineMs);
       return;
     }
     const context = this.withoutForeignEpoch(request.context);
@@ -220,6 +225,10 @@ export class RequestExecutor {
     });
   }
 
+  private readThenTouch(request: TouchRequest, deadlineMs: number): void {
+    this.readFirst(request, request.quorum, deadlineMs, (read) => this.touch(request, read, deadlineMs));
+  }
+
   /**
    * Replicates what was read, with the new expiry, as if it were a retry of one of its writes. It does so even if nothing
    * changes, because an earlier touch may have reached fewer than W replicas.
@@ -231,7 +240,9 @@ export class RequestExecutor {
     const read = { ...stored, atMs };
     const live = read.state.siblings.find((sibling) => !sibling.deleted && !hasExpired(sibling, atMs));
     const state = touched(read.state, atMs, request.expiresAtMs, readMs, request.only);
-    if (live === undefined) this.respond(request, { kind: 'read', read });
+    const interrupted = this.interrupted.get(request.id);
+    if (live === undefined && interrupted !== undefined) this.fail(request, interrupted);
+    else if (live === undefined) this.respond(request, { kind: 'read', read });
     else if (state === undefined) this.fail(request, { code: 'history_full' });
     else {
       const found = { ...read, state };
@@ -239,7 +250,7 @@ export class RequestExecutor {
       const retry = {
         ...request,
         kind: 'write' as const,
-        isTouch: true,
+        touch: request,
         write,
         context: undefined,
         condition: undefined,
@@ -284,7 +295,7 @@ export class RequestExecutor {
 
   /** `onWritten` replaces the usual response to a success. */
   private write(
-    request: Traceable<WriteRequest> & { readonly isTouch?: boolean },
+    request: Traceable<WriteRequest> & { readonly touch?: TouchRequest },
     context: Context,
     deadlineMs: number,
     found?: ReadResult,
@@ -298,14 +309,16 @@ export class RequestExecutor {
       write,
       context,
       found,
-      isTouch: request.isTouch,
+      isTouch: request.touch !== undefined,
       foundEpoch: this.clusterState.ring?.topology.epoch,
       deadlineMs,
       tracedFor: tracedFor(request),
       done: (_, result) => {
         this.recordResult(request, operation, { does: 'write', key, quorum }, resultCodeOf(result));
         if (operation.mayHaveDuplicateAttempt && !write.keyed) this.withDuplicateAttempt.add(request.id);
-        if (result.kind === 'failed') this.fail(request, result.failure);
+        if (result.kind === 'failed' && operation.needsNewRead)
+          this.readAgain(request.touch ?? request, result.failure, deadlineMs);
+        else if (result.kind === 'failed') this.fail(request, result.failure);
         else if (onWritten !== undefined) onWritten(result.context);
         else if (returnValue) this.readBack(request, result, deadlineMs);
         else this.respond(request, result);
@@ -320,6 +333,14 @@ export class RequestExecutor {
     const bytes = Math.max(bytesOf(request), rowBytes, found === undefined ? 0 : bodyBytesOf(found));
     const refuse = () => this.fail(request, this.overloaded(found === undefined ? 'none' : 'unknown'));
     this.reserve({ bytes, deadlineMs, start, refuse }, this.admission.isExempt(request.id));
+  }
+
+  /** Starts a request over, because what it read before a reap round must not be written after it (rule 8). */
+  private readAgain(request: WriteRequest | TouchRequest, failure: Failure, deadlineMs: number): void {
+    this.interrupted.set(request.id, failure);
+    if (this.step.nowMs >= deadlineMs) this.fail(request, failure);
+    else if (request.kind === 'touch') this.readThenTouch(request, deadlineMs);
+    else this.readThenWrite(request, deadlineMs);
   }
 
   private readBack(request: WriteRequest, written: Written, deadlineMs: number): void {
@@ -436,10 +457,11 @@ export class RequestExecutor {
   }
 
   private fail(request: ClientRequest, failure: Failure): void {
-    this.respond(request, { kind: 'failed', failure });
+    this.respond(request, { kind: 'failed', failure: this.interrupted.get(request.id) ?? failure });
   }
 
   private respond({ id }: ClientRequest, response: ClientResponse): void {
+    this.interrupted.delete(id);
     const reports = this.close(id);
     const reported = reports === undefined ? response : { ...response, reports };
     this.step.respond(

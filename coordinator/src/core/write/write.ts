@@ -163,6 +163,11 @@ export class WriteOperation implements Operation {
     return this.originalLead !== undefined || (!this.minted.isSingleAttempt && this.outcome() !== 'none');
   }
 
+  /** Whether a reap round has outdated the state in `found`. No lead can reconfirm that, so the write has failed. */
+  get needsNewRead(): boolean {
+    return this.options.found !== undefined && this.minted.state === undefined;
+  }
+
   private get isAnswered(): boolean {
     return this.phase === 'answered' || this.isOver;
   }
@@ -694,10 +699,17 @@ export class WriteOperation implements Operation {
     }
   }
 
+  private failWithoutOwners(env: OperationEnv): void {
+    const need = ownersAwaited(this.quorum.w, env.ring.topology.replicas);
+    const got = this.placement.ownersAcked;
+    this.fail(env, { code: 'timeout', need, got, from: 'owners', outcome: 'unknown' });
+  }
+
   private decideAtDeadline(env: OperationEnv): void {
-    // The write is on W disks, and a sloppy quorum promises no more once the owners have had the whole timeout.
     if (this.isHeld) {
-      this.succeed(env);
+      // The write is on W disks, but a read of owners that are not down could miss it (rule 44).
+      if (this.awaitsOwners(env)) this.failWithoutOwners(env);
+      else this.succeed(env);
       return;
     }
     const outcome = this.outcome();

@@ -85,12 +85,6 @@ describe('owners that stay away', () => {
     },
   );
 
-  it('a put with a short timeout is acknowledged at its deadline if W nodes have it', async () => {
-    const { story, world, p } = await cluster();
-    for (const node of [story.A, story.B]) world.crash(node);
-    expect((await p.request(`${PATH}?timeout=300`, { method: 'PUT', body: 'new' })).status).toBe(204);
-  });
-
   it('a long outage of NATS takes no owner down, although other nodes are back first', async () => {
     const { story, world, p } = await cluster();
     world.bus.killServer();

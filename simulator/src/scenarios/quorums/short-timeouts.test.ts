@@ -26,9 +26,26 @@ it('a coordinator avoids nodes that leave several short requests in a row unansw
   story.settle();
   world.isolate(A);
   world.isolate(B);
-  const kinds = Array.from(
-    { length: 6 },
-    (_, i) => story.response(story.put('p', `x${i}`, { timeoutMs: 300 })).kind,
-  );
+  const put = () => story.response(story.put('p', 'Y', { timeoutMs: 300, w: 1 })).kind;
+  const kinds = Array.from({ length: 6 }, put);
   expect(kinds.slice(2)).toEqual(['written', 'written', 'written', 'written']);
+});
+
+// @rule 44
+it('a put with a short timeout is not acknowledged without most owners until they are down', () => {
+  for (const timeoutMs of [50, 300, 1_000, 1_400]) {
+    const story = new Story({ seed: 3 });
+    const { world, A, B } = story;
+    story.settle();
+    for (const owner of [A, B]) world.crash(owner);
+    expect(story.failed(story.put('p', 'X', { timeoutMs }))).toEqual({
+      code: 'timeout',
+      need: 2,
+      got: 1,
+      from: 'owners',
+      outcome: 'unknown',
+    });
+    world.run(1_600 - timeoutMs);
+    story.written(story.put('p', 'Y', { timeoutMs }));
+  }
 });

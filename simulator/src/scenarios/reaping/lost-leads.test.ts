@@ -3,6 +3,7 @@
 // has lost the write or the write is superseded.
 
 import { describe, expect, it } from 'vitest';
+import type { ClientCall } from '../../world/call.ts';
 import { Story } from '../story.ts';
 
 const REPAIR = { everyMs: 3_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100, reapEveryMs: 100_000 };
@@ -75,4 +76,45 @@ it('the retry of a superseded write succeeds although a reap round begins while 
   for (const tap of copies) tap.stop();
   story.written(again);
   expect(story.found(story.get('q', { r: 3 })).values).toEqual(['Y']);
+});
+
+// @rule 8, 33
+describe('a write that replicates what it has read, when a reap round begins', () => {
+  const timeoutMs = 60_000;
+  const create = { idempotencyKey: 'k', condition: { kind: 'absent' }, timeoutMs } as const;
+
+  /** Holds the request's copies back until its coordinator is about to learn of the round. */
+  function interrupted(send: (story: Story) => ClientCall) {
+    const story = new Story({ seed: 5, storage: 3, repair: REPAIR, skew });
+    const { world } = story;
+    const key = story.anotherKey();
+    story.written(story.remove('q', { key, context: story.written(story.put('q', 'dead', { key })) }));
+    story.written(story.put('q', 'V', create));
+    world.run(62_000 - world.nowMs);
+    const copies = world.tap({ from: 'p', kind: 'merge' }, 'drop');
+    const call = send(story);
+    expect(world.until(() => world.newest?.reaping !== undefined, 50_000)).toBeDefined();
+    expect(call.isDone).toBe(false);
+    copies.stop();
+    return { story, call };
+  }
+
+  it('a touch reads again, and sets the expiry', () => {
+    const { story, call } = interrupted((each) => each.touch('p', 60, { timeoutMs }));
+    expect(story.found(call).values).toEqual(['V']);
+    story.world.run(60_000);
+    expect(story.found(story.get('q')).values).toEqual([]);
+  });
+
+  it('the retry of a conditional put reads again, and counts once', () => {
+    const { story, call } = interrupted((each) => each.put('p', 'V', create));
+    expect(story.response(call)).toMatchObject({ kind: 'written', isReplayed: true });
+    expect(story.found(story.get('q', { r: 3 })).values).toEqual(['V']);
+  });
+
+  it('the outcome of a touch stays unknown if its second read fails', () => {
+    const { story, call } = interrupted((each) => each.touch('p', 60, { timeoutMs }));
+    story.world.tap({ from: 'p', kind: 'read' }, 'drop');
+    expect(story.failed(call)).toMatchObject({ outcome: 'unknown' });
+  });
 });

@@ -57,7 +57,8 @@ describe('copies of a write', () => {
     world.run(3_000);
     // B gets its copy as a hint, C by read repair.
     const lost = world.tap({ to: C, kind: 'merge' }, 'drop');
-    const written = story.written(story.put('p', 'X'));
+    const written = story.written(story.put('p', 'X', { w: 1 }));
+    story.settle(5_000);
     lost.stop();
     world.restart(B);
     world.run(3_000);
