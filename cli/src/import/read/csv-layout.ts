@@ -1,5 +1,6 @@
 import { namesLike } from '../fields.ts';
 import { type Fields, parseRows } from './csv.ts';
+import { isNumber, NO_HEADER_ADVICE } from './header-doubt.ts';
 import { isBlank, InputError } from './record.ts';
 import { type Dialect, Splitter } from './splitter.ts';
 import { isComment, TITLE_ROWS_MAX } from './titles.ts';
@@ -13,6 +14,9 @@ export interface LayoutOptions {
   readonly usualSeparator?: string;
   readonly separator?: string | undefined;
   readonly headerLine?: number | undefined;
+  /** Either of these two says that the file has no header. */
+  readonly columns?: readonly string[] | undefined;
+  readonly header?: boolean | undefined;
   readonly trim?: boolean | undefined;
   readonly quotes?: boolean | undefined;
 }
@@ -25,13 +29,15 @@ export interface Layout {
   /** The columns that the options name, as the header spells them. */
   readonly key: string;
   readonly value: string | undefined;
+  readonly hasHeader: boolean;
   readonly isHeaderQuoted: boolean;
-  readonly headerLine: number;
+  /** The line of the header, or else the first that may hold a record. */
+  readonly firstLine: number;
   readonly titleLines: number;
   readonly blankLines: number;
 }
 
-const SEPARATORS = [',', ';', '\t', '|'];
+export const SEPARATORS: readonly string[] = [',', ';', '\t', '|'];
 /** Enough of a row to tell whether it is a comment, and which columns it lists. */
 const TEXT_BYTES_MAX = 4096;
 
@@ -67,7 +73,7 @@ export function findLayout(
   bytesMax: number,
   isRespelled = false,
 ): Layout | undefined {
-  const declared = /^"?sep=([\t -!#-~])"?[,;\t]*(?=[\r\n])/i.exec(head.toString('latin1', 0, 256))?.[1];
+  const declared = declaredSeparator(head);
   const given = options.separator ?? declared;
   const usual = given ?? options.usualSeparator ?? ',';
   const declarations = declared === undefined ? 0 : 1;
@@ -123,19 +129,37 @@ export function findLayout(
   if (rival !== undefined && (!isSetOff || similar !== undefined)) {
     throw new InputError(
       `line ${rival.line} has no column "${options.key}", but line ${header.line} has. ` +
-        `If that line names the columns, give --header-line ${header.line}` +
+        (isNumber(options.key) ? `${NO_HEADER_ADVICE}. If line ${header.line}` : 'If that line') +
+        ` names the columns, give --header-line ${header.line}` +
         (similar === undefined ? '' : `, and otherwise --key "${similar}"`),
     );
   }
   const duplicate = names.find((name, i) => name !== '' && names.indexOf(name) !== i);
   if (duplicate !== undefined)
-    throw new InputError(`two columns are named "${duplicate}" on line ${header.line}. Rename one`);
-  const value = options.value === undefined ? undefined : valueColumn(options.value, names);
+    throw new InputError(
+      `two columns are named "${duplicate}" on line ${header.line}. Rename one. ${NO_HEADER_ADVICE}`,
+    );
+  const value = options.value === undefined ? undefined : columnNamed(options.value, names);
   const titleLines = Math.max(0, withText - declarations) + rows.length;
   const blankLines = Math.max(0, header.line - 1 - declarations - titleLines);
   const isHeaderQuoted = dialect.quotes && header.text.startsWith('"');
   const { key } = options;
-  return { dialect, names, key, value, isHeaderQuoted, headerLine: header.line, titleLines, blankLines };
+  return {
+    dialect,
+    names,
+    key,
+    value,
+    hasHeader: true,
+    isHeaderQuoted,
+    firstLine: header.line,
+    titleLines,
+    blankLines,
+  };
+}
+
+/** Excel reads the separator from a first line such as `sep=;`. */
+export function declaredSeparator(head: Buffer): string | undefined {
+  return /^"?sep=([\t -!#-~])"?[,;\t]*(?=[\r\n])/i.exec(head.toString('latin1', 0, 256))?.[1];
 }
 
 /** The empty key names a first column without a name. */
@@ -167,7 +191,7 @@ function otherSpelling(candidates: readonly Candidate[], key: string): string | 
   return name;
 }
 
-function valueColumn(value: string, names: readonly string[]): string {
+export function columnNamed(value: string, names: readonly string[]): string {
   const [name, other] = names.includes(value) ? [value] : namesLike(value, names);
   if (name === undefined || other !== undefined) throw new InputError(noColumn(value, names));
   return name;
@@ -234,9 +258,9 @@ function whyNoHeader(candidates: readonly Candidate[], { key, headerLine }: Layo
   const similar = fields.find((name) => name.replace(/^#/, '').trim().toLowerCase() === key.toLowerCase());
   if (similar !== undefined) return `${noColumn(key, fields)} on line ${line}. Give --key "${similar}"`;
   if (fields[0] === '' && key !== '')
-    return `${noColumn(key, fields)} on line ${line}. Check --key; --key "" names the first column`;
+    return `${noColumn(key, fields)} on line ${line}. Check --key; --key "" names the first column. ${NO_HEADER_ADVICE}`;
   const advice = filled(fields) > 1 ? '' : ', --separator and --header-line';
-  return `${noColumn(key, fields)} on line ${line}. Check --key${advice}`;
+  return `${noColumn(key, fields)} on line ${line}. Check --key${advice}. ${NO_HEADER_ADVICE}`;
 }
 
 function noColumn(name: string, names: readonly string[]): string {

@@ -1,4 +1,5 @@
 import { type Layout, type LayoutOptions, findLayout, separatorName, skipLines } from './csv-layout.ts';
+import { headerlessLayout } from './csv-headerless.ts';
 import { CsvTable } from './csv-table.ts';
 import { Head } from './head.ts';
 import { type AnyRecord, RECORD_BYTES_MAX, type RecordReader } from './record.ts';
@@ -8,7 +9,7 @@ export interface CsvOptions extends LayoutOptions {
   readonly recordBytesMax?: number;
 }
 
-/** Holds the beginning of a file back until its header is found, and passes the table to a CsvTable. */
+/** Holds the beginning of a file back until its layout is known, and passes the table to a CsvTable. */
 export class CsvReader implements RecordReader {
   readonly #options: CsvOptions;
   readonly #remarks: Remarks;
@@ -35,15 +36,17 @@ export class CsvReader implements RecordReader {
 
   #begin(complete: boolean): AnyRecord[] {
     const head = this.#head.bytes;
-    const layout = findLayout(head, complete, this.#options, this.#bytesMax);
+    const { columns, header } = this.#options;
+    const layoutOf = columns !== undefined || header === false ? headerlessLayout : findLayout;
+    const layout = layoutOf(head, complete, this.#options, this.#bytesMax);
     if (layout === undefined) return [];
     this.#head.take();
     this.#describe(layout);
     this.#table = new CsvTable(layout, { ...this.#options, bytesMax: this.#bytesMax }, this.#remarks);
-    return this.#table.push(head.subarray(skipLines(head, layout.headerLine - 1).offset));
+    return this.#table.push(head.subarray(skipLines(head, layout.firstLine - 1).offset));
   }
 
-  #describe({ dialect, names, key, value, headerLine, titleLines, blankLines }: Layout): void {
+  #describe({ dialect, names, key, value, firstLine, titleLines, blankLines }: Layout): void {
     const remarks = this.#remarks;
     const { notes, warnings } = remarks;
     const { separator, usualSeparator = ',', trim } = this.#options;
@@ -52,7 +55,7 @@ export class CsvReader implements RecordReader {
     remarks.blankRows += blankLines;
     if (dialect.separator !== (separator ?? usualSeparator))
       notes.push(`Took ${separatorName(dialect.separator)} as the separator`);
-    if (titleLines > 0) remarks.noteTitles(`the header on line ${headerLine}`);
+    if (titleLines > 0) remarks.noteTitles(`the header on line ${firstLine}`);
     remarks.noteSpelling('column', this.#options.key, key);
     remarks.noteSpelling('column', this.#options.value ?? '', value ?? '');
     if (trim !== undefined) return;

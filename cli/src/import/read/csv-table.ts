@@ -1,6 +1,7 @@
 import { plural } from '../../output/human.ts';
 import type { Layout } from './csv-layout.ts';
 import { type Fields, parseRows, rowWriter } from './csv.ts';
+import { isNumber, looksLikeRecord, NO_HEADER_ADVICE } from './header-doubt.ts';
 import {
   isBlank,
   type AnyRecord,
@@ -18,6 +19,7 @@ import { isComment, mayBeginComment } from './titles.ts';
 interface TableOptions {
   readonly quotes?: boolean | undefined;
   readonly trim?: boolean | undefined;
+  readonly headerLine?: number | undefined;
   readonly bytesMax: number;
 }
 
@@ -37,6 +39,8 @@ export class CsvTable implements RecordReader {
   /** The columns up to the last one that has a name. */
   readonly #namedWidth: number;
   readonly #warnOfSpaces: boolean;
+  /** No option has said whether the first line is a header, and no row has been compared with it. */
+  #isHeaderInDoubt: boolean;
   #firstRowWidth: number | undefined;
   /** The first column has no name and numbers the rows, as pandas and R write it. */
   #hasIndex = false;
@@ -45,18 +49,19 @@ export class CsvTable implements RecordReader {
   #hasRecord = false;
   #number = 0;
 
-  constructor(layout: Layout, { quotes, trim, bytesMax }: TableOptions, remarks: Remarks) {
-    const { dialect, names, headerLine, key, value, isHeaderQuoted } = layout;
+  constructor(layout: Layout, { quotes, trim, headerLine, bytesMax }: TableOptions, remarks: Remarks) {
+    const { dialect, names, firstLine, key, value, isHeaderQuoted } = layout;
     this.#layout = layout;
     this.#remarks = remarks;
     this.#toJson = rowWriter(names);
     this.#keyAt = names.indexOf(key);
     const mayHaveStrays = dialect.separator === '\t' && quotes === undefined;
     const strayQuotes = mayHaveStrays ? new StrayQuotes(names, this.#keyAt, isHeaderQuoted) : undefined;
-    this.#splitter = new Splitter({ dialect, bytesMax, firstLine: headerLine, strayQuotes });
+    this.#splitter = new Splitter({ dialect, bytesMax, firstLine, strayQuotes });
     this.#valueAt = value === undefined ? undefined : names.indexOf(value);
     this.#dropped = names.filter((name) => ![key, value, ''].includes(name));
     this.#namedWidth = names.findLastIndex((name) => name !== '') + 1;
+    this.#isHeaderInDoubt = layout.hasHeader && headerLine === undefined;
     this.#warnOfSpaces = trim === undefined && !dialect.trim;
   }
 
@@ -65,7 +70,9 @@ export class CsvTable implements RecordReader {
   }
 
   end(): AnyRecord[] {
-    return this.#read(this.#splitter.end());
+    const records = this.#read(this.#splitter.end());
+    this.#checkHeaderAgainst([]);
+    return records;
   }
 
   #read(pieces: readonly Piece[]): AnyRecord[] {
@@ -73,7 +80,7 @@ export class CsvTable implements RecordReader {
     const rows = parseRows(pieces, this.#layout.dialect);
     for (const [i, piece] of pieces.entries()) {
       const { line } = piece;
-      if (line === this.#layout.headerLine) continue;
+      if (this.#layout.hasHeader && line === this.#layout.firstLine) continue;
       const fields = this.#asPlainText(piece) ?? rows[i] ?? [];
       if (typeof fields !== 'string' && fields.every(isBlank)) {
         this.#remarks.blankRows++;
@@ -85,6 +92,7 @@ export class CsvTable implements RecordReader {
       }
       const number = ++this.#number;
       if (number === 1 && typeof fields !== 'string') this.#warnOfHeader(line, fields);
+      if (typeof fields !== 'string') this.#checkHeaderAgainst(fields);
       const made = typeof fields === 'string' ? fields : this.#make(fields, line);
       if (typeof made === 'string')
         records.push({
@@ -126,9 +134,23 @@ export class CsvTable implements RecordReader {
     return false;
   }
 
+  #checkHeaderAgainst(row: readonly string[]): void {
+    if (!this.#isHeaderInDoubt) return;
+    this.#isHeaderInDoubt = false;
+    const { names, firstLine } = this.#layout;
+    if (looksLikeRecord(names, row, this.#keyAt))
+      this.#remarks.warnOfRow(
+        firstLine,
+        `the row looks like a record, but was taken as the header and not stored. ${NO_HEADER_ADVICE}, and import it again with --replace. ` +
+          `Otherwise --header-line ${firstLine} ends this warning`,
+      );
+  }
+
   #warnOfHeader(line: number, fields: readonly string[]): void {
-    const { key } = this.#layout;
-    if (key !== '' && fields.includes(key) && fields[this.#keyAt] !== key)
+    const { key, hasHeader } = this.#layout;
+    if (!hasHeader && fields.length > 1 && fields.slice(1).every(isBlank))
+      this.#remarks.warnOfRow(line, 'the row looks like a title, but counts as a record');
+    if (hasHeader && key !== '' && fields.includes(key) && fields[this.#keyAt] !== key)
       this.#remarks.warnOfRow(
         line,
         `the row also has "${key}"; if it is the header, give --header-line ${line}`,
@@ -167,7 +189,7 @@ export class CsvTable implements RecordReader {
   }
 
   #widthFault(fields: readonly string[], line: number): string | undefined {
-    const { names, headerLine } = this.#layout;
+    const { names, firstLine } = this.#layout;
     const isNumbered = names[0] === '' && this.#keyAt !== 0 && ROW_NUMBER.test(fields[0] ?? '');
     if (this.#firstRowWidth === undefined && isNumbered) this.#hasIndex = true;
     this.#firstRowWidth ??= fields.length;
@@ -182,8 +204,9 @@ export class CsvTable implements RecordReader {
     if (stray === -1) return undefined;
     if (this.#number === 1 && stray < this.#namedWidth) {
       throw new InputError(
-        `column ${stray + 1} has no name on line ${headerLine}, but a value on line ${line}. Name or remove the column` +
-          (stray === 0 ? ', or give --key "" if it holds the keys' : ''),
+        `column ${stray + 1} has no name on line ${firstLine}, but a value on line ${line}. Name or remove the column` +
+          (stray === 0 ? ', or give --key "" if it holds the keys' : '') +
+          (isNumber(this.#layout.key) ? `. ${NO_HEADER_ADVICE}` : ''),
       );
     }
     return `column ${stray + 1} has a value but no name`;
@@ -194,7 +217,8 @@ export class CsvTable implements RecordReader {
     const remarks = this.#remarks;
     if (fields.length > names.length)
       remarks.warnOfRow(line, 'left out the empty fields beyond the last column');
-    if (key === names[this.#keyAt] && names.every((name, at) => name === fields[at]))
+    const mayBeHeader = key === names[this.#keyAt] && (this.#layout.hasHeader || !isNumber(key));
+    if (mayBeHeader && names.every((name, at) => name === fields[at]))
       remarks.warnOfRow(line, 'the row repeats the header, and counts as a record');
     if (!this.#warnOfSpaces) return;
     if (key !== key.trim())

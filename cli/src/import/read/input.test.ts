@@ -43,6 +43,8 @@ async function read(name: string, content: string | Buffer, ...args: string[]): 
 }
 
 const CSV = 'id,name\n1,Zoë\n2,Bob\n';
+const BARE = '1,Zoë\n2,Bob\n';
+const COLUMNS = ['--columns', 'id,name'];
 const ROWS = ['{"id":"1","name":"Zoë"}', '{"id":"2","name":"Bob"}'];
 const CLEAN = ROWS.map((row, i) => `${i + 1}=${row}`);
 const utf16 = (text: string): Buffer => Buffer.from(text, 'utf16le');
@@ -56,6 +58,9 @@ test.each<[string, string | Buffer, Partial<Read>, ...string[]]>([
   ['tabs.txt', CSV.replaceAll(',', '\t'), { separator: '\t' }, '--format', 'csv'],
   ['colons.csv', CSV.replaceAll(',', ':'), { notes: [] }, '--separator', ':'],
   ['sep-line.csv', `sep=:\r\n${CSV.replaceAll(',', ':')}`, { separator: ':', titleLines: 0 }],
+  ['bare.csv', BARE, { notes: [] }, ...COLUMNS],
+  ['bare.txt', `\uFEFF# A dump\n\n${BARE.replaceAll(',', '\t')}`, { separator: '\t' }, ...COLUMNS],
+  ['bare-sep-line.csv', `sep=:\n${BARE.replaceAll(',', ':')}`, {}, ...COLUMNS],
   ['cr.csv', CSV.replaceAll('\n', '\r'), {}],
   ['cr-cr-lf.csv', CSV.replaceAll('\n', '\r\r\n'), {}],
   ['blank-rows.csv', `\n${CSV},\n  \n"",""\n`, { blankRows: 4, notes: ['Skipped 4 blank rows'] }],
@@ -153,11 +158,49 @@ test.each<[string, string | Buffer, RegExp, ...string[]]>([
   ['forgot-records.json', '{"data":{"a":1},"next":null}', /Give --records data/, NO_KEY],
   ['table-option.txt', ROWS.join('\n'), /line 1/, '--separator', 'tab'],
   ['table-option.json', ROWS.join('\n'), /are for CSV/, '--separator', 'tab'],
+  ['bare.csv', BARE, /on line 1.*no header.*--columns/],
+  ['bare-key-below.csv', BARE, /line 1 has no column "2".*no header.*--columns/, '--key', '2'],
+  ['bare-equal-fields.csv', '1,1\n2,5\n', /on line 1.*no header/, '--key', '1'],
+  ['bare-empty-field.csv', '1,,a\n2,b,c\n', /on line 1.*no header/, '--key', '1'],
+  ['bare-few-names.csv', '1,a,b\n', /names 2 columns, but .* have 3 fields/, ...COLUMNS],
+  ['bare-numbered.csv', BARE, /no column "id", only "1", "2"/, '--no-header'],
+  ['bare-decimal-comma.csv', '1;4,50\n2;3,20\n', /may be "," or ";". Give --separator/, ...COLUMNS],
   ['short.csv', CSV, /no text on line 9/, '--header-line', '9'],
 ])('%s is refused before any record, with the cause', async (name, content, error, ...args) => {
   expect(await read(name, content, ...args)).toMatchObject({
     records: [],
     error: expect.stringMatching(error),
+  });
+});
+
+test('--no-header numbers the columns, and a title fails alone', async () => {
+  expect(await read('a.csv', 'Stock\n1,2\n2,1\n', '--no-header', '--key', '1')).toMatchObject({
+    records: ['line 1: 1 fields under 2 columns', '1={"1":"1","2":"2"}', '2={"1":"2","2":"1"}'],
+    warnings: [],
+  });
+});
+
+test.each([
+  ['1,tea,4.50\n2,jam,3.20\n', '1'],
+  ['1,tea\n', '1'],
+  ['A-9,tea\nA-10,jam\n', 'A-9'],
+  ['tea,4.50\njam,3.20\n', 'tea'],
+  ['ann,ann@example.org\nbob,bob@example.org\n', 'ann'],
+])('the first row of %j is reported as a doubtful header', async (content, key) => {
+  expect((await read('a.csv', content, '--key', key)).warnings).toEqual([
+    expect.stringMatching(/^line 1: .*taken as the header.*--columns/),
+  ]);
+});
+
+test.each([
+  ['land,2023,2024\nCH,1999,2000\n', 'land'],
+  ['id,0.25,0.75\n7,1.5,2.5\n', 'id'],
+  ['0,1\ntea,4\n', '0'],
+  ['2023,2024\n5,6\n', '2023', '--header-line', '1'],
+])('the header of numbers in %j is read without a warning', async (content, ...args) => {
+  expect(await read('a.csv', content, '--key', ...args)).toMatchObject({
+    records: [expect.stringContaining('={')],
+    warnings: [],
   });
 });
 
@@ -185,6 +228,9 @@ test('a character of UTF-8 that straddles two chunks is no sign of another encod
 });
 
 test.each<[string, string, string, RegExp | undefined, ...string[]]>([
+  ['a title and no header', 'Stock,\n', 'Stock={"id":"Stock","name":""}', /like a title/, ...COLUMNS],
+  ['a last separator and no header', '1,a,\n', '1={"id":"1","name":"a"}', /empty fields/, ...COLUMNS],
+  ['spaces and no header', '1, a\n', '1={"id":"1","name":" a"}', /--trim/, ...COLUMNS],
   ['a space in a value', 'id,n\n1,a \n', '1={"id":"1","n":"a "}', undefined],
   [
     'a space in a key',

@@ -17,6 +17,8 @@ export interface InputOptions {
   readonly encoding?: string;
   readonly separator?: string;
   readonly headerLine?: number;
+  readonly columns?: readonly string[];
+  readonly header?: boolean;
   readonly trim?: boolean;
   readonly quotes?: boolean;
 }
@@ -56,10 +58,25 @@ export function addInputOptions(command: Command): void {
       'CSV: the line that names the columns (default: the first with the key column)',
       wholeNumber(1, 10_000),
     )
+    .addOption(
+      new Option('--columns <names>', 'CSV without a header: name its columns, as in id,name,price')
+        .argParser(parseColumns)
+        .conflicts('headerLine'),
+    )
+    .addOption(
+      new Option('--no-header', 'CSV without a header: number its columns from 1').conflicts('headerLine'),
+    )
     .option('--trim', 'CSV: remove spaces around fields (default: if the header has them)')
     .option('--no-trim', 'CSV: keep spaces around fields')
     .option('--quotes', 'TSV: a field that begins with " always runs to its closing quote')
     .option('--no-quotes', 'CSV: read " as an ordinary character');
+}
+
+function parseColumns(text: string): string[] {
+  const names = text.split(',').map((name) => name.trim());
+  if (names.includes('') || new Set(names).size < names.length)
+    throw new InvalidArgumentError('Give each column a name of its own, and separate the names by commas.');
+  return names;
 }
 
 function parseEncoding(name: string): string {

@@ -38,17 +38,18 @@ function readerFor(
   keyless: KeylessReader | undefined,
   remarks: Remarks,
 ): RecordReader {
-  const { key, value, records, separator, headerLine, trim, quotes } = options;
+  const { key, value, records, separator, headerLine, columns, header, trim, quotes } = options;
   const format = options.format ?? formatByName(path);
   const named = format === undefined ? undefined : kindOfFormat(format);
-  const hasTableOption = (separator ?? headerLine ?? trim ?? quotes) !== undefined;
+  const hasTableOption =
+    header === false || (separator ?? headerLine ?? columns ?? trim ?? quotes) !== undefined;
   const readerOf = (kind: Kind): RecordReader => {
     if (named !== undefined && kind !== named)
       remarks.notes.push(`Read it as ${kind === 'json' ? 'JSON' : 'a table'}, despite its name`);
     if (kind === 'json') {
       if (hasTableOption) {
         throw usageFailure(
-          '--separator, --header-line, --trim and --no-quotes are for CSV. Leave them out, or give --format csv.',
+          '--columns, --no-header, --separator, --header-line, --trim and --no-quotes are for CSV. Leave them out, or give --format csv.',
         );
       }
       return jsonReader(options, keyless, remarks);
