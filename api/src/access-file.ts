@@ -1,4 +1,5 @@
 import * as z from 'zod';
+import { JsonFault, parseJsonText, placeOfMember, repeatedName } from './json-text.ts';
 import { type Grant, JWT_NAME_PREFIX, RIGHTS } from './rights.ts';
 
 /**
@@ -70,28 +71,45 @@ export class AccessError extends Error {
   override name = 'AccessError';
 }
 
-/** Parses the access file. Throws {@link AccessError}, whose message quotes only names from the file. */
-export function parseAccess(text: string): Access {
+/**
+ * Parses the access file. Throws {@link AccessError}, whose message gives the place and quotes only names from the file.
+ * Earlier releases accepted a repeated field, so whoever reads a file that may be in use passes `tolerateRepeat`.
+ */
+export function parseAccess(text: string, tolerateRepeat?: (why: string) => void): Access {
   let json: unknown;
   try {
-    json = JSON.parse(text);
-  } catch {
-    throw new AccessError('it is not JSON');
+    json = parseJsonText(text);
+  } catch (error) {
+    throw error instanceof JsonFault ? new AccessError(`it is not JSON: ${error.message}`) : error;
   }
+  const repeat = repeatedName(text);
+  if (repeat !== undefined) {
+    if (tolerateRepeat === undefined) throw new AccessError(repeat);
+    tolerateRepeat(repeat);
+  }
+  const faultAt = (path: readonly PropertyKey[], why: string) =>
+    new AccessError(`${why} (${placeOfMember(text, path)})`);
   const parsed = accessFile.safeParse(json);
   if (!parsed.success) {
     const [issue] = parsed.error.issues;
-    throw new AccessError(`${issue?.path.join('.') ?? ''}: ${issue?.message ?? 'not valid'}`);
+    const { path = [], message = 'not valid' } = issue ?? {};
+    const unknown = issue?.code === 'unrecognized_keys' ? issue.keys.slice(0, 1) : [];
+    throw faultAt([...path, ...unknown], path.length === 0 ? message : `${path.join('.')}: ${message}`);
   }
   const { tokens, roles } = parsed.data;
   const names = [...tokens, ...roles].map(({ name }) => name);
+  const pathOf = (name: string) => {
+    const i = names.lastIndexOf(name);
+    return i < tokens.length ? ['tokens', i] : ['roles', i - tokens.length];
+  };
   const duplicate = names.find((name, i) => names.indexOf(name) !== i);
-  if (duplicate !== undefined) throw new AccessError(`the name "${duplicate}" is used twice`);
+  if (duplicate !== undefined) throw faultAt(pathOf(duplicate), `the name "${duplicate}" is used twice`);
   const all = tokens.flatMap(({ next, ...token }) =>
     next === undefined ? [token] : [token, { ...token, sha256: next.sha256, expiresAt: next.expiresAt }],
   );
   const same = all.find(({ sha256 }, i) => all.findIndex((other) => other.sha256 === sha256) !== i);
-  if (same !== undefined) throw new AccessError(`"${same.name}" has the same token as another entry`);
+  if (same !== undefined)
+    throw faultAt(pathOf(same.name), `"${same.name}" has the same token as another entry`);
   return {
     tokens: new Map(all.map((token) => [token.sha256, token])),
     roles: new Map(roles.map((role) => [role.name, role])),

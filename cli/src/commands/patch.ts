@@ -1,9 +1,11 @@
 import { isUtf8 } from 'node:buffer';
+import { parseJsonText, repeatedName } from '@circlet/api/json-text.ts';
 import type { PatchOperation } from '@circlet/client/index.ts';
 import { isObject } from '@circlet/client/shape.ts';
 import { type Command, InvalidArgumentError } from 'commander';
 import { noteExpiry } from '../output/expiry.ts';
 import { usageFailure } from '../output/failure.ts';
+import { sayWarning } from '../output/terminal.ts';
 import { printCounter, printWriteResult } from '../output/write-result.ts';
 import {
   addIdempotencyOptions,
@@ -122,12 +124,14 @@ function parseOperations(bytes: Buffer): readonly PatchOperation[] {
   if (!isUtf8(bytes)) throw usageFailure('the operations are not valid UTF-8.');
   let json: unknown;
   try {
-    json = JSON.parse(bytes.toString(), (_name, value: unknown, context?: { readonly source: string }) =>
+    json = parseJsonText(bytes.toString(), (_name, value: unknown, context?: { readonly source: string }) =>
       typeof value === 'number' && context !== undefined ? rawJSON(context.source) : value,
     );
   } catch (error) {
     throw usageFailure(`the operations are not valid JSON: ${(error as Error).message}.`);
   }
+  const repeat = repeatedName(bytes.toString());
+  if (repeat !== undefined) sayWarning(`in the operations, ${repeat}.`);
   const operations = isObject(json) && Object.keys(json).length === 1 ? json['operations'] : json;
   if (Array.isArray(operations) && operations.every(isObject)) return operations as PatchOperation[];
   throw usageFailure(`the operations must be a JSON array of objects, such as ${EXAMPLE}.`);

@@ -1,4 +1,7 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { temporaryFolder } from '../../testing/temporary-folder.ts';
 import { newSecrets, parseSecrets, readSecrets, SecretsError } from './secrets.ts';
 
 const CLUSTER = `cluster ${'0a'.repeat(16)}`;
@@ -34,7 +37,13 @@ describe('the secrets file', () => {
   it.each([
     ['without a cluster key', [`${context('k1', 'aa')} sign`], 'cluster HEX'],
     ['without a context key that signs', [CLUSTER, context('k1', 'aa')], 'exactly one'],
-    ['with two that sign', [CLUSTER, `${context('k1', 'aa')} sign`, `${context('k2', 'bb')} sign`], 'not 2'],
+    [
+      'with two that sign',
+      [CLUSTER, `${context('k1', 'aa')} sign`, `${context('k2', 'bb')} sign`],
+      'file:3: exactly one',
+    ],
+    ['with two cluster keys', [CLUSTER, `cluster ${'bb'.repeat(16)}`], 'file:1: line 2 has another'],
+    ['in UTF-16', [Buffer.from(CLUSTER, 'utf16le').toString()], 'UTF-16'],
     ['with one id for two keys', [CLUSTER, context('k1', 'aa'), `${context('k1', 'bb')} sign`], 'file:3'],
     ['with an invalid key id', [CLUSTER, `${context('k-1', 'aa')} sign`], 'file:2'],
     ['with a key that is too short', [CLUSTER, 'context k1 abcd sign'], 'file:2'],
@@ -50,6 +59,16 @@ describe('the secrets file', () => {
     expect(error).toBeInstanceOf(SecretsError);
     expect(String(error)).toContain(expected);
     expect(String(error)).not.toMatch(/(?:aa|bb|0a){4}|abcd|secret$/);
+  });
+
+  it('a process starts with the last of two cluster keys, and learns which line it ignores', () => {
+    const path = join(temporaryFolder(), 'secrets');
+    const text = newSecrets();
+    writeFileSync(path, `${CLUSTER}\n${text}`);
+    expect(readSecrets(path)).toEqual({
+      ...parse(text),
+      ignored: [{ setting: `${path}:1`, why: expect.stringContaining('line 3') }],
+    });
   });
 
   it('a missing secrets file is reported by name', () => {

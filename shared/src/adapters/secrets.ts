@@ -1,6 +1,8 @@
 import { hkdfSync, randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
+import type { Ignored } from '../config/ignored-settings.ts';
 import { type SipKey, sipKey } from '../hash/siphash.ts';
+import { fileCause } from './file-errors.ts';
 
 /**
  * The cluster's secrets, read from a file with one key per line:
@@ -23,27 +25,38 @@ export class SecretsError extends Error {
   override name = 'SecretsError';
 }
 
-export function readSecrets(path: string): Secrets {
+/** Earlier releases took the last of two cluster keys, so a process still starts with it, and reports the other as `ignored`. */
+export function readSecrets(path: string): Secrets & { readonly ignored: readonly Ignored[] } {
   let text: string;
   try {
     text = readFileSync(path, 'utf8');
   } catch (error) {
     const code = error instanceof Error && 'code' in error ? String(error.code) : 'unreadable';
-    throw new SecretsError(`cannot read the secrets file ${path} (${code}): create it, or name another`);
+    const why = code === 'ENOENT' ? 'create it, or name another' : fileCause(error);
+    throw new SecretsError(`cannot read the secrets file ${path} (${code}): ${why}`);
   }
-  return parseSecrets(text, path);
+  const ignored: Ignored[] = [];
+  return { ...parseSecrets(text, path, (line) => ignored.push(line)), ignored };
 }
 
-export function parseSecrets(text: string, path: string): Secrets {
-  let cluster: Uint8Array | undefined;
+export function parseSecrets(text: string, path: string, tolerateRepeat?: (line: Ignored) => void): Secrets {
+  if (text.slice(0, 4).includes('\0'))
+    throw new SecretsError(`${path}: it seems to be UTF-16, so save it as UTF-8`);
+  let cluster: { readonly key: Uint8Array; readonly where: string } | undefined;
   const contextKeys = new Map<string, SipKey>();
-  const signing: string[] = [];
+  let signWith: string | undefined;
   text.split('\n').forEach((line, i) => {
     const words = line.trim().split(/\s+/);
     const where = `${path}:${i + 1}`;
     if (words[0] === '' || words[0]?.startsWith('#')) return;
     if (words[0] === 'cluster' && words.length === 2) {
-      cluster = hex(words[1], where);
+      const key = hex(words[1], where);
+      if (cluster !== undefined && Buffer.compare(cluster.key, key) !== 0) {
+        const why = `line ${i + 1} has another cluster key, and only the last counts`;
+        if (tolerateRepeat === undefined) throw new SecretsError(`${cluster.where}: ${why}`);
+        tolerateRepeat({ setting: cluster.where, why });
+      }
+      cluster = { key, where };
     } else if (
       words[0] === 'context' &&
       (words.length === 3 || (words.length === 4 && words[3] === 'sign'))
@@ -52,17 +65,17 @@ export function parseSecrets(text: string, path: string): Secrets {
       if (!KEY_ID.test(id)) throw new SecretsError(`${where}: a context key id is 1 to 8 letters and digits`);
       if (contextKeys.has(id)) throw new SecretsError(`${where}: the context key ${id} is there twice`);
       contextKeys.set(id, derive(hex(words[2], where), 'context'));
-      if (words.length === 4) signing.push(id);
+      if (words.length === 3) return;
+      if (signWith !== undefined) throw new SecretsError(`${where}: ${ONE_SIGNS}, not 2`);
+      signWith = id;
     } else {
-      throw new SecretsError(`${where}: expected "cluster HEX" or "context ID HEX [sign]"`);
+      const advice = line.includes('#') ? '; a comment needs a line of its own' : '';
+      throw new SecretsError(`${where}: expected "cluster HEX" or "context ID HEX [sign]"${advice}`);
     }
   });
   if (cluster === undefined) throw new SecretsError(`${path}: the line "cluster HEX" is missing`);
-  const [signWith] = signing;
-  if (signWith === undefined || signing.length !== 1) {
-    throw new SecretsError(`${path}: exactly one context key must be marked "sign", not ${signing.length}`);
-  }
-  return { clusterKey: derive(cluster, 'cluster'), contextKeys, signWith };
+  if (signWith === undefined) throw new SecretsError(`${path}: ${ONE_SIGNS}, not 0`);
+  return { clusterKey: derive(cluster.key, 'cluster'), contextKeys, signWith };
 }
 
 /** Returns the text of a new secrets file. */
@@ -74,6 +87,7 @@ function newKey(): string {
   return randomBytes(32).toString('hex');
 }
 
+const ONE_SIGNS = 'exactly one context key must be marked "sign"';
 const KEY_ID = /^[A-Za-z0-9]{1,8}$/;
 
 function hex(text: string | undefined, where: string): Uint8Array {

@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest';
-import { isJson } from './formats.ts';
-import { checkJson } from './json-fault.ts';
+import { scanJson } from './json-text.ts';
 
 it.each([
   ['', 'line 1, column 1 needs a value'],
@@ -9,16 +8,17 @@ it.each([
   ['[1, 2 3]', 'line 1, column 7 needs a comma or ]'],
   ['["tea\n"]', 'line 1, column 6 needs a closing quote'],
   ['"\\x"', 'line 1, column 2 needs a valid escape'],
+  ['[\r\n// a\r\n]', 'line 2, column 1 needs a value, not a comment'],
   ['{} x', 'line 1, column 4 needs the end of the text'],
 ])('the fault in the JSON %j is that %s', (text, fault) => {
-  expect(() => checkJson(text)).toThrow(fault);
+  expect(() => scanJson(text)).toThrow(fault);
 });
 
 it('the check agrees with JSON.parse on every change of one character in a document', () => {
   const json = '{"a\\u00e9\\n😀": [-1.5e+3, 0, true, null, {}, []], "b": {"c": "d"}}';
-  const isAccepted = (text: string) => {
+  const isAccepted = (text: string, read: (text: string) => unknown) => {
     try {
-      checkJson(text);
+      read(text);
       return true;
     } catch {
       return false;
@@ -29,5 +29,5 @@ it('the check agrees with JSON.parse on every change of one character in a docum
       (other) => json.slice(0, at) + other + json.slice(at + 1),
     ),
   ).flat();
-  expect(texts.filter((text) => isAccepted(text) !== isJson(text))).toEqual([]);
+  expect(texts.filter((text) => isAccepted(text, scanJson) !== isAccepted(text, JSON.parse))).toEqual([]);
 });

@@ -1,0 +1,37 @@
+import { expect, it } from 'vitest';
+import { parseAccess } from './access-file.ts';
+
+const entry = (name: string, digit: string) =>
+  `{"name": "${name}", "sha256": "${digit.repeat(64)}",\n "grants": [{"buckets": ["b"], "may": ["read"]}]}`;
+const FILE = `{"tokens": [\n${entry('shop', '1')},\n${entry('blog', '2')}\n]}`;
+
+it.each([
+  ['a missing comma', '},\n', '}\n', 'it is not JSON: line 4, column 1 needs a comma or ]'],
+  ['a trailing comma', '\n]}', ',\n]}', 'it is not JSON: line 6, column 1 needs a value'],
+  [
+    'a token in place of its hash',
+    '2'.repeat(64),
+    'secret',
+    /^tokens\.1\.sha256: (?!.*secret).* \(line 4, column 18\)$/,
+  ],
+  ['a missing field', '"name": "blog", ', '', /^tokens\.1\.name: .* \(line 4, column 1\)$/],
+  ['an unknown field', '"may"', '"can": 1, "may"', /"can" \(line 3, column 32\)$/],
+  ['one name for two tokens', 'blog', 'shop', 'the name "shop" is used twice (line 4, column 1)'],
+  ['one token for two names', '2'.repeat(64), '1'.repeat(64), 'another entry (line 4, column 1)'],
+  ['a repeated field', '\n]}', '\n], "tokens": []}', 'line 6, column 4 repeats the name at line 1, column 2'],
+])('an access file with %s is refused with the place', (_, right, slip, message) => {
+  expect(() => parseAccess(FILE.replace(right, slip))).toThrow(message);
+});
+
+it('a caller that tolerates a repeated field is told of it, and gets its last value', () => {
+  const repeats: string[] = [];
+  const { tokens } = parseAccess(FILE.replace('{', '{"tokens": [],\n'), (why) => repeats.push(why));
+  expect(tokens.size).toBe(2);
+  expect(repeats).toEqual([expect.stringContaining('line 2, column 1')]);
+});
+
+it('an access file that Windows has saved is read, or refused for its encoding', () => {
+  const saved = `\uFEFF${FILE.replaceAll('\n', '\r\n')}`;
+  expect(parseAccess(saved)).toEqual(parseAccess(FILE));
+  expect(() => parseAccess(Buffer.from(saved, 'utf16le').toString())).toThrow('UTF-16');
+});
