@@ -50,9 +50,13 @@ test.each([
   },
 );
 
-test('circlet dev refuses two data directories', async () => {
-  const { stderr } = await runCli(['dev', '--data', 'a', '--data', 'b', '--memory']);
-  expect(stderr).toContain('--data is given twice');
+test.each([
+  ['dev', '--port', '0', '--data'],
+  ['export', 'b', '--from-backup'],
+  ['backup', '--from'],
+])('circlet %s uses the last of two locations', async (...args) => {
+  const { stderr } = await runCli([...args, '/dev/null/first', ...args.slice(-1), '/dev/null/last']);
+  expect(stderr).toContain('/dev/null/last');
 });
 
 test('a repeated setting overrides the earlier one, and a selector may be repeated with the same value', async () => {

@@ -53,4 +53,11 @@ const OF_V020: readonly Exception[] = [
 /** By the commit of the release. */
 export const EXCEPTIONS: Readonly<Record<string, readonly Exception[]>> = {
   [RELEASE.v020]: OF_V020,
+  [RELEASE.v030]: [
+    {
+      title: 'circlet dev refuses two data directories',
+      runs: ['clients'],
+      why: 'The refusal broke scripts of 0.2.0, whose callers override `--data`.',
+    },
+  ],
 };
