@@ -338,7 +338,7 @@ export const INSTRUMENTS = {
     kind: 'counter',
     unit: 'By',
     description:
-      'Bytes that have crossed zones. Add up all processes. One that uses a NATS server of another zone, or a coordinator without `--zone`, counts all its traffic.',
+      'An estimate of the bytes between zones. Add up all processes. It leaves out what NATS, TLS and TCP add, which is most of the traffic of an idle cluster. It is rough while a node uses a NATS server of another zone, and a coordinator without `--zone` counts all its traffic.',
     worry: 'It grows much faster than twice the bytes that clients write. `circlet status` says why.',
     of: 'all processes',
   },

@@ -57,6 +57,24 @@ it.each(MEMBERS)('%s moves to the server of its zone, and then looks no further'
   expect(bus.visits).toBe(1);
 });
 
+it.each(MEMBERS)(
+  '%s starts while the server of its zone is away, and uses it ten seconds after it is back',
+  async (name) => {
+    const bus = processWith(name, 'c');
+    bus.down = 'nats-2';
+    await pass(15);
+    bus.down = '';
+    await pass(10);
+    expect(bus.server).toBe('nats-2');
+  },
+);
+
+it('a process in a zone without a server looks for one only once a minute', async () => {
+  const bus = processWith('storage-0', 'd');
+  await pass(600);
+  expect(bus.visits).toBe(10);
+});
+
 it('a process finds a server that has moved into its zone', async () => {
   const bus = processWith('storage-0', 'd');
   await pass(30);

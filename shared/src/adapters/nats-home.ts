@@ -11,7 +11,7 @@ type Options = Pick<NatsOptions, 'servers' | 'name' | 'zone'>;
 
 const TICK_MS = 1_000;
 const LOOK_MS = 10_000;
-/** How often a process asks again whether a server has appeared in its zone. */
+/** How often a process asks again whether a server has appeared in its zone, once all servers have told theirs. */
 const SEARCH_MS = 60_000;
 /** How long a process stays away from its home. That grows with each return, in case the server keeps failing. */
 const AWAY_MS = { min: 3_000, factor: 4, max: 600_000 } as const;
@@ -40,6 +40,8 @@ export class Homing<Link extends ZonedLink> {
   /** When the process was last seen at home, and away from it. */
   private readonly seenMs: Record<'home' | 'away', number>;
   private lookedMs = Number.NEGATIVE_INFINITY;
+  /** A server was away at the last look. It may come back in this zone, wherever it was before. */
+  private hasMissedServer = false;
 
   constructor(options: Options, port: ScoutPort<Link>) {
     this.options = options;
@@ -80,7 +82,7 @@ export class Homing<Link extends ZonedLink> {
     if (nowMs - seenMs.away >= AWAY_MS.max) this.awayMs = AWAY_MS.min;
     const isSearching = this.options.zone !== undefined && this.nearServers.length === 0;
     const isDue = isHome
-      ? isSearching && nowMs - this.lookedMs >= SEARCH_MS
+      ? isSearching && nowMs - this.lookedMs >= (this.hasMissedServer ? LOOK_MS : SEARCH_MS)
       : nowMs - seenMs.home >= this.awayMs && nowMs - this.lookedMs >= LOOK_MS;
     if (isDue) await this.look(link, members);
   }
@@ -89,6 +91,8 @@ export class Homing<Link extends ZonedLink> {
     const { port } = this;
     this.lookedMs = port.nowMs();
     const visited = await port.visitOthers(link);
+    const seen = new Set([link, ...visited].map(({ server }) => server));
+    this.hasMissedServer = this.options.servers.some((server) => !seen.has(server));
     const lastHome = this.home;
     for (const { server, zone } of visited) this.zones.set(server, zone);
     const home = visited.find(({ server }) => server === this.home);

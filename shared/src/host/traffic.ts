@@ -8,6 +8,7 @@ export type TrafficName = 'requests' | 'membership' | 'hints' | 'anti_entropy' |
 export interface Zones {
   readonly role: Role;
   isServerFar(): boolean;
+  /** A coordinator compares the zones of the two NATS servers. A node does not know its peer's, and compares the nodes' own. */
   isFar(node: string): boolean;
 }
 
@@ -22,7 +23,7 @@ export class Traffic {
     operators: { messages: 0, bytes: 0 },
   };
 
-  /** The bytes of the frames that have crossed zones. */
+  /** An estimate of the bytes between zones: a frame counts once for each crossing that this process knows of. */
   crossZoneBytes = 0;
   private readonly zones: Zones | undefined;
 
@@ -30,12 +31,17 @@ export class Traffic {
     this.zones = zones;
   }
 
-  /** A frame between two zones counts at its sender, or else at the coordinator, because only that end knows both zones. */
+  /**
+   * Each end counts the way to its own NATS server. The way between the servers counts at the coordinator, because only
+   * that end knows both zones, and between two nodes at a sender whose server is near.
+   */
   addFrame(peer: Pick<Address, 'role' | 'name'>, bytes: number, direction: 'sent' | 'received'): void {
     const { zones } = this;
     if (zones === undefined) return;
-    const isCountedHere = peer.role === 'storage' && (direction === 'sent' || zones.role === 'coordinator');
-    if (zones.isServerFar() || (isCountedHere && zones.isFar(peer.name))) this.crossZoneBytes += bytes;
+    const isServerFar = zones.isServerFar();
+    if (isServerFar) this.crossZoneBytes += bytes;
+    const isCountedHere = zones.role === 'coordinator' || (direction === 'sent' && !isServerFar);
+    if (isCountedHere && peer.role === 'storage' && zones.isFar(peer.name)) this.crossZoneBytes += bytes;
   }
 
   add({ kind }: Message, bytes: number): void {
