@@ -107,8 +107,14 @@ jobs:
         run: |
           sha256sum circlet-* images.txt > SHA256SUMS
           gh release view "$GITHUB_REF_NAME" ||
-            gh release create "$GITHUB_REF_NAME" --verify-tag --prerelease="$IS_PRERELEASE" --notes "See CHANGELOG.md."
-          gh release upload "$GITHUB_REF_NAME" --clobber circlet-* images.txt SHA256SUMS
+            gh release create "$GITHUB_REF_NAME" --draft --verify-tag --prerelease="$IS_PRERELEASE" --notes "See CHANGELOG.md."
+          # An immutable release takes files only as a draft. One that an earlier attempt published has them all.
+          lacks_files=$(gh release view "$GITHUB_REF_NAME" --json isDraft,assets --jq '.isDraft or all(.assets[]; .name != "SHA256SUMS")')
+          if [ "$lacks_files" = true ]; then
+            gh release upload "$GITHUB_REF_NAME" --clobber circlet-* images.txt
+            gh release upload "$GITHUB_REF_NAME" --clobber SHA256SUMS
+            gh release edit "$GITHUB_REF_NAME" --draft=false
+          fi
       # Go finds the versions of a module in a folder by tags that start with that folder.
       - name: Tag the Go module
         run: |

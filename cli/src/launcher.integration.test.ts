@@ -2,7 +2,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, existsSync, readdirSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { PINNED, platformPackage } from '@circlet/shared/find-node';
+import { PINNED, platformPackage, PORTABLE } from '@circlet/shared/find-node';
 import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import { beforeEach, expect, onTestFinished, test } from 'vitest';
 import root from '../../package.json' with { type: 'json' };
@@ -83,6 +83,24 @@ test("a failed install of Node gives npm's reason and leaves nothing in the cach
   expect(status).toBe(1);
   expect(stderr).toMatch(/failed \(npm error code ENOTFOUND\).*CIRCLET_NODE/);
   expect(readdirSync(join(scratch, 'cache/circlet'))).toEqual([]);
+});
+
+test.runIf(process.platform === 'linux')(
+  'without libatomic, the launcher installs a Node that does not need it',
+  () => {
+    // The Node of the tests needs the library, so the loader is asked for another, which is missing.
+    const hide = `const { dlopen } = process; process.dlopen = (module, name) => dlopen(module, 'no-' + name);`;
+    const nodeArgs = [...AS_NODE_20, '--import', `data:text/javascript,${encodeURIComponent(hide)}`];
+    expect(launch(['no-such-command'], {}, nodeArgs).stderr).toContain(
+      `${platformPackage()}@${PORTABLE[`linux-${process.arch}`]}`,
+    );
+  },
+);
+
+test('a cache that cannot be written is named, with the variable that moves it', () => {
+  expect(launch(['no-such-command'], { XDG_CACHE_HOME: LAUNCHER }).stderr).toContain(
+    `cannot write ${LAUNCHER}/circlet to install one (ENOTDIR). Set XDG_CACHE_HOME`,
+  );
 });
 
 test('the launcher reports the newer Node when it installs it, and is silent afterwards', () => {

@@ -27,6 +27,7 @@ const FOR_VERIFY = {
   buildah: { debian: 'buildah' },
   podman: { debian: 'podman' },
   runc: { debian: 'runc' },
+  bsdtar: { debian: 'libarchive-tools' },
   jq: { debian: 'jq' },
   'redis-server': { debian: 'redis-server' },
   etcd: { debian: 'etcd-server' },

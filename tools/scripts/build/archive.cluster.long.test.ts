@@ -8,6 +8,7 @@ import { copyInto, librariesOf } from '../../../deploy/testing/images.ts';
 import { type NetworkNamespace, networkNamespace } from '../../../deploy/testing/network-namespace.ts';
 import manifest from '../../../package.json' with { type: 'json' };
 import { NewUser } from '../../testing/new-user.ts';
+import { findProgram } from '../ensure-programs.ts';
 import { ROOT } from './bundle.ts';
 
 const NAME = `circlet-${manifest.version}-linux-${process.arch}`;
@@ -59,6 +60,21 @@ describe.skipIf(!canIsolate)('the archive, read-only on a machine without Node o
     user.start(enter(), user.home, ready, { SCRIPT: `exec ${command}` });
   const curl = async (path: string) =>
     (await user.run(`${network.enter} curl -fsSL --noproxy '*' http://127.0.0.1:8080${path}`, ROOT)).stdout;
+
+  it.runIf(findProgram('bsdtar'))(
+    "macOS's tar packs the same files, with the same modes and owners",
+    async () => {
+      const bsd = join(user.home, 'bsd');
+      mkdirSync(bsd);
+      symlinkSync(findProgram('bsdtar')!, join(bsd, 'tar'));
+      await user.run(`PATH="${bsd}:$PATH" npm run archive -- --out ${bsd}`, ROOT);
+      const list = async (folder: string) =>
+        (await user.run(`tar -tvzf ${NAME}.tar.gz | awk '{ print $1, $2, $6 }' | sort`, folder)).stdout;
+      expect(await list(bsd)).toContain(`-rwxr-xr-x 0/0 ${NAME}/circlet`);
+      expect(await list(bsd)).toBe(await list(user.home));
+    },
+    600_000,
+  );
 
   it('the archive runs by its own path and through a link, and has its licences', async () => {
     expect(await run(`command -v node || true; circlet --version; '${INSTALLED}/circlet' --version`)).toEqual(

@@ -3,7 +3,7 @@ import { chmodSync, cpSync, mkdirSync, mkdtempSync, rmSync, statSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { must } from '@circlet/shared/assert.ts';
-import { platformPackage } from '@circlet/shared/find-node';
+import { platformPackage, PORTABLE } from '@circlet/shared/find-node';
 import { atExit } from '@circlet/shared/testing/at-exit.ts';
 import { Command, Option } from 'commander';
 import manifest from '../../../package.json' with { type: 'json' };
@@ -11,17 +11,7 @@ import { ROOT } from './bundle.ts';
 
 /** `npm run archive`: the build and a Node in one file, for machines without Node. */
 
-/**
- * Later major versions need libatomic, which the small images of Debian, Ubuntu and Python lack. npm does not have every
- * version for every platform.
- */
-const NODE_VERSIONS: Readonly<Record<string, string>> = {
-  'linux-x64': '24.24.0',
-  'linux-arm64': '24.24.0',
-  'darwin-x64': '24.18.1',
-  'darwin-arm64': '24.23.0',
-};
-const PLATFORMS = Object.keys(NODE_VERSIONS);
+const PLATFORMS = Object.keys(PORTABLE);
 
 const { platform: platforms, out } = new Command('npm run archive --')
   .description('Build circlet-VERSION-PLATFORM.tar.gz')
@@ -51,14 +41,20 @@ function writeArchive(platform: string): string {
   // The files are readable by all users and carry no user id of the build machine.
   run('chmod', '-R', 'u+w,a+rX,go-w', folder);
   const file = resolve(out, `${name}.tar.gz`);
-  run('tar', '-czf', file, '--owner=0', '--group=0', '--numeric-owner', '-C', scratch, name);
+  run('tar', '-czf', file, ...tarFlags(), '--numeric-owner', '-C', scratch, name);
   return file;
+}
+
+/** macOS has bsdtar, which would also pack extended attributes, about which GNU tar warns. */
+function tarFlags(): readonly string[] {
+  const isBsd = execFileSync('tar', ['--version'], { encoding: 'utf8' }).includes('bsdtar');
+  return isBsd ? ['--uid=0', '--gid=0', '--no-xattrs'] : ['--owner=0', '--group=0'];
 }
 
 /** Unlike `npm install`, `npm pack` fetches the package of any platform. */
 function addNode(platform: string, folder: string): void {
   const name = platformPackage(platform);
-  const version = must(NODE_VERSIONS[platform], `a Node for ${platform}: choose another with --platform`);
+  const version = must(PORTABLE[platform], `a Node for ${platform}: choose another with --platform`);
   process.stderr.write(`adding ${name}@${version}\n`);
   run('npm', 'pack', '--loglevel=error', '--pack-destination', scratch, `${name}@${version}`);
   mkdirSync(folder);
@@ -67,5 +63,7 @@ function addNode(platform: string, folder: string): void {
 }
 
 function run(program: string, ...args: readonly string[]): void {
-  execFileSync(program, args, { cwd: ROOT, stdio: ['ignore', 'ignore', 'inherit'] });
+  // Without this, macOS's tar adds a `._NAME` for each file that has attributes.
+  const env = { ...process.env, COPYFILE_DISABLE: '1' };
+  execFileSync(program, args, { cwd: ROOT, env, stdio: ['ignore', 'ignore', 'inherit'] });
 }
