@@ -409,6 +409,12 @@ export function kindsOf(any: Ingredients): Kinds {
       id,
       rows: fc.array(fc.record({ key, digest })),
     }),
+    sweepQuery: fc.record({
+      kind: fc.constant('sweepQuery'),
+      id,
+      expiredMs: any.number,
+      rows: fc.array(fc.record({ key, writeIds: any.writeIds })),
+    }),
     sweepAck: fc.record({ kind: fc.constant('sweepAck'), id, differing: fc.array(any.number) }),
     sweepFree: fc.record({
       kind: fc.constant('sweepFree'),

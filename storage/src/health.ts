@@ -6,19 +6,11 @@ type Node = Pick<
   'readiness' | 'draining' | 'topology' | 'report' | 'isRefilling' | 'isRecovering'
 >;
 
-/** A restart frees the WAL, so a full disk takes writes again for a moment. This is several times that space. */
-const FREE_BYTES_MIN = 64 * 1024 * 1024;
-
 /**
  * The body of `/healthz/ready`. A strict probe passes only while the node also counts towards every quorum, so that
  * an orchestrator stops no other node before then.
  */
-export function readinessReport(
-  node: Node,
-  isStrict: boolean,
-  freeBytes = Number.POSITIVE_INFINITY,
-  isStoreMissing = false,
-): HealthReport {
+export function readinessReport(node: Node, isStrict: boolean, isStoreMissing = false): HealthReport {
   const checks = Object.fromEntries(
     Object.entries(node.readiness.checks).map(([check, holds]) => [check, holds ? OK : failureOf(check)]),
   );
@@ -31,7 +23,7 @@ export function readinessReport(
     checks: {
       ...checks,
       refilled: node.isRefilling ? 'not yet' : OK,
-      writable: writable && freeBytes >= FREE_BYTES_MIN ? OK : obstacle,
+      writable: writable ? OK : obstacle,
     },
     members: (node.topology?.members ?? []).map(({ name, state }) => ({
       name,

@@ -217,8 +217,7 @@ export class StoragePod {
 
   /** The body of `/healthz/ready`. */
   health(isStrict: boolean): HealthReport {
-    const freeBytes = isStrict ? this.engine.availableBytes() : undefined;
-    return readinessReport(this.node, isStrict, freeBytes, this.isStoreMissing);
+    return readinessReport(this.node, isStrict, this.isStoreMissing);
   }
 
   get topology(): StorageNode['topology'] {

@@ -131,6 +131,7 @@ const NAMES: Readonly<Record<MessageKind, TrafficName>> = {
   sweepPoll: 'membership',
   sweepPollAck: 'membership',
   sweepCheck: 'membership',
+  sweepQuery: 'membership',
   sweepAck: 'membership',
   sweepFree: 'membership',
   sweepAtomic: 'membership',

@@ -39,7 +39,15 @@ import {
 } from './operator-node/change-request.ts';
 import { changed, changes } from './coordinator-node/changes.ts';
 import { foundingRequest, foundingResponse, topologyRequest, topologyResponse } from './node-node/cluster.ts';
-import { sweepAck, sweepAtomic, sweepCheck, sweepFree, sweepPoll, sweepPollAck } from './node-node/expiry.ts';
+import {
+  sweepAck,
+  sweepAtomic,
+  sweepCheck,
+  sweepFree,
+  sweepPoll,
+  sweepPollAck,
+  sweepQuery,
+} from './node-node/expiry.ts';
 import { runningJobs } from './operator-node/jobs.ts';
 import { eventsRequest, eventsResponse, reportRequest, reportResponse } from './operator-node/diagnostics.ts';
 import { diskMark, diskMarkAck } from './node-node/disk-mark.ts';
@@ -174,6 +182,7 @@ const schemas = {
   draining: [126, draining],
   hintedVnodes: [127, hintedVnodes],
   farServer: [128, farServer],
+  sweepQuery: [129, sweepQuery],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;

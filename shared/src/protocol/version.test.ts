@@ -167,7 +167,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '48033a0509542747d38512c1c1e7c0f7616d83b2c74aad14629a14c3622bd299',
+      '7452db593cd5ffacf88d986ae60c814413d15e08c10db42a1c9239edc2ffdb16',
     );
   });
 
@@ -312,6 +312,7 @@ describe('message tags', () => {
       '126 draining',
       '127 hintedVnodes',
       '128 farServer',
+      '129 sweepQuery',
     ]);
   });
 });

@@ -17,6 +17,6 @@
  * usageRequest, usageResponse, liveKeys, changes, changed, replicasRequest, releaseRequest, releaseResponse,
  * diskMark, diskMarkAck, clusterBackups, lastBackups, allHolds, sweepPoll, sweepPollAck, sweepCheck, sweepAck,
  * sweepFree, sweepAtomic, runningJobs, bucketsChanged, siblingLeft, eventsRequest, eventsResponse, reportRequest,
- * reportResponse, removeRequest, removalSupport, draining, hintedVnodes, farServer.
+ * reportResponse, removeRequest, removalSupport, draining, hintedVnodes, farServer, sweepQuery.
  */
 export const PROTOCOL_VERSION = 6;

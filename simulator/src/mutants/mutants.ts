@@ -1,5 +1,6 @@
 import { BACKUP_MUTANTS } from './backup-mutants.ts';
 import { DEFAULT_MUTANTS } from './default-mutants.ts';
+import { DISK_MUTANTS } from './disk-mutants.ts';
 import { EXPIRY_MUTANTS } from './expiry-mutants.ts';
 import { GUARD_MUTANTS } from './guard-mutants.ts';
 import { LATENCY_MUTANTS } from './latency-mutants.ts';
@@ -1804,6 +1805,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   ...BACKUP_MUTANTS,
   ...DEFAULT_MUTANTS,
+  ...DISK_MUTANTS,
   ...EXPIRY_MUTANTS,
   ...LATENCY_MUTANTS,
   ...REPLACE_MUTANTS,

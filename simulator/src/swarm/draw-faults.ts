@@ -431,8 +431,13 @@ function drawFault(draw: Draw, shape: Shape, fault: FaultName, busyMs: number): 
         refillMs: draw.chance(0.5) ? 0 : draw.scale(100, 30_000),
         ...(draw.chance(0.5) && { backupAgeMs: draw.scale(100, busyMs) }),
       };
-    case 'drain':
     case 'diskFull':
+      return {
+        fault,
+        pod: node(),
+        ...(draw.chance(0.6) && { room: draw.chance(0.5) ? 'copies' : 'deletes' }),
+      };
+    case 'drain':
     case 'flipRow':
     case 'flipLog':
       return { fault, pod: node() };

@@ -150,7 +150,9 @@ export class Faults {
         if (world.bus.replay(step.frames) > 0) this.count(step);
         return nothing;
       case 'diskFull':
-        return this.fill(step, step.pod);
+        return step.room === undefined
+          ? this.fill(step, step.pod)
+          : this.leaveRoom(step, step.pod, step.room);
       case 'wipe':
       case 'restore':
       case 'flipRow':
@@ -309,6 +311,12 @@ export class Faults {
       this.full.delete(pod);
       this.world.fill(pod, false);
     });
+  }
+
+  private leaveRoom(step: FaultStep, pod: string, room: 'copies' | 'deletes'): () => void {
+    this.world.leaveRoomFor(pod, room);
+    this.count(step);
+    return this.hold(`reserve ${pod}`, () => this.world.leaveRoomFor(pod, 'values'));
   }
 
   private changeDisk(step: DiskStep): () => void {

@@ -308,7 +308,8 @@ export type Fault =
   | { readonly fault: 'drop'; readonly what: 'copies' | 'copies and reads of leads' | 'reads' }
   /** Delivers this many old frames again, some of them hours old. */
   | { readonly fault: 'replay'; readonly frames: number }
-  | { readonly fault: 'diskFull'; readonly pod: string }
+  /** Without `room`, the node cannot write at all. */
+  | { readonly fault: 'diskFull'; readonly pod: string; readonly room?: 'copies' | 'deletes' }
   /** Fails the next commit with EIO. `kept` says whether it reached the disk anyway. */
   | { readonly fault: 'writeError'; readonly pod: string; readonly kept: boolean }
   /**

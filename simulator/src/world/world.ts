@@ -18,7 +18,7 @@ import { Prng } from '@circlet/shared/prng.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { decodeTopology, type Member, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { StorageNode } from '@circlet/storage/core/node.ts';
-import type { Locator, Store, Table } from '@circlet/storage/core/store/store.ts';
+import type { Locator, Store, Table, SpaceUse } from '@circlet/storage/core/store/store.ts';
 import { ClientCall } from './call.ts';
 import { backupOf, copyOf, type Disk, memoryDisk, type NewDisk, restoredId, restoreOnto } from './disk.ts';
 import { Operator } from './operator.ts';
@@ -371,7 +371,17 @@ export class World {
     this.storagePod(id).replaceDisk(disk);
   }
 
-  /** Makes the disk full, or frees it again. */
+  /** Makes the disk full, with a reserve for `use` and the uses after it. `values` frees it again. */
+  leaveRoomFor(id: string, use: SpaceUse): void {
+    this.storagePod(id).store.room = use;
+  }
+
+  /** Gives the disk a size, so that it fills and empties with what the node stores. */
+  limitDisk(id: string, bytes: number): void {
+    this.storagePod(id).store.capacity = bytes;
+  }
+
+  /** Makes every write to the disk fail, as when even its reserve is gone, or frees it again. */
   fill(id: string, isFull: boolean): void {
     this.storagePod(id).store.isFull = isFull;
   }

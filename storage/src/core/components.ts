@@ -131,7 +131,7 @@ export class Components {
     this.readiness = new Readiness(step, name, this.splitBrain, this.markWait, options.peerWaitMs);
     const isBlank = () => !this.isMember && (isEmpty(store) || RestoredRows.areUntouchedIn(store));
     this.topologies = new TopologyExchange(options, this.splitBrain, isBlank, this.readiness, (topology) => {
-      // A full disk cannot store the topology. Peers send it again later.
+      // A read-only store cannot take the topology. Peers send it again later.
       if (!store.readOnly) this.adopt(topology);
     });
 
@@ -287,7 +287,7 @@ export class Components {
       monoMs: Math.floor(step.now.monoMs),
       wallMs: Math.max(0, Math.floor(step.now.wallMs)),
       ready: this.readiness.ready,
-      writable: !store.readOnly,
+      writable: store.hasRoomFor('values'),
       version: options.version,
       keys: store.count('rows'),
       bytes: store.bytes(),

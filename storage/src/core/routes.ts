@@ -6,7 +6,7 @@ import type { AntiEntropyMessage } from './anti-entropy/anti-entropy.ts';
 import { MARK_HEARTBEAT_ID } from './cluster/disk-marks.ts';
 import type { Components } from './components.ts';
 import { log, send, type Step } from './effects.ts';
-import { differingRows, freeRows } from './expiry/expired-rows.ts';
+import { differingRows, freeRows, possiblyLiveRows } from './expiry/expired-rows.ts';
 import type { HintMessage } from './hints/hint-exchange.ts';
 import type { ReapMessage } from './reaping/reaper.ts';
 import type { Announcement, PlanRequest } from './reconfiguration/change-planner.ts';
@@ -151,10 +151,11 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     requires: [],
     isUncounted: true,
     handle: (node, step, from, { id, sentMs }) => {
-      if (from.role === 'coordinator') node.coordinators.onHeartbeat(from.name, id, step.now.monoMs);
       step.effects.push(send(addressOf(from), { kind: 'heartbeatAck', id, sentMs, ...node.report }));
-      if (from.role === 'coordinator')
-        for (const message of furtherReports(node)) step.effects.push(send(addressOf(from), message));
+      if (from.role !== 'coordinator') return;
+      for (const message of furtherReports(node)) step.effects.push(send(addressOf(from), message));
+      // This comes last, because reading the store can throw, and the route counts no mutation.
+      node.coordinators.onHeartbeat(from.name, id, step.now.monoMs);
     },
   },
   heartbeatAck: {
@@ -285,6 +286,14 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     requires: [peer, maySweep],
     handle: (node, step, from, { id, rows }) => {
       const differing = differingRows(node.replicas, rows);
+      step.effects.push(send(addressOf(from), { kind: 'sweepAck', id, differing }));
+    },
+  },
+  sweepQuery: {
+    from: 'storage',
+    requires: [peer, maySweep],
+    handle: (node, step, from, { id, rows, expiredMs }) => {
+      const differing = possiblyLiveRows(node.replicas, rows, expiredMs);
       step.effects.push(send(addressOf(from), { kind: 'sweepAck', id, differing }));
     },
   },

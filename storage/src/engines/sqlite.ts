@@ -5,13 +5,15 @@ import type { HostJobName } from '../core/background/job.ts';
 import { PAGES_PER_WRITE } from '../core/background/budget.ts';
 import type { UnsyncedCommit } from '../core/store/store.ts';
 import { isDiskFull, isFatalStoreError, quotaAsFull } from '../sqlite/errors.ts';
-import { availableBytes } from '../sqlite/disk-space.ts';
+import { blockBytes } from '../sqlite/disk-space.ts';
 import { openOrQuarantine, markIfCorrupt } from '../sqlite/integrity/quarantine.ts';
 import { walPathOf } from '../sqlite/integrity/wal-watermark.ts';
+import { TIGHT_SLICE_PAGES } from '../sqlite/file-size.ts';
 import { OpenFiles } from '../sqlite/open-files.ts';
 import { PageFile } from '../sqlite/prefetch/page-file.ts';
 import { RowPages } from '../sqlite/prefetch/row-pages.ts';
 import { RowPrefetch } from '../sqlite/prefetch/row-prefetch.ts';
+import { Reserve, type VolumeSpace } from '../sqlite/reserve.ts';
 import { PAGE_BYTES, SqliteStore } from '../sqlite/sqlite-store.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
 import { type Engine, type OpenEngine, StoreMissing } from './engine.ts';
@@ -22,8 +24,15 @@ export interface SqliteEngineOptions {
   readonly cacheKiB: number;
 }
 
-/** How often an engine whose disk was full checks for free space. */
+/** How often an engine tries to write again after a write has found no space, and how much. */
 const FULL_RETRY_MS = 5_000;
+const RETRY_BYTES = 128 * 1024;
+/** 4 MiB of rows. */
+const REPACKS_PER_SECOND = 64;
+const UNKNOWN_SPACE: VolumeSpace = {
+  totalBytes: Number.POSITIVE_INFINITY,
+  freeBytes: Number.POSITIVE_INFINITY,
+};
 /** The pages to vacuum, and the changes to apply to the key index. Neither is urgent, so transfers keep their rate. */
 const UPKEEP_PER_SECOND = 256;
 /** How often pending changes of the key index are applied, if there are too few to start that by themselves. */
@@ -51,6 +60,7 @@ class SqliteEngine implements Engine {
   };
   isStoreMissing = false;
   private readonly pageFile: PageFile;
+  private readonly reserve: Reserve;
   private readonly files: OpenFiles;
   private readonly dataDir: string;
   private readonly path: string;
@@ -77,6 +87,8 @@ class SqliteEngine implements Engine {
       this.disk.checkpointWrites += writes.size + SYNCS_PER_CHECKPOINT;
     };
     this.prefetch = new RowPrefetch(pages, this.store.slowReads);
+    this.store.reserve = this.reserve = new Reserve(this.store, path);
+    this.measureRoom();
   }
 
   get isWriting(): boolean {
@@ -87,10 +99,12 @@ class SqliteEngine implements Engine {
     // An operator may be copying the file.
     if (this.isStoreMissing) throw new StoreMissing('the store refuses writes');
     const { commits } = this.store;
-    const unsynced = mayDefer && commits.isDiskSlow ? commits.commitUnsynced() : undefined;
+    const { isDue } = this.reserve;
+    const unsynced = mayDefer && !isDue && commits.isDiskSlow ? commits.commitUnsynced() : undefined;
     if (unsynced === undefined) {
       commits.commit();
       this.confirmFiles();
+      if (isDue) this.measureRoom();
       return undefined;
     }
     return {
@@ -105,12 +119,20 @@ class SqliteEngine implements Engine {
   }
 
   availableBytes(): number | undefined {
-    if (this.isStoreMissing) return undefined;
+    const space = this.volumeSpace();
+    return space === UNKNOWN_SPACE ? undefined : space.freeBytes;
+  }
+
+  private volumeSpace(): VolumeSpace {
+    if (this.isStoreMissing) return UNKNOWN_SPACE;
     try {
-      return availableBytes(statfsSync(this.dataDir));
+      const stats = statfsSync(this.dataDir);
+      // Some file systems, such as ramfs, report no size.
+      if (stats.blocks === 0) return UNKNOWN_SPACE;
+      return { totalBytes: blockBytes(stats) * stats.blocks, freeBytes: blockBytes(stats) * stats.bavail };
     } catch (error) {
       // The next check of the files raises the alarm.
-      if (this.files.findMissing() !== undefined) return undefined;
+      if (this.files.findMissing() !== undefined) return UNKNOWN_SPACE;
       throw error;
     }
   }
@@ -118,7 +140,10 @@ class SqliteEngine implements Engine {
   isFatal(thrown: unknown): boolean {
     // A large commit group spills to disk before its commit, so any statement can hit the quota.
     const error = quotaAsFull(thrown, this.path);
-    if (isDiskFull(error)) this.store.readOnly = true;
+    if (isDiskFull(error)) {
+      this.store.readOnly = true;
+      this.reserve.onFailedWrite(this.volumeSpace());
+    }
     return isFatalStoreError(error);
   }
 
@@ -148,12 +173,15 @@ class SqliteEngine implements Engine {
       quota: number,
       isDue: () => boolean,
       step: (rows: number) => void,
+      sliceMax = quota,
     ) => {
       for (let left = quota; left > 0 && !turns.isWaiting(name) && isDue(); ) {
         const { rows } = await turns.next(name, name === 'row_count' ? store.countedShare : undefined);
         if (this.isStopped || !isDue()) return;
-        step(Math.min(rows, left));
-        left -= rows;
+        const slice = Math.min(rows, left, sliceMax);
+        step(slice);
+        left -= slice;
+        if (this.reserve.isDue) this.measureRoom();
       }
     };
     let seconds = 0;
@@ -161,6 +189,7 @@ class SqliteEngine implements Engine {
       every(FULL_RETRY_MS, () => this.probeSpace()),
       every(1_000, () => {
         this.checkFiles();
+        this.measureRoom();
         seconds++;
         if (seconds % TIDY_EVERY_SECONDS === 0) store.tidyNames(true, 1);
         run(
@@ -172,8 +201,17 @@ class SqliteEngine implements Engine {
         run(
           'vacuum',
           UPKEEP_PER_SECOND,
-          () => !this.isStoreMissing && store.canShrink,
+          // Whatever has filled the volume could take the pages that a full store needs.
+          () => store.hasRoomFor('values') && store.canShrink,
           (pages) => store.shrink(pages),
+          store.size.isSpaceNeeded ? TIGHT_SLICE_PAGES : UPKEEP_PER_SECOND,
+        ).catch(fatal);
+        run(
+          'vacuum',
+          REPACKS_PER_SECOND,
+          () => this.reserve.isNearlyFull && store.canRepack,
+          () => store.repack(),
+          1,
         ).catch(fatal);
       }),
     ];
@@ -198,6 +236,7 @@ class SqliteEngine implements Engine {
       throw error;
     } finally {
       this.pageFile.close();
+      this.reserve.close();
     }
   }
 
@@ -221,9 +260,19 @@ class SqliteEngine implements Engine {
   }
 
   private probeSpace(): void {
-    if (this.isStoreMissing || !this.store.readOnly || !this.store.hasRoom()) return;
-    this.store.readOnly = false;
-    this.log({ level: 'info', event: 'disk_has_room' });
+    const { store } = this;
+    if (this.isStoreMissing || this.isStopped) return;
+    this.reserve.probeQuota();
+    if (store.readOnly && store.canWrite(RETRY_BYTES)) store.readOnly = false;
+    this.measureRoom();
+  }
+
+  private measureRoom(): void {
+    if (this.isStoreMissing || this.isStopped) return;
+    const wasFull = this.reserve.isFull;
+    this.reserve.measure(() => this.volumeSpace());
+    if (this.reserve.isFull === wasFull) return;
+    this.log(wasFull ? { level: 'info', event: 'disk_has_room' } : { level: 'alarm', event: 'disk_full' });
   }
 }
 

@@ -91,6 +91,26 @@ export class ChainTable {
     return isAll;
   }
 
+  /**
+   * Deletes about `bytes` of rows from `first` on, and inserts them again, which merges pages that are partly empty.
+   * Returns the prefix at which to go on.
+   */
+  repack(first: number, bytes: number, pageBytes: number): number {
+    const rows = new Map<number, Uint8Array>();
+    let [next, left] = [first, bytes];
+    const isAll = this.scan(first, RING_END, Math.ceil(bytes / pageBytes), (prefix, blob) => {
+      next = prefix + 1;
+      if (!(blob instanceof Uint8Array)) return true;
+      // A larger row fills pages of its own.
+      if (blob.length < pageBytes) rows.set(prefix, blob);
+      left -= blob.length;
+      return left > 0;
+    });
+    for (const prefix of rows.keys()) this.delete(prefix);
+    for (const [prefix, blob] of rows) this.write(prefix, blob);
+    return isAll ? RING_END : next;
+  }
+
   /** Counts at most `limit` rows after a prefix. Returns their number, and the last prefix that it covers. */
   countAfter(prefix: number, limit: number): { readonly rows: number; readonly to: number } {
     const { n, last } = this.statementCount.get(prefix, limit) as { n: number; last: number | null };

@@ -273,14 +273,19 @@ export class CommitPath {
   }
 
   /**
-   * Moves every commit into the database file, and empties the WAL, which would corrupt any other file that gets this
-   * one's name. Returns false if there is no room for that. Must not be called inside a commit group.
+   * Checkpoints and empties the WAL, which would corrupt any other file that gets this one's name. Returns false if
+   * there is no room for that. Must not be called inside a commit group.
    */
   emptyWal(): boolean {
+    return this.checkpoint(true);
+  }
+
+  /** Moves every commit into the database file, if there is room. Must not be called inside a commit group. */
+  checkpoint(truncates = false): boolean {
     try {
       if (this.isUnsynced) this.sync();
       if (this.isWatermarkEvidence || this.watermark?.checkpoint() !== true) return false;
-      this.database.exec('PRAGMA wal_checkpoint(TRUNCATE)');
+      if (truncates) this.database.exec('PRAGMA wal_checkpoint(TRUNCATE)');
       return true;
     } catch (error) {
       if (!isDiskFull(asStoreError(error, this.file))) throw error;

@@ -10,7 +10,7 @@ import { COMMITTER, works } from '../../testing/sqlite/programs.ts';
 import { isDiskFull, isFatalStoreError } from './errors.ts';
 import { MetaMirror, mirrorPathOf } from './integrity/meta-mirror.ts';
 import { WalWatermark } from './integrity/wal-watermark.ts';
-import { availableBytes } from './disk-space.ts';
+import { blockBytes } from './disk-space.ts';
 import { SqliteStore } from './sqlite-store.ts';
 
 const directory = temporaryFolder();
@@ -110,7 +110,7 @@ describe.skipIf(!canMount)('a full disk', () => {
     expect(committed).toBeGreaterThan(50);
     expect(storedWrites(store, committed + 1).size).toBe(committed);
     expect(store.count('rows')).toBe(committed);
-    expect(store.hasRoom()).toBe(false);
+    expect(store.canWrite(2 ** 20)).toBe(false);
     store.close();
     const again = open(join(small, 'a', 's.sqlite'));
     expect(storedWrites(again, committed + 1).size).toBe(committed);
@@ -118,15 +118,15 @@ describe.skipIf(!canMount)('a full disk', () => {
     rmSync(join(small, 'a'), { recursive: true });
   });
 
-  it('a store reports space again only when a commit group of small writes fits', () => {
+  it('a store reports space only for a commit that fits', () => {
     const store = open(join(small, 'b', 's.sqlite'));
     put(store, 'rows', { prefix: 1, key: bytes('k') }, 'value');
     fill(0);
-    expect(store.hasRoom()).toBe(false);
+    expect(store.canWrite(2 ** 20)).toBe(false);
     fill(400);
-    expect(store.hasRoom()).toBe(false);
+    expect(store.canWrite(2 ** 20)).toBe(false);
     rmSync(join(small, 'ballast'));
-    expect(store.hasRoom()).toBe(true);
+    expect(store.canWrite(2 ** 20)).toBe(true);
     expect(everything(store, 'rows', 10)).toEqual(['1 k=value']);
     store.close();
     rmSync(join(small, 'b'), { recursive: true });
@@ -139,7 +139,7 @@ describe.skipIf(!canMount)('a full disk', () => {
     });
     fill(100);
     inTransaction(store, () => store.delete('hints', locatorOf(0)));
-    expect(store.hasRoom()).toBe(false);
+    expect(store.canWrite(2 ** 20)).toBe(false);
     expect(store.count('hints')).toBe(2);
     expect(got(store, 'hints', locatorOf(0))).toBe('absent');
     store.close();
@@ -203,8 +203,8 @@ describe.skipIf(!works('failing writes are not tried', 'strace', '-V'))('a write
 });
 
 it('free space is computed from the fragment size if the file system reports it, and else from the block size', () => {
-  expect(availableBytes({ bavail: 10, bsize: 1_048_576, frsize: 4_096 })).toBe(40_960);
-  expect(availableBytes({ bavail: 10, bsize: 4_096 })).toBe(40_960);
+  expect(blockBytes({ bsize: 1_048_576, frsize: 4_096 })).toBe(4_096);
+  expect(blockBytes({ bsize: 4_096 })).toBe(4_096);
 });
 
 const failing = (errcode: number) => Object.assign(new Error('x'), { errcode });

@@ -15,7 +15,7 @@ export function isOutOfSpace(error: unknown): boolean {
 }
 
 /** Writes a probe file next to `file`, and returns whether that failed for lack of space. */
-export function probeFindsNoSpace(file: string): boolean {
+export function probeFindsNoSpace(file: string, probeBytes = PROBE_BYTES): boolean {
   const path = `${file}-probe`;
   let descriptor: number | undefined;
   try {
@@ -23,7 +23,8 @@ export function probeFindsNoSpace(file: string): boolean {
     // Unlink at once, so that a crash leaves nothing behind.
     rmSync(path);
     const bytes = new Uint8Array(PROBE_BYTES);
-    for (let at = 0; at < PROBE_BYTES; ) at += writeSync(descriptor, bytes, at, PROBE_BYTES - at, at);
+    for (let at = 0; at < probeBytes; )
+      at += writeSync(descriptor, bytes, 0, Math.min(PROBE_BYTES, probeBytes - at), at);
     fsyncSync(descriptor);
     return false;
   } catch (error) {
@@ -34,13 +35,9 @@ export function probeFindsNoSpace(file: string): boolean {
 }
 
 /**
- * Returns the free bytes in a `statfs` result. Blocks are counted in `frsize`, which older Node versions
+ * Returns the size of a block in a `statfs` result. Blocks are counted in `frsize`, which older Node versions
  * omit. On virtiofs, `bsize` is 256 times larger.
  */
-export function availableBytes(stats: {
-  bavail: number;
-  bsize: number;
-  frsize?: number | undefined;
-}): number {
-  return stats.bavail * (stats.frsize ?? stats.bsize);
+export function blockBytes(stats: { bsize: number; frsize?: number | undefined }): number {
+  return stats.frsize ?? stats.bsize;
 }

@@ -8,6 +8,8 @@ import type { DatabaseSync, StatementSync } from 'node:sqlite';
 export class FileSize {
   /** The pages that `shrink` returns at once. */
   slicePages = SLICE_PAGES;
+  /** The volume has too little space for the WAL, which cannot use free pages. */
+  isSpaceNeeded = false;
   private readonly database: DatabaseSync;
   private readonly pageSize: number;
   private readonly pageCount: StatementSync;
@@ -35,11 +37,17 @@ export class FileSize {
     return this.pages * this.pageSize;
   }
 
+  /** The size that the file has after a checkpoint. */
+  get fileBytes(): number {
+    return numberOf(this.pageCount) * this.pageSize;
+  }
+
   get canShrink(): boolean {
     return this.isCheckpointDue || this.isSparse;
   }
 
   private get isSparse(): boolean {
+    if (this.isSpaceNeeded) return numberOf(this.freeCount) > TIGHT_SLICE_PAGES;
     return numberOf(this.freeCount) > Math.max(FREE_PAGES, numberOf(this.pageCount) * FREE_SHARE);
   }
 
@@ -71,6 +79,8 @@ function numberOf(statement: StatementSync): number {
   return value;
 }
 
+/** A slice passes through the WAL, so it must be small on a volume with little space. */
+export const TIGHT_SLICE_PAGES = 32;
 /** 1 MiB, which takes about 3 ms plus a commit. */
 const SLICE_PAGES = 256;
 /**

@@ -12,6 +12,7 @@ import {
   type Lookup,
   type ScanResult,
   RING_END,
+  type SpaceUse,
   type Store,
   type Table,
 } from '../core/store/store.ts';
@@ -52,13 +53,17 @@ export class SqliteStore implements Store {
   readonly disk: string;
   /** Set by the engine when a write finds the disk full, or the files are missing. */
   readOnly = false;
+  /** Set by the engine. Without it, the store uses all of its volume. */
+  reserve: Pick<Store, 'hasRoomFor'> | undefined;
+  /** The space that the writes since opening can have taken, in the WAL and the file together. */
+  bytesWritten = 0;
   readonly commits: CommitPath;
   readonly slowReads = new SlowReads();
   private readonly database: DatabaseSync;
   private readonly rows: ChainTable;
   private readonly hints: ChainTable;
   private readonly keys: KeyIndex;
-  private readonly size: FileSize;
+  readonly size: FileSize;
   /** Undefined for an in-memory database, as is `lock`. */
   private readonly file: string | undefined;
   private readonly lock: StoreLock | undefined;
@@ -66,6 +71,9 @@ export class SqliteStore implements Store {
   private readonly countsAtBegin: Record<Table, number> = { rows: 0, hints: 0 };
   /** The last prefix that has been counted. Later rows are not in `counts` yet. */
   private countedTo = -1;
+  /** Where the pass of `repack` goes on, and whether rows have shrunk or gone since it began. */
+  private repackFrom = RING_END;
+  private hasShrunkRows = true;
   /**
    * The last row read, cached until the next write. A write looks up the row it replaces right after its
    * caller did, and that read would cost a third as much CPU as the write.
@@ -160,6 +168,10 @@ export class SqliteStore implements Store {
     );
   }
 
+  hasRoomFor(use: SpaceUse): boolean {
+    return !this.readOnly && this.reserve?.hasRoomFor(use) !== false;
+  }
+
   get(table: Table, at: Locator): Lookup {
     const chain = this.chain(table, at.prefix);
     if (chain === 'corrupt') return CORRUPT;
@@ -187,6 +199,8 @@ export class SqliteStore implements Store {
     // suspect.
     const next = chain === 'corrupt' || chain.length === 0 ? [entry] : withEntry(chain, entry);
     this.chains(table).write(at.prefix, encodeChain(at.prefix, next));
+    this.bytesWritten += PAGE_BYTES + 2 * value.length;
+    this.hasShrunkRows ||= chain !== 'corrupt' && value.length < (chain[0]?.value.length ?? 0);
     if (chain !== 'corrupt') this.adjustCount(table, at, next.length - chain.length);
     const isNew = chain === 'corrupt' || next.length > chain.length;
     if (isNew && table === 'rows') this.keys.change(at, 1);
@@ -197,6 +211,8 @@ export class SqliteStore implements Store {
     if (chain.length === 0) return;
     this.commits.beforeWrite(at.prefix);
     this.lastRead = undefined;
+    this.bytesWritten += PAGE_BYTES;
+    this.hasShrunkRows = true;
     const rest = chain === 'corrupt' ? [] : withoutKey(chain, at.key);
     if (rest.length === 0) this.chains(table).delete(at.prefix);
     else this.chains(table).write(at.prefix, encodeChain(at.prefix, rest));
@@ -384,14 +400,35 @@ export class SqliteStore implements Store {
    */
   shrink(pages = this.size.slicePages): void {
     this.size.slicePages = pages;
+    this.bytesWritten += 2 * pages * PAGE_BYTES;
     this.commits.shrink(this.size);
   }
 
-  /** Returns whether the disk accepts a sizeable write again. Must not be called inside a commit group. */
-  hasRoom(): boolean {
+  get canRepack(): boolean {
+    return !this.readOnly && (this.hasShrunkRows || this.repackFrom < RING_END);
+  }
+
+  /**
+   * Turns the gaps in the next few pages of rows into free pages. A small value that becomes a tombstone leaves only
+   * such a gap, which no measure of the room includes. Must not be called inside a commit group.
+   */
+  repack(): void {
+    if (this.repackFrom === RING_END) [this.repackFrom, this.hasShrunkRows] = [0, false];
+    const before = this.bytes();
+    this.unlessFull(() => {
+      this.commits.ensureTransaction();
+      this.repackFrom = this.rows.repack(this.repackFrom, REPACK_BYTES, PAGE_BYTES);
+      if (this.bytes() >= before) return this.rollback();
+      this.bytesWritten += 2 * REPACK_BYTES;
+      this.commit();
+    });
+  }
+
+  /** Returns whether the disk accepts a commit of this size. Must not be called inside a commit group. */
+  canWrite(bytes: number): boolean {
     this.begin();
     try {
-      this.writeMeta('room', new Uint8Array(ROOM_BYTES));
+      this.writeMeta('room', new Uint8Array(bytes));
       this.writeMeta('room', NO_KEY);
       this.commit();
       return true;
@@ -465,8 +502,7 @@ export class SqliteStore implements Store {
   }
 }
 
-/** Enough for a commit group of small writes. A disk with less free space still counts as full. */
-const ROOM_BYTES = 1024 * 1024;
+const REPACK_BYTES = 16 * PAGE_BYTES;
 
 /**
  * The rows counted while opening, and per later slice. With 1 KB rows, every third row costs a page read,

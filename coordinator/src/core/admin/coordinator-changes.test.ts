@@ -47,7 +47,8 @@ function receive(name: string, message: Message): void {
 }
 
 function ackHeartbeat(name: string, writable = true): void {
-  receive(name, { kind: 'heartbeatAck', ...nodeReport({ sentMs: nowMs, monoMs: 5_000, writable }) });
+  const reaping = { waitsFor: writable ? 'nothing' : 'space', dead: 0 } as const;
+  receive(name, { kind: 'heartbeatAck', ...nodeReport({ sentMs: nowMs, monoMs: 5_000, writable, reaping }) });
 }
 
 function requestChange(): void {

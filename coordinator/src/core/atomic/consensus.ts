@@ -226,7 +226,7 @@ export class ConsensusOperation implements Operation {
     const isStable = unavailable.length === 0 && this.preferences.transitionReplicas.length === 0;
     const mayReachMajority = isStable
       ? this.preferences.owners.length >= quorum.w
-      : votersOf(env, this.preferences).verdict(quorum).kind !== 'impossible';
+      : votersOf(env, this.preferences, this.freesSpace).verdict(quorum).kind !== 'impossible';
     if (lead === undefined || !mayReachMajority) {
       if (env.awaitsMembers || this.awaitsReplicas(env)) this.retryAfter(env, MEMBER_WAIT_MS);
       else if (mayReachMajority && this.proposals.isAnyLate) env.wake(this, deadlineMs);
@@ -271,9 +271,15 @@ export class ConsensusOperation implements Operation {
     );
   }
 
+  /** A get deletes a value that has expired. */
+  private get freesSpace(): boolean {
+    const { action } = this.options.command;
+    return action === 'delete' || action === 'get';
+  }
+
   private mayLead(env: OperationEnv, name: string): boolean {
     return (
-      env.node(name).isWritable(env.nowMs) &&
+      env.node(name).isWritable(env.nowMs, this.freesSpace) &&
       env.ring.member(name)?.state !== 'refilling' &&
       !this.failedLeads.includes(name)
     );
@@ -317,7 +323,13 @@ export class ConsensusOperation implements Operation {
       return;
     }
     if (verdict === 'claimed') env.count('atomic_claimed');
-    const votes = new Votes(this, this.options, votersOf(env, this.preferences), node, reply);
+    const votes = new Votes(
+      this,
+      this.options,
+      votersOf(env, this.preferences, this.freesSpace),
+      node,
+      reply,
+    );
     this.votes = votes;
     votes.begin(env);
     this.wakeAfterTimeout(env, undefined);
@@ -424,7 +436,7 @@ export class ConsensusOperation implements Operation {
 
   /** Reports the slots that have voted, or before a vote those that could. */
   private failForQuorum(env: OperationEnv, code: 'quorum_unavailable' | 'timeout'): void {
-    const voters = this.votes?.voters ?? votersOf(env, this.preferences);
+    const voters = this.votes?.voters ?? votersOf(env, this.preferences, this.freesSpace);
     const { quorum, tally } = voters.decisiveQuorum(this.quorum);
     const need = quorum.w;
     const slots = this.votes === undefined ? tally.ownersOpen : tally.owners;

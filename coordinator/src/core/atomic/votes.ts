@@ -5,11 +5,11 @@ import type { Operation, OperationEnv } from '../rpc/operation.ts';
 import { Placement, type PlacementEnv, type Target } from '../write/placement.ts';
 
 /** Returns the write replicas that can take a vote now. Fallbacks never do. */
-export function votersOf(env: PlacementEnv, preferences: PreferenceList): Placement {
+export function votersOf(env: PlacementEnv, preferences: PreferenceList, freesSpace = false): Placement {
   const placement = new Placement();
   placement.preferences = preferences;
   const add = (name: string | undefined, slot: number, role: Target['role']): void => {
-    if (name !== undefined && env.node(name).isWritable(env.nowMs))
+    if (name !== undefined && env.node(name).isWritable(env.nowMs, freesSpace))
       placement.add(env, name, slot, role, 'row');
   };
   preferences.owners.forEach((name, slot) => add(name, slot, 'owner'));

@@ -122,10 +122,10 @@ export class ClusterState {
     return this.isConnected && this.node(name).isUsable(this.step.nowMs);
   }
 
-  /** The active members that can propose a change, in name order. A member whose disk is full cannot. */
+  /** The active members that can propose a change, in name order. A member whose store is read-only cannot. */
   get proposers(): readonly string[] | undefined {
     const canPropose = ({ name, state }: Member) =>
-      this.isConnected && state === 'active' && this.node(name).isWritable(this.step.nowMs);
+      this.isConnected && state === 'active' && this.node(name).canCommit(this.step.nowMs);
     return this.ring?.topology.members.filter(canPropose).map(({ name }) => name);
   }
 

@@ -107,8 +107,13 @@ export class NodeView implements Absentee {
     return nowMs - this.absentSinceMs >= patienceMs;
   }
 
-  isWritable(nowMs: number): boolean {
-    return this.isUsable(nowMs) && this.lastReport?.writable === true;
+  /** A node whose disk is full takes only the writes that free space. */
+  isWritable(nowMs: number, freesSpace = false): boolean {
+    return freesSpace ? this.canCommit(nowMs) : this.isUsable(nowMs) && this.lastReport?.writable === true;
+  }
+
+  canCommit(nowMs: number): boolean {
+    return this.isUsable(nowMs) && this.lastReport !== undefined && canCommit(this.lastReport);
   }
 
   /**
@@ -227,6 +232,11 @@ export class NodeView implements Absentee {
       this.isUsable(nowMs) && this.heardMs >= this.heartbeatSentMs ? HEARTBEAT_MS : HEARTBEAT_RETRY_MS;
     return nowMs - this.heartbeatSentMs >= intervalMs - 1;
   }
+}
+
+/** Whether a node can store a vote or a delete, if only in its reserve. Every release reports `space` if it cannot. */
+export function canCommit({ reaping }: HeartbeatAck): boolean {
+  return reaping.waitsFor !== 'space';
 }
 
 /**

@@ -15,7 +15,7 @@ export interface Target extends Copy {
 }
 
 export interface PlacementEnv extends Pick<OperationEnv, 'ring' | 'nowMs' | 'count'> {
-  node(name: string): { isWritable(nowMs: number): boolean };
+  node(name: string): { isWritable(nowMs: number, freesSpace?: boolean): boolean };
 }
 
 export const NO_REQUESTS: readonly number[] = [];

@@ -328,7 +328,7 @@ export class WriteOperation implements Operation {
     for (let slot = 0; slot < names.length; slot++) {
       const name = names[slot];
       if (name === undefined) continue;
-      if (env.node(name).isWritable(env.nowMs) && !env.ring.isRemoved(name))
+      if (env.node(name).isWritable(env.nowMs, this.options.write.deleted) && !env.ring.isRemoved(name))
         this.placement.add(env, name, slot, role, 'row');
       else this.useFallback(env, slot, role);
     }
@@ -637,7 +637,7 @@ export class WriteOperation implements Operation {
     return placement.preferences.owners.some((name) => {
       const target = placement.targetOf(name);
       const view = env.node(name);
-      const isFull = view.isUsable(env.nowMs) && !view.isWritable(env.nowMs);
+      const isFull = view.isUsable(env.nowMs) && !view.isWritable(env.nowMs, this.options.write.deleted);
       const hasAnswered = target?.status === 'acked' || target?.hasRefused === true || isFull;
       const isDown = env.isAnyAnswering && view.isGivenUp(patienceOf(quorum), env.nowMs);
       return !hasAnswered && !isDown;
@@ -648,7 +648,7 @@ export class WriteOperation implements Operation {
   private recallOwners(env: OperationEnv): void {
     for (const [slot, name] of this.placement.preferences.owners.entries()) {
       const view = env.node(name);
-      if (!view.isWritable(env.nowMs)) continue;
+      if (!view.isWritable(env.nowMs, this.options.write.deleted)) continue;
       const target = this.placement.targetOf(name);
       if (target === undefined) {
         this.sendState(env, this.placement.add(env, name, slot, 'owner', 'row'));

@@ -153,3 +153,45 @@ it('a put without a context keeps a value whose touch one replica has missed', (
   story.written(story.put('p', 'Y', { w: 3 }));
   expect(story.found(story.get('q', { r: 3 })).values).toEqual(['X', 'X', 'X', 'X', 'X', 'Y']);
 });
+
+function fillAll({ world }: Story): void {
+  for (const node of world.storage) world.leaveRoomFor(node, 'deletes');
+}
+
+it.each(['one owner', 'fallbacks'])('full nodes keep a value whose touch is only on %s', (place) => {
+  const story = expiring();
+  const { world, owners } = story;
+  const to = place === 'fallbacks' ? owners : world.storage.filter((node) => node !== owners[2]);
+  world.tap({ to, kind: ['merge', 'hintOffer'] }, 'drop');
+  story.found(story.touch('p', 600, { w: 1 }));
+  fillAll(story);
+  world.run(30_000 + SWEPT_MS);
+  expect(owners.flatMap((node) => story.holds(node))).toEqual(['X', 'X', 'X']);
+});
+
+it('full nodes keep a value of which one copy is corrupt, and so may have been touched', () => {
+  const story = expiring();
+  story.world.tap({ kind: 'rowsResponse' }, 'drop');
+  story.corrupt(story.C);
+  fillAll(story);
+  story.world.run(30_000 + SWEPT_MS);
+  expect(story.holds(story.A)).toEqual(['X']);
+});
+
+it('a full node frees an expired value although the other owners have a later one', () => {
+  const story = expiring();
+  const last = story.owners[2] as string;
+  story.world.leaveRoomFor(last, 'deletes');
+  story.written(story.put('p', 'Y'));
+  story.world.run(30_000 + SWEPT_MS);
+  expect(story.holds(last)).toEqual([]);
+  expect(story.found(story.get('q', { r: 3 })).values).toEqual(['Y']);
+});
+
+it('full nodes free equal rows among peers of a release that ignores sweepQuery', () => {
+  const story = expiring();
+  story.world.tap({ kind: 'sweepQuery' }, 'drop');
+  fillAll(story);
+  story.world.run(60_000 + SWEPT_MS);
+  expect(bytesOf(story)).toBe(0);
+});

@@ -1,4 +1,4 @@
-// A node whose disk is full keeps running read-only (rule 20). It must go on serving the data that it has,
+// A node without even a reserve keeps running read-only (rule 20). It must go on serving the data that it has,
 // and must not disturb moves, anti-entropy or reap rounds that it cannot take part in.
 
 import { seeds } from '@circlet/shared/testing/cases.ts';

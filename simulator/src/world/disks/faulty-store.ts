@@ -5,6 +5,7 @@ import {
   type Locator,
   type Lookup,
   type ScanResult,
+  type SpaceUse,
   type Store,
   type Table,
   type UnsyncedCommit,
@@ -35,14 +36,20 @@ export class InjectedError extends Error {
 
 const IOERR = 10;
 const FULL = 13;
+/** The share of a disk that each use may fill. */
+const SHARES: Readonly<Record<SpaceUse, number>> = { values: 7 / 8, copies: 15 / 16, deletes: 31 / 32 };
 
 /**
  * Wraps a storage engine to inject full disks, failed commits and corrupt entries, and to report what was
  * committed.
  */
 export class FaultyStore implements Store {
-  /** Simulates a full disk: reads work, but a transaction that writes cannot commit. */
+  /** Simulates a disk without even a reserve: reads work, but a transaction that writes cannot commit. */
   isFull = false;
+  /** The first use for which the disk has room, whatever it holds. Like `capacity`, it lasts through restarts. */
+  room: SpaceUse;
+  /** The bytes of the disk. A commit that leaves more in the store fails. */
+  capacity: number;
   /** Makes the next writing commit throw, after keeping or losing its data. Applies once. */
   commitFails: 'kept' | 'lost' | undefined;
   /**
@@ -72,6 +79,8 @@ export class FaultyStore implements Store {
     // Corrupt entries are quarantined together with their file.
     this.corrupted = previous?.disk === engine.disk ? previous.corrupted : new Set();
     this.watch = watch;
+    this.room = previous?.room ?? 'values';
+    this.capacity = previous?.capacity ?? Number.POSITIVE_INFINITY;
     for (const { table, at, value } of previous?.torn ?? []) {
       const found = engine.get(table, at);
       const isWritten =
@@ -90,6 +99,14 @@ export class FaultyStore implements Store {
 
   set readOnly(isReadOnly: boolean) {
     (this.engine as { readOnly: boolean }).readOnly = isReadOnly;
+  }
+
+  hasRoomFor(use: SpaceUse): boolean {
+    return !this.readOnly && SHARES[use] >= SHARES[this.room] && !this.exceeds(SHARES[use]);
+  }
+
+  private exceeds(share: number): boolean {
+    return Number.isFinite(this.capacity) && this.bytes() > share * this.capacity;
   }
 
   get(table: Table, at: Locator): Lookup {
@@ -209,7 +226,8 @@ export class FaultyStore implements Store {
   private beforeCommit(): void {
     assert(!this.hasReadUnsynced, 'a commit group reads no entry of an unsynced commit');
     const wrote = this.writes.length > 0 || this.meta.length > 0;
-    if (wrote && this.isFull) throw new InjectedError('injected: database or disk is full', FULL);
+    if (wrote && (this.isFull || this.exceeds(1)))
+      throw new InjectedError('injected: database or disk is full', FULL);
     if (wrote && this.commitFails !== undefined) {
       const how = this.commitFails;
       this.commitFails = undefined;

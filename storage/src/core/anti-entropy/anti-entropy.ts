@@ -280,7 +280,9 @@ export class AntiEntropy {
     } else if (message.kind === 'pushRequest') {
       // The grant queues behind the rows that were pushed before, so they are committed by the time that it is sent.
       state.inbox.add(step, [], (later) => {
-        const room = this.options.store.readOnly ? 0 : windowAmong(state.ring.topology.members.length);
+        const room = this.options.store.hasRoomFor('copies')
+          ? windowAmong(state.ring.topology.members.length)
+          : 0;
         later.effects.push(send(addressOf(from), { kind: 'pushGrant', limit: message.pushed + room }));
       });
     } else if (message.kind === 'pushGrant') {
@@ -310,7 +312,7 @@ export class AntiEntropy {
     isAlive: (name: string) => boolean,
   ): void {
     const { name, store } = this.options;
-    if (!this.pruner.isDone || store.readOnly) return;
+    if (!this.pruner.isDone || !store.hasRoomFor('copies')) return;
     const { monoMs } = step.now;
     const peers = ring.topology.members.map((member) => member.name);
     const others = peers.filter((peer) => peer !== name && isAlive(peer) && exchange.sharesVnodesWith(peer));
@@ -355,7 +357,9 @@ export class AntiEntropy {
     { exchange }: TopologyState,
     message: MessageOf<'rowsResponse'>,
   ): void {
-    if (this.options.store.readOnly) return;
+    const { store } = this.options;
+    // The repair of a corrupt row takes the place of that row, and a move may be waiting for it.
+    if (message.requestId === 0 ? !store.hasRoomFor('copies') : store.readOnly) return;
     const merged = this.replicas.mergeFromPeer(step, from, message.entries);
     if (merged === undefined) return;
     for (const { prefix, isNew } of merged) exchange.onRow(prefix, step.now.monoMs, isNew);

@@ -304,11 +304,11 @@ export class MerkleExchange {
 
   private sendNodes(step: Step, peer: string, range: Range): void {
     const hashes = this.childrenOf(range).map(shortHash);
-    this.send(step, peer, { kind: 'treeNodes', ...range, full: this.store.readOnly, hashes });
+    this.send(step, peer, { kind: 'treeNodes', ...range, full: !this.store.hasRoomFor('copies'), hashes });
   }
 
   private sendRows(step: Step, peer: string, range: Range, rows: MessageOf<'treeRows'>['rows']): void {
-    this.send(step, peer, { kind: 'treeRows', ...range, full: this.store.readOnly, rows });
+    this.send(step, peer, { kind: 'treeRows', ...range, full: !this.store.hasRoomFor('copies'), rows });
   }
 
   /**
@@ -317,7 +317,7 @@ export class MerkleExchange {
    */
   private describe(step: Step, peer: string, range: Range, ours: Words128, isEmptyThere: boolean): void {
     if (isEmptyHash(ours)) {
-      if (!this.store.readOnly) this.sendRows(step, peer, range, []);
+      if (this.store.hasRoomFor('copies')) this.sendRows(step, peer, range, []);
       return;
     }
     if (isEmptyThere || range.level === LEVEL_MAX) {
@@ -456,7 +456,7 @@ export class MerkleExchange {
   private pushRows(step: Step, peer: string, entries: readonly WireStatePart[], more: boolean): void {
     if (entries.length === 0) return;
     // The peer does not reassemble pushed rows, so each page stands alone.
-    const header = { requestId: 0, page: 0, pages: 1, more: more && !this.store.readOnly };
+    const header = { requestId: 0, page: 0, pages: 1, more: more && this.store.hasRoomFor('copies') };
     for (const page of paginate(entries)) this.send(step, peer, { kind: 'rowsResponse', ...page, ...header });
     for (const entry of entries) this.credits.spend(peer, partBytes(entry));
   }

@@ -1,8 +1,8 @@
 import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
-import { asOf } from '@circlet/shared/causality/expiry.ts';
+import { asOf, hasExpired } from '@circlet/shared/causality/expiry.ts';
 import { outlineOf } from '@circlet/shared/causality/state-codec.ts';
 import { endOf } from '@circlet/shared/causality/ttl.ts';
-import type { SweptRow } from '@circlet/shared/protocol/node-node/expiry.ts';
+import type { QueriedRow, SweptRow } from '@circlet/shared/protocol/node-node/expiry.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Step } from '../effects.ts';
 import { mergeInto, NOT_A_HINT } from '../replica/replica.ts';
@@ -30,6 +30,31 @@ export function differingRows(replicas: Replicas, rows: readonly SweptRow[]): nu
   return rows.flatMap((each, i) => (matchingRow(replicas, each) === undefined ? i : []));
 }
 
+export function expiredWrites(row: Row, expiredMs: number): string[] {
+  return stateOf(row)
+    .siblings.filter((sibling) => hasExpired(sibling, expiredMs))
+    .map(({ writeId }) => writeId);
+}
+
+/** Returns the indexes of the rows with a write that outlasts `expiredMs` in a row or hint here, or may have done so. */
+export function possiblyLiveRows(
+  replicas: Replicas,
+  rows: readonly QueriedRow[],
+  expiredMs: number,
+): number[] {
+  return rows.flatMap(({ key, writeIds }, i) => {
+    const { at } = replicas.place(key);
+    const mayBeLive = [replicas.find('hints', at), replicas.find('rows', at)].some((copy) => {
+      if (copy === undefined) return false;
+      if (copy === 'corrupt' || copy.suspectSince !== undefined) return true;
+      return stateOf(copy).siblings.some(
+        (each) => endOf(each) > expiredMs && writeIds.includes(each.writeId),
+      );
+    });
+    return mayBeLive ? i : [];
+  });
+}
+
 /** Turns the values that had expired by `expiredMs` into tombstones, in those rows that have not changed. */
 export function freeRows(
   step: Step,
@@ -37,7 +62,7 @@ export function freeRows(
   rows: readonly SweptRow[],
   expiredMs: number,
 ): void {
-  // A full disk gets the tombstones by anti-entropy, once it has room.
+  // A read-only store gets the tombstones by anti-entropy, once it has room.
   if (store.readOnly) return;
   for (const each of rows) {
     const row = matchingRow(replicas, each);

@@ -1,6 +1,6 @@
 import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
-import { SWEEP_ROWS_MAX, type SweptRow } from '@circlet/shared/protocol/node-node/expiry.ts';
+import { type QueriedRow, SWEEP_ROWS_MAX, type SweptRow } from '@circlet/shared/protocol/node-node/expiry.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
@@ -13,7 +13,7 @@ import { type Locator, type Store, valueBytes } from '../store/store.ts';
 import type { SliceSize, Work } from '../background/job.ts';
 import type { Runner } from '../background/runner.ts';
 import { scanRange } from '../transfer/positions.ts';
-import { firstExpiryOf, freeRows } from './expired-rows.ts';
+import { expiredWrites, firstExpiryOf, freeRows, possiblyLiveRows } from './expired-rows.ts';
 import { ExpiryIndex } from './expiry-index.ts';
 import { SteadyClock } from './steady-clock.ts';
 
@@ -30,6 +30,8 @@ export interface SweeperNode {
 
 type Report = Pick<MessageOf<'sweepPollAck'>, 'wallMs' | 'hinted'>;
 
+type DueRow = SweptRow & QueriedRow & Locator;
+
 interface Poll {
   readonly id: number;
   readonly sinceMs: number;
@@ -39,6 +41,8 @@ interface Poll {
 interface Sweep {
   /** Every acknowledged touch of a value that had expired by this time is in a row of the value's replicas. */
   readonly expiredMs: number;
+  /** The members' reports, if the sweep asks about each value. Otherwise it compares digests. */
+  readonly byValue: Poll['reports'] | undefined;
   /** The first one is being read. */
   readonly vnodes: number[];
   /** What is left of that vnode's due ranges, which the index no longer holds. Undefined until they are taken. */
@@ -51,8 +55,8 @@ interface Sweep {
 }
 
 interface Batch {
-  readonly isAtomic: boolean;
-  readonly rows: readonly (SweptRow & Locator)[];
+  readonly asks: 'holders' | 'replicas' | 'coordinator';
+  readonly rows: readonly DueRow[];
   readonly awaited: Set<string>;
   readonly differing: Set<number>;
 }
@@ -60,6 +64,8 @@ interface Batch {
 const EVERY_MS = 15_000;
 const POLL_MS = 1_500;
 const BATCH_MS = 8_000;
+/** The first values that are freed end the shortage, but the rest of a burst expires later. */
+const SHORTAGE_MS = 3_600_000;
 
 /**
  * Frees the bytes of expired values in the vnodes of which this node is the first owner (rule 41).
@@ -69,6 +75,9 @@ const BATCH_MS = 8_000;
  * An expired value becomes a tombstone, which wins over every other copy of that value. So the sweeper first rules
  * out a touch in flight (by waiting), then one in a hint (by the poll), and then one on a replica (by the check).
  * That is the direction in which a touch travels, so it cannot slip past.
+ *
+ * Full nodes can neither deliver their hints to each other nor make their rows equal. So a node that is short of space
+ * sweeps all of its vnodes, and asks the holders of hints and then the replicas about each value.
  */
 export class Sweeper {
   private readonly node: SweeperNode;
@@ -79,6 +88,10 @@ export class Sweeper {
   private sweep: Sweep | undefined;
   private nextPollMs = Number.NEGATIVE_INFINITY;
   private lastId: number;
+  /** When the store was last full. Undefined unless the node is short of space. */
+  private fullAtMs: number | undefined;
+  /** An earlier release ignores `sweepQuery`, so the next sweep compares digests. */
+  private wasQueryIgnored = false;
 
   /** `before` is the sweeper of the previous topology. */
   constructor(node: SweeperNode, ring: Ring, before: Sweeper | undefined) {
@@ -88,12 +101,13 @@ export class Sweeper {
     this.clock = before?.clock ?? new SteadyClock();
     this.lastId = before?.lastId ?? 0;
     this.index = before?.index.vnodes === ring.vnodes ? before.index : new ExpiryIndex(ring.vnodes);
-    this.index.keepOnly((vnode) => this.isFirstOwner(vnode));
+    this.fullAtMs = before?.fullAtMs;
+    this.index.keepOnly((vnode) => this.sweeps(vnode));
   }
 
   /** Takes a row that was written, or that the scrub has read. */
   onRow({ prefix, key }: Locator, row: Row): void {
-    if (this.isFirstOwner(rangeOf(prefix, 0, this.ring.vnodes).vnode))
+    if (this.sweeps(rangeOf(prefix, 0, this.ring.vnodes).vnode))
       this.index.add(prefix, firstExpiryOf(key, row, this.ring.topology.generation));
   }
 
@@ -102,6 +116,7 @@ export class Sweeper {
     const { poll, sweep } = this;
     const { monoMs } = step.now;
     const wallMs = this.clock.wallMs(step.now);
+    this.trackShortage(monoMs);
     if (!this.node.maySweep) this.abandon();
     else if (poll !== undefined) {
       if (monoMs - poll.sinceMs >= POLL_MS) this.endPoll(step, poll);
@@ -132,6 +147,24 @@ export class Sweeper {
     this.advance(step, sweep);
   }
 
+  private trackShortage(nowMs: number): void {
+    const { store } = this.node;
+    const { fullAtMs } = this;
+    if (store.hasRoomFor('values') || store.readOnly) {
+      if (fullAtMs !== undefined && nowMs - fullAtMs > SHORTAGE_MS) this.endShortage();
+      return;
+    }
+    this.fullAtMs = nowMs;
+    if (fullAtMs !== undefined) return;
+    for (let vnode = 0; vnode < this.ring.vnodes; vnode++) if (this.sweeps(vnode)) this.index.markDue(vnode);
+  }
+
+  private endShortage(): void {
+    this.abandon();
+    this.fullAtMs = undefined;
+    this.index.keepOnly((vnode) => this.sweeps(vnode));
+  }
+
   private report({ now }: Step): Report {
     return { wallMs: this.clock.wallMs(now), hinted: this.node.replicas.hints?.vnodes ?? [] };
   }
@@ -151,12 +184,22 @@ export class Sweeper {
     if (members.length - reports.size >= majorityOf(replicas)) return;
     const clocks = Array.from(reports.values(), ({ wallMs }) => wallMs);
     const expiredMs = Math.min(...clocks) - IN_FLIGHT_MS_MAX;
-    const hinted = new Set([...reports.values()].flatMap((report) => report.hinted));
+    const byValue = this.fullAtMs === undefined || this.wasQueryIgnored ? undefined : reports;
+    this.wasQueryIgnored = false;
+    const hinted = new Set(byValue ? [] : [...reports.values()].flatMap((report) => report.hinted));
     const vnodes = this.index
       .dueVnodes(expiredMs)
       .filter((vnode) => !hinted.has(vnode) && ring.writeReplicas(vnode).every((name) => reports.has(name)));
     const coordinator = this.node.coordinators.latest;
-    this.sweep = { expiredMs, vnodes, ranges: undefined, batches: new Map(), sentMs: 0, coordinator };
+    this.sweep = {
+      expiredMs,
+      byValue,
+      vnodes,
+      ranges: undefined,
+      batches: new Map(),
+      sentMs: 0,
+      coordinator,
+    };
     this.advance(step, this.sweep);
   }
 
@@ -168,7 +211,11 @@ export class Sweeper {
       batches.delete(id);
       this.leaveForLater(batch.rows.filter((_, i) => batch.differing.has(i)));
       const rows = batch.rows.filter((_, i) => !batch.differing.has(i));
-      if (batch.isAtomic || rows.length === 0) continue;
+      if (batch.asks === 'coordinator' || rows.length === 0) continue;
+      if (batch.asks === 'holders') {
+        this.ask(step, sweep, 'replicas', rows);
+        continue;
+      }
       freeRows(step, this.node, rows, expiredMs);
       // Anti-entropy brings the tombstones to a replica that misses this.
       for (const peer of this.peersOf(sweep))
@@ -189,7 +236,7 @@ export class Sweeper {
       return undefined;
     }
     const ranges = (sweep.ranges ??= this.index.takeDue(vnode, sweep.expiredMs));
-    const due: (SweptRow & Locator)[] = [];
+    const due: DueRow[] = [];
     const work = { rows: 0, bytes: 0 };
     for (let range = ranges[0]; range !== undefined; range = ranges[0]) {
       const entries = Math.min(size.rows - work.rows, SWEEP_ROWS_MAX - due.length);
@@ -206,8 +253,9 @@ export class Sweeper {
         const firstMs = firstExpiryOf(at.key, row, this.ring.topology.generation);
         const isDue =
           firstMs <= sweep.expiredMs && row.suspectSince === undefined && due.length < SWEEP_ROWS_MAX;
+        const writeIds = isDue && sweep.byValue ? expiredWrites(row, sweep.expiredMs) : [];
         // Copy the key, which is a view into the scan's buffer.
-        if (isDue) due.push({ prefix: at.prefix, key: at.key.slice(), digest: row.digest });
+        if (isDue) due.push({ prefix: at.prefix, key: at.key.slice(), digest: row.digest, writeIds });
         else this.index.add(at.prefix, firstMs);
       }
     }
@@ -220,15 +268,12 @@ export class Sweeper {
     const { coordinator, batches, expiredMs } = sweep;
     sweep.sentMs = step.now.monoMs;
     for (const [isAtomic, rows] of Map.groupBy(due, ({ key }) => isAtomicKey(key))) {
-      const id = ++this.lastId;
-      const awaited = new Set(isAtomic ? [] : this.peersOf(sweep));
-      batches.set(id, { isAtomic, rows, awaited, differing: new Set() });
-      if (!isAtomic)
-        for (const peer of awaited) step.effects.push(toPeer(peer, { kind: 'sweepCheck', id, rows }));
+      if (!isAtomic) this.ask(step, sweep, sweep.byValue ? 'holders' : 'replicas', rows);
       else if (coordinator === undefined) this.leaveForLater(rows);
       else {
+        const id = ++this.lastId;
         const keys = rows.map(({ key }) => key);
-        awaited.add(coordinator);
+        batches.set(id, { asks: 'coordinator', rows, awaited: new Set([coordinator]), differing: new Set() });
         step.effects.push(
           send({ role: 'coordinator', name: coordinator }, { kind: 'sweepAtomic', id, expiredMs, keys }),
         );
@@ -236,10 +281,28 @@ export class Sweeper {
     }
   }
 
+  private ask(step: Step, sweep: Sweep, asks: 'holders' | 'replicas', rows: Batch['rows']): void {
+    const { byValue, expiredMs } = sweep;
+    const id = ++this.lastId;
+    const awaited = new Set(asks === 'holders' ? this.holdersOf(sweep) : this.peersOf(sweep));
+    const differing = new Set(byValue && possiblyLiveRows(this.node.replicas, rows, expiredMs));
+    sweep.batches.set(id, { asks, rows, awaited, differing });
+    for (const peer of awaited)
+      step.effects.push(
+        toPeer(
+          peer,
+          byValue ? { kind: 'sweepQuery', id, expiredMs, rows } : { kind: 'sweepCheck', id, rows },
+        ),
+      );
+  }
+
   /** A silent replica ends the sweep. A silent coordinator only leaves its atomic keys to the next one. */
   private giveUpOnBatches(step: Step, sweep: Sweep): void {
-    for (const [id, { isAtomic, rows }] of sweep.batches) {
-      if (!isAtomic) return this.abandon();
+    for (const [id, { asks, rows }] of sweep.batches) {
+      if (asks !== 'coordinator') {
+        this.wasQueryIgnored = sweep.byValue !== undefined;
+        return this.abandon();
+      }
       this.leaveForLater(rows);
       sweep.batches.delete(id);
       sweep.coordinator = undefined;
@@ -261,7 +324,14 @@ export class Sweeper {
     return this.ring.writeReplicas(vnode).filter((name) => name !== this.node.name);
   }
 
-  private isFirstOwner(vnode: number): boolean {
-    return this.ring.slotOf(vnode, this.node.name) === 0 && this.ring.isOwner(vnode, this.node.name);
+  private holdersOf({ vnodes: [vnode = 0], byValue }: Sweep): readonly string[] {
+    return [...(byValue ?? [])].flatMap(([name, { hinted }]) =>
+      name !== this.node.name && hinted.includes(vnode) ? name : [],
+    );
+  }
+
+  private sweeps(vnode: number): boolean {
+    const isFirst = this.ring.slotOf(vnode, this.node.name) === 0;
+    return (isFirst || this.fullAtMs !== undefined) && this.ring.isOwner(vnode, this.node.name);
   }
 }

@@ -90,7 +90,7 @@ export class HintExchange {
   receive(step: Step, from: string, boot: string, message: HintMessage): void {
     switch (message.kind) {
       case 'hintOffer': {
-        if (this.store.readOnly) {
+        if (!this.store.hasRoomFor('copies')) {
           this.pulls.decline(from, message.keys, step.now.monoMs);
           if (message.keys > 0) step.effects.push(toPeer(from, { kind: 'hintRefused', why: 'full' }));
           return;
@@ -112,7 +112,7 @@ export class HintExchange {
         );
         return;
       case 'hintAck':
-        // Recording a delivery is a write. On a full disk it would fail the commit and interrupt reads, so
+        // Recording a delivery is a write. In a read-only store it would fail the commit and interrupt reads, so
         // the hint is offered again later.
         if (this.store.readOnly) return;
         if (this.pulledBy.get(from) === boot)
@@ -134,7 +134,7 @@ export class HintExchange {
   }
 
   private onPage(step: Step, from: string, page: MessageOf<'hintPage'>): void {
-    if (!this.pulls.expects(from, page) || this.store.readOnly) return;
+    if (!this.pulls.expects(from, page) || !this.store.hasRoomFor('copies')) return;
     const merged = this.replicas.mergeFromPeer(step, from, page.entries);
     if (merged === undefined || merged.length < page.entries.length)
       step.effects.push(toPeer(from, { kind: 'hintRefused', why: 'unmerged' }));

@@ -90,7 +90,7 @@ export class Pruner {
 
   /**
    * Whether the background pass is running. Until it ends, the store holds data that other owners have
-   * already removed, and sending rows to a peer would resurrect that data. A full disk cannot prune, so its
+   * already removed, and sending rows to a peer would resurrect that data. A read-only store cannot prune, so its
    * pass does not run.
    */
   get isRunning(): boolean {

@@ -222,6 +222,7 @@ export class Reaper {
   }
 
   private obstacle({ isSettled, hints }: ReapCondition): Obstacle {
+    // By this obstacle, coordinators tell a node that cannot write from one that is only full.
     if (this.options.store.readOnly) return 'space';
     if (!isSettled) return 'start';
     if (hints > 0) return 'hints';

@@ -98,7 +98,7 @@ export class Refill {
   /** Runs once a second: sends the first requests, and retries after a timeout. */
   tick(step: Step, isAlive: (name: string) => boolean): void {
     this.assertInvariants();
-    if (this.store.readOnly) return;
+    if (!this.store.hasRoomFor('copies')) return;
     for (const source of Array.from(this.sources.values())) {
       const { owner, open, timeout } = source;
       source.isAlive = isAlive(owner);
@@ -162,7 +162,7 @@ export class Refill {
       source.timeout.onLateResponse(id);
       return;
     }
-    if (this.store.readOnly) return;
+    if (!this.store.hasRoomFor('copies')) return;
     const hasAdvanced = reached > open.first || open.end === open.first;
     if (!hasAdvanced || reached < open.first || reached > range.end)
       throw new DecodeError('the response is for another key range');
@@ -178,7 +178,7 @@ export class Refill {
     open.waitingPages++;
     this.inbox.add(step, message.entries, (later, entries, isLast) => {
       for (const entry of entries) this.bytes += partBytes(entry);
-      if (source.open === open && !this.store.readOnly)
+      if (source.open === open && this.store.hasRoomFor('copies'))
         merged += this.replicas.mergeFromPeer(later, source.owner, entries)?.length ?? 0;
       if (isLast) open.waitingPages--;
       // If an entry was not merged, `tick` repeats the request after the timeout.

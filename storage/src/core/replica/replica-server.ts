@@ -18,6 +18,7 @@ import { checkFullKey, type FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { log, send, type Step } from '../effects.ts';
 import { listKeys } from './listing.ts';
+import { hasRoomForWrite } from './room.ts';
 import { Allowances } from './allowances.ts';
 import { AtomicReplica, type AtomicRequest } from './atomic-requests.ts';
 import type { HintExchange } from '../hints/hint-exchange.ts';
@@ -90,6 +91,8 @@ export class ReplicaServer {
       }
       checkFullKey(message.key);
       if (message.kind === 'read') this.read(step, from, message);
+      else if (!hasRoomForWrite(this.options.store, this.replicas, message))
+        refuse(step, from, message, 'read_only');
       else if (message.kind === 'propose' || message.kind === 'proposeTtl' || message.kind === 'vote')
         this.serveAtomic(step, from, message);
       else this.write(step, from, message);

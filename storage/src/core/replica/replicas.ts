@@ -306,7 +306,7 @@ export class Replicas {
       ...stateFields(this.options.clusterKey, prunedState, singleAttempt),
       changedIn: this.epoch,
     };
-    // On a full disk the result cannot be stored, so the row is pruned again on each access.
+    // In a read-only store the result cannot be stored, so the row is pruned again on each access.
     if (this.store.readOnly) return prunedRow;
     this.mutations++;
     // Watches are told only of pruning that changes what a read returns, such as the end of an expired value.

@@ -116,6 +116,10 @@ export class MemoryStore implements Store {
     return this.tables[table].size;
   }
 
+  hasRoomFor(): boolean {
+    return !this.readOnly;
+  }
+
   bytes(): number {
     return this.valueBytes;
   }

@@ -8,8 +8,10 @@ import type { FullKey } from '@circlet/shared/ring/key.ts';
 export interface Store {
   /** The disk id: 128 random bits drawn when the store was created, in lower-case hex. */
   readonly disk: string;
-  /** True while the disk is full or the store's files are missing: reads work, and writes would fail. */
+  /** True while even the reserve is used up, or the store's files are missing: reads work, and writes would fail. */
   readonly readOnly: boolean;
+  /** A store without room for values is full. Unless it is read-only, it still takes writes that need no lasting space. */
+  hasRoomFor(use: SpaceUse): boolean;
 
   get(table: Table, at: Locator): Lookup;
   /** Returns about how many bytes `get` would load, if that exceeds `bytesMax`, without loading them. */
@@ -63,6 +65,12 @@ export interface Store {
   rollback(): void;
   close(): void;
 }
+
+/**
+ * What takes space, in the order in which a filling store refuses it: new values and hints, copies of what another
+ * node has stored, and tombstones.
+ */
+export type SpaceUse = 'values' | 'copies' | 'deletes';
 
 /** A commit that reads already see, but that a power cut can still undo. It wrote only rows and hints. */
 export interface UnsyncedCommit {
