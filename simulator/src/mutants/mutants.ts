@@ -216,8 +216,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'resize-ignores-hints',
     breaks: 'rule 38: a change of N does not wait for hints',
     file: HINT_LEDGER,
-    from: 'if (move.resize !== undefined) return this.held > 0;',
-    to: 'if (move.resize !== undefined) return false;',
+    from: 'return this.backlogs.some(({ target }) => this.isBehind(target));',
+    to: 'return false;',
     killedBy: {
       file: REPLICAS_SCENARIOS,
       title: 'N falls only after a hint for a departing slot has reached the remaining owners',

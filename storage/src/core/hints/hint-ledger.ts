@@ -14,6 +14,7 @@ import {
   partsOfAddress,
   type TallyEntry,
 } from './hint-tally.ts';
+import { HintPasses } from './hint-passes.ts';
 import { HintTargets } from './hint-targets.ts';
 import type { StoredRow } from '../replica/replica.ts';
 import { decodeRow, encodeRow, type Row } from '../store/row.ts';
@@ -47,6 +48,7 @@ export class HintLedger {
   private ring: Ring;
   private nodes: HintTargets;
   private readonly tally = new HintTally();
+  private passes = new HintPasses();
   /** The position of the background scan. */
   private cursor: Locator | undefined;
   /** Corrupt hints found since the last `scanSlice`: acknowledged writes that were lost on this disk. */
@@ -71,6 +73,7 @@ export class HintLedger {
     const isOfSameCluster = ring.topology.generation === this.ring.topology.generation;
     this.ring = ring;
     this.nodes = new HintTargets(ring, this.name);
+    this.passes = new HintPasses();
     this.cursor = undefined;
     // Vnode numbers and epochs are comparable only within one cluster generation.
     if (isOfSameCluster) this.tally.reassign(this.nodes.of);
@@ -90,13 +93,13 @@ export class HintLedger {
    * Returns whether hints held here must delay the next phase of a move. Before reads switch, those are hints
    * for transition replicas. Afterwards they are hints for other slots of a vnode in which this node has
    * taken over a slot: once the old owner drops its row, two of the write's copies would be on this one disk.
-   * A change of N waits for every hint.
+   * A change of N waits for every target.
    */
   get blocksMove(): boolean {
     const { ring, name: self } = this;
     const { members, move } = ring.topology;
     if (move === undefined) return false;
-    if (move.resize !== undefined) return this.held > 0;
+    if (move.resize !== undefined) return this.backlogs.some(({ target }) => this.isBehind(target));
     const isSecondCopy = (address: HintAddress) => {
       const { vnode, slots } = partsOfAddress(address);
       const own = ring.slotOf(vnode, self);
@@ -107,8 +110,12 @@ export class HintLedger {
     if (move.phase === 'switching') return this.tally.addresses.some(isSecondCopy);
     const transitionMembers = new Set(move.transitionReplicas.flat());
     return members.some(
-      ({ name }, i) => transitionMembers.has(i) && !ring.isRemoved(name) && this.countFor(name) > 0,
+      ({ name }, i) => transitionMembers.has(i) && !ring.isRemoved(name) && this.isBehind(name),
     );
+  }
+
+  private isBehind(target: string): boolean {
+    return this.countFor(target) > 0 && !this.passes.keepsUp(target);
   }
 
   /** The vnodes for which this node holds hints. */
@@ -151,6 +158,19 @@ export class HintLedger {
 
   /** Returns the hints for `target` among the next ones after the key `after`, which add up to about `size`. */
   page(target: string, after: FullKey, size: SliceSize): { readonly pages: Pages; readonly work: Work } {
+    const { entries, next, work } = this.read(target, after, size);
+    if (this.ring.isMoving) {
+      const keys = entries.map(({ key }) => key);
+      this.passes.onPage(target, after, keys, next);
+    }
+    return { pages: inPages(entries, next), work };
+  }
+
+  private read(
+    target: string,
+    after: FullKey,
+    size: SliceSize,
+  ): { readonly entries: readonly WireStatePart[]; readonly next: FullKey; readonly work: Work } {
     const entries: WireStatePart[] = [];
     const work = { rows: 0, bytes: 0 };
     let cursor: Locator | undefined = after.length === 0 ? undefined : locate(after);
@@ -176,10 +196,10 @@ export class HintLedger {
         }
         ({ isAll } = found);
         const isFull = !isAll || work.rows > size.rows || work.bytes > size.bytes;
-        if (isFull && reached.length > 0) return { pages: inPages(entries, reached), work };
+        if (isFull && reached.length > 0) return { entries, next: reached, work };
       }
     }
-    return { pages: inPages(entries, NO_KEY), work };
+    return { entries, next: NO_KEY, work };
   }
 
   /** Returns the ring positions of the vnodes with hints for `target`, in order. A returning zone has many targets. */
@@ -196,6 +216,7 @@ export class HintLedger {
    * since.
    */
   markDelivered(target: string, key: FullKey, digest: string): void {
+    this.passes.onAck(target, key);
     const at = locate(key);
     const found = this.store.get('hints', at);
     if (found.kind !== 'found') return;
@@ -247,6 +268,7 @@ export class HintLedger {
    * corrupt hints, and any that has no target. Returns the number of corrupt hints found since the last call.
    */
   scanSlice(): number {
+    this.passes.tick();
     const limits = { entries: SLICE_ROWS, bytes: SLICE_BYTES };
     // This runs every second, and there are usually no hints.
     const { entries, isAll } =

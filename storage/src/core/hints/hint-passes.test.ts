@@ -1,0 +1,35 @@
+// @rule 10
+
+import { expect, it } from 'vitest';
+import { NO_KEY } from './hint-ledger.ts';
+import { HintPasses } from './hint-passes.ts';
+
+const [X, Y] = [Uint8Array.of(1), Uint8Array.of(2)];
+
+it('a target keeps up only once it has acknowledged every page of a pass', () => {
+  const passes = new HintPasses();
+  passes.onPage('a', NO_KEY, [X], X);
+  passes.onPage('a', X, [Y], NO_KEY);
+  passes.onAck('a', Y);
+  expect(passes.keepsUp('a')).toBe(false);
+  passes.onAck('a', X);
+  expect(['a', 'b'].map((target) => passes.keepsUp(target))).toEqual([true, false]);
+});
+
+it('a pass that skips a page does not count', () => {
+  const passes = new HintPasses();
+  passes.onPage('a', NO_KEY, [], X);
+  passes.onPage('a', Y, [], NO_KEY);
+  expect(passes.keepsUp('a')).toBe(false);
+});
+
+it.each([true, false])('a target keeps up for as long as it acknowledges new hints (%s)', (acknowledges) => {
+  const passes = new HintPasses();
+  passes.onPage('a', NO_KEY, [], NO_KEY);
+  for (let second = 0; second < 5; second++) {
+    passes.onPage('a', NO_KEY, [X], NO_KEY);
+    if (acknowledges) passes.onAck('a', X);
+    passes.tick();
+  }
+  expect(passes.keepsUp('a')).toBe(acknowledges);
+});

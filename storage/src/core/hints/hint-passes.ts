@@ -1,0 +1,57 @@
+import { latin1 } from '@circlet/shared/codec/bytes.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
+
+/** One target's way through the hints that are held for it, from the first to the last. */
+interface Pass {
+  /** Where the next page must begin, or undefined once the last page is sent. */
+  next: string | undefined;
+  readonly unacked: Set<string>;
+  /** This pass or an earlier one has ended with every hint acknowledged. */
+  hasCaughtUp: boolean;
+  idleTicks: number;
+}
+
+/** A target gets an offer every second, so one that has been quiet for longer is falling behind. */
+const IDLE_TICKS_MAX = 3;
+
+/**
+ * Tells which targets keep up with their hints during one phase of a move (rule 10). While a member is full or
+ * removed, every write adds a hint, so a move that waited until none is left would last as long as clients write.
+ */
+export class HintPasses {
+  private readonly passes = new Map<string, Pass>();
+
+  /** Whether the target has fetched all its hints once in this phase, and still fetches the new ones. */
+  keepsUp(target: string): boolean {
+    return this.passes.get(target)?.hasCaughtUp === true;
+  }
+
+  /** Records a page. `after` is empty for the first page of a pass, and `next` for the last. */
+  onPage(target: string, after: FullKey, keys: readonly FullKey[], next: FullKey): void {
+    if (after.length === 0) {
+      const { hasCaughtUp = false, idleTicks = 0 } = this.passes.get(target) ?? {};
+      this.passes.set(target, { next: '', unacked: new Set(), hasCaughtUp, idleTicks });
+    }
+    const pass = this.passes.get(target);
+    if (pass?.next !== latin1(after)) return;
+    pass.next = next.length === 0 ? undefined : latin1(next);
+    for (const key of keys) pass.unacked.add(latin1(key));
+    advance(pass);
+  }
+
+  onAck(target: string, key: FullKey): void {
+    const pass = this.passes.get(target);
+    if (pass?.unacked.delete(latin1(key)) === true) advance(pass);
+  }
+
+  /** Runs once a second. */
+  tick(): void {
+    for (const pass of this.passes.values()) if (++pass.idleTicks > IDLE_TICKS_MAX) pass.hasCaughtUp = false;
+  }
+}
+
+function advance(pass: Pass): void {
+  if (pass.unacked.size > 0) return;
+  pass.idleTicks = 0;
+  if (pass.next === undefined) pass.hasCaughtUp = true;
+}
