@@ -235,8 +235,7 @@ export class Components {
     const vnodes = lost.filter((lostIn) => lostIn === epoch).length;
     if (vnodes > 0) step.effects.push(log('alarm', 'all_copies_lost', { vnodes, restore: 'backups' }));
     this.majorityLoss.adopt(step, ring, isMember);
-    if (entry === undefined || ring.isRemoved(name))
-      step.effects.push(log('warn', 'not_a_member', { epoch, advice: NOT_A_MEMBER }));
+    if (entry === undefined || ring.isRemoved(name)) this.announcer.onNotAMember(step, ring);
     else if (!isMember) step.effects.push(log('warn', 'disk_not_in_topology', { epoch }));
     // If our name belongs to another disk, do not gossip as that member: peers must see it go down.
     this.gossip.adopt(
@@ -299,6 +298,3 @@ export class Components {
     };
   }
 }
-
-const NOT_A_MEMBER =
-  'a new node must be joined; a node that was removed or replaced can come back only with an empty data directory';

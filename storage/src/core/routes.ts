@@ -161,12 +161,13 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   heartbeatAck: {
     from: 'storage',
     requires: [],
-    handle: (node, step, from, { id }) => {
+    handle: (node, step, from, { id, members }) => {
       if (id === MARK_HEARTBEAT_ID && forThisBoot(node, step, from)) {
         node.markWait.settle(from.name);
         node.readiness.logIfChanged();
         return;
       }
+      node.announcer.onHeartbeatAck(step, from.name, members, node.ring);
       node.drain.onHeartbeatAck(from.name, from.topology, node.ring);
       if (checkOwnName(node, step, from) && from.boot === node.options.boot)
         node.readiness.onSelfHeartbeatAck();

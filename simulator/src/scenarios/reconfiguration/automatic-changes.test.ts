@@ -3,7 +3,7 @@
 // such a request and when it must hold back.
 
 import { must } from '@circlet/shared/assert.ts';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 
 const ZONES = ['a', 'b', 'c'];
@@ -146,4 +146,23 @@ it('a node that joins without a zone does not keep later nodes from getting thei
   }
   story.world.run(40_000);
   expect(story.world.newest?.members.map(({ zone }) => zone)).toEqual(['b', 'c', 'a', 'default', 'c']);
+});
+
+it('a new node logs the member that it waits for, and no warning that its disk is refused', () => {
+  const logged = vi.fn<() => void>();
+  const watch = {
+    logged,
+    changed: vi.fn<() => void>(),
+    recorded: vi.fn<() => void>(),
+    opened: vi.fn<() => void>(),
+  };
+  const { world } = new Story({ seed: 1, storage: 3, joins, watch });
+  world.crash('n2');
+  world.run(15_000);
+  world.addStorage('n4', 'n4');
+  world.start('n4');
+  world.run(10_000);
+  const fields = { waitsFor: 'members that are down: n2' };
+  expect(logged).toHaveBeenCalledWith('n4', expect.objectContaining({ event: 'waiting_to_join', fields }));
+  expect(['waiting_to_join', 'not_a_member'].map((event) => world.logCount(event))).toEqual([1, 0]);
 });

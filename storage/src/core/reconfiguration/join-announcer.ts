@@ -1,6 +1,7 @@
+import type { HeartbeatAck } from '@circlet/shared/protocol/coordinator-node/heartbeat.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { type ForeignRows, hasForeignRows } from '../backup/foreign-rows.ts';
-import { type Step, toPeer } from '../effects.ts';
+import { log, type Step, toPeer } from '../effects.ts';
 import { RestoredRows } from '../refill/restored-rows.ts';
 import type { Store } from '../store/store.ts';
 import { type Announcement, ANNOUNCEMENTS_PER_TICK, ZONE_UNKNOWN } from './change-planner.ts';
@@ -25,6 +26,8 @@ export class JoinAnnouncer {
   private readonly foreignRows: ForeignRows;
   private announcements = 0;
   private topologyRequests = 0;
+  /** What the last `waiting_to_join` said. */
+  private waitsFor: string | undefined;
 
   constructor(options: JoinOptions, foreignRows: ForeignRows) {
     this.foreignRows = foreignRows;
@@ -39,6 +42,11 @@ export class JoinAnnouncer {
     const member = members[this.topologyRequests++ % members.length];
     if (member !== undefined && member.name !== name)
       step.effects.push(toPeer(member.name, { kind: 'topologyRequest' }));
+    // A non-member takes no part in gossip, so it asks a member who is down.
+    if (member !== undefined && this.isVolunteer(ring))
+      step.effects.push(
+        toPeer(member.name, { kind: 'heartbeat', id: 0, sentMs: Math.floor(step.now.monoMs) }),
+      );
     if (hasForeignRows(store, ring.topology.generation)) return this.foreignRows.drop(step, ring);
     if (ring.member(name) === undefined) {
       if (isEmpty(store)) this.announce(step, ring);
@@ -48,6 +56,33 @@ export class JoinAnnouncer {
       const other = others[this.announcements++ % others.length];
       if (other !== undefined) step.effects.push(toPeer(other.name, { kind: 'replace', disk: store.disk }));
     }
+  }
+
+  /** Warns of a topology without this node, unless the node will join by itself. */
+  onNotAMember(step: Step, ring: Ring): void {
+    if (this.isVolunteer(ring)) return;
+    step.effects.push(log('warn', 'not_a_member', { epoch: ring.topology.epoch, advice: NOT_A_MEMBER }));
+  }
+
+  /** Logs what keeps this node from joining by itself, whenever that changes. */
+  onHeartbeatAck(step: Step, from: string, gossip: HeartbeatAck['members'], ring: Ring | undefined): void {
+    if (ring === undefined || from === this.options.name || !this.isVolunteer(ring)) return;
+    const down = gossip.filter(({ name, status }) => status === 'down' && !ring.isRemoved(name));
+    const isChanging = ring.isMoving || ring.topology.members.some(({ state }) => state === 'refilling');
+    let waitsFor = isChanging ? 'the change under way' : 'the members to admit it';
+    if (down.length > 0)
+      waitsFor = `members that are down: ${down
+        .map(({ name }) => name)
+        .toSorted()
+        .join(', ')}`;
+    if (waitsFor !== this.waitsFor) step.effects.push(log('info', 'waiting_to_join', { waitsFor }));
+    this.waitsFor = waitsFor;
+  }
+
+  private isVolunteer(ring: Ring): boolean {
+    const { name, store, joins } = this.options;
+    const isNew = ring.member(name) === undefined || ring.isRemoved(name);
+    return isNew && joins.isEager === true && !this.isLeaving && isEmpty(store);
   }
 
   /** Returns whether this member's zone needs correcting. Founders have none, and a volume can change zone. */
@@ -68,6 +103,9 @@ export class JoinAnnouncer {
     return announcement;
   }
 }
+
+const NOT_A_MEMBER =
+  'a new node must be joined; a node that was removed or replaced can come back only with an empty data directory';
 
 /** Returns whether a store has no data and can be filled. */
 export function isEmpty(store: Store): boolean {
