@@ -47,7 +47,10 @@ export function availabilityMetrics(view: ClusterView): MetricSample[] {
 
 /** A node that fetches outside a move has lost commits, and serves no more than one that refills a lost disk. */
 export function isRefilling(view: ClusterView, ring: Ring, name: string): boolean {
-  const isFetching = (view.node(name).lastReport?.filling.left ?? 0) > 0;
+  const { epoch } = ring.topology;
+  const { lastReport, reportEpoch = epoch } = view.node(name);
+  // A report of another epoch may count the work of a move that has just ended or begun.
+  const isFetching = reportEpoch === epoch && (lastReport?.filling.left ?? 0) > 0;
   return (isFetching && !ring.isMoving) || ring.member(name)?.state === 'refilling';
 }
 

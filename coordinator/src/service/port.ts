@@ -130,6 +130,8 @@ export interface NodeStatus {
   readonly reachable: boolean;
   /** The node's latest heartbeat ack. Undefined until one arrives. */
   readonly lastReport: HeartbeatAck | undefined;
+  /** The epoch in which the node sent that ack. */
+  readonly reportEpoch?: number | undefined;
   /** The node's keys that have a value. Undefined while it counts them, and for an earlier release. */
   readonly liveKeys?: number | undefined;
   /** Undefined for the memory engine, and for an earlier release. */

@@ -78,6 +78,7 @@ export class ClusterState {
   statusOf(name: string): Pick<
     NodeView,
     | 'lastReport'
+    | 'reportEpoch'
     | 'liveKeys'
     | 'jobs'
     | 'freeBytes'
@@ -92,6 +93,7 @@ export class ClusterState {
     return {
       reachable: view?.isReachable(this.step.nowMs) ?? false,
       lastReport: view?.lastReport,
+      reportEpoch: view?.reportEpoch,
       liveKeys: view?.liveKeys,
       jobs: view?.jobs,
       freeBytes: view?.freeBytes,
@@ -246,6 +248,7 @@ export class ClusterState {
     // A node that was disconnected is not ready until it has heard from a peer.
     if (!message.ready && view.isUsable(step.nowMs))
       this.reconnections.onLeft(from.name, from.boot, step.nowMs);
+    view.reportEpoch = from.epoch;
     if (view.recordHeartbeatAck(message, step.nowMs)) step.log('alarm', 'clock_jump', { node: from.name });
     if (message.ready) {
       this.reconnections.onUsable(from.name, from.boot);

@@ -30,6 +30,7 @@ export class NodeView implements Absentee {
   /** The address of that boot. */
   address: Address;
   lastReport: HeartbeatAck | undefined;
+  reportEpoch: number | undefined;
   /** The count that followed the last report, if any did. */
   liveKeys: number | undefined;
   /** This boot has sent a message that came in the same release as touches. An older node may ignore a touch. */

@@ -127,3 +127,16 @@ it.each<Case>([
     });
   },
 );
+
+it('the last report of a move that has ended is not taken for lost data', async () => {
+  const story = new Story({ seed: 1 });
+  const { world } = story;
+  world.tap({ kind: 'refillResponse' }, 'drop');
+  expect(world.operator.change('n1', { verb: 'weight', names: ['n2'], weight: 2 })).toBeUndefined();
+  world.run(3_000);
+  world.tap({ from: 'n2', kind: 'heartbeatAck' }, 'drop');
+  expect(world.operator.change('n1', { verb: 'cancel', names: [] })).toBeUndefined();
+  world.run(1_200);
+  const response = await new SimulatedHttp(story, 'p').request('/v1/cluster/nodes');
+  expect(nodesSchema.parse(await response.json()).nodes[1]).toMatchObject({ name: 'n2', state: 'active' });
+});
