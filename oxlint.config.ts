@@ -17,7 +17,7 @@ const LADDER = {
   storage: ['shared', 'otel'],
   console: ['shared', 'api', 'client'],
   coordinator: ['shared', 'api', 'otel', 'reconcile', 'console'],
-  simulator: ['shared', 'storage', 'coordinator'],
+  simulator: ['shared', 'api', 'storage', 'coordinator'],
   cluster: ['shared', 'api', 'client', 'otel', 'storage', 'coordinator'],
 } as const satisfies Record<string, readonly string[]>;
 

@@ -84,8 +84,10 @@ export const moveSchema = z
     replicasChange: replicasChangeSchema.optional(),
     /** Members that are not alive. No change can finish without them. */
     waitsFor: z.array(z.string()),
-    /** Receivers with a full disk, which make no progress until space is freed. */
+    /** Members that must receive rows or hints, and have a full disk. The change waits until they have room. */
     full: z.array(z.string()),
+    /** Whom the change waits for and what to do about it, in sentences. Absent if nothing holds it up. */
+    advice: z.array(z.string()).optional(),
     transfers: z.array(transferSchema),
     /** How many of the vnodes in `transfers` wait for a later wave. */
     later: z.int(),

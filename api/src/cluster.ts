@@ -134,7 +134,13 @@ export const nodesSchema = z
         diskFull: z
           .literal(true)
           .optional()
-          .describe('Present while the disk is full. The node then serves only reads.'),
+          .describe('Present while the disk is full. The node then takes no new values.'),
+        readOnly: z
+          .literal(true)
+          .optional()
+          .describe(
+            'Present with `diskFull` while the node cannot even delete or vote, because its reserve or its files are gone.',
+          ),
         obstacle: obstacleSchema
           .optional()
           .describe('Present while keys are unavailable because of this node.'),

@@ -364,6 +364,8 @@ export interface NodeInfo {
   /** An operator has removed the dead node, and others are taking over its vnodes. */
   readonly removed?: true | undefined;
   readonly diskFull?: true | undefined;
+  /** The node cannot even delete or vote, because its reserve or its files are gone. */
+  readonly readOnly?: true | undefined;
   readonly freeBytes?: number | undefined;
   /** The zone of the node's NATS server, if that is not the node's own. */
   readonly natsZone?: string | undefined;

@@ -49,7 +49,6 @@ test('the move table shows the awaited nodes, the full disks and the remaining v
       'NAME  STATUS    DONE/OF    %     BYTES       RATE  ETA',
       'n4    alive   750/1,000  75%  30.0 MiB  3.0 MiB/s    -',
       'waiting for n2: start or replace the nodes that are down, or cancel the change',
-      'if down for good: circlet cluster plan remove n2',
       'disk full on n4: the move continues once there is space',
       '1,200 more vnodes follow when these are done',
       '',
@@ -61,4 +60,9 @@ test('a node that went down before the move began shows no progress instead of 1
   const nodes = [{ name: 'n4', status: 'down' as const, left: 0, of: 0, bytes: 0 }];
   const status = { ...move(0, 0, ['n4']), nodes };
   expect(fillTable(status, new FillProgress().at(0, status))).toMatch(/^n4 +down +- +- +- +- +-$/m);
+});
+
+test("the coordinator's advice takes the place of the general remarks", () => {
+  const status = { ...move(250, 0, ['n2']), later: 0, advice: ['Start n2.'] };
+  expect(fillTable(status, []).split('\n').slice(2)).toEqual(['Start n2.', '']);
 });

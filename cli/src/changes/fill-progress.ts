@@ -1,6 +1,6 @@
 import type { ChangeStatus } from '@circlet/api/changes.ts';
 import { formatDuration } from '../output/duration.ts';
-import { formatBytes, formatCount, formatReplicasChange } from '../output/human.ts';
+import { formatBytes, formatCount, formatReplicasChange, printable } from '../output/human.ts';
 import { type Column, formatTable } from '../output/table.ts';
 
 type Receiver = ChangeStatus['nodes'][number];
@@ -69,19 +69,24 @@ function replicasOf({ replicasChange }: ChangeStatus): string[] {
 }
 
 /** Explains why the counters have stalled, or why they will start again from zero. */
-function remarksOn({ phase, replicasChange, waitsFor, full, later, nodes }: ChangeStatus): string[] {
+function remarksOn(move: ChangeStatus): string[] {
+  const { phase, replicasChange, later } = move;
   const remarks: string[] = [];
   if (phase === 'filling' && replicasChange !== undefined && replicasChange.to < replicasChange.from)
     remarks.push('the counts include vnodes to verify, which move no bytes');
+  remarks.push(...(move.advice?.map(printable) ?? adviceOfEarlierRelease(move)));
+  if (later > 0) remarks.push(`${formatCount(later)} more vnodes follow when these are done`);
+  return remarks;
+}
+
+/** Coordinators up to 0.3.0 send only the names. */
+function adviceOfEarlierRelease({ phase, waitsFor, full }: ChangeStatus): string[] {
+  const remarks: string[] = [];
   const orCancel = phase === 'filling' ? ', or cancel the change' : '';
   if (waitsFor.length > 0)
     remarks.push(`waiting for ${waitsFor.join(', ')}: start or replace the nodes that are down${orCancel}`);
-  const sources = waitsFor.filter((name) => !nodes.some((receiver) => receiver.name === name));
-  if (phase !== null && sources.length > 0)
-    remarks.push(`if down for good: circlet cluster plan remove ${sources.join(' ')}`);
   if (full.length > 0)
     remarks.push(`disk full on ${full.join(', ')}: the move continues once there is space`);
-  if (later > 0) remarks.push(`${formatCount(later)} more vnodes follow when these are done`);
   return remarks;
 }
 

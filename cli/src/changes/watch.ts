@@ -60,13 +60,18 @@ class Screen {
   async show(text: string): Promise<void> {
     const { columns, rows } = stdoutSize();
     // A line that wraps or has scrolled away cannot be erased.
-    const lines = fitToRows(text.split('\n').slice(0, -1), rows - 1).map(
-      (line) => `${line.slice(0, columns - 1)}\n`,
-    );
+    const wrapped = text.split('\n').flatMap((line) => wrap(line, columns - 1));
+    const lines = fitToRows(wrapped, rows - 1).map((line) => `${line.slice(0, columns - 1)}\n`);
     const erase = this.#lines === 0 ? '' : `\u001b[${this.#lines}A\u001b[J`;
     this.#lines = lines.length;
     await writeData(erase + lines.join(''));
   }
+}
+
+/** Breaks a line at spaces, so that the command at the end of a sentence stays visible. */
+function wrap(line: string, width: number): readonly string[] {
+  const most = Math.max(1, width);
+  return line.match(new RegExp(`.{1,${most}}(?: |$)|.{${most}}`, 'g')) ?? [];
 }
 
 /** Truncates to `rows` lines, the last of which counts the omitted ones. */
@@ -77,13 +82,14 @@ export function fitToRows(lines: readonly string[], rows: number): readonly stri
 }
 
 function documentOf(move: ChangeStatus, fills: readonly Fill[]): unknown {
-  const { epoch, phase, replicasChange, waitsFor, full, later } = move;
+  const { epoch, phase, replicasChange, waitsFor, full, advice, later } = move;
   return {
     epoch,
     phase,
     replicasChange,
     waitsFor,
     full,
+    advice,
     later,
     nodes: fills.map(({ name, status, left, of, bytes, bytesPerSecond, etaMs }) => ({
       name,

@@ -135,6 +135,19 @@ test('status names the command that removes a down node, if enough nodes would r
   expect((await run('status')).stdout.toString()).not.toContain('remove');
 });
 
+test('status warns of a zone with half of the members, and advises no change once it is down', async () => {
+  const others = ['a', 'b', 'c'].map((name) => node(name, name));
+  show([...others, ...['d', 'e', 'f'].map((name) => node(name, 'z'))]);
+  expect(await run('status')).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('Zone z holds 3 of'),
+  });
+  show([...others, ...['d', 'e', 'f'].map((name) => node(name, 'z', { status: 'down' }))]);
+  const text = (await run('status')).stdout.toString();
+  expect(text).toContain('only 3 can vote (down: d, e, f)');
+  expect(text).not.toContain('cluster plan');
+});
+
 test('status advises to wait for a zone that is down as a whole', async () => {
   const lost = ['d', 'e'].map((name) => node(name, 'y', { status: 'down' }));
   show([...['a', 'b', 'c'].map((name) => node(name, 'z')), ...lost]);

@@ -1,7 +1,8 @@
 import { adviceOn } from '@circlet/api/alarms.ts';
 import { causeOf, consequencesOf } from '@circlet/api/availability.ts';
+import { adviceOnMembers } from '@circlet/api/change-advice.ts';
 import { MISSING_STORE_ADVICE, withMissingStores, type WithStore } from '@circlet/api/missing-stores.ts';
-import { unevenZones } from '@circlet/api/zones.ts';
+import { unevenZones, zoneWithHalf } from '@circlet/api/zones.ts';
 import type { ClusterInfo, NodeInfo } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
 import { statusOf } from '../support/client-results.ts';
@@ -60,11 +61,11 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
       isBusDown
         ? table
         : table +
-            removalLine(cluster, nodes) +
             zoneLine(cluster, nodes) +
             jobLines(nodes) +
             backupLine(cluster, Date.now()) +
-            reapLine(cluster, nodes, Date.now()),
+            reapLine(cluster, nodes, Date.now()) +
+            adviceLines(cluster, nodes),
     );
     await writeData(recentTables(recent, Date.now()));
   }
@@ -80,8 +81,8 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
   if (cluster.backups?.overdue === true)
     sayWarning('A complete backup is overdue. "circlet backup --all" makes one, or says what prevents it.');
   for (const line of expiryWarnings(cluster, Date.now())) sayWarning(line);
-  const uneven = unevenZones(nodes, cluster.replicas);
-  if (uneven !== undefined) sayWarning(printable(uneven));
+  for (const warning of [unevenZones(nodes, cluster.replicas), zoneWithHalf(nodes)])
+    if (warning !== undefined) sayWarning(printable(warning));
   return problems.length === 0 ? EXIT.ok : EXIT.degraded;
 }
 
@@ -91,18 +92,16 @@ function unavailableLines({ unavailable }: ClusterInfo, nodes: readonly NodeInfo
   return `${paint('red', lines.map(printable).join('\n'))}\n\n`;
 }
 
-/** Names the command for nodes that will not come back. */
-function removalLine({ replicas }: ClusterInfo, nodes: readonly NodeInfo[]): string {
+/** Says what to do about members that are down or cannot write. */
+function adviceLines(cluster: ClusterInfo, nodes: readonly NodeInfo[]): string {
   const down = nodes.filter(({ status, removed }) => status === 'down' && removed !== true);
   const alive = nodes.filter(({ status }) => status !== 'down');
-  if (down.length === 0 || alive.length < replicas) return '';
-  const names = down.map(({ name }) => printable(name)).join(' ');
   const lostZone = down.find(({ zone }) => !alive.some((node) => node.zone === zone))?.zone;
   const waiting =
-    lostZone === undefined || down.length === 1
-      ? ''
-      : `All of zone ${printable(lostZone)} is down. If it will come back, wait: it then catches up by itself.\n`;
-  return `${waiting}If down for good, "circlet cluster plan remove ${names}" restores the missing copies on the other nodes.\n`;
+    lostZone === undefined || down.length === 1 || alive.length === 0
+      ? []
+      : [`All of zone ${lostZone} is down. If it will come back, wait: it then catches up by itself.`];
+  return [...waiting, ...adviceOnMembers(cluster, nodes)].map((line) => `${printable(line)}\n`).join('');
 }
 
 function outageOf({ outage, unavailable }: ClusterInfo, nodes: readonly Node[]): string[] {
@@ -264,6 +263,7 @@ function documentOf(cluster: ClusterInfo, nodes: readonly Node[]): object {
       state: node.state,
       status: node.status,
       diskFull: node.diskFull === true,
+      readOnly: node.readOnly,
       storeMissing: node.storeMissing,
       freeBytes: node.freeBytes,
       obstacle: node.obstacle,

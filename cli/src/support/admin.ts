@@ -56,6 +56,7 @@ const MOVE: Shape = {
   waitsFor: ['string'],
   'replicasChange?': REPLICAS_CHANGE,
   full: ['string'],
+  'advice?': ['string'],
   later: 'number',
   nodes: [{ name: 'string' }],
 };

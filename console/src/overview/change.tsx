@@ -20,7 +20,7 @@ const PHASES = {
 
 /** Shows the running move or refill, if there is one. */
 export function ChangeCard({ change }: { readonly change: ChangeStatus }): VNode | null {
-  const { phase, replicasChange, waitsFor, full, later, nodes } = change;
+  const { phase, replicasChange, waitsFor, full, advice, later, nodes } = change;
   if (phase === null) return null;
   const [title, hint] = replicasChange === undefined ? PHASES[phase] : resizing(replicasChange, phase);
   return (
@@ -35,6 +35,7 @@ export function ChangeCard({ change }: { readonly change: ChangeStatus }): VNode
           A node with a full disk fetches nothing.
         </Notice>
       )}
+      {advice !== undefined && <p>{advice.join(' ')}</p>}
       {nodes.map((node) => (
         <Receiver key={node.name} node={node} change={change} />
       ))}

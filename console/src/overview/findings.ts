@@ -2,7 +2,7 @@ import { adviceOn } from '@circlet/api/alarms.ts';
 import { causeOf, consequencesOf, formatPercent } from '@circlet/api/availability.ts';
 import type { ClusterSummary, NodeList } from '@circlet/api/cluster.ts';
 import { MISSING_STORE_ADVICE, type WithStore } from '@circlet/api/missing-stores.ts';
-import { unevenZones } from '@circlet/api/zones.ts';
+import { unevenZones, zoneWithHalf } from '@circlet/api/zones.ts';
 import { formatDuration, formatTime, listOf, plural } from '../ui/format.ts';
 
 export type Node = WithStore<NodeList['nodes'][number]>;
@@ -63,6 +63,7 @@ export const isNotReady = ({ status, ready }: Node): boolean => status !== 'aliv
 /** Returns what an operator should know about the nodes, the gravest first. */
 export function warningsOf(nodes: readonly Node[], replicas: number): readonly Finding[] {
   const uneven = unevenZones(nodes, replicas);
+  const half = zoneWithHalf(nodes);
   const about = (
     holds: (node: Node) => boolean,
     tone: Finding['tone'],
@@ -110,6 +111,7 @@ export function warningsOf(nodes: readonly Node[], replicas: number): readonly F
       ['holds old hints', 'hold old hints'],
       `Some have waited for their owner for over ${formatDuration(OLD_HINT_MS)}. The command "circlet hints" shows why.`,
     ),
+    ...(half === undefined ? [] : [{ tone: 'warn' as const, title: 'One zone is too large.', detail: half }]),
     ...(uneven === undefined
       ? []
       : [{ tone: 'warn' as const, title: 'The zones are uneven.', detail: uneven }]),

@@ -48,6 +48,8 @@ export class ChangeRefused extends Error {
   override name = 'ChangeRefused';
 }
 
+const ON_ANY_DISK = 'if need be on a restored or empty disk';
+
 /** Returns the topology that begins the change. Throws {@link ChangeRefused}. */
 export function beginChange(topology: Topology, change: Change): Topology {
   // Allowed during another change, which may be blocked on the dead member until it is replaced.
@@ -319,7 +321,9 @@ function beginReplace(topology: Topology, { name, by }: Change & { readonly kind
 function replaceDead(topology: Topology, { name, by }: Change & { readonly kind: 'replace' }): Topology {
   checkReplacement(topology, name, by);
   if (hasOnlyCopy(topology, indexOf(topology.members, name)))
-    refuse(`${name} has the only copy of some keys, and is down: start it, and replace it while it is up`);
+    refuse(
+      `${name} has the only copy of some keys, and is down: start it, ${ON_ANY_DISK}, and replace it while it is up`,
+    );
   const { members: before, move, lost } = withDisk(topology, name, by.disk);
   const after = before.map((member) => (member.name === name ? { ...by, state: member.state } : member));
   const members = inOrder(after);
@@ -387,7 +391,7 @@ function fence(topology: Topology, name: string): Topology {
   const member = memberOf(topology, name);
   if (isRemoved(member)) refuse(`${name} is being removed already`);
   if (hasOnlyCopy(topology, indexOf(topology.members, name)))
-    refuse(`${name} has the only copy of some keys: start it, and let it leave`);
+    refuse(`${name} has the only copy of some keys: start it, ${ON_ANY_DISK}, and let it leave`);
   const settled = member.state === 'refilling' ? markRefilled(topology, name) : topology;
   return withMember(settled, name, (each) => ({ ...each, disk: NO_DISK }));
 }

@@ -13,6 +13,28 @@ export const REMOVAL_MUTANTS: readonly Mutant[] = [
     to: 'return transition;',
   },
   {
+    name: 'moves-wait-for-the-last-hint',
+    breaks: 'rule 10: a removal never ends while clients write and N changes',
+    file: 'storage/src/core/hints/hint-ledger.ts',
+    from: ' && !this.passes.keepsUp(target)',
+    to: '',
+    killedBy: {
+      file: 'simulator/src/scenarios/reconfiguration/ways-out.integration.test.ts',
+      title: 'a removal ends while clients write and a change of N is switching',
+    },
+  },
+  {
+    name: 'sent-hints-count-as-delivered',
+    breaks: 'rule 10: reads switch to a new owner that has not acknowledged its hints',
+    file: 'storage/src/core/hints/hint-passes.ts',
+    from: 'if (pass.unacked.size > 0) return;',
+    to: '',
+    killedBy: {
+      file: 'storage/src/core/hints/hint-passes.test.ts',
+      title: 'a target keeps up only once it has acknowledged every page of a pass',
+    },
+  },
+  {
     name: 'heirs-fetch-nothing',
     breaks: 'rule 45: an heir is read although it has not fetched from the other owners',
     file: 'storage/src/core/refill/sources.ts',

@@ -2,6 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import { clusterView } from '@circlet/coordinator/service/cluster-view.ts';
 import { createApp } from '@circlet/coordinator/http/app.ts';
 import type { App } from '@circlet/coordinator/http/mount.ts';
+import type { UsageResponse } from '@circlet/coordinator/core/admin/operator-requests.ts';
 import type { LockResponse } from '@circlet/coordinator/core/locks/contract.ts';
 import type { ClientResponse } from '@circlet/coordinator/core/responses.ts';
 import type { CoordinatorPort } from '@circlet/coordinator/service/port.ts';
@@ -37,12 +38,15 @@ export class SimulatedHttp {
 
   /** Sends a request and advances virtual time until there is a response. */
   async request(path: string, init?: RequestInit): Promise<Response> {
-    const response = Promise.resolve(this.app.request(path, init));
-    for (;;) {
-      const first = await Promise.race([response, setImmediate(undefined)]);
-      if (first !== undefined) return first;
-      this.world.run(1);
-    }
+    return await inVirtualTime(this.world, this.app.request(path, init));
+  }
+}
+
+export async function inVirtualTime(world: World, response: Response | Promise<Response>): Promise<Response> {
+  for (;;) {
+    const first = await Promise.race([response, setImmediate(undefined)]);
+    if (first !== undefined) return first;
+    world.run(1);
   }
 }
 
@@ -65,6 +69,10 @@ function portOf(world: World, coordinator: string): CoordinatorPort {
     watch: () => {
       throw new Error('scenarios watch through a Watcher, and not over HTTP');
     },
-    usage: async (request) => await new Promise((resolve) => world.usage(coordinator, request, resolve)),
+    usage: async (request) =>
+      await world.administer<UsageResponse>(coordinator, (id) => ({
+        kind: 'usage',
+        request: { ...request, id },
+      })),
   };
 }

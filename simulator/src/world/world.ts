@@ -1,11 +1,7 @@
-import type {
-  NoResponse,
-  UsageRequest,
-  UsageResponse,
-} from '@circlet/coordinator/core/admin/operator-requests.ts';
+import type { NoResponse } from '@circlet/coordinator/core/admin/operator-requests.ts';
 import type { AtomicRequest, AtomicResponse } from '@circlet/coordinator/core/atomic/contract.ts';
 import type { GetRequest, TouchRequest, WriteRequest } from '@circlet/coordinator/core/client.ts';
-import type { Coordinator, LockEvent, StreamEvent } from '@circlet/coordinator/core/coordinator.ts';
+import type { ApiEvent, Coordinator, LockEvent, StreamEvent } from '@circlet/coordinator/core/coordinator.ts';
 import type { CoordinatorResponse } from '@circlet/coordinator/core/responses.ts';
 import type { ListResponse, ListRequest } from '@circlet/coordinator/core/list/page.ts';
 import type { LockRequest, LockResponse } from '@circlet/coordinator/core/locks/contract.ts';
@@ -69,7 +65,7 @@ export class World {
   private readonly pods = new Map<string, StoragePod | CoordinatorPod>();
   private readonly calls = new Map<number, ClientCall>();
   private readonly listings = new Map<number, (response: ListResponse | NoResponse) => void>();
-  private readonly usageCalls = new Map<number, (response: UsageResponse) => void>();
+  private readonly adminCalls = new Map<number, (response: CoordinatorResponse) => void>();
   private readonly atomicCalls = new Map<number, (response: AtomicResponse) => void>();
   private readonly lockCalls = new Map<number, (response: LockResponse) => void>();
   private readonly pulls = new Map<number, (response: WatchResponse) => void>();
@@ -161,16 +157,17 @@ export class World {
     pod.process?.run(() => pod.host?.deliver({ kind: 'list', request: { ...request, id } }));
   }
 
-  /** Asks a coordinator for a page of one node's counts. */
-  usage(
+  /** Gives a coordinator an operator's request, which `eventOf` builds from its id. */
+  administer<R extends CoordinatorResponse>(
     coordinator: string,
-    request: Omit<UsageRequest, 'id'>,
-    onResponse: (response: UsageResponse) => void,
-  ): void {
+    eventOf: (id: number) => ApiEvent,
+  ): Promise<R> {
     const id = ++this.lastCall;
-    this.usageCalls.set(id, onResponse);
+    const { promise, resolve } = Promise.withResolvers<R>();
+    this.adminCalls.set(id, (response) => resolve(response as R));
     const pod = this.coordinatorPod(coordinator);
-    pod.process?.run(() => pod.host?.deliver({ kind: 'usage', request: { ...request, id } }));
+    pod.process?.run(() => pod.host?.deliver(eventOf(id)));
+    return promise;
   }
 
   /** Submits an operation on an atomic key to a coordinator. */
@@ -240,9 +237,9 @@ export class World {
       onResponse(response);
       return;
     }
-    if (response.kind === 'usage' || (response.kind === 'noResponse' && this.usageCalls.has(id))) {
-      this.usageCalls.get(id)?.(response);
-      this.usageCalls.delete(id);
+    if (this.adminCalls.has(id)) {
+      this.adminCalls.get(id)?.(response);
+      this.adminCalls.delete(id);
       return;
     }
     if (response.kind === 'listed' || response.kind === 'noResponse') {

@@ -1,4 +1,5 @@
-import { unevenZones } from '@circlet/api/zones.ts';
+import { missingMajority } from '@circlet/api/change-advice.ts';
+import { unevenZones, zoneWithHalf } from '@circlet/api/zones.ts';
 import { changeSchema, type ChangePlan, type ChangeProgress } from '@circlet/api/changes.ts';
 import { assert, unreachable } from '@circlet/shared/assert.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
@@ -17,10 +18,18 @@ import type { AdminPort } from '../../service/port.ts';
 import { NOT_READY, type Problem, invalidParameter } from '../../service/problems.ts';
 import type { HandlerResult } from '../problem-response.ts';
 import { uncachedReply, type Reply } from '../reply.ts';
-import { changeStatus, membersNotAlive } from '../cluster/change-status.ts';
+import { changeStatus, memberAdvice, membersNotAlive } from '../cluster/change-status.ts';
+import { nodeStats } from '../cluster/node-stats.ts';
 import { diskStats, transferStats } from '../cluster/transfer-stats.ts';
 import type { BucketReader } from '../../service/buckets/buckets.ts';
-import { type Checked, checkRemoval, checkReplicas, checkRoom, type Passed } from './replicas-checks.ts';
+import {
+  type Checked,
+  checkReceivers,
+  checkRemoval,
+  checkReplicas,
+  checkRoom,
+  type Passed,
+} from './replicas-checks.ts';
 
 export const CHANGE_BYTES_MAX = 64 * 1024;
 const DIGEST_PREFIX = '/v1/changes/';
@@ -43,8 +52,10 @@ export class ChangeHandler {
   async plan(request: HttpRequest): Promise<HandlerResult> {
     const { change } = await parseChange(request);
     request.change = change;
+    const noMajority = this.refuseWithoutMajority(undefined);
+    if (noMajority !== undefined) return noMajority;
     const checked = await this.check(change);
-    if ('refusal' in checked) return { problem: refused(checked.refusal), headers: {} };
+    if ('refusal' in checked) return this.refuse(checked.refusal);
     return this.respond(await this.port.change(change, undefined), undefined, checked);
   }
 
@@ -52,6 +63,8 @@ export class ChangeHandler {
     const digest = parseDigest(request.path);
     const { change, losesData } = await parseChange(request);
     request.change = change;
+    const noMajority = this.refuseWithoutMajority(digest);
+    if (noMajority !== undefined) return noMajority;
     if ((change.verb === 'replace' || change.verb === 'remove') && !losesData) {
       const planned = await this.port.change(change, undefined);
       if (planned.kind === 'noResponse') return this.respond(planned, digest);
@@ -61,8 +74,35 @@ export class ChangeHandler {
       if (lost.length > 0) return { problem: hintLossProblem(lost), headers: {} };
     }
     const checked = await this.check(change);
-    if ('refusal' in checked) return { problem: refused(checked.refusal), headers: {} };
+    if ('refusal' in checked) return this.refuse(checked.refusal);
     return this.respond(await this.port.change(change, digest), digest);
+  }
+
+  /** A member would plan and propose the change all the same, and the operator would wait in vain. */
+  private refuseWithoutMajority(commits: TopologyDigest | undefined): HandlerResult | undefined {
+    const { cluster } = this.port;
+    if (cluster.ring === undefined || cluster.ring.digest === commits) return undefined;
+    const nodes = nodeStats(cluster, cluster.ring);
+    // The silence of all members says nothing about them.
+    if (!nodes.some(({ status }) => status === 'alive')) return undefined;
+    // A commit is repeated until it is chosen, and must outlast nodes that reconnect to NATS.
+    const cause = missingMajority(
+      commits === undefined ? nodes : nodes.map((node) => ({ ...node, ready: null })),
+    );
+    if (cause === undefined) return undefined;
+    const pending = commits === undefined ? '' : ' If this commit was sent before, it may still take effect.';
+    return { problem: { code: 'change_refused', detail: cause + pending }, headers: {} };
+  }
+
+  /** Adds what holds up the cluster, because a reason such as "wait until it is done" is no remedy by itself. */
+  private refuse(reason: string): HandlerResult {
+    const { cluster } = this.port;
+    const { ring } = cluster;
+    const advice =
+      ring === undefined ? [] : (changeStatus(cluster, ring).advice ?? memberAdvice(cluster, ring));
+    const why = reason === '' ? 'the contacted member gave no reason' : reason;
+    const detail = [`The cluster refuses this change: ${why}.`, ...advice].join(' ');
+    return { problem: { code: 'change_refused', detail }, headers: {} };
   }
 
   /** It comes before the request to a member, because one of an earlier release would not respond to that. */
@@ -78,6 +118,8 @@ export class ChangeHandler {
   /** Plans and commits in one request, because a cancellation needs no preview. */
   async cancel(request: HttpRequest): Promise<HandlerResult> {
     checkOrigin(request);
+    const noMajority = this.refuseWithoutMajority(undefined);
+    if (noMajority !== undefined) return noMajority;
     const planned = await this.port.change(CANCEL, undefined);
     if (planned.kind === 'noResponse')
       return { problem: { ...noResponseProblem(planned.why, false), outcome: 'none' }, headers: {} };
@@ -121,7 +163,7 @@ export class ChangeHandler {
     const { status, document, epoch, reason } = response;
     switch (status) {
       case 'refused':
-        return { problem: refused(reason), headers: {} };
+        return this.refuse(reason);
       case 'planned':
         assert(document !== undefined, 'a plan has a document');
         const ring = ringOf(this.port.cluster);
@@ -140,13 +182,13 @@ export class ChangeHandler {
                   ...each,
                   freeBytes: checked.freeBytes?.get(each.node),
                 }));
-        const room = checkRoom(disk ?? []);
-        if ('refusal' in room) return { problem: refused(room.refusal), headers: {} };
+        const room = checkReceivers(this.port.cluster, document) ?? checkRoom(disk ?? []);
+        if ('refusal' in room) return this.refuse(room.refusal);
         const warnings = [
           ...room.warnings,
           ...checked.warnings,
           ...removalWarnings(ring.topology, document),
-          ...(uneven === undefined ? [] : [uneven]),
+          ...[uneven, zoneWithHalf(present)].filter((warning) => warning !== undefined),
         ];
         return uncachedReply(200, {
           status,
@@ -264,11 +306,6 @@ function hintLossProblem(givenUp: ChangePlan['givenUp']): Problem {
     code: 'change_refused',
     detail: `Hints would be lost, and each may be the only copy of a write: ${held.join(', ')}. Restart that node first, or commit with "loseData": true (--lose-data).`,
   };
-}
-
-function refused(reason: string): Problem {
-  const why = reason === '' ? 'the contacted member gave no reason' : reason;
-  return { code: 'change_refused', detail: `The cluster refuses this change: ${why}.` };
 }
 
 type NoResponseReason = Extract<TopologyChangeResponse, { readonly kind: 'noResponse' }>['why'];

@@ -1,9 +1,10 @@
 import type { DiskStats } from '@circlet/api/changes.ts';
+import { transfersOf } from '@circlet/shared/placement/change.ts';
 import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
-import { isRemoved, type Member } from '@circlet/shared/ring/topology.ts';
+import { isRemoved, type Member, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { ReleaseResponse } from '../../core/admin/operator-requests.ts';
 import type { BucketReader } from '../../service/buckets/buckets.ts';
-import type { AdminPort } from '../../service/port.ts';
+import type { AdminPort, ClusterView } from '../../service/port.ts';
 import { ringOf } from '../cluster/cluster.ts';
 import { membersNotAlive } from '../cluster/change-status.ts';
 import { countOf } from '../parse/quorum-params.ts';
@@ -81,10 +82,26 @@ const PAIRS = [
   { names: ['pr', 'pw'], absent: 0 },
 ] as const;
 
-/**
- * Refuses a change that would fill a volume. A higher N can fill all of them at once, and members with full disks
- * cannot vote for a cancellation.
- */
+/** Refuses to begin a move that would wait for room. No node could join meanwhile to make some. */
+export function checkReceivers(cluster: ClusterView, planned: Topology): Refusal | undefined {
+  const { move, members, epoch } = planned;
+  if (move?.since !== epoch || members.some(({ state }) => state === 'joining')) return undefined;
+  const receivers = new Set(transfersOf(planned).map(({ to }) => to));
+  const full = members
+    .map(({ name }) => name)
+    // A change of N waits for the hints of every member.
+    .filter((name) => move.resize !== undefined || receivers.has(name))
+    .filter((name) => cluster.node(name).lastReport?.writable === false);
+  if (full.length === 0) return undefined;
+  const otherwise = members.some(isRemoved)
+    ? 'replace the dead nodes with new ones'
+    : 'join more nodes first';
+  return {
+    refusal: `these members would get more data, and their disks are full: ${listed(full)}. Give them room, or ${otherwise}`,
+  };
+}
+
+/** Refuses a change that would fill a volume. A higher N can fill all of them at once. */
 export function checkRoom(disk: readonly DiskStats[]): Checked {
   const needs = disk.flatMap(({ node, bytes, peakBytes, freeBytes }) => {
     if (bytes === null || peakBytes === null || freeBytes === undefined) return [];
@@ -103,7 +120,7 @@ export function checkRoom(disk: readonly DiskStats[]): Checked {
   if (tight.length === 0) return { warnings: [] };
   return {
     warnings: [
-      `The new replicas take more than half of the free space of ${listed(tight)}. If a majority of the disks fill, the change can neither finish nor be cancelled until you grow them.`,
+      `The new replicas take more than half of the free space of ${listed(tight)}. If a disk fills, the change waits until it has room again.`,
     ],
   };
 }

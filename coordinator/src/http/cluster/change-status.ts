@@ -1,3 +1,4 @@
+import { adviceOnMembers } from '@circlet/api/change-advice.ts';
 import type { ChangeStatus } from '@circlet/api/changes.ts';
 import {
   isRemoved,
@@ -6,8 +7,9 @@ import {
   type Ring,
   type Topology,
 } from '@circlet/shared/ring/topology.ts';
+import { availabilityOf } from '../../service/availability.ts';
 import type { ClusterView } from '../../service/port.ts';
-import { livenessOf } from './node-stats.ts';
+import { livenessOf, nodeStats } from './node-stats.ts';
 import { transferStats } from './transfer-stats.ts';
 
 /** Returns the progress of the running move or refill. */
@@ -23,12 +25,28 @@ export function changeStatus(cluster: ClusterView, ring: Ring): ChangeStatus {
     .map(({ name }) => name)
     .filter((name) => ring.topology.owners.some((_, vnode) => ring.outlastsShrinking(vnode, name)));
   const receivers = [...new Set([...transfers.map(({ to }) => to), ...remaining])];
+  const waitsFor = membersNotAlive(cluster, ring, members);
+  const hints = awaitedHints(cluster, ring, receivers);
+  const full = [...new Set([...receivers, ...hints.map(({ target }) => target)])].filter(
+    (name) => !ring.isRemoved(name) && cluster.node(name).lastReport?.writable === false,
+  );
+  const holders = [...new Set(hints.map(({ holder }) => holder))];
+  const advice = [
+    ...about(
+      waitsFor,
+      (names) => `The change waits for members that are down or not ready (see "circlet status"): ${names}.`,
+    ),
+    ...memberAdvice(cluster, ring),
+    ...about(full, (names) => `The change waits for room on ${names}: grow the volumes, or delete keys.`),
+    ...about(holders, (names) => `Hints on ${names} must be delivered first: "circlet hints" shows them.`),
+  ];
   return {
     epoch,
     phase,
     replicasChange,
-    waitsFor: membersNotAlive(cluster, ring, members),
-    full: receivers.filter((name) => cluster.node(name).lastReport?.writable === false),
+    waitsFor,
+    full,
+    advice: phase === null || advice.length === 0 ? undefined : advice,
     transfers,
     later: move?.later.flat().filter((index) => index !== NO_NODE).length ?? 0,
     nodes: receivers.map((name) => {
@@ -42,6 +60,37 @@ export function changeStatus(cluster: ClusterView, ring: Ring): ChangeStatus {
       };
     }),
   };
+}
+
+function about(names: readonly string[], sentence: (names: string) => string): string[] {
+  return names.length === 0 ? [] : [sentence(names.join(', '))];
+}
+
+export function memberAdvice(cluster: ClusterView, ring: Ring): string[] {
+  const { topology } = ring;
+  const { unavailable } = availabilityOf(cluster, ring);
+  const summary = { replicas: topology.replicas, replicasChange: replicasChangeOf(topology), unavailable };
+  return adviceOnMembers(summary, nodeStats(cluster, ring));
+}
+
+/** Returns the hints that can hold up the next phase (rules 6, 10 and 38), as far as heartbeats show. */
+function awaitedHints(
+  cluster: ClusterView,
+  ring: Ring,
+  receivers: readonly string[],
+): readonly { readonly holder: string; readonly target: string }[] {
+  const { move, members } = ring.topology;
+  if (move === undefined) return [];
+  return members.flatMap(({ name: holder, state }) => {
+    const { reachable, lastReport } = cluster.node(holder);
+    const mustDeliverAll = move.resize !== undefined || state === 'leaving';
+    return (reachable ? (lastReport?.hintsHeld ?? []) : [])
+      .filter(({ target }) => !ring.isRemoved(target))
+      .filter(
+        ({ target }) => mustDeliverAll || receivers.includes(move.phase === 'filling' ? target : holder),
+      )
+      .map(({ target }) => ({ holder, target }));
+  });
 }
 
 /** Returns the members that are not alive. No change can finish without them. */

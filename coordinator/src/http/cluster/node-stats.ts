@@ -3,6 +3,7 @@ import type { HeartbeatAck } from '@circlet/shared/protocol/coordinator-node/hea
 import { JOB_DONE } from '@circlet/shared/protocol/operator-node/jobs.ts';
 import type { MajorityLoss } from '@circlet/shared/protocol/node-node/majority-loss.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
+import { canCommit } from '../../core/cluster/node-view.ts';
 import type { ClusterView } from '../../service/port.ts';
 import { isoTimeOf } from '../parse/http-date.ts';
 import { availabilityOf, isRefilling } from '../../service/availability.ts';
@@ -29,6 +30,7 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
       ...(ring.isRemoved(name) && { removed: true as const }),
       ...(downSince !== null && { downSince }),
       ...(reachable && lastReport?.writable === false && { diskFull: true as const }),
+      ...(reachable && lastReport && !canCommit(lastReport) && { readOnly: true as const }),
       ...(majorityLoss && { majorityLost: majorityLostOf(majorityLoss) }),
       ...(reachable &&
         jobs && {

@@ -147,7 +147,10 @@ export class ChangePlanner {
           members: names.map((name) => this.candidate(name, nowMs)),
         });
       case 'leave':
-        checkUp(names, status);
+        checkUp(
+          names.filter((name) => this.ring?.isRemoved(name) !== true),
+          status,
+        );
         return beginChange(topology, { kind: 'leave', names });
       case 'weight': {
         const [name] = names;

@@ -6,7 +6,7 @@ import {
   withDisk,
 } from '@circlet/shared/placement/change.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
-import { isRemoved, type Member, type Ring, type Topology } from '@circlet/shared/ring/topology.ts';
+import { isRemoved, type Member, type Ring, type Topology, votersOf } from '@circlet/shared/ring/topology.ts';
 import type { AntiEntropy } from '../anti-entropy/anti-entropy.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
 import type { Gossip } from '../cluster/gossip.ts';
@@ -112,6 +112,9 @@ export class Reconfiguration {
     if (member === undefined || isRemoved(member) || member.disk === disk || proposer.isBusy)
       return undefined;
     if (gossip.status(name) !== 'down') return undefined;
+    // Without a majority the proposal would linger, and fence the member's own disk just as the operator brings it back.
+    const voters = votersOf(this.ring.topology);
+    if (2 * voters.filter((each) => gossip.isAlive(each.name)).length <= voters.length) return undefined;
     step.effects.push(log('warn', 'disk_replaced', { member: name }));
     return proposer.propose(step, withDisk(this.ring.topology, name, disk));
   }
