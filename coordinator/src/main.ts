@@ -70,7 +70,8 @@ async function main(): Promise<void> {
   };
   const tls = tlsOf(options, log);
   const given = givenOptions(coordinatorOptions, process.argv.slice(2), process.env);
-  for (const ignored of ignoredAtStart(options, given, process.env)) log(ignoredLogEvent(ignored));
+  for (const ignored of [...ignoredAtStart(options, given, process.env), ...secrets.ignored])
+    log(ignoredLogEvent(ignored));
   const modules = await loadModules(options.reconcilers, log).catch((error: unknown) => {
     throw new OptionError(`--reconcilers: ${error instanceof Error ? error.message : String(error)}`);
   });

@@ -162,7 +162,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
         return this.machine;
       },
       transport: options.transport,
-      isFar: (node) => this.machine.clusterState.mayBeFar(node),
+      isFar: (node) => this.machine.clusterState.mayBeFar(node, options.transport.serverZone),
       clock: systemClock,
       scheduler: systemScheduler(),
       respond: (id, response) => this.settle(id, response),

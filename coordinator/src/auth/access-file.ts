@@ -1,4 +1,5 @@
 import { type Access, type AccessEntry, AccessError, parseAccess } from '@circlet/api/access-file.ts';
+import { ignoredLogEvent } from '@circlet/shared/config/ignored-settings.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { watchFiles } from '../node/watch-files.ts';
 
@@ -18,7 +19,7 @@ export function watchAccess(
   try {
     return watchFiles([path], {
       adopt: ([text = '']) => {
-        const access = parseAccess(text);
+        const access = parseAccess(text, (why) => log(ignoredLogEvent({ setting: path, why })));
         adopt(access);
         fields = changedNames(current, access.tokens);
         current = access.tokens;

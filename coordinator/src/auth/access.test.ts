@@ -2,6 +2,7 @@ import { hash } from 'node:crypto';
 import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { describe, expect, it } from 'vitest';
 import { type TestApp, testApp } from '../../testing/app.ts';
@@ -62,6 +63,21 @@ describe('access file', () => {
   ])('parseAccess rejects the file %s', (text, why) => {
     expect(() => parseAccess(text)).toThrow(AccessError);
     expect(() => parseAccess(text)).toThrow(why);
+  });
+
+  it('a coordinator starts on an access file with a repeated field, and warns with its place', () => {
+    const path = join(temporaryFolder(), 'access.json');
+    writeFileSync(path, '{"tokens": [],\n"tokens": []}');
+    const seen: unknown[] = [];
+    watchAccess(
+      path,
+      (event) => seen.push(event),
+      () => seen.push('adopted'),
+    ).close();
+    expect(seen).toMatchObject([
+      { event: 'setting_ignored', fields: { why: expect.stringContaining('line 2') } },
+      'adopted',
+    ]);
   });
 
   it('the access file is reloaded when it changes, and an invalid version is ignored, and the log names the tokens that changed', async () => {

@@ -1,3 +1,4 @@
+import { parseJsonText } from '@circlet/api/json-text.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { createLocalJWKSet, type JSONWebKeySet, type JWTVerifyGetKey } from 'jose';
 import { readFile, sleep } from '../node/builtins.ts';
@@ -112,10 +113,9 @@ async function locate({ issuer, jwks = '', log }: ProviderOptions): Promise<Loca
 async function readJson(source: string): Promise<unknown> {
   const text = URL_START.test(source) ? await download(source) : await readFile(source, 'utf8');
   try {
-    return JSON.parse(text);
-  } catch {
-    // The parser's message quotes the text, and a file named by mistake may hold a secret.
-    throw new Error(`${source} is not JSON`);
+    return parseJsonText(text);
+  } catch (error) {
+    throw new Error(`${source} is not JSON: ${(error as Error).message}`, { cause: error });
   }
 }
 

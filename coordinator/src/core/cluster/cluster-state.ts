@@ -104,9 +104,11 @@ export class ClusterState {
     };
   }
 
-  /** Whether a frame to or from the node may cross zones. A coordinator without a zone must assume so. */
-  mayBeFar(name: string): boolean {
-    return this.zone === undefined ? this.spansZones : this.nodes.get(name)?.isFar === true;
+  /** Whether the node's NATS server is outside `serverZone`, that of ours. A coordinator without a zone must assume so. */
+  mayBeFar(name: string, serverZone: string | undefined): boolean {
+    if (this.zone === undefined) return this.spansZones;
+    const view = this.nodes.get(name);
+    return (view?.natsZone ?? view?.otherZone ?? this.zone) !== (serverZone ?? this.zone);
   }
 
   preferences(vnode: number): PreferenceList {
