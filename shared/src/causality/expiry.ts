@@ -1,5 +1,5 @@
 import type { KeyState, Sibling } from './key-state.ts';
-import { endOf, exactTtl, rankOf, SHORTENINGS_MAX } from './ttl.ts';
+import { endOf, exactTtl, mergedTtl, rankOf, SHORTENINGS_MAX } from './ttl.ts';
 import type { WriteId } from './write-id.ts';
 
 /** Simultaneous touches with one TTL differ by less, and do not count as shortening each other. */
@@ -35,6 +35,23 @@ export function touched(
     if (rank > 1 + SHORTENINGS_MAX) return undefined;
     siblings.push({ ...sibling, packedTtl: exactTtl(sibling.writtenAtMs, expiresAtMs, rank) });
   }
+  return { ...state, siblings };
+}
+
+/**
+ * Returns `state` with the expiries that a touch has set in an earlier state of the key. Writes and touches that came
+ * in between keep their effect. Returns undefined if none of the touched values is still live.
+ */
+export function touchedLike(state: KeyState, earlier: KeyState, nowMs: number): KeyState | undefined {
+  const copyOf = (sibling: Sibling) =>
+    sibling.deleted || hasExpired(sibling, nowMs)
+      ? undefined
+      : earlier.siblings.find(({ writeId }) => writeId === sibling.writeId);
+  if (!state.siblings.some(copyOf)) return undefined;
+  const siblings = state.siblings.map((sibling) => ({
+    ...sibling,
+    packedTtl: mergedTtl(sibling, copyOf(sibling) ?? sibling),
+  }));
   return { ...state, siblings };
 }
 

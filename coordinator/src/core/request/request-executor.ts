@@ -1,6 +1,6 @@
 import { type Context, emptyContext, isTruncated, withoutPruned } from '@circlet/shared/causality/context.ts';
-import { hasExpired, touched } from '@circlet/shared/causality/expiry.ts';
-import { knowsWrite, type WriteId } from '@circlet/shared/causality/key-state.ts';
+import { hasExpired, touched, touchedLike } from '@circlet/shared/causality/expiry.ts';
+import { type KeyState, knowsWrite, type WriteId } from '@circlet/shared/causality/key-state.ts';
 import { usedMarker } from '@circlet/shared/causality/used-ids.ts';
 import { CLOCK_ERROR_MS, SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
@@ -48,6 +48,12 @@ interface PendingRead {
   readonly done: ((result: ReadOperationResult) => void) | undefined;
 }
 
+/** A write that a reap round has ended. It may have reached a replica, so its request can only finish it or fail as it did. */
+interface InterruptedWrite {
+  readonly state: KeyState;
+  readonly failure: Failure;
+}
+
 /**
  * Runs each client request as a sequence of read and write operations:
  *
@@ -67,11 +73,8 @@ export class RequestExecutor {
   private readonly smallBytesMax: number;
   /** The unanswered requests whose write may have a second dot. */
   private readonly withDuplicateAttempt = new Set<number>();
-  /**
-   * The requests that read again because of a reap round, each with the failure of its interrupted write. That write may
-   * have reached a replica, so no later refusal may replace its outcome `unknown`.
-   */
-  private readonly interrupted = new Map<number, Failure>();
+  /** The requests that read again because of a reap round. */
+  private readonly interrupted = new Map<number, InterruptedWrite>();
   /** The operation reports collected so far, by request id. */
   private readonly reports = new Map<number, readonly OperationReport[]>();
 
@@ -239,9 +242,12 @@ export class RequestExecutor {
     const atMs = request.atMs + Math.max(0, Math.floor(readMs - CLOCK_ERROR_MS / 2));
     const read = { ...stored, atMs };
     const live = read.state.siblings.find((sibling) => !sibling.deleted && !hasExpired(sibling, atMs));
-    const state = touched(read.state, atMs, request.expiresAtMs, readMs, request.only);
     const interrupted = this.interrupted.get(request.id);
-    if (live === undefined && interrupted !== undefined) this.fail(request, interrupted);
+    const state =
+      interrupted === undefined
+        ? touched(read.state, atMs, request.expiresAtMs, readMs, request.only)
+        : touchedLike(read.state, interrupted.state, atMs);
+    if (state === undefined && interrupted !== undefined) this.fail(request, interrupted.failure);
     else if (live === undefined) this.respond(request, { kind: 'read', read });
     else if (state === undefined) this.fail(request, { code: 'history_full' });
     else {
@@ -301,6 +307,12 @@ export class RequestExecutor {
     found?: ReadResult,
     onWritten?: (context: Context) => void,
   ): void {
+    const interrupted = this.interrupted.get(request.id);
+    // The round has pruned the id of a retry that the first read had found, so a lead would apply it again.
+    if (interrupted !== undefined && found === undefined) {
+      this.fail(request, interrupted.failure);
+      return;
+    }
     const { key, quorum, write, returnValue } = request;
     const operation = new WriteOperation({
       id: this.step.nextId(),
@@ -316,8 +328,12 @@ export class RequestExecutor {
       done: (_, result) => {
         this.recordResult(request, operation, { does: 'write', key, quorum }, resultCodeOf(result));
         if (operation.mayHaveDuplicateAttempt && !write.keyed) this.withDuplicateAttempt.add(request.id);
-        if (result.kind === 'failed' && operation.needsNewRead)
-          this.readAgain(request.touch ?? request, result.failure, deadlineMs);
+        if (result.kind === 'failed' && found !== undefined && operation.needsNewRead)
+          this.readAgain(
+            request.touch ?? request,
+            { state: found.state, failure: result.failure },
+            deadlineMs,
+          );
         else if (result.kind === 'failed') this.fail(request, result.failure);
         else if (onWritten !== undefined) onWritten(result.context);
         else if (returnValue) this.readBack(request, result, deadlineMs);
@@ -336,9 +352,9 @@ export class RequestExecutor {
   }
 
   /** Starts a request over, because what it read before a reap round must not be written after it (rule 8). */
-  private readAgain(request: WriteRequest | TouchRequest, failure: Failure, deadlineMs: number): void {
-    this.interrupted.set(request.id, failure);
-    if (this.step.nowMs >= deadlineMs) this.fail(request, failure);
+  private readAgain(request: WriteRequest | TouchRequest, write: InterruptedWrite, deadlineMs: number): void {
+    this.interrupted.set(request.id, write);
+    if (this.step.nowMs >= deadlineMs) this.fail(request, write.failure);
     else if (request.kind === 'touch') this.readThenTouch(request, deadlineMs);
     else this.readThenWrite(request, deadlineMs);
   }
@@ -457,7 +473,7 @@ export class RequestExecutor {
   }
 
   private fail(request: ClientRequest, failure: Failure): void {
-    this.respond(request, { kind: 'failed', failure: this.interrupted.get(request.id) ?? failure });
+    this.respond(request, { kind: 'failed', failure: this.interrupted.get(request.id)?.failure ?? failure });
   }
 
   private respond({ id }: ClientRequest, response: ClientResponse): void {

@@ -97,7 +97,7 @@ export function checkReceivers(cluster: ClusterView, planned: Topology): Refusal
     ? 'replace the dead nodes with new ones'
     : 'join more nodes first';
   return {
-    refusal: `these members would get more data, and their disks are full: ${listed(full)}. Give them room, or ${otherwise}`,
+    refusal: `these members would have to receive rows or hints, and their disks are full: ${listed(full)}. Give them room, or ${otherwise}`,
   };
 }
 

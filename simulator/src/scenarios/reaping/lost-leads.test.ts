@@ -83,15 +83,15 @@ describe('a write that replicates what it has read, when a reap round begins', (
   const timeoutMs = 60_000;
   const create = { idempotencyKey: 'k', condition: { kind: 'absent' }, timeoutMs } as const;
 
-  /** Holds the request's copies back until its coordinator is about to learn of the round. */
-  function interrupted(send: (story: Story) => ClientCall) {
+  /** Drops the request's copies, or their replies, until its coordinator is about to learn of the round. */
+  function interrupted(send: (story: Story) => ClientCall, lost: 'merge' | 'mergeReply' = 'merge') {
     const story = new Story({ seed: 5, storage: 3, repair: REPAIR, skew });
     const { world } = story;
     const key = story.anotherKey();
     story.written(story.remove('q', { key, context: story.written(story.put('q', 'dead', { key })) }));
     story.written(story.put('q', 'V', create));
     world.run(62_000 - world.nowMs);
-    const copies = world.tap({ from: 'p', kind: 'merge' }, 'drop');
+    const copies = world.tap({ [lost === 'merge' ? 'from' : 'to']: 'p', kind: lost }, 'drop');
     const call = send(story);
     expect(world.until(() => world.newest?.reaping !== undefined, 50_000)).toBeDefined();
     expect(call.isDone).toBe(false);
@@ -104,6 +104,21 @@ describe('a write that replicates what it has read, when a reap round begins', (
     expect(story.found(call).values).toEqual(['V']);
     story.world.run(60_000);
     expect(story.found(story.get('q')).values).toEqual([]);
+  });
+
+  it('a touch that reads again undoes no later touch or put', () => {
+    for (const value of ['V', 'new']) {
+      const { story, call } = interrupted((each) => {
+        const touch = each.touch('p', 60, { timeoutMs });
+        each.settle(100);
+        const { context } = each.found(each.get('q'));
+        each.response(value === 'V' ? each.touch('q', 3_600) : each.put('q', value, { context }));
+        return touch;
+      }, 'mergeReply');
+      story.response(call);
+      story.world.run(70_000);
+      expect(story.found(story.get('q')).values).toEqual([value]);
+    }
   });
 
   it('the retry of a conditional put reads again, and counts once', () => {
