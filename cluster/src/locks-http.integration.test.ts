@@ -32,6 +32,7 @@ interface Options {
   readonly url?: string;
   readonly id?: string;
   readonly ttl?: string;
+  readonly reserve?: string;
   readonly token?: string;
   readonly signal?: AbortSignal;
 }
@@ -44,6 +45,7 @@ function setUp() {
     const headers = {
       'circlet-ttl': ttl,
       ...(id && { 'idempotency-key': id }),
+      ...(options.reserve && { 'circlet-reserve': options.reserve }),
       ...(token && { authorization: `Bearer ${token}` }),
     };
     const response = await fetch(`${url}/v1/locks/${bucket}/${encodeURIComponent(KEY)}?${query}`, {
@@ -320,6 +322,13 @@ it.each([
   '%s of a lock with the query "%s" and the TTL %s is refused for its %s',
   async (method, query, ttl, reason) => {
     expect(await setUp().send(method, query, { ttl })).toMatchObject({ status: 400, reason });
+  },
+);
+
+it.each([{ id: 'a', reserve: '0' }, { id: 'a', reserve: '16' }, { reserve: '5' }])(
+  'the reservation %j is refused',
+  async (options) => {
+    expect(await setUp().acquire(0, options)).toMatchObject({ status: 400, reason: 'reserve' });
   },
 );
 

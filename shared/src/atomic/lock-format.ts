@@ -60,6 +60,8 @@ export interface Place {
   readonly keptUntilMs: number;
   /** The contender has given up through some coordinator. */
   readonly isWithdrawn: boolean;
+  /** The contender waits in its client, and will send a request before its turn. */
+  readonly isReserved?: boolean;
 }
 
 /** Enough for a client to back off and reach another coordinator. */
@@ -70,6 +72,11 @@ export function withdrawnAt(atMs: number): object {
   return { withdrawn: atMs };
 }
 
+/** Returns the END of a place that gets no turn, but keeps its position until then. */
+export function reservedUntil(untilMs: number): number {
+  return -untilMs;
+}
+
 /** Returns undefined if the value is not that of a queue. */
 export function placesIn(value: Uint8Array): readonly Place[] | undefined {
   const json = parsed(decoder.decode(value));
@@ -78,10 +85,14 @@ export function placesIn(value: Uint8Array): readonly Place[] | undefined {
   return entries.every(([id]) => isId(id)) ? entries.map(([id, end]) => placeOf(id, end)) : undefined;
 }
 
-/** Returns the live places behind that of the lock's owner. Those up to it have had their turn. */
+/** Returns the live and reserved places behind that of the lock's owner. Those up to it have had their turn. */
 export function waitingBehind(places: readonly Place[], owner: string | undefined, atMs: number): Place[] {
   const first = places.findIndex(({ id }) => id === owner) + 1;
-  return places.slice(first).filter(({ liveUntilMs }) => liveUntilMs > atMs);
+  return places.slice(first).filter((place) => isWaiting(place, atMs));
+}
+
+export function isWaiting({ isReserved, keptUntilMs, liveUntilMs }: Place, atMs: number): boolean {
+  return (isReserved ? keptUntilMs : liveUntilMs) > atMs;
 }
 
 function placeOf(id: string, end: unknown): Place {
@@ -89,8 +100,8 @@ function placeOf(id: string, end: unknown): Place {
     const atMs = Number((end as { readonly withdrawn?: unknown } | null)?.withdrawn) || 0;
     return { id, liveUntilMs: 0, keptUntilMs: atMs + KEPT_MS, isWithdrawn: true };
   }
-  // Earlier releases write 0 for a contender that has left, and a negative time for one that may return until then.
-  if (end <= 0) return { id, liveUntilMs: 0, keptUntilMs: -end, isWithdrawn: false };
+  // Earlier releases write 0 for a contender that has left.
+  if (end <= 0) return { id, liveUntilMs: 0, keptUntilMs: -end, isWithdrawn: false, isReserved: true };
   return { id, liveUntilMs: end, keptUntilMs: end + KEPT_MS, isWithdrawn: false };
 }
 

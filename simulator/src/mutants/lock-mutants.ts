@@ -67,6 +67,14 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     ),
   },
   {
+    name: 'lock-passes-a-resumed-place',
+    breaks: 'rule 47: a handover passes over a place that is reserved only in an outdated view',
+    file: LOCK,
+    from: 'queue.isReservedBehind(key.contender)',
+    to: 'false',
+    killedBy: scenario('a place that is resumed through q 40 ms before a release through p gets its turn'),
+  },
+  {
     name: 'lock-taken-back-from-a-twin',
     breaks: 'rule 47: an abandoned request releases the lock that a repeated one has returned',
     file: LOCK,

@@ -27,6 +27,8 @@ export interface Acquire {
   readonly waitMs: number;
   /** The client renews a grant that `isShort` before it uses it. */
   readonly takesShortLease?: boolean;
+  /** If the request is refused without a wait, the contender keeps a position in the queue for this long. */
+  readonly reserveMs?: number | undefined;
 }
 
 export type OwnerAction =

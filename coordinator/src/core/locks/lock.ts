@@ -271,7 +271,8 @@ export class Lock {
     // An older view that lacks the owner may show places that have been served since.
     if (!queue.ensureView(queue.lists(key.contender) ? sinceMs - RECENT_MS : sinceMs)) return undefined;
     const [first] = queue.behind(key.contender);
-    if (first === undefined && !queue.ensureView(sinceMs)) return undefined;
+    const mayMissWaiter = first === undefined || queue.isReservedBehind(key.contender);
+    if (mayMissWaiter && !queue.ensureView(sinceMs)) return undefined;
     queue.serve(key.contender);
     // The served places go first, or the next owner would take them for waiters.
     if (first === undefined && (queue.isGrowing || queue.isChanging(key.contender))) return undefined;

@@ -1,7 +1,9 @@
 import {
+  isWaiting,
   LOCK_QUEUE_PREFIX,
   type Place,
   placesIn,
+  reservedUntil,
   waitingBehind,
   withdrawnAt,
 } from '@circlet/shared/atomic/lock-format.ts';
@@ -25,6 +27,8 @@ export const PLACE_MS = 15_000;
 export type Change =
   /** Takes or renews it until `untilMs` on the monotonic clock. With `toEnd`, it loses its position. */
   | { readonly kind: 'keep'; readonly untilMs: number; readonly toEnd: boolean }
+  /** Keeps its position, without a turn, until this time in milliseconds since 1970. */
+  | { readonly kind: 'reserve'; readonly untilAtMs: number }
   /** Tells other coordinators that the contender has given up. `isOwn`: it has waited here. */
   | { readonly kind: 'withdraw'; readonly isOwn: boolean; readonly sinceMs: number }
   /** `serve` removes the place of an owner, and with it the live places ahead, which have had their turn. */
@@ -49,6 +53,8 @@ const UNAVAILABLE_MS = 2_000;
 const TTL_SECONDS = (2 * PLACE_MS) / 1_000;
 /** Many clients that give up must not make every write of the queue large. */
 const ENDED_MAX = 256;
+/** Reservations cost their clients nothing, so they must not fill a queue. */
+const RESERVING_PLACES_MAX = 4_096;
 const PAUSE_MS_PER_WAITER = 1;
 const PAUSE_MS_MAX = 80;
 
@@ -120,8 +126,24 @@ export class Queue {
   /** Returns the contenders that wait behind this owner, in order of arrival. */
   behind(owner: string | undefined): readonly string[] {
     return waitingBehind(this.view.places, owner, this.lock.atMs)
-      .map(({ id }) => id)
-      .filter((id) => (this.changes.get(id)?.kind ?? 'keep') === 'keep');
+      .filter((place) => this.getsTurn(place))
+      .map(({ id }) => id);
+  }
+
+  /** Whether the next place is reserved. Its contender may have resumed it through another coordinator. */
+  isReservedBehind(owner: string): boolean {
+    const [next] = waitingBehind(this.view.places, owner, this.lock.atMs);
+    return next?.isReserved === true && !this.getsTurn(next);
+  }
+
+  private getsTurn({ id, isReserved }: Place): boolean {
+    const change = this.changes.get(id);
+    return change === undefined ? !isReserved : change.kind === 'keep';
+  }
+
+  reserve(id: string, forMs: number): void {
+    if (this.view.places.length + this.changes.size < RESERVING_PLACES_MAX || this.lists(id))
+      this.change(id, { kind: 'reserve', untilAtMs: this.lock.atMs + forMs });
   }
 
   /** Replaces an unwritten change of the same place. */
@@ -199,6 +221,7 @@ export class Queue {
       const leftMs = Math.ceil(change.untilMs - this.env.step.nowMs);
       return [...(change.toEnd ? [unset(id)] : []), set(id, atMs + leftMs)];
     }
+    if (change.kind === 'reserve') return [set(id, reservedUntil(change.untilAtMs))];
     const { places } = this.view;
     const at = places.findIndex((place) => place.id === id);
     if (at < 0) return [];
@@ -218,9 +241,7 @@ export class Queue {
   /** Returns the places that nobody will resume. */
   private outdated(): readonly string[] {
     const { atMs } = this.lock;
-    const ended = this.view.places.filter(
-      ({ id, liveUntilMs }) => liveUntilMs <= atMs && !this.changes.has(id),
-    );
+    const ended = this.view.places.filter((place) => !isWaiting(place, atMs) && !this.changes.has(place.id));
     const isOutdated = ({ keptUntilMs }: Place, at: number): boolean =>
       keptUntilMs <= atMs || at < ended.length - ENDED_MAX;
     return ended.filter(isOutdated).map(({ id }) => id);

@@ -87,7 +87,9 @@ export class Waiters {
   /** Gives a request that has arrived a place, or refuses it if it does not wait. */
   enqueue(waiter: Waiter): void {
     if (endOf(waiter) <= this.env.step.nowMs) {
+      const { contender, reserveMs } = waiter.action;
       this.end(waiter, { kind: 'held' }, 'timedOut');
+      if (reserveMs !== undefined && !this.queued.has(contender)) this.queue.reserve(contender, reserveMs);
       return;
     }
     this.arrived.delete(waiter);

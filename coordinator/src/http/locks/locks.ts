@@ -9,6 +9,7 @@ import {
 import { type FullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
 import type { Acquire, Grant, LockAction, LockResult } from '../../core/locks/contract.ts';
+import { PLACE_MS } from '../../core/locks/queue.ts';
 import { HEARTBEAT_MS } from '../../core/watch/contract.ts';
 import { atomicProblemOf } from '../../service/atomic-problems.ts';
 import { problemWithoutClock } from '../../service/clock-unknown.ts';
@@ -36,6 +37,8 @@ interface LockName {
 
 const TTL_SECONDS = 15;
 const TTL_SECONDS_MAX = 86_400;
+/** A queue that nobody writes may expire after this time. */
+const RESERVE_SECONDS_MAX = PLACE_MS / 1_000;
 
 /** Handles `/v1/locks/{bucket}/{key}`: validates a request, and ends its wait when the client can no longer be served. */
 export class LockHandler {
@@ -57,6 +60,7 @@ export class LockHandler {
       ttlSeconds,
       waitMs: lockWaitSeconds(request.query) * 1_000,
       takesShortLease: takesShortLease(request),
+      reserveMs: reserveMsOf(request, named),
     };
     if (request.isDisconnected) throw new Refused(LOCK_HELD);
     const result = action.waitMs > 0 ? await this.wait(request, name, action) : await this.run(name, action);
@@ -213,6 +217,22 @@ function takesShortLease(request: HttpRequest): boolean {
   if (takes === undefined)
     throw invalidParameter('short_lease', 'Circlet-Short-Lease must be true or false.');
   return takes;
+}
+
+function reserveMsOf(request: HttpRequest, contender: string | undefined): number | undefined {
+  const text = request.header('circlet-reserve');
+  if (!text) return undefined;
+  if (!/^[1-9]\d*$/.test(text) || Number(text) > RESERVE_SECONDS_MAX)
+    throw invalidParameter(
+      'reserve',
+      `Circlet-Reserve must be a whole number of seconds from 1 to ${RESERVE_SECONDS_MAX}.`,
+    );
+  if (contender === undefined)
+    throw invalidParameter(
+      'reserve',
+      'Circlet-Reserve needs an Idempotency-Key, by which a later request resumes the place.',
+    );
+  return Number(text) * 1_000;
 }
 
 function partsOf(lease: string): { readonly holder: string; readonly ttlSeconds: number } {

@@ -1,4 +1,4 @@
-import type { Grant, LockAction, LockResult } from '@circlet/coordinator/core/locks/contract.ts';
+import type { Acquire, Grant, LockAction, LockResult } from '@circlet/coordinator/core/locks/contract.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { contenderId, LOCK_QUEUE_PREFIX } from '@circlet/shared/atomic/lock-format.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
@@ -47,7 +47,7 @@ export class LockStory {
   acquire(
     via: string,
     name: string,
-    { waitMs = 0, ttlSeconds = 600, takesShortLease = false } = {},
+    { waitMs = 0, ttlSeconds = 600, takesShortLease = false, reserveMs }: Partial<Acquire> = {},
   ): LockCall {
     return this.send(via, {
       kind: 'acquire',
@@ -56,6 +56,7 @@ export class LockStory {
       ttlSeconds,
       waitMs,
       takesShortLease,
+      reserveMs,
     });
   }
 

@@ -18,6 +18,46 @@ function messagesDuring({ world }: LockStory, kind: 'propose' | 'read', work: ()
   return count;
 }
 
+describe('reserved places', () => {
+  /** The queue has the waiter `first`, the reservations r0, r1 and so on, and the waiter `last`. */
+  function reserved(count: number) {
+    const { locks, world, owner } = heldLock();
+    const first = locks.queue('p', 'first');
+    for (let n = 0; n < count; n++) locks.result(locks.acquire('q', `r${n}`, { reserveMs: 15_000 }));
+    world.run(PROMPT_MS);
+    const last = locks.queue('p', 'last');
+    locks.release('p', owner);
+    return { locks, world, last, owner: locks.granted(first) };
+  }
+
+  it('the first of 300 contenders resumes its reserved place ahead of a later waiter', () => {
+    const { locks, world, owner, last } = reserved(300);
+    world.run(8_000);
+    const resumed = locks.queue('r', 'r0');
+    locks.release('p', owner);
+    locks.granted(resumed);
+    expect(last.result).toBeUndefined();
+  });
+
+  it.each([
+    ['p', 0],
+    ['q', 40],
+  ])('a place that is resumed through %s %i ms before a release through p gets its turn', (via, ms) => {
+    const { locks, world, owner, last } = reserved(1);
+    const resumed = locks.acquire(via, 'r0', { waitMs: 60_000 });
+    world.run(ms);
+    locks.release('p', owner);
+    locks.granted(resumed);
+    expect(last.result).toBeUndefined();
+  });
+
+  it('reservations that nobody resumes delay no waiter', () => {
+    const { locks, owner, last } = reserved(3);
+    locks.release('p', owner);
+    expect(locks.result(last, PROMPT_MS)?.kind).toBe('granted');
+  });
+});
+
 describe('handovers', () => {
   it('waiters of three coordinators get the lock in order of arrival with growing tokens, and leave no key behind', () => {
     const { locks, owner } = heldLock();
