@@ -1,5 +1,5 @@
 import math
-from typing import Any, Self
+from typing import Any, Self, cast
 
 import httpx
 
@@ -13,10 +13,13 @@ class CircletError(Exception):
     _attempts = math.inf
     """How many attempts the cause is worth. A wrong URL or certificate must not use up a long deadline."""
 
-    def __new__(cls, code: str = "", *_: Any, transient: bool = False, **__: Any) -> Self:
+    def __new__(cls, /, *args: Any, **named: Any) -> Self:
         """Chooses the subclass by the code."""
-        chosen: Any = UnavailableError if transient else _CLASSES.get(code, cls)
-        return super().__new__(chosen if cls is CircletError else cls)
+        if cls is not CircletError:
+            return super().__new__(cls)  # A subclass may take any arguments.
+        code = args[0] if args else named.get("code", "")
+        chosen: Any = UnavailableError if named.get("transient") else _CLASSES.get(code, cls)
+        return cast(Self, super().__new__(chosen))
 
     def __init__(self, code: str, detail: str, *, transient: bool = False, unknown: bool = False) -> None:
         super().__init__(code, detail)
