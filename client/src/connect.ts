@@ -1,6 +1,7 @@
 import { AtomicHandle } from './atomic/handle.ts';
 import { Lanes } from './atomic/lanes.ts';
 import type { AtomicBucket, AtomicBucketOptions } from './atomic/types.ts';
+import { WaitingRoom } from './atomic/waiting-room.ts';
 import { BucketHandle } from './bucket.ts';
 import type { Bucket, BucketOptions } from './bucket-types.ts';
 import { invalidParameter } from './errors.ts';
@@ -88,7 +89,7 @@ export function connect(given: ConnectOptions): Circlet {
   const defaults = { r, w, pr, pw, sloppy, timeoutMs };
   const raw = rawClient(http, defaults);
   const parts = { raw, retry, session: new Session(raw, defaults), queue: new KeyQueue() };
-  const atomicParts = { raw, http, retry, lanes: new Lanes(), lockWaits: { count: 0 } };
+  const atomicParts = { raw, http, retry, lanes: new Lanes(), waitingRoom: new WaitingRoom() };
   const closing = new AbortController();
   const closed = closing.signal;
   return {

@@ -310,3 +310,16 @@ func TestPutIfRefusesAnETagThatMatchesAnyVersion(t *testing.T) {
 		t.Fatal(ok, err)
 	}
 }
+
+func TestAContextOfItsOwnLeavesTimeForAFallback(t *testing.T) {
+	closed := must(net.Listen("tcp", "127.0.0.1:0"))
+	expect(t, closed.Close(), nil)
+	client := must(circlet.New(circlet.Config{URLs: []string{"http://" + closed.Addr().String()}}))
+	job, cancelJob := context.WithTimeout(ctx, time.Minute)
+	defer cancelJob()
+	call, cancel := context.WithTimeout(job, 200*time.Millisecond)
+	defer cancel()
+	_, err := circlet.NewAtomic[int](client, "prices").Get(call, "tea")
+	expect(t, codeOf(err), "unreachable")
+	expect(t, job.Err(), nil)
+}

@@ -49,6 +49,7 @@ type Client struct {
 	current   atomic.Uint32
 	transport http.RoundTripper // An http.Client would follow redirects, and put keys into its errors.
 	gates     gates
+	room      waitingRoom
 	warnedIn  atomic.Int64 // The minute of the last warning.
 }
 
@@ -58,6 +59,7 @@ func New(config Config) (*Client, error) {
 		config.URLs = strings.Split(cmp.Or(os.Getenv("CIRCLET_URL"), "http://127.0.0.1:8080"), ",")
 	}
 	c := &Client{config: config, transport: config.Transport, gates: gates{inUse: map[slot]*gate{}}}
+	c.room.lines = map[string]*line{}
 	for _, given := range config.URLs {
 		parsed, err := url.Parse(strings.TrimSpace(given))
 		if err != nil || parsed.Host == "" || (parsed.Scheme != "http" && parsed.Scheme != "https") {

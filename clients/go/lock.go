@@ -11,6 +11,7 @@ import (
 
 const (
 	lockWaitMax = 10 * time.Second // Of one request. The next resumes its place in the queue.
+	reserveMax  = 15 * time.Second
 	giveUpWait  = 500 * time.Millisecond
 )
 
@@ -31,39 +32,75 @@ func (l *Lock) Unlock() error { return l.unlock() }
 
 // Lock waits for its turn, also through an outage. The context limits the wait, and does not end a held lock.
 func (a *Atomic[T]) Lock(ctx context.Context, key string, options ...Option) (*Lock, error) {
-	r := a.lockRequest(key, options)
-	lock, err := a.awaitLock(ctx, r)
-	if ctx.Err() != nil && err != nil {
-		a.client.giveUp(ctx, r)
+	r, room := a.lockRequest(key, options), &a.client.room
+	if r.invalid != nil {
+		return nil, r.invalid
 	}
-	return lock, err
-}
-
-func (a *Atomic[T]) awaitLock(ctx context.Context, r request) (*Lock, error) {
+	ticket := room.enter(ctx, r.path())
+	defer room.leave(ticket)
 	// The first request does not wait, so that it passes a hung coordinator quickly.
+	var waits, mustGiveUp bool
 	var last error
-	for failures := 0; ; {
-		lock, err := a.client.requestLock(ctx, r)
-		if last == nil || ctx.Err() == nil {
-			last = err // The request that the context cuts short does not tell why the call was waiting.
+	for failures := 0; ctx.Err() == nil; waits = room.rest(ctx, ticket) {
+		lock, err := a.client.contend(ctx, r, waits)
+		if !details(err).Transient && !errors.Is(err, ErrLockHeld) {
+			return lock, err
+		}
+		mustGiveUp = mustGiveUp || waits || OutcomeUnknown(err)
+		if ctx.Err() != nil {
+			last = cmp.Or(last, err) // The request that the context cuts short does not tell why the call was waiting.
+			break
+		}
+		last = err
+		room.recordFailure(ticket, *details(err))
+		if waits {
+			room.offerSlot(ticket)
 		}
 		if details(err).Transient {
-			if failures == 0 && ctx.Err() == nil {
+			if failures == 0 {
 				slog.Warn("circlet: a lock waits for the cluster", "bucket", a.name, "error", err)
 			}
 			sleep(ctx, backoff(failures))
 			failures++
-		} else if !errors.Is(err, ErrLockHeld) {
-			return lock, err
-		}
-		if ctx.Err() != nil {
-			return nil, errors.Join(last, ctx.Err())
-		}
-		r.waits, r.isFinal = lockWaitMax, func(*Error) bool { return true }
-		if end, ok := ctx.Deadline(); ok {
-			r.waits = max(0, min(r.waits, time.Until(end).Truncate(time.Second)+time.Second))
 		}
 	}
+	// Other calls know better than one that has been resting why the lock has not come.
+	if shared := room.lastFailure(ticket); shared != nil && !waits {
+		own := *shared
+		own.OutcomeUnknown = OutcomeUnknown(last)
+		last = &own
+	}
+	if last == nil {
+		last = transient("deadline_exceeded", ctx.Err())
+	}
+	if mustGiveUp {
+		a.client.giveUp(ctx, r)
+	}
+	return nil, errors.Join(last, ctx.Err())
+}
+
+// contend sends one request of a call of Lock.
+func (c *Client) contend(ctx context.Context, r request, waits bool) (lock *Lock, err error) {
+	if waits {
+		r.waits, r.isFinal = secondsLeft(ctx, lockWaitMax), func(*Error) bool { return true }
+		return c.requestLock(ctx, r)
+	}
+	if c.room.isCrowded() {
+		r.headers = with(r.headers, fields{"Circlet-Reserve": seconds(secondsLeft(ctx, reserveMax))})
+	}
+	err = c.gates.run(ctx, "locks", requestsMax, func(ctx context.Context) error {
+		lock, err = c.requestLock(ctx, r)
+		return err
+	})
+	return lock, err
+}
+
+// secondsLeft rounds the context's time up to whole seconds, from one to the limit.
+func secondsLeft(ctx context.Context, limit time.Duration) time.Duration {
+	if end, ok := ctx.Deadline(); ok {
+		return min(limit, max(0, min(limit, time.Until(end))).Truncate(time.Second)+time.Second)
+	}
+	return limit
 }
 
 // TryLock is like Lock, but fails with [ErrLockHeld] instead of waiting.

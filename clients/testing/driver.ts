@@ -7,6 +7,7 @@ export interface Command {
   /**
    * `add` is an update that adds to a set of numbers, and `rewrite` one that changes nothing. `swap` and `remove`
    * read the key, and then compare and set or delete. `lock` emits its token, and perhaps `lost`, and ends after `unlock`.
+   * `turn` releases a lock as soon as it has it, and returns its token.
    */
   readonly op:
     | 'get'
@@ -24,6 +25,7 @@ export interface Command {
     | 'watch'
     | 'lock'
     | 'unlock'
+    | 'turn'
     | 'close';
   /** Commands with the same name share a client, which the first of them configures. */
   readonly client: string;

@@ -54,6 +54,7 @@ async function perform(command: Command, reply: (reply: Reply) => void): Promise
       await new Promise<void>((resolve) => unlocks.set(command.client, resolve));
       lock.signal.removeEventListener('abort', onLost);
     },
+    turn: () => atomic.withLock(key, ({ token }) => String(token), { ttlSeconds }),
     unlock: () => unlocks.get(command.client)?.(),
     close: () => client.close(),
   };

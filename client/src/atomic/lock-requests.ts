@@ -34,10 +34,14 @@ export class LockRequests {
     this.#headers = { 'idempotency-key': randomName(), 'circlet-ttl': ttlSeconds };
   }
 
+  /** If the lock is held, the acquisition keeps a place in its queue for `reserveSeconds`. */
+  tryOnce(reserveSeconds: number | undefined, options: SendOptions): Promise<Grant> {
+    const headers = { ...this.#headers, 'circlet-reserve': reserveSeconds };
+    return this.#granted({ method: 'POST', headers }, '', options);
+  }
+
   /** A request that waits is sent once, because a retry needs a new wait. */
-  acquire(waitSeconds: number, options: SendOptions): Promise<Grant> {
-    const call = { method: 'POST', headers: this.#headers } as const;
-    if (waitSeconds === 0) return this.#granted(call, '', options);
+  wait(waitSeconds: number, options: SendOptions): Promise<Grant> {
     const waitsMs = waitSeconds * 1_000;
     const headers = { ...this.#headers, 'circlet-short-lease': 'true' };
     const once = {
@@ -45,7 +49,11 @@ export class LockRequests {
       deadlineMs: options.deadlineMs && options.deadlineMs + waitsMs,
       isFinal: () => true,
     };
-    return this.#granted({ ...call, headers, waitsMs, neverHedges: true }, `?wait=${waitSeconds}`, once);
+    return this.#granted(
+      { method: 'POST', headers, waitsMs, neverHedges: true },
+      `?wait=${waitSeconds}`,
+      once,
+    );
   }
 
   renew(lease: string, options: SendOptions): Promise<Grant> {

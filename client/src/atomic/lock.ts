@@ -11,18 +11,12 @@ import { Lease, type LeaseOptions } from './lease.ts';
 import { type Grant, LockRequests, stopwatch } from './lock-requests.ts';
 import { outageWarning } from './lock-warning.ts';
 import type { LockOptions } from './types.ts';
+import type { Ticket, WaitingRoom } from './waiting-room.ts';
 
 export interface LockParts {
   readonly http: Http;
   readonly lanes: Lanes;
-  readonly lockWaits: LockWaits;
-}
-
-export interface LockWaits {
-  /** How many requests of this client wait for a lock. */
-  count: number;
-  /** The last lock for which one had to wait, and the time since it was granted. */
-  last?: { readonly path: string; readonly ageMs: () => number };
+  readonly waitingRoom: WaitingRoom;
 }
 
 const TTL_SECONDS = 15;
@@ -34,8 +28,9 @@ const WAIT_SECONDS_MAX = 10;
 /** Time for the request that is in flight when `waitMs` ends, and for a single try while a replica fails over. */
 const LAST_REQUEST_MS = 500;
 const LIMIT_MS_MIN = 2_000;
-/** Browsers and Workers allow six connections, and the requests that renew and release locks need some. */
-const FEW_WAITS = 2;
+/** A timer can fire a millisecond early. */
+const TIMER_SLACK_MS = 2;
+const RESERVE_SECONDS_MAX = 15;
 /** A lock for which this client has had to wait is taken to be held for this long afterwards. */
 const CONTENDED_MS = 200;
 
@@ -77,59 +72,80 @@ class Acquisition {
   }
 
   async run(): Promise<Lease> {
+    const { waitingRoom } = this.#parts;
+    const ticket = waitingRoom.enter(this.#requests.path);
     try {
-      return await this.#contend();
+      return await this.#contend(ticket);
     } catch (error) {
       const isOver = (this.#isInDoubt || this.#hasPlace) && (await this.#giveUp());
       throw withOutcome(error, this.#isInDoubt && !isOver ? 'unknown' : 'none');
+    } finally {
+      waitingRoom.leave(ticket);
     }
   }
 
-  async #contend(): Promise<Lease> {
-    const { signal } = this.#options;
+  async #contend(ticket: Ticket): Promise<Lease> {
     const { bucket, path } = this.#requests;
     const warn = outageWarning(bucket);
-    const tryOnce = (): Promise<Grant> => this.#requests.acquire(0, this.#options);
-    const { lanes, lockWaits } = this.#parts;
-    const mayWait = (): boolean => this.#waitMs > 0 && lockWaits.count < waitsMax();
-    let wasHeld = lockWaits.last?.path === path && lockWaits.last.ageMs() < CONTENDED_MS;
+    const { waitingRoom } = this.#parts;
+    const { lastContended } = waitingRoom;
+    let wasHeld = lastContended?.path === path && lastContended.ageMs() < CONTENDED_MS;
     // A short wait could end before the first response, although the lock is free.
-    wasHeld &&= this.#waitMs >= LIMIT_MS_MIN && mayWait();
-    // The lane lets a client's calls reach the queue in their order.
-    let result = await this.#lease(() =>
-      wasHeld ? this.#wait(this.#waitMs) : lanes.exclusive(path, signal, tryOnce),
-    );
+    wasHeld &&= this.#waitMs >= LIMIT_MS_MIN && waitingRoom.hasSlot(ticket);
+    let result = await this.#lease(() => (wasHeld ? this.#wait() : this.#tryInOrder()));
     for (let attempt = 1; result instanceof CircletError; attempt++) {
-      const leftMs = this.#waitMs - this.#waitedMs();
+      const leftMs = this.#leftMs();
       // A request that the end of the wait has cut short says nothing new.
       wasHeld = isHeld(result) || (wasHeld && leftMs <= 0 && result.code === 'deadline_exceeded');
       if (leftMs <= 0) throw wasHeld ? this.#heldError(result) : result;
       warn(wasHeld ? undefined : result);
-      if (result.code === 'lock_held' && mayWait()) {
-        result = await this.#lease(() => this.#wait(leftMs));
-      } else {
-        await pause(Math.min(leftMs, backoffMs(attempt) + pauseMsAfter(result)), signal);
-        result = await this.#lease(tryOnce);
-      }
+      if (attempt > 1) waitingRoom.offerSlot(ticket);
+      const failure: CircletError = result;
+      result = await this.#lease(() => this.#repeat(ticket, failure, attempt));
     }
     return result;
   }
 
-  async #wait(leftMs: number): Promise<Grant> {
-    const { lockWaits } = this.#parts;
-    const seconds = Math.min(WAIT_SECONDS_MAX, Math.ceil(leftMs / 1_000));
-    lockWaits.count++;
+  async #repeat(ticket: Ticket, failure: CircletError, attempt: number): Promise<Grant> {
+    const { signal } = this.#options;
+    const { waitingRoom } = this.#parts;
+    const hasOwner = failure.code === 'lock_held';
+    if (!hasOwner) await pause(Math.min(this.#leftMs(), backoffMs(attempt) + pauseMsAfter(failure)), signal);
+    await waitingRoom.rest(ticket, this.#leftMs() + TIMER_SLACK_MS, signal);
+    if (!waitingRoom.hasSlot(ticket)) return await this.#tryInOrder();
+    return await (hasOwner && this.#leftMs() > 0 ? this.#wait() : this.#try());
+  }
+
+  /** The lane lets a client's calls reach the queue in their order, and over one connection. */
+  #tryInOrder(): Promise<Grant> {
+    return this.#parts.lanes.exclusive(this.#requests.path, this.#options.signal, () => this.#try());
+  }
+
+  #try(): Promise<Grant> {
+    const reserves = this.#parts.waitingRoom.isCrowded && this.#leftMs() > 0;
+    return this.#requests.tryOnce(
+      reserves ? this.#leftSeconds(RESERVE_SECONDS_MAX) : undefined,
+      this.#options,
+    );
+  }
+
+  async #wait(): Promise<Grant> {
     this.#hasPlace = true;
-    try {
-      // A timer can fire a millisecond early.
-      const grant = await within(leftMs + 2, `waitMs of ${this.#waitMs}`, this.#options, (bounded) =>
-        this.#requests.acquire(seconds, bounded),
-      );
-      if (grant.waitedMs > 0) lockWaits.last = { path: this.#requests.path, ageMs: stopwatch() };
-      return grant;
-    } finally {
-      lockWaits.count--;
-    }
+    const limitMs = this.#leftMs() + TIMER_SLACK_MS;
+    const grant = await within(limitMs, `waitMs of ${this.#waitMs}`, this.#options, (bounded) =>
+      this.#requests.wait(this.#leftSeconds(WAIT_SECONDS_MAX), bounded),
+    );
+    if (grant.waitedMs > 0)
+      this.#parts.waitingRoom.lastContended = { path: this.#requests.path, ageMs: stopwatch() };
+    return grant;
+  }
+
+  #leftMs(): number {
+    return Math.max(0, this.#waitMs - this.#waitedMs());
+  }
+
+  #leftSeconds(max: number): number {
+    return Math.max(1, Math.min(max, Math.ceil(this.#leftMs() / 1_000)));
   }
 
   /** Returns the lease, or an error after which the call goes on. */
@@ -167,10 +183,4 @@ class Acquisition {
 /** Other data holds the key until someone deletes it. `lock_lost` means that a grant expired before it arrived. */
 function isHeld({ code, problem }: CircletError): boolean {
   return code === 'lock_held' || code === 'lock_lost' || problem?.reason === 'not_a_lock';
-}
-
-/** A call beyond this number polls, and gets the lock only when the key is free. */
-function waitsMax(): number {
-  const host: { navigator?: { userAgent?: string } } = globalThis;
-  return /^(?:Mozilla|Cloudflare)/.test(host.navigator?.userAgent ?? '') ? FEW_WAITS : Infinity;
 }

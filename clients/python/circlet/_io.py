@@ -10,7 +10,7 @@ import threading
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from concurrent.futures import Future
-from contextlib import aclosing, asynccontextmanager, closing
+from contextlib import aclosing, asynccontextmanager, closing, suppress
 from contextvars import copy_context
 from typing import Any, Generic, TypeVar, cast
 from weakref import WeakValueDictionary
@@ -19,6 +19,7 @@ import httpx
 
 from ._errors import CircletError
 from ._process import process
+from ._waiting_room import WaitingRoom
 
 T = TypeVar("T")
 Stream = tuple[httpx.Response, AsyncGenerator[bytes, None]]
@@ -38,6 +39,19 @@ def _is_reusable(refusal: httpx.Response) -> bool:
     return refusal.status_code < 500 and "circlet-trace-id" in refusal.headers
 
 
+class BlockingSignal(threading.Event):
+    async def sleep(self, seconds: float) -> None:
+        """Returns early if the signal is set."""
+        self.wait(seconds)
+
+
+class AsyncSignal(asyncio.Event):
+    async def sleep(self, seconds: float) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await self.wait()
+
+
 class _IO(Generic[T]):
     """A transport serves one request at a time, because a shared httpx pool leaks on cancellation.
 
@@ -45,12 +59,15 @@ class _IO(Generic[T]):
     """
 
     def __init__(self, tls: ssl.SSLContext) -> None:
+        self.waiting_room = WaitingRoom()
         self._tls = tls
         self._idle: list[T] = []
         self._gates: WeakValueDictionary[tuple[str, int], Any] = WeakValueDictionary()
 
 
 class BlockingIO(_IO[httpx.HTTPTransport]):
+    Signal = BlockingSignal
+
     @asynccontextmanager
     async def open(self, request: httpx.Request) -> AsyncGenerator[Stream, None]:
         async def read(response: httpx.Response) -> AsyncGenerator[bytes, None]:
@@ -112,6 +129,8 @@ class BlockingIO(_IO[httpx.HTTPTransport]):
 
 
 class AsyncIO(_IO[httpx.AsyncHTTPTransport]):
+    Signal = AsyncSignal
+
     @asynccontextmanager
     async def open(self, request: httpx.Request) -> AsyncGenerator[Stream, None]:
         transport = self._idle.pop() if self._idle else httpx.AsyncHTTPTransport(self._tls)

@@ -13,12 +13,15 @@ from ._errors import CircletError
 from ._http import ATTEMPT_SECONDS, Http, Request, backoff, log
 from ._io import run
 from ._process import process
+from ._waiting_room import Ticket
 
 TRUSTED = 0.9  # The share of a lease that the client counts on, since clocks run at different rates.
 RENEW_WITH_LEFT = 0.6  # The share of a lease that is left when the client renews it.
 RENEW_PAUSE_SECONDS_MIN = 0.05
 GIVE_UP_SECONDS = 2
 WAIT_SECONDS_MAX = 10  # Of one request. The next resumes its place in the queue.
+RESERVE_SECONDS_MAX = 15
+TRIES_MAX = 64  # So many requests that do not wait are in flight at once.
 
 
 class Lock:
@@ -88,39 +91,92 @@ class Lock:
         self._end = -math.inf
 
 
-async def _acquire(http: Http, path: str, ttl: int, end: float) -> tuple[Lock, str]:
-    # A waiter that has died must not get a whole lease.
-    headers = {"Idempotency-Key": uuid.uuid4().hex, "Circlet-TTL": str(ttl), "Circlet-Short-Lease": "true"}
-    # The first request does not wait, so that it passes a hung coordinator quickly.
-    wait = 0
-    failures = 0
-    closings = http.closings  # It rises when the application closes the client.
-    must_give_up = False  # A request has taken a place, or may have won the lock.
-    try:
+class _Acquisition:
+    """One wait for a lock. The coordinators keep the queue, so it only repeats its request."""
+
+    def __init__(self, http: Http, path: str, ttl: int, wait: float | None) -> None:
+        self._http, self._path, self._ttl = http, path, ttl
+        self._end = math.inf if wait is None else monotonic() + wait
+        self._headers = {
+            "Idempotency-Key": uuid.uuid4().hex,
+            "Circlet-TTL": str(ttl),
+            "Circlet-Short-Lease": "true",  # A waiter that has died must not get a whole lease.
+        }
+        self._closings = http.closings  # It rises when the application closes the client.
+        self._must_give_up = False  # A request has taken a place, or may have won the lock.
+        self._room, self._woken = http.io.waiting_room, http.io.Signal()
+
+    async def run(self) -> tuple[Lock, str]:
+        try:
+            if self._left() == 0:
+                return await self._send(0, {})
+            ticket = self._room.enter(self._path, self._woken.set)
+            try:
+                return await self._contend(ticket)
+            finally:
+                self._room.leave(ticket)
+        except (CircletError, asyncio.CancelledError, KeyboardInterrupt):
+            if self._must_give_up:
+                # A thread outlasts the cancellation, and the process waits for it.
+                given = (self._http.for_threads(), self._path, self._headers)
+                threading.Thread(target=_give_up, args=given, daemon=False).start()
+            raise
+
+    async def _contend(self, ticket: Ticket) -> tuple[Lock, str]:
+        room = self._room
+        while not room.is_next_to_try(ticket) and self._left() > 0:
+            await self._rest(ticket, until=room.is_next_to_try)
+        # The first request does not wait, so that it passes a hung coordinator quickly.
+        wait = 0
+        failures = 0
         while True:
             try:
-                won = await _request(http, path, headers, ttl, wait)
-                if http.closings == closings:
-                    return won
-                must_give_up = True
+                return await (self._send(wait, {}) if wait else self._try())
             except CircletError as error:
-                if wait > 0 or error.outcome_unknown:
-                    must_give_up = True
                 is_worth_retrying = error.transient or error.code in ("lock_held", "lock_lost")
-                if monotonic() >= end or not is_worth_retrying:
+                if self._left() == 0 or not is_worth_retrying:
                     raise
+                room.record_try(ticket)
+                if wait:
+                    room.offer_slot(ticket)
                 if error.transient:
-                    http.warn(f"The wait for a lock goes on after {error}")
-                    await http.io.sleep(max(0, min(backoff(failures), end - monotonic())))
+                    self._http.warn(f"The wait for a lock goes on after {error}")
+                    await self._http.io.sleep(min(backoff(failures), self._left()))
                     failures += 1
-            if http.closings != closings:
-                raise CircletError("aborted", "The client was closed while it waited for a lock.")
-            wait = math.ceil(max(0, min(WAIT_SECONDS_MAX, end - monotonic())))
-    except (CircletError, asyncio.CancelledError, KeyboardInterrupt) as error:
-        if must_give_up or not isinstance(error, CircletError):
-            # A thread outlasts the cancellation, and the process waits for it.
-            threading.Thread(target=_give_up, args=(http.for_threads(), path, headers), daemon=False).start()
-        raise
+            has_slot = await self._rest(ticket, until=room.has_slot)
+            wait = math.ceil(min(WAIT_SECONDS_MAX, self._left())) if has_slot else 0
+
+    async def _rest(self, ticket: Ticket, until: Callable[[Ticket], bool]) -> bool:
+        """Sleeps once unless the condition holds, and returns whether it holds then."""
+        self._check_open()
+        self._woken.clear()
+        if not until(ticket):
+            await self._woken.sleep(min(self._room.rest_seconds(ticket), self._left()))
+            self._check_open()
+        return until(ticket)
+
+    async def _try(self) -> tuple[Lock, str]:
+        async with self._http.io.gate("locks", TRIES_MAX, monotonic() + ATTEMPT_SECONDS):
+            seconds = math.ceil(min(RESERVE_SECONDS_MAX, self._left()))
+            reserves = seconds > 0 and self._room.is_crowded()
+            return await self._send(0, {"Circlet-Reserve": str(seconds)} if reserves else {})
+
+    async def _send(self, wait: int, headers: dict[str, str]) -> tuple[Lock, str]:
+        had_to_give_up, self._must_give_up = self._must_give_up, True
+        try:
+            won = await _request(self._http, self._path, self._headers | headers, self._ttl, wait)
+        except CircletError as error:
+            self._must_give_up = had_to_give_up or wait > 0 or error.outcome_unknown
+            raise
+        self._check_open()
+        return won
+
+    def _check_open(self) -> None:
+        if self._http.closings != self._closings:
+            raise CircletError("aborted", "The client was closed while it waited for a lock.")
+
+    def _left(self) -> float:
+        return max(0, self._end - monotonic())
 
 
 def _give_up(http: Http, path: str, headers: dict[str, str]) -> None:
@@ -155,7 +211,7 @@ async def _hold(
         if on_lost and not lock._releasing.is_set():
             on_lost()
 
-    lock, lease = await _acquire(http, path, ttl, math.inf if wait is None else monotonic() + wait)
+    lock, lease = await _Acquisition(http, path, ttl, wait).run()
     callback = notify if http.blocking else partial(asyncio.get_running_loop().call_soon_threadsafe, notify)
     threading.Thread(target=lock._keep, args=(http.for_threads(), path, lease, callback), daemon=True).start()
     try:

@@ -74,6 +74,10 @@ async def perform(client: Any, command: dict[str, Any]) -> Any:
                 manager = keys.lock(key, on_lost=lambda: reply(command, event="lost"), **options)
                 reply(command, event=str((await result(enter(manager))).token))
                 await asyncio.wrap_future(unlock)
+        case "turn":
+            async with AsyncExitStack() as stack:
+                enter = stack.enter_async_context if IS_ASYNC else stack.enter_context
+                return str((await result(enter(keys.lock(key, **options)))).token)
         case "unlock":
             unlocks[command["client"]].set_result(None)
         case "close":

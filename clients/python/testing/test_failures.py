@@ -122,6 +122,38 @@ class Failures(WithBucket):
         with other.lock("k", wait=10) as lock:
             self.assertTrue(lock.held)
 
+    def test_cancellation_and_close_end_the_calls_that_wait_in_the_client(self) -> None:
+        async def main() -> None:
+            client = AsyncCirclet()
+            keys = client.atomic(self.name)
+            with self.keys.lock("k", ttl=600):
+                calls = [asyncio.ensure_future(keys.lock("k").__aenter__()) for _ in range(20)]
+                while len(await keys.get(".circlet-lock-queue:k", {})) < 20:
+                    await asyncio.sleep(0.02)
+                calls[-1].cancel()
+                with self.assertRaises(asyncio.CancelledError):
+                    await calls.pop()
+                await client.aclose()
+            for call in calls:
+                with self.assertRaisesRegex(CircletError, "was closed"):
+                    await call
+            await client.aclose()
+
+        asyncio.run(main())
+
+    def test_the_deadline_of_a_call_leaves_time_for_a_fallback(self) -> None:
+        keys = Circlet(deadline=300).atomic(self.name)
+        with failing(10**9, refuse):
+            self.assertRaisesRegex(UnavailableError, "unreachable", keys.get, "k", deadline=0.2)
+
+    def test_a_subclass_of_the_error_takes_arguments_of_its_own(self) -> None:
+        class BadOrder(CircletError):
+            def __init__(self, order: dict[str, int], code: str = "bad_order") -> None:
+                super().__init__(code, f"Order {order['id']} is invalid.")
+
+        self.assertEqual(str(BadOrder({"id": 1})), "bad_order: Order 1 is invalid.")
+        self.assertIs(type(BadOrder({"id": 1}, code="conflict")), BadOrder)
+
     def job(self, work: Callable[[], object]) -> list[str]:
         """Runs `work` in a fork that is then killed. Returns its last write's writer and number."""
         reader, writer = os.pipe()

@@ -160,6 +160,12 @@ func (s *session) perform(c command) (any, error) {
 		<-s.unlock
 		stop()
 		return nil, errors.Join(lock.Unlock(), lock.Unlock())
+	case "turn":
+		lock, err := atomic.Lock(ctx, c.Key, options...)
+		if err != nil {
+			return nil, err
+		}
+		return strconv.FormatUint(lock.Token, 10), lock.Unlock()
 	case "unlock":
 		s.unlock <- struct{}{}
 	case "close":
