@@ -74,6 +74,7 @@ export class CommitPath {
     this.isTruncationUnrecorded = isWalTruncated;
     this.mirror = file === undefined ? undefined : new MetaMirror(mirrorPathOf(file));
     this.meta = new MetaTable(database);
+    this.meta.verify();
     this.statementBegin = database.prepare('BEGIN IMMEDIATE');
     this.statementCommit = database.prepare('COMMIT');
     this.statementRollback = database.prepare('ROLLBACK');
@@ -123,9 +124,7 @@ export class CommitPath {
 
   /** Throws {@link StoreDamaged} if the record is corrupt. */
   readMeta(name: string): Uint8Array | undefined {
-    const record = this.meta.read(name);
-    if (record === 'corrupt') throw new StoreDamaged(`the record "${name}" fails its checksum`);
-    return record;
+    return this.meta.readIntact(name);
   }
 
   /** Treats a corrupt record as absent. */
