@@ -33,3 +33,8 @@ it('a node with a full disk fails only the strict probe', () => {
   expect(isHealthy(readinessReport(node, false))).toBe(true);
   expect(readinessReport(node, true).checks['writable']).toBe('the disk is full');
 });
+
+it('a node whose disk has only the room that its restart freed fails the strict probe', () => {
+  const { node } = must(readyNet(topologyOf(['a', 'b', 'c'])).pods.get('a'), 'a');
+  expect([17e6, 1e8].map((free) => isHealthy(readinessReport(node, true, free)))).toEqual([false, true]);
+});

@@ -6,11 +6,19 @@ type Node = Pick<
   'readiness' | 'draining' | 'topology' | 'report' | 'isRefilling' | 'isRecovering'
 >;
 
+/** The reserve of a large volume. A node with less may have room only for a moment. */
+const FREE_BYTES_MIN = 64 * 1024 * 1024;
+
 /**
  * The body of `/healthz/ready`. A strict probe passes only while the node also counts towards every quorum, so that
  * an orchestrator stops no other node before then.
  */
-export function readinessReport(node: Node, isStrict: boolean, isStoreMissing = false): HealthReport {
+export function readinessReport(
+  node: Node,
+  isStrict: boolean,
+  freeBytes = Number.POSITIVE_INFINITY,
+  isStoreMissing = false,
+): HealthReport {
   const checks = Object.fromEntries(
     Object.entries(node.readiness.checks).map(([check, holds]) => [check, holds ? OK : failureOf(check)]),
   );
@@ -23,7 +31,7 @@ export function readinessReport(node: Node, isStrict: boolean, isStoreMissing = 
     checks: {
       ...checks,
       refilled: node.isRefilling ? 'not yet' : OK,
-      writable: writable ? OK : obstacle,
+      writable: writable && freeBytes >= FREE_BYTES_MIN ? OK : obstacle,
     },
     members: (node.topology?.members ?? []).map(({ name, state }) => ({
       name,

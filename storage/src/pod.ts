@@ -217,7 +217,8 @@ export class StoragePod {
 
   /** The body of `/healthz/ready`. */
   health(isStrict: boolean): HealthReport {
-    return readinessReport(this.node, isStrict, this.isStoreMissing);
+    const freeBytes = isStrict ? this.engine.availableBytes() : undefined;
+    return readinessReport(this.node, isStrict, freeBytes, this.isStoreMissing);
   }
 
   get topology(): StorageNode['topology'] {

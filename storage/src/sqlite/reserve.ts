@@ -80,7 +80,7 @@ export class Reserve {
     if (spare < 2 * this.bytes && this.walBytes < claim) store.canWrite(claim);
 
     const spareAfter = this.spareBytes(volume());
-    store.size.isSpaceNeeded = spareAfter < this.bytes;
+    store.size.isSpaceNeeded = spareAfter < 2 * this.bytes;
     this.roomBytes = spareAfter + store.size.fileBytes - store.bytes();
     this.isFull = store.readOnly || this.roomBytes < (this.isFull ? 9 / 8 : 1) * this.bytes;
     this.walRoomBytes = spareAfter - ballast.bytes + this.walBytes;
