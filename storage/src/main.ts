@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { fileErrorText } from '@circlet/shared/adapters/file-errors.ts';
 import { expiryMetrics } from '@circlet/otel/metrics/expiry-metrics.ts';
 import { watchNatsExpiries } from '@circlet/shared/adapters/nats-expiries.ts';
 import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
@@ -216,7 +217,7 @@ main().catch((error: unknown) => {
     error instanceof SecretsError ||
     error instanceof StoreUnusable ||
     error instanceof BackupUnusable;
-  const message = error instanceof Error ? error.message : String(error);
+  const message = fileErrorText(error) ?? (error instanceof Error ? error.message : String(error));
   process.stderr.write(`circlet-storage: ${message}\n`);
   process.exit(isExpected ? 78 : 1);
 });

@@ -1,6 +1,7 @@
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
+import { fileErrorText } from '@circlet/shared/adapters/file-errors.ts';
 import { Reader } from '@circlet/shared/codec/bytes.ts';
 import type { EventLog } from '@circlet/shared/diagnostics/event-log.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
@@ -32,7 +33,11 @@ export function keepEvents(
       writeFileSync(`${file}.new`, gzipSync(encoded));
       renameSync(`${file}.new`, file);
     } catch (error) {
-      log({ level: 'warn', event: 'events_not_saved', fields: { reason: String(error) } });
+      log({
+        level: 'warn',
+        event: 'events_not_saved',
+        fields: { reason: fileErrorText(error) ?? String(error) },
+      });
     }
   };
 }

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
+import { existsSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { epochBeyond, FIRST_EPOCH_MAX, restoredDiskId } from '@circlet/shared/ring/founding.ts';
@@ -14,13 +14,15 @@ import {
 } from '../core/backup/restored-store.ts';
 import { isEmpty } from '../core/reconfiguration/join-announcer.ts';
 import type { Locator } from '../core/store/store.ts';
+import { ballastPathOf } from '../sqlite/ballast.ts';
 import { asStoreError, isDiskFull } from '../sqlite/errors.ts';
 import { MetaMirror, mirrorPathOf } from '../sqlite/integrity/meta-mirror.ts';
 import { watermarkPathOf } from '../sqlite/integrity/wal-watermark.ts';
 import { corruptMarkerPathOf } from '../sqlite/integrity/quarantine.ts';
 import { SqliteStore } from '../sqlite/sqlite-store.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
-import { lockPathOf, StoreLock } from '../sqlite/store-lock.ts';
+import { lockPathOf } from '../sqlite/store-access.ts';
+import { StoreLock } from '../sqlite/store-lock.ts';
 import { syncDirectory } from '../sync-directory.ts';
 import { BackupUnusable } from './manifest.ts';
 import { bytesIn, locationOf, type NodeBackup, readBackups } from './read-backup.ts';
@@ -59,7 +61,6 @@ const PROGRESS_EVERY_MS = 5_000;
  * {@link BackupUnusable}, the data directory is unchanged.
  */
 export async function restoreBackup(options: RestoreOptions): Promise<number> {
-  mkdirSync(options.dataDir, { recursive: true });
   const lock = new StoreLock(join(options.dataDir, STORE_FILE));
   try {
     return await restoreLocked(options);
@@ -161,7 +162,12 @@ export function removeBlankStore(dataDir: string): void {
 }
 
 function removeStore(path: string): void {
-  const sideFiles = [watermarkPathOf(path), mirrorPathOf(path), corruptMarkerPathOf(path)];
+  const sideFiles = [
+    watermarkPathOf(path),
+    mirrorPathOf(path),
+    corruptMarkerPathOf(path),
+    ballastPathOf(path),
+  ];
   for (const file of [`${path}-wal`, `${path}-shm`, ...sideFiles, path]) rmSync(file, { force: true });
 }
 

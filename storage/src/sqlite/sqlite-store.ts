@@ -1,6 +1,4 @@
 import { randomBytes } from 'node:crypto';
-import { mkdirSync } from 'node:fs';
-import { dirname } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import {
@@ -93,7 +91,6 @@ export class SqliteStore implements Store {
   }: SqliteOptions) {
     const isFile = path !== ':memory:';
     this.file = isFile ? path : undefined;
-    if (isFile) mkdirSync(dirname(path), { recursive: true });
     this.lock = isFile ? new StoreLock(path) : undefined;
     const isWalTruncated = isFile && this.isWalTruncated(path);
     this.database = new DatabaseSync(path);

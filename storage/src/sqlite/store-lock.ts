@@ -1,5 +1,6 @@
 import { DatabaseSync } from 'node:sqlite';
 import { toOpenError } from './errors.ts';
+import { ensureWritable, lockPathOf } from './store-access.ts';
 
 /**
  * Gives one process exclusive access to a store's files. SQLite's own lock comes too late, because the WAL is
@@ -9,8 +10,9 @@ import { toOpenError } from './errors.ts';
 export class StoreLock {
   private readonly file: DatabaseSync;
 
-  /** Throws {@link StoreUnusable} if another process holds the lock. */
+  /** Creates the directory. Throws if this process may not write the files, or another holds the lock. */
   constructor(path: string) {
+    ensureWritable(path);
     this.file = new DatabaseSync(lockPathOf(path));
     try {
       // A journal file would need space, and the disk may be full.
@@ -25,5 +27,3 @@ export class StoreLock {
     this.file.close();
   }
 }
-
-export const lockPathOf = (path: string) => `${path}.lock`;

@@ -1,6 +1,7 @@
 import { createReadStream } from 'node:fs';
 import { mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import { fileCause } from '@circlet/shared/adapters/file-errors.ts';
 import { NoSuchFile, type Repository } from './repository.ts';
 
 /** Sync this often, because one large flush at the end would saturate the disk for other users. */
@@ -56,6 +57,8 @@ export class Directory implements Repository {
       await mkdir(dirname(target), { recursive: true });
       await rename(unfinished, target);
       for (const folder of new Set([dirname(target), this.locationOf('.')])) await syncDirectory(folder);
+    } catch (error) {
+      throw this.unwritable(error);
     } finally {
       await file.close();
       await rm(unfinished, { force: true });
@@ -64,19 +67,26 @@ export class Directory implements Repository {
 
   async remove(path: string): Promise<void> {
     const staged = (await this.namesIn('')).filter((name) => name.startsWith(stagedName(path)));
-    for (const each of [...staged, path]) await rm(this.locationOf(each), { recursive: true, force: true });
+    for (const each of [...staged, path])
+      await rm(this.locationOf(each), { recursive: true, force: true }).catch((cause: unknown) =>
+        Promise.reject(this.unwritable(cause)),
+      );
   }
 
   private async namesIn(folder: string): Promise<readonly string[]> {
     return await readdir(this.locationOf(folder)).catch((error: unknown) => {
       if (codeOf(error) === 'ENOENT') return [];
-      throw error;
+      throw Object.assign(
+        new Error(`cannot read ${this.locationOf(folder)}: ${fileCause(error)}`, { cause: error }),
+        { code: codeOf(error) },
+      );
     });
   }
 
-  private unwritable(cause: unknown): Error {
+  private unwritable(cause: unknown): unknown {
+    if (!(cause instanceof Error && 'syscall' in cause)) return cause;
     const user = process.getuid === undefined ? 'this user' : `user ${process.getuid()}`;
-    const message = `${user} cannot write to the backup directory (${codeOf(cause)}): ${this.root}`;
+    const message = `${user} cannot write to the backup directory (${codeOf(cause)}): ${this.root}: ${fileCause(cause)}`;
     return new Error(message, { cause });
   }
 }

@@ -1,0 +1,28 @@
+import { statSync } from 'node:fs';
+import { dirname } from 'node:path';
+import { makeDirectory, UnwritableError, whyUnwritable } from '@circlet/shared/adapters/file-errors.ts';
+import { ballastPathOf } from './ballast.ts';
+import { StoreUnusable } from './errors.ts';
+import { mirrorPathOf } from './integrity/meta-mirror.ts';
+import { walPathOf, watermarkPathOf } from './integrity/wal-watermark.ts';
+
+export const lockPathOf = (path: string) => `${path}.lock`;
+
+/**
+ * Creates a store's directory, and throws unless this process can write it and the store's files. SQLite would report
+ * such a file as an I/O error, or with the code of a corrupt header.
+ */
+export function ensureWritable(path: string): void {
+  const directory = dirname(path);
+  makeDirectory(directory);
+  const obstacle = whyUnwritable(directory);
+  if (obstacle !== undefined) throw new UnwritableError(directory, obstacle);
+  const sideFiles = [walPathOf, lockPathOf, watermarkPathOf, mirrorPathOf, ballastPathOf].map((of) =>
+    of(path),
+  );
+  for (const file of [path, ...sideFiles]) {
+    const isDirectory = statSync(file, { throwIfNoEntry: false })?.isDirectory() === true;
+    const why = isDirectory ? 'it is a directory' : whyUnwritable(file);
+    if (why !== undefined) throw new StoreUnusable(`cannot write ${file}: ${why}`);
+  }
+}
