@@ -90,7 +90,11 @@ async function main(): Promise<void> {
     events.recordAlarm(options.name, entry, Date.now());
   };
   const given = givenOptions(storageOptions, process.argv.slice(2), process.env);
-  for (const ignored of [...ignoredAtStart(options, given, process.env), ...ignoredForBackups])
+  for (const ignored of [
+    ...ignoredAtStart(options, given, process.env),
+    ...ignoredForBackups,
+    ...secrets.ignored,
+  ])
     log(ignoredLogEvent(ignored));
   let hasTopology = false;
   const nats = {
