@@ -58,7 +58,7 @@ function view(changes: typeof responses, pod = 'storage-1', api = newApi()) {
 }
 
 it('the ordinals of a StatefulSet end after its replicas, wherever they start', async () => {
-  expect(await view({})).toEqual({ name: 'storage', ordinalsEnd: 3, isDeleted: false, pods: [] });
+  expect(await view({})).toMatchObject({ name: 'storage', ordinalsEnd: 3, isDeleted: false, pods: [] });
   expect(await view({ [SET]: setWith({ ordinals: { start: 2 } }) })).toMatchObject({ ordinalsEnd: 5 });
 });
 
@@ -67,6 +67,15 @@ it.each([
   ['is in a namespace that is being deleted', { [NAMESPACE]: { metadata: DELETED } }],
 ])('a StatefulSet that %s is ending', async (_, changes) => {
   expect(await view(changes)).toBe('ending');
+});
+
+it('a pod is unplaced if it is Pending or missing, unless it is scaled away', async () => {
+  const items = [
+    { metadata: { name: 'storage-0' }, spec: {} },
+    { metadata: { name: 'storage-1' }, spec: { nodeName: 'a' } },
+    { metadata: { name: 'storage-3' }, spec: {} },
+  ];
+  expect(await view({ [PODS]: { items } })).toMatchObject({ unplaced: ['storage-0', 'storage-2'] });
 });
 
 it('an expired token makes the view unknown, unless there is a spare one', async () => {
@@ -106,6 +115,7 @@ it('what the account may not read is unknown, and the rest is still read', async
     name: 'storage',
     ordinalsEnd: 3,
     isDeleted: false,
+    unplaced: [],
   });
   expect(await view({ [SET]: 403 })).toBe('unknown');
 });

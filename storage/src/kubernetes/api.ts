@@ -32,6 +32,8 @@ export interface SetView {
   readonly isDeleted: boolean;
   /** Undefined if the account may not list pods, as under the manifests of earlier releases. */
   readonly pods: readonly PodView[] | undefined;
+  /** The pods that the StatefulSet wants, but that have no machine or do not exist yet. */
+  readonly unplaced: readonly string[];
 }
 
 /** What Kubernetes says of a StatefulSet. It is `ending` if all of its pods stop, and `unknown` if the API does not tell. */
@@ -68,6 +70,7 @@ interface StatefulSet {
 
 interface Pod {
   readonly metadata: Metadata;
+  readonly spec?: { readonly nodeName?: string };
   readonly status?: { readonly conditions?: readonly { readonly type: string; readonly status: string }[] };
 }
 
@@ -119,6 +122,7 @@ export class KubernetesApi {
       ordinalsEnd: this.ordinalsEnd,
       isDeleted: (found === 404 || set.metadata?.deletionTimestamp !== undefined) && !isOrphan,
       pods: pods?.map((each) => podView(each, name, set)),
+      unplaced: pods === undefined ? [] : unplacedOf(pods, name, set),
     };
   }
 
@@ -181,6 +185,15 @@ export class KubernetesApi {
         .end(body && JSON.stringify(body));
     });
   }
+}
+
+function unplacedOf(pods: readonly Pod[], setName: string, { spec }: StatefulSet): string[] {
+  const placed = new Set(
+    pods.filter((pod) => pod.spec?.nodeName !== undefined).map(({ metadata }) => metadata.name),
+  );
+  const start = spec?.ordinals?.start ?? 0;
+  const wanted = Array.from({ length: spec?.replicas ?? 0 }, (_, i) => `${setName}-${start + i}`);
+  return wanted.filter((name) => !placed.has(name));
 }
 
 function podView({ metadata, status }: Pod, setName: string, set: StatefulSet): PodView {

@@ -13,14 +13,16 @@ interface Situation {
   readonly checks?: Record<string, string>;
   readonly draining?: string;
   readonly replicas?: number;
+  readonly unplaced?: readonly string[];
 }
 
-function viewsOf({ pods = {}, members = {}, checks, draining, replicas = 4 }: Situation) {
+function viewsOf({ pods = {}, members = {}, checks, draining, replicas = 4, unplaced = [] }: Situation) {
   const healthy = { uid: 'u', isReady: true, isOutdated: false, mustStopNow: false };
   const set = {
     name: 's',
     ordinalsEnd: replicas,
     isDeleted: false,
+    unplaced,
     pods: NAMES.filter((name) => pods[name] !== null).map((name) => ({
       name,
       deletedAtMs: name === 's-2' ? 5000 : undefined,
@@ -40,6 +42,8 @@ function viewsOf({ pods = {}, members = {}, checks, draining, replicas = 4 }: Si
 
 const decide = (situation: Situation, name = 's-2') => new Turn(name).decide(...viewsOf(situation), 0);
 const DOWN = { members: { 's-0': { status: 'down' } } } as const;
+/** The member s-1 was removed, and its pod is Pending. */
+const UNPLACED = { members: { 's-1': null }, pods: { 's-1': { isReady: false } }, unplaced: ['s-1'] };
 
 it.each<[string, Situation]>([
   ['s-0 is down', DOWN],
@@ -47,6 +51,8 @@ it.each<[string, Situation]>([
   ['s-3 is refilling', { members: { 's-3': { state: 'refilling' } } }],
   ['s-1 is not ready', { pods: { 's-1': { isReady: false } } }],
   ['s-1 has no pod', { pods: { 's-1': null } }],
+  ['s-1 has no machine', UNPLACED],
+  ['s-0 has no machine', { ...DOWN, unplaced: ['s-0'], checks: { refilled: 'not yet' } }],
   ['s-1 stops first', { pods: { 's-1': { deletedAtMs: 4000 } } }],
   ['s-0 stops first', { pods: { 's-0': { deletedAtMs: 6000, mustStopNow: true } } }],
   ['elsewhere is down', { members: { elsewhere: { status: 'down' } } }],
@@ -63,6 +69,10 @@ it.each<[string, Situation]>([
   ['it has the override and drains', { replicas: 2, pods: { 's-2': { mustStopNow: true } } }],
   ['it refills', { ...DOWN, checks: { refilled: 'not yet' } }],
   ['it is no member', { ...DOWN, checks: { member: 'not yet' } }],
+  [
+    'it is no member, and a member needs its machine',
+    { ...DOWN, unplaced: ['s-0'], checks: { member: 'not yet' } },
+  ],
   ['it is scaled away before the founding', { replicas: 2, checks: { topology: 'not yet' } }],
   ['the kubelet restarts its container', { ...DOWN, pods: { 's-2': { deletedAtMs: undefined } } }],
   ['it was scaled back before it could leave', { draining: 'cannot leave yet' }],
@@ -76,6 +86,7 @@ it('a pod stops at once if the whole cluster stops', () => {
 
 it.each<[string, Situation]>([
   ['is scaled away', { ...DOWN, replicas: 2 }],
+  ['is scaled away to free its machine', { ...UNPLACED, replicas: 2 }],
   ['has begun to leave', { draining: 'x', members: { 's-2': { state: 'leaving' } } }],
   [
     'has left, but not yet exited',
@@ -233,6 +244,11 @@ it('a waiting pod evicts only pods that are down, unready and outdated', () => {
   expect(evicted({ status: 'alive', state: 'refilling' }, {})).toEqual([]);
   for (const pod of [{ isOutdated: false }, { isReady: true }, { deletedAtMs: 0 }])
     expect(evicted({}, pod)).toEqual([]);
+});
+
+it('a waiting pod evicts an outdated pod that has no machine, because its successor may find one', () => {
+  const verdict = decide({ ...UNPLACED, pods: { 's-1': { isReady: false, isOutdated: true } } });
+  expect(verdict).toMatchObject({ kind: 'wait', evict: [{ name: 's-1' }] });
 });
 
 describe('a pod that is not serving', () => {

@@ -8,7 +8,7 @@ export type Verdict =
   | {
       readonly kind: 'wait';
       readonly why: string;
-      /** Pods that are down, and that the rollout would replace only after this one. */
+      /** Pods that are down or have no machine, and that the rollout would replace only after this one. */
       readonly evict: readonly PodView[];
     };
 
@@ -33,6 +33,8 @@ const NO_API = 'the Kubernetes API refuses this pod or is unreachable';
  * views, because each misses something. Gossip sees a dead machine long before Kubernetes does, and the topology
  * shows the refill of a pod that is Ready because it runs an earlier release. Kubernetes knows which pods are about
  * to stop.
+ *
+ * No member stops while another pod has no machine, because that pod could take the member's and keep it down.
  *
  * Terminating pods take turns: first those that are not Ready, as with a full disk, and then in the order of their
  * deletion. That order is the same for all of them, and a pod never waits for a later one that is up, so they cannot
@@ -71,6 +73,9 @@ export class Turn {
       const obstacle = inCluster(member) ?? this.inKubernetes(set, member.name, fails('writable'));
       return obstacle === undefined ? [] : `${member.name} ${obstacle}`;
     });
+    const unplaced = set?.unplaced ?? [];
+    for (const name of unplaced)
+      if (!others.some((member) => member.name === name)) obstacles.push(`${name} has no machine`);
     const deletedMs = this.deleted.measure(set?.isDeleted === true, nowMs);
     const abandonedMs = this.abandoned.measure(set === undefined && fails('bus'), nowMs);
     const unusedMs = this.unused.measure(!isServing, nowMs);
@@ -88,7 +93,13 @@ export class Turn {
     if (drains) return { kind: 'drain' };
     // After a failed liveness probe, or when the machine shuts down, the kubelet would soon kill the node.
     if (set?.pods !== undefined && pod?.deletedAtMs === undefined) return stop('the kubelet stops it');
-    if (set !== undefined && (fails('member') || fails('refilled'))) return stop('no quorum counts on it');
+    if (set !== undefined && (fails('member') || fails('refilled')))
+      return fails('member') || unplaced.length === 0
+        ? stop('no quorum counts on it')
+        : wait(
+            unplaced.map((name) => `${name} has no machine`),
+            toEvict(set, others),
+          );
     if (unusedMs >= UNUSED_MS) return stop('it is not serving');
     if (!isServing) return wait([`${this.name} is not serving, and may recover`]);
     if (set === undefined && (calmMs < CALM_MS || !hasSlot(this.name, others, nowMs)))
@@ -181,7 +192,8 @@ function hasSlot(own: string, others: readonly MemberHealth[], nowMs: number): b
 }
 
 function toEvict(set: SetView | undefined, others: readonly MemberHealth[]): readonly PodView[] {
-  return others
-    .flatMap(({ name, status }) => (status === 'down' ? (podOf(set, name) ?? []) : []))
+  const down = others.filter(({ status }) => status === 'down').map(({ name }) => name);
+  return [...new Set([...down, ...(set?.unplaced ?? [])])]
+    .flatMap((name) => podOf(set, name) ?? [])
     .filter((each) => each.isOutdated && !each.isReady && each.deletedAtMs === undefined);
 }
