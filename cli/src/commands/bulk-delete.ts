@@ -3,15 +3,15 @@ import { pagesOf } from '@circlet/client/list-keys.ts';
 import { type AtomicOption, lacksAtomicRoutes, mayHaveAtomicKeys } from '../support/atomic-option.ts';
 import { deleteAtomicKeys, deleteKeys } from '../support/delete-keys.ts';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
-import { explain, explaining, exitOf, reasonOf, traceOf, usageFailure } from '../output/failure.ts';
+import { explain, explaining, exitOf, reasonOf, traceOf } from '../output/failure.ts';
 import { formatCount, plural } from '../output/human.ts';
-import { readLine } from '../support/input.ts';
+import { confirm } from '../support/input.ts';
 import { showLine } from '../output/progress-display.ts';
 import { clientFrom, type GlobalOptions, type QuorumOptions } from '../support/settings.ts';
 import { shellWord } from '../output/shell.ts';
 import { onFirstSignal, warnOnSignal } from '../support/signals.ts';
 import { isInterruption, withRetry } from '../support/with-retry.ts';
-import { say, sayError, sayWarning, stderrIsTerminal, writeData, writeJson } from '../output/terminal.ts';
+import { say, sayError, sayWarning, writeData, writeJson } from '../output/terminal.ts';
 import { exitFor } from '../support/pages.ts';
 
 /** `circlet delete BUCKET --prefix P` and `--all`. It lists twice, to count and to delete, and holds one page at a time. */
@@ -117,14 +117,10 @@ class BulkDelete {
 
   async #confirm(): Promise<void> {
     if (this.#options.yes) return;
-    if (!process.stdin.isTTY || !stderrIsTerminal())
-      throw usageFailure(
-        'nothing was deleted: there is no terminal for the confirmation prompt. Give --yes to confirm.',
-      );
-    const reply = await readLine(
-      `Delete ${this.#counted === 1 ? 'it' : 'them'}? This cannot be undone. [y/N] `,
+    await confirm(
+      `Delete ${this.#counted === 1 ? 'it' : 'them'}? This cannot be undone.`,
+      'nothing was deleted',
     );
-    if (!/^y(es)?$/i.test(reply.trim())) throw usageFailure('nothing was deleted.');
   }
 
   async #delete(): Promise<void> {

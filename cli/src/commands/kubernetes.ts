@@ -2,6 +2,7 @@ import { Argument, type Command, Option } from 'commander';
 import manifest from '../../package.json' with { type: 'json' };
 import type { Flags } from '../kubernetes/choices.ts';
 import type { GrantOptions } from '../kubernetes/grant.ts';
+import type { ReplaceOptions } from '../kubernetes/machines/replace.ts';
 import type { RotateOptions } from '../kubernetes/rotation/rotate.ts';
 import { writeData, writeJson } from '../output/terminal.ts';
 import { type GlobalOptions, parseEvery, wholeNumber } from '../support/settings.ts';
@@ -72,7 +73,32 @@ export function addKubernetes(program: Command): void {
     await printNext(renew, await renewCertificates(directory, host));
   });
 
+  addReplace(kubernetes);
   addAccessCommands(kubernetes);
+}
+
+function addReplace(kubernetes: Command): void {
+  kubernetes
+    .command('replace')
+    .summary('get a storage pod off a dead machine')
+    .description(
+      'Move storage pods from dead machines to others, and wait until they have their data. It shows its plan and asks first. ' +
+        'It deletes a volume only if that died with its machine or belongs to no member. Running it again is safe.',
+    )
+    .argument('<dir>', 'directory that "init" wrote')
+    .argument('<pod...>', 'storage pods whose machines are dead, such as storage-1')
+    .option('--shrink', 'do without a spare machine: restore the copies on the other members, and scale down')
+    .option('--lose-data', 'go ahead although the dead disks may have the only copies of some writes')
+    .option('--yes', 'do not ask for confirmation')
+    .addOption(
+      new Option('--for <duration>', 'stop waiting after this long')
+        .argParser(parseEvery)
+        .default(21_600_000, '6h'),
+    )
+    .action(async (directory: string, pods: string[], options: ReplaceOptions) => {
+      const { replacePods } = await import('../kubernetes/machines/replace.ts');
+      await replacePods(directory, pods, options);
+    });
 }
 
 function addAccessCommands(kubernetes: Command): void {

@@ -76,10 +76,10 @@ const CLUSTER_BACKUP: Shape = { name: 'string', nodes: 'number', missing: ['stri
 export class AdminClient {
   readonly #raw: RawClient;
 
-  constructor(options: AdminOptions) {
+  constructor(options: AdminOptions, token = tokenFrom(options)) {
     this.#raw = connect({
       url: options.admin,
-      token: tokenFrom(options),
+      token,
       timeoutMs: TIMEOUT_MS,
       retry: false,
     }).raw;

@@ -3,7 +3,7 @@ import { open } from 'node:fs/promises';
 import { createInterface } from 'node:readline';
 import { fileFailure, usageFailure } from '../output/failure.ts';
 import { formatBytes } from '../output/human.ts';
-import { sayRaw } from '../output/terminal.ts';
+import { sayRaw, stderrIsTerminal } from '../output/terminal.ts';
 
 /** Larger than any cluster's value limit. It keeps an endless pipe from filling memory. */
 const VALUE_BYTES_MAX = 64 * 1024 * 1024;
@@ -45,6 +45,16 @@ async function readValue(source: string): Promise<Buffer> {
     );
   }
   return Buffer.concat(chunks, bytes);
+}
+
+/** Throws unless the user agrees on a terminal. `otherwise` is such as "nothing was deleted". */
+export async function confirm(question: string, otherwise: string): Promise<void> {
+  if (!process.stdin.isTTY || !stderrIsTerminal())
+    throw usageFailure(
+      `${otherwise}: there is no terminal for the confirmation prompt. Give --yes to confirm.`,
+    );
+  const reply = await readLine(`${question} [y/N] `);
+  if (!/^y(es)?$/i.test(reply.trim())) throw usageFailure(`${otherwise}.`);
 }
 
 /** Prompts on stderr and reads one line from stdin. Returns an empty string if stdin ends first. */

@@ -17,7 +17,10 @@ import {
   decode,
   encode,
   kubectl,
+  kubectlDelete,
   kubectlGet,
+  kubectlPatch,
+  MANAGER,
   uses,
   versionPattern,
   versionsOf,
@@ -218,7 +221,7 @@ export class ClusterSecrets extends SecretStore {
     for (const { kind = '', metadata } of new Set(
       restarts.flatMap((name) => this.usersOf(versionPattern(name))),
     ))
-      kubectl(['-n', this.namespace, 'patch', kind, metadata.name, MANAGER, '-p', JSON.stringify(patch)]);
+      kubectlPatch(this.namespace, kind, metadata.name, patch);
   }
 
   /**
@@ -231,14 +234,7 @@ export class ClusterSecrets extends SecretStore {
     const type = kind === 'Secret' ? KEPT : undefined;
     const preconditions = { uid: live?.metadata.uid, resourceVersion: live?.metadata.resourceVersion };
     const isReplaceable = live !== undefined && live.type === type;
-    if (live !== undefined && !isReplaceable) {
-      const path = `/api/v1/namespaces/${namespace}/secrets/${name}`;
-      kubectl(['delete', '--raw', path, '-f', '-'], {
-        apiVersion: 'v1',
-        kind: 'DeleteOptions',
-        preconditions,
-      });
-    }
+    if (live !== undefined && !isReplaceable) kubectlDelete(namespace, `secrets/${name}`, preconditions);
     const metadata = { name, namespace, ...(isReplaceable && preconditions) };
     kubectl([isReplaceable ? 'replace' : 'create', '--validate=false', MANAGER, '-f', '-'], {
       apiVersion: 'v1',
@@ -271,6 +267,3 @@ export class ClusterSecrets extends SecretStore {
     });
   }
 }
-
-/** Flux reverts the fields that kubectl's own managers have set. */
-const MANAGER = '--field-manager=circlet';

@@ -16,13 +16,19 @@ export interface ApiObject {
     readonly resourceVersion?: string;
     readonly creationTimestamp: string;
     readonly labels?: Readonly<Record<string, string>>;
+    readonly annotations?: Readonly<Record<string, string>>;
     readonly managedFields?: readonly { readonly time?: string }[];
   };
   readonly data?: Data;
   readonly spec?: object;
   readonly status?: {
     readonly phase?: string;
-    readonly conditions?: readonly { readonly type: string; readonly status: string }[];
+    readonly conditions?: readonly {
+      readonly type: string;
+      readonly status: string;
+      readonly reason?: string;
+      readonly message?: string;
+    }[];
   };
 }
 
@@ -51,6 +57,26 @@ export function kubectlGet(namespace: string | undefined, kinds: string, name?: 
   if (namespace === undefined) args.push('--all-namespaces');
   if (name !== undefined) args.push(`--field-selector=metadata.name=${name}`);
   return (JSON.parse(kubectl([...args, '--show-managed-fields'])) as { items: ApiObject[] }).items;
+}
+
+/** Flux reverts the fields that kubectl's own managers have set. */
+export const MANAGER = '--field-manager=circlet';
+
+export function kubectlPatch(namespace: string, kind: string, name: string, patch: object): void {
+  kubectl(['-n', namespace, 'patch', kind, name, MANAGER, '-p', JSON.stringify(patch)]);
+}
+
+/** Deletes an object, such as `pods/storage-1`, only if it still has this `uid`, and this `resourceVersion` if one is given. */
+export function kubectlDelete(namespace: string, path: string, preconditions: object): void {
+  const options = { apiVersion: 'v1', kind: 'DeleteOptions', preconditions };
+  kubectl(['delete', '--raw', `/api/v1/namespaces/${namespace}/${path}`, '-f', '-'], options);
+}
+
+/** For a pod or a machine. */
+export function isReady(object: ApiObject): boolean {
+  return (
+    object.status?.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True') === true
+  );
 }
 
 export const encode = (text: string): string => Buffer.from(text).toString('base64');

@@ -1,7 +1,15 @@
 import { EXIT } from '../../output/exit-codes.ts';
 import { Failure } from '../../output/failure.ts';
 import { innerCertificates } from '../certificates.ts';
-import { type ApiObject, decode, kubectlGet, uses, versionPattern, versionsOf } from '../cluster/kubectl.ts';
+import {
+  type ApiObject,
+  decode,
+  isReady,
+  kubectlGet,
+  uses,
+  versionPattern,
+  versionsOf,
+} from '../cluster/kubectl.ts';
 import { KEPT } from '../cluster/layout.ts';
 import type { SecretStore } from '../secret-store.ts';
 import { applicationsIn } from '../tokens.ts';
@@ -131,8 +139,7 @@ function lagOf(pod: ApiObject, secret: ApiObject | undefined, expected: Expected
     if (Date.now() < changedMs + RELOADED_WITHIN_MS)
       return `may take ${RELOADED_WITHIN_MS / 1000} s from the apply to reload ${name}`;
   }
-  const isReady = pod.status?.conditions?.some(({ type, status }) => type === 'Ready' && status === 'True');
-  return isReady === true ? undefined : 'is not Ready';
+  return isReady(pod) ? undefined : 'is not Ready';
 }
 
 function holds({ data }: ApiObject, expected: Expected['data']): boolean {

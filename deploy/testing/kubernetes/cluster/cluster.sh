@@ -340,7 +340,7 @@ make_network() {
 
 make_storage_classes() {
   local class
-  for class in zonal shared; do
+  for class in zonal local shared; do
     jq -n --arg name $class '{
       apiVersion: "storage.k8s.io/v1", kind: "StorageClass", provisioner: "kube.test/directory",
       metadata: {name: $name, annotations: {"storageclass.kubernetes.io/is-default-class": "\($name == "zonal")"}},

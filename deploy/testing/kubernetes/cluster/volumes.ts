@@ -6,6 +6,7 @@ const PROVISIONER = 'kube.test/directory';
 /** For each storage class, the label that the nodes which may mount a volume have in common. */
 const REACH: Readonly<Record<string, string>> = {
   zonal: 'topology.kubernetes.io/zone',
+  local: 'kubernetes.io/hostname',
   shared: 'kubernetes.io/os',
 };
 
@@ -16,7 +17,7 @@ export async function provideVolumes({ all, named, call }: Objects, state: strin
     const key = REACH[spec.storageClassName];
     if (!key || spec.volumeName || metadata.deletionTimestamp || named('volumes', name)) continue;
     const isShared = spec.storageClassName === 'shared';
-    // Like a cloud's block storage, the other class leaves a ReadWriteMany claim pending.
+    // Like a cloud's block storage, the other classes leave a ReadWriteMany claim pending.
     if (!isShared && spec.accessModes.includes('ReadWriteMany')) continue;
     const node = named('nodes', metadata.annotations?.['volume.kubernetes.io/selected-node']);
     const value = isShared ? 'linux' : node?.metadata.labels?.[key];

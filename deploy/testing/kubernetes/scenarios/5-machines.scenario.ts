@@ -3,8 +3,8 @@ import { expect, it, onTestFinished } from 'vitest';
 import { parse } from 'yaml';
 import { backupVolume, EXAMPLE, namesIn } from '../backups.ts';
 import { countKeys, expectNoFailureDuring, failuresDuring, fill, nodeOfLoad } from '../load.ts';
-import { apply, circlet, connected, deploy, edit, expectHealthy } from '../overlay.ts';
-import { expectWaiting, logged, pod, pods } from '../pods.ts';
+import { circlet, connected, deploy, edit, expectHealthy, startOver } from '../overlay.ts';
+import { expectWaiting, logged, type Pod, pod, pods } from '../pods.ts';
 import { CLUSTER_SH, IS_OWN_CLUSTER } from '../settings.ts';
 import { commands, kubectl, manual, sh } from '../shell.ts';
 
@@ -39,6 +39,13 @@ async function cutPower(NODE: string): Promise<void> {
   });
 }
 
+/** Runs the manual's command for a dead machine, and returns what it says. */
+async function replace(name: string, flags = ''): Promise<string> {
+  const said = await manual('kubernetes replace', { 'storage-1': `${name} 2>&1 ${flags}` });
+  process.stdout.write(`${said}\n`);
+  return said;
+}
+
 it('a power cut loses no write, and no other pod stops until the lost one is back', async ({ skip }) => {
   skip(!IS_OWN_CLUSTER, "only the harness's own machines can be switched off");
   await deploy();
@@ -55,7 +62,7 @@ it('a power cut loses no write, and no other pod stops until the lost one is bac
     await sh(`kubectl wait --for=condition=Ready=Unknown --timeout=2m node/${NODE}`);
   });
   await expectNoFailureDuring(async () => {
-    await manual('NoExecute', { NODE });
+    expect(await replace(lost.name, '--yes')).not.toContain('Delete the claim');
     await expect.poll(async () => (await pod(other.name)).uid).not.toBe(other.uid);
     await expectHealthy();
   });
@@ -82,28 +89,36 @@ it('a restore works while a machine with a storage pod is dead', async ({ skip }
   expect((await pods()).filter(({ node }) => node === NODE)).toEqual([]);
 });
 
-/** Connects as the manual says, but to a cluster that need not be healthy. */
-function whileDegraded(script: string): Promise<string> {
-  const untilForwarded = `timeout 30 bash -c 'until : >/dev/tcp/127.0.0.1/8180; do sleep 0.2; done' 2>/dev/null`;
-  return manual('port-forward', {
-    '8180 &': '8180 >&2 &',
-    'circlet wait --members 6': `${untilForwarded}\n${script}`,
-  });
-}
-
 /** Compares the values on all disks with the keys that a client can list. */
 async function copiesPerKey(): Promise<number> {
-  const { nodes } = JSON.parse(await whileDegraded('circlet status -o json'));
+  const { nodes } = JSON.parse(await circlet('status -o json'));
   const copies = (nodes as { liveKeys?: number }[]).reduce((sum, { liveKeys = 0 }) => sum + liveKeys, 0);
   return copies / (await countKeys());
 }
 
+/** Until Kubernetes notices, the Service may send requests to a coordinator on the machine, so some may fail. */
+async function killMachineOf({ node }: Pod): Promise<void> {
+  await failuresDuring(async () => {
+    await cutPower(must(node, 'the pod has a machine'));
+    await sh(`kubectl wait --for=condition=Ready=Unknown --timeout=2m node/${node}`);
+  });
+}
+
+async function expectRollout(size: number): Promise<void> {
+  const before = (await pods('storage')).map(({ uid }) => uid);
+  await kubectl('rollout restart statefulset/storage');
+  await expectHealthy(size);
+  expect((await pods('storage')).filter(({ uid }) => before.includes(uid))).toEqual([]);
+}
+
+const claims = async () => (await kubectl('get pvc -o jsonpath={.items[*].metadata.uid}')).split(' ');
+
 // @rule 45
-it('a machine that dies for good is removed without a spare, and a scale-down frees one for its pod', async ({
-  skip,
-}) => {
+it('"replace --shrink" does without a dead machine, however often it is interrupted, and a rollout follows', {
+  timeout: 1_800_000,
+}, async ({ skip }) => {
   skip(!IS_OWN_CLUSTER, "only the harness's own machines can be switched off");
-  // Every machine has a storage pod, so the dead one's volume is out of reach, as a local disk would be.
+  // Every machine has a storage pod.
   await deploy({ size: 6 });
   await fill();
   const spared = await nodeOfLoad();
@@ -111,24 +126,55 @@ it('a machine that dies for good is removed without a spare, and a scale-down fr
     (await pods('storage')).slice(1, -1).find(({ node }) => node !== spared),
     'a pod in the middle runs on another machine than the load',
   );
-  const NODE = must(lost.node, 'the pod has a machine');
-  // Until Kubernetes notices, the Service may send requests to a coordinator on that machine.
-  await failuresDuring(async () => {
-    await cutPower(NODE);
-    await sh(`kubectl wait --for=condition=Ready=Unknown --timeout=2m node/${NODE}`);
-  });
+  await killMachineOf(lost);
   await expectNoFailureDuring(async () => {
-    const { digest } = JSON.parse(await whileDegraded(`circlet cluster plan remove ${lost.name} -o json`));
-    await whileDegraded(commands('plan remove', { 'storage-1': lost.name, DIGEST: digest }));
-    expect(await whileDegraded('circlet wait --members 5 --for 1m')).toContain('healthy, with 5 nodes');
+    // Each run has time for one step.
+    await expect
+      .poll(() => replace(lost.name, '--shrink --yes --for 50ms || [ $? = 6 ]'), { timeout: 480_000 })
+      .toContain('Nothing is left to do');
+    expect(await replace(lost.name, '--shrink')).not.toContain('The plan');
+    await sh('kubectl apply -k my-cluster');
+    await expectHealthy(5);
+
+    await kubectl('scale statefulset/storage --replicas 6');
+    await kubectl('delete pod storage-0 --wait=false');
+    await expectWaiting('storage-0', /^storage-5 has no machine$/);
+    await sh('kubectl apply -k my-cluster');
+    await expectRollout(5);
   });
   await expect.poll(copiesPerKey, { timeout: 60_000 }).toBe(3);
+});
 
+it('"replace" refills one of three pods with local disks once it has a machine, and a rollout follows', {
+  timeout: 1_800_000,
+}, async ({ skip }) => {
+  skip(!IS_OWN_CLUSTER, "only the harness's own machines can be switched off");
+  // The class of a StatefulSet's volumes cannot change.
+  await startOver();
+  const patch = { op: 'add', path: '/spec/volumeClaimTemplates/0/spec/storageClassName', value: 'local' };
+  await deploy({ patches: [{ kind: 'StatefulSet', name: 'storage', patch }] });
+  await fill();
+  const [lost, healthy] = await victims();
+  const used = (await pods('storage')).map(({ node }) => node).join(',');
+  const spares = `-l 'kubernetes.io/hostname notin (${used})'`;
+  await sh(`kubectl cordon ${spares}`);
+  onTestFinished(async () => void (await sh(`kubectl uncordon ${spares}`)));
+  const before = await claims();
+  await killMachineOf(lost);
   await expectNoFailureDuring(async () => {
-    await manual('NoExecute', { NODE });
-    await expect.poll(() => pod(lost.name)).toMatchObject({ node: undefined });
-    await manual('delete pvc', { 'storage-2': lost.name });
-    await apply({ size: 5 });
-    await expectHealthy(5);
+    expect(await replace(healthy.name, '--yes')).toContain(`${lost.name} is down`);
+    await expect(replace(lost.name)).rejects.toThrow(/Delete the claim.*Give --yes/s);
+    await expect(replace(lost.name, '--shrink --yes')).rejects.toThrow('Run this without --shrink');
+    expect(await claims()).toEqual(before);
+
+    await expect
+      .poll(() => replace(lost.name, '--yes --for 30s || [ $? = 6 ]'))
+      .toContain(`no machine can take ${lost.name}`);
+    await sh(`kubectl uncordon ${spares}`);
+    expect(await replace(lost.name)).toContain('is up and has its data');
+    expect((await claims()).filter((uid) => before.includes(uid))).toHaveLength(2);
+    await expectRollout(3);
   });
+  await expect.poll(copiesPerKey, { timeout: 60_000 }).toBe(3);
+  await startOver();
 });
