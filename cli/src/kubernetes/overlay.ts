@@ -79,6 +79,8 @@ function components({ isTrial, hasJaeger, source, ingress: { kind } }: Choices):
     hasJaeger && component('jaeger'),
     ...['prometheus', 'nats-tls', 'network-policies'].map(component),
     !isTrial && component('coordinator-hpa'),
+    !isTrial &&
+      `  # Saves traffic between zones, but needs six coordinators and an even load: docs/operations/sizing.md.\n  # ${component('zone-routing').trim()}`,
     kind !== 'none' && component(kind === 'gateway' ? 'gateway' : 'ingress'),
     '  # Add further components, such as those for backups, here: "https" patches what comes before it.',
     source !== undefined &&

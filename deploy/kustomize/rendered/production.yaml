@@ -1818,7 +1818,6 @@ spec:
   selector:
     app.kubernetes.io/component: coordinator
     app.kubernetes.io/name: circlet
-  trafficDistribution: PreferClose
 ---
 apiVersion: v1
 kind: Service
@@ -2501,7 +2500,7 @@ spec:
         averageUtilization: 70
         type: Utilization
     type: Resource
-  minReplicas: 6
+  minReplicas: 2
   scaleTargetRef:
     apiVersion: apps/v1
     kind: Deployment

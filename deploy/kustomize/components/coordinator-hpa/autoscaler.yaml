@@ -11,8 +11,7 @@ spec:
     apiVersion: apps/v1
     kind: Deployment
     name: coordinator
-  # Two in each of three zones, so that a client whose coordinator hangs has another in its zone.
-  minReplicas: 6
+  minReplicas: 2
   maxReplicas: 18
   metrics:
     - type: Resource

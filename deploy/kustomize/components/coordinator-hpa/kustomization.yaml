@@ -10,11 +10,3 @@ patches:
     patch: |-
       - op: remove
         path: /spec/replicas
-  # Clients use the coordinators of their own zone, or all if it has none that is ready.
-  - target:
-      kind: Service
-      name: circlet
-    patch: |-
-      - op: add
-        path: /spec/trafficDistribution
-        value: PreferClose

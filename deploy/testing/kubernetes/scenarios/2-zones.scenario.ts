@@ -36,7 +36,7 @@ it('a value crosses zones twice in a put and never in a get, also after a rollou
   skip,
 }) => {
   skip(!IS_OWN_CLUSTER, "only the harness's own network can be metered");
-  await deploy();
+  await deploy({ components: ['zone-routing'] });
   await untilAllAreHome();
   await expectTrafficToStayInZones();
   await expectNoFailureDuring(async () => {
