@@ -1,4 +1,5 @@
 import { execFile } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -17,7 +18,7 @@ interface Listed {
 }
 
 const CIRCLET = join(import.meta.dirname, '../../cli/bin/circlet.mjs');
-const CAN_RUN = HAS_API_SERVER && hasHistory(RELEASE.v020);
+const CAN_RUN = HAS_API_SERVER && hasHistory(RELEASE.v020) && hasHistory(RELEASE.v030);
 let server: ApiServer;
 let namespaces = 0;
 
@@ -44,6 +45,10 @@ function setUp() {
         .tokens.map(({ name }: { name: string }) => name)
         .toSorted();
     },
+    ingressSecret: async () => {
+      const { type, data } = JSON.parse(await sh('kubectl -n $NS get secret circlet-tls -o json'));
+      return { type, certificate: atob(data['tls.crt']) };
+    },
     /** The data of every Secret that the workloads mount. */
     mounted: async () => {
       const all = await objects('secrets,statefulsets,deployments');
@@ -61,6 +66,11 @@ function setUp() {
 
 const rotated = (overlay: string, what: string) =>
   `k rotate ${overlay} ${what}; for step in 1 2 3; do k rotate ${overlay} --applied $step; done`;
+
+const INGRESS = '--ingress nginx --host kv.example.org';
+const TLS = 'kubernetes.io/tls';
+/** Puts a certificate from another CA into the overlay `a`. */
+const BUY_CERTIFICATE = `rm -rf seller; init seller ${INGRESS}; cp seller/secrets/circlet-tls.* a/secrets`;
 
 describe.runIf(CAN_RUN)('operators who share a cluster', { timeout: 600_000 }, () => {
   beforeAll(async () => void (server = await startApiServer()));
@@ -93,6 +103,59 @@ describe.runIf(CAN_RUN)('operators who share a cluster', { timeout: 600_000 }, (
     expect(await tokens()).toEqual(['admin', 'shop']);
     await sh('k upgrade old; kubectl apply -k old');
     expect(await mounted()).toEqual(current);
+  });
+
+  it("an overlay of 0.2.0 keeps its small autoscaler, its way to renew the Ingress's certificate, and the use of its saved folder", async () => {
+    const { home, sh, read, ingressSecret, mounted, tokens } = setUp();
+    const released = join(previousReleaseIn(home, RELEASE.v020), 'cli/bin/circlet.mjs');
+    await sh(`CLI=${released} init a ${INGRESS}; ${BUY_CERTIFICATE}
+      echo '  - { target: { kind: HorizontalPodAutoscaler }, patch: "- { op: add, path: /spec/maxReplicas, value: 4 }" }' >> a/kustomization.yaml
+      kubectl apply -k a; cp -a a/secrets saved`);
+    expect(await sh('k upgrade a 2>&1')).toContain('still applies its images, replicas and settings');
+    await sh(`${BUY_CERTIFICATE}; kubectl apply -k a`);
+    expect(await ingressSecret()).toEqual({ type: TLS, certificate: read('seller/secrets/circlet-tls.crt') });
+
+    const before = await mounted();
+    await sh('kubectl -n $NS delete secrets --all');
+    await expect(sh('k recover a')).rejects.toThrow('saved.json has newer secrets');
+    await expect(sh('rm -r a/secrets; k recover a')).rejects.toThrow('lacks cluster');
+    await expect(sh('cp -a seller/secrets a; k recover a')).rejects.toThrow('another cluster');
+    await expect(sh('cp saved/* a/secrets; k credentials a')).rejects.toThrow('kubernetes recover a');
+    await sh('k recover a; kubectl apply -k a; k recover a');
+    expect(await mounted()).toEqual(before);
+    await sh('k grant a shop');
+    expect(await tokens()).toEqual(['admin', 'shop']);
+  });
+
+  it('an overlay of 0.3.0 keeps its zone routing, regains the TLS type, and is told how to use files that no apply reads', async () => {
+    const { home, sh, read, ingressSecret } = setUp();
+    const released = join(previousReleaseIn(home, RELEASE.v030), 'cli/bin/circlet.mjs');
+    await sh(`export CLI=${released}; init a ${INGRESS}; kubectl apply -k a; k upgrade a`);
+    const routing = () => sh('kubectl kustomize a | grep -E "trafficDistribution|minReplicas"');
+    const [secret, routed] = [await ingressSecret(), await routing()];
+    expect(secret.type).toBe('circlet/kept');
+    await sh('KUBECONFIG=/dev/null k upgrade a; k upgrade a');
+    expect(await ingressSecret()).toEqual({ ...secret, type: TLS });
+    expect(await routing()).toBe(routed);
+
+    await sh(`${BUY_CERTIFICATE}; echo CIRCLET_BACKUP_URL=s3://backups > a/secrets/s3.env`);
+    const remedies = new Set((await sh('k credentials a 2>&1')).match(/(?<=run: circlet kubernetes ).*/g));
+    expect(remedies.size).toBe(2);
+    for (const remedy of remedies) await sh(`k ${remedy}`);
+    expect(await sh('k credentials a 2>&1')).not.toContain('no apply reads');
+    await expect(
+      sh('k renew a --ingress-cert a/secrets/ca.crt --ingress-key a/secrets/circlet-tls.key'),
+    ).rejects.toThrow('is not the key');
+    expect(await ingressSecret()).toEqual({ type: TLS, certificate: read('seller/secrets/circlet-tls.crt') });
+  });
+
+  it("renew mends the Ingress's certificate after an older copy has put back one of a replaced CA", async () => {
+    const { sh, read, ingressSecret } = setUp();
+    await sh(`init a ${INGRESS}; kubectl apply -k a; cp -a a old; ${rotated('a', 'ca')}`);
+    await expect(sh('kubectl apply -k old')).rejects.toThrow('field is immutable');
+    await sh('k renew a');
+    const { publicKey } = new X509Certificate(read('a/secrets/ca.crt'));
+    expect(new X509Certificate((await ingressSecret()).certificate).verify(publicKey)).toBe(true);
   });
 
   it('simultaneous grants all take effect, also while they move the secrets, and restart no pod', async () => {
@@ -149,10 +212,10 @@ describe.runIf(CAN_RUN)('operators who share a cluster', { timeout: 600_000 }, (
     );
     await expect(sh('init b; k edit a cluster < b/secrets/cluster')).rejects.toThrow('cannot change');
     await expect(sh('echo key | k edit a s3.env')).rejects.toThrow('line 1');
-    await sh('echo CIRCLET_BACKUP_URL=s3://a=b | k edit a s3.env');
+    await sh('echo CIRCLET_BACKUP_URL=s3://backups/a=b | k edit a s3.env');
     expect(
       atob(await sh('kubectl -n $NS get secret circlet-backup-s3 -o jsonpath={.data.CIRCLET_BACKUP_URL}')),
-    ).toBe('s3://a=b');
+    ).toBe('s3://backups/a=b');
 
     const circlet = `${process.execPath} ${CIRCLET} kubernetes`;
     const edit = (editor: string) => {
@@ -174,6 +237,15 @@ describe.runIf(CAN_RUN)('operators who share a cluster', { timeout: 600_000 }, (
     expect(await sh(String.raw`kubectl -n $NS get configmap circlet-ca -o 'jsonpath={.data.ca\.crt}'`)).toBe(
       read('a/secrets/ca.crt'),
     );
+    await sh(
+      'kubectl -n $NS create configmap circlet-ca --dry-run=client -o json | kubectl apply --server-side -f -',
+    );
+    expect(
+      JSON.parse(await sh('kubectl -n $NS get configmap circlet-ca -o jsonpath={.metadata.annotations}')),
+    ).toMatchObject({
+      'argocd.argoproj.io/sync-options': 'Prune=false,Delete=false',
+      'kustomize.toolkit.fluxcd.io/prune': 'disabled',
+    });
     expect(await sh('kubectl kustomize a')).not.toContain('BEGIN CERTIFICATE');
 
     await sh(`kubectl -n $NS delete secrets --all; init b --cert-manager; ${apply('b')}

@@ -15,7 +15,7 @@ export const HAS_API_SERVER =
 
 export interface ApiServer {
   /** The variables with which kubectl reaches it. */
-  readonly env: { readonly KUBECONFIG: string; readonly PATH: string };
+  readonly env: { readonly KUBECONFIG: string; readonly KUBECACHEDIR: string; readonly PATH: string };
   stop(): Promise<void>;
 }
 
@@ -83,6 +83,7 @@ export async function startApiServer(): Promise<ApiServer> {
   };
   const env = {
     KUBECONFIG: file('kubeconfig', JSON.stringify(config)),
+    KUBECACHEDIR: join(home, 'cache'),
     PATH: SEARCH_PATH,
   };
   await until(

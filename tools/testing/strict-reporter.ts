@@ -43,5 +43,3 @@ export default class StrictReporter implements Reporter {
     }
   }
 }
-
-export const CI_REPORTERS: readonly Reporter[] = [new StrictReporter()];

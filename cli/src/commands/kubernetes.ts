@@ -4,9 +4,16 @@ import type { Flags } from '../kubernetes/choices.ts';
 import type { GrantOptions } from '../kubernetes/grant.ts';
 import type { ReplaceOptions } from '../kubernetes/machines/replace.ts';
 import type { RotateOptions } from '../kubernetes/rotation/rotate.ts';
+import { usageFailure } from '../output/failure.ts';
 import { writeData, writeJson } from '../output/terminal.ts';
 import { type GlobalOptions, parseEvery, wholeNumber } from '../support/settings.ts';
 import { addTokenOptions, parseLifetime } from '../support/token-options.ts';
+
+interface RenewOptions {
+  readonly host?: string;
+  readonly ingressCert?: string;
+  readonly ingressKey?: string;
+}
 
 /** Adds `circlet kubernetes`. Its code loads on use, so that other commands start as fast without it. */
 export function addKubernetes(program: Command): void {
@@ -67,17 +74,39 @@ export function addKubernetes(program: Command): void {
     .summary("renew an overlay's certificates")
     .description('Issue the certificates again, from the same CA and for the same keys.')
     .argument('<dir>', 'directory that "init" wrote')
-    .option('--host <name>', "new host name for the Ingress's certificate");
-  renew.action(async (directory: string, { host }: { host?: string }) => {
-    const { renewCertificates } = await import('../kubernetes/renew.ts');
-    await printNext(renew, await renewCertificates(directory, host));
+    .option('--host <name>', "new host name for the Ingress's certificate")
+    .addOption(
+      new Option(
+        '--ingress-cert <file>',
+        'only give the Ingress this certificate chain from another CA',
+      ).conflicts('host'),
+    )
+    .option('--ingress-key <file>', 'the key of that certificate');
+  renew.action(async (directory: string, { host, ingressCert, ingressKey }: RenewOptions) => {
+    const { renewCertificates, replaceIngressCertificate } = await import('../kubernetes/renew.ts');
+    if (ingressCert !== undefined && ingressKey !== undefined)
+      await printNext(renew, await replaceIngressCertificate(directory, ingressCert, ingressKey));
+    else if (ingressCert === ingressKey) await printNext(renew, await renewCertificates(directory, host));
+    else throw usageFailure('give both --ingress-cert and --ingress-key.');
   });
 
-  addReplace(kubernetes);
+  addRepairCommands(kubernetes);
   addAccessCommands(kubernetes);
 }
 
-function addReplace(kubernetes: Command): void {
+function addRepairCommands(kubernetes: Command): void {
+  const recover = kubernetes
+    .command('recover')
+    .summary('put saved secret files into a lost namespace')
+    .description(
+      "Create the namespace and its Secrets in kubectl's context, from a copy of DIR/secrets that is older than their move into the cluster.",
+    )
+    .argument('<dir>', 'directory that "init" wrote');
+  recover.action(async (directory: string) => {
+    const { recoverSecrets } = await import('../kubernetes/recover.ts');
+    await printNext(recover, await recoverSecrets(directory));
+  });
+
   kubernetes
     .command('replace')
     .summary('get a storage pod off a dead machine')

@@ -14,6 +14,7 @@ export interface Certificate {
 /** Apple's systems refuse a server certificate that is valid for more than 825 days. */
 export const CERTIFICATE_DAYS = 730;
 export const INGRESS_SECRET = 'circlet-tls';
+export const INGRESS_FILES = [`${INGRESS_SECRET}.crt`, `${INGRESS_SECRET}.key`] as const;
 
 /** The certificates inside the cluster. */
 export function innerCertificates(namespace: string): Certificate[] {

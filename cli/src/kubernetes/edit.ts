@@ -11,6 +11,7 @@ import type { TokenEntry } from '../support/new-token.ts';
 import { clusterIdOf, S3_ENV } from './cluster/layout.ts';
 import { readText } from './files.ts';
 import { openSecrets } from './open-secrets.ts';
+import { problemOfS3Env } from './s3-env.ts';
 import type { SecretStore } from './secret-store.ts';
 import { ACCESS, checkAccess, effectOnTokens, isOperators, tokensOf } from './tokens.ts';
 
@@ -25,10 +26,10 @@ export async function editSecret(directory: string, name: string): Promise<void>
       EXIT.failure,
     );
   const before = textOf(store, name);
-  const save = (text: string): void => {
+  const save = async (text: string): Promise<void> => {
     if (text === before) return say(`${name} is unchanged.`);
     if (name === ACCESS) checkTokens(store, text, before);
-    else check(name, text, before);
+    else await check(name, text, before);
     store.reload();
     if (textOf(store, name) !== before)
       throw new Failure(`${REFUSED}, because another command has changed ${name}.`, EXIT.failure);
@@ -39,7 +40,7 @@ export async function editSecret(directory: string, name: string): Promise<void>
     store.change({ [name]: text });
     say(effect);
   };
-  if (!process.stdin.isTTY) return save(await readAll(process.stdin));
+  if (!process.stdin.isTTY) return await save(await readAll(process.stdin));
 
   const folder = mkdtempSync(join(tmpdir(), 'circlet-edit-'));
   const draft = join(folder, name);
@@ -48,7 +49,7 @@ export async function editSecret(directory: string, name: string): Promise<void>
     const editor = process.env['KUBE_EDITOR'] || process.env['EDITOR'] || 'vi';
     if (spawnSync(`${editor} "${draft}"`, { shell: true, stdio: 'inherit' }).status !== 0)
       throw new Failure(`${REFUSED}, because ${editor} failed.`, EXIT.failure);
-    save(readText(draft));
+    await save(readText(draft));
   } catch (error) {
     say(`Your text is in ${draft}.`);
     throw error;
@@ -68,15 +69,9 @@ function checkTokens(store: SecretStore, text: string, before: string): void {
     );
 }
 
-function check(name: string, text: string, before: string): void {
-  const problem = name === S3_ENV ? problemOfVariables(text) : problemOfSecretsFile(text, before);
+async function check(name: string, text: string, before: string): Promise<void> {
+  const problem = name === S3_ENV ? await problemOfS3Env(text) : problemOfSecretsFile(text, before);
   if (problem !== undefined) throw new Failure(`${REFUSED}: ${problem}.`, EXIT.failure);
-}
-
-function problemOfVariables(text: string): string | undefined {
-  const bad = text.split('\n').findIndex((line) => !/^\s*($|#|[\w.-]+=)/.test(line));
-  if (bad >= 0) return `line ${bad + 1} is not NAME=VALUE`;
-  return /^\s*CIRCLET_BACKUP_URL=./m.test(text) ? undefined : 'CIRCLET_BACKUP_URL is missing';
 }
 
 function problemOfSecretsFile(text: string, before: string): string | undefined {

@@ -6,7 +6,8 @@ import { shellWord } from '../output/shell.ts';
 import { say, sayWarning } from '../output/terminal.ts';
 import { ATTEMPTS, ClusterSecrets } from './cluster/cluster-secrets.ts';
 import { convert, differingFiles } from './cluster/convert.ts';
-import { Conflict, kubectl } from './cluster/kubectl.ts';
+import { ignoredFiles, warnOfIgnored } from './cluster/ignored-files.ts';
+import { Conflict, requireContext } from './cluster/kubectl.ts';
 import { CLUSTER_ID, clusterIdOf } from './cluster/layout.ts';
 import { readText } from './files.ts';
 import { progressIn } from './rotation/progress.ts';
@@ -80,17 +81,35 @@ export async function changeSecrets<T>(
   }
 }
 
+/** Moves the secrets, or rewrites what an earlier release has moved. The rest of an upgrade needs no cluster. */
+export async function upgradeSecrets(directory: string): Promise<void> {
+  if (!isConverted(directory)) {
+    await openSecrets(directory, 'upgrade');
+    return;
+  }
+  try {
+    requireContext();
+    await changeSecrets(directory, (store) => store.change({}));
+  } catch (error) {
+    if (!(error instanceof Failure)) throw error;
+    sayWarning(
+      `this upgrades only the overlay, so run it again with access to the cluster. As for the Secrets: ${error.message}`,
+    );
+  }
+}
+
 async function openConverted(directory: string): Promise<ClusterSecrets> {
   const cluster = readCluster(directory);
   if (cluster.state === undefined || cluster.id !== readText(join(directory, CLUSTER_ID)).trim())
     throw new Failure(
-      `in kubectl's context, the namespace ${cluster.namespace} does not hold the secrets of ${directory}, so nothing was changed. Switch the context. If the namespace was lost, see "Disaster recovery" in docs/operations/kubernetes.md.`,
+      `in kubectl's context, the namespace ${cluster.namespace} does not hold the secrets of ${directory}, so nothing was changed. Switch the context. If the namespace was lost, put your saved secrets/ back, and run "circlet kubernetes recover ${shellWord(directory)}"; see "Disaster recovery" in docs/operations/kubernetes.md.`,
       EXIT.failure,
     );
   cluster.reload();
   // A pull leaves the files from before the move, which may include the only copy of the CA's key.
   const folder = new SecretsFolder(directory);
   if (folder.has(ACCESS) && cluster.has(ACCESS)) await convert(folder, cluster);
+  warnOfIgnored(folder, cluster, ignoredFiles(folder, folder.kustomization));
   return cluster;
 }
 
@@ -108,8 +127,7 @@ function clusterOf(folder: SecretsFolder): ClusterSecrets | undefined {
   const consequence = `so this command uses only ${folder.path('')}`;
   let cluster: ClusterSecrets;
   try {
-    // Without a context, kubectl would try localhost:8080.
-    if (process.env['KUBERNETES_SERVICE_HOST'] === undefined) kubectl(['config', 'current-context']);
+    requireContext();
     cluster = new ClusterSecrets(folder.directory);
   } catch (error) {
     if (!(error instanceof Failure)) throw error;

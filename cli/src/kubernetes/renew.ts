@@ -6,10 +6,19 @@ import { Failure, fileFailure, usageFailure } from '../output/failure.ts';
 import { shellWord } from '../output/shell.ts';
 import { say, sayWarning } from '../output/terminal.ts';
 import { issue } from './authority.ts';
-import { type Certificate, INGRESS_SECRET, ingressCertificate, innerCertificates } from './certificates.ts';
+import {
+  type Certificate,
+  INGRESS_FILES,
+  INGRESS_SECRET,
+  ingressCertificate,
+  innerCertificates,
+} from './certificates.ts';
 import { parseHost } from './choices.ts';
+import { generatedBy } from './cluster/generators.ts';
+import { readText } from './files.ts';
 import { changeSecrets } from './open-secrets.ts';
 import type { SecretStore } from './secret-store.ts';
+import { SecretsFolder } from './secrets-folder.ts';
 import { applyCommands, ofTheApply } from './tokens.ts';
 
 interface Pair {
@@ -21,6 +30,31 @@ interface Pair {
 export function renewCertificates(directory: string, newHost: string | undefined): Promise<string[]> {
   const host = newHost === undefined ? undefined : parseHost(newHost);
   return changeSecrets(directory, (store) => renew(store, host));
+}
+
+/** `circlet kubernetes renew --ingress-cert`: gives the Ingress a certificate from another CA. */
+export function replaceIngressCertificate(
+  directory: string,
+  certificateFile: string,
+  keyFile: string,
+): Promise<string[]> {
+  const [text, key] = [readText(certificateFile), readText(keyFile)];
+  const certificate = parseCertificate(text, certificateFile);
+  checkKey({ certificate, key }, keyFile, certificateFile);
+  if (certificate.validToDate.getTime() < Date.now())
+    throw new Failure(`${certificateFile} expired on ${dayOf(certificate)}.`, EXIT.failure);
+  const [certificateName, keyName] = INGRESS_FILES;
+  const files = { [certificateName]: text, [keyName]: key };
+  return changeSecrets(directory, (store) => {
+    if (!store.has(certificateName))
+      throw usageFailure(`--ingress-cert does not apply: ${directory} has no ${certificateName}.`);
+    store.change(files);
+    // Otherwise the next apply would put the old certificate back.
+    const folder = new SecretsFolder(directory);
+    if (generatedBy(folder.kustomization, 'secretGenerator').includes(INGRESS_SECRET)) folder.change(files);
+    say(`${store.path(certificateName)} is valid until ${dayOf(certificate)}.`);
+    return applyCommands(store, []);
+  });
 }
 
 async function renew(store: SecretStore, host: string | undefined): Promise<string[]> {
@@ -71,28 +105,37 @@ export function issuedCertificates(store: SecretStore, host?: string): { wanted:
     // Pods trust only ca.crt, but the Ingress may have a public certificate.
     if (wanted.secret !== INGRESS_SECRET)
       throw new Failure(`${store.path('ca.crt')} did not issue ${path}.`, EXIT.failure);
+    const earlier = parseCertificate(store.authorityOf(INGRESS_SECRET), path);
+    if (pair.certificate.verify(earlier.publicKey)) return [{ wanted, pair }];
     sayWarning(`${path} is unchanged, because another CA issued it.`);
     return [];
   });
 }
 
 function certificateAt(store: SecretStore, name: string): X509Certificate {
-  const text = store.read(name);
+  return parseCertificate(store.read(name), store.path(name));
+}
+
+function parseCertificate(text: string, path: string): X509Certificate {
   try {
     return new X509Certificate(text);
   } catch (error) {
-    throw fileFailure(`read the certificate in ${store.path(name)}`, error);
+    throw fileFailure(`read the certificate in ${path}`, error);
   }
 }
 
 function pairAt(store: SecretStore, stem: string): Pair {
-  const [certificate, key] = [certificateAt(store, `${stem}.crt`), store.read(`${stem}.key`)];
+  const pair = { certificate: certificateAt(store, `${stem}.crt`), key: store.read(`${stem}.key`) };
+  checkKey(pair, store.path(`${stem}.key`), `${stem}.crt`);
+  return pair;
+}
+
+function checkKey({ certificate, key }: Pair, keyPath: string, certificatePath: string): void {
   try {
     if (!certificate.checkPrivateKey(createPrivateKey(key))) throw new Error('they do not match');
-    return { certificate, key };
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
-    throw new Failure(`${store.path(`${stem}.key`)} is not the key of ${stem}.crt: ${why}.`, EXIT.failure);
+    throw new Failure(`${keyPath} is not the key of ${certificatePath}: ${why}.`, EXIT.failure);
   }
 }
 

@@ -40,6 +40,11 @@ export abstract class SecretStore {
     return join(this.directory, 'secrets', name);
   }
 
+  /** The CA that a certificate's Secret came with. An older copy of the overlay can put back that of the Ingress. */
+  authorityOf(_secret: string): string {
+    return this.read('ca.crt');
+  }
+
   json(name: string): unknown {
     const text = this.read(name);
     try {

@@ -8,7 +8,7 @@ import { shellWord } from '../output/shell.ts';
 import { say, sayWarning } from '../output/terminal.ts';
 import { parseTag } from './choices.ts';
 import { createFiles, readText } from './files.ts';
-import { isConverted, openSecrets } from './open-secrets.ts';
+import { upgradeSecrets } from './open-secrets.ts';
 import { editedFiles, RECORD, type Release, releaseIn, UPSTREAM, upstreamFiles } from './upstream.ts';
 
 /** An entry of `images` as `init` and `kustomize edit` write it, unless a digest overrides its tag. */
@@ -23,7 +23,8 @@ export async function upgradeOverlay(directory: string, givenTag: string | undef
     throw new Failure(`${file} does not come from "circlet kubernetes init".`, EXIT.failure);
   const folder = join(directory, UPSTREAM);
   const earlier = existsSync(folder) ? uneditedRelease(folder) : undefined;
-  if (!isConverted(directory)) await openSecrets(directory, 'upgrade');
+  await upgradeSecrets(directory);
+  await keepZoneRouting(file, folder);
   const kustomization = readText(file);
   replaceFolder(folder);
   say(`${folder} now has the manifests of Circlet ${manifest.version}.`);
@@ -41,6 +42,21 @@ export async function upgradeOverlay(directory: string, givenTag: string | undef
     );
   }
   return [`kubectl diff -k ${shellWord(directory)}`, `kubectl apply -k ${shellWord(directory)}`];
+}
+
+/** In 0.3.0, "coordinator-hpa" included "zone-routing", on which an overlay's patches and its bill may rely. */
+async function keepZoneRouting(file: string, folder: string): Promise<void> {
+  const earlier = join(folder, 'kustomize/components/coordinator-hpa/kustomization.yaml');
+  if (!existsSync(earlier) || !readText(earlier).includes('trafficDistribution')) return;
+  const text = readText(file);
+  // Kubernetes refused such an autoscaler, because its maximum was below the component's minimum.
+  const wasRefused = /maxReplicas\W+(value: *)?[1-5]\b/.test(text) && !text.includes('minReplicas');
+  const changed = text.replace(/^( *- [\w./]+\/)coordinator-hpa\b.*(\r?\n)/m, '$&$1zone-routing$2');
+  if (wasRefused || changed === text || /^ *- .*\/zone-routing\b/m.test(text)) return;
+  await writeOutputFile(file, changed);
+  say(
+    `${file} now lists the component zone-routing, so that clients stay in their zone as before. Remove it to run fewer than six coordinators, or if most load comes from one zone.`,
+  );
 }
 
 function uneditedRelease(folder: string): Release {

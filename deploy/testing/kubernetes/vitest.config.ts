@@ -1,6 +1,6 @@
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { CI_REPORTERS } from '../../../tools/testing/strict-reporter.ts';
+import StrictReporter from '../../../tools/testing/strict-reporter.ts';
 
 /** Any order works, but in that of their names the scenarios need the least preparation. */
 class ByName extends BaseSequencer {
@@ -17,7 +17,7 @@ export default defineConfig({
     fileParallelism: false,
     unstubEnvs: true,
     sequence: { sequencer: ByName },
-    reporters: ['verbose', ...CI_REPORTERS],
+    reporters: ['verbose', new StrictReporter()],
     testTimeout: 900_000,
     hookTimeout: 600_000,
     expect: { poll: { timeout: 180_000, interval: 2000 } },

@@ -25,7 +25,7 @@ import {
   versionPattern,
   versionsOf,
 } from './kubectl.ts';
-import { clusterIdOf, filesIn, filesOf, KEPT, LAYOUT, secretWith, withFiles } from './layout.ts';
+import { clusterIdOf, filesIn, filesOf, KEPT, LAYOUT, secretWith, typeOf, withFiles } from './layout.ts';
 
 /** The content of the Secret {@link STATE}. Every change begins by replacing it, so two changes cannot both succeed. */
 interface State {
@@ -49,6 +49,20 @@ export const GATEWAY_CA = 'circlet-ca';
 export const ATTEMPTS = 50;
 /** The files that people hand to clients, which are therefore copied to secrets/. */
 export const HANDED_OUT = ['token', 'ca.crt'];
+/** A copy of all Secrets in secrets/, for a lost namespace. */
+export const SAVED = 'saved.json';
+/**
+ * The annotations of an object that cannot have the type {@link KEPT}. A sync of an older commit can still apply it,
+ * after which Argo CD and Flux would prune it.
+ */
+const KEPT_ANNOTATIONS = {
+  [KEPT]: 'true',
+  'argocd.argoproj.io/sync-options': 'Prune=false,Delete=false',
+  'kustomize.toolkit.fluxcd.io/prune': 'disabled',
+};
+
+const isKept = (object: ApiObject | undefined): boolean =>
+  object?.type === KEPT || object?.metadata.annotations?.[KEPT] === 'true';
 
 /** The secrets in the Kubernetes cluster of kubectl's context. */
 export class ClusterSecrets extends SecretStore {
@@ -89,6 +103,25 @@ export class ClusterSecrets extends SecretStore {
     return text;
   }
 
+  override authorityOf(secret: string): string {
+    return decode(this.held[secret]?.['ca.crt']) || super.authorityOf(secret);
+  }
+
+  hasClusterKey(): boolean {
+    return versionsOf('circlet-cluster', this.ofKind('Secret')).length > 0;
+  }
+
+  /** Records the secrets of a namespace that has none. The next command that opens them creates the Secrets. */
+  seed(files: Files): void {
+    const complete = Object.keys(LAYOUT).filter((secret) => filesOf(secret).every((file) => file in files));
+    const secrets = Object.fromEntries(complete.map((secret) => [secret, withFiles(secret, {}, files)]));
+    this.record({
+      hasGateway: /^ *- .*\/https-gateway\b/m.test(this.kustomization),
+      files: unmounted(files),
+      pending: { id: randomUUID(), secrets, restarts: [] },
+    });
+  }
+
   /** Takes over the Secrets that an apply created. They are recorded first, because each must be created anew. */
   takeOver(): void {
     const hasGateway = generatedBy(this.kustomization, 'configMapGenerator').includes(GATEWAY_CA);
@@ -111,12 +144,14 @@ export class ClusterSecrets extends SecretStore {
           );
       }
       const changed = withFiles(secret, data ?? {}, files);
-      if (!isDeepStrictEqual(changed, data)) secrets[secret] = changed;
+      // 0.3.0 gave the Ingress's Secret another type, so it must be created anew.
+      const isMistyped = this.named('Secret', secret)?.type !== typeOf(secret);
+      if (isMistyped || !isDeepStrictEqual(changed, data)) secrets[secret] = changed;
     }
     const restarts = Object.keys(secrets).filter((secret) => LAYOUT[secret]?.needsRestart === true);
     this.record({
       hasGateway: this.state?.hasGateway ?? false,
-      files: Object.fromEntries(Object.entries(files).filter(([name]) => secretWith(name) === undefined)),
+      files: unmounted(files),
       pending: { id: randomUUID(), secrets, restarts },
     });
     this.reload();
@@ -174,7 +209,7 @@ export class ClusterSecrets extends SecretStore {
     this.state = state?.type === KEPT ? (JSON.parse(decode(state.data?.['state.json'])) as State) : undefined;
     const held = Object.keys(LAYOUT).flatMap((name) => {
       const secret = this.state === undefined ? this.applied(name) : this.named('Secret', name);
-      const isHeld = secret !== undefined && (this.state === undefined || secret.type === KEPT);
+      const isHeld = secret !== undefined && (this.state === undefined || isKept(secret));
       return isHeld ? [[name, secret.data ?? {}] as const] : [];
     });
     this.held = { ...Object.fromEntries(held), ...this.state?.pending?.secrets };
@@ -195,7 +230,7 @@ export class ClusterSecrets extends SecretStore {
 
   private record(state: State): void {
     try {
-      this.write('Secret', STATE, { 'state.json': encode(JSON.stringify(state)) });
+      this.write('Secret', STATE, { 'state.json': encode(JSON.stringify(state)) }, KEPT);
     } catch (error) {
       if (!(error instanceof Conflict)) throw error;
       throw new Conflict('another command has changed the secrets. Run this one again.', EXIT.failure);
@@ -211,7 +246,8 @@ export class ClusterSecrets extends SecretStore {
       );
       for (const version of new Set([name, ...versions.map(({ metadata }) => metadata.name)])) {
         const live = this.named('Secret', version);
-        if (live?.type !== KEPT || !isDeepStrictEqual(live.data, data)) this.write('Secret', version, data);
+        if (!isKept(live) || live?.type !== typeOf(name) || !isDeepStrictEqual(live.data, data))
+          this.write('Secret', version, data, typeOf(name));
       }
     }
     if (this.state?.hasGateway === true)
@@ -225,17 +261,17 @@ export class ClusterSecrets extends SecretStore {
   }
 
   /**
-   * Writes an object unless it has changed since `load`. It gets no label or annotation, so that neither
+   * Writes an object unless it has changed since `load`. It loses the labels and annotations of an apply, so that neither
    * `kubectl apply --prune` nor Argo CD nor Flux takes it for its own.
    */
-  private write(kind: 'Secret' | 'ConfigMap', name: string, data: Data): void {
+  private write(kind: 'Secret' | 'ConfigMap', name: string, data: Data, type?: string): void {
     const { namespace } = this;
     const live = this.named(kind, name);
-    const type = kind === 'Secret' ? KEPT : undefined;
     const preconditions = { uid: live?.metadata.uid, resourceVersion: live?.metadata.resourceVersion };
     const isReplaceable = live !== undefined && live.type === type;
     if (live !== undefined && !isReplaceable) kubectlDelete(namespace, `secrets/${name}`, preconditions);
-    const metadata = { name, namespace, ...(isReplaceable && preconditions) };
+    const annotations = type === KEPT ? undefined : KEPT_ANNOTATIONS;
+    const metadata = { name, namespace, annotations, ...(isReplaceable && preconditions) };
     kubectl([isReplaceable ? 'replace' : 'create', '--validate=false', MANAGER, '-f', '-'], {
       apiVersion: 'v1',
       kind,
@@ -255,15 +291,18 @@ export class ClusterSecrets extends SecretStore {
     // The objects keep their resourceVersion, so that this copy can create lost ones, but overwrite no newer one.
     const items = this.objects.filter(
       (each) =>
-        each.type === KEPT ||
-        (this.state?.hasGateway === true && each === this.named('ConfigMap', GATEWAY_CA)),
+        isKept(each) || (this.state?.hasGateway === true && each === this.named('ConfigMap', GATEWAY_CA)),
     );
     folder.put({
       ...(!folder.has('.gitignore') && { '.gitignore': GITIGNORE }),
       ...Object.fromEntries(Object.entries(this.files).filter(([name]) => HANDED_OUT.includes(name))),
       [PROGRESS]: null,
       ...this.state?.files,
-      'saved.json': jsonText({ apiVersion: 'v1', kind: 'List', items }),
+      [SAVED]: jsonText({ apiVersion: 'v1', kind: 'List', items }),
     });
   }
+}
+
+function unmounted(files: Files): Files {
+  return Object.fromEntries(Object.entries(files).filter(([name]) => secretWith(name) === undefined));
 }

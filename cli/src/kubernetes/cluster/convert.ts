@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { Failure } from '../../output/failure.ts';
 import { writeOutputFile } from '../../output/output-file.ts';
 import { say, sayWarning } from '../../output/terminal.ts';
+import { INGRESS_FILES, INGRESS_SECRET } from '../certificates.ts';
 import type { Changes } from '../secret-store.ts';
 import type { SecretsFolder } from '../secrets-folder.ts';
 import {
@@ -15,10 +16,11 @@ import {
   tokenFile,
   tokensIn,
 } from '../tokens.ts';
-import { type ClusterSecrets, GATEWAY_CA, HANDED_OUT } from './cluster-secrets.ts';
+import { type ClusterSecrets, GATEWAY_CA, SAVED } from './cluster-secrets.ts';
 import { generatedBy, withoutGenerated } from './generators.ts';
+import { ignoredFiles, warnOfIgnored } from './ignored-files.ts';
 import { decode, kubectlGet } from './kubectl.ts';
-import { CLUSTER_ID, filesOf, LAYOUT, withFiles } from './layout.ts';
+import { CLUSTER_ID, filesOf, withFiles } from './layout.ts';
 
 /** Returns the files that an apply would change in the cluster. */
 export function differingFiles(folder: SecretsFolder, cluster: ClusterSecrets): string[] {
@@ -42,12 +44,12 @@ export async function convert(folder: SecretsFolder, cluster: ClusterSecrets): P
 
   const file = join(folder.directory, 'kustomization.yaml');
   const configMaps = cluster.state?.hasGateway === true ? [GATEWAY_CA] : [];
-  const text = withoutGenerated(folder.kustomization, 'secretGenerator', Object.keys(cluster.held));
+  const staying = bringsIngressCertificate(folder, cluster) ? INGRESS_SECRET : undefined;
+  const moved = Object.keys(cluster.held).filter((secret) => secret !== staying);
+  const text = withoutGenerated(folder.kustomization, 'secretGenerator', moved);
   await writeOutputFile(file, withoutGenerated(text, 'configMapGenerator', configMaps));
   // Otherwise an edit of these files, or an earlier release's "revoke", would seem to succeed.
-  const unused = Object.keys(LAYOUT)
-    .flatMap(filesOf)
-    .filter((name) => cluster.has(name) && folder.has(name) && !HANDED_OUT.includes(name));
+  const unused = ignoredFiles(folder, text).filter((name) => cluster.has(name));
   folder.change(
     Object.fromEntries(
       unused.flatMap((name) => [
@@ -57,10 +59,28 @@ export async function convert(folder: SecretsFolder, cluster: ClusterSecrets): P
     ),
   );
   await writeOutputFile(join(folder.directory, CLUSTER_ID), `${cluster.id}\n`);
+  warnOfIgnored(folder, cluster, unused, 'unused/');
   if (text === folder.kustomization) return;
   say(
-    `The cluster now keeps the secrets, and refuses copies of the overlay that carry them. Commit ${folder.directory}. Its next apply restarts the pods in turn.`,
+    `The cluster now keeps the secrets. Commit ${folder.directory}. Its next apply restarts the pods in turn.`,
   );
+  say(
+    `Keep a copy of ${folder.path(SAVED)}. Change access.json and s3.env with "circlet kubernetes edit", because no apply reads them.`,
+  );
+  if (staying !== undefined)
+    say(
+      `The Ingress's certificate is from another CA, so every apply still needs ${folder.path(INGRESS_FILES[0])} and its key.`,
+    );
+  sayWarning(
+    'have every colleague and pipeline pull before they apply. Kubernetes refuses only the Secrets of an older copy, in an error that quotes them, and still applies its images, replicas and settings.',
+  );
+}
+
+/** The owner of a certificate from another CA renews it by replacing its files, so those stay in the overlay. */
+function bringsIngressCertificate(folder: SecretsFolder, cluster: ClusterSecrets): boolean {
+  if (!INGRESS_FILES.every((name) => folder.has(name) && cluster.has(name))) return false;
+  const { publicKey } = new X509Certificate(cluster.authorityOf(INGRESS_SECRET));
+  return !new X509Certificate(cluster.read(INGRESS_FILES[0])).verify(publicKey);
 }
 
 /** Overlays of 0.2.0 never applied the CA's key. */

@@ -51,6 +51,11 @@ export function kubectl(args: readonly string[], input?: object): string {
   throw new (isConflict ? Conflict : Failure)(message, EXIT.failure);
 }
 
+/** Without a context, kubectl would try localhost:8080. */
+export function requireContext(): void {
+  if (process.env['KUBERNETES_SERVICE_HOST'] === undefined) kubectl(['config', 'current-context']);
+}
+
 /** Lists the objects of a namespace or of all, or only those with this name. */
 export function kubectlGet(namespace: string | undefined, kinds: string, name?: string): ApiObject[] {
   const args = [...(namespace === undefined ? [] : ['-n', namespace]), 'get', kinds, '-o', 'json'];

@@ -4,7 +4,7 @@ import { type Data, decode, encode } from './kubectl.ts';
 
 /**
  * The type of the Secrets that only `circlet kubernetes` writes. A Secret's type cannot change, and kustomize always
- * sets one, so Kubernetes refuses any overlay that still generates these Secrets.
+ * sets one, so Kubernetes refuses these Secrets from an overlay that still generates them. It applies the rest.
  */
 export const KEPT = 'circlet/kept';
 /** In an overlay whose secrets have moved, this committed file says to which cluster. */
@@ -16,10 +16,12 @@ interface Layout {
   readonly files: Files;
   /** Whether pods read it only when they start. */
   readonly needsRestart?: boolean;
+  /** The type that other software requires, in place of {@link KEPT}. */
+  readonly type?: string;
 }
 
-const certificate = (name: string): Record<string, Layout> => ({
-  [name]: { files: { 'tls.crt': `${name}.crt`, 'tls.key': `${name}.key`, 'ca.crt': 'ca.crt' } },
+const certificate = (name: string, type = KEPT): Record<string, Layout> => ({
+  [name]: { type, files: { 'tls.crt': `${name}.crt`, 'tls.key': `${name}.key`, 'ca.crt': 'ca.crt' } },
 });
 
 /** Which Secret holds which files. */
@@ -32,13 +34,16 @@ export const LAYOUT: Readonly<Record<string, Layout>> = {
   'circlet-access': { files: { 'access.json': 'access.json' } },
   'circlet-operator': { files: { token: 'token' } },
   'circlet-ca': { files: { 'tls.crt': 'ca.crt', 'tls.key': 'ca.key' } },
-  ...certificate('circlet-tls'),
+  ...certificate('circlet-tls', 'kubernetes.io/tls'),
   ...certificate('circlet-nats-tls'),
   ...certificate('circlet-nats-client-tls'),
   ...certificate('circlet-https'),
 };
 
 export const filesOf = (secret: string): string[] => Object.values(LAYOUT[secret]?.files ?? {});
+
+export const FILES = [...new Set(Object.keys(LAYOUT).flatMap(filesOf))];
+export const typeOf = (secret: string): string => LAYOUT[secret]?.type ?? KEPT;
 
 export function secretWith(file: string): string | undefined {
   return Object.keys(LAYOUT).find((secret) => filesOf(secret).includes(file));
@@ -66,15 +71,18 @@ export function withFiles(secret: string, data: Data, files: Files): Data {
   for (const [key, file] of Object.entries(LAYOUT[secret]?.files ?? {})) {
     const text = files[file];
     if (text === undefined) continue;
-    if (key === '*') return variablesIn(text);
+    if (key === '*')
+      return Object.fromEntries(
+        Object.entries(variablesIn(text)).map(([name, value]) => [name, encode(value)]),
+      );
     changed[key] = encode(text);
   }
   return changed;
 }
 
-function variablesIn(text: string): Data {
+export function variablesIn(text: string): Record<string, string> {
   const lines = text.matchAll(/^[ \t]*([\w.-]+)=(.*)$/gm);
-  return Object.fromEntries(Array.from(lines, ([, name = '', value = '']) => [name, encode(value)]));
+  return Object.fromEntries(Array.from(lines, ([, name = '', value = '']) => [name, value]));
 }
 
 /** Names a cluster by the one secret that never changes, without revealing it. */
