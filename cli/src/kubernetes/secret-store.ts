@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { parseJsonText } from '@circlet/api/json-text.ts';
 import { EXIT } from '../output/exit-codes.ts';
 import { Failure } from '../output/failure.ts';
 import { shellWord } from '../output/shell.ts';
@@ -48,10 +49,9 @@ export abstract class SecretStore {
   json(name: string): unknown {
     const text = this.read(name);
     try {
-      return JSON.parse(text);
-    } catch {
-      // The parser's message would quote the secret.
-      throw new Failure(`${this.path(name)} is not JSON.`, EXIT.failure);
+      return parseJsonText(text);
+    } catch (error) {
+      throw new Failure(`${this.path(name)} is not JSON: ${(error as Error).message}.`, EXIT.failure);
     }
   }
 

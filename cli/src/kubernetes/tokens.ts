@@ -1,8 +1,10 @@
 import { hash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { AccessError, parseAccess } from '@circlet/api/access-file.ts';
+import { parseJsonText } from '@circlet/api/json-text.ts';
 import { EXIT } from '../output/exit-codes.ts';
 import { Failure } from '../output/failure.ts';
+import { sayWarning } from '../output/terminal.ts';
 import { shellWord } from '../output/shell.ts';
 import type { TokenEntry } from '../support/new-token.ts';
 import { type Changes, jsonText, type SecretStore } from './secret-store.ts';
@@ -12,7 +14,9 @@ export const ACCESS = 'access.json';
 const APPLICATIONS = 'applications';
 
 export function tokensIn(store: SecretStore): TokenEntry[] {
-  checkAccess(store.read(ACCESS), `${store.path(ACCESS)} is invalid`);
+  checkAccess(store.read(ACCESS), `${store.path(ACCESS)} is invalid`, (why) =>
+    sayWarning(`${store.path(ACCESS)}: ${why}.`),
+  );
   return (store.json(ACCESS) as { tokens: TokenEntry[] }).tokens;
 }
 
@@ -30,9 +34,9 @@ export function withTokens(store: SecretStore, tokens: readonly TokenEntry[]): C
   return { [ACCESS]: text };
 }
 
-export function checkAccess(text: string, consequence: string): void {
+export function checkAccess(text: string, consequence: string, tolerateRepeat?: (why: string) => void): void {
   try {
-    parseAccess(text);
+    parseAccess(text, tolerateRepeat);
   } catch (error) {
     throw error instanceof AccessError
       ? new Failure(`${consequence}: ${error.message}.`, EXIT.failure)
@@ -57,12 +61,13 @@ export function effectOnTokens(oldText: string, newText: string): string {
 /** An invalid file has no tokens, so that it can still be compared and replaced. */
 export function tokensOf(text: string): TokenEntry[] {
   try {
-    parseAccess(text);
+    // Coordinators accept a repeated field, so such a file has tokens.
+    parseAccess(text, () => undefined);
   } catch (error) {
     if (error instanceof AccessError) return [];
     throw error;
   }
-  return (JSON.parse(text) as { tokens?: TokenEntry[] }).tokens ?? [];
+  return (parseJsonText(text) as { tokens?: TokenEntry[] }).tokens ?? [];
 }
 
 /** Whether this is the entry of secrets/token, which the backup job uses too. */
