@@ -148,6 +148,7 @@ export const PARTS: Readonly<Record<string, readonly Breakage[] | string>> = {
   'component backup-s3': ['S3 refuses the nodes'],
   'component oidc': ['the identity provider fails'],
   'component otel-collector': ONLY_TRACES,
+  'component zone-routing': 'Clients use the coordinators of all zones, which costs only traffic.',
   'component prometheus': NO_SCRAPES,
   'component openshift': ['a storage node dies', 'all coordinators die', 'all NATS servers die'],
 };
