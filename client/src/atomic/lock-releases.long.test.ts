@@ -140,6 +140,13 @@ it.skipIf(!hasReleases)(
       urls.map((each) => ({ release: 'today', url: each })),
       expect,
     );
+    // Some of these wait in the client, and only one of the coordinators knows reservations.
+    const locks = connect({ url: [today, earlier] }).atomic(newBucket());
+    const owner = await locks.lock('k', LEASE);
+    const turns = Promise.all(range(24).map(() => locks.withLock('k', ({ token }) => token)));
+    await expect(locks.lock('k', { waitMs: 3_000 })).rejects.toMatchObject({ code: 'lock_held' });
+    await owner.release();
+    expect(new Set(await turns).size).toBe(24);
   },
 );
 
