@@ -37,7 +37,8 @@ export async function initialize(directory: string, flags: Flags): Promise<strin
   try {
     createFiles(directory, files, (path) => path.split('/').includes('secrets'));
   } catch (error) {
-    throw fileFailure(`create the overlay in ${directory}, so nothing was written`, error);
+    const { path = directory } = error as NodeJS.ErrnoException;
+    throw fileFailure(`create the overlay in ${directory}, so nothing was written: ${path}`, error);
   }
   for (const note of notesOn(directory, choices)) say(note);
   return nextCommands(directory, choices);
