@@ -17,7 +17,7 @@ import { pythonRecipes, RECIPES } from '../examples/recipes/testing/python.ts';
 import { type Driver, start } from './testing/driver.ts';
 import { installDrivers } from './testing/drivers.ts';
 import { GO_PROGRAMS, GO_SOURCES, PYTHON, PYTHON_SOURCES, run } from './testing/install.ts';
-import { LISTED_KEYS, SCENARIOS, type Stage } from './testing/scenarios.ts';
+import { CROWDS, LISTED_KEYS, SCENARIOS, type Stage } from './testing/scenarios.ts';
 
 vi.setConfig({ maxConcurrency: 24 });
 
@@ -67,14 +67,18 @@ it.concurrent('the Python client passes its own tests', async () => {
   );
 });
 
-it.concurrent.each(
-  Object.entries(SCENARIOS).flatMap(([title, scenario]) =>
-    Object.entries(DRIVERS).map(([name, driver]) => [name, title, driver, scenario] as const),
-  ),
-)('%s: %s', async (_name, _title, driver, expectScenario) => {
-  await using stack = new AsyncDisposableStack();
-  await expectScenario(await stageFor(driver, stack));
-});
+function testEachClient(scenarios: typeof SCENARIOS): void {
+  it.concurrent.each(
+    Object.entries(scenarios).flatMap(([title, scenario]) =>
+      Object.entries(DRIVERS).map(([name, driver]) => [name, title, driver, scenario] as const),
+    ),
+  )('%s: %s', async (_name, _title, driver, expectScenario) => {
+    await using stack = new AsyncDisposableStack();
+    await expectScenario(await stageFor(driver, stack));
+  });
+}
+
+testEachClient(SCENARIOS);
 
 it.concurrent.each(['Python', 'asyncio', 'Go'] as const)(
   '%s: a private CA is trusted only if it is named',
@@ -149,6 +153,10 @@ it.concurrent('the first test of go.md passes in a new module, with circlet on t
   const script = `${commands.replace('/path/to/circlet/clients/go', GO_SOURCES)}go test`;
   const env = { PATH: `${module}:${process.env['PATH']}`, CIRCLET_BIN: '' };
   expect(await run(module, ['sh', '-ec', script], env)).toMatch(/^PASS\nok/);
+});
+
+describe('many waiters', () => {
+  testEachClient(CROWDS);
 });
 
 describe('the Python recipes', () => {

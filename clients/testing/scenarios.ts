@@ -282,60 +282,6 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     await Promise.all([call('unlock'), lock.done]);
   },
 
-  async 'many calls for a lock take 16 connections, and keep their time limits and their turns'({
-    call,
-    proxy,
-    direct,
-    bucket,
-  }) {
-    const locks = direct.atomic(bucket);
-    const untilPlaces = (count: number) =>
-      soon(async () =>
-        expect(Object.keys((await locks.get('.circlet-lock-queue:k')) ?? {})).toHaveLength(count),
-      );
-    const waits = countWaits(proxy);
-    const owner = await locks.lock('k', { ttlSeconds: 600 });
-    const earlier = range(24).map(() => call('turn', ATOMIC));
-    await untilPlaces(24);
-    const later = locks.withLock('k', ({ token }) => token);
-    await untilPlaces(25);
-    await expectFailure(call('lock', { atomic: true, wait: 3 }), { code: 'lock_held' });
-    await owner.release();
-    const [tokens, laterToken] = await Promise.all([Promise.all(earlier), later]);
-    // On a busy machine, a call can miss its turn between two of its requests.
-    expect(tokens.filter((token) => BigInt(token as string) < laterToken).length).toBeGreaterThan(16);
-    expect(waits.most).toBe(16);
-  },
-
-  async 'calls for many held locks take 64 connections, and keep no call from a lock that becomes free'({
-    call,
-    proxy,
-    direct,
-    bucket,
-  }) {
-    // The proxy plays the owners of these locks, and their waits last until the end.
-    const waits = new Set<string>();
-    const ending = Promise.withResolvers<Fault>();
-    proxy.fault = ({ path, query, method }) => {
-      if (!path.includes('/busy') || method !== 'POST') return undefined;
-      if (!Number(query.get('wait'))) return problem(409, 'lock_held', { outcome: 'none' });
-      waits.add(path);
-      return ending.promise;
-    };
-    const owner = await direct.atomic(bucket).lock('k', { ttlSeconds: 600 });
-    const busy = range(64).map((i) => call('turn', { atomic: true, key: `busy${i}` }));
-    await soon(() => expect(waits.size).toBe(64));
-    const turn = call('turn', ATOMIC);
-    const tries = () => proxy.sent('POST').filter(({ path }) => path.endsWith('/k'));
-    await soon(() => expect(tries().length).toBeGreaterThan(1));
-    expect(Number(tries()[1]?.query.get('wait'))).toBe(0);
-    await owner.release();
-    expect(BigInt((await turn) as string)).toBeGreaterThan(owner.token);
-    proxy.fault = () => FORBIDDEN;
-    ending.resolve(FORBIDDEN);
-    for (const each of busy) await expectFailure(each, { code: 'forbidden' });
-  },
-
   async 'a waiter that has given up leaves the lock free'({ call, direct, bucket }) {
     const locks = direct.atomic(bucket);
     await locks.withLock('k', () =>
@@ -597,6 +543,63 @@ export const SCENARIOS: Record<string, (stage: Stage) => Promise<void>> = {
     await untilEvent(watch, ['set', 'later', 1]);
     proxy.cut();
     await untilEvent(watch, ['delete', 'k', null]);
+  },
+};
+
+/** These run after the others, whose short leases their load could end. */
+export const CROWDS: typeof SCENARIOS = {
+  async 'many calls for a lock take 16 connections, and keep their time limits and their turns'({
+    call,
+    proxy,
+    direct,
+    bucket,
+  }) {
+    const locks = direct.atomic(bucket);
+    const untilPlaces = (count: number) =>
+      soon(async () =>
+        expect(Object.keys((await locks.get('.circlet-lock-queue:k')) ?? {})).toHaveLength(count),
+      );
+    const waits = countWaits(proxy);
+    const owner = await locks.lock('k', { ttlSeconds: 600 });
+    const earlier = range(24).map(() => call('turn', ATOMIC));
+    await untilPlaces(24);
+    const later = locks.withLock('k', ({ token }) => token);
+    await untilPlaces(25);
+    await expectFailure(call('lock', { atomic: true, wait: 3 }), { code: 'lock_held' });
+    await owner.release();
+    const [tokens, laterToken] = await Promise.all([Promise.all(earlier), later]);
+    // On a busy machine, a call can miss its turn between two of its requests.
+    expect(tokens.filter((token) => BigInt(token as string) < laterToken).length).toBeGreaterThan(16);
+    expect(waits.most).toBe(16);
+  },
+
+  async 'calls for many held locks take 64 connections, and keep no call from a lock that becomes free'({
+    call,
+    proxy,
+    direct,
+    bucket,
+  }) {
+    // The proxy plays the owners of these locks, and their waits last until the end.
+    const waits = new Set<string>();
+    const ending = Promise.withResolvers<Fault>();
+    proxy.fault = ({ path, query, method }) => {
+      if (!path.includes('/busy') || method !== 'POST') return undefined;
+      if (!Number(query.get('wait'))) return problem(409, 'lock_held', { outcome: 'none' });
+      waits.add(path);
+      return ending.promise;
+    };
+    const owner = await direct.atomic(bucket).lock('k', { ttlSeconds: 600 });
+    const busy = range(64).map((i) => call('turn', { atomic: true, key: `busy${i}` }));
+    await soon(() => expect(waits.size).toBe(64));
+    const turn = call('turn', ATOMIC);
+    const tries = () => proxy.sent('POST').filter(({ path }) => path.endsWith('/k'));
+    await soon(() => expect(tries().length).toBeGreaterThan(1));
+    expect(Number(tries()[1]?.query.get('wait'))).toBe(0);
+    await owner.release();
+    expect(BigInt((await turn) as string)).toBeGreaterThan(owner.token);
+    proxy.fault = () => FORBIDDEN;
+    ending.resolve(FORBIDDEN);
+    for (const each of busy) await expectFailure(each, { code: 'forbidden' });
   },
 };
 
