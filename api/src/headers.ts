@@ -2,6 +2,7 @@
 export const REQUEST_HEADERS = [
   'Circlet-Context',
   'Circlet-Idempotency-TTL',
+  'Circlet-Reserve',
   'Circlet-Retry',
   'Circlet-Short-Lease',
   'Circlet-Sequence',

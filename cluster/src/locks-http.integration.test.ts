@@ -252,13 +252,16 @@ it('a lock leaves other data in its key alone', async () => {
   expect([await acquire(0), await js.get(KEY)]).toMatchObject([HELD, 'data']);
 });
 
-it('waiters count against the limit on watches, and no metric or log line names their lock', async () => {
+it('waiters have a limit that leaves room for watches, and no metric or log line names their lock', async () => {
   const { acquire, release, untilPlaces } = setUp();
   const { url } = await otherCoordinator({ watchesMax: 1 });
   const first = await acquire(0);
   const waiting = acquire(60, { url });
   await untilPlaces(1);
   expect(await acquire(60, { url })).toMatchObject({ status: 429, reason: 'watches' });
+  const watch = await fetch(`${url}/v1/watch/kv/settings`);
+  await watch.body?.cancel();
+  expect(watch.status).toBe(200);
   expect(await setUp().acquire(60, { url })).toMatchObject({ status: 200 });
   await release(first, { url });
   await waiting;

@@ -124,7 +124,7 @@ export const coordinatorOptions = {
     min: 0,
     max: 1_000_000,
     fallback: DEFAULT_HTTP_LIMITS.watches,
-    help: 'Limit on open watch streams and waiting GETs; further ones get 429. Each holds a connection, so keep it well below --connections-max.',
+    help: 'Limit on open watch streams and waiting GETs, and separately on waiters for locks; further ones get 429. Keep it below half of --connections-max.',
   }),
   reconcilers: text({
     fallback: '',

@@ -83,6 +83,9 @@ def make_valid(case):
     # A receipt and a lease have narrower bounds than their syntax.
     if "Circlet-Idempotency-TTL" in headers:
         headers["Circlet-Idempotency-TTL"] = "10"
+    # A reservation needs a name by which to resume it.
+    if "Idempotency-Key" not in headers:
+        headers.pop("Circlet-Reserve", None)
     if case.path.startswith("/v1/locks/") and "Circlet-TTL" in headers:
         headers["Circlet-TTL"] = "1"
     if "lease" in case.query:

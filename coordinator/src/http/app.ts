@@ -184,7 +184,7 @@ function handlersOf(
   let openapi: OpenApi | undefined;
   const keys = new KeyListHandler({ ...options, replicas, nowMs: () => clock.nowMs });
   const metrics = options.metrics?.watches ?? new WatchMetrics();
-  const watches = new OpenWatches({
+  const watchOptions = {
     port,
     watchesMax: limits.watches,
     monotonicMs: options.monotonicMs,
@@ -192,7 +192,8 @@ function handlersOf(
     nowMs: () => clock.nowMs,
     authenticator: options.authenticator,
     closing: options.closing,
-  });
+  };
+  const watches = new OpenWatches(watchOptions);
   const waits = { watches, monotonicMs: options.monotonicMs };
   const getObject = withWait(waits, OBJECTS_PREFIX, (request, seen) => objects.get(request, seen));
   const get = getOrList(keys, objectKeySpace(service, buckets), getObject);
@@ -211,7 +212,9 @@ function handlersOf(
   const changes = new ChangeEvents({ service, atomicService, buckets });
   const blocked = new BlockedStreams(limits, () => watches.isClosing);
   const streams = new StreamHandler({ watches, changes, metrics, reporter, blocked });
-  const locks = new LockHandler({ port, watches, randomBytes: options.randomBytes });
+  // Waiters for locks are counted apart, so that they and watches cannot keep each other out.
+  const lockWaits = new OpenWatches(watchOptions);
+  const locks = new LockHandler({ port, watches: lockWaits, randomBytes: options.randomBytes });
   const handlers: Record<RouteId, Handler> = {
     getObject: get,
     listKeys: get,

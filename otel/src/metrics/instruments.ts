@@ -79,9 +79,9 @@ export const INSTRUMENTS = {
   'circlet.watch.active': {
     kind: 'gauge',
     unit: '{watch}',
-    description: 'Open watch streams, and GETs that are waiting for a change.',
+    description: 'Open watch streams, and requests that wait for a change or a lock.',
     attributes: { 'circlet.watch.kind': ['stream', 'wait'] },
-    worry: 'The sum stays near `--watches-max`, beyond which watches get 429.',
+    worry: 'The sum stays near `--watches-max`, beyond which watches get 429. Waiters for locks have as many places again.',
     of: 'coordinators',
   },
   'circlet.watch.change.count': {

@@ -41,7 +41,7 @@ export class Locks {
       this.env.respond(id, { kind: 'lock', result: { kind: 'failed', failure } });
       return;
     }
-    // A request that waits counts against the limit on watches instead.
+    // A request that waits counts against the limit on waiters instead.
     if (action.kind === 'acquire' && action.waitMs > 0) this.executor.close(id);
     const name = latin1(key);
     const lock = this.locks.get(name) ?? this.open(name, key);

@@ -90,6 +90,8 @@ export const HEADERS = {
   'Circlet-Explain': 'With `explain=1`: the replica calls behind the response, as an `Explanation` in JSON.',
   'Circlet-Reconcile':
     '`lww` if the coordinator has confirmed that the bucket lets the last write win, so that a put needs no context.',
+  'Circlet-Reserve':
+    'If a request without `wait` finds the lock held, the queue keeps a place for this many seconds, from 1 to 15. The place gets a turn once a request with the same `Idempotency-Key` waits.',
   'Circlet-Short-Lease':
     'With `true`, a request that has waited for over a second gets a lease of three seconds, which it must renew. A waiter whose machine has died then does not hold the lock for a whole lease.',
   'Circlet-Retry':
@@ -546,7 +548,13 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     description:
       'Waiters get the lock in order of arrival. `Circlet-TTL` is the length of the lease, from 1 to 86400 seconds, and 15 by default. Send a new `Idempotency-Key` for each acquisition: a repeated request then keeps its place in the queue, or returns the lease that it has won. Needs the `read` and `write` rights.',
     query: 'lock',
-    requestHeaders: ['Circlet-TTL', 'Circlet-Short-Lease', 'Idempotency-Key', 'traceparent'],
+    requestHeaders: [
+      'Circlet-TTL',
+      'Circlet-Short-Lease',
+      'Circlet-Reserve',
+      'Idempotency-Key',
+      'traceparent',
+    ],
     responses: { 200: { description: 'The caller owns the lock.', content: lockSchema } },
     problems: [...LOCK_PROBLEMS, 'lock_held', 'wrong_type'],
   },

@@ -129,6 +129,7 @@ const TAGS = String.raw`^(\*|[\t ,]*${TAG}([\t ]*,[\t ,]*${TAG})*[\t ,]*)$`;
 /** The syntax of request headers. The bounds of the numbers are in their descriptions. */
 const HEADER_SYNTAX: Partial<Record<HeaderName, Json>> = {
   'Circlet-Idempotency-TTL': { pattern: '^[0-9]{1,3}$' },
+  'Circlet-Reserve': { pattern: '^([1-9]|1[0-5])$' },
   'Circlet-Retry': { pattern: '^(true|false)$' },
   'Circlet-Short-Lease': { pattern: '^(true|false)$' },
   'Circlet-Sequence': { pattern: '^[0-9]{1,15}$' },
