@@ -38,21 +38,25 @@ async function smallCluster() {
     }),
   );
   const url = must(cluster.urls[0], 'a coordinator');
-  const send = async (method: string, path: string) => {
-    const response = await fetch(`${url}/v1/kv/b/${path}`, { method, body: method === 'PUT' ? VALUE : null });
+  const send = async (method: string, path: string, headers = {}) => {
+    const response = await fetch(`${url}/v1/kv/b/${path}`, {
+      method,
+      headers,
+      body: method === 'PUT' ? VALUE : null,
+    });
     await response.arrayBuffer();
     return response.ok;
   };
   const fullNodes = async () => (await nodes(url)).filter(({ diskFull }) => diskFull === true).length;
   let next = 0;
   /** Returns the keys that were acknowledged. */
-  const burst = async (query: string) => {
+  const burst = async (headers = {}) => {
     const keys: string[] = [];
     await until(
       'all disks are full',
       async () => {
         const batch = Array.from({ length: 32 }, () => `k${next++}`);
-        const areWritten = await Promise.all(batch.map((key) => send('PUT', `${key}?w=1${query}`)));
+        const areWritten = await Promise.all(batch.map((key) => send('PUT', `${key}?w=1`, headers)));
         keys.push(...batch.filter((_, i) => areWritten[i]));
         return (await fullNodes()) === NAMES.length;
       },
@@ -74,10 +78,10 @@ it.skipIf(!isRoot)(
   'full disks heal when a burst expires, and again after a crash and a foreign file',
   async () => {
     const { cluster, volumes, send, burst, healed } = await smallCluster();
-    await burst('&ttl=20');
+    await burst({ 'Circlet-TTL': '5' });
     expect(await send('PUT', 'refused')).toBe(false);
     await healed();
-    await burst('&ttl=20');
+    await burst({ 'Circlet-TTL': '5' });
     for (const name of NAMES) await cluster.supervisor.kill(name);
     for (const volume of volumes) {
       const { bavail, bsize } = statfsSync(volume);
@@ -93,10 +97,10 @@ it.skipIf(!isRoot)(
   'a full cluster gets room from deletes, and then from a new node',
   async () => {
     const { cluster, send, burst, healed } = await smallCluster();
-    const keys = await burst('');
+    const keys = await burst();
     for (const key of keys.splice(0, 250)) expect(await send('DELETE', key)).toBe(true);
     await healed();
-    keys.push(...(await burst('')));
+    keys.push(...(await burst()));
     await cluster.supervisor.addStorage('added');
     await change(cluster, { verb: 'join', names: ['added'] });
     await healed();

@@ -48,6 +48,14 @@ export const DISK_MUTANTS: readonly Mutant[] = [
     killedBy: BURST,
   },
   {
+    name: 'full-refills-stop-sweeps',
+    breaks: 'rule 41: a refill without room waits for the sweeps that wait for it',
+    file: SWEEPER,
+    from: 'if (!this.node.maySweep) this.abandon();',
+    to: 'if (!this.node.maySweep || this.node.replicas.isRefilling) this.endShortage();',
+    killedBy: { file: CLUSTERS, title: 'a refill that has run out of room ends when the burst expires' },
+  },
+  {
     name: 'hints-fill-the-reserve',
     breaks: 'rule 20: delivered hints use up the reserve',
     file: 'storage/src/core/hints/hint-exchange.ts',

@@ -256,8 +256,11 @@ export class Components {
   }
 
   get maySweep(): boolean {
-    const isIntact = this.isMember && this.readiness.ready && !this.replicas.isRefilling;
-    return isIntact && !this.backupBarrier.isHolding;
+    if (!this.isMember || !this.readiness.ready || this.backupBarrier.isHolding) return false;
+    if (!this.replicas.isRefilling) return true;
+    // A refill that has run out of room needs a sweep to end. It brings only what the other replicas have, and the
+    // sweep asks them all. Restored rows may yet become hints, and so slip past it.
+    return this.sweeper?.isShortOfSpace === true && !RestoredRows.areUnsortedIn(this.store);
   }
 
   get reapCondition(): ReapCondition {

@@ -52,7 +52,7 @@ it.each(['up', 'down'])('a sweep keeps a value whose touch is only on fallbacks 
   const story = expiring();
   const { world, owners, D, E } = story;
   const lost = world.tap({ to: owners, kind: ['merge', 'hintOffer'] }, 'drop');
-  story.found(story.touch('p', 600));
+  story.response(story.touch('p', 600));
   if (state === 'down') for (const node of [D, E]) world.crash(node);
   world.run(30_000 + SWEPT_MS);
   lost.stop();
@@ -163,7 +163,7 @@ it.each(['one owner', 'fallbacks'])('full nodes keep a value whose touch is only
   const { world, owners } = story;
   const to = place === 'fallbacks' ? owners : world.storage.filter((node) => node !== owners[2]);
   world.tap({ to, kind: ['merge', 'hintOffer'] }, 'drop');
-  story.found(story.touch('p', 600, { w: 1 }));
+  story.response(story.touch('p', 600, { w: 1 }));
   fillAll(story);
   world.run(30_000 + SWEPT_MS);
   expect(owners.flatMap((node) => story.holds(node))).toEqual(['X', 'X', 'X']);

@@ -52,6 +52,21 @@ it.each([3, 5])('%i full nodes take writes again when a burst expires, also afte
   expect(world.logCount('machine_discarded')).toBe(0);
 });
 
+it('a refill that has run out of room ends when the burst expires', () => {
+  const story = smallCluster(3);
+  const { world } = story;
+  burst(story, 'k', { ttlSeconds: 120 });
+  world.crash('n1');
+  world.wipe('n1');
+  world.limitDisk('n1', 600_000);
+  world.start('n1');
+  world.run(90_000);
+  expect(world.newest?.members[0]?.state).toBe('refilling');
+  world.run(HEALED_MS);
+  expect(world.newest?.members[0]?.state).toBe('active');
+  expect(fullNodes(story)).toEqual([]);
+});
+
 it.each([3, 5])('deleting keys gives %i full nodes room again', (nodes) => {
   const story = smallCluster(nodes);
   for (const key of burst(story, 'k')) {

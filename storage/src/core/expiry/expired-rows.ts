@@ -76,6 +76,6 @@ export function freeRows(
 
 function matchingRow(replicas: Replicas, { key, digest }: SweptRow): Row | undefined {
   const { at, isWriteReplica } = replicas.place(key);
-  const row = isWriteReplica && !replicas.isRefilling ? replicas.find('rows', at) : undefined;
+  const row = isWriteReplica ? replicas.find('rows', at) : undefined;
   return isRow(row) && row.digest === digest && row.suspectSince === undefined ? row : undefined;
 }

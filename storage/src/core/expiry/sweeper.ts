@@ -24,7 +24,7 @@ export interface SweeperNode {
   readonly replicas: Replicas;
   readonly runner: Runner;
   readonly coordinators: { readonly latest: string | undefined };
-  /** False while the node may lack data, or holds its data for a backup. */
+  /** False while the node refills and has room, or holds its data for a backup. */
   readonly maySweep: boolean;
 }
 
@@ -103,6 +103,10 @@ export class Sweeper {
     this.index = before?.index.vnodes === ring.vnodes ? before.index : new ExpiryIndex(ring.vnodes);
     this.fullAtMs = before?.fullAtMs;
     this.index.keepOnly((vnode) => this.sweeps(vnode));
+  }
+
+  get isShortOfSpace(): boolean {
+    return this.fullAtMs !== undefined;
   }
 
   /** Takes a row that was written, or that the scrub has read. */
@@ -184,7 +188,7 @@ export class Sweeper {
     if (members.length - reports.size >= majorityOf(replicas)) return;
     const clocks = Array.from(reports.values(), ({ wallMs }) => wallMs);
     const expiredMs = Math.min(...clocks) - IN_FLIGHT_MS_MAX;
-    const byValue = this.fullAtMs === undefined || this.wasQueryIgnored ? undefined : reports;
+    const byValue = this.isShortOfSpace && !this.wasQueryIgnored ? reports : undefined;
     this.wasQueryIgnored = false;
     const hinted = new Set(byValue ? [] : [...reports.values()].flatMap((report) => report.hinted));
     const vnodes = this.index
@@ -332,6 +336,6 @@ export class Sweeper {
 
   private sweeps(vnode: number): boolean {
     const isFirst = this.ring.slotOf(vnode, this.node.name) === 0;
-    return (isFirst || this.fullAtMs !== undefined) && this.ring.isOwner(vnode, this.node.name);
+    return (isFirst || this.isShortOfSpace) && this.ring.isOwner(vnode, this.node.name);
   }
 }
