@@ -254,7 +254,7 @@ describe.skipIf(!canMount)('a storage node whose disk is full', () => {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
     const node = await startPod(join(small, 'data'));
     await node.coordinator.handshake();
-    writeFileSync(join(small, 'ballast'), new Uint8Array(5_700_000));
+    writeFileSync(join(small, 'ballast'), new Uint8Array(4_700_000));
     const acked: number[] = [];
     let reply: Message | undefined;
     for (let n = 1; reply === undefined; n++) {
