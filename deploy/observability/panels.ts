@@ -137,7 +137,7 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
     panels: [
       {
         title: 'Free space',
-        description: 'A node with a full disk serves reads only.',
+        description: 'A node with a full disk takes no new values.',
         unit: 'bytes',
         lines: { '{{circlet_pod}}': series('circlet_disk_available') },
       },
