@@ -2,12 +2,18 @@
 
 import { expect, it } from 'vitest';
 import { NO_KEY } from './hint-ledger.ts';
-import { HintPasses } from './hint-passes.ts';
+import { HintPasses, STEADY_PASSES } from './hint-passes.ts';
 
 const [X, Y] = [Uint8Array.of(1), Uint8Array.of(2)];
 
-it('a target keeps up only once it has acknowledged every page of a pass', () => {
+function beforeLastPass() {
   const passes = new HintPasses();
+  for (let i = 1; i < STEADY_PASSES; i++) passes.onPage('a', NO_KEY, [], NO_KEY);
+  return passes;
+}
+
+it('a target keeps up only once it has acknowledged every page of a pass', () => {
+  const passes = beforeLastPass();
   passes.onPage('a', NO_KEY, [X], X);
   passes.onPage('a', X, [Y], NO_KEY);
   passes.onAck('a', Y);
@@ -17,14 +23,14 @@ it('a target keeps up only once it has acknowledged every page of a pass', () =>
 });
 
 it('a pass that skips a page does not count', () => {
-  const passes = new HintPasses();
+  const passes = beforeLastPass();
   passes.onPage('a', NO_KEY, [], X);
   passes.onPage('a', Y, [], NO_KEY);
   expect(passes.keepsUp('a')).toBe(false);
 });
 
 it.each([true, false])('a target keeps up for as long as it acknowledges new hints (%s)', (acknowledges) => {
-  const passes = new HintPasses();
+  const passes = beforeLastPass();
   passes.onPage('a', NO_KEY, [], NO_KEY);
   for (let second = 0; second < 5; second++) {
     passes.onPage('a', NO_KEY, [X], NO_KEY);

@@ -6,13 +6,15 @@ interface Pass {
   /** Where the next page must begin, or undefined once the last page is sent. */
   next: string | undefined;
   readonly unacked: Set<string>;
-  /** This pass or an earlier one has ended with every hint acknowledged. */
-  hasCaughtUp: boolean;
+  /** How many passes have ended with every hint acknowledged, since the target last fell behind. */
+  completed: number;
   idleTicks: number;
 }
 
 /** A target gets an offer every second, so one that has been quiet for longer is falling behind. */
 const IDLE_TICKS_MAX = 3;
+/** The hints of a passing fault are gone after fewer passes, and a move waits for the last of those. */
+export const STEADY_PASSES = 5;
 
 /**
  * Tells which targets keep up with their hints during one phase of a move (rule 10). While a member is full or
@@ -21,16 +23,16 @@ const IDLE_TICKS_MAX = 3;
 export class HintPasses {
   private readonly passes = new Map<string, Pass>();
 
-  /** Whether the target has fetched all its hints once in this phase, and still fetches the new ones. */
+  /** Whether the target fetches all its hints again and again, so that those which are left are new. */
   keepsUp(target: string): boolean {
-    return this.passes.get(target)?.hasCaughtUp === true;
+    return (this.passes.get(target)?.completed ?? 0) >= STEADY_PASSES;
   }
 
   /** Records a page. `after` is empty for the first page of a pass, and `next` for the last. */
   onPage(target: string, after: FullKey, keys: readonly FullKey[], next: FullKey): void {
     if (after.length === 0) {
-      const { hasCaughtUp = false, idleTicks = 0 } = this.passes.get(target) ?? {};
-      this.passes.set(target, { next: '', unacked: new Set(), hasCaughtUp, idleTicks });
+      const { completed = 0, idleTicks = 0 } = this.passes.get(target) ?? {};
+      this.passes.set(target, { next: '', unacked: new Set(), completed, idleTicks });
     }
     const pass = this.passes.get(target);
     if (pass?.next !== latin1(after)) return;
@@ -46,12 +48,12 @@ export class HintPasses {
 
   /** Runs once a second. */
   tick(): void {
-    for (const pass of this.passes.values()) if (++pass.idleTicks > IDLE_TICKS_MAX) pass.hasCaughtUp = false;
+    for (const pass of this.passes.values()) if (++pass.idleTicks > IDLE_TICKS_MAX) pass.completed = 0;
   }
 }
 
 function advance(pass: Pass): void {
   if (pass.unacked.size > 0) return;
   pass.idleTicks = 0;
-  if (pass.next === undefined) pass.hasCaughtUp = true;
+  if (pass.next === undefined) pass.completed++;
 }
