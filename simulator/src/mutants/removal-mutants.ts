@@ -35,6 +35,18 @@ export const REMOVAL_MUTANTS: readonly Mutant[] = [
     },
   },
   {
+    name: 'one-pass-excuses-hints',
+    breaks: 'I10: reads switch to a new owner that lacks a hint from a passing fault',
+    file: 'storage/src/core/hints/hint-passes.ts',
+    from: '>= STEADY_PASSES',
+    to: '>= 1',
+    killedBy: {
+      file: 'simulator/src/scenarios/reconfiguration/hints-of-new-owners.test.ts',
+      title:
+        'a holder is not ready while a new owner lacks a hint, although that owner has just fetched the earlier ones',
+    },
+  },
+  {
     name: 'heirs-fetch-nothing',
     breaks: 'rule 45: an heir is read although it has not fetched from the other owners',
     file: 'storage/src/core/refill/sources.ts',

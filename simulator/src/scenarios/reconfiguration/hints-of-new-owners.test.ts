@@ -69,3 +69,27 @@ describe('a fallback that becomes an owner of keys that it holds hints for (rule
     for (const key of keys) expect(story.response(story.get('q', { key })).kind).toBe('failed');
   });
 });
+
+// @rule 10
+it('a holder is not ready while a new owner lacks a hint, although that owner has just fetched the earlier ones', () => {
+  const story = new Story({ seed: 1, storage: 7, spares: 1 });
+  const { world, A, B } = story;
+  world.run(3_000);
+  world.tap({ to: 'n7', kind: ['refillResponse', 'merge'] }, 'drop');
+  expect(world.operator.change(B, { verb: 'replace', names: [A, 'n7'] })).toBeUndefined();
+  world.run(3_000);
+  const putWithHint = () => story.written(story.put('p', 'V', { w: 3, timeoutMs: 400 }));
+  putWithHint();
+  story.untilDrained();
+  world.tap({ to: 'n7', kind: 'hintPage' }, 'drop');
+  putWithHint();
+  const holders = world.storage.filter((node) => story.row(node, 'hints') !== undefined);
+  const reports = [true, false].map((isDone) =>
+    world.tap(
+      { from: holders, where: (message) => message.kind === 'moved' && message.isDone === isDone },
+      'watch',
+    ),
+  );
+  world.run(3_000);
+  expect(reports.map(({ seen }) => seen)).toEqual([0, 3]);
+});
