@@ -64,7 +64,7 @@ const PUT_EVERY_MS = 100;
 /** Gossip calls a member down within this time. */
 const NOTICE_MS = 12_000;
 /** A change that begins no epoch for this long must say what it waits for. */
-const STALL_MS = 15_000;
+const STALL_MS = 25_000;
 /** A request that crosses a new epoch goes to a second member after two seconds. */
 const RESPONSE_MS_MAX = 3_000;
 const REMEDIES_MAX = 8;
@@ -244,6 +244,8 @@ export class Incident {
         world.crash(node);
         world.replaceDisk(node, disk);
       }
+      // A proposal from the moment of the fault lasts for ten seconds (rule 11).
+      world.run(NOTICE_MS);
       this.startAgain(this.troubled);
     };
   }

@@ -268,7 +268,7 @@ export class HintLedger {
    * corrupt hints, and any that has no target. Returns the number of corrupt hints found since the last call.
    */
   scanSlice(): number {
-    this.passes.tick();
+    this.passes.tick((target) => this.countFor(target) > 0);
     const limits = { entries: SLICE_ROWS, bytes: SLICE_BYTES };
     // This runs every second, and there are usually no hints.
     const { entries, isAll } =

@@ -35,7 +35,14 @@ it.each([true, false])('a target keeps up for as long as it acknowledges new hin
   for (let second = 0; second < 5; second++) {
     passes.onPage('a', NO_KEY, [X], NO_KEY);
     if (acknowledges) passes.onAck('a', X);
-    passes.tick();
+    passes.tick(() => true);
   }
   expect(passes.keepsUp('a')).toBe(acknowledges);
+});
+
+it('the passes of a target add up although hints for it are rare', () => {
+  const passes = beforeLastPass();
+  for (let second = 0; second < 60; second++) passes.tick(() => false);
+  passes.onPage('a', NO_KEY, [], NO_KEY);
+  expect(passes.keepsUp('a')).toBe(true);
 });

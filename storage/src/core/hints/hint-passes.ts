@@ -46,9 +46,10 @@ export class HintPasses {
     if (pass?.unacked.delete(latin1(key)) === true) advance(pass);
   }
 
-  /** Runs once a second. */
-  tick(): void {
-    for (const pass of this.passes.values()) if (++pass.idleTicks > IDLE_TICKS_MAX) pass.completed = 0;
+  /** Runs once a second. A target that is owed nothing cannot fall behind. */
+  tick(isOwed: (target: string) => boolean): void {
+    for (const [target, pass] of this.passes)
+      if (isOwed(target) && ++pass.idleTicks > IDLE_TICKS_MAX) pass.completed = 0;
   }
 }
 
