@@ -52,7 +52,11 @@ export function adviceOnMembers(cluster: AdvisedCluster, nodes: readonly Advised
   const noMajority = missingMajority(nodes);
   if (noMajority !== undefined) return [noMajority];
   const readOnly = namesOf(nodes.filter((node) => node.readOnly === true && node.removed !== true));
-  const advice = nodes.some(isDown) ? [`If down for good, ${remedyForDead(cluster, nodes)}.`] : [];
+  const dead = namesOf(nodes.filter(isDown));
+  const advice =
+    dead.length > 0
+      ? [`If ${dead.join(', ')} will not come back, ${remedyForDead(dead, cluster, nodes)}.`]
+      : [];
   if (readOnly.length > 0)
     advice.push(
       `No change can finish while ${readOnly.join(', ')} cannot write. Give such a node room, or put its files back (docs/operations/recovery.md).`,
@@ -60,14 +64,18 @@ export function adviceOnMembers(cluster: AdvisedCluster, nodes: readonly Advised
   return advice;
 }
 
-function remedyForDead(cluster: AdvisedCluster, nodes: readonly AdvisedNode[]): string {
-  const dead = namesOf(nodes.filter(isDown));
+function remedyForDead(
+  dead: readonly string[],
+  cluster: AdvisedCluster,
+  nodes: readonly AdvisedNode[],
+): string {
   if ((cluster.unavailable?.read ?? 0) > 0)
-    return `start ${dead.join(', ')} on restored backups or on empty disks, because no other node has some of the keys ("Several lost disks" in docs/operations/recovery.md)`;
-  // The change under way may finish or be cancelled, so neither a joining nor a leaving member is sure to stay.
+    return `start nodes of those names on restored backups or on empty disks, because no other node has some of the keys ("Several lost disks" in docs/operations/recovery.md)`;
+  // A removal lets a join finish, unless one of the new nodes is dead.
+  const isJoinLost = nodes.some((node) => node.state === 'joining' && isDown(node));
   const heirs = nodes.filter(
     ({ status, state, removed }) =>
-      status !== 'down' && removed !== true && state !== 'joining' && state !== 'leaving',
+      status !== 'down' && removed !== true && state !== 'leaving' && !(state === 'joining' && isJoinLost),
   );
   const replicas = Math.max(cluster.replicas, cluster.replicasChange?.to ?? 0);
   if (heirs.length >= replicas && !heirs.some(({ diskFull }) => diskFull))

@@ -133,6 +133,8 @@ test('status names the command that removes a down node, if enough nodes would r
   expect((await run('status')).stdout.toString()).toContain('"circlet cluster plan remove d"');
   show([...others.slice(1), node('d', 'z', { status: 'down' })]);
   expect((await run('status')).stdout.toString()).not.toContain('remove');
+  show([...others.slice(1), node('d', 'z', { status: 'down' }), node('e', 'z', { state: 'joining' })]);
+  expect((await run('status')).stdout.toString()).toContain('"circlet cluster plan remove d"');
 });
 
 test('status warns of a zone with half of the members, and advises no change once it is down', async () => {

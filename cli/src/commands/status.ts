@@ -138,7 +138,9 @@ const NODE_PROBLEMS = [
   {
     holds: ({ diskFull }: NodeInfo) => diskFull === true,
     is: 'out of disk space',
-    advice: ' Reads continue; writes resume when the volume or its quota has room.',
+    advice:
+      ' Reads continue; writes resume when the volume or its quota has room. Expired values are freed within minutes, but only while all their owners are up. ' +
+      'You can also delete keys, or add a node ("Full disk" in docs/operations/recovery.md).',
   },
 ];
 
