@@ -7,7 +7,7 @@ const FILE = `{"tokens": [\n${entry('shop', '1')},\n${entry('blog', '2')}\n]}`;
 
 it.each([
   ['a missing comma', '},\n', '}\n', 'it is not JSON: line 4, column 1 needs a comma or ]'],
-  ['a trailing comma', '\n]}', ',\n]}', 'it is not JSON: line 6, column 1 needs a value'],
+  ['a trailing comma', '"read"', '"read",', 'it is not JSON: line 3, column 46 has a trailing comma'],
   [
     'a token in place of its hash',
     '2'.repeat(64),
@@ -16,6 +16,7 @@ it.each([
   ],
   ['a missing field', '"name": "blog", ', '', /^tokens\.1\.name: .* \(line 4, column 1\)$/],
   ['an unknown field', '"may"', '"can": 1, "may"', /"can" \(line 3, column 32\)$/],
+  ['a misspelt field', '"grants"', '"grant"', /"grant" \(line 3, column 2\)$/],
   ['one name for two tokens', 'blog', 'shop', 'the name "shop" is used twice (line 4, column 1)'],
   ['one token for two names', '2'.repeat(64), '1'.repeat(64), 'another entry (line 4, column 1)'],
   ['a repeated field', '\n]}', '\n], "tokens": []}', 'line 6, column 4 repeats the name at line 1, column 2'],

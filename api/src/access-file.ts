@@ -91,7 +91,9 @@ export function parseAccess(text: string, tolerateRepeat?: (why: string) => void
     new AccessError(`${why} (${placeOfMember(text, path)})`);
   const parsed = accessFile.safeParse(json);
   if (!parsed.success) {
-    const [issue] = parsed.error.issues;
+    const { issues } = parsed.error;
+    // A misspelt field is also a missing one, but only the unknown name has a place.
+    const issue = issues.find(({ code }) => code === 'unrecognized_keys') ?? issues[0];
     const { path = [], message = 'not valid' } = issue ?? {};
     const unknown = issue?.code === 'unrecognized_keys' ? issue.keys.slice(0, 1) : [];
     throw faultAt([...path, ...unknown], path.length === 0 ? message : `${path.join('.')}: ${message}`);

@@ -3,7 +3,8 @@ import { scanJson } from './json-text.ts';
 
 it.each([
   ['', 'line 1, column 1 needs a value'],
-  ['{\n  "a": 1,\n}', 'line 3, column 1 needs a name in double quotes'],
+  ['{\n  "a": 1,\n}', 'line 2, column 9 has a trailing comma'],
+  ['{a: 1}', 'line 1, column 2 needs a name in double quotes'],
   ['{"a" 1}', 'line 1, column 6 needs a colon'],
   ['[1, 2 3]', 'line 1, column 7 needs a comma or ]'],
   ['["tea\n"]', 'line 1, column 6 needs a closing quote'],

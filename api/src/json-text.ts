@@ -95,7 +95,7 @@ export function scanJson(text: string, visit?: (open: readonly Open[], at: numbe
 /** After a value, either a comma leads to the next one, or its object or array ends, which is a value too. */
 function closeUntilComma(scanner: Scanner, open: Open[]): void {
   for (let last = open.at(-1); last !== undefined; last = open.at(-1)) {
-    if (scanner.take(',')) return;
+    if (scanner.takeComma(last.closing)) return;
     if (!scanner.take(last.closing)) throw scanner.fault(`a comma or ${last.closing}`);
     open.pop();
   }
@@ -141,6 +141,13 @@ class Scanner {
     this.match(SPACE);
     if (this.text[this.at] !== character) return false;
     this.at++;
+    return true;
+  }
+
+  takeComma(closing: string): boolean {
+    const at = this.skipSpace();
+    if (!this.take(',')) return false;
+    if (this.take(closing)) throw new JsonFault(`${placeOf(this.text, at)} has a trailing comma`, at);
     return true;
   }
 
