@@ -56,5 +56,5 @@ it('a missing path is writable, unless a file is in its way', () => {
   expect(whyUnwritable(join(file, 'a/b'))).toBeUndefined();
   writeFileSync(file, '');
   expect(whyUnwritable(join(file, 'a/b'))).toBe(`${file} is not a directory`);
-  expect(() => makeDirectory(file)).toThrow(`cannot write ${file}: a file of that name exists already`);
+  expect(() => makeDirectory(file)).toThrow(`cannot write ${file}: a file named ${file} exists already`);
 });

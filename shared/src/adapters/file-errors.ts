@@ -26,6 +26,8 @@ export function fileCause(error: unknown): string {
   if (path === undefined || syscall?.startsWith('spawn')) return cause;
   // Node's recursive mkdir reports a read-only file system as ENOENT.
   if (code === 'ENOENT' && syscall === 'mkdir') return whyUnwritable(path) ?? cause;
+  // Callers name what they write, which may be above or below the file that is in the way.
+  if (code === 'EEXIST' && syscall === 'mkdir') return `a file named ${path} exists already`;
   if (code !== 'EACCES' && code !== 'EPERM') return cause;
   const obstacle = nearestExisting(path);
   const { uid, mode } = statSync(obstacle);

@@ -1,4 +1,5 @@
 import type { ClusterBackup } from '@circlet/api/backups.ts';
+import { fileErrorText } from '@circlet/shared/adapters/file-errors.ts';
 import { degradedGuarantee } from '@circlet/shared/protocol/operator-node/backup.ts';
 import {
   clusterBackupsIn,
@@ -115,7 +116,7 @@ export async function withProgress<T>(
 /** Whatever fails here is the backup, its store or the disk, and the message names it. */
 async function explained<T>(work: Promise<T>): Promise<T> {
   return await work.catch((cause: unknown) => {
-    const message = cause instanceof Error ? cause.message : String(cause);
+    const message = fileErrorText(cause) ?? (cause instanceof Error ? cause.message : String(cause));
     throw new Failure(`${printable(message).replace(/\.$/, '')}.`, EXIT.failure, { cause });
   });
 }

@@ -1,4 +1,4 @@
-import { cpSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
+import { cpSync, readFileSync, symlinkSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { restoredDiskId } from '@circlet/shared/ring/founding.ts';
 import { RELEASE } from '@circlet/shared/testing/releases.ts';
@@ -103,4 +103,14 @@ test("backup --from shows what a drill was restored from, and takes no node that
     .map((line) => line.split(/ {2,}/).at(-1));
   expect(lastColumn).toEqual(['RESTORED FROM', '-', 'aaaa1111', 'aaaa1111', '-', 'unknown']);
   expect(stderr).toContain("is a drill's, unless");
+});
+
+test('backup --from names a path that it cannot read, and the cause in words', async () => {
+  const errorAt = async (path: string) => (await callCli(['backup', '--from', path])).stderr;
+  const belowFile = join(import.meta.filename, 'backups');
+  expect(await errorAt(belowFile)).toContain(`${belowFile}: part of the path is not a directory.`);
+  const backup = temporaryFolder();
+  const manifest = join(backup, 'backup.json');
+  symlinkSync(manifest, manifest);
+  expect(await errorAt(backup)).toContain(`${manifest}: too many levels of symbolic links.`);
 });
