@@ -99,7 +99,9 @@ function addRepairCommands(kubernetes: Command): void {
     .command('recover')
     .summary('put saved secret files into a lost namespace')
     .description(
-      "Create the namespace and its Secrets in kubectl's context, from a copy of DIR/secrets that is older than their move into the cluster.",
+      "Create the namespace and its Secrets in kubectl's context, from a copy of DIR/secrets that is older than their move into the cluster. " +
+        'A newer copy, which is the usual case, has saved.json and does not need this command: run "kubectl apply -f DIR/namespace.yaml" and "kubectl create -f DIR/secrets/saved.json". ' +
+        'In both cases, recreate the claims or set up a restore before you apply the overlay.',
     )
     .argument('<dir>', 'directory that "init" wrote');
   recover.action(async (directory: string) => {

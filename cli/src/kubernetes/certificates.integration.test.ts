@@ -1,4 +1,4 @@
-import { X509Certificate } from 'node:crypto';
+import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { copyFileSync, readFileSync, rmSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
@@ -118,6 +118,40 @@ test('kubernetes renew keeps a certificate of another CA, and changes nothing if
   copy('ca.crt');
   copy('ca.key');
   expect(await renew(directory)).toMatchObject({ code: 1, stderr: expect.stringContaining('did not issue') });
+});
+
+test("kubernetes renew --ingress-cert takes only a certificate for the overlay's host with its key, and says what else it got", async () => {
+  const directory = await newOverlay(INGRESS);
+  const seller = new SecretsFolder(await newOverlay(INGRESS));
+  const authority = { certificate: seller.read('ca.crt'), key: seller.read('ca.key') };
+  const key = newKey();
+  const wildcard = await issue(authority, ingressCertificate('*.example.org'), key);
+  const locked = createPrivateKey(key).export({
+    type: 'pkcs8',
+    format: 'pem',
+    cipher: 'aes-128-cbc',
+    passphrase: 'secret',
+  });
+  const give = (certificate: string, itsKey: string) => {
+    seller.put({ 'c.pem': certificate, 'k.pem': itsKey });
+    return renew(directory, '--ingress-cert', seller.path('c.pem'), '--ingress-key', seller.path('k.pem'));
+  };
+  const before = filesIn(directory);
+  for (const [certificate, itsKey, why] of [
+    [
+      await issue(authority, ingressCertificate('shop.test'), key),
+      key,
+      /c.pem is for shop.test, .* is kv.example.org/,
+    ],
+    [key, wildcard, /c.pem: it holds a private key, not a certificate/],
+    [wildcard.slice(0, 200), key, /c.pem: its certificate is damaged/],
+    [wildcard, '', /k.pem is not .* no private key in PEM format/],
+    [wildcard, locked, /k.pem is not .* needs a passphrase/],
+  ] as const)
+    expect(await give(certificate, itsKey)).toMatchObject({ code: 1, stderr: expect.stringMatching(why) });
+  expect(filesIn(directory)).toEqual(before);
+  expect(await give(wildcard, key)).toMatchObject({ code: 0 });
+  expect(filesIn(directory)['secrets/circlet-tls.crt']).toBe(wildcard);
 });
 
 test('a renewed certificate does not outlast its CA, and an expired CA renews none', async () => {

@@ -1,10 +1,12 @@
 import { expiryOf } from '@circlet/shared/adapters/certificate-expiry.ts';
-import { fileFailure } from '../output/failure.ts';
+import { EXIT } from '../output/exit-codes.ts';
+import { Failure } from '../output/failure.ts';
 import { formatTable } from '../output/table.ts';
 import { sayWarning, writeData, writeJson } from '../output/terminal.ts';
 import type { TokenEntry } from '../support/new-token.ts';
 import type { Format } from '../support/settings.ts';
 import { openSecrets } from './open-secrets.ts';
+import { whyNoPem } from './pem.ts';
 import { progressIn, unfinished } from './rotation/progress.ts';
 import type { SecretStore } from './secret-store.ts';
 import { SecretsFolder } from './secrets-folder.ts';
@@ -63,8 +65,9 @@ function certificateIn(store: SecretStore, name: string): Credential {
   const text = store.read(name);
   try {
     return { kind: 'certificate', name, expiresAt: new Date(expiryOf(text)).toISOString() };
-  } catch (error) {
-    throw fileFailure(`read the certificate in ${store.path(name)}`, error);
+  } catch (cause) {
+    const why = whyNoPem('certificate', text);
+    throw new Failure(`cannot read the certificate in ${store.path(name)}: ${why}.`, EXIT.failure, { cause });
   }
 }
 

@@ -20,15 +20,15 @@ export const isConverted = (directory: string): boolean => existsSync(join(direc
 
 /**
  * Returns the place where an overlay's secrets are. The first change after the first apply moves them into the cluster,
- * but for an earlier release's overlay only an upgrade does.
+ * but for an earlier release's overlay only an upgrade does. To `connect` is to read, but never from the folder.
  */
 export async function openSecrets(
   directory: string,
-  purpose: 'read' | 'change' | 'upgrade',
+  purpose: 'read' | 'connect' | 'change' | 'upgrade',
 ): Promise<SecretStore> {
   if (isConverted(directory)) return await openConverted(directory);
   const folder = new SecretsFolder(directory);
-  const cluster = clusterOf(folder);
+  const cluster = purpose === 'connect' ? requireCluster(folder) : clusterOf(folder);
   if (cluster === undefined) return folder;
   const upgrade = `"circlet kubernetes upgrade ${shellWord(directory)}"`;
   if (cluster.state !== undefined) {
@@ -40,7 +40,7 @@ export async function openSecrets(
       );
     return cluster;
   }
-  if (purpose === 'read') return cluster;
+  if (purpose === 'read' || purpose === 'connect') return cluster;
   // A rotation tells by a Secret's age which pods have read it, and the move creates each Secret anew.
   const isRotating = progressIn(folder) !== undefined;
   if (isRotating || (purpose === 'change' && !movesSecrets(directory))) {
@@ -99,7 +99,7 @@ export async function upgradeSecrets(directory: string): Promise<void> {
 }
 
 async function openConverted(directory: string): Promise<ClusterSecrets> {
-  const cluster = readCluster(directory);
+  const cluster = beforeAnyChange(() => new ClusterSecrets(directory));
   if (cluster.state === undefined || cluster.id !== readText(join(directory, CLUSTER_ID)).trim())
     throw new Failure(
       `in kubectl's context, the namespace ${cluster.namespace} does not hold the secrets of ${directory}, so nothing was changed. Switch the context. If the namespace was lost, put your saved secrets/ back, and run "circlet kubernetes recover ${shellWord(directory)}"; see "Disaster recovery" in docs/operations/kubernetes.md.`,
@@ -113,13 +113,23 @@ async function openConverted(directory: string): Promise<ClusterSecrets> {
   return cluster;
 }
 
-function readCluster(directory: string): ClusterSecrets {
+function beforeAnyChange<T>(read: () => T): T {
   try {
-    return new ClusterSecrets(directory);
+    return read();
   } catch (error) {
     if (!(error instanceof Failure)) throw error;
     throw new Failure(`nothing was changed, because ${error.message}`, EXIT.failure);
   }
+}
+
+function requireCluster(folder: SecretsFolder): ClusterSecrets {
+  beforeAnyChange(requireContext);
+  const cluster = beforeAnyChange(() => new ClusterSecrets(folder.directory));
+  if (cluster.id !== undefined && isSameCluster(folder, cluster)) return cluster;
+  throw new Failure(
+    `nothing was changed, because the namespace ${folder.namespace} in kubectl's context holds ${cluster.id === undefined ? 'no' : 'another'} cluster. Switch the context.`,
+    EXIT.failure,
+  );
 }
 
 /** An overlay that still carries its secrets also works without Kubernetes, as before its first apply. */

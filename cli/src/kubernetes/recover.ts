@@ -14,12 +14,15 @@ import { PROGRESS } from './rotation/progress.ts';
 import { SecretsFolder } from './secrets-folder.ts';
 import { SECRETS } from './secrets.ts';
 
+const DATA_FIRST =
+  'First recreate the claims or set up a restore, or the pods may create an empty cluster; see "Disaster recovery" in docs/operations/kubernetes.md. Then run:';
+
 /** `circlet kubernetes recover`: fills a lost namespace from a secrets/ that was saved before the move. */
 export async function recoverSecrets(directory: string): Promise<string[]> {
   const folder = new SecretsFolder(directory);
   const next = [`kubectl apply -k ${shellWord(directory)}`];
   if (!isConverted(directory)) {
-    say('This overlay still carries its secrets, so its apply creates them:');
+    say(`This overlay still carries its secrets, so its apply creates them. ${DATA_FIRST}`);
     return next;
   }
   requireContext();
@@ -35,7 +38,7 @@ export async function recoverSecrets(directory: string): Promise<string[]> {
     say('The secrets are as old as the folder, so repeat any later "grant", "revoke" or "rotate".');
   }
   await openSecrets(directory, 'change');
-  say(`The namespace ${folder.namespace} has its Secrets. Recreate the claims or set up a restore, and run:`);
+  say(`The namespace ${folder.namespace} has its Secrets. ${DATA_FIRST}`);
   return next;
 }
 

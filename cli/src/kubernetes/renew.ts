@@ -2,7 +2,7 @@ import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { EXIT } from '../output/exit-codes.ts';
-import { Failure, fileFailure, usageFailure } from '../output/failure.ts';
+import { Failure, usageFailure } from '../output/failure.ts';
 import { shellWord } from '../output/shell.ts';
 import { say, sayWarning } from '../output/terminal.ts';
 import { issue } from './authority.ts';
@@ -17,6 +17,7 @@ import { parseHost } from './choices.ts';
 import { generatedBy } from './cluster/generators.ts';
 import { readText } from './files.ts';
 import { changeSecrets } from './open-secrets.ts';
+import { whyNoPem } from './pem.ts';
 import type { SecretStore } from './secret-store.ts';
 import { SecretsFolder } from './secrets-folder.ts';
 import { applyCommands, ofTheApply } from './tokens.ts';
@@ -25,6 +26,9 @@ interface Pair {
   readonly certificate: X509Certificate;
   readonly key: string;
 }
+
+/** A host in the patch that `init` writes for the Ingress, on one line or on several. */
+const INGRESS_HOST = /^[^#\n]*path: +\/spec\/tls\/0\/hosts\/[\d-]+,?\s+value: +["']?([\w.*-]+)/gm;
 
 /** `circlet kubernetes renew`: issues the certificates again for the same keys, and returns the next commands. */
 export function renewCertificates(directory: string, newHost: string | undefined): Promise<string[]> {
@@ -48,6 +52,7 @@ export function replaceIngressCertificate(
   return changeSecrets(directory, (store) => {
     if (!store.has(certificateName))
       throw usageFailure(`--ingress-cert does not apply: ${directory} has no ${certificateName}.`);
+    checkHosts(store, certificate, certificateFile);
     store.change(files);
     // Otherwise the next apply would put the old certificate back.
     const folder = new SecretsFolder(directory);
@@ -55,6 +60,22 @@ export function replaceIngressCertificate(
     say(`${store.path(certificateName)} is valid until ${dayOf(certificate)}.`);
     return applyCommands(store, []);
   });
+}
+
+function checkHosts(store: SecretStore, certificate: X509Certificate, path: string): void {
+  const file = join(store.directory, 'kustomization.yaml');
+  const hosts = Array.from(store.kustomization.matchAll(INGRESS_HOST), ([, host = '']) => host);
+  // Browsers and Go ignore the subject's common name.
+  const uncovered = hosts.find((host) => certificate.checkHost(host, { subject: 'never' }) === undefined);
+  const names = certificate.subjectAltName?.replaceAll('DNS:', '');
+  const coverage = `${path} ${names === undefined ? 'has no subject alternative name' : `is for ${names}`}`;
+  if (uncovered !== undefined)
+    throw new Failure(
+      `the certificate is unchanged, because ${coverage}, but the Ingress's host in ${file} is ${uncovered}.`,
+      EXIT.failure,
+    );
+  if (hosts.length === 0)
+    sayWarning(`cannot find the Ingress's host in ${file}, so compare it yourself: ${coverage}.`);
 }
 
 async function renew(store: SecretStore, host: string | undefined): Promise<string[]> {
@@ -119,8 +140,12 @@ function certificateAt(store: SecretStore, name: string): X509Certificate {
 function parseCertificate(text: string, path: string): X509Certificate {
   try {
     return new X509Certificate(text);
-  } catch (error) {
-    throw fileFailure(`read the certificate in ${path}`, error);
+  } catch (cause) {
+    throw new Failure(
+      `cannot read the certificate in ${path}: ${whyNoPem('certificate', text)}.`,
+      EXIT.failure,
+      { cause },
+    );
   }
 }
 
@@ -131,12 +156,13 @@ function pairAt(store: SecretStore, stem: string): Pair {
 }
 
 function checkKey({ certificate, key }: Pair, keyPath: string, certificatePath: string): void {
+  const refusal = `${keyPath} is not the key of ${certificatePath}`;
   try {
-    if (!certificate.checkPrivateKey(createPrivateKey(key))) throw new Error('they do not match');
-  } catch (error) {
-    const why = error instanceof Error ? error.message : String(error);
-    throw new Failure(`${keyPath} is not the key of ${certificatePath}: ${why}.`, EXIT.failure);
+    if (certificate.checkPrivateKey(createPrivateKey(key))) return;
+  } catch (cause) {
+    throw new Failure(`${refusal}: ${whyNoPem('private key', key)}.`, EXIT.failure, { cause });
   }
+  throw new Failure(`${refusal}: they do not match.`, EXIT.failure);
 }
 
 function dayOf({ validToDate }: X509Certificate): string {

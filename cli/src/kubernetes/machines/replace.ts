@@ -44,12 +44,7 @@ const COUNT = /(?<=- name: storage\s+count: )\d+|(?<=- count: )\d+(?=\s+name: st
 export async function replacePods(directory: string, pods: string[], options: ReplaceOptions): Promise<void> {
   const wrong = pods.find((pod) => Number.isNaN(ordinalOf(pod)));
   if (wrong !== undefined) throw usageFailure(`${wrong} is no storage pod. Give a name such as storage-1.`);
-  const store = await openSecrets(directory, 'read');
-  if (store.needsApply)
-    throw new Failure(
-      `nothing was changed, because kubectl does not reach the cluster of ${directory}.`,
-      EXIT.failure,
-    );
+  const store = await openSecrets(directory, 'connect');
   const replacement = new Replacement(store, { ...options, pods: [...new Set(pods)].toSorted() });
   await explainingAdminErrors(`replace ${pods.join(', ')}`, replacement.run(), AGAIN);
 }
