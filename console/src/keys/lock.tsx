@@ -2,6 +2,7 @@ import type { Sibling } from '@circlet/client/index.ts';
 import {
   holderIn,
   idOfHolder,
+  isOutOfTurn,
   LOCK_QUEUE_PREFIX,
   placesIn,
   waitingBehind,
@@ -51,7 +52,9 @@ export function LockNotice({
 /** Places end by the cluster's clock, which the expiry tells to within a second. */
 function waitersIn({ value, expiresAt, ttlSeconds = 0 }: Sibling, holder: string): number {
   const nowMs = expiresAt === undefined ? Date.now() : Date.parse(expiresAt) - ttlSeconds * 1_000;
-  return waitingBehind(placesIn(value) ?? [], idOfHolder(holder), nowMs).length;
+  const owner = idOfHolder(holder);
+  const waiting = waitingBehind(placesIn(value) ?? [], isOutOfTurn(holder) ? undefined : owner, nowMs);
+  return waiting.filter(({ id }) => id !== owner).length;
 }
 
 /** Accounts for the keys that a bucket counts and its list leaves out. */

@@ -34,8 +34,18 @@ export function handoverSecondsOf(id: string): number {
   return Number.parseInt(id.slice(NAME_DIGITS), 16);
 }
 
-export function newHolder(id: string, hex: string): string {
-  return id + hex.slice(0, HOLDER_DIGITS - ID_DIGITS);
+/** Ends the holder of an owner that has passed over a reserved place. To earlier releases, these digits are random. */
+const OUT_OF_TURN = 'ffff';
+
+export function newHolder(id: string, hex: string, outOfTurn = false): string {
+  const holder = id + hex.slice(0, HOLDER_DIGITS - ID_DIGITS);
+  if (outOfTurn) return holder.slice(0, -OUT_OF_TURN.length) + OUT_OF_TURN;
+  return isOutOfTurn(holder) ? `${holder.slice(0, -1)}0` : holder;
+}
+
+/** Whether the places ahead of this owner's still wait for their turn. */
+export function isOutOfTurn(holder: string): boolean {
+  return holder.endsWith(OUT_OF_TURN);
 }
 
 export function idOfHolder(holder: string): string {

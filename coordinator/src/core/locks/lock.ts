@@ -1,5 +1,10 @@
 import { assert, must } from '@circlet/shared/assert.ts';
-import { HANDOVER_SECONDS, handoverSecondsOf, newHolder } from '@circlet/shared/atomic/lock-format.ts';
+import {
+  HANDOVER_SECONDS,
+  handoverSecondsOf,
+  isOutOfTurn,
+  newHolder,
+} from '@circlet/shared/atomic/lock-format.ts';
 import { TIMEOUT_MS_DEFAULT } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { AtomicOutcome } from '../atomic/atomic-executor.ts';
@@ -68,8 +73,10 @@ export class Lock {
   /** In order of arrival. */
   private readonly ownerRequests = new Set<OwnerRequest>();
   private key: KeyPhase = { kind: 'unknown' };
-  /** The contender that had the lock last. The places up to its own have had their turn. */
-  private lastOwner: string | undefined;
+  /** Who had the lock last. The places up to its own have had their turn, unless it was out of turn. */
+  private lastOwner: Held | undefined;
+  /** An older view of the queue may show an owner that was out of turn as a waiter. */
+  private outOfTurnUntilMs = Number.NEGATIVE_INFINITY;
   private running: Operation | undefined;
   /** The number of operations on the key that have begun. */
   private begun = 0;
@@ -247,10 +254,12 @@ export class Lock {
 
   /** A lock is free although contenders wait if its owner has died, or has left it to a waiter of 0.1.0. */
   private dueAtFreeKey({ sinceMs }: Free): string | undefined {
-    const { queue, waiters } = this;
+    const { queue, waiters, lastOwner } = this;
     const { nowMs } = this.env.step;
     if (!queue.ensureView(sinceMs)) return undefined;
-    const waiting = queue.behind(this.lastOwner);
+    if (lastOwner && !waiters.has(lastOwner.contender) && !this.clearForReserved(lastOwner, sinceMs))
+      return undefined;
+    const waiting = queue.behind(lastOwner?.contender);
     const at = waiting.findIndex((contender) => waiters.has(contender));
     if (at < 0 && (queue.isGrowing || nowMs - this.leftToOthersMs < RECENT_MS)) return undefined;
     const ahead = at < 0 ? waiting.length : at;
@@ -270,9 +279,9 @@ export class Lock {
     const { queue, waiters } = this;
     // An older view that lacks the owner may show places that have been served since.
     if (!queue.ensureView(queue.lists(key.contender) ? sinceMs - RECENT_MS : sinceMs)) return undefined;
+    if (!queue.ensureView(this.outOfTurnUntilMs) || !this.clearForReserved(key, sinceMs)) return undefined;
     const [first] = queue.behind(key.contender);
-    const mayMissWaiter = first === undefined || queue.isReservedBehind(key.contender);
-    if (mayMissWaiter && !queue.ensureView(sinceMs)) return undefined;
+    if (first === undefined && !queue.ensureView(sinceMs)) return undefined;
     queue.serve(key.contender);
     // The served places go first, or the next owner would take them for waiters.
     if (first === undefined && (queue.isGrowing || queue.isChanging(key.contender))) return undefined;
@@ -290,6 +299,25 @@ export class Lock {
       this.yielding = { to: next, untilMs: this.env.step.nowMs + TURN_MS, release };
     };
     return { action: freeing(key), serves, onWritten: yieldTo };
+  }
+
+  /**
+   * Only an owner that is in turn marks which places have been served. So before and after one that is not, they are
+   * removed first. Returns false while it waits for the queue.
+   */
+  private clearForReserved({ contender, holder }: Held, sinceMs: number): boolean {
+    const { queue } = this;
+    if (isOutOfTurn(holder)) {
+      // A coordinator that has missed this ownership may still take the contender for a waiter.
+      if (queue.lists(contender)) this.waiters.depart(contender);
+    } else {
+      const [next] = queue.behind(contender);
+      if (next === undefined || !queue.isReservedAhead(next)) return true;
+      // The place may have been resumed through another coordinator.
+      if (!queue.ensureView(sinceMs)) return false;
+    }
+    queue.serve(contender, isOutOfTurn(holder));
+    return queue.ensureWritten(contender);
   }
 
   /** Without a queue, this coordinator's own waiters take turns, and once a second leave the lock to those of others. */
@@ -361,7 +389,7 @@ export class Lock {
   }
 
   private newHolder(contender: string): string {
-    return newHolder(contender, this.env.unique());
+    return newHolder(contender, this.env.unique(), this.queue.isReservedAhead(contender));
   }
 
   // ---- running an operation ----
@@ -444,7 +472,11 @@ export class Lock {
     if (key.kind === 'free' && seen.kind === 'free' && key.revision === seen.revision) return;
     const isSame = isHeld(key) && isHeld(seen) && key.etag === seen.etag;
     if (!isSame) this.key = seen;
-    if (isHeld(seen)) this.lastOwner = seen.contender;
+    if (!isHeld(seen)) return;
+    // The release of an owner that is out of turn writes the queue, which brings a view anyway.
+    if (this.lastOwner && isOutOfTurn(this.lastOwner.holder) && !isOutOfTurn(seen.holder))
+      this.outOfTurnUntilMs = this.env.step.nowMs;
+    this.lastOwner = seen;
   }
 
   private respond(request: OwnerRequest | undefined, result: LockResult): void {

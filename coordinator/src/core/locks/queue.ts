@@ -32,7 +32,9 @@ export type Change =
   /** Tells other coordinators that the contender has given up. `isOwn`: it has waited here. */
   | { readonly kind: 'withdraw'; readonly isOwn: boolean; readonly sinceMs: number }
   /** `serve` removes the place of an owner, and with it the live places ahead, which have had their turn. */
-  | { readonly kind: 'end' | 'serve' };
+  | { readonly kind: 'end' | 'serve' }
+  /** Removes only this place, whose contender has had the lock out of turn. */
+  | { readonly kind: 'remove' };
 
 interface View {
   readonly places: readonly Place[];
@@ -130,10 +132,16 @@ export class Queue {
       .map(({ id }) => id);
   }
 
-  /** Whether the next place is reserved. Its contender may have resumed it through another coordinator. */
-  isReservedBehind(owner: string): boolean {
-    const [next] = waitingBehind(this.view.places, owner, this.lock.atMs);
-    return next?.isReserved === true && !this.getsTurn(next);
+  /** Whether a turn of this contender would pass over a reserved place. */
+  isReservedAhead(id: string): boolean {
+    const { places } = this.view;
+    const at = places.findIndex((place) => place.id === id);
+    return places.some((place, i) => i < at && this.staysReserved(place));
+  }
+
+  private staysReserved(place: Place): boolean {
+    const kind = this.changes.get(place.id)?.kind ?? 'reserve';
+    return kind === 'reserve' && place.isReserved === true && isWaiting(place, this.lock.atMs);
   }
 
   private getsTurn({ id, isReserved }: Place): boolean {
@@ -151,8 +159,15 @@ export class Queue {
     if (this.phase.kind !== 'unavailable') this.changes.set(id, change);
   }
 
-  serve(id: string): void {
-    if (this.lists(id) && this.changes.get(id)?.kind !== 'serve') this.change(id, { kind: 'serve' });
+  serve(id: string, isOutOfTurn = false): void {
+    const kind = isOutOfTurn ? 'remove' : 'serve';
+    if (this.lists(id) && this.changes.get(id)?.kind !== kind) this.change(id, { kind });
+  }
+
+  /** Returns whether the change of this place is written. If it is not, the next write does not pause. */
+  ensureWritten(id: string): boolean {
+    if (this.isChanging(id)) this.writtenMs = Number.NEGATIVE_INFINITY;
+    return !this.isChanging(id);
   }
 
   forget(id: string): void {
@@ -225,6 +240,7 @@ export class Queue {
     const { places } = this.view;
     const at = places.findIndex((place) => place.id === id);
     if (at < 0) return [];
+    if (change.kind === 'remove') return [unset(id)];
     if (change.kind === 'end') return [set(id, atMs)];
     if (change.kind === 'withdraw') {
       // Beside others the place stays, because it marks whose turn it is if an offer to it is on its way.

@@ -1,6 +1,8 @@
 import { assert, must } from '@circlet/shared/assert.ts';
+import { isOutOfTurn } from '@circlet/shared/atomic/lock-format.ts';
 import type { Acquire, LockResult } from './contract.ts';
 import type { LockEnv, Pending } from './env.ts';
+import type { Held } from './ownership.ts';
 import { PLACE_MS, type Queue } from './queue.ts';
 
 export type Waiter = Pending<Acquire>;
@@ -126,7 +128,8 @@ export class Waiters {
     this.queue.change(contender, { kind: 'withdraw', isOwn, sinceMs: this.env.step.nowMs });
   }
 
-  private depart(contender: string): void {
+  /** Passes on an offer that this contender gets within the next second. */
+  depart(contender: string): void {
     this.departed.set(contender, this.env.step.nowMs + DEPARTED_MS);
   }
 
@@ -136,13 +139,14 @@ export class Waiters {
   }
 
   /** Compares the places with a new view of the queue. Others can remove, overwrite or pass over a place. */
-  keepPlaces(owner: string | undefined, isHeld: boolean, atMs: number): void {
+  keepPlaces(owner: Held | undefined, isHeld: boolean, atMs: number): void {
     const { queue, env } = this;
     const positions = new Map(queue.places.map(({ id }, at) => [id, at]));
-    const ownerAt = positions.get(owner ?? '') ?? -1;
+    const ownerAt =
+      owner === undefined || isOutOfTurn(owner.holder) ? -1 : (positions.get(owner.contender) ?? -1);
     for (const contender of this.queued) {
       // The place of the owner is about to be removed.
-      if (queue.isChanging(contender) || (isHeld && contender === owner)) continue;
+      if (queue.isChanging(contender) || (isHeld && contender === owner?.contender)) continue;
       const at = positions.get(contender);
       const place = queue.places[at ?? -1];
       const wholeMs = this.placeEndOf(contender) - env.step.nowMs;

@@ -51,6 +51,34 @@ describe('reserved places', () => {
     expect(last.result).toBeUndefined();
   });
 
+  it.each(['p', 'q'])(
+    'places that p has passed over lose only that turn when they are resumed through %s',
+    (via) => {
+      const { locks, world, owner, last } = reserved(2);
+      const later = locks.queue('r', 'later');
+      locks.release('p', owner);
+      const overtaker = locks.granted(last);
+      const resumed = ['r0', 'r1'].map((name) => locks.acquire(via, name, { waitMs: 60_000 }));
+      world.run(40);
+      locks.release('p', overtaker);
+      for (const call of resumed) locks.release(via, locks.granted(call));
+      expect(locks.result(later, PROMPT_MS)?.kind).toBe('granted');
+    },
+  );
+
+  it('a waiter that passes over a place and dies gets no second turn', () => {
+    const { locks, world, owner } = heldLock();
+    locks.result(locks.acquire('q', 'r0', { reserveMs: 15_000 }));
+    world.run(PROMPT_MS);
+    const dead = locks.acquire('p', 'dead', { waitMs: 60_000, takesShortLease: true });
+    world.run(2_000);
+    const later = locks.queue('r', 'later');
+    locks.release('p', owner);
+    locks.granted(dead);
+    locks.release('q', locks.granted(locks.queue('q', 'r0'), 4_000));
+    expect(locks.result(later, PROMPT_MS)?.kind).toBe('granted');
+  });
+
   it('reservations that nobody resumes delay no waiter', () => {
     const { locks, owner, last } = reserved(3);
     locks.release('p', owner);
