@@ -4,7 +4,7 @@ import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import tls from 'node:tls';
-import { FaultProxy, listen } from '@circlet/cluster/testing/fault-proxy.ts';
+import { type Fault, FaultProxy, listen } from '@circlet/cluster/testing/fault-proxy.ts';
 import { clusterForFile } from '@circlet/cluster/testing/fixtures.ts';
 import { Relay } from '@circlet/cluster/testing/relay.ts';
 import { TRIES_ALL } from '@circlet/shared/testing/cases.ts';
@@ -157,6 +157,22 @@ it.concurrent('the first test of go.md passes in a new module, with circlet on t
 
 describe('many waiters', () => {
   testEachClient(CROWDS);
+
+  it.concurrent.each(['Python', 'asyncio', 'Go'] as const)(
+    '%s: a burst of calls for a lock sends its first tries together',
+    async (name) => {
+      await using stack = new AsyncDisposableStack();
+      const { call, proxy } = await stageFor(DRIVERS[name], stack);
+      const contenders = new Set<unknown>();
+      const allAsked = Promise.withResolvers<Fault>();
+      proxy.fault = ({ headers }) => {
+        if (contenders.add(headers['idempotency-key']).size === 20) allAsked.resolve((forward) => forward());
+        return allAsked.promise;
+      };
+      const tokens = await Promise.all(Array.from({ length: 20 }, () => call('turn', { atomic: true })));
+      expect(new Set(tokens).size).toBe(20);
+    },
+  );
 });
 
 describe('the Python recipes', () => {

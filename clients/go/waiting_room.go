@@ -12,7 +12,8 @@ const (
 	slowLocksMax    = 48 // Locks that stay held leave the other slots to those that change hands.
 	furtherSlotsMax = 32 // Beyond the first of each lock.
 	slotsPerLock    = 16
-	crowded         = 8 // From this many slots on, all calls reserve, so that none gets ahead of an earlier one.
+	triesPerLock    = 48 // So many first tries overlap, so that a burst of calls gets its places quickly.
+	crowded         = 8  // From this many slots on, all calls reserve, so that none gets ahead of an earlier one.
 	restPerLock     = 10 * time.Millisecond
 	restMin         = 100 * time.Millisecond
 	restMax         = 8 * time.Second // A queue keeps a place for ten.
@@ -36,7 +37,7 @@ type line struct {
 	path    string
 	tickets []*ticket
 	slots   int    // So many of its first calls have a slot.
-	tried   int    // So many have had their first try. They try one by one, to reach the queue in their order.
+	tried   int    // So many have had their first try. They stand in the order of the responses.
 	isSlow  bool   // Its first call has waited in vain, or has had to wait for a slot.
 	failure *Error // Why the latest request has failed.
 }
@@ -54,8 +55,9 @@ func (l *line) wake(at int) {
 
 func (t *ticket) hasSlot() bool { return slices.Contains(t.line.tickets[:t.line.slots], t) }
 
-func (t *ticket) isNextToTry() bool {
-	return t.line.tried < len(t.line.tickets) && t.line.tickets[t.line.tried] == t
+func (t *ticket) mayTry() bool {
+	untried := t.line.tickets[t.line.tried:]
+	return slices.Contains(untried[:min(triesPerLock, len(untried))], t)
 }
 
 // enter returns when the call may have its first try, or the context ends.
@@ -71,7 +73,7 @@ func (w *waitingRoom) enter(ctx context.Context, path string) *ticket {
 		w.admit(t.line)
 	}
 	w.shareOut()
-	for !t.isNextToTry() && ctx.Err() == nil {
+	for !t.mayTry() && ctx.Err() == nil {
 		w.sleep(ctx, t, restMax)
 	}
 	return t
@@ -101,10 +103,12 @@ func (w *waitingRoom) rest(ctx context.Context, t *ticket) (hasSlot bool) {
 func (w *waitingRoom) recordFailure(t *ticket, failure Error) {
 	w.Lock()
 	defer w.Unlock()
-	t.line.failure = &failure
-	if t.isNextToTry() {
-		t.line.tried++
-		t.line.wake(t.line.tried)
+	l := t.line
+	l.failure = &failure
+	if at := slices.Index(l.tickets, t); at >= l.tried {
+		l.tickets[at], l.tickets[l.tried] = l.tickets[l.tried], t
+		l.tried++
+		l.wake(l.tried + triesPerLock - 1)
 	}
 }
 
@@ -140,7 +144,7 @@ func (w *waitingRoom) leave(t *ticket) {
 	if at < l.tried {
 		l.tried--
 	}
-	l.wake(l.tried)
+	l.wake(l.tried + triesPerLock - 1)
 	if at < l.slots {
 		w.takeSlot(l)
 	}

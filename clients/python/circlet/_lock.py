@@ -124,8 +124,8 @@ class _Acquisition:
 
     async def _contend(self, ticket: Ticket) -> tuple[Lock, str]:
         room = self._room
-        while not room.is_next_to_try(ticket) and self._left() > 0:
-            await self._rest(ticket, until=room.is_next_to_try)
+        while not room.may_try(ticket) and self._left() > 0:
+            await self._rest(ticket, until=room.may_try)
         # The first request does not wait, so that it passes a hung coordinator quickly.
         wait = 0
         failures = 0

@@ -14,6 +14,7 @@ LOCKS_MAX = 64  # So many locks can have a slot.
 SLOW_LOCKS_MAX = 48  # Locks that stay held leave the other slots to those that change hands.
 FURTHER_SLOTS_MAX = 32  # Beyond the first of each lock.
 SLOTS_PER_LOCK = 16
+TRIES_PER_LOCK = 48  # So many first tries overlap, so that a burst of calls gets its places quickly.
 CROWDED = 8  # From this many slots on, all calls reserve, so that none gets ahead of an earlier one.
 REST_SECONDS_PER_LOCK = 0.01
 REST_SECONDS_MIN = 0.1
@@ -29,7 +30,7 @@ class Line:
     slots: int = 0
     """So many of its first calls have a slot."""
     tried: int = 0
-    """So many have had their first try. They try one by one, to reach the queue in their order."""
+    """So many have had their first try. They stand in the order of the responses."""
     is_slow: bool = False
     """Its first call has waited in vain, or has had to wait for a slot."""
 
@@ -64,10 +65,10 @@ class WaitingRoom:
             self._share_out()
             return ticket
 
-    def is_next_to_try(self, ticket: Ticket) -> bool:
+    def may_try(self, ticket: Ticket) -> bool:
         with process().mutex:
             line = ticket.line
-            return line.tried < len(line.tickets) and line.tickets[line.tried] is ticket
+            return ticket in line.tickets[line.tried : line.tried + TRIES_PER_LOCK]
 
     def has_slot(self, ticket: Ticket) -> bool:
         with process().mutex:
@@ -81,9 +82,11 @@ class WaitingRoom:
     def record_try(self, ticket: Ticket) -> None:
         with process().mutex:
             line = ticket.line
-            if self.is_next_to_try(ticket):
+            if self.may_try(ticket):
+                line.tickets.remove(ticket)
+                line.tickets.insert(line.tried, ticket)
                 line.tried += 1
-                line.wake(line.tried)
+                line.wake(line.tried + TRIES_PER_LOCK - 1)
 
     def offer_slot(self, ticket: Ticket) -> None:
         """After a wait in vain, offers the last slot of a lock to the locks that have fewer."""
@@ -104,7 +107,7 @@ class WaitingRoom:
             del line.tickets[at]
             if at < line.tried:
                 line.tried -= 1
-            line.wake(line.tried)
+            line.wake(line.tried + TRIES_PER_LOCK - 1)
             if at < line.slots:
                 self._take_slot(line)
             if at == 0:
