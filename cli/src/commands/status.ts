@@ -61,11 +61,11 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
       isBusDown
         ? table
         : table +
+            adviceLines(cluster, nodes) +
             zoneLine(cluster, nodes) +
             jobLines(nodes) +
             backupLine(cluster, Date.now()) +
-            reapLine(cluster, nodes, Date.now()) +
-            adviceLines(cluster, nodes),
+            reapLine(cluster, nodes, Date.now()),
     );
     await writeData(recentTables(recent, Date.now()));
   }
@@ -95,6 +95,7 @@ function unavailableLines({ unavailable }: ClusterInfo, nodes: readonly NodeInfo
 /** Says what to do about members that are down or cannot write. */
 function adviceLines(cluster: ClusterInfo, nodes: readonly NodeInfo[]): string {
   const down = nodes.filter(({ status, removed }) => status === 'down' && removed !== true);
+  if (down.length === 0 && !nodes.some(({ readOnly }) => readOnly)) return '';
   const alive = nodes.filter(({ status }) => status !== 'down');
   const lostZone = down.find(({ zone }) => !alive.some((node) => node.zone === zone))?.zone;
   const waiting =
