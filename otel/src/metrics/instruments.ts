@@ -81,7 +81,8 @@ export const INSTRUMENTS = {
     unit: '{watch}',
     description: 'Open watch streams, and requests that wait for a change or a lock.',
     attributes: { 'circlet.watch.kind': ['stream', 'wait'] },
-    worry: 'The sum stays near `--watches-max`, beyond which watches get 429. Waiters for locks have as many places again.',
+    worry:
+      'The sum stays near `--watches-max`, beyond which watches get 429. Waiters for locks have as many places again.',
     of: 'coordinators',
   },
   'circlet.watch.change.count': {
