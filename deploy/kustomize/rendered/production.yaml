@@ -672,7 +672,7 @@ data:
           "id": 1,
           "type": "timeseries",
           "title": "Free space",
-          "description": "A node with a full disk serves reads only.",
+          "description": "A node with a full disk takes no new values.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
