@@ -46,3 +46,13 @@ it('the passes of a target add up although hints for it are rare', () => {
   passes.onPage('a', NO_KEY, [], NO_KEY);
   expect(passes.keepsUp('a')).toBe(true);
 });
+
+it('a target that has left an offer unanswered for a second does not keep up until it responds', () => {
+  const passes = beforeLastPass();
+  passes.onPage('a', NO_KEY, [], NO_KEY);
+  passes.tick(() => true);
+  passes.tick(() => true);
+  expect(passes.keepsUp('a')).toBe(false);
+  passes.onPage('a', NO_KEY, [], NO_KEY);
+  expect(passes.keepsUp('a')).toBe(true);
+});

@@ -25,7 +25,9 @@ export class HintPasses {
 
   /** Whether the target fetches all its hints again and again, so that those which are left are new. */
   keepsUp(target: string): boolean {
-    return (this.passes.get(target)?.completed ?? 0) >= STEADY_PASSES;
+    const { completed = 0, idleTicks = 0 } = this.passes.get(target) ?? {};
+    // Only the offer of this very tick may be unanswered.
+    return completed >= STEADY_PASSES && idleTicks <= 1;
   }
 
   /** Records a page. `after` is empty for the first page of a pass, and `next` for the last. */
