@@ -154,7 +154,7 @@ it('a cluster that lost two of three disks reports it, and is founded again from
   for (const name of [coordinator, ...STORAGE]) await cluster.supervisor.kill(name);
   expect((await starts).map((start) => start.status)).toEqual(['rejected', 'rejected']);
   for (const name of STORAGE) loseDisk(name);
-  // The location holds two foundings by now, so a node founds a cluster only on a backup that is named.
+  // The location holds two generations by now, so a node founds a cluster only on a backup that is named.
   const location = backupsOf(cluster.layout);
   const newest = readdirSync(location).findLast((name) => name.startsWith('storage-2-'));
   await cluster.supervisor.restore('storage-2', join(location, must(newest, 'a backup')));

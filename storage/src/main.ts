@@ -21,7 +21,7 @@ import { leftMarkerOf } from './backup/names.ts';
 import { openRepository } from './backup/repository/open.ts';
 import { restore, RESTORE_HELP } from './backup/restore-command.ts';
 import { chosenEngine } from './chosen-engine.ts';
-import { foundingOf } from './core/backup/backups.ts';
+import { hexOfGeneration } from './core/backup/backups.ts';
 import { depart, DEPARTED_FILE, hasDeparted } from './departure.ts';
 import { downgrade, DOWNGRADE_HELP } from './downgrade-command.ts';
 import { tuneHeap } from './heap.ts';
@@ -194,7 +194,7 @@ async function main(): Promise<void> {
     if (hasLeft && pod.topology !== undefined)
       await repository
         ?.write(
-          leftMarkerOf(options.name, foundingOf(pod.topology.generation)),
+          leftMarkerOf(options.name, hexOfGeneration(pod.topology.generation)),
           [],
           AbortSignal.timeout(LEFT_MARKER_MS),
         )

@@ -29,7 +29,7 @@ export interface Maker {
   readonly cluster: string;
   /** The short id, or null if the backup names none. */
   readonly founding: string | null;
-  /** The founding from whose backup the maker was restored, or `unknown`. Null if no backup shows a restore. */
+  /** The generation from whose backup the maker was restored, or `unknown`. Null if no backup shows a restore. */
   readonly restoredFrom: string | null;
 }
 

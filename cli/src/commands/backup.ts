@@ -72,18 +72,18 @@ async function listAt(location: string, names: readonly string[], options: Optio
   if (options.o === 'json') return await writeJson(stored);
   const { backups, singleBackups } = stored;
   const all = [...backups, ...singleBackups];
-  const foundings = new Set(all.map(({ founding }) => founding)).size;
+  const generations = new Set(all.map(({ founding }) => founding)).size;
   const isAnyRestored = all.some(({ restoredFrom }) => restoredFrom !== null);
-  const makers = [...(foundings > 1 ? MAKER_COLUMNS : []), ...(isAnyRestored ? [RESTORED_COLUMN] : [])];
+  const makers = [...(generations > 1 ? MAKER_COLUMNS : []), ...(isAnyRestored ? [RESTORED_COLUMN] : [])];
   const tables = [
     backups.length > 0 && formatTable([...CLUSTER_COLUMNS, ...makers], backups),
     singleBackups.length > 0 && formatTable([...SINGLE_COLUMNS, ...makers], singleBackups),
   ];
   await writeData(tables.filter(Boolean).join('\n'));
   explainDegraded(backups);
-  if (foundings > 1)
+  if (generations > 1)
     say(
-      `These are the backups of ${foundings} incarnations. Each restore creates a new cluster, and so does a drill.`,
+      `These are the backups of ${generations} incarnations. Each restore creates a new cluster, and so does a drill.`,
     );
   if (isAnyRestored)
     say(

@@ -116,7 +116,7 @@ export function restoredDiskId(firstEpoch: number, random: string): string {
   return RESTORED_DISK + HAS_EPOCH + epoch + random;
 }
 
-/** The first four of those digits are those of the founding that made the backup. The others are random. */
+/** The first four of those digits are those of the generation that made the backup. The others are random. */
 export const sourceOfDisk = (disk: string): string => disk.slice(20, 24);
 
 /**

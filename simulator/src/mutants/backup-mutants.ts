@@ -4,28 +4,28 @@ const MODEL: NamedTest = {
   file: 'storage/src/backup/location-model.long.test.ts',
   title: 'clusters that share a backup location for months keep, list and restore only their own backups',
 };
-const OTHER_FOUNDINGS = 'simulator/src/scenarios/recovery/other-foundings.integration.test.ts';
+const OTHER_GENERATIONS = 'simulator/src/scenarios/recovery/other-generations.integration.test.ts';
 const TOKENS: NamedTest = {
-  file: OTHER_FOUNDINGS,
+  file: OTHER_GENERATIONS,
   title: 'each of several restores within minutes issues higher tokens, whichever backup it takes',
 };
 
-/** The seeds have no backup location and only one founding, so a model and scenarios find these. */
+/** The seeds have no backup location and only one generation, so a model and scenarios find these. */
 export const BACKUP_MUTANTS: readonly Mutant[] = [
   {
-    name: 'backups-of-any-founding',
+    name: 'backups-of-any-generation',
     breaks: 'rule 40: a node lists, counts and deletes the backups of other clusters and of drills',
     file: 'storage/src/backup/housekeeper.ts',
-    from: 'founding === this.options.founding',
-    to: 'founding !== undefined',
+    from: 'generation === this.options.generation',
+    to: 'generation !== undefined',
     killedBy: MODEL,
   },
   {
     name: 'released-backups-have-no-owner',
-    breaks: 'rule 40: a backup whose manifest names no founding is never deleted',
+    breaks: 'rule 40: a backup whose manifest names no generation is never deleted',
     file: 'storage/src/backup/read-backup.ts',
-    from: 'backup.founding ?? (await foundingInRows(backup))',
-    to: 'backup.founding',
+    from: 'backup.generation ?? (await generationInRows(backup))',
+    to: 'backup.generation',
     killedBy: MODEL,
   },
   {
@@ -37,10 +37,10 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     killedBy: MODEL,
   },
   {
-    name: 'markers-of-any-founding',
+    name: 'markers-of-any-generation',
     breaks: 'rule 40: a node takes the backup that another cluster is writing for its own remains',
     file: 'storage/src/backup/own-folders.ts',
-    from: 'marker.shortId === shortIdOf(this.founding)',
+    from: 'marker.shortId === shortIdOf(this.generation)',
     to: 'true',
     killedBy: MODEL,
   },
@@ -137,9 +137,9 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'drills-enter-production',
-    breaks: 'rule 40: a restored node keeps the rows of another founding',
+    breaks: 'rule 40: a restored node keeps the rows of another generation',
     file: 'storage/src/core/backup/foreign-rows.ts',
-    from: 'originOf(store)?.incarnation !== generation',
+    from: 'originOf(store)?.generation !== generation',
     to: 'false',
     killedBy: MODEL,
   },
@@ -177,7 +177,7 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'shared-names-are-guessed',
-    breaks: 'rule 40: a restore picks one of two foundings whose backups have the same name',
+    breaks: 'rule 40: a restore picks one of two generations whose backups have the same name',
     file: 'storage/src/backup/find-backup.ts',
     from: 'choices.size > 1',
     to: 'false',
@@ -185,12 +185,12 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'foreign-rows-join',
-    breaks: 'rule 40: a node enters the cluster before it has dropped the rows of another founding',
+    breaks: 'rule 40: a node enters the cluster before it has dropped the rows of another generation',
     file: 'storage/src/core/reconfiguration/join-announcer.ts',
     from: 'if (hasForeignRows(store, ring.topology.generation))',
     to: 'if (false)',
     killedBy: {
-      file: OTHER_FOUNDINGS,
+      file: OTHER_GENERATIONS,
       title:
         'a member that restores the backup of a drill brings none of its writes and deletes into the original cluster',
     },

@@ -24,7 +24,7 @@ import { works } from '../../testing/sqlite/programs.ts';
 import { corruptMarkerPathOf } from '../sqlite/integrity/quarantine.ts';
 import { SqliteStore } from '../sqlite/sqlite-store.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
-import { type BackupGroup, foundingOf } from '../core/backup/backups.ts';
+import { type BackupGroup, hexOfGeneration } from '../core/backup/backups.ts';
 import { Catalog, worthListing } from './catalog.ts';
 import { BackupUnusable, type Manifest, MANIFEST_FILE, ROWS_FILE } from './manifest.ts';
 import { PodBackups, type PodBackupsOptions } from './pod-backups.ts';
@@ -51,7 +51,7 @@ afterAll(() => {
 
 const KEYS = keysOf(2_000);
 const inEpoch = (epoch: number) => ({ ...topologyOf(['a']), epoch });
-const FOUNDING = foundingOf(inEpoch(1).generation);
+const GENERATION = hexOfGeneration(inEpoch(1).generation);
 let runs = 0;
 let base: string;
 let store: SqliteStore;
@@ -333,7 +333,7 @@ describe('scheduling and retention of backups', () => {
       id: '1',
       stampMs: Date.now(),
       nodes: ['a'],
-      founding: FOUNDING,
+      generation: GENERATION,
       replicas: 1,
     });
     await vi.waitUntil(() => first.last?.completeMs, { timeout: 5_000, interval: 5 });
@@ -437,7 +437,7 @@ describe('cluster backups', () => {
     id: `id-${day}`,
     stampMs: Date.parse(`2026-12-${day}T06:00:00Z`),
     nodes: ['a', 'b'],
-    founding: FOUNDING,
+    generation: GENERATION,
     replicas: 1,
     ...fields,
   });

@@ -7,7 +7,7 @@ import type { Repository } from './repository/repository.ts';
 
 export interface ListedBackup extends NodeBackup, BackupName {}
 
-/** A folder whose manifest is damaged or cannot be read. It may belong to any founding. */
+/** A folder whose manifest is damaged or cannot be read. It may belong to any generation. */
 export interface UnreadableBackup extends BackupName {
   readonly error: Error;
 }
@@ -16,7 +16,7 @@ export interface UnreadableBackup extends BackupName {
 export interface Listing {
   /** Everything in the root. */
   readonly names: readonly string[];
-  /** The backups of all nodes of all foundings, oldest first. */
+  /** The backups of all nodes of all generations, oldest first. */
   readonly backups: readonly ListedBackup[];
   readonly unreadable: readonly UnreadableBackup[];
 }
@@ -24,7 +24,7 @@ export interface Listing {
 /** A cluster backup has no file of its own. Each part names all the others, so no step can fail between them. */
 export interface ClusterBackup extends ClusterBackupSummary {
   readonly cluster: string;
-  readonly founding: string;
+  readonly generation: string;
   /** When its first part began. */
   readonly begunMs: number;
   readonly parts: readonly ListedBackup[];
@@ -104,7 +104,7 @@ export function clusterBackupsIn(all: readonly ListedBackup[]): readonly Cluster
     return {
       name,
       cluster: first.cluster,
-      founding: generation,
+      generation,
       begunMs: Math.min(...parts.map(({ manifest }) => Date.parse(manifest.begun))),
       nodes: nodes.length,
       parts,
@@ -116,25 +116,25 @@ export function clusterBackupsIn(all: readonly ListedBackup[]): readonly Cluster
   return backups.toSorted((a, b) => compare(a.name, b.name));
 }
 
-/** Returns the cluster backups that can be restored, and those that their founding has started since its last. */
+/** Returns the cluster backups that can be restored, and those that their generation has started since its last. */
 export function worthListing(all: readonly ListedBackup[]): readonly ClusterBackup[] {
   const backups = clusterBackupsIn(all);
-  const last = new Map(backups.filter(isRestorable).map(({ founding, name }) => [founding, name]));
-  return backups.filter((each) => isRestorable(each) || each.name > (last.get(each.founding) ?? ''));
+  const last = new Map(backups.filter(isRestorable).map(({ generation, name }) => [generation, name]));
+  return backups.filter((each) => isRestorable(each) || each.name > (last.get(each.generation) ?? ''));
 }
 
 /**
- * Returns the short id of the founding from whose backup this one was restored, `unknown` if that is none of those in
+ * Returns the short id of the generation from whose backup this one was restored, `unknown` if that is none of those in
  * `all`, or null if no backup shows a restore. The ids of the founders' disks tell, so released backups do too.
  */
-export function restoredFrom(founding: string | undefined, all: readonly ListedBackup[]): string | null {
+export function restoredFrom(generation: string | undefined, all: readonly ListedBackup[]): string | null {
   const founder = all.find(
-    (each) => each.founding === founding && isRestoredFounder(each.manifest.disk, each.manifest.epoch),
+    (each) => each.generation === generation && isRestoredFounder(each.manifest.disk, each.manifest.epoch),
   );
-  if (founding === undefined || founder === undefined) return null;
+  if (generation === undefined || founder === undefined) return null;
   const prefix = sourceOfDisk(founder.manifest.disk);
   const [source, ...others] = new Set(
-    all.map((each) => each.founding ?? '').filter((id) => id !== founding && id.startsWith(prefix)),
+    all.map((each) => each.generation ?? '').filter((id) => id !== generation && id.startsWith(prefix)),
   );
   return source === undefined || others.length > 0 ? 'unknown' : shortIdOf(source);
 }

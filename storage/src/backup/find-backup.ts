@@ -36,7 +36,7 @@ export async function findNamedBackup(given: string): Promise<Exclude<Found, { k
   const newest = clusterBackupsIn(backups).findLast(isRestorable)?.name ?? backups.at(-1)?.folder;
   if (newest === undefined) throw new BackupUnusable(`${given} is not a backup`);
   const advice =
-    new Set(backups.map(({ founding }) => founding)).size > 1
+    new Set(backups.map(({ generation }) => generation)).size > 1
       ? `It holds those of several incarnations, which "circlet backup --from ${given}" lists`
       : `Name one in it, such as ${found.catalog.repository.locationOf(newest)}`;
   throw new BackupUnusable(`${given} is not a backup. ${advice}`);
@@ -46,7 +46,7 @@ async function findClusterBackup(catalog: Catalog, path: ClusterBackupPath): Pro
   const { location, stamp, shortId } = path;
   const { backups, unreadable } = await catalog.list(stamp);
   const named = clusterBackupsIn(backups)
-    .filter(({ name, founding }) => name === stamp && founding.startsWith(shortId ?? ''))
+    .filter(({ name, generation }) => name === stamp && generation.startsWith(shortId ?? ''))
     .toSorted(
       (a, b) => Number(isRestorable(b)) - Number(isRestorable(a)) || a.missing.length - b.missing.length,
     );
@@ -57,12 +57,12 @@ async function findClusterBackup(catalog: Catalog, path: ClusterBackupPath): Pro
     );
   const [backup] = named;
   const error = unreadable.find((each) => each.stamp === stamp)?.error;
-  // Without the founding in the name, the unreadable backup may be the one that the operator means.
+  // Without the generation in the name, the unreadable backup may be the one that the operator means.
   if (backup !== undefined && isRestorable(backup) && (error === undefined || shortId !== undefined))
     return backup;
   if (error !== undefined) throw error;
   const usable = clusterBackupsIn((await catalog.list()).backups).filter(
-    (each) => isRestorable(each) && each.founding.startsWith(backup?.founding ?? ''),
+    (each) => isRestorable(each) && each.generation.startsWith(backup?.generation ?? ''),
   );
   const others =
     usable.length === 0
@@ -78,8 +78,8 @@ async function findClusterBackup(catalog: Catalog, path: ClusterBackupPath): Pro
   );
 }
 
-/** Returns `TIME`, or `TIME.FOUNDING` if another founding has a backup of that time. */
-export function uniqueNameOf({ name, founding }: ClusterBackup, all: readonly ClusterBackup[]): string {
-  const isShared = all.some((other) => other.name === name && other.founding !== founding);
-  return isShared ? `${name}.${shortIdOf(founding)}` : name;
+/** Returns `TIME`, or `TIME.GENERATION` if another generation has a backup of that time. */
+export function uniqueNameOf({ name, generation }: ClusterBackup, all: readonly ClusterBackup[]): string {
+  const isShared = all.some((other) => other.name === name && other.generation !== generation);
+  return isShared ? `${name}.${shortIdOf(generation)}` : name;
 }

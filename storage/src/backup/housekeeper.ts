@@ -14,13 +14,13 @@ import { outdatedBackups } from './retention.ts';
 export interface HousekeeperOptions {
   readonly repository: Repository;
   readonly node: string;
-  readonly founding: string;
+  readonly generation: string;
   /** The number of complete backups to keep. */
   readonly keep: number;
   readonly log: (entry: LogEvent) => void;
 }
 
-/** What the location holds of this node's founding. */
+/** What the location holds of this node's generation. */
 export interface OwnBackups {
   /** Oldest first. */
   readonly ofCluster: readonly ClusterBackup[];
@@ -31,7 +31,7 @@ export interface OwnBackups {
 const PAUSE_MS = { min: 1_000, max: 10 * 60_000 };
 
 /**
- * Keeps a member's view of its founding's backups current, and deletes what the member no longer needs. It runs
+ * Keeps a member's view of its generation's backups current, and deletes what the member no longer needs. It runs
  * beside backups, and whatever fails here is only a warning.
  */
 export class Housekeeper {
@@ -51,7 +51,7 @@ export class Housekeeper {
   constructor(options: HousekeeperOptions) {
     this.options = options;
     this.catalog = new Catalog(options.repository);
-    this.folders = new OwnFolders(options.repository, options.node, options.founding);
+    this.folders = new OwnFolders(options.repository, options.node, options.generation);
   }
 
   tick(): void {
@@ -75,7 +75,7 @@ export class Housekeeper {
   }
 
   async list(): Promise<OwnBackups> {
-    const backups = this.ofFounding(await this.catalog.list());
+    const backups = this.ofGeneration(await this.catalog.list());
     const lastOfNode = backups.findLast(({ node }) => node === this.options.node);
     return (this.own = { ofCluster: worthListing(backups), lastOfNode });
   }
@@ -89,19 +89,19 @@ export class Housekeeper {
     const catalog = new Catalog(repository);
     const listing = await catalog.list();
     this.catalog = catalog;
-    const ofFounding = this.ofFounding(listing);
-    const foreign = listing.backups.length - ofFounding.length;
+    const ofGeneration = this.ofGeneration(listing);
+    const foreign = listing.backups.length - ofGeneration.length;
     if (foreign > 0) log({ level: 'warn', event: 'foreign_backups', fields: { count: foreign } });
     this.warn(
       'backup_unreadable',
       listing.unreadable.map(({ error }) => error),
     );
-    const outdated = this.hasBackedUp ? outdatedBackups(node, keep, ofFounding, listing.unreadable) : [];
+    const outdated = this.hasBackedUp ? outdatedBackups(node, keep, ofGeneration, listing.unreadable) : [];
     this.warn('backup_cleanup_failed', await this.folders.cleanUp(listing, outdated));
   }
 
-  private ofFounding({ backups }: Listing): readonly ListedBackup[] {
-    return backups.filter(({ founding }) => founding === this.options.founding);
+  private ofGeneration({ backups }: Listing): readonly ListedBackup[] {
+    return backups.filter(({ generation }) => generation === this.options.generation);
   }
 
   private warn(event: string, errors: readonly unknown[]): void {

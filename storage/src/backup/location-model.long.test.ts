@@ -27,7 +27,7 @@ type Parts = readonly Written[];
 const groupOf = (parts: Parts) => must(parts[0]?.manifest.partOf, 'a cluster backup');
 const isComplete = (parts: Parts) => parts.length === NODES.length;
 const begunOf = (parts: Parts) => Math.min(...parts.map(({ manifest }) => Date.parse(manifest.begun)));
-const pathOf = (parts: Parts) => `/${groupOf(parts).name}.${parts[0]?.founding?.slice(0, 8)}`;
+const pathOf = (parts: Parts) => `/${groupOf(parts).name}.${parts[0]?.generation?.slice(0, 8)}`;
 
 class Months {
   readonly random: () => number;
@@ -51,12 +51,12 @@ class Months {
 
   chance = (probability: number) => this.random() < probability;
   pick = <T>(items: readonly T[]) => must(items[Math.floor(this.random() * items.length)], 'an item');
-  finishedOf = ({ founding }: ModelCluster) =>
-    this.location.finished.filter(([part]) => part?.founding === founding);
+  finishedOf = ({ generation }: ModelCluster) =>
+    this.location.finished.filter(([part]) => part?.generation === generation);
   exists = (parts: Parts) => parts.every((part) => this.location.has(part));
   isReadable = (parts: Parts) =>
     parts.every(({ folder }) => !this.location.unreadable.has(`${folder}/backup.json`));
-  makerOf = ({ folder }: NodeBackup) => this.location.files.get(`${folder}/rows`)?.founding;
+  makerOf = ({ folder }: NodeBackup) => this.location.files.get(`${folder}/rows`)?.generation;
 
   newCluster(clusterMark: string) {
     const newId = () =>
@@ -165,7 +165,7 @@ class Months {
 
   /** Plans a restore with only the right to read. */
   plan(cluster: ModelCluster, path: string, changed: Partial<RestoreRequest> = {}) {
-    const reader = { founding: undefined, isDead: false, isStalled: false };
+    const reader = { generation: undefined, isDead: false, isStalled: false };
     return this.finish(
       planRestore({
         paths: [path],
@@ -190,7 +190,7 @@ class Months {
     const plan = await this.plan(cluster, '/', { name, ifAny: true });
     const hasBackup = location.written.some(
       (each) =>
-        each.founding === cluster.founding &&
+        each.generation === cluster.generation &&
         each.manifest.node === name &&
         this.exists([each]) &&
         this.isReadable([each]),
@@ -202,7 +202,7 @@ class Months {
     store.begin();
     await this.finish(readBackups(plan.parts, (piece) => putPiece(store, DIGEST_KEY, piece)));
     store.commit();
-    const isForeign = this.makerOf(backup) !== cluster.founding;
+    const isForeign = this.makerOf(backup) !== cluster.generation;
     this.reached.add(isForeign ? 'foreign rows' : 'own rows');
     expect(backup.manifest.clusterMark).toBe(cluster.options.clusterMark);
     expect(hasForeignRows(store, cluster.ring.topology.generation), 'the node drops its rows').toBe(
@@ -237,7 +237,7 @@ class Months {
 
   async checkRestores(cluster: ModelCluster, last: Parts) {
     const { name } = groupOf(last);
-    const expected = { kind: 'cluster', parts: last.map(() => ({ founding: cluster.founding })) };
+    const expected = { kind: 'cluster', parts: last.map(() => ({ generation: cluster.generation })) };
     expect(await this.plan(cluster, pathOf(last), { clusterMark: 'new', newSecrets: true })).toMatchObject(
       expected,
     );
@@ -257,10 +257,12 @@ class Months {
     location.unreadable.clear();
     for (const cluster of this.living) for (const name of NODES) cluster.start(name);
     for (let night = 0; night < 3; night++) await this.calmNight();
-    for (const { founding, options } of this.living) {
-      const own = location.written.filter((each) => each.founding === founding && location.has(each));
+    for (const { generation, options } of this.living) {
+      const own = location.written.filter((each) => each.generation === generation && location.has(each));
       const earlierDisks = new Set(own.map(({ manifest }) => manifest.disk)).size - NODES.length;
-      const paths = [...location.files].flatMap(([path, file]) => (file.founding === founding ? path : []));
+      const paths = [...location.files].flatMap(([path, file]) =>
+        file.generation === generation ? path : [],
+      );
       expect(own).toHaveLength(NODES.length * options.keep + earlierDisks);
       expect(paths.filter((path) => /\.(part|plain)$/.test(path))).toEqual([]);
       expect(paths.filter((path) => path.endsWith('/rows'))).toHaveLength(own.length);

@@ -104,5 +104,5 @@ function isGroup({ id, name, generation, nodes, absent, replicas }: Record<strin
   );
 }
 
-/** A {@link BackupGroup} as the format stores it, in which the founding is called `generation`. */
-type PartOf = Omit<BackupGroup, 'stampMs' | 'founding'> & Readonly<Record<'name' | 'generation', string>>;
+/** A {@link BackupGroup} as the format stores it. */
+type PartOf = Omit<BackupGroup, 'stampMs'> & { readonly name: string };

@@ -2,12 +2,12 @@
  * The names in a backup location, which several clusters may share:
  *
  *     storage-0-2026-12-17T060000Z                    one node's backup, under its plain name
- *     storage-0.1f0c93ab-2026-12-17T060000Z           the same, if another founding has taken the plain name
+ *     storage-0.1f0c93ab-2026-12-17T060000Z           the same, if another generation has taken the plain name
  *     .storage-0.1f0c93ab-2026-12-17T060000Z.part     the marker of that folder, while it is being written or deleted
  *     .storage-0.1f0c93ab-2026-12-17T060000Z.plain    the marker of the folder with the plain name
  *     storage-0.1f0c93ab.has-left                     the node has left the cluster
  *
- * Earlier releases write markers without the short id of the founding.
+ * Earlier releases write markers without the short id of the generation.
  */
 export interface BackupName {
   readonly node: string;
@@ -22,8 +22,8 @@ const SHORT_ID = String.raw`(?:\.([\da-f]{8}))?`;
 const FOLDER = new RegExp(`^([^.].*?)${SHORT_ID}-(${STAMP})$`);
 const CLUSTER_BACKUP_PATH = new RegExp(`^(.*/)?(${STAMP})${SHORT_ID}/*$`);
 
-/** Returns the part of a founding's id that names and listings show. */
-export const shortIdOf = (founding: string): string => founding.slice(0, 8);
+/** Returns the part of a generation's id that names and listings show. */
+export const shortIdOf = (generation: string): string => generation.slice(0, 8);
 
 /** Formats a time as in the names of backups, which sort by it. */
 export function timestampOf(ms: number): string {
@@ -48,15 +48,15 @@ export const markedFolderOf = (marker: Marker): string =>
   folderOf(marker.isPlain ? { ...marker, shortId: undefined } : marker);
 
 /** It stops `restore --if-any`, because the node can only rejoin with an empty store. */
-export const leftMarkerOf = (node: string, founding: string | undefined): string =>
-  `${withId(node, founding && shortIdOf(founding))}.has-left`;
+export const leftMarkerOf = (node: string, generation: string | undefined): string =>
+  `${withId(node, generation && shortIdOf(generation))}.has-left`;
 
 export function parseFolder(folder: string): BackupName | undefined {
   const [, node, shortId, stamp] = FOLDER.exec(folder) ?? [];
   return node === undefined || stamp === undefined ? undefined : { node, shortId, stamp };
 }
 
-/** Returns the markers of all foundings for a node's name. */
+/** Returns the markers of all generations for a node's name. */
 export function markersIn(names: readonly string[], node: string): readonly Marker[] {
   return names.flatMap((file) => {
     const [, folder = '', ending] = /^\.(.*)\.(part|plain)$/.exec(file) ?? [];
@@ -69,7 +69,7 @@ export interface ClusterBackupPath extends Omit<BackupName, 'node'> {
   readonly location: string;
 }
 
-/** Splits `LOCATION/TIME` or `LOCATION/TIME.FOUNDING`. */
+/** Splits `LOCATION/TIME` or `LOCATION/TIME.GENERATION`. */
 export function parseClusterBackupPath(path: string): ClusterBackupPath | undefined {
   const [, parent = '.', stamp, shortId] = CLUSTER_BACKUP_PATH.exec(path) ?? [];
   return stamp === undefined ? undefined : { location: withoutLastSlash(parent), stamp, shortId };

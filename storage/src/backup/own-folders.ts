@@ -12,7 +12,7 @@ import {
 import type { Repository } from './repository/repository.ts';
 
 /**
- * Creates and deletes the folders of one node of one founding. Another cluster may use the same location, node names
+ * Creates and deletes the folders of one node of one generation. Another cluster may use the same location, node names
  * and schedule, so a folder counts as this node's only by its manifest, or by the node's marker while it has none.
  *
  *     write the marker --> write the rows      --> write the manifest --> delete the marker
@@ -23,14 +23,14 @@ import type { Repository } from './repository/repository.ts';
 export class OwnFolders {
   private readonly repository: Repository;
   private readonly node: string;
-  private readonly founding: string;
+  private readonly generation: string;
   /** The stamp of the backup that is being written. */
   private writing: string | undefined;
 
-  constructor(repository: Repository, node: string, founding: string) {
+  constructor(repository: Repository, node: string, generation: string) {
     this.repository = repository;
     this.node = node;
-    this.founding = founding;
+    this.generation = generation;
   }
 
   /** Calls `write` with the name of a folder that no other process uses. Later calls must give a later time. */
@@ -63,10 +63,10 @@ export class OwnFolders {
     const record = (error: unknown): void => void errors.push(error);
     for (const backup of outdated) await this.deleteBackup(backup, names).catch(record);
     for (const marker of markersIn(names, this.node)) {
-      const isOwn = marker.shortId === shortIdOf(this.founding);
+      const isOwn = marker.shortId === shortIdOf(this.generation);
       if (isOwn && marker.stamp !== this.writing) await this.deleteMarker(marker).catch(record);
     }
-    const leftMarker = leftMarkerOf(this.node, this.founding);
+    const leftMarker = leftMarkerOf(this.node, this.generation);
     if (names.includes(leftMarker)) await this.repository.remove(leftMarker).catch(record);
     return errors;
   }
@@ -94,6 +94,6 @@ export class OwnFolders {
   }
 
   private markerAt(stamp: string): Marker {
-    return { node: this.node, shortId: shortIdOf(this.founding), stamp, isPlain: false };
+    return { node: this.node, shortId: shortIdOf(this.generation), stamp, isPlain: false };
   }
 }

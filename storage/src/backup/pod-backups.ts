@@ -7,7 +7,7 @@ import {
   NO_BACKUPS,
 } from '@circlet/shared/protocol/operator-node/backup.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
-import { type BackupGroup, type Backups, foundingOf } from '../core/backup/backups.ts';
+import { type BackupGroup, type Backups, hexOfGeneration } from '../core/backup/backups.ts';
 import { Hold } from '../core/backup/hold.ts';
 import { hasReapedSince } from '../core/backup/pieces.ts';
 import type { Store } from '../core/store/store.ts';
@@ -48,7 +48,7 @@ export class PodBackups implements Backups {
   private readonly options: PodBackupsOptions;
   private readonly closing = new AbortController();
   private current: BackupState = { ...NO_BACKUPS, status: 'none' };
-  /** Defined once the node is a member, and so knows its founding. */
+  /** Defined once the node is a member, and so knows its generation. */
   private housekeeper: Housekeeper | undefined;
   private earliestStampMs = 0;
 
@@ -120,13 +120,13 @@ export class PodBackups implements Backups {
     this.closing.abort();
   }
 
-  /** A disk that has been a member stays with its founding. */
+  /** A disk that has been a member stays with its generation. */
   private housekeeperOf({ generation }: Topology): Housekeeper {
     const { options } = this;
     this.housekeeper ??= new Housekeeper({
       ...options,
       node: options.origin.node,
-      founding: foundingOf(generation),
+      generation: hexOfGeneration(generation),
     });
     return this.housekeeper;
   }
@@ -220,7 +220,7 @@ export class PodBackups implements Backups {
       store,
       repository,
       folder,
-      origin: { ...origin, founding: foundingOf(generation), replicas, epoch },
+      origin: { ...origin, founding: hexOfGeneration(generation), replicas, epoch },
       begun,
       progress: (table, copied) => {
         this.update({ copied });
@@ -230,8 +230,8 @@ export class PodBackups implements Backups {
         const hasHeld = this.hold.keepsRows;
         this.hold.end();
         if (group === undefined || !hasHeld || hasReapedSince(store, epoch)) return undefined;
-        const { stampMs, founding, ...rest } = group;
-        return { name: timestampOf(stampMs), generation: founding, ...rest };
+        const { stampMs, ...rest } = group;
+        return { name: timestampOf(stampMs), ...rest };
       },
       nextTurn: this.options.nextTurn,
       signal: this.closing.signal,

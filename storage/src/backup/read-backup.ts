@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
-import { foundingOf } from '../core/backup/backups.ts';
+import { hexOfGeneration } from '../core/backup/backups.ts';
 import { type DecodedPiece, decodePiece } from '../core/backup/pieces.ts';
 import { BackupUnusable, HEADER_BYTES, type Manifest, readManifest, ROWS_FILE } from './manifest.ts';
 import { NoSuchFile, type Repository } from './repository/repository.ts';
@@ -10,23 +10,28 @@ export interface NodeBackup {
   readonly repository: Repository;
   readonly folder: string;
   readonly manifest: Manifest;
-  /** The founding that made it. A backup that names none belongs to no cluster. */
-  readonly founding: string | undefined;
+  /** The generation that made it. A backup that names none belongs to no cluster. */
+  readonly generation: string | undefined;
 }
 
 /** Throws {@link BackupUnusable}. */
 export async function openBackup(repository: Repository, folder: string): Promise<NodeBackup> {
   const manifest = await readManifest(repository, folder);
-  const backup = { repository, folder, manifest, founding: manifest.founding ?? manifest.partOf?.generation };
-  return { ...backup, founding: backup.founding ?? (await foundingInRows(backup)) };
+  const backup = {
+    repository,
+    folder,
+    manifest,
+    generation: manifest.founding ?? manifest.partOf?.generation,
+  };
+  return { ...backup, generation: backup.generation ?? (await generationInRows(backup)) };
 }
 
 /** Every release has written the generation into the first piece. */
-async function foundingInRows(backup: NodeBackup): Promise<string | undefined> {
+async function generationInRows(backup: NodeBackup): Promise<string | undefined> {
   try {
     for await (const encoded of piecesIn(backup)) {
       const { origin } = decodePiece(encoded);
-      return origin && foundingOf(origin.incarnation);
+      return origin && hexOfGeneration(origin.generation);
     }
     return undefined;
   } catch (error) {

@@ -121,7 +121,7 @@ export async function filledStore(path: string, options: FillOptions): Promise<S
     throw new BackupUnusable(
       `a restore at ${new Date().toISOString()} would start at epoch ${firstEpoch}, which is too high: check the clock`,
     );
-  const digits = (parts[0]?.founding?.slice(0, 4) ?? '').padEnd(12, randomBytes(6).toString('hex'));
+  const digits = (parts[0]?.generation?.slice(0, 4) ?? '').padEnd(12, randomBytes(6).toString('hex'));
   const newDisk = () => Buffer.from(restoredDiskId(firstEpoch, digits), 'hex');
   const store = new SqliteStore({ path, cacheKiB: CACHE_KIB, newDisk });
   try {

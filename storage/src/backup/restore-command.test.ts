@@ -120,7 +120,7 @@ it.each([
   },
 );
 
-it('backups of single nodes restore a cluster together, unless their rows show different foundings', async () => {
+it('backups of single nodes restore a cluster together, unless their rows show different generations', async () => {
   const paths = [place(RELEASE.format5, `a-${NAME}`), place(RELEASE.format6, `b-${NAME}`)];
   await expect(run('x', ...paths, '--initial-members', 'x')).rejects.toThrow('is from another incarnation');
   const { keys, store } = await run('x', ...paths, '--initial-members', 'x', '--merge-foreign');
@@ -169,7 +169,7 @@ it('with --if-any, backups and settings from before a cluster was restored leave
   );
 });
 
-it('a restore takes N from the backup unless --replicas is given, and remembers the founding of its rows', async () => {
+it('a restore takes N from the backup unless --replicas is given, and remembers the generation of its rows', async () => {
   for (const node of ['a', 'b']) place(RELEASE.format6, `${node}-${NAME}`, { partOf });
   const args = [join(backups, NAME), '--initial-members', 'a,b,c'];
   const [taken, told] = [await run('a', ...args), await run('a', ...args, '--replicas', '3')];
@@ -178,7 +178,7 @@ it('a restore takes N from the backup unless --replicas is given, and remembers 
   expect(told.keys).toBe(5);
   expect(taken.keys).toBeLessThan(5);
   const [share, own] = [taken, await run('a', backups)].map(({ store }) => store && originOf(store));
-  expect(share).toEqual({ incarnation: own?.incarnation, epoch: 0 });
+  expect(share).toEqual({ generation: own?.generation, epoch: 0 });
 });
 
 it('a backup with other secrets is restored only by its name and with --new-secrets', async () => {

@@ -53,7 +53,7 @@ export async function planRestore(request: RestoreRequest): Promise<RestorePlan>
     return each.parts;
   });
   // Nor must it take a cluster that loses all its disks back to the day of its last restore.
-  const successor = later.findLast(({ founding }) => founding !== parts[0]?.founding);
+  const successor = later.findLast(({ generation }) => generation !== parts[0]?.generation);
   if (successor !== undefined)
     return skip(
       `${paths[0]} may have been restored already, because another incarnation of this cluster made ${locationOf(successor)} since. Name a later backup, unless that incarnation was a drill, or set CIRCLET_DESPITE_BACKUP=${successor.stamp} to restore this one regardless`,
@@ -83,10 +83,10 @@ function checkOrigins(
 ): void {
   const otherKey = parts.find(({ manifest }) => manifest.clusterMark !== clusterMark);
   if (otherKey !== undefined && !newSecrets) throw otherClusterError(otherKey);
-  const otherFounding = parts.find(({ founding }) => founding !== parts[0]?.founding);
-  if (otherFounding !== undefined && !mergeForeign)
+  const otherGeneration = parts.find(({ generation }) => generation !== parts[0]?.generation);
+  if (otherGeneration !== undefined && !mergeForeign)
     throw new BackupUnusable(
-      `${locationOf(otherFounding)} is from another incarnation than the first backup, so the writes and deletes of one cluster would replace values of the other: leave it out, or add --merge-foreign`,
+      `${locationOf(otherGeneration)} is from another incarnation than the first backup, so the writes and deletes of one cluster would replace values of the other: leave it out, or add --merge-foreign`,
     );
 }
 
@@ -97,7 +97,7 @@ function otherClusterError(backup: NodeBackup): BackupUnusable {
 }
 
 /**
- * Chooses the node's newest backup. An empty disk does not show which founding is alive, so the node checks that
+ * Chooses the node's newest backup. An empty disk does not show which generation is alive, so the node checks that
  * when it meets its cluster (`core/backup/foreign-rows.ts`), and founds no cluster on a guess.
  */
 async function planNewest(catalog: Catalog, request: RestoreRequest): Promise<RestorePlan> {
@@ -116,18 +116,20 @@ async function planNewest(catalog: Catalog, request: RestoreRequest): Promise<Re
     throw new BackupUnusable(`${noBackup}: to restore another node's backup, give its full path`);
   }
   const { manifest } = newest;
-  const ofFounding = ofCluster.filter(({ founding }) => founding === newest.founding);
-  // The markers of earlier releases name no founding, and count only beside the backups of such a release.
+  const ofGeneration = ofCluster.filter(({ generation }) => generation === newest.generation);
+  // The markers of earlier releases name no generation, and count only beside the backups of such a release.
   const hasLeft = (node: string): boolean =>
-    [newest.founding, manifest.founding].some((founding) => names.includes(leftMarkerOf(node, founding)));
+    [newest.generation, manifest.founding].some((generation) =>
+      names.includes(leftMarkerOf(node, generation)),
+    );
   if (ifAny && hasLeft(name)) return skip(`${name} has left the cluster`);
-  const last = clusterBackupsIn(ofFounding).findLast(isComplete);
+  const last = clusterBackupsIn(ofGeneration).findLast(isComplete);
   // The node was no member then, and could not join with rows in its store.
   if (ifAny && last !== undefined && newest.stamp < last.name)
     return skip(`the cluster backup ${last.name} is newer than every backup of ${name}`);
 
   const notes: string[] = [];
-  if (ofFounding.length < ofCluster.length)
+  if (ofGeneration.length < ofCluster.length)
     notes.push(
       'the location has backups of several incarnations, so the node keeps these keys only if the running cluster made this backup, and creates none. To create a cluster, empty the data directory, and name a backup that "circlet backup --from LOCATION" lists, or first delete the backups of the other incarnations',
     );
@@ -138,10 +140,10 @@ async function planNewest(catalog: Catalog, request: RestoreRequest): Promise<Re
   const isGuess = notes.length > 0;
   // If all nodes come here, the founders must not start a cluster on their share of the keys. For a backup that a node
   // made alone the members are a guess, which may overrule only a restore that nobody watches.
-  const guessed = ifAny ? ofFounding.map(({ node }) => node).filter((node) => !hasLeft(node)) : [];
+  const guessed = ifAny ? ofGeneration.map(({ node }) => node).filter((node) => !hasLeft(node)) : [];
   const lacksKeys = (manifest.partOf?.nodes ?? guessed).some((node) => !founders.includes(node));
   // A node that restarted empty backs up its empty store too.
-  const larger = ofFounding.findLast(
+  const larger = ofGeneration.findLast(
     (each) =>
       each.node === name && each.manifest.disk !== manifest.disk && each.manifest.rows > manifest.rows,
   );

@@ -7,17 +7,17 @@ import {
 } from './catalog.ts';
 
 /**
- * Returns the backups that a node may delete, given those of its founding. Each node decides for its own parts, from a
+ * Returns the backups that a node may delete, given those of its generation. Each node decides for its own parts, from a
  * listing that may be out of date, so it keeps every part that another node may be counting on.
  */
 export function outdatedBackups(
   node: string,
   keep: number,
-  ofFounding: readonly ListedBackup[],
+  ofGeneration: readonly ListedBackup[],
   unreadable: readonly UnreadableBackup[],
 ): readonly ListedBackup[] {
-  const own = ofFounding.filter((backup) => backup.node === node);
-  const all = clusterBackupsIn(ofFounding);
+  const own = ofGeneration.filter((backup) => backup.node === node);
+  const all = clusterBackupsIn(ofGeneration);
   const complete = all.filter(isComplete);
   const mayBeComplete = all.filter(
     ({ name, missing }) =>

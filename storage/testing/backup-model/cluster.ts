@@ -32,10 +32,10 @@ export interface ModelProcess extends User {
   readonly listed: ClusterBackups[];
 }
 
-/** One founding: the barrier and the backups of each node, on a bus that loses nothing. */
+/** One generation: the barrier and the backups of each node, on a bus that loses nothing. */
 export class ModelCluster {
   readonly options: ModelClusterOptions;
-  readonly founding: string;
+  readonly generation: string;
   readonly ring: Ring;
   readonly running = new Map<string, ModelProcess>();
   /** The path of the backup that it was restored from, which stays in its settings. */
@@ -44,8 +44,8 @@ export class ModelCluster {
 
   constructor(options: ModelClusterOptions) {
     this.options = options;
-    this.founding = options.newId();
-    const generation = Buffer.from(this.founding, 'hex').toString('latin1');
+    this.generation = options.newId();
+    const generation = Buffer.from(this.generation, 'hex').toString('latin1');
     this.ring = new Ring({ ...topologyOf(NODES), generation }, DIGEST_KEY);
     for (const name of NODES) this.start(name);
   }
@@ -53,7 +53,7 @@ export class ModelCluster {
   start(name: string): void {
     if (this.running.has(name)) return;
     const { location, newId, clusterMark, keep, everyMs } = this.options;
-    const user = { founding: this.founding, isDead: false, isStalled: false };
+    const user = { generation: this.generation, isDead: false, isStalled: false };
     const listed: ClusterBackups[] = [];
     const backups = new PodBackups({
       nextTurn: () => Promise.resolve({ rows: 256, bytes: 256 * 1024 }),

@@ -3,9 +3,9 @@ import { assert } from '@circlet/shared/assert.ts';
 import type { Manifest } from '../../src/backup/manifest.ts';
 import { NoSuchFile, type Repository } from '../../src/backup/repository/repository.ts';
 
-/** A process that uses the location. One without a founding may only read. */
+/** A process that uses the location. One without a generation may only read. */
 export interface User {
-  readonly founding: string | undefined;
+  readonly generation: string | undefined;
   /** Its requests never end. */
   isDead: boolean;
   /** Its requests wait. */
@@ -14,14 +14,14 @@ export interface User {
 
 /** A backup that was written, by the model's own record and not by what the code under test makes of it. */
 export interface Written {
-  readonly founding: string | undefined;
+  readonly generation: string | undefined;
   readonly folder: string;
   readonly manifest: Manifest;
 }
 
 /** A bucket whose requests run one at a time, in a random order. It checks that no user harms another's files. */
 export class ModelLocation {
-  readonly files = new Map<string, { bytes: Uint8Array; founding: string | undefined; atMs: number }>();
+  readonly files = new Map<string, { bytes: Uint8Array; generation: string | undefined; atMs: number }>();
   readonly written: Written[] = [];
   /** The parts of each cluster backup of which all planned parts existed at once, in the order of completion. */
   readonly finished: (readonly Written[])[] = [];
@@ -105,10 +105,10 @@ export class ModelLocation {
     return this.unreadable.has(path) ? new Error('403') : bytes;
   }
 
-  private put({ founding }: User, path: string, bytes: Buffer): void {
-    assert(founding !== undefined, `a restore wrote ${path}`);
+  private put({ generation }: User, path: string, bytes: Buffer): void {
+    assert(generation !== undefined, `a restore wrote ${path}`);
     assert(!this.files.has(path), `${path} was overwritten`);
-    const file = { bytes, founding, atMs: Date.now() };
+    const file = { bytes, generation, atMs: Date.now() };
     this.files.set(path, file);
     const [folder = '', name] = path.split('/');
     if (name !== 'backup.json') return;
@@ -116,16 +116,16 @@ export class ModelLocation {
     if (this.isOfEarlierRelease)
       file.bytes = Buffer.from(JSON.stringify({ ...manifest, founding: undefined, replicas: undefined }));
     assert(
-      this.files.get(`${folder}/rows`)?.founding === founding,
+      this.files.get(`${folder}/rows`)?.generation === generation,
       `${folder} lost its rows while it was written`,
     );
-    this.written.push({ founding, folder, manifest });
+    this.written.push({ generation, folder, manifest });
     const { partOf } = manifest;
     const parts = this.written.filter((each) => each.manifest.partOf?.id === partOf?.id && this.has(each));
     if (parts.length + (partOf?.absent?.length ?? 0) === partOf?.nodes.length) this.finished.push(parts);
   }
 
-  private delete({ founding }: User, path: string): Error | undefined {
+  private delete({ generation }: User, path: string): Error | undefined {
     const file = this.files.get(path);
     if (file === undefined) return undefined;
     const isRows = path.endsWith('/rows');
@@ -133,7 +133,7 @@ export class ModelLocation {
       !isRows || !this.files.has(path.replace('/rows', '/backup.json')),
       `${path} went before its manifest`,
     );
-    assert(file.founding === founding, `another founding deleted ${path}`);
+    assert(file.generation === generation, `another generation deleted ${path}`);
     if (Date.now() - file.atMs < this.lockMs) return new Error('403');
     this.files.delete(path);
     return undefined;

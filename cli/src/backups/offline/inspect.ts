@@ -50,17 +50,17 @@ export async function listAt(location: string): Promise<Stored> {
       missing: [...each.missing],
       bytes: each.bytes,
       cluster: each.cluster,
-      founding: shortIdOf(each.founding),
-      restoredFrom: restoredFrom(each.founding, all),
+      founding: shortIdOf(each.generation),
+      restoredFrom: restoredFrom(each.generation, all),
     })),
     singleBackups: all
       .filter((each) => !parts.has(each))
-      .map(({ folder, founding, manifest: { bytes, cluster } }) => ({
+      .map(({ folder, generation, manifest: { bytes, cluster } }) => ({
         name: folder,
         bytes,
         cluster,
-        founding: founding === undefined ? null : shortIdOf(founding),
-        restoredFrom: restoredFrom(founding, all),
+        founding: generation === undefined ? null : shortIdOf(generation),
+        restoredFrom: restoredFrom(generation, all),
       })),
   };
 }

@@ -84,7 +84,7 @@ export const backupListResponse = struct({
 
 /** Follows each heartbeat ack of a member that has a backup location. */
 export const lastBackups = struct({
-  /** When the newest complete and the newest degraded backup of its founding began, or 0 if there is none. */
+  /** When the newest complete and the newest degraded backup of its generation began, or 0 if there is none. */
   completeMs: varint,
   degradedMs: varint,
   /** The expected time between backups. */

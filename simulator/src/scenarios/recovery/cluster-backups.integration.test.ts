@@ -6,7 +6,7 @@ import type { Context } from '@circlet/shared/causality/context.ts';
 import { liveSiblings } from '@circlet/shared/causality/key-state.ts';
 import { epochBeyond, FIRST_EPOCH_MAX, restoredDiskId } from '@circlet/shared/ring/founding.ts';
 import { seeds } from '@circlet/shared/testing/cases.ts';
-import { foundingOf } from '@circlet/storage/core/backup/backups.ts';
+import { hexOfGeneration } from '@circlet/storage/core/backup/backups.ts';
 import {
   BEFORE_ALL_ROUNDS,
   ONLY_TO_REJOIN,
@@ -453,14 +453,14 @@ describe('founding a cluster beside backups', () => {
   });
 
   it.each([
-    ['one founding start a cluster', undefined, 0],
-    ['two foundings refuse to start a cluster', 'd711', 1],
+    ['one generation start a cluster', undefined, 0],
+    ['two generations refuse to start a cluster', 'd711', 1],
   ])('founders that were restored from %s', (_, otherSource, refusals) => {
     const { world, pieces, start } = afterTotalLoss(3);
     const restored = (digits: string) =>
       restoreOnto(memoryDisk(restoredDiskId(1, digits)), pieces, world.clusterKey);
     const origin = must(originOf(restored('0'.repeat(12)).open()), 'an origin');
-    const source = foundingOf(origin.incarnation).slice(0, 4);
+    const source = hexOfGeneration(origin.generation).slice(0, 4);
     world.replaceDisk('n1', restored(`${source}11111111`));
     world.replaceDisk('n2', restored(`${otherSource ?? source}22222222`));
     start();

@@ -5,7 +5,7 @@ import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Ring, Topology } from '@circlet/shared/ring/topology.ts';
 import { type Step, toPeer } from '../effects.ts';
-import { type BackupGroup, type Backups, foundingOf } from './backups.ts';
+import { type BackupGroup, type Backups, hexOfGeneration } from './backups.ts';
 
 /** What the barrier needs to know of its node. */
 export interface BarrierNode {
@@ -160,7 +160,7 @@ export class BackupBarrier {
       stampMs: Math.max(...holds.map(({ stampMs }) => stampMs)),
       nodes: members.map(({ name }) => name),
       ...(absent.length > 0 && { absent }),
-      founding: foundingOf(generation),
+      generation: hexOfGeneration(generation),
       replicas,
     };
   }

@@ -10,7 +10,7 @@ import type { Hold } from './hold.ts';
  */
 export interface Backups {
   readonly state: BackupState;
-  /** The newest cluster backups of this founding. Undefined until the host has looked. */
+  /** The newest cluster backups of this generation. Undefined until the host has looked. */
   readonly last: LastBackups | undefined;
   /**
    * `due`: the last backup has reached the maximum age. `retry`: it has, and an attempt has failed since. `soon`: the
@@ -30,8 +30,8 @@ export interface Backups {
   list(to: Address, id: number): void;
 }
 
-/** Returns a topology's generation as backups record it: the id of one founding of a cluster. */
-export function foundingOf(generation: string): string {
+/** Returns a topology's generation in hex, as the manifests and names of backups have it. */
+export function hexOfGeneration(generation: string): string {
   return toHex(Uint8Array.from(generation, (char) => char.charCodeAt(0)));
 }
 
@@ -45,8 +45,8 @@ export interface BackupGroup {
   readonly nodes: readonly string[];
   /** In a degraded backup, the members that take no part. */
   readonly absent?: readonly string[];
-  /** See {@link foundingOf}. */
-  readonly founding: string;
+  /** See {@link hexOfGeneration}. */
+  readonly generation: string;
   /** N. */
   readonly replicas: number;
 }

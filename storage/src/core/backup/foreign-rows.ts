@@ -7,14 +7,14 @@ import type { Store } from '../store/store.ts';
 import type { Runner } from '../background/runner.ts';
 import { MERGE_FOREIGN, originOf, setOrigin } from './restored-store.ts';
 
-/** Returns whether a store that is not yet a member was restored from a backup of another founding. */
+/** Returns whether a store that is not yet a member was restored from a backup of another generation. */
 export function hasForeignRows(store: Store, generation: string): boolean {
   if (!RestoredRows.areUntouchedIn(store) || store.readMeta(MERGE_FOREIGN) !== undefined) return false;
-  return originOf(store)?.incarnation !== generation;
+  return originOf(store)?.generation !== generation;
 }
 
 /**
- * Empties a restored store before it asks to enter a running cluster of another founding (rule 40). The rows of a
+ * Empties a restored store before it asks to enter a running cluster of another generation (rule 40). The rows of a
  * drill descend from those of the original cluster, so a merge would let the drill's writes and deletes win.
  */
 export class ForeignRows {
@@ -41,7 +41,7 @@ export class ForeignRows {
       return;
     }
     const { generation, epoch } = ring.topology;
-    setOrigin(store, { incarnation: generation, epoch });
+    setOrigin(store, { generation, epoch });
     const reason =
       'the restored backup is from another incarnation than the running cluster, so the node refills instead';
     step.effects.push(log('warn', 'foreign_rows_dropped', { reason }));

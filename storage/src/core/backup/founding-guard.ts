@@ -1,7 +1,7 @@
 import { type Roster, sourceOfDisk } from '@circlet/shared/ring/founding.ts';
 import { RESTORED_DISK } from '@circlet/shared/ring/topology.ts';
 import type { Store } from '../store/store.ts';
-import { type Backups, foundingOf } from './backups.ts';
+import { type Backups, hexOfGeneration } from './backups.ts';
 import { BEFORE_ALL_ROUNDS, MERGE_FOREIGN, ONLY_TO_REJOIN, originOf } from './restored-store.ts';
 
 export interface FoundingGuard {
@@ -25,7 +25,7 @@ export function obstacleToFounding(
     return `this node was restored from its own backup, but the initial members alone lack the keys of other nodes, --replicas differs from the backup's N, or the location has backups that are unreadable or of another incarnation: empty all disks, and ${RESTORE}`;
   if (restored < roster.length && originOf(store)?.epoch === BEFORE_ALL_ROUNDS)
     return 'this node has its share of a cluster backup, but another initial member has not: empty its disk, and restore it too';
-  if (mixesFoundings(store, roster))
+  if (mixesGenerations(store, roster))
     return `the initial members were restored from the backups of different incarnations, so the writes and deletes of one cluster would replace values of the other: empty all disks, and ${RESTORE}`;
   if (restored > 0 || backups === undefined || foundEmpty === true || backups.hasEarlierData === false)
     return undefined;
@@ -34,11 +34,11 @@ export function obstacleToFounding(
     : `every initial member has an empty disk, and this node cannot read its backup location yet (see backup_failed): mend that, or ${OVERRIDE}`;
 }
 
-function mixesFoundings(store: Store, roster: Roster): boolean {
+function mixesGenerations(store: Store, roster: Roster): boolean {
   const origin = originOf(store);
   const source = sourceOfDisk(store.disk);
   // An earlier release's restore put no source into the id.
-  if (origin === undefined || !foundingOf(origin.incarnation).startsWith(source)) return false;
+  if (origin === undefined || !hexOfGeneration(origin.generation).startsWith(source)) return false;
   const isOther = (disk: string): boolean => disk.startsWith(RESTORED_DISK) && sourceOfDisk(disk) !== source;
   return store.readMeta(MERGE_FOREIGN) === undefined && roster.some(isOther);
 }

@@ -104,7 +104,7 @@ function currentOrigin(store: Store): BackupOrigin | undefined {
   if (document === undefined) return undefined;
   const { generation, epoch, reaping } = decodeTopology(document);
   const isBeforeRound = reaping !== undefined && lastRound(store) !== epoch;
-  return { incarnation: generation, epoch: isBeforeRound ? epoch - 1 : epoch };
+  return { generation, epoch: isBeforeRound ? epoch - 1 : epoch };
 }
 
 /**

@@ -5,7 +5,7 @@ import type { Store } from '../store/store.ts';
 /** The meta records that a restore leaves for the node that starts on the store. */
 
 /** The generation and epoch in which a backup began. They show whose rows it has, and which reap rounds they reflect. */
-export const backupOrigin = struct({ incarnation: id(16), epoch: varint });
+export const backupOrigin = struct({ generation: id(16), epoch: varint });
 
 export type BackupOrigin = Infer<typeof backupOrigin>;
 
@@ -32,7 +32,7 @@ export const BEFORE_ALL_ROUNDS = 0;
 /** The store may replace a member's disk, but not found a cluster. */
 export const ONLY_TO_REJOIN = 'only_to_rejoin';
 
-/** The operator wants the rows merged into a running cluster even if another founding wrote them. */
+/** The operator wants the rows merged into a running cluster even if another generation wrote them. */
 export const MERGE_FOREIGN = 'merge_foreign';
 
 /** One byte: the N of a cluster that is founded on the store, unless the node is given another. */

@@ -110,12 +110,12 @@ export class RestoredRows {
     const { ring, store } = this;
     const origin = originOf(store);
     if (origin === undefined) return [];
-    const isForeign = origin.incarnation !== ring.topology.generation;
+    const isForeign = origin.generation !== ring.topology.generation;
     // Such rows belong here only at a founding, or on the operator's request. Otherwise the disk has gone back to
     // before it dropped them (rule 40), or to before it signed as a founder, when they may be the last copy.
     const isUnwanted =
       isForeign && store.readMeta('signature') === undefined && store.readMeta(MERGE_FOREIGN) === undefined;
-    // Another founding counted its own epochs.
+    // Another generation counted its own epochs.
     const isComparable = !isForeign || origin.epoch === BEFORE_ALL_ROUNDS;
     const isOutdated = (vnode: number): boolean =>
       (isUnwanted && this.intactOwners(vnode).length > 0) ||

@@ -1,4 +1,4 @@
-// A cluster that is restored from a backup is a new founding. Its rows descend from those of the original, and its
+// A cluster that is restored from a backup is a new generation. Its rows descend from those of the original, and its
 // fencing tokens must exceed those of every cluster before it.
 
 import { must } from '@circlet/shared/assert.ts';
