@@ -46,7 +46,6 @@ const PRUNE = 'shared/src/causality/prune.ts';
 const SUPERSEDED_IDS = 'shared/src/causality/superseded-ids.ts';
 const HOST = 'shared/src/host/host.ts';
 const REPLAY_WINDOW = 'shared/src/host/replay-window.ts';
-const ANTI_ENTROPY = 'storage/src/core/anti-entropy/anti-entropy.ts';
 const MERKLE_EXCHANGE = 'storage/src/core/anti-entropy/merkle-exchange.ts';
 const TREES = 'storage/src/core/anti-entropy/trees.ts';
 const COMPONENTS = 'storage/src/core/components.ts';
@@ -75,6 +74,8 @@ const REPLICA_SERVER = 'storage/src/core/replica/replica-server.ts';
 const REPLICA = 'storage/src/core/replica/replica.ts';
 const REPLICAS = 'storage/src/core/replica/replicas.ts';
 const ROUTES = 'storage/src/core/routes.ts';
+const SCRUBBER = 'storage/src/core/scrub/scrubber.ts';
+const REPAIRER = 'storage/src/core/scrub/repairer.ts';
 const REPAIRS = 'storage/src/core/scrub/repairs.ts';
 const POSITIONS = 'storage/src/core/transfer/positions.ts';
 
@@ -226,7 +227,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'no-verify-on-shrinking',
     breaks: 'rule 38: the other copies are dropped while the remaining one is silently corrupt',
-    file: ANTI_ENTROPY,
+    file: SCRUBBER,
     from: 'const verifier = mustVerify ?',
     to: 'const verifier = mustVerify && false ?',
     killedBy: {
@@ -807,14 +808,14 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'no-scrub',
     breaks: 'I14: a corrupt row that no client reads is never repaired',
-    file: ANTI_ENTROPY,
-    from: 'this.scrubQuota = state.scrub.quota(repair.scrubRowsPerSecond, monoMs);',
+    file: SCRUBBER,
+    from: 'if (repair !== undefined) this.quota = this.state?.scrub.quota(repair.scrubRowsPerSecond, now.monoMs);',
     to: '',
     // Otherwise anti-entropy would find the corrupt row when it rehashes its leaf.
     and: {
-      file: ANTI_ENTROPY,
-      from: 'for (const entry of entries) if (isSuspect(entry)) this.onCorruptRow(entry.at.prefix, step.now.monoMs);',
-      to: '',
+      file: COMPONENTS,
+      from: 'if (isSuspect(entry)) this.repairer.onCorruptRow(',
+      to: 'if (false) this.repairer.onCorruptRow(',
     },
   },
   {
@@ -1009,11 +1010,11 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'leavers-asked-for-ever',
     breaks: 'I14: the repair of a corrupt row waits forever for a former owner',
-    file: ANTI_ENTROPY,
+    file: REPAIRER,
     from: 'this.repairs.restartRequests();',
     to: '',
     and: {
-      file: ANTI_ENTROPY,
+      file: REPAIRER,
       from: 'if (others.length === 0) this.completeRepair(',
       to: 'if (othersOf(prefix)?.length === 0) this.completeRepair(',
     },

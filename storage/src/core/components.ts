@@ -8,8 +8,9 @@ import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { EventLog } from '@circlet/shared/diagnostics/event-log.ts';
 import type { Address } from '@circlet/shared/host/machine.ts';
 import { AntiEntropy, type AntiEntropyOptions, rateLimitsOf } from './anti-entropy/anti-entropy.ts';
+import type { Trees } from './anti-entropy/trees.ts';
 import type { Volume } from './background/budget.ts';
-import type { HostJobs } from './background/job.ts';
+import type { HostJobs, SliceSize, Work } from './background/job.ts';
 import { JobProgress } from './background/progress.ts';
 import { type JobTable, Runner } from './background/runner.ts';
 import { BackupBarrier } from './backup/backup-barrier.ts';
@@ -40,9 +41,12 @@ import { RefillClient } from './refill/refill-client.ts';
 import { RefillServer } from './refill/refill-server.ts';
 import { RestoredRows } from './refill/restored-rows.ts';
 import { ReplicaServer } from './replica/replica-server.ts';
-import { Replicas, type ReplicasOptions } from './replica/replicas.ts';
-import type { Store } from './store/store.ts';
-import { isInternal, UNKNOWN_USAGE } from './usage/usage.ts';
+import { Replicas, type ReplicasOptions, type RowObserver } from './replica/replicas.ts';
+import { Repairer } from './scrub/repairer.ts';
+import { isSuspect } from './scrub/scrub.ts';
+import { Scrubber } from './scrub/scrubber.ts';
+import { type Store, valueBytes } from './store/store.ts';
+import { isInternal, UNKNOWN_USAGE, Usage } from './usage/usage.ts';
 
 export interface NodeOptions
   extends ReplicasOptions,
@@ -91,6 +95,8 @@ export class Components {
   readonly handoff: HintExchange;
   readonly hintDiscard: HintDiscard;
   readonly antiEntropy: AntiEntropy;
+  readonly scrubber: Scrubber;
+  readonly repairer: Repairer;
   readonly pruner: Pruner;
   private ownsVnodes = false;
   readonly reaper: Reaper;
@@ -105,6 +111,7 @@ export class Components {
   ring: Ring | undefined;
   hints: HintLedger | undefined;
   sweeper: Sweeper | undefined;
+  usage: Usage | undefined;
   /** Defined exactly while the topology names this node with this disk. */
   reconfiguration: Reconfiguration | undefined;
   private readonly step: Step;
@@ -144,7 +151,9 @@ export class Components {
     this.handoff = new HintExchange(store, replicas, runner, Math.floor(random() * 2 ** 40));
     this.hintDiscard = new HintDiscard(store, Math.floor(discardRandom() * 2 ** 40));
     this.replicaServer = new ReplicaServer(options, replicas, this.handoff, this.topologies, this.readiness);
-    this.antiEntropy = new AntiEntropy(options, replicas, pruner, runner, random);
+    this.repairer = new Repairer(options, replicas, Math.floor(random() * 2 ** 40));
+    this.scrubber = new Scrubber(options, replicas, pruner, this.repairer);
+    this.antiEntropy = new AntiEntropy(options, replicas, pruner, runner, this.repairer, random);
     this.reaper = new Reaper({ ...options, pruner, everyMs: repair?.reapEveryMs });
 
     this.planner = new ChangePlanner(options.clusterKey);
@@ -191,7 +200,7 @@ export class Components {
    * and still serve reads (rule 20). The order matters where the comments say so.
    */
   activate(ring: Ring, origin: 'new' | 'stored'): void {
-    const { name, store, step, antiEntropy } = this;
+    const { name, store, step } = this;
     const { epoch, members, lost } = ring.topology;
     const entry = ring.member(name);
     const self = entry?.disk === store.disk ? entry : undefined;
@@ -200,19 +209,15 @@ export class Components {
     this.ownsVnodes = ring.topology.owners.some((_, vnode) => ring.isOwner(vnode, name));
     if (this.hints === undefined) this.hints = new HintLedger(name, store, ring);
     else this.hints.adopt(ring);
-    const trees = antiEntropy.adopt(ring, step.now.wallMs, (at, row) => this.sweeper?.onRow(at, row));
+    const trees = this.antiEntropy.adopt(ring);
+    const usage = (this.usage = Usage.adopt(this.usage, store, trees, ring, step.now.wallMs));
+    this.repairer.adopt(ring);
+    this.scrubber.adopt(ring, trees, usage, (at, row) => this.sweeper?.onRow(at, row));
     // The reaper snapshots the trees as they are when a round's epoch begins, before any row can change.
     this.reaper.adopt(ring, origin === 'new' ? trees : undefined, step.now.monoMs);
     this.pruner.adopt(ring, isMember);
     const sweeper = (this.sweeper = new Sweeper(this, ring, this.sweeper));
-    this.replicas.adopt(
-      ring,
-      this.hints,
-      antiEntropy.rowObserver(step, (at, row) => {
-        sweeper.onRow(at, row);
-        if (isInternal(at.key)) this.coordinators.announce(step, 'bucketsChanged');
-      }),
-    );
+    this.replicas.adopt(ring, this.hints, this.rowObserver(trees, usage, sweeper));
     this.handoff.adopt(this.hints);
     this.hintDiscard.adopt(this.hints);
     this.proposer.adopt(step, ring);
@@ -246,6 +251,36 @@ export class Components {
     this.pollMarks();
   }
 
+  /** Keeps all that is derived from the rows in step with every row write. */
+  private rowObserver(trees: Trees, usage: Usage, sweeper: Sweeper): RowObserver {
+    const { step, repairer } = this;
+    return {
+      changed: (at, before, after) => {
+        trees.changed(at, before, after);
+        usage.changed(at, before, after);
+        if (after === undefined) return;
+        sweeper.onRow(at, after);
+        if (isInternal(at.key)) this.coordinators.announce(step, 'bucketsChanged');
+      },
+      replaced: (at) => {
+        trees.replaced(at);
+        usage.replaced(at, step);
+        repairer.onReplaced(at.prefix);
+      },
+      suspect: (at, { monoMs }) => repairer.onCorruptRow(at.prefix, monoMs),
+    };
+  }
+
+  /** Reads the next rows into the trees. The same pass counts them, and finds the corrupt ones. */
+  buildTrees(step: Step, size: SliceSize): Work | undefined {
+    const rows = this.antiEntropy.buildTrees(step, size);
+    if (rows === undefined) return undefined;
+    this.usage?.onTreeRows(rows);
+    for (const entry of rows.entries)
+      if (isSuspect(entry)) this.repairer.onCorruptRow(entry.at.prefix, step.now.monoMs);
+    return { rows: rows.entries.length, bytes: valueBytes(rows.entries) };
+  }
+
   pollMarks(): void {
     if (this.readiness.isConnected) this.diskMarks.poll(this.step);
   }
@@ -266,20 +301,20 @@ export class Components {
   get reapCondition(): ReapCondition {
     const isSettled = this.readiness.ready && this.antiEntropy.areTreesBuilt && this.pruner.isDone;
     const { isHolding: isBackingUp } = this.backupBarrier;
-    return { isSettled, isBackingUp, hints: this.hints?.held ?? 0, dead: this.antiEntropy.reapableRows };
+    return { isSettled, isBackingUp, hints: this.hints?.held ?? 0, dead: this.scrubber.reapableRows };
   }
 
   /** Returns a page of the counts by bucket. A node that may lack acknowledged writes has none to give. */
   usagePage(after: string): UsagePage {
     const { ring, name, readiness, replicas } = this;
     const isAuthoritative = readiness.ready && this.isMember && !replicas.isRefilling;
-    return (isAuthoritative && ring && this.antiEntropy.usage?.page(after, ring, name)) || UNKNOWN_USAGE;
+    return (isAuthoritative && ring && this.usage?.page(after, ring, name)) || UNKNOWN_USAGE;
   }
 
   /** The progress of this node's part in a move or refill. A vnode to verify counts like one to fetch. */
   private get filling(): Filling {
     const { left, total, bytes } = this.refillClient.progress;
-    const { unverifiedVnodes, vnodesToVerify } = this.antiEntropy;
+    const { unverifiedVnodes, vnodesToVerify } = this.scrubber;
     return { left: left + unverifiedVnodes, total: total + vnodesToVerify, bytes };
   }
 

@@ -66,9 +66,9 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
   },
   verify: {
     rows: 'scattered',
-    isDue: (node) => node.antiEntropy.unverifiedVnodes > 0 && trusted(node)?.hasOutdatedRows === false,
-    run: (node, step, size) => node.antiEntropy.verify(step, size),
-    progress: ({ antiEntropy }) => shareDone(antiEntropy.unverifiedVnodes, antiEntropy.vnodesToVerify),
+    isDue: (node) => node.scrubber.unverifiedVnodes > 0 && trusted(node)?.hasOutdatedRows === false,
+    run: (node, step, size) => node.scrubber.verify(step, size),
+    progress: ({ scrubber }) => shareDone(scrubber.unverifiedVnodes, scrubber.vnodesToVerify),
   },
 
   // Hinted handoff: the holder reads a page, and the owner merges it.
@@ -80,16 +80,16 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
     rows: 'in order',
     restoresCopies: true,
     isDue: (node) => node.readiness.ready && !node.antiEntropy.areTreesBuilt,
-    run: (node, step, size) => node.antiEntropy.build(step, size),
+    run: (node, step, size) => node.buildTrees(step, size),
     progress: (node) => node.antiEntropy.buildProgress,
   },
   anti_entropy: { rows: 'scattered', restoresCopies: true, mustKeepUp: true, limit: 'repair' },
   repair_merge: { rows: 'scattered', isWriting: true, restoresCopies: true, mustKeepUp: true },
   scrub: {
     rows: 'scattered',
-    isDue: (node) => node.antiEntropy.isScrubDue,
-    run: (node, step, size) => node.antiEntropy.scrubNext(step, size),
-    progress: (node) => node.antiEntropy.scrubProgress,
+    isDue: (node) => node.scrubber.isDue,
+    run: (node, step, size) => node.scrubber.scrubNext(step, size),
+    progress: (node) => node.scrubber.progress,
   },
 
   // Deleted and expired data. A sweep writes its rows once the other owners have agreed.
@@ -102,9 +102,9 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
   watch_scan: { rows: 'scattered' },
   key_count: {
     rows: 'in order',
-    isDue: (node) => node.readiness.ready && node.antiEntropy.usage?.recounted !== undefined,
-    run: (node, _step, size) => node.antiEntropy.usage?.countNext(size),
-    progress: (node) => node.antiEntropy.usage?.recounted,
+    isDue: (node) => node.readiness.ready && node.usage?.recounted !== undefined,
+    run: (node, _step, size) => node.usage?.countNext(size),
+    progress: (node) => node.usage?.recounted,
   },
   backup: {
     rows: 'in order',

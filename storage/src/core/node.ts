@@ -101,6 +101,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
       case 'stop':
         diskMarks.flush(this);
         antiEntropy.save();
+        this.components.usage?.save();
         break;
     }
     this.components.changes.flush(this);
@@ -146,9 +147,9 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
   }
 
   get stats(): NodeStats {
-    const { antiEntropy, handoff, majorityLoss } = this.components;
+    const { antiEntropy, usage, handoff, majorityLoss } = this.components;
     const hintHolders = handoff.hintHolders(this).length;
-    const liveKeys = antiEntropy.usage?.liveKeys;
+    const liveKeys = usage?.liveKeys;
     return { ...antiEntropy.stats, hintHolders, liveKeys, majorityLoss: majorityLoss.last };
   }
 
@@ -236,12 +237,15 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
 
   /** Runs the periodic work of all components, once a second. */
   private tick(): void {
-    const { readiness, gossip, handoff, antiEntropy, splitBrain, backupBarrier } = this.components;
+    const { readiness, gossip, handoff, antiEntropy, scrubber, repairer, splitBrain, backupBarrier } =
+      this.components;
     if (readiness.ready) {
       handoff.offerAll(this, gossip.isAlive);
       antiEntropy.tick(this, gossip.isAlive);
+      scrubber.tick(this);
+      repairer.tick(this);
     }
-    antiEntropy.usage?.tick(this);
+    this.components.usage?.tick(this);
     this.components.majorityLoss.tick(this);
     this.components.changes.tick(this);
     if (!splitBrain.isConflicted) this.tickTopology();

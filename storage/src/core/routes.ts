@@ -423,7 +423,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
 
 /** Yields what follows a heartbeat ack. Each is a message of its own, because a released message cannot change. */
 function* furtherReports(node: Components): Generator<Message> {
-  const keys = node.antiEntropy.usage?.liveKeys;
+  const keys = node.usage?.liveKeys;
   if (keys !== undefined) yield { kind: 'liveKeys', keys };
   const backups = node.options.backups?.last;
   if (backups !== undefined) yield { kind: 'lastBackups', ...backups };

@@ -317,12 +317,13 @@ describe('a change of cluster generation', () => {
       undefined as never,
       undefined as never,
       undefined as never,
+      undefined as never,
       () => 0,
     );
-    const before = antiEntropy.adopt(ring(ABC), 0);
-    expect(antiEntropy.adopt(ring({ ...ABC, epoch: ABC.epoch + 1 }), 0)).toBe(before);
+    const before = antiEntropy.adopt(ring(ABC));
+    expect(antiEntropy.adopt(ring({ ...ABC, epoch: ABC.epoch + 1 }))).toBe(before);
     const owners = Array.from({ length: 4 }, () => ABC.owners[0] ?? []);
-    expect(antiEntropy.adopt(ring({ ...ABC, owners }), 0)).not.toBe(before);
+    expect(antiEntropy.adopt(ring({ ...ABC, owners }))).not.toBe(before);
   });
 });
 

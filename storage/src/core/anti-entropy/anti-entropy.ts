@@ -1,21 +1,16 @@
-import { must } from '@circlet/shared/assert.ts';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
-import { FANOUT, isRange, LEVEL_MAX, prefixesOf, rangeOf } from '@circlet/shared/merkle/range.ts';
+import { FANOUT, isRange, LEVEL_MAX, prefixesOf } from '@circlet/shared/merkle/range.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { isPage } from '@circlet/shared/protocol/state-part.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { log, send, toPeer, type Step } from '../effects.ts';
 import type { Pruner } from '../reaping/pruner.ts';
-import type { Replicas, RowObserver } from '../replica/replicas.ts';
-import { RING_END, type Store, valueBytes } from '../store/store.ts';
+import type { Replicas } from '../replica/replicas.ts';
+import { RING_END, type ScanResult, type Store } from '../store/store.ts';
 import { Inbox } from '../background/inbox.ts';
-import type { SliceSize, Work } from '../background/job.ts';
+import type { SliceSize } from '../background/job.ts';
 import type { RateLimits, Runner } from '../background/runner.ts';
-import { rowsAt } from '../transfer/positions.ts';
-import { type RepairRequest, Repairs } from '../scrub/repairs.ts';
-import { isSuspect, type OnRow, Scrub } from '../scrub/scrub.ts';
-import { Usage } from '../usage/usage.ts';
 import { PushCredits, windowAmong } from './push-credits.ts';
 import { Trees } from './trees.ts';
 import { type TreeMessage, MerkleExchange } from './merkle-exchange.ts';
@@ -55,15 +50,17 @@ export interface AntiEntropyOptions {
   readonly repair: RepairOptions | undefined;
 }
 
+/** Learns what an exchange comes across, but does not deal with. */
+export interface ExchangeObserver {
+  onCorruptRow(prefix: number, nowMs: number): void;
+  /** A page of the response to a numbered `rowsRequest` has been merged whole. */
+  onRequestedRows(step: Step, from: string, page: MessageOf<'rowsResponse'>): void;
+}
+
 /** The state that belongs to one topology. */
 interface TopologyState {
   readonly ring: Ring;
   readonly trees: Trees;
-  /** Kept here because it shares the build of the trees, and relies on the scrub. */
-  readonly usage: Usage;
-  readonly scrub: Scrub;
-  /** An extra pass of the scrub, before a lower N takes effect. */
-  readonly verifier: Scrub | undefined;
   readonly exchange: MerkleExchange;
   /** The pushed rows that wait to be merged. */
   readonly inbox: Inbox;
@@ -74,8 +71,8 @@ interface TopologyState {
  *
  * Every few seconds this node sends the Merkle roots of the shared vnodes to one peer, and a
  * {@link MerkleExchange} descends the trees to the rows that differ. Those rows are sent as states and
- * merged, as far as the receiver has granted ({@link PushCredits}). This class also drives the scrub and the
- * repair of corrupt rows. The {@link Runner} decides when they read, and how much.
+ * merged, as far as the receiver has granted ({@link PushCredits}). The {@link Runner} decides when the exchange
+ * reads, and how much.
  */
 export class AntiEntropy {
   /** Rows compared individually since boot, and rows that gained something from a peer. */
@@ -85,10 +82,8 @@ export class AntiEntropy {
   private readonly pruner: Pruner;
   private readonly runner: Runner;
   private readonly credits = new PushCredits();
-  private readonly repairs: Repairs;
+  private readonly observer: ExchangeObserver;
   private state: TopologyState | undefined;
-  /** What the scrub may still read in this second. */
-  private scrubQuota: SliceSize | undefined;
   /** A random fraction of the round interval, so that nodes that start together do not stay in step. */
   private readonly firstRoundFraction: number;
   private nextRoundMs: number | undefined;
@@ -101,76 +96,32 @@ export class AntiEntropy {
     replicas: Replicas,
     pruner: Pruner,
     runner: Runner,
+    observer: ExchangeObserver,
     random: () => number,
   ) {
     this.options = options;
     this.replicas = replicas;
     this.pruner = pruner;
     this.runner = runner;
-    this.repairs = new Repairs(Math.floor(random() * 2 ** 40));
+    this.observer = observer;
     this.firstRoundFraction = random();
   }
 
   /** Switches to a new topology. Returns the trees, which every row write must update. */
-  adopt(ring: Ring, wallMs: number, onScrubbed?: OnRow): Trees {
+  adopt(ring: Ring): Trees {
     const { name, store } = this.options;
     // Another generation of the cluster can have a different number of vnodes.
     const before = this.state?.ring.vnodes === ring.vnodes ? this.state : undefined;
     const trees = before?.trees ?? new Trees(store, ring.vnodes);
-    const scrub =
-      before?.scrub ??
-      new Scrub(
-        store,
-        trees,
-        ring.vnodes,
-        (at, state, nowMs) => this.pruner.isPrunable(at, state, nowMs),
-        onScrubbed,
-      );
-    this.repairs.restartRequests();
     const exchange = new MerkleExchange(name, store, this.credits, ring, trees, (prefix, nowMs) =>
-      this.onCorruptRow(prefix, nowMs),
+      this.observer.onCorruptRow(prefix, nowMs),
     );
-    const usage = Usage.adopt(before?.usage, store, trees, ring, wallMs);
-    const isKept = ring.topology.owners.some((_, vnode) => ring.outlastsShrinking(vnode, name));
-    const mustVerify = isKept && ring.topology.move?.phase === 'filling';
-    const verifier = mustVerify ? new Scrub(store, trees, ring.vnodes, () => false) : undefined;
-    this.state = {
-      ring,
-      trees,
-      usage,
-      scrub,
-      verifier,
-      exchange,
-      inbox: new Inbox(this.runner, 'repair_merge'),
-    };
+    this.state = { ring, trees, exchange, inbox: new Inbox(this.runner, 'repair_merge') };
     return trees;
-  }
-
-  /** Returns what keeps the trees, the counts and the repairs of this topology in step with every row write. */
-  rowObserver(step: Step, onWritten: OnRow): RowObserver {
-    const { trees, usage } = must(this.state, 'a topology was adopted');
-    return {
-      changed: (at, before, after) => {
-        trees.changed(at, before, after);
-        usage.changed(at, before, after);
-        if (after !== undefined) onWritten(at, after);
-      },
-      replaced: (at) => {
-        trees.replaced(at);
-        usage.replaced(at, step);
-        this.repairs.onReplaced(at.prefix);
-      },
-      suspect: (at, { monoMs }) => this.onCorruptRow(at.prefix, monoMs),
-    };
   }
 
   get buildProgress(): number | undefined {
     return this.state?.trees.progress;
-  }
-
-  /** The counts of live keys, which every row write must update too. Undefined without a topology. */
-  get usage(): Usage | undefined {
-    return this.state?.usage;
   }
 
   /** Whether the trees cover every row. */
@@ -178,51 +129,9 @@ export class AntiEntropy {
     return this.state?.trees.isComplete === true;
   }
 
-  /**
-   * Whether a corrupt row must still be fetched from its slot's previous owner, which drops it when the move
-   * ends.
-   */
-  get needsPreviousOwner(): boolean {
-    const { repair, name } = this.options;
-    const ring = this.state?.ring;
-    if (repair === undefined || ring?.topology.move?.phase !== 'switching') return false;
-    return this.repairs.awaitsPreviousOwner((prefix) =>
-      ring.previousOwners(rangeOf(prefix, 0, ring.vnodes).vnode, name),
-    );
-  }
-
-  get vnodesToVerify(): number {
-    return this.state?.verifier === undefined ? 0 : this.state.ring.vnodes;
-  }
-
-  get unverifiedVnodes(): number {
-    return this.state?.verifier?.unverifiedVnodes ?? 0;
-  }
-
-  /**
-   * Reads the next rows before other owners drop their copies (rule 38). A fetch compares Merkle trees, in which a row
-   * that has silently gone bad still looks intact.
-   */
-  verify(step: Step, size: SliceSize): Work | undefined {
-    const { state } = this;
-    if (state?.verifier === undefined || this.unverifiedVnodes === 0) return undefined;
-    return this.scrub(step, state, state.verifier, size);
-  }
-
-  /** The number of rows with something to reap, as far as the scrub has seen. */
-  get reapableRows(): number {
-    return this.state?.scrub.reapableRows ?? 0;
-  }
-
-  /** Saves the trees and the counts. Call it in the last commit before a clean stop. */
+  /** Saves the trees. Call it in the last commit before a clean stop. */
   save(): void {
     if (!this.options.store.readOnly) this.state?.trees.save();
-    this.state?.usage.save();
-  }
-
-  /** Schedules the repair of a row that is corrupt, or that replaced a corrupt row. */
-  onCorruptRow(prefix: number, nowMs: number): void {
-    this.repairs.add(prefix, nowMs);
   }
 
   /** Drops the pending work for a peer that has no subscriber on the bus. */
@@ -248,8 +157,6 @@ export class AntiEntropy {
       this.nextRoundMs = Math.max(this.nextRoundMs + repair.everyMs, monoMs);
       this.beginRound(step, state, isAlive);
     }
-    this.scrubQuota = state.scrub.quota(repair.scrubRowsPerSecond, monoMs);
-    this.requestRepairs(step, state);
     this.scheduleSlice(step, state);
   }
 
@@ -339,15 +246,13 @@ export class AntiEntropy {
     return exchange.isBusy && !this.pruner.isRunning;
   }
 
-  build(step: Step, size: SliceSize): Work | undefined {
+  /** Adds the next rows to the trees, and returns them. */
+  buildTrees(step: Step, size: SliceSize): ScanResult | undefined {
     if (this.state === undefined) return undefined;
-    const { trees, usage } = this.state;
-    const entries = trees.build(size.rows, size.bytes);
-    usage.onTreeRows({ entries, isAll: trees.isComplete });
-    for (const entry of entries) if (isSuspect(entry)) this.onCorruptRow(entry.at.prefix, step.now.monoMs);
+    const entries = this.state.trees.build(size.rows, size.bytes);
     if (this.areTreesBuilt)
       step.effects.push(log('info', 'trees_built', { rows: this.options.store.count('rows') }));
-    return { rows: entries.length, bytes: valueBytes(entries) };
+    return { entries, isAll: this.areTreesBuilt };
   }
 
   /** Merges rows from another owner, and sends back those of which this node has more. */
@@ -373,74 +278,7 @@ export class AntiEntropy {
     const ahead = message.more ? merged.filter(isAheadOfPeer).map(({ prefix }) => prefix) : [];
     if (ahead.length > 0) exchange.add({ kind: 'send', peer: from, id: 0, prefixes: ahead, more: false });
     if (message.requestId !== 0 && merged.length === message.entries.length)
-      this.onRepairPage(step, from, message);
-  }
-
-  // ---- corrupt rows ----
-
-  get isScrubDue(): boolean {
-    return this.scrubQuota !== undefined;
-  }
-
-  get scrubProgress(): number | undefined {
-    return this.state?.scrub.progress;
-  }
-
-  scrubNext(step: Step, size: SliceSize): Work | undefined {
-    const { state, scrubQuota: quota } = this;
-    if (state === undefined || quota === undefined) return undefined;
-    const allowed = { rows: Math.min(size.rows, quota.rows), bytes: Math.min(size.bytes, quota.bytes) };
-    const read = this.scrub(step, state, state.scrub, allowed);
-    const left = { rows: quota.rows - read.rows, bytes: quota.bytes - read.bytes };
-    this.scrubQuota = left.rows > 0 && left.bytes > 0 && this.scrubProgress !== undefined ? left : undefined;
-    return read;
-  }
-
-  private scrub(step: Step, { usage }: TopologyState, scrub: Scrub, { rows, bytes }: SliceSize): Work {
-    const { monoMs } = step.now;
-    const { suspects, vanished, unindexed, read } = scrub.runSlice(rows, step.now, bytes);
-    for (const prefix of suspects) this.onCorruptRow(prefix, monoMs);
-    if (vanished > 0) step.effects.push(log('alarm', 'rows_vanished', { leaves: vanished }));
-    if (vanished > 0) usage.discard(monoMs);
-    // A scan for changes has passed over such rows.
-    if (vanished > 0 || unindexed.length > 0) this.replicas.changes.outdateAll();
-    if (unindexed.length === 0 || this.options.store.readOnly) return read;
-    step.effects.push(log('alarm', 'names_damaged', { names: unindexed.length }));
-    for (const at of unindexed) this.options.store.reindex(at);
-    return read;
-  }
-
-  private requestRepairs(step: Step, { ring }: TopologyState): void {
-    if (this.options.store.readOnly) return;
-    const { name } = this.options;
-    const othersOf = (prefix: number) => {
-      const { vnode } = rangeOf(prefix, 0, ring.vnodes);
-      if (ring.slotOf(vnode, name) < 0) return undefined;
-      // Include transition replicas: one of them may have the only remaining copy.
-      return ring.writeReplicas(vnode).filter((replica) => replica !== name && !ring.isRemoved(replica));
-    };
-    for (const { prefix, id, others } of this.repairs.due(step.now.monoMs, othersOf)) {
-      for (const other of others)
-        step.effects.push(toPeer(other, { kind: 'rowsRequest', id, prefixes: [prefix] }));
-      if (others.length === 0) this.completeRepair(step, this.repairs.closeRequest(id));
-    }
-  }
-
-  private onRepairPage(step: Step, from: string, message: MessageOf<'rowsResponse'>): void {
-    if (this.repairs.onPage(from, message))
-      this.completeRepair(step, this.repairs.closeRequest(message.requestId));
-  }
-
-  /** Completes a repair once every other replica has sent its rows at the position. */
-  private completeRepair(step: Step, request: RepairRequest | undefined): void {
-    if (request === undefined) return;
-    const { prefix, requestedMs } = request;
-    const rows = rowsAt(this.options.store, prefix);
-    const isLost = rows.some(({ kind }) => kind === 'corrupt');
-    const lostMs = isLost ? this.repairs.lostSince(prefix, step.now.monoMs) : step.now.monoMs;
-    const waitsFrom = this.replicas.completeRepair(step, rows, requestedMs, lostMs);
-    if (waitsFrom !== undefined) this.repairs.retryAfterWait(prefix, waitsFrom);
-    else this.repairs.remove(prefix);
+      this.observer.onRequestedRows(step, from, message);
   }
 }
 

@@ -7,7 +7,8 @@ import {
 } from '@circlet/shared/placement/change.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { isRemoved, type Member, type Ring, type Topology, votersOf } from '@circlet/shared/ring/topology.ts';
-import type { AntiEntropy } from '../anti-entropy/anti-entropy.ts';
+import type { Repairer } from '../scrub/repairer.ts';
+import type { Scrubber } from '../scrub/scrubber.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
 import type { Gossip } from '../cluster/gossip.ts';
 import { log, send, type Step } from '../effects.ts';
@@ -28,7 +29,8 @@ export interface ReconfigurationParts {
   readonly store: Store;
   readonly gossip: Gossip;
   readonly replicas: Replicas;
-  readonly antiEntropy: AntiEntropy;
+  readonly repairer: Repairer;
+  readonly scrubber: Scrubber;
   readonly planner: ChangePlanner;
   readonly proposer: TopologyProposer;
   readonly announcer: JoinAnnouncer;
@@ -130,7 +132,8 @@ export class Reconfiguration {
   private get isMoveBlocked(): boolean {
     const { hints, self } = this;
     const wouldStrandHints = self.state === 'leaving' && hints.held > 0;
-    const { needsPreviousOwner, unverifiedVnodes } = this.node.antiEntropy;
+    const { needsPreviousOwner } = this.node.repairer;
+    const { unverifiedVnodes } = this.node.scrubber;
     return hints.blocksMove || wouldStrandHints || needsPreviousOwner || unverifiedVnodes > 0;
   }
 
