@@ -80,7 +80,7 @@ const PURE: DummyRuleMap = {
 
 const NO_NODE = {
   regex: '^node:',
-  message: 'Import Node modules through node/, so that support for other runtimes stays in one folder.',
+  message: 'Import Node modules through node/, so that only it and server/ depend on the runtime.',
 };
 
 const NO_ADAPTERS = { regex: '/adapters/', message: 'Pure code must not import adapters.' };
@@ -93,6 +93,16 @@ const NO_POD = {
 const NO_HTTP = {
   regex: '/http/',
   message: 'service/ and auth/ are below the HTTP layer and must not import it.',
+};
+
+const NO_SERVER = {
+  regex: '^(\\.\\.?/)+server/',
+  message: 'server/ is the top layer. Only main.ts and serve.ts import it.',
+};
+
+const NO_OTHER_FOLDER = {
+  regex: '^\\.\\./',
+  message: 'node/ is the bottom layer and must not import the rest of the coordinator.',
 };
 
 /** `above` matches the paths that lead out of the core. */
@@ -147,9 +157,17 @@ export default defineConfig({
     },
     {
       files: ['coordinator/src/**/*.ts'],
-      rules: { 'unicorn/prefer-node-protocol': 'error', ...forbidImports(NO_NODE, ...ladder('coordinator')) },
+      rules: {
+        'unicorn/prefer-node-protocol': 'error',
+        ...forbidImports(NO_SERVER, NO_NODE, ...ladder('coordinator')),
+      },
     },
-    { files: ['coordinator/src/node/**/*.ts'], rules: forbidImports(...ladder('coordinator')) },
+    { files: ['coordinator/src/{main,serve}.ts'], rules: forbidImports(NO_NODE, ...ladder('coordinator')) },
+    { files: ['coordinator/src/server/**/*.ts'], rules: forbidImports(NO_POD, ...ladder('coordinator')) },
+    {
+      files: ['coordinator/src/node/**/*.ts'],
+      rules: forbidImports(NO_OTHER_FOLDER, ...ladder('coordinator')),
+    },
     {
       files: ['shared/src/**/*.ts'],
       rules: {
@@ -179,11 +197,11 @@ export default defineConfig({
     { files: ['storage/src/sqlite/**/*.ts'], rules: forbidImports(NO_POD, ...ladder('storage')) },
     {
       files: ['coordinator/src/http/**/*.ts'],
-      rules: forbidImports(NO_POD, NO_NODE, ...ladder('coordinator')),
+      rules: forbidImports(NO_POD, NO_SERVER, NO_NODE, ...ladder('coordinator')),
     },
     {
       files: ['coordinator/src/{service,auth}/**/*.ts'],
-      rules: forbidImports(NO_POD, NO_HTTP, NO_NODE, ...ladder('coordinator')),
+      rules: forbidImports(NO_POD, NO_HTTP, NO_SERVER, NO_NODE, ...ladder('coordinator')),
     },
     {
       files: ['cluster/src/**/*.ts'],

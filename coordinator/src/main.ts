@@ -30,7 +30,7 @@ import { ignoredAtStart } from './ignored-settings.ts';
 import { adminAddress, checkLoopback, coordinatorOptions } from './options.ts';
 import { CoordinatorPod } from './pod.ts';
 import { tuneHeap } from './node/heap.ts';
-import { Certificate } from './node/certificate.ts';
+import { Certificate } from './server/certificate.ts';
 import { serveAdmin, serveApi } from './serve.ts';
 import { RefusedClients } from './telemetry/refused-clients.ts';
 import { VERSION } from './version.ts';

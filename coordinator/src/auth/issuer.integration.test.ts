@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { testApp } from '../../testing/app.ts';
-import { serveHttp } from '../node/server.ts';
+import { serveHttp } from '../server/server.ts';
 import { parseAccess } from './access-file.ts';
 import { Authenticator } from './authenticator.ts';
 import { Oidc, type OidcOptions } from './issuer.ts';

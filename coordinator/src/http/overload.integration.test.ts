@@ -4,7 +4,7 @@ import { overloaded } from '../core/client.ts';
 import { problemOfResponse, testApp } from '../../testing/app.ts';
 import { Admission } from '../core/admission/admission.ts';
 import { RawClient } from '../../testing/raw-client.ts';
-import { serveHttp } from '../node/server.ts';
+import { serveHttp } from '../server/server.ts';
 
 const MIB = 1024 * 1024;
 const LARGE = 'x'.repeat(500_000);

@@ -1,5 +1,5 @@
 /**
- * The Node APIs that code outside this folder uses. Their Web counterparts are asynchronous or missing, which the request path cannot
+ * The Node APIs that the layers below server/ use. Their Web counterparts are asynchronous or missing, which the request path cannot
  * afford. Deno and Bun provide all of them.
  */
 export { AsyncLocalStorage } from 'node:async_hooks';

@@ -9,7 +9,7 @@ import { AdminTest, changeResponse } from '../../../testing/admin-app.ts';
 import { problemOfResponse, testApp } from '../../../testing/app.ts';
 import { nodeReport, TOPOLOGY } from '../../../testing/memory-port.ts';
 import { ADMIN_ROUTES } from '../routes.ts';
-import { serveHttp } from '../../node/server.ts';
+import { serveHttp } from '../../server/server.ts';
 import { transferStats } from '../cluster/transfer-stats.ts';
 
 const HEX = '0123456789abcdef0123456789abcdef';

@@ -9,7 +9,7 @@ import { changesIn, openStream } from '../../../testing/event-stream.ts';
 import { parseAccess } from '../../auth/access-file.ts';
 import { Authenticator, type Issuer } from '../../auth/authenticator.ts';
 import type { WatchChange } from '../../core/watch/contract.ts';
-import { serveHttp } from '../../node/server.ts';
+import { serveHttp } from '../../server/server.ts';
 import { RequestMetrics } from '../../telemetry/request-metrics.ts';
 import type { AppOptions } from '../app.ts';
 import { atomicKeyOf, keyOfText } from '../parse/key-path.ts';

@@ -2,7 +2,7 @@ import { createSecureContext } from 'node:tls';
 import { type Expiry, expiryOf } from '@circlet/shared/adapters/certificate-expiry.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { must } from '@circlet/shared/assert.ts';
-import { watchFiles } from './watch-files.ts';
+import { watchFiles } from '../node/watch-files.ts';
 
 /** A certificate chain and its key, in PEM. */
 export interface Pem {

@@ -25,7 +25,13 @@ import { Admission } from '../core/admission/admission.ts';
 import { isOrdinary, send } from './direct.ts';
 import type { Certificate } from './certificate.ts';
 import { OpenResponses } from './open-responses.ts';
-import { closeWhenAborted, enforceBounds, IS_BUN, IS_NODE, joinRepeatedHeaders } from './other-runtimes.ts';
+import {
+  closeWhenAborted,
+  enforceBounds,
+  IS_BUN,
+  IS_NODE,
+  joinRepeatedHeaders,
+} from '../node/other-runtimes.ts';
 import { onRejectedCertificate } from './rejected-certificate.ts';
 import { RequestPacer } from './request-pacer.ts';
 import { TRACE_HEADER, traceIdOf } from '../http/parse/trace-id.ts';
