@@ -78,7 +78,7 @@ export class MemoryPort implements CoordinatorPort {
     if (
       failure?.code === 'quorum_unavailable' &&
       request.kind === 'get' &&
-      request.quorum.isBestEffort === true
+      request.quorum.withoutOwners === 'proceed'
     ) {
       const found = this.get(request.key, undefined, request.atMs);
       return found.kind === 'read' ? { ...found, read: { ...found.read, isPartial: true } } : found;

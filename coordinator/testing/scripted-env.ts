@@ -50,7 +50,7 @@ export const TOPOLOGY: Topology = {
 
 export const QUORUM: Quorum = {
   r: 2,
-  rIsExplicit: false,
+  withoutOwners: 'degrade',
   w: 2,
   pr: 0,
   pw: 0,

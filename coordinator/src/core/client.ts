@@ -7,11 +7,7 @@ import type { FullKey } from '@circlet/shared/ring/key.ts';
 export interface Quorum {
   /** Replies needed to read: 1..N. */
   readonly r: number;
-  /**
-   * The client set `r` itself, so the read needs that many authoritative replies. In sloppy mode a default
-   * `r` degrades to the reachable replicas instead (rule 7).
-   */
-  readonly rIsExplicit: boolean;
+  readonly withoutOwners: WithoutOwners;
   /** Durable copies needed to write: 1..N. */
   readonly w: number;
   /** How many of the replies (`pr`) or copies (`pw`) must be from owners: 0..N. */
@@ -22,11 +18,18 @@ export interface Quorum {
   readonly timeoutMs: number;
   /** Set if `timeoutMs` is only a part of the request's timeout. See `patienceOf`. */
   readonly patienceMs?: number | undefined;
-  /** If so many owners are down that R cannot be met, the read returns what it has, even nothing. */
-  readonly isBestEffort?: boolean;
   /** The counts that were given as `quorum` or `all`. They follow N if it changes during the request (rule 38). */
   readonly levels?: QuorumLevels | undefined;
 }
+
+/**
+ * What a read does if so many owners are down that R cannot be met (rules 7 and 44).
+ *
+ * - `fail`: the client has named R or asked for a strict quorum.
+ * - `degrade`: it returns a value that the reachable replicas have, but never "not found". This is the default.
+ * - `proceed`: it returns whatever they have, even nothing, so that a write can go on.
+ */
+export type WithoutOwners = 'fail' | 'degrade' | 'proceed';
 
 export type QuorumLevel = 'quorum' | 'all';
 export type QuorumLevels = Readonly<Partial<Record<'r' | 'w' | 'pr' | 'pw', QuorumLevel | undefined>>>;

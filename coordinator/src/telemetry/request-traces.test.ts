@@ -32,7 +32,7 @@ const report: OperationReport = {
   epoch: 1,
   vnode: 2,
   replicas: 3,
-  quorum: { r: 2, rIsExplicit: true, w: 2, pr: 0, pw: 0, sloppy: true, timeoutMs: 100 },
+  quorum: { r: 2, withoutOwners: 'fail', w: 2, pr: 0, pw: 0, sloppy: true, timeoutMs: 100 },
   nodes: [
     { node: 'a', role: 'owner', skipped: undefined },
     { node: 'b', role: 'owner', skipped: 'missing' },

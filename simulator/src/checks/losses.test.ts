@@ -16,7 +16,15 @@ import { StateTransfers } from './state-transfers.ts';
 
 const KEY = keyNamed('k');
 const NAME = latin1(KEY);
-const TWO_COPIES = { r: 2, rIsExplicit: false, w: 2, pr: 0, pw: 0, sloppy: true, timeoutMs: 1_000 };
+const TWO_COPIES = {
+  r: 2,
+  withoutOwners: 'degrade' as const,
+  w: 2,
+  pr: 0,
+  pw: 0,
+  sloppy: true,
+  timeoutMs: 1_000,
+};
 const WRITE = 'w'.repeat(16);
 
 /**

@@ -54,8 +54,8 @@ export const REPLACE_MUTANTS: readonly Mutant[] = [
     name: 'replace-needs-a-quorum-read',
     breaks: 'rule 43: a replace ignores what fewer than R owners report',
     file: 'coordinator/src/core/request/quorum.ts',
-    from: 'isBestEffort: true',
-    to: 'isBestEffort: false',
+    from: "withoutOwners: 'proceed'",
+    to: "withoutOwners: 'degrade'",
     killedBy: { file: SCENARIOS, title: 'a replace takes the place of a delete that only fallbacks hold' },
   },
 ];

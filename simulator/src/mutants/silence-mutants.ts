@@ -79,7 +79,7 @@ export const SILENCE_MUTANTS: readonly Mutant[] = [
     name: 'strict-replaces-do-without-owners',
     breaks: 'rule 44: a replace ignores that its client asked for a strict quorum',
     file: 'coordinator/src/core/request/quorum.ts',
-    from: '!quorum.sloppy || quorum.rIsExplicit ?',
+    from: "quorum.withoutOwners === 'fail' ?",
     to: 'false ?',
     killedBy: {
       file: 'simulator/src/scenarios/api/replace.test.ts',

@@ -28,7 +28,7 @@ import { World } from '../world/world.ts';
 import type { WorldOptions } from '../world/world-options.ts';
 
 /** The options of a client request. The quorum defaults are those of the HTTP layer. */
-export interface RequestOptions extends Partial<Omit<Quorum, 'rIsExplicit' | 'levels'>> {
+export interface RequestOptions extends Partial<Omit<Quorum, 'withoutOwners' | 'levels'>> {
   readonly key?: FullKey;
   readonly context?: Context;
   readonly condition?: Condition;
@@ -338,7 +338,7 @@ export class Story {
     const majority = Math.floor((ring ?? this.ring).topology.replicas / 2) + 1;
     return {
       r: options.r ?? majority,
-      rIsExplicit: options.r !== undefined,
+      withoutOwners: options.r === undefined && options.sloppy !== false ? 'degrade' : 'fail',
       w: options.w ?? majority,
       pr: options.pr ?? 0,
       pw: options.pw ?? 0,

@@ -32,8 +32,8 @@ function allTimedOut(quorum: Partial<Quorum> = {}, atLeast?: Context): ScriptedR
 
 describe('reads with slow replicas', () => {
   it('a read succeeds once R replies arrive, however long ago their requests timed out', () => {
-    for (const rIsExplicit of [false, true]) {
-      const read = allTimedOut({ rIsExplicit });
+    for (const withoutOwners of ['degrade', 'fail'] as const) {
+      const read = allTimedOut({ withoutOwners });
       const { env, operation } = read;
       env.advance(operation, 1_000);
       env.replyToRead(operation, 'a', X);
@@ -44,7 +44,7 @@ describe('reads with slow replicas', () => {
   });
 
   it('a late reply from a fallback counts only if the fallback holds the key', () => {
-    const read = allTimedOut({ rIsExplicit: true });
+    const read = allTimedOut({ withoutOwners: 'fail' });
     const { env, operation } = read;
     env.replyToRead(operation, 'd', undefined);
     env.replyToRead(operation, 'e', X);
@@ -55,7 +55,7 @@ describe('reads with slow replicas', () => {
   });
 
   it('a read fetches the state behind a digest that arrives late', () => {
-    const read = begin({ sloppy: false });
+    const read = begin({ sloppy: false, withoutOwners: 'fail' });
     const { env, operation } = read;
     env.hedges = 0;
     env.advance(operation, 2 * NODE_TIMEOUT_MS);
@@ -67,7 +67,7 @@ describe('reads with slow replicas', () => {
   });
 
   it('a node that replied late can time out again on the next request', () => {
-    const read = begin({ sloppy: false });
+    const read = begin({ sloppy: false, withoutOwners: 'fail' });
     const { env, operation } = read;
     env.hedges = 0;
     env.refuse(operation, 'b', 'read', 'unreachable');
@@ -110,7 +110,7 @@ describe('reads with too few replies', () => {
     for (const [quorum, shortfall] of [
       [{}, { need: 2, got: 0, from: 'any' }],
       [
-        { r: 3, rIsExplicit: true, sloppy: false },
+        { r: 3, withoutOwners: 'fail', sloppy: false },
         { need: 3, got: 2, from: 'owners' },
       ],
       [
@@ -131,7 +131,7 @@ describe('reads with too few replies', () => {
 
   // @rule 7
   it('a read with an explicit R fails as soon as the last node that could reply leaves the bus', () => {
-    const read = allTimedOut({ r: 1, rIsExplicit: true });
+    const read = allTimedOut({ r: 1, withoutOwners: 'fail' });
     const { env, operation } = read;
     for (const node of ALL) {
       expect(answers(read)).toEqual([]);
@@ -141,7 +141,7 @@ describe('reads with too few replies', () => {
   });
 
   it('a read fails as soon as the last node that could reply sends a late refusal', () => {
-    const read = allTimedOut({ r: 3, rIsExplicit: true });
+    const read = allTimedOut({ r: 3, withoutOwners: 'fail' });
     const { env, operation } = read;
     for (const node of ['c', 'd']) env.refuse(operation, node, 'read', 'not_ready');
     for (const node of ['a', 'b']) env.replyToRead(operation, node, X);
@@ -163,7 +163,7 @@ describe('reads with too few replies', () => {
         { need: 3, got: 1 },
       ],
     ] as const) {
-      const read = begin({ ...quorum, rIsExplicit: true });
+      const read = begin({ ...quorum, withoutOwners: 'fail' });
       const { env, operation } = read;
       env.replyToRead(operation, 'a', X);
       env.refuse(operation, 'b', 'read', 'unreachable');
@@ -175,7 +175,7 @@ describe('reads with too few replies', () => {
 
 describe('retried read requests', () => {
   function retriedRead(): ScriptedRead {
-    const read = begin({ r: 3, rIsExplicit: true, sloppy: false });
+    const read = begin({ r: 3, withoutOwners: 'fail', sloppy: false });
     const { env, operation } = read;
     for (const node of ['a', 'b']) env.replyToRead(operation, node, X);
     env.node('c').heardMs = 1;

@@ -134,7 +134,7 @@ describe('the spare owners of a read', () => {
   });
 
   it('a read with a timeout below the hedge delay queries its spares after a quarter of it', () => {
-    const { env, operation } = begin({ timeoutMs: 12, sloppy: false }, busy());
+    const { env, operation } = begin({ timeoutMs: 12, sloppy: false, withoutOwners: 'fail' }, busy());
     env.advance(operation, 3);
     expect(env.requests(2)).toEqual(['c state']);
   });
@@ -143,13 +143,13 @@ describe('the spare owners of a read', () => {
     ['a', 'c state'],
     ['b', 'c digest'],
   ])('a read that owner %s refuses sends the request "%s" at once', (node, request) => {
-    const { env, operation } = begin({ sloppy: false }, busy());
+    const { env, operation } = begin({ sloppy: false, withoutOwners: 'fail' }, busy());
     env.refuse(operation, node, 'read', 'busy');
     expect(env.requests(2)).toEqual([request]);
   });
 
   it('a read queries a spare at once when an owner leaves the bus', () => {
-    const { env, operation } = begin({ sloppy: false }, busy());
+    const { env, operation } = begin({ sloppy: false, withoutOwners: 'fail' }, busy());
     operation.onNodeGone(env, 'a');
     expect(env.requests(2)).toEqual(['c state']);
   });

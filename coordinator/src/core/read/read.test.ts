@@ -38,7 +38,7 @@ describe('quorum reads', () => {
   // @rule 34
   it('a read for a watch waits for the owner that reported the change, but only until the hedge', () => {
     const [prompt, late] = [0, 1].map(() => {
-      const read = begin({ sloppy: false }, new ScriptedEnv(), undefined, 'c');
+      const read = begin({ sloppy: false, withoutOwners: 'fail' }, new ScriptedEnv(), undefined, 'c');
       for (const node of ['a', 'b']) read.env.replyToRead(read.operation, node, X);
       expect(answers(read)).toEqual([]);
       return read;
@@ -104,7 +104,7 @@ describe('reads of replicas that differ', () => {
   });
 
   it('a read fetches a state from another node with the same digest if the first one fails', () => {
-    const read = begin({ r: 3, sloppy: false });
+    const read = begin({ r: 3, sloppy: false, withoutOwners: 'fail' });
     const { env, operation } = read;
     env.replyToRead(operation, 'a', X);
     env.replyToRead(operation, 'b', Y);
@@ -116,7 +116,7 @@ describe('reads of replicas that differ', () => {
   });
 
   it('a digest whose state never arrives does not count towards R', () => {
-    const read = begin({ r: 2, rIsExplicit: true, sloppy: false });
+    const read = begin({ r: 2, withoutOwners: 'fail', sloppy: false });
     const { env, operation } = read;
     env.replyToRead(operation, 'a', X);
     env.replyToRead(operation, 'b', Y);
@@ -222,7 +222,7 @@ describe('reads with unavailable owners', () => {
   });
 
   it('a strict read never queries a fallback', () => {
-    const { env } = begin({ sloppy: false }, new ScriptedEnv(['a', 'd', 'e']));
+    const { env } = begin({ sloppy: false, withoutOwners: 'fail' }, new ScriptedEnv(['a', 'd', 'e']));
     expect(env.requests()).toEqual(['a state', 'b state', 'c state']);
   });
 
@@ -237,11 +237,11 @@ describe('reads with unavailable owners', () => {
   });
 
   it('a read degrades a default R, but not an R that the client set', () => {
-    for (const [rIsExplicit, expected] of [
-      [false, 'X'],
-      [true, 'quorum_unavailable'],
+    for (const [withoutOwners, expected] of [
+      ['degrade', 'X'],
+      ['fail', 'quorum_unavailable'],
     ] as const) {
-      const read = begin({ rIsExplicit }, new ScriptedEnv(['a', 'd', 'e']));
+      const read = begin({ withoutOwners }, new ScriptedEnv(['a', 'd', 'e']));
       const { env, operation } = read;
       env.replyToRead(operation, 'a', X);
       env.replyToRead(operation, 'd', undefined);
@@ -385,7 +385,7 @@ describe('states in parts', () => {
 describe('suspect rows', () => {
   // @rule 7
   it('a suspect row does not count towards R, and is repaired from all other owners', () => {
-    const read = begin({ r: 3, rIsExplicit: true, sloppy: false });
+    const read = begin({ r: 3, withoutOwners: 'fail', sloppy: false });
     const { env, operation } = read;
     env.replyToRead(operation, 'a', undefined, SUSPECT);
     env.replyToRead(operation, 'b', X);
@@ -404,7 +404,7 @@ describe('suspect rows', () => {
       // The clock estimate could be off by the whole margin that the owner allows for.
       [0, 10_000, false],
     ] as const) {
-      const read = begin({ r: 3, rIsExplicit: true, sloppy: false });
+      const read = begin({ r: 3, withoutOwners: 'fail', sloppy: false });
       const { env, operation } = read;
       const view = env.node('a');
       view.clock.reset();
@@ -444,7 +444,7 @@ describe('suspect rows', () => {
   });
 
   it('a suspect row on a fallback does not count towards R', () => {
-    const read = begin({ rIsExplicit: true }, new ScriptedEnv(['a', 'd']));
+    const read = begin({ withoutOwners: 'fail' }, new ScriptedEnv(['a', 'd']));
     const { env, operation } = read;
     env.replyToRead(operation, 'a', X);
     env.replyToRead(operation, 'd', undefined, { ...SUSPECT, role: 'holder' });

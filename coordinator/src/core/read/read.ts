@@ -422,8 +422,8 @@ export class ReadOperation implements Operation {
   }
 
   private lacksOwners(env: OperationEnv, { owners }: Tally): boolean {
-    const { r, isBestEffort } = this.options.quorum;
-    return owners < (isBestEffort === true ? r : ownersAwaited(r, env.ring.topology.replicas));
+    const { r, withoutOwners } = this.options.quorum;
+    return owners < (withoutOwners === 'proceed' ? r : ownersAwaited(r, env.ring.topology.replicas));
   }
 
   private areSilentOwnersGivenUp(env: OperationEnv): boolean {
@@ -490,7 +490,7 @@ export class ReadOperation implements Operation {
   private degradeOrFail(env: OperationEnv, failure: QuorumFailure): void {
     this.escalateThen(env, () => {
       const state = this.replies.merged();
-      if (this.requested.isBestEffort !== true && this.isAcceptableDegraded(state))
+      if (this.requested.withoutOwners === 'degrade' && this.isAcceptableDegraded(state))
         this.answer(env, state, true);
       else this.endWithoutOwners(env, failure);
     });
@@ -508,9 +508,8 @@ export class ReadOperation implements Operation {
   }
 
   private get mayDegrade(): boolean {
-    const { sloppy, rIsExplicit } = this.options.quorum;
     // A busy owner is reachable and may have a newer value, so the client gets 429 instead.
-    return sloppy && !rIsExplicit && !this.isShed;
+    return this.requested.withoutOwners !== 'fail' && !this.isShed;
   }
 
   private get isReporterAwaited(): boolean {
@@ -521,11 +520,11 @@ export class ReadOperation implements Operation {
 
   /** Ends a read that has too few owners. If the others are down, the failure says so, and a client can do without them. */
   private endWithoutOwners(env: OperationEnv, failure: QuorumFailure): void {
-    const { r, pr, sloppy, rIsExplicit, isBestEffort } = this.options.quorum;
-    const isStrict = !sloppy || pr > 0 || (rIsExplicit && r > 1);
+    const { r, pr, sloppy, withoutOwners } = this.options.quorum;
+    const isStrict = !sloppy || pr > 0 || (withoutOwners === 'fail' && r > 1);
     const areDown = this.replies.hasAny && this.areSilentOwnersGivenUp(env);
     if (this.isShed || !areDown) this.failUnlessLateReply(env, failure);
-    else if (isBestEffort === true && this.replies.tally().owners >= pr)
+    else if (withoutOwners === 'proceed' && this.replies.tally().owners >= pr)
       this.answer(env, this.replies.merged(), true);
     else this.fail(env, isStrict ? failure : { ...failure, ownersDown: true });
   }
@@ -549,7 +548,7 @@ export class ReadOperation implements Operation {
     const state = this.replies.merged();
     const isMet = readVerdict(this.options.quorum, this.replies.tally()).kind === 'met';
     const isFound = isMet && this.coversContext(state) && this.hasValue(state);
-    if (this.requested.isBestEffort === true) this.fail(env, this.deadlineFailure(state));
+    if (this.requested.withoutOwners === 'proceed') this.fail(env, this.deadlineFailure(state));
     else if (isFound || this.isAbsent(state)) this.answer(env, state);
     else if (this.isAcceptableDegraded(state)) this.answer(env, state, true);
     else this.fail(env, this.deadlineFailure(state));

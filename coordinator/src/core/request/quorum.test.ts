@@ -5,7 +5,7 @@ import { fromOwners, quorumFor, readVerdict, type Tally, writeVerdict } from './
 
 const quorum = (fields: Partial<Quorum>): Quorum => ({
   r: 2,
-  rIsExplicit: false,
+  withoutOwners: 'degrade',
   w: 2,
   pr: 0,
   pw: 0,

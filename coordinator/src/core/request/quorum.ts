@@ -46,7 +46,7 @@ export function quorumFor(quorum: Quorum, replicas: number): Quorum {
 /** Returns the quorum that counts a majority of the owners and nothing else. */
 export function majorityOfOwners(replicas: number, timeoutMs: number): Quorum {
   const w = majorityOf(replicas);
-  return { r: w, rIsExplicit: true, w, pr: w, pw: w, sloppy: false, timeoutMs, levels: MAJORITIES };
+  return { r: w, withoutOwners: 'fail', w, pr: w, pw: w, sloppy: false, timeoutMs, levels: MAJORITIES };
 }
 
 const MAJORITIES: QuorumLevels = { r: 'quorum', w: 'quorum', pr: 'quorum', pw: 'quorum' };
@@ -55,7 +55,7 @@ const MAJORITIES: QuorumLevels = { r: 'quorum', w: 'quorum', pr: 'quorum', pw: '
 export function fromOwners(quorum: Quorum): Quorum {
   const { r, pr, levels } = quorum;
   const level = pr > r ? levels?.pr : pr < r || levels?.r === 'all' ? levels?.r : (levels?.pr ?? levels?.r);
-  return { ...quorum, rIsExplicit: true, pr: Math.max(pr, r), levels: { ...levels, pr: level } };
+  return { ...quorum, withoutOwners: 'fail', pr: Math.max(pr, r), levels: { ...levels, pr: level } };
 }
 
 /**
@@ -63,15 +63,14 @@ export function fromOwners(quorum: Quorum): Quorum {
  * without owners that are down, unless the client has asked for a strict quorum or named R.
  */
 export function beforeOverwrite(quorum: Quorum, replicas: number): Quorum {
-  const { pr, levels } = !quorum.sloppy || quorum.rIsExplicit ? fromOwners(quorum) : quorum;
+  const { pr, levels } = quorum.withoutOwners === 'fail' ? fromOwners(quorum) : quorum;
   const majority = majorityOf(replicas);
   return {
     ...quorum,
     r: Math.max(quorum.r, majority),
-    rIsExplicit: false,
     pr,
     sloppy: true,
-    isBestEffort: true,
+    withoutOwners: 'proceed',
     levels: { r: quorum.r > majority ? levels?.r : 'quorum', pr: levels?.pr },
   };
 }

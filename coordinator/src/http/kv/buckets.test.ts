@@ -128,9 +128,9 @@ describe('bucket properties', () => {
     });
     const base = { w: 3, pw: 1, sloppy: false };
     expect(test.port.submitted.map(({ quorum }) => quorum)).toMatchObject([
-      { ...base, r: 1, rIsExplicit: true },
+      { ...base, r: 1, withoutOwners: 'fail' },
       { ...base, r: 2 },
-      { r: 2, w: 2, pw: 0, sloppy: true, rIsExplicit: false },
+      { r: 2, w: 2, pw: 0, sloppy: true, withoutOwners: 'degrade' },
       { ...base, r: 1, sloppy: true },
     ]);
   });

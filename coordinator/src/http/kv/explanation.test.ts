@@ -3,7 +3,15 @@ import type { OperationReport, ReplicaCall } from '../../core/rpc/report.ts';
 import { testApp } from '../../../testing/app.ts';
 import { explanationOf } from './explanation.ts';
 
-const quorum = { r: 2, rIsExplicit: false, w: 2, pr: 0, pw: 1, sloppy: true, timeoutMs: 5_000 };
+const quorum = {
+  r: 2,
+  withoutOwners: 'degrade' as const,
+  w: 2,
+  pr: 0,
+  pw: 1,
+  sloppy: true,
+  timeoutMs: 5_000,
+};
 const call: ReplicaCall = {
   node: 'storage-0',
   role: 'owner',

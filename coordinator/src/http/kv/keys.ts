@@ -186,7 +186,8 @@ class Page {
     const listing = await port.list({ ...range, r: quorum.r, rLevel: quorum.levels?.r, atMs, ...times });
     if (listing.kind === 'noResponse') throw new Refused(LISTING_PROBLEMS[listing.why]);
     for (const vnode of listing.missing) this.belowQuorum.add(vnode);
-    for (const vnode of quorum.rIsExplicit ? listing.missing : listing.unlisted) this.missing.add(vnode);
+    for (const vnode of quorum.withoutOwners === 'fail' ? listing.missing : listing.unlisted)
+      this.missing.add(vnode);
     this.next = listing.next;
     const names = listing.names.filter(({ key }) => this.isShown(key));
     const toRead = names.filter(({ key, isUnsure }) => isUnsure || this.needsValue(key));

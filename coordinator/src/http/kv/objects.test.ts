@@ -787,7 +787,7 @@ describe('quorum parameters', () => {
     await get(test, {}, `${PATH}?r=3&pr=2&timeout=100&sloppy=false`);
     expect(test.port.submitted[0]?.quorum).toEqual({
       r: 3,
-      rIsExplicit: true,
+      withoutOwners: 'fail',
       levels: { w: 'quorum' },
       w: 2,
       pr: 2,

@@ -26,7 +26,7 @@ describe('quorum parameters', () => {
   it('the default quorum is a sloppy majority of N', () => {
     expect(quorum('')).toEqual({
       r: 2,
-      rIsExplicit: false,
+      withoutOwners: 'degrade',
       w: 2,
       pr: 0,
       pw: 0,
@@ -42,7 +42,7 @@ describe('quorum parameters', () => {
   it('quorum parameters accept numbers and the words one, quorum and all', () => {
     expect(quorum('r=1&w=3&pr=one&pw=all&timeout=250&sloppy=false')).toEqual({
       r: 1,
-      rIsExplicit: true,
+      withoutOwners: 'fail',
       w: 3,
       pr: 1,
       pw: 3,
@@ -50,7 +50,8 @@ describe('quorum parameters', () => {
       timeoutMs: 250,
       levels: { pw: 'all' },
     });
-    expect(quorum('r=quorum', 5)).toMatchObject({ r: 3, rIsExplicit: true });
+    expect(quorum('r=quorum', 5)).toMatchObject({ r: 3, withoutOwners: 'fail' });
+    expect(quorum('sloppy=false')).toMatchObject({ withoutOwners: 'fail' });
     expect(quorum('r=%32')).toMatchObject({ r: 2 });
     expect(objectParams('returnvalue=1&explain=1', N).returnValue).toBe(true);
     expect(quorum('timeout=10')).toMatchObject({ timeoutMs: 10 });
@@ -62,8 +63,8 @@ describe('quorum parameters', () => {
   });
 
   it('an empty query and the explicit defaults give the same quorum', () => {
-    const { rIsExplicit: _, ...spelt } = quorum('r=quorum&w=quorum&timeout=5000&sloppy=true');
-    expect({ ...spelt, rIsExplicit: false }).toEqual(quorum(''));
+    const { withoutOwners: _, ...spelt } = quorum('r=quorum&w=quorum&timeout=5000&sloppy=true');
+    expect({ ...spelt, withoutOwners: 'degrade' }).toEqual(quorum(''));
     expect(quorum('&')).toEqual(quorum(''));
   });
 

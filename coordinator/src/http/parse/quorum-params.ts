@@ -208,7 +208,7 @@ type Parsed = QuorumDefaults & { readonly timeout?: number | undefined };
 function quorumOf({ r, w, pr, pw, timeout, sloppy }: Parsed, replicas: number): Quorum {
   return {
     r: countOf(r ?? 'quorum', replicas),
-    rIsExplicit: r !== undefined,
+    withoutOwners: r === undefined && sloppy !== 'false' ? 'degrade' : 'fail',
     w: countOf(w ?? 'quorum', replicas),
     pr: pr === undefined ? 0 : countOf(pr, replicas),
     pw: pw === undefined ? 0 : countOf(pw, replicas),

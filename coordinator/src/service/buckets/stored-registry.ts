@@ -98,11 +98,10 @@ export class StoredRegistry {
     if (patienceMs === undefined) return majority;
     return {
       ...majority,
-      rIsExplicit: false,
       pr: 0,
       pw: 0,
       levels: { r: 'quorum', w: 'quorum' },
-      isBestEffort: true,
+      withoutOwners: 'proceed',
       patienceMs,
     };
   }

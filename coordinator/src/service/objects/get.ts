@@ -60,7 +60,7 @@ function both(older: Context | undefined, newer: Context | undefined): Context |
  * Returns the quorum for that, or undefined if the read needs no confirmation.
  */
 export function quorumToConfirmAbsence(quorum: Quorum, { state, atMs }: ReadResult): Quorum | undefined {
-  const isConfirmedByOwners = quorum.rIsExplicit && quorum.pr >= quorum.r;
+  const isConfirmedByOwners = quorum.withoutOwners === 'fail' && quorum.pr >= quorum.r;
   if (isConfirmedByOwners || liveSiblings(asOf(state, atMs)).length === 0) return undefined;
   return fromOwners(quorum);
 }

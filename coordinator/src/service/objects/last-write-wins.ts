@@ -121,7 +121,7 @@ async function readThenWrite(
         ...touch,
         kind: 'touch',
         key,
-        quorum: withTimeLeft(options, { ...majority, isBestEffort: false }, readMs),
+        quorum: withTimeLeft(options, { ...majority, withoutOwners: 'degrade' }, readMs),
         atMs: write.writtenAtMs,
       },
       objectWrite,
@@ -144,7 +144,6 @@ async function readAllOwners(
   if (get.quorum.timeoutMs < 2 * ALL_OWNERS_MS || !isAllOnOwners(cluster)) return undefined;
   const quorum = fromOwners({
     ...get.quorum,
-    isBestEffort: false,
     r: cluster.replicas,
     levels: { r: 'all' },
     timeoutMs: ALL_OWNERS_MS,
