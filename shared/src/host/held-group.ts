@@ -1,4 +1,4 @@
-import type { Message } from '../protocol/message.ts';
+import { messageOf } from './message-event.ts';
 import type { PendingSync } from './ports.ts';
 
 /**
@@ -20,11 +20,7 @@ export class HeldGroup {
   }
 
   /** Removes the events that may overtake from `inbox`, and returns them. */
-  takeOvertaking<Event>(
-    inbox: Event[],
-    monoMs: number,
-    messageOf: (event: Event) => Message | undefined,
-  ): Event[] {
+  takeOvertaking<Event>(inbox: Event[], monoMs: number): Event[] {
     const taken: Event[] = [];
     if (this.release !== undefined && monoMs < this.overtakenUntilMs) {
       for (const event of inbox.splice(this.waiting)) {

@@ -1,17 +1,16 @@
-import { DecodeError, Reader } from '../codec/bytes.ts';
 import type { Address, Machine, LogEvent, Log, Now, Schedule, Send } from './machine.ts';
-import { addressOf, type FrameHeader, readHeader, readMessages } from '../protocol/frame.ts';
 import { publicNameOf } from '../protocol/public-names.ts';
-import { isReplicaRequest, type Message, type ReplicaRequest } from '../protocol/message.ts';
-import { type Channel, mayPublishOn } from '../protocol/subjects.ts';
+import type { Message } from '../protocol/message.ts';
+import type { Channel } from '../protocol/subjects.ts';
 import { describeError, describeFailure } from './describe-failure.ts';
-import { GroupLimit } from './group-limit.ts';
+import { FrameGate } from './frame-gate.ts';
 import { HeldGroup } from './held-group.ts';
+import { Inbox } from './inbox.ts';
+import type { MessageEvent } from './message-event.ts';
 import type { CommitGroup, HostObserver } from './observer.ts';
 import { type Identity, Outbox } from './outbox.ts';
 import type { Clock, PendingSync, Prefetch, Scheduler, Transaction, Transport } from './ports.ts';
-import { ReplayWindow } from './replay-window.ts';
-import { Shedding } from './shedding.ts';
+import { refusalOfDropped, refusalOfUnsendable } from './refusals.ts';
 import { TimerQueue } from './timer-queue.ts';
 import { Traffic } from './traffic.ts';
 
@@ -19,10 +18,10 @@ import { Traffic } from './traffic.ts';
  * The thin host around a state machine (design principle 1). It queues events, handles a group of them in one
  * transaction, and performs their effects after the commit.
  *
- *     messages, requests, timers  ->  queue  ->  begin  handle*  commit  ->  send, schedule, respond, log
+ *     messages, requests, timers  ->  inbox  ->  begin  handle*  commit  ->  send, schedule, respond, log
  *
  * A commit group is whatever arrived since the previous one. The host never waits for more, so it gets group
- * commit under load and adds no delay when idle.
+ * commit under load and adds no delay when idle. Under overload, the {@link Inbox} decides what goes first.
  *
  * On a slow disk the commit returns before its sync. The host then holds the group's effects until the sync
  * ends, and meanwhile handles only the messages that may overtake it (`held-group.ts`).
@@ -32,7 +31,7 @@ import { Traffic } from './traffic.ts';
 export type HostEvent<Timer> =
   /** The first event of every machine, including a rebuilt one. */
   | { readonly kind: 'start' }
-  | { readonly kind: 'message'; readonly from: FrameHeader; readonly message: Message }
+  | MessageEvent
   | { readonly kind: 'timer'; readonly timer: Timer }
   /** The bus found no subscriber for messages with these ids. */
   | { readonly kind: 'undelivered'; readonly to: Address; readonly ids: readonly number[] }
@@ -89,17 +88,6 @@ export interface HostOptions<Event, Timer, Answer> {
  */
 const GROUP_MS_MAX = 25;
 /**
- * A node of an earlier release pushes rows without asking for credit, and one push can fill a commit group. A host
- * that is behind queues only this many from such nodes.
- */
-const PUSHES_QUEUED_MAX = 2;
-/**
- * Beyond this the host refuses requests as `busy` instead of falling further behind. At 20 µs each, this is
- * 160 ms of work.
- */
-const INBOX_EVENTS_MAX = 8192;
-const INBOX_BYTES_MAX = 64 * 1024 * 1024;
-/**
  * Consecutive failures after which the host gives up: more rebuilds will not help a machine that cannot start
  * from its store.
  */
@@ -112,18 +100,9 @@ export class Host<Event, Timer, Answer> {
   private machine: Machine<Event | HostEvent<Timer>, HostEffect<Timer, Answer>>;
   private outbox: Outbox;
   private identity: Identity;
-  private inbox: (Event | HostEvent<Timer>)[] = [];
-  private inboxBytes = 0;
-  /** Whether the last commit group ran out of time before it ran out of events. */
-  private isBehind = false;
-  /** The boot of each node that asks for credit before it pushes rows. */
-  private readonly creditedBoots = new Map<string, string>();
+  private readonly gate: FrameGate;
+  private readonly inbox: Inbox<Event | HostEvent<Timer>>;
   private held: HeldGroup | undefined;
-  private readonly groupLimit = new GroupLimit();
-  private readonly shedding = new Shedding();
-  /** Whether the last commit group had only probes. The next then has not, so that they cannot starve requests. */
-  private wereProbesLast = false;
-  private readonly replayWindow = new ReplayWindow();
   private readonly timers = new TimerQueue<Timer>();
   private alarmAtMs = Number.POSITIVE_INFINITY;
   private groupScheduled = false;
@@ -144,6 +123,12 @@ export class Host<Event, Timer, Answer> {
     );
     this.machine = options.build(this.identity.boot);
     this.outbox = new Outbox(this.identity, options.transport, this.traffic);
+    this.gate = new FrameGate(options.clock, options.log);
+    this.inbox = new Inbox(options, {
+      boot: () => this.boot,
+      outbox: () => this.outbox,
+      deliver: (event) => this.deliver(event),
+    });
     options.transport.listen({
       frame: (bytes, channel) => this.receive(bytes, channel),
       undelivered: (token) => this.undelivered(token),
@@ -181,100 +166,16 @@ export class Host<Event, Timer, Answer> {
 
   private receive(bytes: Uint8Array, channel: Channel | undefined): void {
     if (this.stopped) return;
-    let header: FrameHeader;
-    let messages: readonly Message[];
-    try {
-      const reader = new Reader(bytes);
-      header = readHeader(reader);
-      if (header.cluster !== this.identity.clusterMark) return this.refuse('wrong_cluster', header);
-      // One role's credential must not be able to impersonate the other role.
-      if (channel !== undefined && !mayPublishOn(header.role, channel))
-        return this.refuse('wrong_role', header);
-      // The frame is for an earlier boot. A storage node responds to those; a coordinator has no use for such
-      // replies.
-      if (header.toBoot !== undefined && header.toBoot !== this.boot && this.identity.role === 'coordinator')
-        return;
-      const { monoMs } = this.options.clock.now();
-      if (this.replayWindow.isFull(header.boot, monoMs)) return this.refuse('too_many_senders', header);
-      if (!this.replayWindow.isFirst(header.boot, header.number, monoMs)) return;
-      messages = readMessages(reader);
-      if (channel === 'discover' && messages.some(({ kind }) => kind !== 'topologyRequest'))
-        return this.refuse('wrong_conversation', header);
-    } catch (error) {
-      if (!(error instanceof DecodeError)) throw error;
-      return this.refuse(error.message);
-    }
-    this.traffic.addFrame(header, bytes.length, 'received');
-    const full = this.inbox.length >= INBOX_EVENTS_MAX || this.inboxBytes >= INBOX_BYTES_MAX;
-    const isPrefetching = this.options.prefetch?.isActive === true;
-    for (const [i, message] of messages.entries()) {
-      if (message.kind === 'traced') continue;
-      if (message.kind === 'pushRequest') this.creditedBoots.set(header.name, header.boot);
-      // The machine's grants bound these rows, unless it has been silent for so long that the sender gave up on them.
-      const isGranted =
-        isPush(message) &&
-        this.inboxBytes < INBOX_BYTES_MAX &&
-        this.creditedBoots.get(header.name) === header.boot;
-      if (full && isReplicaRequest(message)) {
-        this.shed(header, message);
-      } else if (this.isBehind && isPush(message) && !isGranted && this.pushesQueued() >= PUSHES_QUEUED_MAX) {
-        // Safe, like any lost frame: the trees still differ, so a later round sends the rows again.
-        this.options.log({ level: 'debug', event: 'repair_shed' });
-      } else if (isGranted || this.inbox.length < 2 * INBOX_EVENTS_MAX) {
-        if (!isPrefetching || !isReplicaRequest(message))
-          this.inbox.push({ kind: 'message', from: header, message });
-        else if (!this.prefetch(header, message, messages.slice(Math.max(0, i - 2), i))) continue;
-        const trace = messages[i - 1];
-        if (trace?.kind === 'traced') this.options.observer?.onTraced(message, trace);
-      } else {
-        this.refuse('inbox full', header);
-      }
-    }
-    this.inboxBytes += bytes.length;
-    this.outbox.flush();
+    const frame = this.gate.open(bytes, channel, this.identity);
+    if (frame === undefined) return;
+    this.traffic.addFrame(frame.header, bytes.length, 'received');
+    this.inbox.addFrame(frame.header, frame.messages, bytes.length);
     this.wake();
-  }
-
-  /** Queues a request once its row is in memory, or sheds it. `before` preceded it in the frame. */
-  private prefetch(from: FrameHeader, message: ReplicaRequest, before: readonly Message[]): boolean {
-    const allowance = before.find((each) => each.kind === 'allowance' && each.readId === message.id);
-    const release = (): void => {
-      this.shedding.loading--;
-      // The machine keeps only the last allowance, so it gets this request's again.
-      if (allowance !== undefined) this.deliver({ kind: 'message', from, message: allowance });
-      this.deliver({ kind: 'message', from, message });
-    };
-    const isAdmitted =
-      this.shedding.mayLoad(message) && this.options.prefetch?.admit(message, release) === true;
-    if (isAdmitted) this.shedding.loading++;
-    else this.shed(from, message);
-    return isAdmitted;
-  }
-
-  private pushesQueued(): number {
-    return this.inbox.filter((event) => isPush(messageOf(event))).length;
-  }
-
-  /**
-   * Refuses a request at once under overload, without touching machine or store. Gossip and responses are
-   * still queued.
-   */
-  private shed(to: FrameHeader, { id }: ReplicaRequest): void {
-    const monoMs = Math.floor(this.options.clock.now().monoMs);
-    // `busy` promises that the request had no effect, which this boot cannot know of an earlier one (rule 14).
-    const reason = to.toBoot === this.boot ? 'busy' : 'wrong_boot';
-    this.outbox.add(addressOf(to), { kind: 'refused', id, reason, monoMs });
-    this.options.log({ level: 'debug', event: 'request_shed' });
   }
 
   private undelivered(token: number): void {
     const sent = this.outbox.sent(token);
     if (sent !== undefined) this.deliver({ kind: 'undelivered', to: sent.to, ids: sent.ids });
-  }
-
-  private refuse(reason: string, header?: FrameHeader): void {
-    const fields = header === undefined ? { reason } : { reason, role: header.role, name: header.name };
-    this.options.log({ level: 'warn', event: 'bad_frame', fields });
   }
 
   private wake(): void {
@@ -298,56 +199,16 @@ export class Host<Event, Timer, Answer> {
     for (let timer = this.timers.pop(now.monoMs); timer !== undefined; timer = this.timers.pop(now.monoMs)) {
       this.inbox.push({ kind: 'timer', timer });
     }
-    const hasBacklog = this.identity.role === 'storage' && this.inbox.length > this.groupLimit.events;
-    if (hasBacklog) this.shedOverdue(now);
-    const isSlow = hasBacklog || this.groupLimit.isLowered;
-    this.wereProbesLast = isSlow && !this.wereProbesLast && this.runProbes(now);
-    if (this.wereProbesLast) return;
-    const events = this.inbox;
-    this.inbox = [];
-    this.run(events, now);
-  }
-
-  private shedOverdue({ monoMs }: Now): void {
-    const queued = this.inbox.length;
-    const isOverdue = this.shedding.beginPass(monoMs);
-    this.inbox = this.inbox.filter((event) => {
-      const { from, message } = event as Partial<Extract<HostEvent<never>, { kind: 'message' }>>;
-      if (from === undefined || message === undefined || !isReplicaRequest(message)) return true;
-      if (!isOverdue(from, message)) return true;
-      this.shed(from, message);
-      return false;
-    });
-    this.inboxBytes *= this.inbox.length / queued;
-    this.outbox.flush();
-  }
-
-  /** Gives the queued probes, if there are any, a group of their own, so that their replies wait for no write. */
-  private runProbes(now: Now): boolean {
-    const probes = this.inbox.filter(isProbe);
-    // A new machine must get its `start` first.
-    if (probes.length === 0 || (this.inbox[0] as HostEvent<Timer>).kind === 'start') return false;
-    this.inbox = this.inbox.filter((event) => !isProbe(event));
-    this.runAhead(probes, now);
-    return true;
+    this.run(this.inbox.takeGroup(now), now);
   }
 
   /** Runs a commit group of the messages that need not wait for the held group's sync. */
   private overtake(held: HeldGroup): void {
     const now = this.options.clock.now();
-    const events = held.takeOvertaking(this.inbox, now.monoMs, messageOf);
+    const events = this.inbox.takeOvertaking(held, now);
     if (events.length === 0) return;
-    this.runAhead(events, now);
-    held.waiting = this.inbox.length;
-  }
-
-  /** Runs events that have left the inbox early. The others still hold their frames, and are as far behind as before. */
-  private runAhead(events: (Event | HostEvent<Timer>)[], now: Now): void {
-    const { inboxBytes, isBehind, machine } = this;
     this.run(events, now);
-    if (this.machine !== machine) return;
-    this.inboxBytes = inboxBytes;
-    this.isBehind ||= isBehind;
+    held.waiting = this.inbox.length;
   }
 
   /** Runs one commit group from the front of `events`, and returns the rest of them to the inbox. */
@@ -371,7 +232,7 @@ export class Host<Event, Timer, Answer> {
     }
     const complete = (): void => {
       if (transaction !== undefined)
-        this.groupLimit.record(events.length, clock.now().monoMs - now.monoMs, sync !== undefined);
+        this.inbox.groupLimit.record(events.length, clock.now().monoMs - now.monoMs, sync !== undefined);
       this.complete(effects, now, observed);
     };
     if (sync === undefined) complete();
@@ -425,22 +286,11 @@ export class Host<Event, Timer, Answer> {
     for (const event of events) {
       this.handle(event, now, effects);
       handled++;
-      if (handled === queued || handled === this.groupLimit.events) break;
+      if (handled === queued || handled === this.inbox.groupLimit.events) break;
       isLate = this.options.clock.now().monoMs - now.monoMs >= GROUP_MS_MAX;
       if (isLate) break;
     }
-    this.isBehind = isLate;
-    if (handled < queued) {
-      const remaining = events.splice(handled);
-      // Probes go first: a node that is behind is still alive and must respond to them in time.
-      const ordered = isLate
-        ? [...remaining.filter(isProbe), ...remaining.filter((event) => !isProbe(event))]
-        : remaining;
-      this.inbox = [...ordered, ...this.inbox];
-    }
-    // Scale the byte count by the share of events left. It cannot simply be reset, as the inbox never empties
-    // under load.
-    this.inboxBytes = queued === 0 ? 0 : (this.inboxBytes * (queued - handled)) / queued;
+    this.inbox.endGroup(events, handled, isLate);
   }
 
   /**
@@ -459,7 +309,7 @@ export class Host<Event, Timer, Answer> {
       }
       this.options.log({ level: 'alarm', event: 'event_dropped', fields: describeFailure(error, event) });
       this.options.dropped?.(event);
-      const refusal = internalError(event, now);
+      const refusal = refusalOfDropped(event, now);
       if (refusal !== undefined) effects.push(refusal);
     }
   }
@@ -489,8 +339,7 @@ export class Host<Event, Timer, Answer> {
       this.held.waiting = 0;
     }
     this.timers.clear();
-    this.inbox = [];
-    this.inboxBytes = 0;
+    this.inbox.clear();
     this.identity = { ...this.identity, boot: newBoot() };
     this.machine = build(this.identity.boot);
     this.outbox = new Outbox(this.identity, this.options.transport, this.traffic, this.outbox.next);
@@ -534,13 +383,8 @@ export class Host<Event, Timer, Answer> {
     } catch (error) {
       const fields = { kind: publicNameOf(message.kind), to: to.name, ...describeError(error) };
       this.options.log({ level: 'alarm', event: 'message_unsendable', fields });
-      if (to.role !== 'coordinator' || !('id' in message)) return;
-      this.outbox.add(to, {
-        kind: 'refused',
-        id: message.id,
-        reason: 'internal',
-        monoMs: Math.floor(now.monoMs),
-      });
+      const refusal = refusalOfUnsendable(to, message, now);
+      if (refusal !== undefined) this.outbox.add(to, refusal);
     }
   }
 
@@ -565,41 +409,4 @@ type ObservedGroup<Event, Timer, Answer> = Omit<
 
 function isEpoch({ kind }: { readonly kind: string }): boolean {
   return kind === 'epoch';
-}
-
-function messageOf(event: unknown): Message | undefined {
-  return (event as Partial<Extract<HostEvent<never>, { kind: 'message' }>>).message;
-}
-
-/** Returns whether a message carries rows that another owner sent unrequested. */
-function isPush(message: Message | undefined): boolean {
-  return message?.kind === 'rowsResponse' && message.requestId === 0;
-}
-
-/**
- * Returns whether an event is a failure-detection message. A disk mark must stay ahead of its heartbeat, or its sender
- * takes this node for a release without marks and stops waiting (rule 39).
- */
-function isProbe(event: unknown): boolean {
-  const message = messageOf(event);
-  // A coordinator sends its standing allowance before a heartbeat, and takes the ack as proof that the node has it.
-  if (message?.kind === 'allowance') return message.readId === undefined;
-  const kind = message?.kind;
-  return kind === 'swim' || kind === 'heartbeat' || kind === 'diskMark';
-}
-
-/**
- * Returns the refusal for a request that hit a bug, so that the coordinator tries another replica instead of
- * waiting.
- */
-function internalError(event: unknown, now: Now): Send<Message> | undefined {
-  const { kind, from, message } = event as Partial<Extract<HostEvent<never>, { kind: 'message' }>>;
-  if (kind !== 'message' || from === undefined || message === undefined) return undefined;
-  if (!isReplicaRequest(message)) return undefined;
-  const monoMs = Math.floor(now.monoMs);
-  return {
-    kind: 'send',
-    to: addressOf(from),
-    message: { kind: 'refused', id: message.id, reason: 'internal', monoMs },
-  };
 }

@@ -1,6 +1,20 @@
 import type { FrameHeader } from '../protocol/frame.ts';
-import type { ReplicaRequest } from '../protocol/message.ts';
+import type { Message, ReplicaRequest } from '../protocol/message.ts';
+import { badFrame } from './frame-gate.ts';
+import type { LogEvent } from './machine.ts';
+import { messageOf } from './message-event.ts';
 
+/**
+ * A node of an earlier release pushes rows without asking for credit, and one push can fill a commit group. A host
+ * that is behind queues only this many from such nodes.
+ */
+const PUSHES_QUEUED_MAX = 2;
+/**
+ * Beyond this the host refuses requests as `busy` instead of falling further behind. At 20 µs each, this is
+ * 160 ms of work.
+ */
+const INBOX_EVENTS_MAX = 8192;
+const INBOX_BYTES_MAX = 64 * 1024 * 1024;
 /** The refusal must reach the coordinator before it gives up on the lead, or the write's outcome is unknown. */
 const LEAD_WAIT_MS = 500;
 /** Bounds the queue of a replica that no client waits for. */
@@ -8,14 +22,44 @@ const WAIT_MS = 2_000;
 /** Half of what a store's prefetch holds. The other half is for copies. */
 const LOADING_MAX = 512;
 
+/** What waits in the inbox. */
+export interface Backlog<Event = unknown> {
+  events: Event[];
+  /** The size of the frames that the events came in. */
+  bytes: number;
+  /** Whether the last commit group ran out of time before it ran out of events. */
+  isBehind: boolean;
+}
+
+/** A full inbox refuses requests. It still takes gossip and responses, up to twice as many events. */
+export function isFull({ events, bytes }: Backlog): boolean {
+  return events.length >= INBOX_EVENTS_MAX || bytes >= INBOX_BYTES_MAX;
+}
+
 /**
- * Chooses the requests that an overloaded node refuses. New writes go first, because their clients then get 429 and
+ * Chooses the messages that an overloaded node sheds. New writes go first, because their clients then get 429 and
  * no work is wasted. The copies of writes that a lead has already applied go last.
  */
 export class Shedding {
   /** The requests that wait for their rows to be read from the disk. */
   loading = 0;
   private queuedMs = new Map<FrameHeader, number>();
+  /** The boot of each node that asks for credit before it pushes rows. */
+  private readonly creditedBoots = new Map<string, string>();
+
+  /** Returns the log entry for a message that must be dropped as it arrives, or undefined if it may wait. */
+  onArrival(from: FrameHeader, message: Message, backlog: Backlog): LogEvent | undefined {
+    if (message.kind === 'pushRequest') this.creditedBoots.set(from.name, from.boot);
+    if (isPush(message)) {
+      // The machine's grants bound these rows, unless it has been silent for so long that the sender gave up on them.
+      if (backlog.bytes < INBOX_BYTES_MAX && this.creditedBoots.get(from.name) === from.boot)
+        return undefined;
+      // Safe, like any lost frame: the trees still differ, so a later round sends the rows again.
+      if (backlog.isBehind && pushesIn(backlog) >= PUSHES_QUEUED_MAX)
+        return { level: 'debug', event: 'repair_shed' };
+    }
+    return backlog.events.length < 2 * INBOX_EVENTS_MAX ? undefined : badFrame('inbox full', from);
+  }
 
   mayLoad({ kind }: ReplicaRequest): boolean {
     return this.loading < LOADING_MAX || kind === 'merge' || kind === 'vote';
@@ -35,4 +79,13 @@ export class Shedding {
       return nowMs - queuedMs > (isNewWrite ? LEAD_WAIT_MS : WAIT_MS);
     };
   }
+}
+
+/** Returns whether a message carries rows that another owner sent unrequested. */
+function isPush(message: Message | undefined): boolean {
+  return message?.kind === 'rowsResponse' && message.requestId === 0;
+}
+
+function pushesIn({ events }: Backlog): number {
+  return events.filter((event) => isPush(messageOf(event))).length;
 }

@@ -62,9 +62,9 @@ export const LATENCY_MUTANTS: readonly Mutant[] = [
   {
     name: 'overdue-requests-stay-queued',
     breaks: 'overload: requests time out in the queue of a slow node',
-    file: 'shared/src/host/host.ts',
-    from: 'if (hasBacklog) this.shedOverdue(now);',
-    to: 'if (now.monoMs < 0) this.shedOverdue(now);',
+    file: 'shared/src/host/inbox.ts',
+    from: 'if (isOverloaded) this.refuseOverdue(now);',
+    to: 'if (now.monoMs < 0) this.refuseOverdue(now);',
     killedBy: {
       file: 'simulator/src/scenarios/quorums/slow-volumes.long.test.ts',
       title: 'plain writes that overload volumes of 300 IOPS succeed or get 429, and no node is suspected',
