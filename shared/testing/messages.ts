@@ -6,7 +6,7 @@ import { latin1 } from '../src/codec/bytes.ts';
 import type { Presence } from '../src/ring/founding.ts';
 import type { Dot } from '../src/causality/dot.ts';
 import type { FrameHeader } from '../src/protocol/frame.ts';
-import type { Message, MessageKind, MessageOf } from '../src/protocol/message.ts';
+import { type Message, type MessageKind, type MessageOf, schemaOf } from '../src/protocol/message.ts';
 import type { Lead } from '../src/protocol/coordinator-node/replica.ts';
 
 const CANDIDATE = {
@@ -37,6 +37,7 @@ export interface Ingredients {
   readonly presence: fc.Arbitrary<Presence>;
 }
 
+const orAbsent = <T>(value: fc.Arbitrary<T>) => fc.option(value, { nil: undefined });
 const bytesOf = (length: number) =>
   fc.uint8Array({ minLength: length, maxLength: length }).map((bytes) => latin1(bytes));
 const bytes = fc.uint8Array({ maxLength: 60 });
@@ -151,6 +152,7 @@ export function kindsOf(any: Ingredients): Kinds {
     headBytes: any.number,
     check: u32,
     payload: bytes,
+    terms: orAbsent(fc.record({ isNumbered: fc.boolean(), lifetimeMs: orAbsent(any.number) })),
   };
   return {
     lead: fc.tuple(lead, any.write).map(([fields, write]) => ({ kind: 'lead', ...fields, ...write })),
@@ -164,6 +166,7 @@ export function kindsOf(any: Ingredients): Kinds {
       ttlSeconds: fc.option(any.number, { nil: undefined }),
       contextEpoch: any.number,
       ...part,
+      siblingLeft: orAbsent(fc.record({ id })),
     }),
     merge: fc.record({
       kind: fc.constant('merge'),
@@ -202,7 +205,7 @@ export function kindsOf(any: Ingredients): Kinds {
       rival: bid,
       state,
     }),
-    mergeReply: fc.record({ kind: fc.constant('mergeReply'), id }),
+    mergeReply: fc.record({ kind: fc.constant('mergeReply'), id, siblingLeft: orAbsent(fc.record({ id })) }),
     read: fc.record({ kind: fc.constant('read'), ...request, want: fc.constantFrom('digest', 'state') }),
     readReply: fc.record({
       kind: fc.constant('readReply'),
@@ -221,7 +224,12 @@ export function kindsOf(any: Ingredients): Kinds {
       reason: fc.constantFrom('busy', 'expired', 'wrong_boot', 'history_full', 'internal'),
       monoMs: any.number,
     }),
-    heartbeat: fc.record({ kind: fc.constant('heartbeat'), id, sentMs: any.number }),
+    heartbeat: fc.record({
+      kind: fc.constant('heartbeat'),
+      id,
+      sentMs: any.number,
+      capabilities: orAbsent(any.number),
+    }),
     heartbeatAck: fc.record({
       kind: fc.constant('heartbeatAck'),
       id,
@@ -260,6 +268,37 @@ export function kindsOf(any: Ingredients): Kinds {
         lastCompleteMs: any.number,
       }),
       reaping: fc.record(reapReady),
+      liveKeys: orAbsent(fc.record({ keys: any.number })),
+      lastBackups: orAbsent(
+        fc.record({
+          completeMs: any.number,
+          degradedMs: any.number,
+          everyMs: any.number,
+        }),
+      ),
+      runningJobs: orAbsent(
+        fc.record({
+          jobs: fc.array(
+            fc.record({
+              name: fc.constantFrom('scrub', 'tree_build'),
+              done: any.number,
+              leftMs: fc.option(any.number, { nil: undefined }),
+            }),
+            { maxLength: 4 },
+          ),
+        }),
+      ),
+      majorityLost: orAbsent(
+        fc.record({
+          atMs: any.number,
+          vnodes: any.number,
+          nodes: fc.array(any.name, { maxLength: 4 }),
+        }),
+      ),
+      hintedVnodes: orAbsent(fc.record({ vnodes: fc.array(any.number) })),
+      farServer: orAbsent(fc.record({ zone: any.name })),
+      capabilities: orAbsent(any.number),
+      canCommit: orAbsent(fc.boolean()),
     }),
     swim: fc.record({
       kind: fc.constant('swim'),
@@ -337,17 +376,18 @@ export function kindsOf(any: Ingredients): Kinds {
     replace: fc.record({ kind: fc.constant('replace'), disk: fc.stringMatching(/^[0-9a-f]{32}$/) }),
     pushRequest: fc.record({ kind: fc.constant('pushRequest'), pushed: any.number }),
     pushGrant: fc.record({ kind: fc.constant('pushGrant'), limit: any.number }),
-    refillLeaves: fc.record({
-      kind: fc.constant('refillLeaves'),
-      id,
-      leaves: fc.array(bytesOf(8), { maxLength: 16 }),
-    }),
     refillRequest: fc.record({
       kind: fc.constant('refillRequest'),
       id,
       ...keyRange,
       rows: fc.array(fc.record({ offset: any.number, hash: bytesOf(8) }), { maxLength: 4 }),
       parts: fc.array(bytesOf(8), { maxLength: 16 }),
+      refillLeaves: orAbsent(
+        fc.record({
+          id,
+          leaves: fc.array(bytesOf(8), { maxLength: 16 }),
+        }),
+      ),
     }),
     refillResponse: fc.record({
       kind: fc.constant('refillResponse'),
@@ -378,12 +418,6 @@ export function kindsOf(any: Ingredients): Kinds {
       down: fc.array(any.name, { maxLength: 4 }),
     }),
     walTruncated: fc.record({ kind: fc.constant('walTruncated') }),
-    majorityLost: fc.record({
-      kind: fc.constant('majorityLost'),
-      atMs: any.number,
-      vnodes: any.number,
-      nodes: fc.array(any.name, { maxLength: 4 }),
-    }),
     backupRequest: fc.record({ kind: fc.constant('backupRequest') }),
     backupHold: fc.record({
       kind: fc.constant('backupHold'),
@@ -438,19 +472,7 @@ export function kindsOf(any: Ingredients): Kinds {
         maxLength: 4,
       }),
     }),
-    runningJobs: fc.record({
-      kind: fc.constant('runningJobs'),
-      jobs: fc.array(
-        fc.record({
-          name: fc.constantFrom('scrub', 'tree_build'),
-          done: any.number,
-          leftMs: fc.option(any.number, { nil: undefined }),
-        }),
-        { maxLength: 4 },
-      ),
-    }),
     bucketsChanged: fc.record({ kind: fc.constant('bucketsChanged') }),
-    liveKeys: fc.record({ kind: fc.constant('liveKeys'), keys: any.number }),
     backupListRequest: fc.record({ kind: fc.constant('backupListRequest'), id }),
     backupListResponse: fc.record({
       kind: fc.constant('backupListResponse'),
@@ -463,12 +485,6 @@ export function kindsOf(any: Ingredients): Kinds {
       id,
       backups: fc.array(fc.record({ ...backup, isDegraded: fc.boolean() }), { maxLength: 2 }),
       reason: fc.constantFrom('', 'access denied'),
-    }),
-    lastBackups: fc.record({
-      kind: fc.constant('lastBackups'),
-      completeMs: any.number,
-      degradedMs: any.number,
-      everyMs: any.number,
     }),
     changeRequest: fc.record({
       kind: fc.constant('changeRequest'),
@@ -484,13 +500,7 @@ export function kindsOf(any: Ingredients): Kinds {
       names: fc.array(any.name, { maxLength: 3 }),
       commits: fc.option(digest, { nil: undefined }),
     }),
-    removalSupport: fc.record({
-      kind: fc.constant('removalSupport'),
-      earlierCoordinators: fc.array(any.name, { maxLength: 3 }),
-    }),
     draining: fc.record({ kind: fc.constant('draining') }),
-    hintedVnodes: fc.record({ kind: fc.constant('hintedVnodes'), vnodes: fc.array(any.number) }),
-    farServer: fc.record({ kind: fc.constant('farServer'), zone: any.name }),
     replicasRequest: fc.record({
       kind: fc.constant('replicasRequest'),
       id,
@@ -503,6 +513,11 @@ export function kindsOf(any: Ingredients): Kinds {
       id,
       earlierCoordinators: fc.array(any.name, { maxLength: 3 }),
       freeBytes: fc.option(any.number, { nil: undefined }),
+      removalSupport: orAbsent(
+        fc.record({
+          earlierCoordinators: fc.array(any.name, { maxLength: 3 }),
+        }),
+      ),
     }),
     changeResponse: fc.record({
       kind: fc.constant('changeResponse'),
@@ -602,7 +617,6 @@ export function kindsOf(any: Ingredients): Kinds {
     }),
     reportRequest: fc.record({ kind: fc.constant('reportRequest'), id }),
     reportResponse: fc.record({ kind: fc.constant('reportResponse'), id, json: fc.uint8Array() }),
-    siblingLeft: fc.record({ kind: fc.constant('siblingLeft'), id }),
     hintRefused: fc.record({ kind: fc.constant('hintRefused'), why: fc.constantFrom('full', 'unmerged') }),
     discardRequest: fc.record({
       kind: fc.constant('discardRequest'),
@@ -624,6 +638,11 @@ export function kindsOf(any: Ingredients): Kinds {
 
 export const anyKinds: Kinds = kindsOf(ANYTHING);
 export const anyMessage: fc.Arbitrary<Message> = fc.oneof(...Object.values(anyKinds));
+
+export function withoutTail(message: Message): Message {
+  const absent = schemaOf(message.kind).tail.map((field) => [field.name, undefined] as const);
+  return { ...message, ...Object.fromEntries(absent) };
+}
 
 export const anyHeader: fc.Arbitrary<FrameHeader> = fc.record({
   cluster: bytesOf(8),

@@ -93,8 +93,7 @@ class FakeCoordinator {
     transport.listen({
       frame: (bytes) => {
         const { header, messages } = decodeFrame(bytes);
-        const replies = messages.filter(({ kind }) => kind !== 'siblingLeft');
-        this.received.push(...replies.map((message) => ({ header, message })));
+        this.received.push(...messages.map((message) => ({ header, message })));
       },
       undelivered: () => undefined,
       connected: () => undefined,

@@ -9,11 +9,14 @@ import { RELEASES } from '@circlet/shared/testing/releases.ts';
 import * as fc from 'fast-check';
 
 /**
- * Records the layouts and sample frames of the messages that no earlier release has, for the compatibility tests
+ * Records the layouts and sample frames of the messages and fields that no earlier release has, for the compatibility tests
  * of all later releases. Run it on the release commit, and add the commit and the file to shared/testing/releases.ts.
  */
-const recorded = new Set(RELEASES.flatMap(({ frames }) => frames.map(({ kind }) => kind)));
-const kinds = Object.entries(anyKinds).filter(([kind]) => !recorded.has(kind));
+const layouts = wireLayout()
+  .split('\n')
+  .filter((layout) => !RELEASES.some((release) => release.layouts.includes(layout)));
+const added = new Set(layouts.map((layout) => layout.split(/[ .]/)[1]));
+const kinds = Object.entries(anyKinds).filter(([kind]) => added.has(kind));
 // With few samples, two fields could be equal in all of them, and a codec could swap them unnoticed.
 const frames = kinds.flatMap(([, kind], seed) =>
   fc.sample(fc.tuple(anyHeader, fc.oneof(kind)), { seed, numRuns: 8 }).map(([header, message]) => {
@@ -28,9 +31,6 @@ const frames = kinds.flatMap(([, kind], seed) =>
   }),
 );
 const commit = execFileSync('git', ['rev-parse', 'HEAD'], { encoding: 'utf8' }).trim();
-const layouts = wireLayout()
-  .split('\n')
-  .filter((layout) => !RELEASES.some((release) => release.layouts.includes(layout)));
 writeFileSync(
   join(import.meta.dirname, `../../shared/testing/releases/${commit.slice(0, 7)}.json`),
   `${JSON.stringify({ commit, layouts, frames }, undefined, 2)}\n`,

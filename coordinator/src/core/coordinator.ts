@@ -296,9 +296,6 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         case 'changed':
           this.watches.onChanged(from, message);
           break;
-        case 'siblingLeft':
-          operations.onSiblingLeft(from, message.id);
-          break;
         case 'sequencePassed':
           operations.onSequencePassed(from, message.id);
           break;
@@ -322,18 +319,11 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           break;
         }
         case 'releaseResponse': {
-          if (view !== undefined) view.knowsTouches = true;
-          const { id, ...fields } = message;
-          this.forwarder.onResponse(from.name, id, {
-            ...fields,
-            kind: 'release',
-            removal: view?.removalSupport,
-          });
+          view?.peer.learn(message);
+          const { id, removalSupport: removal, ...fields } = message;
+          this.forwarder.onResponse(from.name, id, { ...fields, kind: 'release', removal });
           break;
         }
-        case 'removalSupport':
-          if (view !== undefined) view.removalSupport = message;
-          break;
         case 'usageResponse': {
           const { id, ...fields } = message;
           this.usageForwarder.onResponse(from.name, id, { ...fields, kind: 'usage' });
@@ -349,24 +339,8 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         case 'sweepAtomic':
           this.atomicExecutor.sweep(from, message);
           break;
-        case 'liveKeys':
-          if (view === undefined) break;
-          view.liveKeys = message.keys;
-          view.knowsTouches = true;
-          break;
-        case 'runningJobs':
-          if (view !== undefined) view.jobs = message.jobs;
-          break;
-        case 'hintedVnodes':
-          if (view !== undefined) view.hintedVnodes = new Set(message.vnodes);
-          break;
-        case 'farServer':
-          if (view !== undefined) view.natsZone = message.zone;
-          break;
-        case 'lastBackups':
-          if (view !== undefined) view.lastBackups = message;
-          break;
         case 'heartbeatAck':
+          view?.peer.learn(message);
           if (view !== undefined) clusterState.onHeartbeatAck(from, view, message);
           break;
         case 'rerouted':
@@ -375,9 +349,6 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           break;
         case 'bucketsChanged':
           this.clusterState.bucketChanges++;
-          break;
-        case 'majorityLost':
-          if (view !== undefined) view.majorityLoss = message;
           break;
         case 'topologyResponse':
           if (!clusterState.onTopologyResponse(from, message.document)) break;

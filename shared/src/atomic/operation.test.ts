@@ -4,7 +4,6 @@ import type { Propose } from '../protocol/coordinator-node/atomic.ts';
 import { VALUE_BYTES_MAX } from '../protocol/limits.ts';
 import { runOperation } from './operation.ts';
 import { encodePatch } from './patch-codec.ts';
-import { encodeTerms } from './receipt-terms.ts';
 import { RECEIPT_BYTES, RECEIPT_MS } from './receipts.ts';
 import type { RegisterValue } from './register.ts';
 
@@ -50,7 +49,7 @@ const textOf = ({ content }: RegisterValue) => content && new TextDecoder().deco
 const countReceipts = ({ receipts }: RegisterValue) => receipts.length / RECEIPT_BYTES;
 const writerNumbered = (i: number) => ({ writer: `${i}`.padStart(8, 'w') });
 const PLAIN = { sequence: 0 };
-const lasting = (lifetimeMs: number) => ({ ...PLAIN, lane: encodeTerms({ isNumbered: false, lifetimeMs }) });
+const lasting = (lifetimeMs: number) => ({ ...PLAIN, terms: { isNumbered: false, lifetimeMs } });
 const aged = (value: RegisterValue, ms: number) => ({ ...value, clockMs: value.clockMs + ms });
 
 /** Returns a value with ten-minute receipts, one from each millisecond. */
@@ -173,11 +172,7 @@ describe('receipts (rule 29)', () => {
     ['a receipt of five minutes', 2_048, lasting(300_000)],
     ['a short receipt', 4_096, lasting(15_000)],
     ['a numbered writer through an earlier coordinator', 5_120, { sequence: 1 }],
-    [
-      'a writer that counts from 0',
-      5_120,
-      { ...PLAIN, lane: encodeTerms({ isNumbered: true, lifetimeMs: undefined }) },
-    ],
+    ['a writer that counts from 0', 5_120, { ...PLAIN, terms: { isNumbered: true, lifetimeMs: undefined } }],
     ['a lane', 6_144, { writer: undefined }],
   ])('a key refuses %s at %d receipts, but not a known writer', (_, max, request) => {
     expect(run(withReceipts(max - 1), request).verdict).toBe('applied');

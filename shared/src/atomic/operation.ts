@@ -1,7 +1,7 @@
-import type { Propose, Verdict } from '../protocol/coordinator-node/atomic.ts';
+import type { Propose, ReceiptTerms, Verdict } from '../protocol/coordinator-node/atomic.ts';
+import { termsOf } from '../protocol/peer.ts';
 import { BODY_BYTES_MAX } from '../protocol/limits.ts';
 import { applyPatch } from './patch.ts';
-import { type ReceiptTerms, termsOf } from './receipt-terms.ts';
 import {
   findReceipt,
   type Receipt,

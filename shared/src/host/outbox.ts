@@ -71,7 +71,7 @@ export class Outbox {
       addBoth(pending.builder, message, ahead);
     }
     this.traffic.add(message, pending.builder.size - before);
-    // A heartbeat's id names a release, and may equal that of a request.
+    // A heartbeat's id is a constant, and may equal that of a request.
     if ('id' in message && message.kind !== 'heartbeat') pending.ids.push(message.id);
   }
 

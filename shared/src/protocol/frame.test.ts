@@ -6,8 +6,8 @@ import { bitFlips, truncations, readOrRefusal } from '../../testing/corruption.t
 import { NO_TOPOLOGY } from '../ring/topology.ts';
 import { addressOf, decodeFrame, FrameBuilder, type FrameHeader, readHeader } from './frame.ts';
 import { BODY_BYTES_MAX, CONTEXT_BYTES_MAX, FRAME_BYTES_MAX, FRAME_MESSAGES_MAX } from './limits.ts';
-import { type Message, type MessageKind, schemaByTag, schemaOf } from './message.ts';
-import { anyHeader, anyKinds, anyMessage } from '../../testing/messages.ts';
+import { type Message, MESSAGE_SCHEMAS, type MessageKind, schemaByTag, schemaOf } from './message.ts';
+import { anyHeader, anyKinds, anyMessage, withoutTail } from '../../testing/messages.ts';
 import { PROTOCOL_VERSION } from './version.ts';
 
 const HEADER: FrameHeader = {
@@ -38,7 +38,7 @@ const after = (...parts: readonly Uint8Array[]) =>
 const bodyOf = (message: Message) => frameOf(HEADER, message).subarray(HEAD.length + 5);
 const kinds = Object.keys(anyKinds) as MessageKind[];
 const samples = kinds.map((kind) =>
-  must(fc.sample<Message>(anyKinds[kind], { numRuns: 1, seed: 42 })[0], 'one'),
+  withoutTail(must(fc.sample<Message>(anyKinds[kind], { numRuns: 1, seed: 42 })[0], 'one')),
 );
 
 describe('frames', () => {
@@ -126,12 +126,13 @@ describe('frames with excess content', () => {
     },
   );
 
+  const fieldTags = new Set(MESSAGE_SCHEMAS.flatMap(({ tail }) => tail.map(({ tag }) => tag)));
   const unknown = Array.from({ length: 256 }, (_, tag) => tag).filter(
-    (tag) => schemaByTag(tag) === undefined,
+    (tag) => schemaByTag(tag) === undefined && !fieldTags.has(tag),
   );
 
   it("a frame's messages with unknown tags are skipped and the others are read", () => {
-    expect(unknown.length).toBe(256 - kinds.length);
+    expect(unknown.length).toBe(256 - kinds.length - fieldTags.size);
     for (const tag of unknown) {
       const bytes = after(
         raw(tag, [1, 2, 3]),
@@ -146,7 +147,7 @@ describe('frames with excess content', () => {
         const bytes = after(
           ...parts.flatMap(([message, tag, body]) => [
             raw(tag, body),
-            raw(schemaOf(message.kind).tag, bodyOf(message)),
+            frameOf(HEADER, message).subarray(HEAD.length),
           ]),
         );
         expect(decodeFrame(bytes).messages).toEqual(parts.map(([message]) => message));
@@ -174,6 +175,48 @@ describe('frames with excess content', () => {
       expect(() => decodeFrame(after(raw(16, count)))).toThrow('count larger than its data');
       expect(() => decodeFrame(after(raw(13, [1, ...count])))).toThrow('count larger than its data');
     }
+  });
+});
+
+describe('tails', () => {
+  const first = raw(8, bodyOf(heartbeat(1)));
+  const capabilities = raw(192, [5]);
+  const stating: Message = { kind: 'heartbeat', id: 1, sentMs: 300, capabilities: 5 };
+  const read = (...parts: readonly Uint8Array[]) => decodeFrame(after(...parts)).messages;
+
+  it('a reader skips the fields of a later release, and reads those that it knows', () => {
+    expect(read(first, raw(250, [1, 2]), capabilities, raw(251, []), first)).toEqual([stating, heartbeat(1)]);
+  });
+
+  it('the tail of an unknown message does not pass to the message before it', () => {
+    expect(read(first, raw(191, []), capabilities)).toEqual([heartbeat(1)]);
+  });
+
+  it('a field that goes ahead belongs only to the next message', () => {
+    expect(read(raw(4, [1]), raw(115, [2]), raw(4, [2]), raw(4, [3]))).toEqual([
+      { kind: 'mergeReply', id: 1 },
+      { kind: 'mergeReply', id: 2, siblingLeft: { id: 2 } },
+      { kind: 'mergeReply', id: 3 },
+    ]);
+  });
+
+  it('a field that an earlier release has sent in another frame than its message is skipped', () => {
+    expect(read(raw(90, [7]), raw(4, [1]), raw(115, [2]))).toEqual([{ kind: 'mergeReply', id: 1 }]);
+  });
+
+  it('a frame with a malformed field is refused', () => {
+    expect(() => read(first, raw(192, []))).toThrow('truncated');
+    expect(() => read(first, raw(192, [5, 0]))).toThrow('trailing bytes');
+  });
+
+  it('a frame takes a message only with its whole tail, whose fields count as messages', () => {
+    const builder = new FrameBuilder();
+    builder.begin(HEADER);
+    builder.add(heartbeat(1));
+    expect(builder.add(stating, builder.size + first.length)).toBe(false);
+    for (let i = 2; i < FRAME_MESSAGES_MAX; i++) builder.add(heartbeat(i));
+    expect(builder.add(stating)).toBe(false);
+    expect(decodeFrame(builder.finish()).messages).toHaveLength(FRAME_MESSAGES_MAX - 1);
   });
 });
 
@@ -320,7 +363,10 @@ describe('arbitrary bytes', () => {
         seen.read++;
         const again = frameOf(read.header, ...read.messages);
         // Each frame has one encoding, so the lengths differ only if a message had an unknown tag.
-        if (again.length === bytes.length) expect(again).toEqual(bytes);
+        // Only the fields of a tail may come in any order.
+        const isOrdered = read.messages.every(({ kind }) => schemaOf(kind).tail.length === 0);
+        const normal = (frame: Uint8Array) => (isOrdered ? frame : frame.toSorted());
+        if (again.length === bytes.length) expect(normal(again)).toEqual(normal(bytes));
         expect(decodeFrame(again)).toEqual(read);
       }),
       { numRuns: 20_000 },

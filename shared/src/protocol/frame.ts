@@ -1,17 +1,27 @@
 import { DecodeError, Reader, Writer } from '../codec/bytes.ts';
 import { bootId, nodeName } from '../causality/dot.ts';
-import { id, optional, struct, u8, varint, word } from '../codec/schema.ts';
+import { id, optional, type Schema, struct, u8, varint, word } from '../codec/schema.ts';
 import type { Address, Role } from '../host/machine.ts';
 import { topologyDigest } from '../ring/topology.ts';
 import { FRAME_BYTES_MAX, FRAME_MESSAGES_MAX } from './limits.ts';
-import { type Message, type MessageKind, schemaByTag, schemaOf } from './message.ts';
+import {
+  type Message,
+  MESSAGE_SCHEMAS,
+  type MessageSchema,
+  type NamedField,
+  schemaByTag,
+  schemaOf,
+} from './message.ts';
+import { FIRST_FIELD_TAG } from './tail.ts';
 import { PROTOCOL_VERSION } from './version.ts';
 
 /**
  * A frame is the payload of one NATS message: a header, which is checked first, then all messages that one
  * commit group produced for one receiver.
  *
- *     version  cluster  sender (role, name, boot)  receiver's boot?  number  epoch  topology digest   (tag length message)*
+ *     version  cluster  sender (role, name, boot)  receiver's boot?  number  epoch  topology digest   (tag length body)*
+ *
+ * A body is a message, or a field of a message's tail (`tail.ts`).
  */
 export interface FrameHeader {
   /** First 8 bytes of the keyed digest of the cluster id: another cluster, or another secret, does not match. */
@@ -53,6 +63,7 @@ export const frameLayout = `frame v${u8.layout} ${struct(fields).layout} (u8 u32
 export class FrameBuilder {
   private readonly writer = new Writer(1024);
   private headerBytes = 0;
+  /** Fields count too, because a receiver may take them for messages. */
   private count = 0;
 
   get isEmpty(): boolean {
@@ -76,25 +87,25 @@ export class FrameBuilder {
    * fit.
    */
   add(message: Message, frameBytesMax = FRAME_BYTES_MAX): boolean {
-    if (this.count === FRAME_MESSAGES_MAX) return false;
-    const start = this.writer.size;
-    const { tag, schema } = schemaOf(message.kind);
-    this.writer.u8(tag);
-    this.writer.u32(0);
+    const { writer } = this;
+    const start = writer.size;
+    const { tag, schema, tail } = schemaOf(message.kind);
+    let count = this.count + 1;
     try {
-      schema.write(this.writer, message);
+      count += writeFields(writer, tail, message, true);
+      writeBody(writer, tag, schema, message);
+      count += writeFields(writer, tail, message, false);
     } catch (error) {
       // Remove the partial message, so that later messages in this frame can still be decoded.
-      this.writer.truncate(start);
+      writer.truncate(start);
       throw error;
     }
-    if (this.writer.size > frameBytesMax) {
-      this.writer.truncate(start);
+    if (writer.size > frameBytesMax || count > FRAME_MESSAGES_MAX) {
+      writer.truncate(start);
       if (start === this.headerBytes) throw new RangeError(`a ${message.kind} message larger than a frame`);
       return false;
     }
-    this.writer.setU32(start + 1, this.writer.size - start - 5);
-    this.count++;
+    this.count = count;
     return true;
   }
 
@@ -106,6 +117,27 @@ export class FrameBuilder {
   view(): Uint8Array {
     return this.writer.view();
   }
+}
+
+type Values = Record<string, unknown>;
+
+function writeBody(writer: Writer, tag: number, schema: Schema<unknown>, value: unknown): void {
+  const start = writer.size;
+  writer.u8(tag);
+  writer.u32(0);
+  schema.write(writer, value);
+  writer.setU32(start + 1, writer.size - start - 5);
+}
+
+/** Writes the fields that go on one side of the message, and returns their number. */
+function writeFields(writer: Writer, tail: readonly NamedField[], message: Values, isAhead: boolean): number {
+  let count = 0;
+  for (const field of tail) {
+    if ((field.isAhead ?? false) !== isAhead || message[field.name] === undefined) continue;
+    writeBody(writer, field.tag, field.schema, message[field.name]);
+    count++;
+  }
+  return count;
 }
 
 /**
@@ -140,24 +172,46 @@ export function readHeader(reader: Reader): FrameHeader {
   };
 }
 
+const TAIL_FIELDS = MESSAGE_SCHEMAS.flatMap(({ tail }) => tail);
+const FIELD_TAGS = new Set(TAIL_FIELDS.map(({ tag }) => tag));
+const AHEAD_TAGS = new Set(TAIL_FIELDS.filter(({ isAhead }) => isAhead).map(({ tag }) => tag));
+
 /**
- * Reads the messages after a header. Throws {@link DecodeError} if any is malformed, so that none is used.
+ * Reads the messages after a header. Throws {@link DecodeError} if any is malformed, so that none is used. Skips
+ * unknown messages with their tails, unknown fields, and fields whose message is not in the frame.
  */
 export function readMessages(reader: Reader): readonly Message[] {
-  const messages: Message[] = [];
+  const messages: Values[] = [];
+  /** Of the last message. Undefined if that is unknown. */
+  let known: MessageSchema | undefined;
+  let ahead: { readonly tag: number; readonly body: Reader } | undefined;
   while (reader.left > 0) {
     if (messages.length === FRAME_MESSAGES_MAX) throw new DecodeError('too many messages');
-    const known = schemaByTag(reader.u8());
+    const tag = reader.u8();
     const length = reader.u32();
-    if (known === undefined) {
-      reader.slice(length);
+    if (tag >= FIRST_FIELD_TAG || FIELD_TAGS.has(tag)) {
+      const body = reader.slice(length);
+      if (AHEAD_TAGS.has(tag)) ahead = { tag, body };
+      else if (known !== undefined) readField(known, messages.at(-1) as Values, tag, body);
       continue;
     }
-    const message = reader.within(length, known.schema.read) as { kind?: MessageKind };
-    message.kind = known.kind;
-    messages.push(message as Message);
+    known = schemaByTag(tag);
+    if (known === undefined) {
+      reader.skip(length);
+    } else {
+      const message = reader.within(length, known.schema.read) as Values;
+      message['kind'] = known.kind;
+      if (ahead !== undefined) readField(known, message, ahead.tag, ahead.body);
+      messages.push(message);
+    }
+    ahead = undefined;
   }
-  return messages;
+  return messages as Message[];
+}
+
+function readField({ tail }: MessageSchema, message: Values, tag: number, body: Reader): void {
+  const field = tail.find((each) => each.tag === tag);
+  if (field !== undefined) message[field.name] = body.within(body.left, field.schema.read);
 }
 
 export function decodeFrame(bytes: Uint8Array): Frame {

@@ -24,7 +24,6 @@ import {
   backupListResponse,
   backupRequest,
   clusterBackups,
-  lastBackups,
 } from './operator-node/backup.ts';
 import { backupHold, allHolds } from './node-node/backup-hold.ts';
 import { candidate, moved, draining } from './node-node/change.ts';
@@ -33,7 +32,6 @@ import {
   changeResponse,
   releaseRequest,
   releaseResponse,
-  removalSupport,
   removeRequest,
   replicasRequest,
 } from './operator-node/change-request.ts';
@@ -48,24 +46,16 @@ import {
   sweepPollAck,
   sweepQuery,
 } from './node-node/expiry.ts';
-import { runningJobs } from './operator-node/jobs.ts';
 import { eventsRequest, eventsResponse, reportRequest, reportResponse } from './operator-node/diagnostics.ts';
 import { diskMark, diskMarkAck } from './node-node/disk-mark.ts';
-import {
-  heartbeat,
-  heartbeatAck,
-  rerouted,
-  bucketsChanged,
-  farServer,
-  hintedVnodes,
-} from './coordinator-node/heartbeat.ts';
+import { heartbeat, heartbeatAck, rerouted, bucketsChanged } from './coordinator-node/heartbeat.ts';
 import { hintAck, hintOffer, hintPage, hintPull, hintRefused } from './node-node/hint.ts';
 import { browse, list, listReply } from './coordinator-node/listing.ts';
 import { discardRequest, discardResponse } from './operator-node/hint-discard.ts';
-import { majorityLost, walTruncated } from './node-node/majority-loss.ts';
+import { walTruncated } from './node-node/majority-loss.ts';
 import { swim } from './node-node/swim.ts';
 import { reapBusy, reapRequest, reapReady, reapReport } from './node-node/reaping.ts';
-import { refillLeaves, refillRequest, refillResponse, replace } from './node-node/refill.ts';
+import { refillRequest, refillResponse, replace } from './node-node/refill.ts';
 import {
   readReply,
   lead,
@@ -75,14 +65,15 @@ import {
   read,
   refused,
   sequencePassed,
-  siblingLeft,
 } from './coordinator-node/replica.ts';
+import type { Tail, TailField } from './tail.ts';
 import { traced } from './traced.ts';
-import { liveKeys, usageRequest, usageResponse } from './operator-node/usage.ts';
+import { usageRequest, usageResponse } from './operator-node/usage.ts';
 
 /**
  * Every message, with its tag on the wire. Append only: a retired tag stays reserved. A receiver skips
- * unknown tags, so that two releases can share a cluster during an upgrade.
+ * unknown tags, so that two releases can share a cluster during an upgrade. Some of the gaps are the tags of
+ * fields (`tail.ts`).
  */
 const schemas = {
   lead: [1, lead],
@@ -142,18 +133,15 @@ const schemas = {
   vote: [57, vote],
   voteReply: [58, voteReply],
   walTruncated: [70, walTruncated],
-  majorityLost: [71, majorityLost],
   backupHold: [72, backupHold],
   backupListRequest: [73, backupListRequest],
   backupListResponse: [74, backupListResponse],
   pushRequest: [80, pushRequest],
   pushGrant: [81, pushGrant],
-  refillLeaves: [82, refillLeaves],
   proposeTtl: [83, proposeTtl],
   browse: [86, browse],
   usageRequest: [88, usageRequest],
   usageResponse: [89, usageResponse],
-  liveKeys: [90, liveKeys],
   changes: [91, changes],
   changed: [92, changed],
   replicasRequest: [93, replicasRequest],
@@ -162,7 +150,6 @@ const schemas = {
   diskMark: [96, diskMark],
   diskMarkAck: [97, diskMarkAck],
   clusterBackups: [98, clusterBackups],
-  lastBackups: [99, lastBackups],
   allHolds: [100, allHolds],
   sweepPoll: [101, sweepPoll],
   sweepPollAck: [102, sweepPollAck],
@@ -170,18 +157,13 @@ const schemas = {
   sweepAck: [104, sweepAck],
   sweepFree: [105, sweepFree],
   sweepAtomic: [106, sweepAtomic],
-  runningJobs: [107, runningJobs],
   bucketsChanged: [108, bucketsChanged],
-  siblingLeft: [115, siblingLeft],
   eventsRequest: [120, eventsRequest],
   eventsResponse: [121, eventsResponse],
   reportRequest: [122, reportRequest],
   reportResponse: [123, reportResponse],
   removeRequest: [124, removeRequest],
-  removalSupport: [125, removalSupport],
   draining: [126, draining],
-  hintedVnodes: [127, hintedVnodes],
-  farServer: [128, farServer],
   sweepQuery: [129, sweepQuery],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
@@ -211,15 +193,22 @@ export interface MessageSchema {
   readonly kind: MessageKind;
   readonly tag: number;
   readonly schema: Schema<unknown>;
+  readonly tail: readonly NamedField[];
 }
+
+export type NamedField = TailField & { readonly name: string };
 
 const byKind = new Map<MessageKind, MessageSchema>();
 const byTag = Array.from<MessageSchema | undefined>({ length: 256 });
 for (const [kind, [tag, schema]] of Object.entries(schemas)) {
-  const entry = { kind: kind as MessageKind, tag, schema };
+  const fields: Tail = 'tail' in schema ? schema.tail : {};
+  const tail = Object.entries(fields).map(([name, field]) => ({ name, ...field }));
+  const entry = { kind: kind as MessageKind, tag, schema, tail };
   byKind.set(entry.kind, entry);
   byTag[tag] = entry;
 }
+
+export const MESSAGE_SCHEMAS: readonly MessageSchema[] = [...byKind.values()];
 
 export function schemaOf(kind: MessageKind): MessageSchema {
   return must(byKind.get(kind), 'every message has a schema');
@@ -229,9 +218,10 @@ export function schemaByTag(tag: number): MessageSchema | undefined {
   return byTag[tag];
 }
 
-/** Returns all layouts in tag order, for the version test to hash. */
+/** Returns the layout of each message in tag order, followed by those of its tail, for the tests to pin. */
 export function wireLayout(): string {
-  return Object.entries(schemas)
-    .map(([kind, [tag, schema]]) => `${tag} ${kind} ${schema.layout}`)
-    .join('\n');
+  return MESSAGE_SCHEMAS.flatMap(({ kind, tag, schema, tail }) => [
+    `${tag} ${kind} ${schema.layout}`,
+    ...tail.map((field) => `${field.tag} ${kind}.${field.name} ${field.schema.layout}`),
+  ]).join('\n');
 }

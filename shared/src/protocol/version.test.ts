@@ -12,16 +12,17 @@ import { sipKey } from '../hash/siphash.ts';
 import { configDigest, presence, rosterDigest, rosterSchema, withSeal } from '../ring/founding.ts';
 import { encodeTopology, NO_NODE, Ring, type Topology, topologyLayout } from '../ring/topology.ts';
 import { FrameBuilder, frameLayout } from './frame.ts';
-import { wireLayout } from './message.ts';
+import { MESSAGE_SCHEMAS, wireLayout } from './message.ts';
 import { listenSubjects, subjectOf } from './subjects.ts';
+import { FIRST_FIELD_TAG } from './tail.ts';
 import { PROTOCOL_VERSION } from './version.ts';
 
 const VERSION_FILE = join(import.meta.dirname, 'version.ts');
 
 const WHAT_TO_DO = `
 The wire format has changed, and two releases share a cluster during an upgrade. So:
-  1. Leave existing messages as they are and add one with a new tag, which older releases skip.
-  2. List it in shared/src/protocol/version.ts. Raise PROTOCOL_VERSION only if there is no other way:
+  1. Leave released fields as they are. Add a field to a tail, or a message: older releases skip both.
+  2. Raise PROTOCOL_VERSION only if there is no other way:
      a process refuses every frame of another version, so also document how a cluster upgrades.
   3. Put the hash that this test received into version.test.ts.
 Never renumber a message or reuse a retired tag. If nothing should have changed, find out what did.
@@ -167,7 +168,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '7452db593cd5ffacf88d986ae60c814413d15e08c10db42a1c9239edc2ffdb16',
+      '866a7aa255b1f753bff829068496993e3b04d0532e1a702a7ce3fd3d1ae10283',
     );
   });
 
@@ -200,19 +201,23 @@ describe('the wire protocol', () => {
 });
 
 describe('message tags', () => {
-  const tags = wireLayout()
-    .split('\n')
-    .map((line) => Number(/^\d+/.exec(line)?.[0]));
+  const tags = MESSAGE_SCHEMAS.map(({ tag }) => tag);
 
-  it('message tags are distinct, non-zero and fit a byte', () => {
+  it('message tags are distinct, non-zero and below those of new fields', () => {
     expect(new Set(tags).size).toBe(tags.length);
-    for (const tag of tags) expect(tag > 0 && tag < 256).toBe(true);
+    for (const tag of tags) expect(tag > 0 && tag < FIRST_FIELD_TAG).toBe(true);
+  });
+
+  it('the tags in a tail are distinct, fit a byte and belong to no message', () => {
+    for (const { kind, tail } of MESSAGE_SCHEMAS) {
+      const all = [...tags, ...tail.map(({ tag }) => tag)];
+      expect(new Set(all).size, kind).toBe(all.length);
+      expect(Math.max(...all), kind).toBeLessThan(256);
+    }
   });
 
   it('every message keeps its tag', () => {
-    const names = wireLayout()
-      .split('\n')
-      .map((line) => line.split(' ').slice(0, 2).join(' '));
+    const names = MESSAGE_SCHEMAS.map(({ tag, kind }) => `${tag} ${kind}`);
     // Append only. A retired tag stays here as `16 -` and is never reused.
     expect(names).toEqual([
       '1 lead',
@@ -272,18 +277,15 @@ describe('message tags', () => {
       '57 vote',
       '58 voteReply',
       '70 walTruncated',
-      '71 majorityLost',
       '72 backupHold',
       '73 backupListRequest',
       '74 backupListResponse',
       '80 pushRequest',
       '81 pushGrant',
-      '82 refillLeaves',
       '83 proposeTtl',
       '86 browse',
       '88 usageRequest',
       '89 usageResponse',
-      '90 liveKeys',
       '91 changes',
       '92 changed',
       '93 replicasRequest',
@@ -292,7 +294,6 @@ describe('message tags', () => {
       '96 diskMark',
       '97 diskMarkAck',
       '98 clusterBackups',
-      '99 lastBackups',
       '100 allHolds',
       '101 sweepPoll',
       '102 sweepPollAck',
@@ -300,18 +301,13 @@ describe('message tags', () => {
       '104 sweepAck',
       '105 sweepFree',
       '106 sweepAtomic',
-      '107 runningJobs',
       '108 bucketsChanged',
-      '115 siblingLeft',
       '120 eventsRequest',
       '121 eventsResponse',
       '122 reportRequest',
       '123 reportResponse',
       '124 removeRequest',
-      '125 removalSupport',
       '126 draining',
-      '127 hintedVnodes',
-      '128 farServer',
       '129 sweepQuery',
     ]);
   });

@@ -6,7 +6,7 @@ export const DEFAULT_MUTANTS: readonly Mutant[] = [
     name: 'older-nodes-count-for-touches',
     breaks: 'rule 33: a node that ignores a touch counts towards its W',
     file: 'coordinator/src/core/write/write.ts',
-    from: 'this.isTouch && !env.node(node).knowsTouches;',
+    from: "this.isTouch && !env.node(node).peer.can('touch');",
     to: 'false;',
     killedBy: {
       file: 'simulator/src/scenarios/causality/touch.test.ts',
@@ -18,7 +18,7 @@ export const DEFAULT_MUTANTS: readonly Mutant[] = [
     name: 'rollbacks-go-unnoticed',
     breaks: 'rule 33: a node counts for touches after a rollback',
     file: 'coordinator/src/core/cluster/node-view.ts',
-    from: 'this.knowsTouches = false;',
+    from: 'this.peer = new Peer();',
     to: '',
     killedBy: {
       file: 'simulator/src/scenarios/causality/touch.test.ts',

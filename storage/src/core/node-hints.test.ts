@@ -192,12 +192,10 @@ describe('the holder of hints', () => {
       refusals(net.fromCoordinator(e, merge(net, elsewhere(2), { key: OTHER, hintSlots: FOR_A }))),
     ).toEqual(['busy']);
     expect(net.fromCoordinator(e, lead(net, copyOf(3), { hintSlots: FOR_B }))).toMatchObject([
-      { kind: 'siblingLeft' },
-      { outcome: 'minted' },
+      { outcome: 'minted', siblingLeft: { id: expect.any(Number) } },
     ]);
     expect(net.fromCoordinator(e, merge(net, elsewhere(4), { hintSlots: FOR_A }))).toMatchObject([
-      { kind: 'siblingLeft' },
-      { kind: 'mergeReply' },
+      { kind: 'mergeReply', siblingLeft: { id: expect.any(Number) } },
     ]);
     expect(writes(stored(e, KEY, 'hints'))).toEqual([1, 3, 4]);
     // The limit does not apply to keys that the node owns.

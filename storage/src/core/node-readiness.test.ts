@@ -1,6 +1,7 @@
 import { encodeTopology, NO_TOPOLOGY } from '@circlet/shared/ring/topology.ts';
 import { NO_BACKUPS } from '@circlet/shared/protocol/operator-node/backup.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
+import { OWN_CAPABILITIES } from '@circlet/shared/protocol/peer.ts';
 import { describe, expect, it } from 'vitest';
 import { MemoryStore } from './store/memory-store.ts';
 import { Net, type Pod, readyNet, ring, storeWith } from '../../testing/pods.ts';
@@ -171,6 +172,8 @@ describe('heartbeats', () => {
     expect(reply).toMatchObject({
       kind: 'heartbeatAck',
       ready: true,
+      canCommit: true,
+      capabilities: OWN_CAPABILITIES,
       monoMs: 3000,
       wallMs: 1_700_000_003_000,
     });
@@ -181,8 +184,7 @@ describe('heartbeats', () => {
     const net = readyNet(TOPOLOGY);
     Object.assign(net.pod('a').store, { readOnly: true });
     expect(net.fromCoordinator(net.pod('a'), HEARTBEAT)).toMatchObject([
-      { ready: true, writable: false },
-      { kind: 'liveKeys' },
+      { ready: true, writable: false, canCommit: false },
     ]);
   });
 });

@@ -140,8 +140,7 @@ describe('merge requests', () => {
     expect(net.fromCoordinator(a, attempts(200))).toEqual([]);
     expect(net.events('a')).toEqual(['bad_state']);
     expect(net.fromCoordinator(a, lead(net, copyOf(2)))).toMatchObject([
-      { kind: 'siblingLeft' },
-      { outcome: 'minted' },
+      { outcome: 'minted', siblingLeft: { id: expect.any(Number) } },
     ]);
     expect(writes(stored(a))).toEqual([1, 2]);
   });
@@ -302,8 +301,7 @@ describe('a key with a full history and a value of the largest size', () => {
     ]);
     expect(writes(stored(a))).toEqual([1]);
     expect(net.fromCoordinator(a, lead(net, copyOf(2)))).toMatchObject([
-      { kind: 'siblingLeft' },
-      { outcome: 'minted' },
+      { outcome: 'minted', siblingLeft: { id: expect.any(Number) } },
     ]);
     expect(readReplies(net, a)).toMatchObject([{ content: 'state' }]);
     // A single-attempt value needs no superseded id, so it can be replaced.
@@ -315,8 +313,7 @@ describe('a key with a full history and a value of the largest size', () => {
       history: historyOf(state.siblings[0]?.dots ?? []),
     };
     expect(net.fromCoordinator(a, lead(net, copyOf(3), { context: replacing }))).toMatchObject([
-      { kind: 'siblingLeft' },
-      { outcome: 'minted' },
+      { outcome: 'minted', siblingLeft: { id: expect.any(Number) } },
     ]);
     expect(writes(stored(a))).toEqual([2, 3]);
   });

@@ -1,9 +1,10 @@
+import type { HeartbeatAck } from '@circlet/shared/protocol/coordinator-node/heartbeat.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { Message, MessageKind, MessageOf, ReplicaRequest } from '@circlet/shared/protocol/message.ts';
 import type { PaxosMessage } from '@circlet/shared/protocol/node-node/paxos.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
+import { MARK_HEARTBEAT_ID, OWN_CAPABILITIES } from '@circlet/shared/protocol/peer.ts';
 import type { AntiEntropyMessage } from './anti-entropy/anti-entropy.ts';
-import { MARK_HEARTBEAT_ID } from './cluster/disk-marks.ts';
 import type { Components } from './components.ts';
 import { log, send, type Step } from './effects.ts';
 import { differingRows, freeRows, possiblyLiveRows } from './expiry/expired-rows.ts';
@@ -150,12 +151,13 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     from: 'any',
     requires: [],
     isUncounted: true,
-    handle: (node, step, from, { id, sentMs }) => {
-      step.effects.push(send(addressOf(from), { kind: 'heartbeatAck', id, sentMs, ...node.report }));
-      if (from.role !== 'coordinator') return;
-      for (const message of furtherReports(node)) step.effects.push(send(addressOf(from), message));
+    handle: (node, step, from, message) => {
+      const { id, sentMs } = message;
+      const isCoordinator = from.role === 'coordinator';
+      const tail = isCoordinator ? ackTail(node) : undefined;
+      step.effects.push(send(addressOf(from), { kind: 'heartbeatAck', id, sentMs, ...node.report, ...tail }));
       // This comes last, because reading the store can throw, and the route counts no mutation.
-      node.coordinators.onHeartbeat(from.name, id, step.now.monoMs);
+      if (isCoordinator) node.coordinators.onHeartbeat(from.name, message, step.now.monoMs);
     },
   },
   heartbeatAck: {
@@ -208,11 +210,6 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   rowsResponse: antiEntropy,
   pushRequest: antiEntropy,
   pushGrant: { ...antiEntropy, requires: [...antiEntropy.requires, forThisBoot] },
-  refillLeaves: {
-    from: 'storage',
-    requires: [peer, member, senderIsMember],
-    handle: (node, _step, from, message) => node.refillServer.onLeaves(from.name, message),
-  },
   refillRequest: {
     from: 'storage',
     requires: [peer, member, noSplitBrain, rowsAreCurrent],
@@ -318,14 +315,14 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
     requires: [],
     isUncounted: true,
     handle: (node, step, from, { id }) => {
-      const earlierCoordinators = node.coordinators.unableToFollow('resize');
-      const freeBytes = node.options.freeBytes?.();
       step.effects.push(
         send(addressOf(from), {
-          kind: 'removalSupport',
-          earlierCoordinators: node.coordinators.unableToFollow('removal'),
+          kind: 'releaseResponse',
+          id,
+          earlierCoordinators: node.coordinators.unableToFollow('resize'),
+          freeBytes: node.options.freeBytes?.(),
+          removalSupport: { earlierCoordinators: node.coordinators.unableToFollow('removal') },
         }),
-        send(addressOf(from), { kind: 'releaseResponse', id, earlierCoordinators, freeBytes }),
       );
     },
   },
@@ -398,43 +395,37 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   voteReply: undefined,
   refused: undefined,
   sequencePassed: undefined,
-  siblingLeft: undefined,
   oversize: undefined,
   rerouted: undefined,
-  majorityLost: undefined,
   changeResponse: undefined,
   releaseResponse: undefined,
-  removalSupport: undefined,
   discardResponse: undefined,
   backupListResponse: undefined,
   clusterBackups: undefined,
-  lastBackups: undefined,
   usageResponse: undefined,
   eventsResponse: undefined,
   reportResponse: undefined,
   bucketsChanged: undefined,
-  liveKeys: undefined,
-  runningJobs: undefined,
-  hintedVnodes: undefined,
-  farServer: undefined,
   sweepAtomic: undefined,
   traced: undefined,
 };
 
-/** Yields what follows a heartbeat ack. Each is a message of its own, because a released message cannot change. */
-function* furtherReports(node: Components): Generator<Message> {
+/** Returns the fields of a heartbeat ack that only coordinators need. */
+function ackTail(node: Components): Partial<HeartbeatAck> {
   const keys = node.usage?.liveKeys;
-  if (keys !== undefined) yield { kind: 'liveKeys', keys };
-  const backups = node.options.backups?.last;
-  if (backups !== undefined) yield { kind: 'lastBackups', ...backups };
   const jobs = node.progress.report;
-  if (jobs.length > 0) yield { kind: 'runningJobs', jobs };
-  const loss = node.majorityLoss.last;
-  if (loss !== undefined) yield { kind: 'majorityLost', ...loss };
   const vnodes = node.hints?.vnodes ?? [];
-  if (vnodes.length > 0) yield { kind: 'hintedVnodes', vnodes };
   const zone = node.options.farServerZone?.();
-  if (zone !== undefined) yield { kind: 'farServer', zone };
+  return {
+    liveKeys: keys === undefined ? undefined : { keys },
+    lastBackups: node.options.backups?.last,
+    runningJobs: jobs.length === 0 ? undefined : { jobs },
+    majorityLost: node.majorityLoss.last,
+    hintedVnodes: vnodes.length === 0 ? undefined : { vnodes },
+    farServer: zone === undefined ? undefined : { zone },
+    capabilities: OWN_CAPABILITIES,
+    canCommit: !node.options.store.readOnly,
+  };
 }
 
 /** Returns whether a frame is from a storage node with our name, and raises an alarm if that is another process. */

@@ -1,7 +1,6 @@
-import { encodeTerms } from '@circlet/shared/atomic/receipt-terms.ts';
 import { FINGERPRINT_BYTES } from '@circlet/shared/atomic/receipts.ts';
 import { crc32 } from '@circlet/shared/hash/crc32.ts';
-import { CONDITION_TAGS_MAX } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
+import { CONDITION_TAGS_MAX, type ReceiptTerms } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
 import type { Condition } from '../client.ts';
 import { decodeBody, encodeBody, NO_META } from '../request/body.ts';
 import type { Command } from '../rpc/operation.ts';
@@ -26,7 +25,8 @@ export function commandOf(
     tags: condition?.kind === 'matches' ? tagsIn(condition.etags).slice(0, CONDITION_TAGS_MAX) : NO_TAGS,
     writer: identity?.writer,
     isRetry: identity?.isRetry === true,
-    lane: identity === undefined ? lane : termsFor(identity, timeoutMs),
+    lane,
+    terms: identity && termsFor(identity, timeoutMs),
     sequence: identity === undefined ? number : (identity.sequence ?? 0),
     fingerprint: identity?.fingerprint.slice(0, FINGERPRINT_BYTES) ?? NO_FINGERPRINT,
     ttlSeconds: (write?.kind === 'delete' ? undefined : write?.ttlSeconds) ?? 0,
@@ -39,9 +39,9 @@ export function commandOf(
 }
 
 /** A retry that arrives at the end of the client's time can still be proposed until its timeout (rule 29). */
-function termsFor({ sequence, retryForMs }: RequestIdentity, timeoutMs: number): number {
-  const lifetimeMs = retryForMs === undefined ? undefined : retryForMs + timeoutMs;
-  return encodeTerms({ isNumbered: sequence !== undefined, lifetimeMs });
+function termsFor({ sequence, retryForMs }: RequestIdentity, timeoutMs: number): ReceiptTerms {
+  const lifetimeMs = retryForMs === undefined ? undefined : Math.ceil(retryForMs + timeoutMs);
+  return { isNumbered: sequence !== undefined, lifetimeMs };
 }
 
 function payloadOf(action: AtomicAction): Uint8Array {

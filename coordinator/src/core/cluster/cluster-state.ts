@@ -2,7 +2,7 @@ import { must } from '@circlet/shared/assert.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { EVERY_STORAGE } from '@circlet/shared/host/machine.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
-import { COORDINATOR_HEARTBEAT_ID } from '@circlet/shared/protocol/coordinator-node/heartbeat.ts';
+import { coordinatorHeartbeat } from '@circlet/shared/protocol/peer.ts';
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { TopologySightings } from '@circlet/shared/ring/topology-sightings.ts';
@@ -229,10 +229,7 @@ export class ClusterState {
     this.absences.onRequest(view, step.nowMs);
     // A node gets reads only after it has acknowledged a heartbeat, so it knows the allowance by then.
     step.send({ role: 'storage', name }, { kind: 'allowance', readId: undefined, bytes: this.smallBytesMax });
-    step.send(
-      { role: 'storage', name },
-      { kind: 'heartbeat', id: COORDINATOR_HEARTBEAT_ID, sentMs: Math.floor(step.nowMs) },
-    );
+    step.send({ role: 'storage', name }, coordinatorHeartbeat(Math.floor(step.nowMs)));
   }
 
   private settle(): void {

@@ -4,6 +4,7 @@ import type { JobReport } from '@circlet/shared/protocol/operator-node/jobs.ts';
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
 import type { LastBackups } from '@circlet/shared/protocol/operator-node/backup.ts';
 import type { MajorityLoss } from '@circlet/shared/protocol/node-node/majority-loss.ts';
+import { canCommit, Peer } from '@circlet/shared/protocol/peer.ts';
 import type { Absentee } from './absences.ts';
 import { ClockOffset, type Offset } from './clock-offset.ts';
 import { Latencies } from './latency.ts';
@@ -31,14 +32,12 @@ export class NodeView implements Absentee {
   address: Address;
   lastReport: HeartbeatAck | undefined;
   reportEpoch: number | undefined;
-  /** The count that followed the last report, if any did. */
+  /** The count in the last report, if it had one. */
   liveKeys: number | undefined;
-  /** This boot has sent a message that came in the same release as touches. An older node may ignore a touch. */
-  knowsTouches = false;
-  /** What this boot has said about removals, if its release knows them. */
-  removalSupport: { readonly earlierCoordinators: readonly string[] } | undefined;
+  /** What this boot can do. */
+  peer = new Peer();
   jobs: readonly JobReport[] | undefined;
-  /** The vnodes in which the node held hints at its last report. Undefined if it held none, or is of an earlier release. */
+  /** The vnodes in which the node held hints at its last report. Undefined if it held none, or did not say. */
   hintedVnodes: ReadonlySet<number> | undefined;
   /** The node's zone, if the coordinator is in another. */
   otherZone: string | undefined;
@@ -177,8 +176,7 @@ export class NodeView implements Absentee {
     this.boot = boot;
     this.address = { role: 'storage', name: this.name, boot };
     this.clock.reset();
-    this.knowsTouches = false;
-    this.removalSupport = undefined;
+    this.peer = new Peer();
     this.freeBytes = undefined;
     this.lastReport = undefined;
   }
@@ -186,12 +184,13 @@ export class NodeView implements Absentee {
   /** Records a heartbeat ack, and returns true if the node's clock jumped. */
   recordHeartbeatAck(lastReport: HeartbeatAck, nowMs: number): boolean {
     this.lastReport = lastReport;
-    this.liveKeys = undefined;
-    this.jobs = undefined;
-    this.hintedVnodes = undefined;
-    this.natsZone = undefined;
+    this.liveKeys = lastReport.liveKeys?.keys;
+    this.jobs = lastReport.runningJobs?.jobs;
+    this.hintedVnodes = lastReport.hintedVnodes && new Set(lastReport.hintedVnodes.vnodes);
+    this.natsZone = lastReport.farServer?.zone;
     this.roundTripMs = nowMs - lastReport.sentMs;
-    this.lastBackups = undefined;
+    this.lastBackups = lastReport.lastBackups;
+    this.majorityLoss = lastReport.majorityLost ?? this.majorityLoss;
     this.missing = false;
     this.silent = false;
     return this.clock.add(lastReport.sentMs, lastReport.monoMs, nowMs);
@@ -235,11 +234,6 @@ export class NodeView implements Absentee {
   }
 }
 
-/** Whether a node can store a vote or a delete, if only in its reserve. Every release reports `space` if it cannot. */
-export function canCommit({ reaping }: HeartbeatAck): boolean {
-  return reaping.waitsFor !== 'space';
-}
-
 /**
  * `missing`: the bus has no subscriber for the node. `silent`: the node has sent nothing recently, or ever.
  */
@@ -263,3 +257,5 @@ const SILENCE_MS = 2_500;
  * milliseconds.
  */
 const UNANSWERED_MS = 250;
+
+export { canCommit };

@@ -336,8 +336,8 @@ export class ListOperation implements Operation {
     const vnodes = new Uint8Array(Math.ceil(env.ring.vnodes / 8));
     for (const vnode of scan.vnodes) vnodes[vnode >> 3] = (vnodes[vnode >> 3] ?? 0) | (1 << (vnode & 7));
     const list = { ...this.order.rest(scan.reached), vnodes, withDeleted: r > 1 };
-    // The first releases do not know `browse`, and return a hundred keys whatever the page needs.
-    if (!reverse && !this.order.hasFolders && !env.node(scan.node).knowsTouches)
+    // `list` returns a hundred keys whatever the page needs.
+    if (!reverse && !this.order.hasFolders && !env.node(scan.node).peer.can('browse'))
       return { kind: 'list', ...list };
     // One key more than the page needs shows whether it is the last page.
     const limit = this.request.limit - this.names.length + 1;

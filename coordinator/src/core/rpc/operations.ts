@@ -6,6 +6,7 @@ import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { PageAssembler } from '@circlet/shared/protocol/pages.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
+import { touchProbe } from '@circlet/shared/protocol/peer.ts';
 import type { OperationReport, SentRequest, OperationEvent, OperationSubject, ResultCode } from './report.ts';
 import { buildReport, outcomeName } from './build-report.ts';
 import {
@@ -239,10 +240,9 @@ export class Operations implements OperationEnv {
       this.emit(operation, { type: 'sent', operation: operation.id, sent });
     if (operation.allowance !== undefined && request.kind !== 'merge')
       this.step.send(view.address, { kind: 'allowance', readId: id, bytes: operation.allowance });
-    // A node that knows touches responds to this before it acknowledges the touch. An older node skips it.
-    if (operation.isTouch === true && !view.knowsTouches)
-      this.step.send(view.address, { kind: 'releaseRequest', id: this.step.nextId() });
-    this.step.send(view.address, requestMessage(request, id, view.toNodeClock(deadlineMs)));
+    if (operation.isTouch === true && !view.peer.can('touch'))
+      this.step.send(view.address, touchProbe(this.step.nextId()));
+    this.step.send(view.address, requestMessage(request, id, view.toNodeClock(deadlineMs), view.peer));
     return id;
   }
 
@@ -260,6 +260,8 @@ export class Operations implements OperationEnv {
       }
       if (!sent.isHeavy && this.largeKeys.isHeavy(key)) this.largeKeys.forget(key);
     }
+    if ((message.kind === 'leadReply' || message.kind === 'mergeReply') && message.siblingLeft !== undefined)
+      sent.operation.onSiblingLeft?.();
     const reply = joinParts(sent, from.boot, message);
     if (reply === undefined) return;
     this.complete(sent, reply);
@@ -294,11 +296,6 @@ export class Operations implements OperationEnv {
       return;
     }
     sent.operation.onFailure(this, from.name, sent.knownAs, reason);
-  }
-
-  onSiblingLeft(from: FrameHeader, id: number): void {
-    const sent = this.outstanding.get(id);
-    if (sent?.node === from.name) sent.operation.onSiblingLeft?.();
   }
 
   /** Handles a lead's refusal of a write whose writer has already used a higher sequence number. */

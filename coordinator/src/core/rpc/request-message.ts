@@ -1,12 +1,13 @@
 import { isListRequest } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
+import { laneFor, type Peer } from '@circlet/shared/protocol/peer.ts';
 import type { OutgoingRequest } from './operation.ts';
 
 /**
  * Adds the id and deadline to a request. The frequent kinds list their fields, because one spread over
  * several shapes is slow, and so is encoding what it yields.
  */
-export function requestMessage(request: OutgoingRequest, id: number, deadlineMs: number): Message {
+export function requestMessage(request: OutgoingRequest, id: number, deadlineMs: number, to: Peer): Message {
   if (request.kind === 'read') return { kind: 'read', id, deadlineMs, key: request.key, want: request.want };
   if (request.kind === 'merge') {
     const { key, hintSlots, singleAttempt, clearsSuspect, requires, state } = request;
@@ -16,7 +17,7 @@ export function requestMessage(request: OutgoingRequest, id: number, deadlineMs:
     const { key, wantsState, state } = request;
     return { kind: 'vote', id, deadlineMs, key, wantsState, state };
   }
-  if (request.kind === 'propose') return proposeMessage(request, id, deadlineMs);
+  if (request.kind === 'propose') return proposeMessage(request, id, deadlineMs, to);
   if (isListRequest(request)) return { ...request, id, deadlineMs };
   return {
     kind: 'lead',
@@ -41,6 +42,7 @@ function proposeMessage(
   request: Extract<OutgoingRequest, { kind: 'propose' }>,
   id: number,
   deadlineMs: number,
+  to: Peer,
 ): Message {
   const { command } = request;
   const { action, ttlIf } = command;
@@ -58,7 +60,7 @@ function proposeMessage(
     tags: command.tags,
     writer: command.writer,
     isRetry: request.isRetry,
-    lane: command.lane,
+    lane: laneFor(to, command),
     sequence: command.sequence,
     fingerprint: command.fingerprint,
     ttlSeconds: command.ttlSeconds,
@@ -67,5 +69,6 @@ function proposeMessage(
     check: command.check,
     payload: command.payload,
     ttlIf,
+    terms: command.terms,
   } as Message;
 }

@@ -504,8 +504,8 @@ export class WriteOperation implements Operation {
     if (target === undefined || !target.unacked.includes(requestId)) return;
     target.unacked = target.unacked.filter((id) => id !== requestId);
     if (target.unacked.length > 0) return;
-    // An older node acknowledges a touch but keeps its expiry. It would ignore a hint too, so it gets no fallback.
-    target.hasRefused = this.isTouch && !env.node(node).knowsTouches;
+    // A node that cannot touch acknowledges but keeps its expiry. It would ignore a hint too, so it gets no fallback.
+    target.hasRefused = this.isTouch && !env.node(node).peer.can('touch');
     target.status = target.hasRefused ? 'failed' : 'acked';
     this.evaluate(env);
   }

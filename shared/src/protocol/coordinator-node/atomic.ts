@@ -14,6 +14,7 @@ import {
   word,
 } from '../../codec/schema.ts';
 import { BODY_BYTES_MAX, FRAME_BYTES_MAX, FULL_KEY_BYTES_MAX, REPLICAS_MAX } from '../limits.ts';
+import { withTail } from '../tail.ts';
 
 /**
  * Requests from a coordinator about one atomic key (rules 26 to 31). Ids and deadlines are as in `replica.ts`.
@@ -48,7 +49,6 @@ const proposeFields = {
   writer: optional(id(WRITER_BYTES)),
   /** Another attempt may still arrive, so a refusal must be recorded too. */
   isRetry: bool,
-  /** Beside a `writer`, the terms of its receipt instead (`receipt-terms.ts`). */
   lane: varint,
   sequence: varint,
   fingerprint: id(FINGERPRINT_BYTES),
@@ -64,18 +64,30 @@ const proposeFields = {
   payload: bytes(BODY_BYTES_MAX),
 };
 
-export const propose = struct(proposeFields);
+/** What a write with a `writer` asks of its receipt. A lead that ignores this keeps it for the full time, which is safe. */
+const receiptTerms = struct({
+  /** The request has `Circlet-Sequence`. Its `sequence` does not tell if it is 0. */
+  isNumbered: bool,
+  /** Absent for the full time. */
+  lifetimeMs: optional(varint),
+});
+const proposeTail = { terms: { tag: 192, schema: receiptTerms } };
+
+export const propose = withTail(struct(proposeFields), proposeTail);
 
 /** An earlier release ignores this message, so it is sent only for what `propose` cannot express. */
-export const proposeTtl = struct({
-  ...proposeFields,
-  action: word('get', 'put', 'delete', 'patch', 'touch'),
-  /**
-   * What the key must lack for `ttlSeconds` to apply. Otherwise it keeps its expiry. By default the TTL of a
-   * put always applies, and that of a patch if the key has no value.
-   */
-  ttlIf: optional(word('no_value', 'no_expiry')),
-});
+export const proposeTtl = withTail(
+  struct({
+    ...proposeFields,
+    action: word('get', 'put', 'delete', 'patch', 'touch'),
+    /**
+     * What the key must lack for `ttlSeconds` to apply. Otherwise it keeps its expiry. By default the TTL of a
+     * put always applies, and that of a patch if the key has no value.
+     */
+    ttlIf: optional(word('no_value', 'no_expiry')),
+  }),
+  proposeTail,
+);
 
 /**
  * `claimed`: the operation has not run, and `state` has a claim that needs votes. `redirected`: another owner
@@ -130,6 +142,7 @@ export const voteReply = struct({
   state,
 });
 
+export type ReceiptTerms = Infer<typeof receiptTerms>;
 export type TtlCondition = NonNullable<Infer<typeof proposeTtl>['ttlIf']>;
 /** Either message. */
 export type Propose = Omit<Infer<typeof proposeTtl>, 'ttlIf'> & { readonly ttlIf?: TtlCondition | undefined };

@@ -3,26 +3,31 @@ import { toHex } from '../../codec/bytes.ts';
 import { ascii, bool, type Infer, list, optional, struct, varint, word } from '../../codec/schema.ts';
 import { VNODES_MAX } from '../../ring/position.ts';
 import { zoneName } from '../../ring/topology.ts';
-import { backupState } from '../operator-node/backup.ts';
+import { backupState, lastBackups } from '../operator-node/backup.ts';
 import { filling } from '../node-node/change.ts';
 import { hintFailureReason } from '../node-node/hint.ts';
 import { NODES_MAX } from '../limits.ts';
 import { reapReady } from '../node-node/reaping.ts';
+import { majorityLost } from '../node-node/majority-loss.ts';
+import { runningJobs } from '../operator-node/jobs.ts';
+import { withTail } from '../tail.ts';
 
 /**
  * A coordinator sends every storage node a heartbeat about once a second. The round trip measures
  * reachability and the offset between the two monotonic clocks, and the ack carries the node's status for
  * operators.
  */
-export const heartbeat = struct({
-  id: varint,
-  /** The coordinator's monotonic clock at the time of sending. */
-  sentMs: varint,
-});
-
-/** The `id` of a coordinator's heartbeats tells nodes which changes its release can follow. The first releases send 0. */
-export const FOLLOWS = { resize: 1, removal: 3 } as const;
-export const COORDINATOR_HEARTBEAT_ID = FOLLOWS.removal;
+export const heartbeat = withTail(
+  struct({
+    id: varint,
+    /** The coordinator's monotonic clock at the time of sending. */
+    sentMs: varint,
+  }),
+  {
+    /** What a coordinator understands (`peer.ts`). */
+    capabilities: { tag: 192, schema: varint },
+  },
+);
 
 /** The name under which a process's scout sends heartbeats, with the role of that process. */
 export const scoutName = (eightBytes: Uint8Array): string => `scout-${toHex(eightBytes)}`;
@@ -41,24 +46,44 @@ const hintsForTarget = struct({
   lastFailure: optional(struct({ why: hintFailureReason, agoMs: varint })),
 });
 
-export const heartbeatAck = struct({
-  id: varint,
-  sentMs: varint,
-  /** The responding node's monotonic clock. */
-  monoMs: varint,
-  wallMs: varint,
-  ready: bool,
-  writable: bool,
-  version: ascii(32, /^[0-9A-Za-z.+-]*$/),
-  keys: varint,
-  bytes: varint,
-  hintsHeld: list(hintsForTarget, NODES_MAX),
-  members: list(struct({ name: nodeName, status: liveness, incarnation: varint }), NODES_MAX),
-  filling,
-  backup: backupState,
-  /** What the node would respond to a `reapRequest`. */
-  reaping: reapReady,
-});
+export const heartbeatAck = withTail(
+  struct({
+    id: varint,
+    sentMs: varint,
+    /** The responding node's monotonic clock. */
+    monoMs: varint,
+    wallMs: varint,
+    ready: bool,
+    writable: bool,
+    version: ascii(32, /^[0-9A-Za-z.+-]*$/),
+    keys: varint,
+    bytes: varint,
+    hintsHeld: list(hintsForTarget, NODES_MAX),
+    members: list(struct({ name: nodeName, status: liveness, incarnation: varint }), NODES_MAX),
+    filling,
+    backup: backupState,
+    /** What the node would respond to a `reapRequest`. */
+    reaping: reapReady,
+  }),
+  // Only coordinators get the tail.
+  {
+    /** The keys that have a value. Absent while the node counts them. */
+    liveKeys: { tag: 90, schema: struct({ keys: varint }) },
+    /** Absent without a backup location. */
+    lastBackups: { tag: 99, schema: lastBackups },
+    runningJobs: { tag: 107, schema: runningJobs },
+    /** The last such alarm that the node has raised. */
+    majorityLost: { tag: 71, schema: majorityLost },
+    /** The vnodes that `hintsHeld` belong to, if there are any (rule 7). */
+    hintedVnodes: { tag: 127, schema: struct({ vnodes: list(varint, VNODES_MAX) }) },
+    /** The zone of the node's NATS server, if that is not the node's own. */
+    farServer: { tag: 128, schema: struct({ zone: zoneName }) },
+    /** What the node understands (`peer.ts`). */
+    capabilities: { tag: 192, schema: varint },
+    /** The node can store a vote or a delete, if only in its reserve. */
+    canCommit: { tag: 193, schema: bool },
+  },
+);
 
 /**
  * Tells coordinators that a storage node has switched away from a stalled NATS server, so recent requests may
@@ -70,9 +95,3 @@ export type HeartbeatAck = Infer<typeof heartbeatAck>;
 
 /** A node tells its coordinators that it has stored a change of the bucket properties (rule 23). */
 export const bucketsChanged = struct({});
-
-/** Follows a heartbeat ack that reports hints: the vnodes that they belong to (rule 7). */
-export const hintedVnodes = struct({ vnodes: list(varint, VNODES_MAX) });
-
-/** Follows the heartbeat ack of a node whose NATS server is in this other zone. */
-export const farServer = struct({ zone: zoneName });

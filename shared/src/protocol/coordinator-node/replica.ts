@@ -24,6 +24,7 @@ import {
   FULL_KEY_BYTES_MAX,
   NODES_MAX,
 } from '../limits.ts';
+import { withTail } from '../tail.ts';
 
 /**
  * Requests from a coordinator to a storage node about one key. Each has an id, which the reply repeats, and a
@@ -76,29 +77,35 @@ export const lead = struct({
  */
 const contextEpoch = varint;
 
-export const leadReply = struct({
-  id: varint,
-  /**
-   * `held`: a duplicate attempt arrived first, so nothing was minted. `closed`: the write is already
-   * superseded.
-   */
-  outcome: word('minted', 'held', 'closed'),
-  /** The write's context without what reap rounds have pruned, if that makes it smaller. */
-  context: optional(contextSchema),
-  /** The dots of the write; none when it is superseded. */
-  dots: list(dot, DOTS_PER_WRITE_MAX),
-  /** The time and `PackedTtl` of the stored write. A retry may have been sent with different ones. */
-  writtenAtMs: varint,
-  ttlSeconds: optional(varint),
-  contextEpoch,
-  /**
-   * The lead's whole state, in parts. It is sent when the write is superseded, so that the coordinator can
-   * still prove W copies (rule 22), and when the context is truncated.
-   */
-  part: varint,
-  parts: varint,
-  state,
-});
+/** Present if the put has a sibling on this replica, so that the client can be warned. It repeats the reply's id. */
+const siblingLeft = { tag: 115, schema: struct({ id: varint }), isAhead: true } as const;
+
+export const leadReply = withTail(
+  struct({
+    id: varint,
+    /**
+     * `held`: a duplicate attempt arrived first, so nothing was minted. `closed`: the write is already
+     * superseded.
+     */
+    outcome: word('minted', 'held', 'closed'),
+    /** The write's context without what reap rounds have pruned, if that makes it smaller. */
+    context: optional(contextSchema),
+    /** The dots of the write; none when it is superseded. */
+    dots: list(dot, DOTS_PER_WRITE_MAX),
+    /** The time and `PackedTtl` of the stored write. A retry may have been sent with different ones. */
+    writtenAtMs: varint,
+    ttlSeconds: optional(varint),
+    contextEpoch,
+    /**
+     * The lead's whole state, in parts. It is sent when the write is superseded, so that the coordinator can
+     * still prove W copies (rule 22), and when the context is truncated.
+     */
+    part: varint,
+    parts: varint,
+    state,
+  }),
+  { siblingLeft },
+);
 
 export const merge = struct({
   id: varint,
@@ -120,7 +127,7 @@ export const merge = struct({
   state,
 });
 
-export const mergeReply = struct({ id: varint });
+export const mergeReply = withTail(struct({ id: varint }), { siblingLeft });
 
 export const read = struct({
   id: varint,
@@ -180,9 +187,6 @@ export const refused = struct({
 
 /** Refuses a `lead` because the key has seen a higher sequence number from the same writer. */
 export const sequencePassed = struct({ id: varint });
-
-/** Precedes the `leadReply` or `mergeReply` to a put that has a sibling on that replica, so that the client can be warned. */
-export const siblingLeft = struct({ id: varint });
 
 export type Lead = Infer<typeof lead>;
 export type LeadReply = Infer<typeof leadReply>;

@@ -6,7 +6,7 @@ import { NODES_MAX } from '../limits.ts';
  * Messages for the alarm `majority_lost`. They only inform operators: no read or write depends on them.
  *
  *     member -> member       walTruncated  I lost commits and have not recovered them, which no topology shows
- *     member -> coordinator  majorityLost  with each heartbeat ack, the last such alarm that I raised
+ *     member -> coordinator  majorityLost  in each heartbeat ack, the last such alarm that I raised
  */
 export const walTruncated = struct({});
 

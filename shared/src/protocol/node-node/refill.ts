@@ -4,6 +4,7 @@ import { type Infer, id, list, struct, varint } from '../../codec/schema.ts';
 import { diskId } from '../../ring/topology.ts';
 import { FRAME_MESSAGES_MAX } from '../limits.ts';
 import { statePart } from '../state-part.ts';
+import { withTail } from '../tail.ts';
 
 /**
  * How a member whose disk was lost comes back with an empty one (rule 13):
@@ -19,28 +20,31 @@ export const replace = struct({ disk: diskId });
 /** The most rows that a request lists as already present in its range. */
 export const ROWS_COMPARED_MAX = 16 * ROWS_LISTED_MAX;
 
-export const refillRequest = struct({
-  id: varint,
-  vnode: varint,
-  /**
-   * Ring position prefixes, `first` inclusive to `end` exclusive. If they are equal, only `parts` is
-   * compared.
-   */
-  first: varint,
-  end: varint,
-  rows: list(struct({ offset: varint, hash: id(8) }), ROWS_COMPARED_MAX),
-  /**
-   * The requester's hashes of the vnode's subranges; equal ones are skipped. Empty while it is still building
-   * its tree.
-   */
-  parts: list(id(8), FANOUT),
-});
-
-/**
- * Precedes the request with this id: the requester's hashes of the leaves of the subrange that holds `first`. Equal
- * ones are skipped too. A source that does not get this reads the whole subrange.
- */
-export const refillLeaves = struct({ id: varint, leaves: list(id(8), FANOUT) });
+export const refillRequest = withTail(
+  struct({
+    id: varint,
+    vnode: varint,
+    /**
+     * Ring position prefixes, `first` inclusive to `end` exclusive. If they are equal, only `parts` is
+     * compared.
+     */
+    first: varint,
+    end: varint,
+    rows: list(struct({ offset: varint, hash: id(8) }), ROWS_COMPARED_MAX),
+    /**
+     * The requester's hashes of the vnode's subranges; equal ones are skipped. Empty while it is still building
+     * its tree.
+     */
+    parts: list(id(8), FANOUT),
+  }),
+  {
+    /**
+     * The request's id, and the requester's hashes of the leaves of the subrange that holds `first`. Equal ones are
+     * skipped too. Without them, the source reads the whole subrange.
+     */
+    refillLeaves: { tag: 82, schema: struct({ id: varint, leaves: list(id(8), FANOUT) }), isAhead: true },
+  },
+);
 
 export const refillResponse = struct({
   id: varint,

@@ -82,7 +82,7 @@ export const backupListResponse = struct({
   reason,
 });
 
-/** Follows each heartbeat ack of a member that has a backup location. */
+/** Part of each heartbeat ack of a member that has a backup location. */
 export const lastBackups = struct({
   /** When the newest complete and the newest degraded backup of its generation began, or 0 if there is none. */
   completeMs: varint,

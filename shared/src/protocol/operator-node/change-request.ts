@@ -2,6 +2,7 @@ import { nodeName } from '../../causality/dot.ts';
 import { ascii, bytes, type Infer, list, optional, struct, u8, varint, word } from '../../codec/schema.ts';
 import { topologyDigest } from '../../ring/topology.ts';
 import { DOCUMENT_BYTES_MAX } from '../node-node/paxos.ts';
+import { withTail } from '../tail.ts';
 
 /** The most nodes named in one change. */
 export const CHANGED_MAX = 32;
@@ -15,7 +16,6 @@ export const CHANGED_MAX = 32;
  *     member -> coordinator  changeResponse  the topology that would begin it
  *     coordinator -> member  releaseRequest  can you, and the coordinators that use you, follow a change of N?
  *     member -> coordinator  releaseResponse I can, and have this much room; these coordinators cannot
- *     member -> coordinator  removalSupport  comes first: I can follow a removal too; these coordinators cannot
  */
 export const changeRequest = struct({
   id: varint,
@@ -54,14 +54,22 @@ export const changeResponse = struct({
 /** A member of an earlier release does not respond. */
 export const releaseRequest = struct({ id: varint });
 
-export const releaseResponse = struct({
-  id: varint,
-  earlierCoordinators: list(nodeName, CHANGED_MAX),
-  /** The free space on the member's volume. Absent if it keeps its data in memory. */
-  freeBytes: optional(varint),
-});
-
-export const removalSupport = struct({ earlierCoordinators: list(nodeName, CHANGED_MAX) });
+export const releaseResponse = withTail(
+  struct({
+    id: varint,
+    earlierCoordinators: list(nodeName, CHANGED_MAX),
+    /** The free space on the member's volume. Absent if it keeps its data in memory. */
+    freeBytes: optional(varint),
+  }),
+  {
+    /** Present if the member can follow a removal too. These coordinators cannot. */
+    removalSupport: {
+      tag: 125,
+      schema: struct({ earlierCoordinators: list(nodeName, CHANGED_MAX) }),
+      isAhead: true,
+    },
+  },
+);
 
 export type ChangeRequestMessage = Infer<typeof changeRequest>;
 export type ReplicasRequestMessage = Infer<typeof replicasRequest>;

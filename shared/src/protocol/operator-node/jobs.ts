@@ -7,5 +7,5 @@ export const JOB_DONE = 10_000;
 const job = struct({ name: ascii(32, /^[a-z_]+$/), done: varint, leftMs: optional(varint) });
 export type JobReport = Infer<typeof job>;
 
-/** Follows a heartbeat ack while the node has background work to report. */
+/** Part of a heartbeat ack while the node has background work to report. */
 export const runningJobs = struct({ jobs: list(job, 64) });

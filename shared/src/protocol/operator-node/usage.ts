@@ -27,7 +27,4 @@ export const usageResponse = struct({
   buckets: list(struct({ name: storedName, keys: varint, bytes: varint }), USAGE_PAGE_BUCKETS),
 });
 
-/** Follows a heartbeat ack, unless the node is still counting: its keys that have a value. */
-export const liveKeys = struct({ keys: varint });
-
 export type UsagePage = Omit<Infer<typeof usageResponse>, 'id'>;

@@ -149,8 +149,7 @@ it('a reverse listing uses other owners than those of an earlier release, and ti
   const cluster = new Cluster(3, names);
   const { world } = cluster.story;
   // An earlier release skips the message, and does not show that it knows it.
-  for (const view of world.coordinator('p').members)
-    Object.defineProperty(view, 'knowsTouches', { get: () => false, set: () => {} });
+  for (const view of world.coordinator('p').members) view.peer.can = () => false;
   world.tap({ to: 'n1', kind: 'browse' }, 'drop');
   for (let i = 0; i < 3; i++) expect((await cluster.list({ reverse: 1 })).keys).toEqual(names.toReversed());
   world.tap({ to: 'n2', kind: 'browse' }, 'drop');

@@ -1,5 +1,6 @@
 import { Coordinator } from '@circlet/coordinator/core/coordinator.ts';
 import { emptyContext } from '@circlet/shared/causality/context.ts';
+import { withoutTail } from '@circlet/shared/testing/messages.ts';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Story } from '../story.ts';
 
@@ -121,7 +122,7 @@ it('a node that was rolled back to a release without touches does not count towa
   const story = new Story({ seed: 8, storage: 5, skew: () => ({ monoMs: 0, wallMs: 1.8e12 }) });
   const { world, A, B } = story;
   story.written(story.put('p', 'X', { w: 3, ttlSeconds: 600 }));
-  // No node has counted its keys, and the older ones do not respond to the question about their release.
+  // No node states its capabilities or has counted its keys, and the older ones do not respond to the probe.
   const older = new Set<string>();
   // oxlint-disable-next-line typescript/unbound-method -- the spy passes `this`
   const { handle } = Coordinator.prototype;
@@ -130,9 +131,8 @@ it('a node that was rolled back to a release without touches does not count towa
   spy.mockImplementation(function (this: Coordinator, event, now) {
     if (event.kind !== 'message') return handle.call(this, event, now);
     const { kind } = event.message;
-    return kind === 'liveKeys' || (kind === 'releaseResponse' && older.has(event.from.name))
-      ? []
-      : handle.call(this, event, now);
+    if (kind === 'releaseResponse' && older.has(event.from.name)) return [];
+    return handle.call(this, { ...event, message: withoutTail(event.message) }, now);
   });
   world.restart(story.C);
   world.run(10_000);

@@ -27,7 +27,7 @@ export function nodesIn(world: World, zone: string): readonly string[] {
   return world.storage.filter((name) => world.zoneOf(name) === zone);
 }
 
-const REQUESTS = /^(lead|merge|read|refused|siblingLeft|propose|vote|list|browse|change[sd]$|usage)/;
+const REQUESTS = /^(lead|merge|read|refused|propose|vote|list|browse|change[sd]$|usage)/;
 export const isRequest = (kind: MessageKind): boolean => REQUESTS.test(kind);
 
 /** Counts the frames of the wanted kinds that are delivered during `work`, and divides by `per`. */

@@ -1,14 +1,18 @@
 import { scoutName } from '@circlet/shared/protocol/coordinator-node/heartbeat.ts';
+import { coordinatorHeartbeat } from '@circlet/shared/protocol/peer.ts';
 import { expect, it } from 'vitest';
 import { Coordinators } from './coordinators.ts';
 import type { Step } from '../effects.ts';
 
+const CURRENT = coordinatorHeartbeat(0);
+const EARLIER = { kind: 'heartbeat', id: 0, sentMs: 0 } as const;
+
 it('a rerouted storage node notifies each coordinator seen in the last ten seconds, once', () => {
   const coordinators = new Coordinators();
-  coordinators.onHeartbeat('old', 1, 0);
-  coordinators.onHeartbeat('gone', 1, 1);
-  coordinators.onHeartbeat('old', 1, 9_000);
-  coordinators.onHeartbeat('new', 1, 11_000);
+  coordinators.onHeartbeat('old', CURRENT, 0);
+  coordinators.onHeartbeat('gone', CURRENT, 1);
+  coordinators.onHeartbeat('old', CURRENT, 9_000);
+  coordinators.onHeartbeat('new', CURRENT, 11_000);
   const step: Step = { now: { monoMs: 11_500, wallMs: 0 }, effects: [] };
   coordinators.announce(step, 'rerouted');
   expect(step.effects).toEqual(
@@ -23,9 +27,9 @@ it('a rerouted storage node notifies each coordinator seen in the last ten secon
 it('a coordinator counts as an earlier release until it is upgraded or has been silent for ten seconds', () => {
   const coordinators = new Coordinators();
   for (const name of ['upgraded', 'gone', scoutName(new Uint8Array(8)), 'earlier'])
-    coordinators.onHeartbeat(name, 0, 0);
-  coordinators.onHeartbeat('upgraded', 1, 1_000);
+    coordinators.onHeartbeat(name, EARLIER, 0);
+  coordinators.onHeartbeat('upgraded', CURRENT, 1_000);
   expect(coordinators.unableToFollow('resize')).toEqual(['gone', 'earlier']);
-  coordinators.onHeartbeat('earlier', 0, 10_000);
+  coordinators.onHeartbeat('earlier', EARLIER, 10_000);
   expect(coordinators.unableToFollow('resize')).toEqual(['earlier']);
 });

@@ -1,5 +1,7 @@
 import { CHANGED_MAX } from '@circlet/shared/protocol/operator-node/change-request.ts';
-import { FOLLOWS, isScout } from '@circlet/shared/protocol/coordinator-node/heartbeat.ts';
+import { isScout } from '@circlet/shared/protocol/coordinator-node/heartbeat.ts';
+import type { MessageOf } from '@circlet/shared/protocol/message.ts';
+import { type Capability, Peer } from '@circlet/shared/protocol/peer.ts';
 import { send, type Step } from '../effects.ts';
 
 /**
@@ -14,12 +16,14 @@ const KNOWN_MS = 10_000;
  */
 export class Coordinators {
   /** Each coordinator's last heartbeat, by name, oldest first. */
-  private readonly lastHeartbeats = new Map<string, { readonly id: number; readonly atMs: number }>();
+  private readonly lastHeartbeats = new Map<string, { readonly peer: Peer; readonly atMs: number }>();
 
-  onHeartbeat(name: string, id: number, nowMs: number): void {
+  onHeartbeat(name: string, heartbeat: MessageOf<'heartbeat'>, nowMs: number): void {
     if (isScout(name)) return;
+    const peer = new Peer();
+    peer.learn(heartbeat);
     this.lastHeartbeats.delete(name);
-    this.lastHeartbeats.set(name, { id, atMs: nowMs });
+    this.lastHeartbeats.set(name, { peer, atMs: nowMs });
     for (const [oldest, { atMs }] of this.lastHeartbeats) {
       if (nowMs - atMs < KNOWN_MS) break;
       this.lastHeartbeats.delete(oldest);
@@ -31,9 +35,9 @@ export class Coordinators {
     return [...this.lastHeartbeats.keys()].at(-1);
   }
 
-  /** Returns the coordinators whose release cannot follow this kind of change. */
-  unableToFollow(change: keyof typeof FOLLOWS): readonly string[] {
-    const earlier = [...this.lastHeartbeats].filter(([, { id }]) => id < FOLLOWS[change]);
+  /** Returns the coordinators that cannot follow this kind of change. */
+  unableToFollow(change: Capability): readonly string[] {
+    const earlier = [...this.lastHeartbeats].filter(([, { peer }]) => !peer.can(change));
     return earlier.slice(0, CHANGED_MAX).map(([name]) => name);
   }
 

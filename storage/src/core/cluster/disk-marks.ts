@@ -2,6 +2,7 @@ import type { Mark } from '@circlet/shared/protocol/node-node/disk-mark.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
+import { MARK_HEARTBEAT_ID } from '@circlet/shared/protocol/peer.ts';
 import { log, send, type Step, toPeer } from '../effects.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import type { Store } from '../store/store.ts';
@@ -17,9 +18,6 @@ import {
 } from './disk-history.ts';
 import type { Gossip } from './gossip.ts';
 import type { MarkWait } from './mark-wait.ts';
-
-/** The `id` of the heartbeat that follows a `diskMark`. A peer that answers only this is of a release without marks. */
-export const MARK_HEARTBEAT_ID = 2;
 
 /** The peers that get a mark in one second. Sending each mark to all would be quadratic in the cluster's size. */
 const WITNESSES = 6;

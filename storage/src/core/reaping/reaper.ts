@@ -222,7 +222,7 @@ export class Reaper {
   }
 
   private obstacle({ isSettled, hints }: ReapCondition): Obstacle {
-    // By this obstacle, coordinators tell a node that cannot write from one that is only full.
+    // This comes first, because some coordinators read it in place of `canCommit` (`protocol/peer.ts`).
     if (this.options.store.readOnly) return 'space';
     if (!isSettled) return 'start';
     if (hints > 0) return 'hints';

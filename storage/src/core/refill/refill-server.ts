@@ -34,8 +34,6 @@ export interface RefillServerOptions {
 export class RefillServer {
   private readonly options: RefillServerOptions;
   private readonly answered = new DuplicateFilter();
-  /** What each peer sent ahead of its latest request. */
-  private readonly leaves = new Map<string, MessageOf<'refillLeaves'>>();
   private current: { readonly ring: Ring; readonly trees: Trees } | undefined;
 
   constructor(options: RefillServerOptions) {
@@ -44,10 +42,6 @@ export class RefillServer {
 
   adopt(ring: Ring, trees: Trees): void {
     this.current = { ring, trees };
-  }
-
-  onLeaves(from: string, message: MessageOf<'refillLeaves'>): void {
-    this.leaves.set(from, message);
   }
 
   /** Throws {@link DecodeError} before changing anything. */
@@ -61,13 +55,7 @@ export class RefillServer {
     const source = { store, trees, vnodes: ring.vnodes };
     const respond: Slice = (later, size) => {
       if (!this.answered.add(from, request.id)) return undefined;
-      const ahead = this.leaves.get(from);
-      const { pages, work } = refillPages(
-        source,
-        request,
-        ahead?.id === request.id ? ahead.leaves : [],
-        size,
-      );
+      const { pages, work } = refillPages(source, request, request.refillLeaves?.leaves ?? [], size);
       for (const page of pages) later.effects.push(toPeer(from, page));
       return work;
     };

@@ -232,9 +232,10 @@ export class Refill {
     };
     const rows = positions.map(({ prefix, hash }) => ({ offset: prefix - first, hash: shortHash(hash) }));
     const leaves = childHashes(this.trees, rangeOf(first, 1, this.vnodes));
-    if (leaves.some((hash) => hash !== EMPTY_SHORT_HASH))
-      step.effects.push(toPeer(source.owner, { kind: 'refillLeaves', id, leaves }));
-    step.effects.push(toPeer(source.owner, { kind: 'refillRequest', id, vnode, first, end, rows, parts }));
+    const refillLeaves = leaves.some((hash) => hash !== EMPTY_SHORT_HASH) ? { id, leaves } : undefined;
+    step.effects.push(
+      toPeer(source.owner, { kind: 'refillRequest', id, vnode, first, end, rows, parts, refillLeaves }),
+    );
     return { rows: rows.length, bytes: valueBytes(positions.flatMap((position) => position.entries)) };
   }
 }

@@ -252,8 +252,7 @@ export class ReplicaServer {
     if (result.row !== undefined) this.replicas.write(step, table, at, before, result.row);
     else if (!isWriteReplica) this.addTargetSlots(step, at, before, hintSlots);
     alarmOnDoubleDots(step, result.doubleDots);
-    if (result.hasSibling === true && !message.deleted)
-      step.effects.push(send(addressOf(from), { kind: 'siblingLeft', id: message.id }));
+    const hasSibling = result.hasSibling === true && !message.deleted;
     const after = result.row ?? before;
     const includesState = result.outcome === 'closed' || isTruncated(message.context);
     const states = includesState && isRow(after) ? inParts(after.state) : NO_STATES;
@@ -270,6 +269,7 @@ export class ReplicaServer {
         part,
         parts: states.length,
         state: states[part] as Uint8Array,
+        siblingLeft: hasSibling && part === 0 ? { id: message.id } : undefined,
       };
       step.effects.push(send(addressOf(from), reply));
     }
@@ -316,9 +316,9 @@ export class ReplicaServer {
     this.replicas.mutations++;
     this.replicas.storeMerged(step, isWriteReplica ? 'rows' : 'hints', at, before, result);
     // Writes at the same time in two zones have different leads, neither of which sees the other write.
-    if (result.kind === 'merged' && leavesSibling(incoming, result.row))
-      step.effects.push(send(addressOf(from), { kind: 'siblingLeft', id: message.id }));
-    step.effects.push(send(addressOf(from), { kind: 'mergeReply', id: message.id }));
+    const hasSibling = result.kind === 'merged' && leavesSibling(incoming, result.row);
+    const siblingLeft = hasSibling ? { id: message.id } : undefined;
+    step.effects.push(send(addressOf(from), { kind: 'mergeReply', id: message.id, siblingLeft }));
   }
 
   /**
