@@ -1,10 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
-import type { CoordinatorPod } from '@circlet/coordinator/pod.ts';
-import { QUORUM } from '@circlet/coordinator/testing/scripted-env.ts';
-import { assert } from '@circlet/shared/assert.ts';
-import { expiryOf } from '@circlet/shared/causality/ttl.ts';
-import { fullKey } from '@circlet/shared/ring/key.ts';
 import { clientAt, preferenceList, textAt } from '../testing/client.ts';
 import { type EmbeddedOptions, startEmbedded } from './embedded.ts';
 
@@ -37,21 +32,4 @@ it('a restarted replica has received its hints when startReplica resolves', asyn
   await cluster.startReplica(owner);
   for (const name of others) await cluster.stopReplica(name);
   expect(await textAt(cluster.url, 'b', 'k', { r: 1 })).toBe('missed');
-});
-
-// @rule 42
-it('a touch that names one value to the coordinator pod gives its sibling no expiry', async () => {
-  let pod!: CoordinatorPod;
-  const cluster = await startEmbedded({ ...QUIET, addRoutes: (_, own) => (pod = own) });
-  onTestFinished(() => cluster.stop());
-  for (const body of ['a', 'b']) await fetch(`${cluster.url}/v1/kv/b/k`, { method: 'PUT', body });
-  const request = { key: fullKey(Buffer.from('b'), Buffer.from('k')), quorum: QUORUM, atMs: Date.now() };
-  const siblings = async () => {
-    const response = await pod.submit({ ...request, kind: 'get', atLeast: undefined });
-    assert(response.kind === 'read', 'the get succeeds');
-    return response.read.state.siblings;
-  };
-  const only = (await siblings()).slice(0, 1).map(({ writeId }) => writeId);
-  await pod.submit({ ...request, kind: 'touch', expiresAtMs: request.atMs + 60_000, only });
-  expect((await siblings()).map(expiryOf)).toEqual([expect.any(Number), undefined]);
 });

@@ -1,18 +1,15 @@
 import {
-  type Context,
   contextOf,
   contextWith,
   delta,
-  emptyContext,
   isAtLeast,
   singleAttemptWrites,
 } from '@circlet/shared/causality/context.ts';
-import { asOf, touched } from '@circlet/shared/causality/expiry.ts';
+import { asOf } from '@circlet/shared/causality/expiry.ts';
 import {
   emptyState,
   findWrite,
   type KeyState,
-  knowsWrite,
   liveSiblings,
   merge,
   stateOfOnly,
@@ -27,9 +24,13 @@ import { PreferenceLists } from '@circlet/shared/ring/preference-list.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { UsageRequest, UsageResponse } from '../src/core/admin/operator-requests.ts';
 import type { AtomicFailure, AtomicRequest, AtomicResponse } from '../src/core/atomic/contract.ts';
-import type { Failure, Quorum } from '../src/core/client.ts';
+import type { Failure, Outcome } from '../src/core/client.ts';
 import type { ClientResponse } from '../src/core/responses.ts';
-import { etagOf } from '../src/core/request/etag.ts';
+import { type Action, Failed, type ReadAction, type WriteAction } from '../src/core/request/flow.ts';
+import { flowOf } from '../src/core/request/kinds/flow-of.ts';
+import { isAllOnOwners } from '../src/core/request/last-write.ts';
+import type { FlowEnv } from '../src/core/request/run.ts';
+import type { Written } from '../src/core/write/write.ts';
 import { MemoryAtomicKeys } from './memory-atomic-keys.ts';
 import { nodeReport as pulseOf } from './node-report.ts';
 import type { ListResponse, ListRequest } from '../src/core/list/page.ts';
@@ -39,10 +40,8 @@ import type { CoordinatorPort, NodeStatus, Submission } from '../src/service/por
 
 export const CLUSTER_KEY = sipKey(new Uint8Array(16).fill(7));
 
-type Write = Extract<Submission, { readonly kind: 'write' }>;
-
 /**
- * Simulates a coordinator and its replicas with one in-memory map. It uses the real merge and real contexts,
+ * Simulates a coordinator and its replicas with one in-memory map. It uses the real kinds of write, merge and contexts,
  * so the HTTP layer meets siblings, tombstones, stale contexts and failures.
  */
 export class MemoryPort implements CoordinatorPort {
@@ -50,6 +49,10 @@ export class MemoryPort implements CoordinatorPort {
    * Client requests, in order. Requests for the bucket registry, whose bucket starts with NUL, are left out.
    */
   readonly submitted: Submission[] = [];
+  /** The steps that clients' writes have taken, in order. */
+  readonly actions: Action[] = [];
+  /** How long each of those steps takes. */
+  actionMs = 0;
   readonly atomicSubmitted: Omit<AtomicRequest, 'id'>[] = [];
   readonly listed: Omit<ListRequest, 'id'>[] = [];
   readonly watches: ScriptedWatch[] = [];
@@ -69,25 +72,33 @@ export class MemoryPort implements CoordinatorPort {
   private readonly states = new Map<string, KeyState>();
   private readonly atomicKeys = new MemoryAtomicKeys();
   private counter = 0;
+  private readonly env: FlowEnv = {
+    etagKey: CLUSTER_KEY,
+    nowMs: () => this.actions.length * this.actionMs,
+    replicas: () => this.cluster.replicas,
+    isAllOnOwners: () => isAllOnOwners(this.cluster.ring?.topology, (node) => this.cluster.node(node)),
+  };
 
   async submit(request: Submission): Promise<ClientResponse> {
     const isFromClient = request.key[1] !== 0;
     if (isFromClient) this.submitted.push(request);
     if (isFromClient) await this.hold?.();
-    const failure = (isFromClient ? this.failures.shift() : undefined) ?? this.quorumFailure(request);
-    if (
-      failure?.code === 'quorum_unavailable' &&
-      request.kind === 'get' &&
-      request.quorum.withoutOwners === 'proceed'
-    ) {
-      const found = this.get(request.key, undefined, request.atMs);
-      return found.kind === 'read' ? { ...found, read: { ...found.read, isPartial: true } } : found;
+    const injected = (): Failure | undefined => (isFromClient ? this.failures.shift() : undefined);
+    if (request.kind === 'get') {
+      const result = this.read(request.key, request, injected());
+      return result instanceof Failed ? { kind: 'failed', failure: result.failure } : result;
     }
-    if (failure !== undefined) return { kind: 'failed', failure };
-    if (request.kind === 'touch') return this.touch(request.key, request.atMs, request.expiresAtMs);
-    return request.kind === 'get'
-      ? this.get(request.key, request.atLeast, request.atMs)
-      : this.write(request);
+    const flow = flowOf(this.env, { ...request, id: 0 });
+    for (let next = flow.next(); ; ) {
+      if (next.done === true) return next.value;
+      const action = next.value;
+      if (isFromClient) this.actions.push(action);
+      let result: unknown;
+      if (action.kind === 'read') result = this.read(request.key, action, injected());
+      else if (action.kind === 'write') result = this.write(request.key, action, injected());
+      else result = await request.mergesToDelete?.(action.read);
+      next = result instanceof Failed ? flow.throw(result) : flow.next(result);
+    }
   }
 
   async atomic(request: Omit<AtomicRequest, 'id'>): Promise<AtomicResponse> {
@@ -154,85 +165,51 @@ export class MemoryPort implements CoordinatorPort {
     this.states.set(latin1(key), change(this.stateOf(key)));
   }
 
-  private quorumFailure({ quorum, kind }: Submission): Failure | undefined {
-    const need = needed(quorum, kind);
-    if (need <= this.up) return undefined;
-    return {
-      code: 'quorum_unavailable',
-      need,
-      got: this.up,
-      from: 'any',
-      outcome: kind === 'get' ? undefined : 'none',
-    };
+  private shortOf(need: number, outcome: Outcome | undefined): Failure | undefined {
+    return need <= this.up
+      ? undefined
+      : { code: 'quorum_unavailable', need, got: this.up, from: 'any', outcome };
   }
 
-  private get(key: Uint8Array, atLeast: Context | undefined, atMs: number): ClientResponse {
+  private read(
+    key: Uint8Array,
+    { quorum, atLeast, atMs }: Pick<ReadAction, 'quorum' | 'atLeast' | 'atMs'>,
+    failure = this.shortOf(Math.max(quorum.r, quorum.pr), undefined),
+  ): ClientResponse | Failed {
+    const isPartial = failure?.code === 'quorum_unavailable' && quorum.withoutOwners === 'proceed';
+    if (failure !== undefined && !isPartial) return new Failed(failure);
     const state = asOf(this.stateOf(key), atMs);
-    if (atLeast !== undefined && !isAtLeast(state, atLeast)) {
-      return { kind: 'failed', failure: { code: 'stale_replicas' } };
-    }
-    return { kind: 'read', read: { state, context: contextOf(state, new Set()), atMs } };
+    if (atLeast !== undefined && !isAtLeast(state, atLeast)) return new Failed({ code: 'stale_replicas' });
+    return { kind: 'read', read: { state, context: contextOf(state, new Set()), atMs, isPartial } };
   }
 
-  private touch(key: Uint8Array, atMs: number, expiresAtMs: number): ClientResponse {
-    const state = touched(this.stateOf(key), atMs, expiresAtMs);
-    if (state === undefined) return failed({ code: 'history_full' });
-    if (state.siblings.length > 0) this.states.set(latin1(key), state);
-    return this.get(key, undefined, atMs);
-  }
-
-  private write({ key, write, context, condition, returnValue }: Write): ClientResponse {
+  private write(
+    key: Uint8Array,
+    { quorum, write, context, found }: WriteAction,
+    failure = this.shortOf(Math.max(quorum.w, quorum.pw), 'none'),
+  ): Written | Failed {
+    if (failure !== undefined) return new Failed(failure);
     const state = asOf(this.stateOf(key), write.writtenAtMs);
-    const read = contextOf(state, new Set());
-    const etag =
-      liveSiblings(state).length > 0
-        ? etagOf(
-            CLUSTER_KEY,
-            state.siblings.map(({ writeId }) => writeId),
-          )
-        : undefined;
-    const known = findWrite(state, write.writeId);
-    const isKnown = knowsWrite(state, write.writeId);
-    if (!isKnown && condition?.kind === 'absent' && etag !== undefined)
-      return failed({ code: 'precondition_failed', etag });
-    if (
-      !isKnown &&
-      condition?.kind === 'matches' &&
-      (etag === undefined || !condition.etags.some((tag) => tag === '*' || tag === etag))
-    ) {
-      return failed({ code: 'precondition_failed', etag });
-    }
-    const readsFirst = condition !== undefined || (write.deleted && context === undefined);
-    const isAlone = state.siblings.every(({ writeId }) => writeId === write.writeId);
-    const replaced = context ?? (readsFirst && (!isKnown || isAlone) ? read : emptyContext);
-    if (!isKnown && write.deleted && context === undefined && state.siblings.length === 0)
-      return { kind: 'nothing', context: read };
     const isMismatch = state.siblings.some(
       ({ writeId }) =>
         write.keyed && writeId.slice(0, 8) === write.writeId.slice(0, 8) && writeId !== write.writeId,
     );
-    if (isMismatch) return failed({ code: 'idempotency_mismatch' });
-    const dots = known?.dots ?? [{ actor: 'node-1.AAAAAAAAAAA.1', counter: ++this.counter }];
-    const change = delta(replaced, { ...write, dots });
-    const { state: next } = merge(state, change, new Set(singleAttemptWrites(replaced)));
-    if (next.siblings.length > state.siblings.length && next.siblings.length > this.siblingsMax) {
-      return failed({ code: 'too_many_siblings' });
-    }
+    if (isMismatch && found === undefined) return new Failed({ code: 'idempotency_mismatch' });
+    const dots = findWrite(state, write.writeId)?.dots ?? [
+      { actor: 'node-1.AAAAAAAAAAA.1', counter: ++this.counter },
+    ];
+    const next =
+      found?.state ??
+      merge(state, delta(context, { ...write, dots }), new Set(singleAttemptWrites(context))).state;
+    if (next.siblings.length > state.siblings.length && next.siblings.length > this.siblingsMax)
+      return new Failed({ code: 'too_many_siblings' });
     this.states.set(latin1(key), next);
-    const returned = contextWith(replaced, write.writeId, dots, false);
-    if (returnValue) return this.get(key, returned, write.writtenAtMs);
-    const deleted =
-      write.deleted && context === undefined ? { state, context: read, atMs: write.writtenAtMs } : undefined;
-    return { kind: 'written', context: returned, writeId: write.writeId, deleted };
+    return {
+      kind: 'written',
+      context: contextWith(context, write.writeId, dots, false),
+      writeId: write.writeId,
+    };
   }
-}
-
-function needed({ r, w, pr, pw }: Quorum, kind: Submission['kind']): number {
-  return kind === 'get' ? Math.max(r, pr) : Math.max(w, pw);
-}
-
-function failed(failure: Failure): ClientResponse {
-  return { kind: 'failed', failure };
 }
 
 /** Returns a state whose history contains only these siblings. */

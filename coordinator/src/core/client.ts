@@ -87,17 +87,47 @@ export interface GetRequest extends RequestBase {
   readonly reportedBy?: string | undefined;
 }
 
+/** What readers get if a key has siblings: all of them, the last one, or their merge by the bucket's reconciler. */
+export type SiblingPolicy = 'siblings' | 'lww' | 'reconciler';
+
+/** The kinds of put and delete. Each has one function in `request/kinds/`, and so has a touch. */
+export type Intent =
+  /** Replaces what the client's context covers. This is Dynamo's put, and the only kind that does not read first. */
+  | { readonly kind: 'plain' }
+  /** A plain put whose value takes over the key's expiry. */
+  | { readonly kind: 'keepTtl' }
+  | { readonly kind: 'conditional'; readonly condition: Condition }
+  /** A delete without a context. */
+  | { readonly kind: 'blindDelete'; readonly condition: Condition | undefined }
+  /** A put that replaces whatever a read finds. Its write id is never keyed (rule 43). */
+  | ({ readonly kind: 'replace'; readonly condition: Condition | undefined } & Replace)
+  /** A write that must get the latest timestamp. It replaces only what its context covers. */
+  | { readonly kind: 'lww'; readonly condition: Condition | undefined }
+  /** An `lww` put without a context, which also removes the values that it beats (rule 42). */
+  | { readonly kind: 'lwwOverwrite'; readonly isRequested: boolean };
+
+export type IntentOf<Kind extends Intent['kind']> = Extract<Intent, { readonly kind: Kind }>;
+
+export interface Replace {
+  /** What all attempts share. Undefined without an Idempotency-Key. */
+  readonly marker: Marker | undefined;
+  /** The client says that an earlier attempt has an unknown outcome. */
+  readonly isRetry: boolean;
+}
+
 export interface WriteRequest extends RequestBase {
   readonly kind: 'write';
+  readonly intent: Intent;
   readonly write: NewWrite;
   readonly context: Context | undefined;
-  readonly condition: Condition | undefined;
+  readonly policy: SiblingPolicy;
+  /**
+   * The value takes over the expiry of the key's values, `orElse` this TTL if they never expire. If the key has no value,
+   * the write's own TTL applies.
+   */
+  readonly keepsTtl: { readonly orElse: PackedTtl | undefined } | undefined;
   /** Respond like a get whose result is at least as new as the write. */
   readonly returnValue: boolean;
-  /** For a put without a context: it replaces whatever a read finds (rule 43). Its write id is not keyed. */
-  readonly replace?:
-    | { readonly marker: Marker | undefined; readonly isRetry?: boolean | undefined }
-    | undefined;
 }
 
 /** What a client is told about a successful write. */
@@ -115,8 +145,7 @@ export interface TouchRequest extends RequestBase {
   readonly atMs: number;
   /** Infinite for no expiry. */
   readonly expiresAtMs: number;
-  /** Touches only the values of these writes. */
-  readonly only?: readonly WriteId[] | undefined;
+  readonly policy: SiblingPolicy;
 }
 
 export type ClientRequest = GetRequest | WriteRequest | TouchRequest;

@@ -14,7 +14,7 @@ import {
 } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import { encodeTopology, NO_TOPOLOGY, NO_NODE, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
-import type { GetRequest, WriteRequest } from './client.ts';
+import type { Condition, GetRequest, WriteRequest } from './client.ts';
 import { RECONNECT_MS } from './cluster/reconnections.ts';
 import type { CoordinatorResponse } from './responses.ts';
 import { Admission } from './admission/admission.ts';
@@ -192,10 +192,17 @@ const put: Omit<WriteRequest, 'id'> = {
     body: new Uint8Array(300),
   },
   context: undefined,
-  condition: undefined,
+  intent: { kind: 'plain' },
+  policy: 'siblings',
+  keepsTtl: undefined,
   returnValue: false,
 };
-const remove = { ...put, write: { ...put.write, deleted: true, body: new Uint8Array(0) } };
+const conditional = (condition: Condition) => ({ intent: { kind: 'conditional' as const, condition } });
+const remove = {
+  ...put,
+  intent: { kind: 'blindDelete' as const, condition: undefined },
+  write: { ...put.write, deleted: true, body: new Uint8Array(0) },
+};
 
 describe('startup', () => {
   // @rule 12
@@ -654,9 +661,9 @@ describe('writes that read first', () => {
   it('only conditional writes and deletes without a context read first', () => {
     for (const [request, reads] of [
       [put, 0],
-      [{ ...put, condition: { kind: 'absent' as const } }, 1],
+      [{ ...put, ...conditional({ kind: 'absent' }) }, 1],
       [remove, 1],
-      [{ ...remove, context: { history: historyOf([dotOf('a')]), writes: [] } }, 0],
+      [{ ...remove, intent: put.intent, context: { history: historyOf([dotOf('a')]), writes: [] } }, 0],
     ] as const) {
       const rig = Rig.up();
       rig.request(request);
@@ -703,7 +710,7 @@ describe('writes that read first', () => {
     for (const context of [undefined, { history: historyOf([dotOf('c', 9)]), writes: [] }]) {
       const rig = Rig.up();
       const condition = { kind: 'matches' as const, etags: [etagOf(DIGEST_KEY, [idOf('Y')])] };
-      rig.request({ ...put, context, condition, quorum: { ...QUORUM, r: 1 } });
+      rig.request({ ...put, context, ...conditional(condition), quorum: { ...QUORUM, r: 1 } });
       const { id } = rig.lastTo('a', 'read');
       rig.receive('a', {
         kind: 'readReply',
@@ -869,8 +876,11 @@ describe('requests lost with a stalled NATS server', () => {
 
 describe('retries of a write that reads first, after a lost response', () => {
   const keyed = { ...put, write: { ...put.write, keyed: true } };
-  const absent = { ...keyed, condition: { kind: 'absent' as const } };
-  const matching = { ...keyed, condition: { kind: 'matches' as const, etags: ['"what was there before"'] } };
+  const absent = { ...keyed, ...conditional({ kind: 'absent' as const }) };
+  const matching = {
+    ...keyed,
+    ...conditional({ kind: 'matches' as const, etags: ['"what was there before"'] }),
+  };
   const removal = { ...remove, write: { ...remove.write, keyed: true } };
   const own = sibling('X', 'a', 2);
   const tombstone = { ...own, deleted: true, body: new Uint8Array(0) };
@@ -1007,7 +1017,7 @@ describe('conditions (rule 17)', () => {
     ] as const) {
       const rig = Rig.up();
       const condition = { kind: 'matches' as const, etags: [etagOf(DIGEST_KEY, ids)] };
-      const id = rig.request({ ...put, condition, quorum });
+      const id = rig.request({ ...put, ...conditional(condition), quorum });
       replyWith(rig, sibling('Y', 'a'), tombstone);
       expect(rig.to('a', 'lead')).toHaveLength(isMet ? 1 : 0);
       if (!isMet) {
@@ -1020,7 +1030,7 @@ describe('conditions (rule 17)', () => {
   it('a conditional delete with a context writes its tombstone even if the key has no value', () => {
     const rig = Rig.up();
     const context = { history: historyOf([dotOf('c', 9)]), writes: [] };
-    const id = rig.request({ ...remove, context, condition: { kind: 'absent' }, quorum });
+    const id = rig.request({ ...remove, context, ...conditional({ kind: 'absent' }), quorum });
     replyWith(rig, tombstone);
     expect(rig.responses.get(id)).toBeUndefined();
     expect(rig.lastTo('a', 'lead')).toMatchObject({ deleted: true, context });

@@ -24,7 +24,8 @@ import { INQUIRY_LIMITS, NodeForwarder, USAGE_LIMITS } from './admin/node-forwar
 import { ClusterState } from './cluster/cluster-state.ts';
 import { HEARTBEAT_RETRY_MS } from './cluster/node-view.ts';
 import { Operations } from './rpc/operations.ts';
-import { type RequestLimits, RequestExecutor } from './request/request-executor.ts';
+import { ActiveRequests, type RequestLimits } from './request/active-requests.ts';
+import { RequestExecutor } from './request/request-executor.ts';
 import { type CoordinatorEffect, type CoordinatorTimer, Step } from './step.ts';
 import type { WatchPull, WatchRequest } from './watch/contract.ts';
 import { QuorumReads } from './watch/reads.ts';
@@ -33,6 +34,13 @@ import { Watches } from './watch/watches.ts';
 export interface RequestEvent {
   readonly kind: 'request';
   readonly request: ClientRequest;
+}
+
+/** The pod's answer to a `ReconcileAction`. */
+export interface ReconciledEvent {
+  readonly kind: 'reconciled';
+  readonly id: number;
+  readonly isDeleted: boolean;
 }
 
 export interface AtomicEvent {
@@ -108,6 +116,7 @@ export type ApiEvent =
   | LockEvent
   | StreamEvent
   | RequestEvent
+  | ReconciledEvent
   | AtomicEvent
   | ListEvent
   | ChangeEvent
@@ -140,6 +149,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
   readonly clusterState: ClusterState;
   private readonly step = new Step();
   private readonly operations: Operations;
+  private readonly requests: ActiveRequests;
   private readonly executor: RequestExecutor;
   private readonly atomicExecutor: AtomicExecutor;
   private readonly changes: TopologyChanges;
@@ -154,13 +164,14 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     const { cluster, clusterKey, siblingsMax, zone } = options;
     this.clusterState = new ClusterState(this.step, cluster, clusterKey, options.smallBytesMax, zone);
     this.operations = new Operations(this.step, this.clusterState, clusterKey, siblingsMax);
-    this.executor = new RequestExecutor(this.step, this.clusterState, this.operations, options);
-    this.atomicExecutor = new AtomicExecutor(this.step, this.clusterState, this.operations, this.executor);
+    this.requests = new ActiveRequests(this.step, this.clusterState, this.operations, options);
+    this.executor = new RequestExecutor(this.step, this.clusterState, this.operations, this.requests);
+    this.atomicExecutor = new AtomicExecutor(this.step, this.clusterState, this.operations, this.requests);
     this.changes = new TopologyChanges(this.step, this.clusterState);
     this.forwarder = new NodeForwarder(this.step, this.clusterState);
     this.usageForwarder = new NodeForwarder(this.step, this.clusterState, USAGE_LIMITS);
     this.listings = new Listings(this.step, this.clusterState, this.operations);
-    const { step, clusterState, operations, executor, atomicExecutor } = this;
+    const { step, clusterState, operations, requests, atomicExecutor } = this;
     // A node that is not ready has the most to tell.
     const reachable = {
       get ring() {
@@ -169,9 +180,9 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
       isUsable: (name: string) => clusterState.isConnected && clusterState.statusOf(name).reachable,
     };
     this.inquiries = new NodeForwarder(step, reachable, INQUIRY_LIMITS);
-    const reads = new QuorumReads(step, clusterState, operations, executor, atomicExecutor);
+    const reads = new QuorumReads(step, clusterState, operations, requests, atomicExecutor);
     this.watches = new Watches(step, clusterState, reads, clusterKey);
-    this.locks = new Locks(step, executor, atomicExecutor, this.watches, clusterKey);
+    this.locks = new Locks(step, requests, atomicExecutor, this.watches, clusterKey);
   }
 
   handle(event: CoordinatorEvent, now: Now): readonly CoordinatorEffect[] {
@@ -184,6 +195,9 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         break;
       case 'request':
         this.executor.begin(event.request);
+        break;
+      case 'reconciled':
+        this.executor.onReconciled(event.id, event.isDeleted);
         break;
       case 'atomic':
         this.atomicExecutor.begin(event.request);
@@ -382,7 +396,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         this.inquiries.expire(timer.messageId);
         break;
       case 'admission':
-        this.executor.transfers.expire(timer.id);
+        this.requests.transfers.expire(timer.id);
         break;
       case 'watchExpiry':
         this.watches.onExpiry(timer.feed);

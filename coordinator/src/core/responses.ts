@@ -1,10 +1,11 @@
 import type { Context } from '@circlet/shared/causality/context.ts';
-import type { WriteId } from '@circlet/shared/causality/key-state.ts';
+import type { Sibling, WriteId } from '@circlet/shared/causality/key-state.ts';
 import type { OperationReport, OperationEvent } from './rpc/report.ts';
 import type { TopologyChangeResponse, NodeResponse } from './admin/operator-requests.ts';
 import type { AtomicResponse } from './atomic/contract.ts';
 import type { ListResponse } from './list/page.ts';
 import type { LockResponse } from './locks/contract.ts';
+import type { ReconcileAction } from './request/flow.ts';
 import type { WatchResponse } from './watch/contract.ts';
 import type { ReadResult, Failure, WriteRemarks } from './client.ts';
 
@@ -16,7 +17,8 @@ export type CoordinatorResponse =
   | ListResponse
   | WatchResponse
   | OperatorResponse
-  | OperationEvent;
+  | OperationEvent
+  | ReconcileAction;
 
 export type OperatorResponse = TopologyChangeResponse | NodeResponse;
 
@@ -31,16 +33,27 @@ export type ClientResponse = ClientResult &
      * For a write without an Idempotency-Key: a second lead may have minted a dot for it, or may still do so.
      */
     readonly mayHaveDuplicateAttempt?: true;
+    /** A get, or the read before an `lww` write, got fewer than R replies. */
+    readonly isDegraded?: boolean;
+    /** In an `lww` bucket: this is a retry of a stored write, and a later write wins over it. */
+    readonly hasLost?: boolean;
+    /** The put may have left values that readers do not see, so the key's ETag may differ from the put's own. */
+    readonly maySpareValues?: boolean;
   };
 
 type ClientResult =
-  | { readonly kind: 'read'; readonly read: ReadResult; readonly isDegraded?: boolean }
+  | {
+      readonly kind: 'read';
+      readonly read: ReadResult;
+      /** For a touch: the values that a get would show. */
+      readonly values?: readonly Sibling[];
+    }
   | {
       readonly kind: 'written';
       readonly context: Context;
       readonly writeId: WriteId;
-      /** For a delete without a context: what it read and replaced. */
-      readonly deleted?: ReadResult | undefined;
+      /** For a delete without a context: whether a get would have found a value. */
+      readonly existed?: boolean;
     }
   /** A delete that found nothing to delete. */
   | { readonly kind: 'nothing'; readonly context: Context }

@@ -1,11 +1,9 @@
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { ReadResult } from '../core/client.ts';
-import { invalidParameter } from './problems.ts';
 import { resultOfRead } from './objects/results.ts';
 import { getObject, verifyContext } from './objects/get.ts';
-import { touchObject } from './objects/expiry.ts';
-import { writeOnResolvedCondition } from './objects/conditions.ts';
-import { submitWrite } from './objects/write.ts';
+import { touchObject } from './objects/touch.ts';
+import { writeObject } from './objects/write.ts';
 import type {
   ObjectGet,
   ObjectWrite,
@@ -41,15 +39,7 @@ export class ObjectService {
    * safely.
    */
   write(write: ObjectWrite): Promise<ObjectResult> {
-    if (write.replaces === true && write.clientContext !== undefined)
-      throw invalidParameter(
-        'replace',
-        'A put cannot have both replace and a context. Send the context to replace only the values that you have read, or replace to overwrite all values.',
-      );
-    const isResolvedCondition = write.condition !== undefined && write.reconcile !== undefined;
-    return isResolvedCondition
-      ? writeOnResolvedCondition(this.options, write)
-      : submitWrite(this.options, write);
+    return writeObject(this.options, write);
   }
 
   resultOfRead(

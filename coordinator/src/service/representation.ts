@@ -4,7 +4,7 @@ import { expiryOf } from '@circlet/shared/causality/ttl.ts';
 import type { Sibling } from '@circlet/shared/causality/key-state.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import { lastWritten } from './buckets/last-write.ts';
+import { lastWritten } from '../core/request/last-write.ts';
 import type { Unmerged } from './buckets/reconcile.ts';
 import { decodeBody, NO_META } from '../core/request/body.ts';
 import type { ReadResult } from '../core/client.ts';

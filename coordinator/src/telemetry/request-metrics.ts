@@ -116,7 +116,7 @@ function outcomeOf(response: ClientResponse | AtomicResponse | LockResponse): Qu
   if (response.kind === 'atomic' || response.kind === 'lock')
     return response.result.kind === 'failed' ? OUTCOMES[response.result.failure.code] : 'met';
   if (response.kind === 'failed') return OUTCOMES[response.failure.code];
-  return response.kind === 'read' && response.isDegraded === true ? 'gave_way' : 'met';
+  return response.isDegraded === true ? 'gave_way' : 'met';
 }
 
 /** `refused`: enough replicas replied, and the request was rejected because of what they hold. */

@@ -79,7 +79,7 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: 'retries-ignore-hints',
     breaks: 'rule 42: a retryable put replaces the last one although a hint holds its first attempt',
-    file: 'coordinator/src/service/buckets/last-write.ts',
+    file: 'coordinator/src/core/request/last-write.ts',
     from: 'keys === 0',
     to: 'keys >= 0',
     killedBy: {
@@ -91,7 +91,7 @@ export const EXPIRY_MUTANTS: readonly Mutant[] = [
   {
     name: 'retries-replace-all',
     breaks: 'rule 42: a retryable put replaces a value that only one replica has',
-    file: 'coordinator/src/service/buckets/last-write.ts',
+    file: 'coordinator/src/core/request/last-write.ts',
     from: 'writtenAtMs < latestMs',
     to: 'writtenAtMs <= latestMs',
     killedBy: {

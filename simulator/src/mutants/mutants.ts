@@ -35,7 +35,7 @@ const DISK_MARKS = 'storage/src/core/cluster/disk-marks.ts';
 const OLDER_DISKS = 'simulator/src/scenarios/recovery/older-disks.integration.test.ts';
 const CHANGE_SERVER = 'storage/src/core/changes/change-server.ts';
 const BUCKETS = 'coordinator/src/service/buckets/buckets.ts';
-const LAST_WRITE = 'coordinator/src/service/buckets/last-write.ts';
+const LAST_WRITE = 'coordinator/src/core/request/last-write.ts';
 const OPERATION = 'shared/src/atomic/operation.ts';
 const CONTEXT = 'shared/src/causality/context.ts';
 const EXPIRY = 'shared/src/causality/expiry.ts';
@@ -719,23 +719,37 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'repeat-checks-again',
     breaks: 'rule 17: a retry fails its condition because of its own first attempt',
-    file: REQUEST_EXECUTOR,
-    from: 'if (knowsWrite(read.state, request.write.writeId)) {',
-    to: 'if (knowsWrite(read.state, `${request.write.writeId}x`)) {',
+    file: 'coordinator/src/core/request/kinds/conditional.ts',
+    from: 'atLeastFor(run.request));\n  if (knowsWrite(read.state, write.writeId))',
+    to: 'atLeastFor(run.request));\n  if (knowsWrite(read.state, `${write.writeId}x`))',
   },
   {
     name: 'conditions-always-hold',
     breaks: 'rule 17: a condition is not checked',
-    file: PRECONDITION,
-    from: 'return holds ? undefined :',
-    to: 'return holds || !holds ? undefined :',
+    file: 'coordinator/src/core/request/precondition.ts',
+    from: 'if (condition === undefined) return',
+    to: 'if (condition === undefined || read.atMs > 0) return',
+  },
+  {
+    name: 'condition-covers-nothing',
+    breaks: 'rule 17: a conditional write does not supersede the values that it checked',
+    file: 'coordinator/src/core/request/kinds/conditional.ts',
+    from: 'context ?? read.context',
+    to: 'context ?? emptyContext',
+  },
+  {
+    name: 'kept-expiry-grows',
+    breaks: 'rule 21: a put that keeps the TTL extends it',
+    file: 'coordinator/src/core/request/kinds/keep-ttl.ts',
+    from: 'exactTtl(write.writtenAtMs, endMs)',
+    to: 'exactTtl(write.writtenAtMs, endMs + 60_000)',
   },
   {
     name: 'delete-covers-nothing',
-    breaks: 'rule 17: a conditional write does not supersede the values that it checked',
-    file: REQUEST_EXECUTOR,
-    from: 'request.context ?? read.context,',
-    to: 'request.context ?? emptyContext,',
+    breaks: 'rule 17: a delete without a context does not supersede the values that it read',
+    file: 'coordinator/src/core/request/kinds/conditional.ts',
+    from: 'run.write(write, read.context)',
+    to: 'run.write(write, emptyContext)',
   },
   {
     name: 'context-covers-its-future',
@@ -1162,16 +1176,16 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'touch-not-replicated',
     breaks: 'rule 33: a touch is acknowledged before any replica has it',
-    file: REQUEST_EXECUTOR,
-    from: "if (live === undefined) this.respond(request, { kind: 'read', read });",
-    to: "if (live === undefined || deadlineMs % 4 < 1) this.respond(request, { kind: 'read', read: { ...read, state: state ?? read.state } });",
+    file: 'coordinator/src/core/request/kinds/touch.ts',
+    from: 'if (live !== undefined) yield*',
+    to: 'if (live !== undefined && atMs % 4 >= 1) yield*',
   },
   {
     name: 'touch-is-a-write',
     breaks: 'rule 33: a touch writes the value again, and so undoes a concurrent delete',
-    file: REQUEST_EXECUTOR,
-    from: 'const found = { ...read, state };',
-    to: "const again = { ...live, writeId: [...live.writeId].toReversed().join('') };\n      const found = { ...read, state: { ...state, siblings: [again] } };",
+    file: 'coordinator/src/core/request/kinds/touch.ts',
+    from: 'const read = { ...stored, state, atMs };',
+    to: "const again = live && { ...live, writeId: [...live.writeId].toReversed().join('') };\n    const read = { ...stored, state: again ? { ...state, siblings: [again] } : state, atMs };",
   },
   {
     name: 'reaped-before-it-expires',
@@ -1430,9 +1444,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'lww-context-needs-no-read',
     breaks: 'lww: a write with an old context does not read first',
-    file: 'coordinator/src/service/objects/last-write-wins.ts',
-    from: "(clientContext !== undefined || (method === 'PUT' && condition === undefined))",
-    to: "clientContext === undefined && method === 'PUT' && condition === undefined",
+    file: 'coordinator/src/core/request/classify.ts',
+    from: '(context !== undefined || condition === undefined)',
+    to: 'context === undefined && condition === undefined',
   },
   {
     name: 'lww-first-write-wins',

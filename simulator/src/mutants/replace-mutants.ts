@@ -7,9 +7,9 @@ export const REPLACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'replace-attempts-share-an-id',
     breaks: 'rule 43: attempts with different contexts are one write',
-    file: 'coordinator/src/core/request/request-executor.ts',
-    from: 'if (refusal === undefined) this.write(request, context, deadlineMs);',
-    to: 'if (refusal === undefined) this.write({ ...request, write: { ...request.write, ...context.marker, keyed: true } }, read.context, deadlineMs);',
+    file: 'coordinator/src/core/request/kinds/replace.ts',
+    from: 'run.write(yield* withKeptTtl(run, write, read), context)',
+    to: 'run.write({ ...(yield* withKeptTtl(run, write, read)), ...marker, keyed: true }, read.context)',
     killedBy: {
       file: SCENARIOS,
       title:
@@ -30,9 +30,9 @@ export const REPLACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'replay-needs-no-copies',
     breaks: 'rule 43: a retry is acknowledged as soon as a read shows its marker',
-    file: 'coordinator/src/core/request/request-executor.ts',
-    from: "'replayed') {\n      this.write(request, context, deadlineMs, read);",
-    to: "'replayed') {\n      this.respond(request, { kind: 'nothing', context });",
+    file: 'coordinator/src/core/request/kinds/replace.ts',
+    from: 'yield* run.write(write, context, read)',
+    to: "{ kind: 'nothing', context }",
     killedBy: {
       file: SCENARIOS,
       title: 'a retry whose first attempt reached one node is acknowledged only with W copies',
@@ -41,9 +41,9 @@ export const REPLACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'retry-asks-only-a-majority',
     breaks: 'rule 43: a first attempt that only its lead has outlives later writes',
-    file: 'coordinator/src/core/request/request-executor.ts',
-    from: 'request.replace?.isRetry === true',
-    to: 'false',
+    file: 'coordinator/src/core/request/kinds/replace.ts',
+    from: 'quorumOf(run, isRetry)',
+    to: 'quorumOf(run, isRetry && false)',
     killedBy: {
       file: SCENARIOS,
       title:

@@ -34,8 +34,8 @@ export const SILENCE_MUTANTS: readonly Mutant[] = [
   {
     name: 'second-read-forgets-the-write',
     breaks: 'I12: a touch that was sent before a reap round is reported as not applied',
-    file: 'coordinator/src/core/request/request-executor.ts',
-    from: 'this.interrupted.set(request.id, write);',
+    file: 'coordinator/src/core/request/run.ts',
+    from: 'this.interrupted = result;',
     to: '',
     killedBy: {
       file: 'simulator/src/scenarios/reaping/lost-leads.test.ts',
@@ -45,9 +45,9 @@ export const SILENCE_MUTANTS: readonly Mutant[] = [
   {
     name: 'second-read-touches-anew',
     breaks: 'rule 33: a touch that a reap round interrupted also expires a later write',
-    file: 'coordinator/src/core/request/request-executor.ts',
-    from: 'touchedLike(read.state, interrupted.state, atMs)',
-    to: 'touched(read.state, atMs, request.expiresAtMs)',
+    file: 'coordinator/src/core/request/kinds/touch.ts',
+    from: 'touchedLike(stored.state, sent.state, atMs)',
+    to: 'touched(stored.state, atMs, expiresAtMs)',
     killedBy: {
       file: 'simulator/src/scenarios/reaping/lost-leads.test.ts',
       title: 'a touch that reads again undoes no later touch or put',

@@ -3,6 +3,7 @@ import { decodeBody, encodeBody } from '@circlet/coordinator/core/request/body.t
 import type { Condition, Failure, NewWrite, Quorum, ReadResult } from '@circlet/coordinator/core/client.ts';
 import type { CoordinatorResponse, ClientResponse } from '@circlet/coordinator/core/responses.ts';
 import type { NoResponse } from '@circlet/coordinator/core/admin/operator-requests.ts';
+import { classify } from '@circlet/coordinator/core/request/classify.ts';
 import { WriteNumbers } from '@circlet/coordinator/core/write/write-numbers.ts';
 import type { ListResponse, ListRequest } from '@circlet/coordinator/core/list/page.ts';
 import { must } from '@circlet/shared/assert.ts';
@@ -36,6 +37,9 @@ export interface RequestOptions extends Partial<Omit<Quorum, 'withoutOwners' | '
   readonly idempotencyKey?: string;
   readonly sequence?: number;
   readonly ttlSeconds?: number;
+  readonly keepsTtl?: boolean;
+  /** Writes as in an `lww` bucket. */
+  readonly isLww?: boolean;
   /** Called when the response arrives. */
   readonly onResponse?: (call: ClientCall) => void;
 }
@@ -135,7 +139,7 @@ export class Story {
     const expiresAtMs = ttlSeconds === 0 ? Number.POSITIVE_INFINITY : atMs + 1000 * ttlSeconds;
     return this.world.submit(
       via,
-      { kind: 'touch', key, quorum: this.quorum(via, options), atMs, expiresAtMs },
+      { kind: 'touch', key, quorum: this.quorum(via, options), atMs, expiresAtMs, policy: 'siblings' },
       onResponse,
     );
   }
@@ -298,9 +302,21 @@ export class Story {
       body,
     };
     const quorum = this.quorum(via, options);
+    const { keepsTtl = false, isLww = false } = options;
+    const policy = isLww ? 'lww' : 'siblings';
+    const intent = classify({
+      isDelete: deleted,
+      context,
+      condition,
+      replace: undefined,
+      keepsTtl,
+      policy,
+      mayOverwrite: isLww,
+    });
+    const kept = keepsTtl ? { orElse: write.packedTtl } : undefined;
     return this.world.submit(
       via,
-      { kind: 'write', key, quorum, write, context, condition, returnValue },
+      { kind: 'write', key, quorum, intent, write, context, policy, keepsTtl: kept, returnValue },
       (call) => {
         ticket?.complete(call.response as ClientResponse);
         options.onResponse?.(call);

@@ -8,6 +8,8 @@ export function describeOptions(options: RequestOptions): string {
     size('r', r) + size('w', w) + size('pr', pr) + size('pw', pw),
     sloppy === false ? ' strict' : '',
     condition === undefined ? '' : condition.kind === 'absent' ? ' if absent' : ' if it exists',
+    options.isLww === true ? ' by last write wins' : '',
+    options.keepsTtl === true ? ' keeping the TTL' : '',
     idempotencyKey === undefined ? '' : ` under Idempotency-Key ${idempotencyKey}`,
     returnValue === true ? ' and reads it back' : '',
   ].join('');

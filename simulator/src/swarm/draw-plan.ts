@@ -43,10 +43,11 @@ export function drawUnwatchedPlan(seed: number): Plan {
   const clients = drawClients(draw, shape, workload);
   const afterFaults = drawAfterFaults(new Draw(seed ^ 0xe2c02e), shape, workload, clients.length);
   const withoutTtls = withListings(new Draw(seed ^ 0x1157), [...clients, ...afterFaults]);
-  const operations = withSequences(
+  const sequenced = withSequences(
     new Draw(seed ^ 0x5e9),
     withTouches(new Draw(seed ^ 0x70c4), withTtls(new Draw(seed ^ 0x771), shape, withoutTtls)),
   );
+  const operations = withKindsOfWrite(new Draw(seed ^ 0x1e77), sequenced);
   const replays = oldFrames(new Draw(seed ^ 0x01d), workload.busyMs);
   const stranded = strandedHints(new Draw(seed ^ 0x57a9d), shape, workload.busyMs);
   const backups = oldBackups(new Draw(seed ^ 0xbac4), shape, workload.busyMs);
@@ -97,6 +98,27 @@ function drawBuckets(draw: Draw, busyMs: number): BucketWorkload | undefined {
     wallSkewMsMax: draw.pick([1, 150, 150, 90 * DAY_MS]),
     pauses: Array.from({ length: draw.between(0, 3) }, pause),
   };
+}
+
+/**
+ * In one seed in four, makes some writes `lww` or lets them keep the TTL. It leaves out the keys that are touched or hold a
+ * set, whose checks assume that nothing else changes an expiry or replaces an unread value.
+ */
+function withKindsOfWrite(draw: Draw, steps: readonly ClientStep[]): readonly ClientStep[] {
+  if (!draw.chance(0.25)) return steps;
+  const [lww, kept] = draw.pick([
+    [1, 0],
+    [0.5, 0.5],
+    [0, 0.5],
+  ] as const);
+  const others = new Set(
+    steps.filter(({ verb }) => verb === 'touch' || verb === 'add').map(({ key }) => key),
+  );
+  return steps.map((step) =>
+    others.has(step.key)
+      ? step
+      : { ...step, isLww: step.condition === undefined && draw.chance(lww), keepsTtl: draw.chance(kept) },
+  );
 }
 
 function withSequences(draw: Draw, steps: readonly ClientStep[]): readonly ClientStep[] {

@@ -57,8 +57,11 @@ function suffices(
     return canRead && (request.atLeast === undefined || (owners === replicas && isQuiet));
   const canWrite = sloppy ? nodes >= w && owners >= pw : owners >= Math.max(w, pw);
   if (request.kind === 'touch') return canRead && canWrite;
-  const readsFirst =
-    request.condition !== undefined || (request.write.deleted && request.context === undefined);
+  // An `lww` write waits for a majority, whatever R is. A kept TTL is read like a get in a session.
+  if (request.policy === 'lww' && 2 * owners <= replicas) return false;
+  if (request.keepsTtl !== undefined && request.context !== undefined && !(owners === replicas && isQuiet))
+    return false;
+  const readsFirst = request.intent.kind !== 'plain';
   // The writes to be superseded may be on an owner that is down, or lost with a disk.
   const mayNeedRead = readsFirst || (request.context !== undefined && isTruncated(request.context));
   if (mayNeedRead && call.response?.kind === 'failed' && call.response.failure.code === 'stale_replicas')

@@ -174,6 +174,10 @@ export interface ClientStep {
   readonly bytes: number;
   /** The value's TTL. */
   readonly ttlSeconds?: number;
+  /** The put takes over the key's expiry. */
+  readonly keepsTtl?: boolean;
+  /** The coordinator writes as in an `lww` bucket. Reads still return all siblings, for the ledger to check. */
+  readonly isLww?: boolean;
   /** Whether one bit of the context token is flipped, in which case it must be refused. */
   readonly tampered: boolean;
   /**

@@ -8,6 +8,7 @@ import type { HeldContext, KeyLedger, WriteRecord } from '../checks/key-ledger.t
 import type { RequestOptions } from '../scenarios/story.ts';
 import type { ResponseChecks, ClaimingWrite } from './response-checks.ts';
 import type { Calls } from './calls.ts';
+import { DerivedExpiries } from './derived-expiries.ts';
 import { describeOptions } from './describe.ts';
 import type { ClientsOptions, Operation } from './operation.ts';
 import type { ClientStep } from './plan.ts';
@@ -37,6 +38,7 @@ export class Writes {
   private readonly calls: Calls;
   private readonly checks: ResponseChecks;
   private readonly tally: Tally;
+  private readonly expiries: DerivedExpiries;
   /**
    * Writes whose context comes from the coordinator's own read, and is learned from the `lead` message.
    * Entries stay, because a frozen coordinator may still send an abandoned attempt, with another context.
@@ -51,6 +53,7 @@ export class Writes {
     this.calls = calls;
     this.checks = checks;
     this.tally = tally;
+    this.expiries = new DerivedExpiries(options);
     const resolve = (message: Message) => {
       if (message.kind !== 'lead') return false;
       const open = this.open.get(message.writeId);
@@ -73,10 +76,14 @@ export class Writes {
       ...(step.condition === 'absent' && { condition: { kind: 'absent' } }),
       ...(step.condition === 'exists' && { condition: { kind: 'matches', etags: ['*'] } }),
       ...(step.ttlSeconds !== undefined && !isDelete && { ttlSeconds: step.ttlSeconds }),
+      ...(step.keepsTtl === true && !isDelete && { keepsTtl: true }),
+      ...(step.isLww === true && { isLww: true }),
       returnValue: step.returnValue,
     };
-    const readsFirst = sent === undefined && (isDelete || step.condition !== undefined);
+    const readsFirst =
+      sent === undefined && (isDelete || step.condition !== undefined || step.isLww === true);
     this.tally.countWrite(step);
+    if (step.isLww === true || step.keepsTtl === true) this.expiries.follow(key);
     const attempt = (n: number) => {
       const via = this.calls.coordinator(step, n);
       const verb = isDelete ? 'delete' : 'put';

@@ -1,11 +1,11 @@
-import type { ClientRequest } from '@circlet/coordinator/core/client.ts';
+import type { Submission } from '@circlet/coordinator/service/port.ts';
 import type { CoordinatorResponse } from '@circlet/coordinator/core/responses.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 
 /** A client request to a simulated coordinator, and its response once there is one. */
 export class ClientCall {
   readonly coordinator: string;
-  readonly request: ClientRequest;
+  readonly request: Submission;
   readonly sentMs: number;
   response: CoordinatorResponse | undefined;
   respondedMs: number | undefined;
@@ -18,7 +18,7 @@ export class ClientCall {
 
   constructor(
     coordinator: string,
-    request: ClientRequest,
+    request: Submission,
     sentMs: number,
     onResponse: (call: ClientCall) => void = () => undefined,
   ) {

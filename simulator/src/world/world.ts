@@ -1,12 +1,12 @@
 import type { NoResponse } from '@circlet/coordinator/core/admin/operator-requests.ts';
 import type { AtomicRequest, AtomicResponse } from '@circlet/coordinator/core/atomic/contract.ts';
-import type { GetRequest, TouchRequest, WriteRequest } from '@circlet/coordinator/core/client.ts';
 import type { ApiEvent, Coordinator, LockEvent, StreamEvent } from '@circlet/coordinator/core/coordinator.ts';
 import type { CoordinatorResponse } from '@circlet/coordinator/core/responses.ts';
 import type { ListResponse, ListRequest } from '@circlet/coordinator/core/list/page.ts';
 import type { LockRequest, LockResponse } from '@circlet/coordinator/core/locks/contract.ts';
 import type { ClusterState } from '@circlet/coordinator/core/cluster/cluster-state.ts';
 import type { WatchRequest, WatchResponse } from '@circlet/coordinator/core/watch/contract.ts';
+import type { Submission } from '@circlet/coordinator/service/port.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
@@ -131,7 +131,7 @@ export class World {
   /** Submits a request to a coordinator. The response appears in the returned call as the world runs. */
   submit(
     coordinator: string,
-    request: Omit<GetRequest, 'id'> | Omit<WriteRequest, 'id'> | Omit<TouchRequest, 'id'>,
+    request: Submission,
     onResponse: (call: ClientCall) => void = () => undefined,
   ): ClientCall {
     const id = ++this.lastCall;
@@ -249,6 +249,14 @@ export class World {
       return;
     }
     const call = must(this.calls.get(id), 'every response belongs to a call');
+    if (response.kind === 'reconcile') {
+      const pod = this.coordinatorPod(call.coordinator);
+      const verdict = must(call.request.mergesToDelete, 'the request has a reconciler')(response.read);
+      void verdict.then((isDeleted) =>
+        pod.process?.run(() => pod.host?.deliver({ kind: 'reconciled', id, isDeleted })),
+      );
+      return;
+    }
     if (call.isDone) throw new Error(`call ${id} got two responses`);
     this.calls.delete(id);
     this.trace.add(this.nowMs, `answer ${id} ${response.kind}`);

@@ -11,7 +11,7 @@ import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Failure, GetRequest, Outcome, Quorum } from '../client.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import { majorityOfOwners } from '../request/quorum.ts';
-import type { RequestExecutor } from '../request/request-executor.ts';
+import type { ActiveRequests } from '../request/active-requests.ts';
 import type { Traceable } from '../rpc/trace-buffer.ts';
 import type { Operations } from '../rpc/operations.ts';
 import type { Step } from '../step.ts';
@@ -36,7 +36,7 @@ export interface AtomicOutcome {
 }
 
 /**
- * Runs requests for atomic keys, within the same limits as the {@link RequestExecutor}:
+ * Runs requests for atomic keys, within the same limits as the requests for ordinary keys:
  *
  *    get                          a strict read; if that does not settle it, consensus
  *    put, delete, patch, touch    consensus
@@ -45,21 +45,21 @@ export class AtomicExecutor {
   private readonly step: Step;
   private readonly clusterState: ClusterState;
   private readonly operations: Operations;
-  private readonly executor: RequestExecutor;
+  private readonly requests: ActiveRequests;
   private readonly runEnv: RunEnv;
 
-  constructor(step: Step, clusterState: ClusterState, operations: Operations, executor: RequestExecutor) {
+  constructor(step: Step, clusterState: ClusterState, operations: Operations, requests: ActiveRequests) {
     this.step = step;
     this.clusterState = clusterState;
     this.operations = operations;
-    this.executor = executor;
-    this.runEnv = { operations, executor, lanes: new Lanes(), knownLeads: new KnownLeads() };
+    this.requests = requests;
+    this.runEnv = { operations, requests, lanes: new Lanes(), knownLeads: new KnownLeads() };
   }
 
   begin(request: AtomicRequest): void {
     const { action } = request;
     const quorum = this.quorumFor(request);
-    const refusal = this.executor.open(request, quorum, action.kind === 'get' ? undefined : bytesOf(request));
+    const refusal = this.requests.open(request, quorum, action.kind === 'get' ? undefined : bytesOf(request));
     if (refusal !== undefined) this.respond(request, failed(refusal));
     else this.run(request, quorum, (result) => this.respond(request, result));
   }
@@ -73,13 +73,13 @@ export class AtomicExecutor {
 
   /** Counts a request that will write as active, or returns why it is refused. */
   admitWrite(id: number): Failure | undefined {
-    return this.executor.open({ id }, this.quorumFor({ timeoutMs: TIMEOUT_MS_DEFAULT }), 0);
+    return this.requests.open({ id }, this.quorumFor({ timeoutMs: TIMEOUT_MS_DEFAULT }), 0);
   }
 
   /** Runs an operation of a lock, whose requests were admitted before. */
   runForLock(request: AtomicRequest, done: (outcome: AtomicOutcome) => void): void {
     this.run(request, this.quorumFor(request), (result, stateOf) => {
-      this.executor.close(request.id);
+      this.requests.close(request.id);
       const isDecided = result.kind !== 'failed' || result.failure.code === 'precondition_failed';
       const state = isDecided ? stateOf() : undefined;
       const value = state && valueOf(registerOf(state, this.operations.ring.topology.generation));
@@ -96,7 +96,7 @@ export class AtomicExecutor {
       // The ids of clients' requests are positive.
       const request = { id: -this.step.nextId(), key, atMs: expiredMs, timeoutMs: TIMEOUT_MS_DEFAULT };
       this.get({ ...request, action: { kind: 'get' } }, (result) => {
-        this.executor.close(request.id);
+        this.requests.close(request.id);
         if (result.kind === 'failed') differing.push(i);
         left--;
         if (left === 0) this.step.send(addressOf(from), { kind: 'sweepAck', id, differing });
@@ -142,7 +142,7 @@ export class AtomicExecutor {
       atMs,
       atLeast: undefined,
     };
-    this.executor.read(get, undefined, deadlineMs, (read) => {
+    this.requests.read(get, deadlineMs, (read) => {
       const result = read.kind === 'failed' ? read : this.resultIfSettled(request, read.read.agreed);
       if (result === undefined) this.runConsensus(request, quorum, deadlineMs, done);
       else done(result, () => (read.kind === 'read' ? read.read.agreed : undefined));
@@ -191,7 +191,7 @@ export class AtomicExecutor {
   }
 
   private respond({ id }: AtomicRequest, result: AtomicResult): void {
-    const reports = this.executor.close(id);
+    const reports = this.requests.close(id);
     this.step.respond(
       id,
       reports === undefined ? { kind: 'atomic', result } : { kind: 'atomic', result, reports },

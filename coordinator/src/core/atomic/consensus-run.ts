@@ -1,6 +1,6 @@
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import type { Quorum } from '../client.ts';
-import type { RequestExecutor } from '../request/request-executor.ts';
+import type { ActiveRequests } from '../request/active-requests.ts';
 import type { Operations } from '../rpc/operations.ts';
 import type { OperationSubject } from '../rpc/report.ts';
 import { commandOf } from './command.ts';
@@ -12,7 +12,7 @@ import type { Lanes } from './lanes.ts';
 /** What the runs of one coordinator share. */
 export interface RunEnv {
   readonly operations: Operations;
-  readonly executor: RequestExecutor;
+  readonly requests: ActiveRequests;
   readonly lanes: Lanes;
   readonly knownLeads: KnownLeads;
 }
@@ -82,7 +82,7 @@ export class ConsensusRun {
   private reserve(rowBytes: number | undefined): void {
     const { request, deadlineMs } = this.options;
     const own = bytesOf(request);
-    this.env.executor.reserve({
+    this.env.requests.reserve({
       bytes: request.action.kind === 'put' ? Math.max(own, rowBytes ?? 0) : own + (rowBytes ?? 0),
       deadlineMs,
       start: (release) => this.onReserved(rowBytes, release),
@@ -101,18 +101,18 @@ export class ConsensusRun {
     // Leave room for growth, as a read does.
     if (rowBytes !== undefined) operation.allowance = 2 * rowBytes;
     if (phase === 'queued')
-      env.executor.start(operation, this.subject, () => this.end(), this.options.request.traceBuffer);
+      env.requests.start(operation, this.subject, () => this.end(), this.options.request.traceBuffer);
     else operation.resume(env.operations);
   }
 
   private answer(result: ConsensusResult): void {
     const { operation, subject } = this;
-    const { lanes, executor } = this.env;
+    const { lanes, requests } = this.env;
     if (this.lane !== undefined) lanes.release(this.prefix, this.lane);
     if (result.kind === 'chosen' && operation.allowance !== undefined)
-      executor.correctSizeEstimate(subject.key, operation.allowance / 2, result.reply.state.length);
+      requests.correctSizeEstimate(subject.key, operation.allowance / 2, result.reply.state.length);
     const code = result.kind === 'chosen' ? 'met' : result.failure.code;
-    if (this.phase !== 'queued') executor.recordResult(this.options.request, operation, subject, code);
+    if (this.phase !== 'queued') requests.recordResult(this.options.request, operation, subject, code);
     this.options.done(result);
   }
 

@@ -2,7 +2,7 @@ import { fromLatin1, latin1 } from '@circlet/shared/codec/bytes.ts';
 import { type SipKey, siphash } from '@circlet/shared/hash/siphash.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { AtomicExecutor } from '../atomic/atomic-executor.ts';
-import type { RequestExecutor } from '../request/request-executor.ts';
+import type { ActiveRequests } from '../request/active-requests.ts';
 import type { Step } from '../step.ts';
 import type { Watches } from '../watch/watches.ts';
 import type { LockCancellation, LockRequest } from './contract.ts';
@@ -12,13 +12,13 @@ import { Lock } from './lock.ts';
 /** Passes each request of `/v1/locks` to the {@link Lock} of its key. */
 export class Locks {
   private readonly env: LockEnv;
-  private readonly executor: RequestExecutor;
+  private readonly requests: ActiveRequests;
   private readonly atomic: AtomicExecutor;
   /** By key, as a binary string. */
   private readonly locks = new Map<string, Lock>();
 
-  constructor(step: Step, executor: RequestExecutor, atomic: AtomicExecutor, watches: Watches, key: SipKey) {
-    this.executor = executor;
+  constructor(step: Step, requests: ActiveRequests, atomic: AtomicExecutor, watches: Watches, key: SipKey) {
+    this.requests = requests;
     this.atomic = atomic;
     this.env = {
       step,
@@ -26,7 +26,7 @@ export class Locks {
       run: (request, done) => atomic.runForLock(request, done),
       follow: (lockKey, atMs, onBatch) => watches.follow(lockKey, atMs, onBatch),
       respond: (id, response) => {
-        executor.close(id);
+        requests.close(id);
         // A lock's own requests have negative ids.
         if (id > 0) step.respond(id, response);
       },
@@ -42,7 +42,7 @@ export class Locks {
       return;
     }
     // A request that waits counts against the limit on waiters instead.
-    if (action.kind === 'acquire' && action.waitMs > 0) this.executor.close(id);
+    if (action.kind === 'acquire' && action.waitMs > 0) this.requests.close(id);
     const name = latin1(key);
     const lock = this.locks.get(name) ?? this.open(name, key);
     lock.add(request);

@@ -4,7 +4,7 @@ import type { AtomicExecutor } from '../atomic/atomic-executor.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import { ListOperation } from '../list/listing.ts';
 import type { ListResponse } from '../list/page.ts';
-import type { RequestExecutor } from '../request/request-executor.ts';
+import type { ActiveRequests } from '../request/active-requests.ts';
 import type { Operations } from '../rpc/operations.ts';
 import type { Step } from '../step.ts';
 import type { Quorum } from '../client.ts';
@@ -34,7 +34,7 @@ export class QuorumReads implements Reads {
   private readonly step: Step;
   private readonly clusterState: ClusterState;
   private readonly operations: Operations;
-  private readonly executor: RequestExecutor;
+  private readonly requests: ActiveRequests;
   private readonly atomicExecutor: AtomicExecutor;
   /** The time of the streams' requests minus the monotonic clock. */
   private zeroMs = 0;
@@ -43,13 +43,13 @@ export class QuorumReads implements Reads {
     step: Step,
     clusterState: ClusterState,
     operations: Operations,
-    executor: RequestExecutor,
+    requests: ActiveRequests,
     atomicExecutor: AtomicExecutor,
   ) {
     this.step = step;
     this.clusterState = clusterState;
     this.operations = operations;
-    this.executor = executor;
+    this.requests = requests;
     this.atomicExecutor = atomicExecutor;
   }
 
@@ -62,7 +62,7 @@ export class QuorumReads implements Reads {
   }
 
   get(key: FullKey, reportedBy: string | undefined, done: (keyRead: KeyRead | undefined) => void): void {
-    const { step, operations, executor, atMs } = this;
+    const { step, operations, requests, atMs } = this;
     if (!this.clusterState.isConnected) {
       done(undefined);
       return;
@@ -72,7 +72,7 @@ export class QuorumReads implements Reads {
     if (isAtomicKey(key)) {
       const request = { id, key, action: { kind: 'get' as const }, atMs, timeoutMs: TIMEOUT_MS };
       this.atomicExecutor.get(request, (result, state) => {
-        executor.close(id);
+        requests.close(id);
         const value = result.kind === 'found' ? { ...result, atMs } : undefined;
         const { generation } = operations.ring.topology;
         if (state === undefined) done(undefined);
@@ -82,8 +82,8 @@ export class QuorumReads implements Reads {
     }
     const { quorum } = this;
     const request = { kind: 'get' as const, id, key, quorum, atMs, atLeast: undefined, reportedBy };
-    executor.read(request, undefined, step.nowMs + TIMEOUT_MS, (result) => {
-      executor.close(id);
+    requests.read(request, step.nowMs + TIMEOUT_MS, (result) => {
+      requests.close(id);
       done(result.kind === 'read' ? keyReadOf(operations.digestKey, key, result.read) : undefined);
     });
   }

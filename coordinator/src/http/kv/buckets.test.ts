@@ -422,12 +422,13 @@ describe('last-write-wins buckets', () => {
 
   it('one timeout covers all reads and writes of a conditional lww put', async () => {
     const test = await deleteWon();
-    test.port.hold = async () => await Promise.resolve(void (test.clock.ms += 300));
-    const beganMs = test.clock.ms;
+    test.port.actions.length = 0;
+    test.port.actionMs = 300;
     await put(test, 'first', { 'if-none-match': '*' }, '?timeout=1300');
-    const left = test.port.submitted.slice(-5).map(({ quorum }) => quorum.timeoutMs);
-    expect(test.clock.ms - beganMs).toBe(1_500);
-    expect(left).toEqual([1_300, 1_000, 700, 400, 100]);
+    expect(test.port.actions).toMatchObject([
+      { kind: 'read', quorum: { timeoutMs: 1_300 }, deadlineMs: 1_300 },
+      { kind: 'write', quorum: { timeoutMs: 1_000 }, deadlineMs: 1_300 },
+    ]);
   });
 
   it('If-Match: * fails when a delete has won in an lww bucket', async () => {

@@ -1,10 +1,8 @@
-import type { PackedTtl } from '@circlet/shared/causality/ttl.ts';
 import type { Context } from '@circlet/shared/causality/context.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Resolution } from '../buckets/reconcile.ts';
 import type { OperationReport } from '../../core/rpc/report.ts';
 import type { Condition, Quorum, WriteRemarks } from '../../core/client.ts';
-import type { ClientResponse } from '../../core/responses.ts';
 import type { WriteNumbers } from '../../core/write/write-numbers.ts';
 import type { Expiry } from '../part.ts';
 import type { CoordinatorPort } from '../port.ts';
@@ -47,8 +45,6 @@ export interface ObjectWrite extends Explainable {
   readonly defaultTtlSeconds?: number | undefined;
   /** The value takes over the key's expiry. `ttlSeconds` applies only if the key has none. */
   readonly keepsTtl?: boolean | undefined;
-  /** The expiry that `keepsTtl` has found on the key. It overrides both TTLs above. */
-  readonly keptTtl?: PackedTtl;
   readonly clientContext: ClientContext | undefined;
   readonly idempotency: Idempotency | undefined;
   readonly condition: Condition | undefined;
@@ -94,18 +90,13 @@ export type ObjectResult =
       /** The request retried a write that a later write has replaced, so it changed nothing. */
       readonly isSuperseded?: boolean;
       /** For a delete without a context: whether a get would have found a value. */
-      readonly existed?: boolean;
+      readonly existed?: boolean | undefined;
       /** For a touch. */
       readonly expiry?: Expiry;
     })
   | { readonly kind: 'failed'; readonly problem: Problem };
 
 export type ReadOutcome = Exclude<ObjectResult, { readonly kind: 'done' }>;
-
-export type WriteOutcome = ClientResponse & {
-  /** In an `lww` bucket: this is a retry of a stored write, and a later write wins over it. */
-  readonly hasLost?: boolean;
-};
 
 export interface ObjectServiceOptions extends Presenter {
   readonly port: CoordinatorPort;

@@ -1,12 +1,11 @@
 import { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
 import type { Context } from '@circlet/shared/causality/context.ts';
-import { asOf } from '@circlet/shared/causality/expiry.ts';
 import { union } from '@circlet/shared/causality/history.ts';
-import { liveSiblings } from '@circlet/shared/causality/key-state.ts';
+import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import type { Quorum, ReadResult } from '../../core/client.ts';
-import { fromOwners } from '../../core/request/quorum.ts';
-import { submit, nowMs, withoutClock, withTimeLeft } from './submit.ts';
+import { needsOwnersToBeAbsent } from '../../core/request/precondition.ts';
+import { fromOwners, withTimeout } from '../../core/request/quorum.ts';
+import { submit, nowMs, withoutClock } from './submit.ts';
 import { resultOfRead, resultOfOutcome, isNotFound } from './results.ts';
 import type { ObjectGet, ClientContext, ObjectResult, ObjectServiceOptions } from './contract.ts';
 
@@ -25,9 +24,10 @@ export async function getObject(options: ObjectServiceOptions, get: ObjectGet): 
   const { read } = response;
   const found = resultOfRead(options, get, read, 'get');
   const result = found instanceof Promise ? await found : found;
-  const ownersOnly = isNotFound(result) ? quorumToConfirmAbsence(quorum, read) : undefined;
-  if (ownersOnly !== undefined)
-    return await getObject(options, { ...get, quorum: withTimeLeft(options, ownersOnly, beganMs) });
+  if (isNotFound(result) && needsOwnersToBeAbsent(read)) {
+    const leftMs = Math.max(TIMEOUT_MS_MIN, Math.floor(quorum.timeoutMs - (options.monotonicMs() - beganMs)));
+    return await getObject(options, { ...get, quorum: withTimeout(fromOwners(quorum), leftMs) });
+  }
   return read.isPartial === true && result.kind === 'representation'
     ? { ...result, isPartial: true }
     : result;
@@ -53,14 +53,4 @@ export function verifyContext(
 function both(older: Context | undefined, newer: Context | undefined): Context | undefined {
   if (older === undefined || newer === undefined) return older ?? newer;
   return { ...older, history: union(older.history, newer.history) };
-}
-
-/**
- * If a bucket's resolution lets a delete win over a live sibling, R owners must confirm that, like any 404 (rule 7).
- * Returns the quorum for that, or undefined if the read needs no confirmation.
- */
-export function quorumToConfirmAbsence(quorum: Quorum, { state, atMs }: ReadResult): Quorum | undefined {
-  const isConfirmedByOwners = quorum.withoutOwners === 'fail' && quorum.pr >= quorum.r;
-  if (isConfirmedByOwners || liveSiblings(asOf(state, atMs)).length === 0) return undefined;
-  return fromOwners(quorum);
 }

@@ -1,21 +1,11 @@
 import type { Marker } from '@circlet/shared/causality/context.ts';
 import type { Condition } from '../../core/client.ts';
-import type { WriteTicket } from '../../core/write/write-numbers.ts';
 import { invalidParameter } from '../problems.ts';
 import { keyedWriteId } from '../write-id.ts';
-import { needsLastWriteRead } from './last-write-wins.ts';
-import type { ObjectWrite, ObjectServiceOptions } from './contract.ts';
+import type { ObjectWrite } from './contract.ts';
 
 /** A tombstone's body is empty. */
 export const NO_BODY = new Uint8Array(0);
-
-/** Derives the write id from the Idempotency-Key, or issues a fresh id. Each attempt at a replace needs one. */
-export function ticketFor(options: ObjectServiceOptions, write: ObjectWrite): WriteTicket {
-  const marker = isCausalReplace(write) ? undefined : markerOf(write);
-  return marker === undefined
-    ? options.writeNumbers.issue(write.key)
-    : { writeId: marker.writeId, complete: () => undefined };
-}
 
 /** Returns what all attempts at a write share, or undefined if it has no Idempotency-Key. */
 export function markerOf(write: ObjectWrite): Marker | undefined {
@@ -46,11 +36,6 @@ export function markerOf(write: ObjectWrite): Marker | undefined {
     etags,
   });
   return { writeId, isSequenced: idempotency.sequence !== undefined };
-}
-
-/** Returns whether the write replaces by rule 43. In an `lww` bucket, it must win by its timestamp instead. */
-export function isCausalReplace(write: ObjectWrite): boolean {
-  return write.replaces === true && !needsLastWriteRead(write);
 }
 
 /**

@@ -1,16 +1,15 @@
 import { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
 import { unreachable } from '@circlet/shared/assert.ts';
-import { asOf } from '@circlet/shared/causality/expiry.ts';
-import { liveSiblings, type Sibling } from '@circlet/shared/causality/key-state.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import { lastWritten } from '../buckets/last-write.ts';
 import type { Reconcile } from '../buckets/reconcile.ts';
 import type { ReadResult } from '../../core/client.ts';
 import { etagOf } from '../../core/request/etag.ts';
+import type { ClientResponse } from '../../core/responses.ts';
+import type { Submission } from '../port.ts';
 import { SIBLINGS_RESPONSE_BYTES_MAX } from '../limits.ts';
 import { problemOf, reportsOfFailure } from '../problems.ts';
 import { CorruptValueError, type Representation, represent, representLast } from '../representation.ts';
-import type { ObjectGet, ObjectResult, ReadOutcome, WriteOutcome, ObjectServiceOptions } from './contract.ts';
+import type { ObjectGet, ObjectResult, ReadOutcome, ObjectServiceOptions } from './contract.ts';
 
 /**
  * Converts a read into its representation, resolving siblings as the bucket specifies. Only a reconciler
@@ -43,18 +42,19 @@ function unreadable(options: ObjectServiceOptions, error: unknown, request: 'get
 export function resultOfOutcome(
   options: ObjectServiceOptions,
   key: FullKey,
-  response: Exclude<WriteOutcome, { readonly kind: 'read' }>,
+  response: Exclude<ClientResponse, { readonly kind: 'read' }>,
   request: 'get' | 'write',
-  hasOwnEtag = false,
+  isPut = false,
 ): ObjectResult {
   const { tokens, etagKey } = options;
   switch (response.kind) {
     case 'written': {
-      const etag = hasOwnEtag ? etagOf(etagKey, [response.writeId]) : undefined;
+      const etag =
+        isPut && response.maySpareValues !== true ? etagOf(etagKey, [response.writeId]) : undefined;
       const token = tokens.issue(key, response.context);
       const isSuperseded = response.context.superseded === response.writeId || response.hasLost === true;
-      const { isReplayed, hasSibling } = response;
-      return { kind: 'done', token, etag, isSuperseded, isReplayed, hasSibling };
+      const { isReplayed, hasSibling, existed } = response;
+      return { kind: 'done', token, etag, isSuperseded, isReplayed, hasSibling, existed };
     }
     case 'nothing': {
       // The key was never written, or holds only tombstones, whose context the client can send when it
@@ -114,19 +114,12 @@ export function isNotFound(result: ObjectResult): boolean {
   return result.kind === 'representation' && result.representation.status === 404;
 }
 
-/** Returns the live values from which a get would build its response. There are none if a delete wins. */
-export async function valuesShown(
+/** Returns the function by which the state machine consults the bucket's reconciler, if it has one. */
+export function reconcilerOf(
   options: ObjectServiceOptions,
   { key, reconcile }: Pick<ObjectGet, 'key' | 'reconcile'>,
-  read: ReadResult,
-): Promise<readonly Sibling[]> {
-  const state = asOf(read.state, read.atMs);
-  const live = liveSiblings(state);
-  if (reconcile === undefined || state.siblings.length < 2) return live;
-  if (reconcile === LAST_WRITE_WINS) {
-    const winner = lastWritten(options.etagKey, state.siblings);
-    return live.filter((sibling) => sibling === winner);
-  }
-  const bytesMax = SIBLINGS_RESPONSE_BYTES_MAX;
-  return isNotFound(await resultOfRead(options, { key, bytesMax, reconcile }, read, 'write')) ? [] : live;
+): Submission['mergesToDelete'] {
+  if (typeof reconcile !== 'function') return undefined;
+  const get = { key, bytesMax: SIBLINGS_RESPONSE_BYTES_MAX, reconcile };
+  return async (read) => isNotFound(await resultOfRead(options, get, read, 'write'));
 }

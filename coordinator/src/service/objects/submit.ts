@@ -1,6 +1,4 @@
-import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
 import type { Quorum } from '../../core/client.ts';
-import { withTimeout } from '../../core/request/quorum.ts';
 import type { ClientResponse } from '../../core/responses.ts';
 import { problemWithoutClock } from '../clock-unknown.ts';
 import type { Submission } from '../port.ts';
@@ -45,10 +43,4 @@ export function withoutClock(
   const need = request === 'get' ? r : w;
   const problem = problemWithoutClock(options.port.cluster, request, need, sloppy ? 'any' : 'owners');
   return { kind: 'failed', problem };
-}
-
-/** Returns the quorum with the time that is left: one timeout covers all reads and writes of a request. */
-export function withTimeLeft(options: ObjectServiceOptions, quorum: Quorum, beganMs: number): Quorum {
-  const leftMs = Math.floor(quorum.timeoutMs - (options.monotonicMs() - beganMs));
-  return withTimeout(quorum, Math.max(TIMEOUT_MS_MIN, leftMs));
 }

@@ -166,7 +166,7 @@ export class Gateways {
         const isClear = !hadHints && this.story.hints() === 0 && world.logCount('write_hinted') === hinted;
         const key = latin1(splitKey(request.key).key);
         const hasRead =
-          request.kind === 'write' || (response.kind === 'read' && response.isDegraded !== true);
+          (request.kind === 'write' || response.kind === 'read') && response.isDegraded !== true;
         if (request.isInternal === true)
           gateway.knowsBuckets ||= response.kind === 'read' && response.read.isPartial !== true;
         else if (!hasRead || !isClear)

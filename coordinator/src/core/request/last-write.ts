@@ -2,11 +2,12 @@ import { type Context, contextOfSome } from '@circlet/shared/causality/context.t
 import { SHORTENING_MS_MIN } from '@circlet/shared/causality/expiry.ts';
 import { endOf, ttlFrom } from '@circlet/shared/causality/ttl.ts';
 import { hasDot } from '@circlet/shared/causality/history.ts';
-import { findWrite, knowsWrite, type Sibling } from '@circlet/shared/causality/key-state.ts';
+import { findWrite, knowsWrite, type Sibling, type WriteId } from '@circlet/shared/causality/key-state.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
-import type { NewWrite, ReadResult, TouchRequest } from '../../core/client.ts';
-import { etagOf } from '../../core/request/etag.ts';
-import type { ClusterView } from '../port.ts';
+import type { HeartbeatAck } from '@circlet/shared/protocol/coordinator-node/heartbeat.ts';
+import type { Topology } from '@circlet/shared/ring/topology.ts';
+import type { NewWrite, ReadResult } from '../client.ts';
+import { etagOf } from './etag.ts';
 
 /**
  * Returns the sibling that wins in an `lww` bucket: the one with the latest timestamp, even if it is a
@@ -66,7 +67,7 @@ export function contextOfLosers(
 export function touchOfSpared(
   { state }: ReadResult,
   write: NewWrite,
-): Pick<TouchRequest, 'expiresAtMs' | 'only'> | undefined {
+): { readonly expiresAtMs: number; readonly only: readonly WriteId[] } | undefined {
   const put = knowsWrite(state, write.writeId) ? findWrite(state, write.writeId) : write;
   if (!write.keyed || put === undefined) return undefined;
   const expiresAtMs = endOf(put);
@@ -78,11 +79,13 @@ export function touchOfSpared(
 }
 
 /** Whether every write is on its key's owners, by the members' last heartbeats. */
-export function isAllOnOwners(cluster: ClusterView): boolean {
-  const topology = cluster.ring?.topology;
+export function isAllOnOwners(
+  topology: Topology | undefined,
+  statusOf: (node: string) => { readonly reachable: boolean; readonly lastReport: HeartbeatAck | undefined },
+): boolean {
   if (topology === undefined || topology.move !== undefined) return false;
   return topology.members.every(({ name, state }) => {
-    const { reachable, lastReport } = cluster.node(name);
+    const { reachable, lastReport } = statusOf(name);
     return (
       state === 'active' &&
       reachable &&

@@ -1,0 +1,86 @@
+import { emptyContext } from '@circlet/shared/causality/context.ts';
+import { findWrite, knowsWrite } from '@circlet/shared/causality/key-state.ts';
+import type { IntentOf, NewWrite, Quorum, ReadResult } from '../../client.ts';
+import type { ClientResponse } from '../../responses.ts';
+import { attempt, Failed, type Flow } from '../flow.ts';
+import { contextOfLosers, lastWritten, laterThan, touchOfSpared } from '../last-write.ts';
+import { checkCondition, finishRetry } from '../precondition.ts';
+import { beforeOverwrite, fromOwners, withTimeout } from '../quorum.ts';
+import type { WriteRun } from '../run.ts';
+import { withKeptTtl } from './keep-ttl.ts';
+import { readToOverwrite } from './read-to-overwrite.ts';
+import { setExpiry } from './touch.ts';
+
+/**
+ * After a slower read, a put replaces no unread value: the bucket may have left `lww`, which must apply
+ * within five seconds.
+ */
+const REPLACE_WITHIN_MS = 1_000;
+const ALL_OWNERS_MS = 100;
+const SIBLING_LIMIT_ATTEMPTS_MAX = 8;
+
+/**
+ * A write to an `lww` bucket. It reads the key first, so that it wins over every sibling that it finds. Against those of
+ * owners that are down, its clock decides.
+ */
+export function* lww(run: WriteRun, { condition }: IntentOf<'lww'>): Flow<ClientResponse> {
+  const { quorum, write, context: own = emptyContext } = run.request;
+  const read = yield* readToOverwrite(run, beforeOverwrite(quorum, run.env.replicas()), condition);
+  const hasLost = isBeatenRetry(run, write, read);
+  if (condition !== undefined && knowsWrite(read.state, write.writeId))
+    return { ...(yield* finishRetry(run, read)), hasLost };
+  const hidden = yield* checkCondition(run, condition, read);
+  const context = hidden === undefined || write.keyed ? own : hidden.context;
+  const winner = laterThan(hidden ?? read, yield* withKeptTtl(run, write, read), context);
+  return { ...(yield* run.write(winner, context)), hasLost };
+}
+
+/**
+ * An `lww` put without a context, which also replaces the values that it beats (rule 42). It `isRequested` if the client
+ * has sent `replace=1`, and does not rely on the bucket's properties.
+ */
+export function* lwwOverwrite(run: WriteRun, write: NewWrite, isRequested: boolean): Flow<ClientResponse> {
+  const mayReplace = (): boolean => isRequested || run.elapsedMs <= REPLACE_WITHIN_MS;
+  const majority = beforeOverwrite(run.request.quorum, run.env.replicas());
+  for (let attempts = 1; ; attempts++) {
+    const ofAll = write.keyed ? yield* readAllOwners(run, majority) : undefined;
+    const read = ofAll ?? (yield* readToOverwrite(run, majority));
+    const isWhole = ofAll?.agreed !== undefined;
+    const replaces = mayReplace();
+    const losers = replaces ? contextOfLosers(read, write, isWhole) : undefined;
+    // Another attempt at a retryable write may not replace what this one does.
+    const winner = laterThan(read, yield* withKeptTtl(run, write, read), write.keyed ? undefined : losers);
+    const response = yield* attempt(run.write(winner, losers ?? emptyContext));
+    if (!(response instanceof Failed)) {
+      if (replaces && !(isWhole && losers !== undefined)) yield* expireSpared(run, majority, read, winner);
+      return { ...response, hasLost: isBeatenRetry(run, write, read), maySpareValues: write.keyed };
+    }
+    // Concurrent puts can reach the sibling limit. That writes nothing, and the next attempt replaces them.
+    const isAtLimit = response.failure.code === 'too_many_siblings';
+    if (!isAtLimit || !mayReplace() || attempts === SIBLING_LIMIT_ATTEMPTS_MAX) throw response;
+  }
+}
+
+/** Returns undefined if a write may be elsewhere than on the owners, or if one of them is slow. */
+function* readAllOwners(run: WriteRun, majority: Quorum): Flow<ReadResult | undefined> {
+  if (run.leftMs < 2 * ALL_OWNERS_MS || !run.env.isAllOnOwners()) return undefined;
+  const all = fromOwners({ ...majority, r: run.env.replicas(), levels: { r: 'all' } });
+  const read = yield* attempt(run.read(withTimeout(all, ALL_OWNERS_MS)));
+  return read instanceof Failed ? undefined : read;
+}
+
+/** The put has succeeded whatever becomes of this touch, and the next put replaces what it misses. */
+function* expireSpared(run: WriteRun, majority: Quorum, read: ReadResult, put: NewWrite): Flow<void> {
+  const spared = touchOfSpared(read, put);
+  if (spared === undefined) return;
+  yield* attempt(
+    setExpiry(run, { ...majority, withoutOwners: 'degrade' }, { ...spared, chosenMs: run.elapsedMs }),
+  );
+}
+
+/** A retry keeps the timestamp of its first attempt, so it loses to anything written since. */
+function isBeatenRetry({ env }: WriteRun, { writeId }: NewWrite, { state }: ReadResult): boolean {
+  return (
+    findWrite(state, writeId) !== undefined && lastWritten(env.etagKey, state.siblings)?.writeId !== writeId
+  );
+}

@@ -1,0 +1,38 @@
+import { usedMarker } from '@circlet/shared/causality/used-ids.ts';
+import type { IntentOf, Quorum } from '../../client.ts';
+import type { ClientResponse } from '../../responses.ts';
+import { Failed, type Flow } from '../flow.ts';
+import { checkCondition } from '../precondition.ts';
+import { beforeOverwrite } from '../quorum.ts';
+import type { WriteRun } from '../run.ts';
+import { withKeptTtl } from './keep-ttl.ts';
+import { lwwOverwrite } from './lww.ts';
+import { readToOverwrite } from './read-to-overwrite.ts';
+
+/** A put with `replace=1`, which writes over whatever it reads (rule 43). */
+export function* replace(
+  run: WriteRun,
+  { condition, marker, isRetry }: IntentOf<'replace'>,
+): Flow<ClientResponse> {
+  const { quorum, write, policy } = run.request;
+  const read = yield* condition === undefined
+    ? readToOverwrite(run, quorumOf(run, isRetry))
+    : run.read(quorum);
+  // Without an epoch, even a fallback may lead with a truncated context, and no lead takes the marker for pruned.
+  const context = { ...read.context, epoch: undefined, marker };
+  const used = usedMarker(read.state, context);
+  if (used === 'replayed') return yield* run.write(write, context, read);
+  if (used !== undefined) throw new Failed({ code: used });
+  const hidden = yield* checkCondition(run, condition, read, marker !== undefined);
+  if (hidden === undefined) return yield* run.write(yield* withKeptTtl(run, write, read), context);
+  // The key has only values that lose to a delete, so the put goes on as if it had no condition.
+  if (policy === 'lww' && marker !== undefined)
+    return yield* lwwOverwrite(run, { ...write, ...marker, keyed: true }, true);
+  return yield* run.write(write, { ...hidden.context, epoch: undefined, marker });
+}
+
+function quorumOf({ env, request }: WriteRun, isRetry: boolean): Quorum {
+  const majority = beforeOverwrite(request.quorum, env.replicas());
+  // The first attempt may be on its lead alone. Unless the retry finds it, it outlives the writes that follow.
+  return isRetry ? { ...majority, r: env.replicas(), levels: { ...majority.levels, r: 'all' } } : majority;
+}

@@ -1,0 +1,162 @@
+import type { Context } from '@circlet/shared/causality/context.ts';
+import { asOf } from '@circlet/shared/causality/expiry.ts';
+import { liveSiblings, type Sibling } from '@circlet/shared/causality/key-state.ts';
+import type { SipKey } from '@circlet/shared/hash/siphash.ts';
+import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
+import type { Failure, NewWrite, Quorum, ReadResult, TouchRequest, WriteRequest } from '../client.ts';
+import type { ClientResponse } from '../responses.ts';
+import { attempt, Failed, type Flow, perform } from './flow.ts';
+import { lastWritten } from './last-write.ts';
+import { withTimeout } from './quorum.ts';
+
+/** What a flow knows of its coordinator. */
+export interface FlowEnv {
+  readonly etagKey: SipKey;
+  /** Returns the monotonic time of the current event. */
+  nowMs(): number;
+  /** Returns N. */
+  replicas(): number;
+  /** Returns whether every write is on its key's owners, by the members' last heartbeats. */
+  isAllOnOwners(): boolean;
+}
+
+export type WriteRun = Run<WriteRequest>;
+
+/** One write request in progress: its deadline, and the steps from which `kinds/` builds each kind of write. */
+export class Run<Request extends WriteRequest | TouchRequest = WriteRequest | TouchRequest> {
+  readonly env: FlowEnv;
+  readonly request: Request;
+  /** The wall-clock time of the request, against which expiry is judged. */
+  readonly atMs: number;
+  /** A read before the write got fewer than R replies. */
+  isDegraded = false;
+  /** The failure of a write that a reap round ended. It may have reached a replica. */
+  interrupted: Failed | undefined;
+  private readonly beganMs: number;
+  private readonly deadlineMs: number;
+  /** The reconciler's last verdict, which a condition and a kept TTL both need. */
+  private reconciled: { readonly read: ReadResult; readonly isDeleted: boolean } | undefined;
+
+  constructor(env: FlowEnv, request: Request) {
+    this.env = env;
+    this.request = request;
+    this.atMs = request.kind === 'touch' ? request.atMs : request.write.writtenAtMs;
+    this.beganMs = env.nowMs();
+    this.deadlineMs = this.beganMs + request.quorum.timeoutMs;
+  }
+
+  get elapsedMs(): number {
+    return this.env.nowMs() - this.beganMs;
+  }
+
+  get leftMs(): number {
+    return this.deadlineMs - this.env.nowMs();
+  }
+
+  /** Reads the key before the write. */
+  *read(quorum: Quorum, atLeast?: Context): Flow<ReadResult> {
+    this.checkDeadline();
+    const deadlineMs = Math.min(this.deadlineMs, this.env.nowMs() + quorum.timeoutMs);
+    const result = yield* attempt(
+      perform({ kind: 'read', quorum: this.withTimeLeft(quorum), atMs: this.atMs, atLeast, deadlineMs }),
+    );
+    if (result instanceof Failed) throw new Failed(unsent(result.failure));
+    this.isDegraded ||= result.isDegraded;
+    // At its deadline a read returns what it has, which may be old.
+    this.checkDeadline();
+    return result.read;
+  }
+
+  /** Returns the values from which a get would build its response. There are none if a delete wins. */
+  *valuesShown(read: ReadResult): Flow<readonly Sibling[]> {
+    const { policy } = this.request;
+    const state = asOf(read.state, read.atMs);
+    const live = liveSiblings(state);
+    if (policy === 'siblings' || state.siblings.length < 2 || live.length === 0) return live;
+    if (policy === 'lww') {
+      const winner = lastWritten(this.env.etagKey, state.siblings);
+      return live.filter((sibling) => sibling === winner);
+    }
+    if (this.reconciled?.read !== read)
+      this.reconciled = { read, isDeleted: yield* perform({ kind: 'reconcile', read }) };
+    return this.reconciled.isDeleted ? [] : live;
+  }
+
+  /**
+   * Stores the write on W replicas in place of what the context covers, and returns the response. If a read has `found` an
+   * earlier attempt, that is only copied (rule 22).
+   */
+  *write(this: WriteRun, write: NewWrite, context: Context, found?: ReadResult): Flow<ClientResponse> {
+    // The reap round has pruned the id that the first read had found, so a lead would apply the write again.
+    if (this.interrupted !== undefined && found === undefined) throw new Failed(this.interrupted.failure);
+    this.checkDeadline();
+    const { deadlineMs, request } = this;
+    const quorum = this.withTimeLeft(request.quorum);
+    const written = yield* perform({
+      kind: 'write',
+      quorum,
+      write,
+      context,
+      found,
+      isTouch: false,
+      deadlineMs,
+    });
+    if (!request.returnValue) return written;
+    const { context: atLeast, isReplayed, hasSibling } = written;
+    const after = yield* attempt(
+      perform({ kind: 'read', quorum, atMs: write.writtenAtMs, atLeast, deadlineMs }),
+    );
+    // The write has succeeded even if reading it back fails.
+    return after instanceof Failed ? written : { ...after, kind: 'read', isReplayed, hasSibling };
+  }
+
+  /** Copies a state with a new expiry to W replicas, as if it were a retry of the write of `value`. */
+  *writeExpiry(quorum: Quorum, found: ReadResult, value: Sibling): Flow<void> {
+    yield* perform({
+      kind: 'write',
+      quorum: this.withTimeLeft(quorum),
+      write: { ...value, packedTtl: undefined, keyed: true },
+      context: found.context,
+      found,
+      isTouch: true,
+      deadlineMs: this.deadlineMs,
+    });
+  }
+
+  /**
+   * Runs a flow, and starts it over if a reap round ends its write: what was read before a round must not be written after
+   * it (rule 8). The flow can then only finish that write, or fail as it did.
+   */
+  *acrossReapRounds<Result>(flow: () => Flow<Result>): Flow<Result> {
+    for (;;) {
+      const result = yield* attempt(flow());
+      const { interrupted } = this;
+      this.interrupted = undefined;
+      if (!(result instanceof Failed)) return result;
+      if (result.outdated === undefined) throw interrupted ?? result;
+      if (this.leftMs <= 0) throw result;
+      this.interrupted = result;
+    }
+  }
+
+  /** A write started at its deadline could be minted after it, because the lead's clock is known only to a few milliseconds. */
+  private checkDeadline(): void {
+    if (this.leftMs > 0) return;
+    const need = this.request.quorum.w;
+    throw new Failed({ code: 'quorum_unavailable', need, got: 0, from: 'any', outcome: 'none' });
+  }
+
+  /** An operation gives a node a share of its timeout, so a late one must know how little is left. */
+  private withTimeLeft(quorum: Quorum): Quorum {
+    const leftMs = Math.max(TIMEOUT_MS_MIN, Math.ceil(this.leftMs));
+    return leftMs >= quorum.timeoutMs ? quorum : withTimeout(quorum, leftMs);
+  }
+}
+
+/** Converts the failure of the read before a write. Nothing was sent, whereas `timeout` would imply an unknown outcome. */
+function unsent(failure: Failure): Failure {
+  if (failure.code === 'timeout') return { ...failure, code: 'quorum_unavailable', outcome: 'none' };
+  return 'outcome' in failure || failure.code === 'stale_replicas'
+    ? { ...failure, outcome: 'none' }
+    : failure;
+}
