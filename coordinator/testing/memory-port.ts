@@ -27,7 +27,7 @@ import type { AtomicFailure, AtomicRequest, AtomicResponse } from '../src/core/a
 import type { Failure, Outcome } from '../src/core/client.ts';
 import type { ClientResponse } from '../src/core/responses.ts';
 import { type Action, Failed, type ReadAction, type WriteAction } from '../src/core/request/flow.ts';
-import { flowOf } from '../src/core/request/kinds/flow-of.ts';
+import { flowOf } from '../src/core/kinds/flow-of.ts';
 import { isAllOnOwners } from '../src/core/request/last-write.ts';
 import type { FlowEnv } from '../src/core/request/run.ts';
 import type { Written } from '../src/core/write/write.ts';

@@ -90,7 +90,7 @@ export interface GetRequest extends RequestBase {
 /** What readers get if a key has siblings: all of them, the last one, or their merge by the bucket's reconciler. */
 export type SiblingPolicy = 'siblings' | 'lww' | 'reconciler';
 
-/** The kinds of put and delete. Each has one function in `request/kinds/`, and so has a touch. */
+/** The kinds of put and delete. Each has one function in `kinds/`, and so has a touch. */
 export type Intent =
   /** Replaces what the client's context covers. This is Dynamo's put, and the only kind that does not read first. */
   | { readonly kind: 'plain' }

@@ -20,7 +20,6 @@ const LISTING = 'coordinator/src/core/list/listing.ts';
 const READ_REPAIR = 'coordinator/src/core/read/read-repair.ts';
 const READ = 'coordinator/src/core/read/read.ts';
 const REPLIES = 'coordinator/src/core/read/replies.ts';
-const PRECONDITION = 'coordinator/src/core/request/precondition.ts';
 const QUORUM = 'coordinator/src/core/request/quorum.ts';
 const REQUEST_EXECUTOR = 'coordinator/src/core/request/request-executor.ts';
 const COPIES = 'coordinator/src/core/write/copies.ts';
@@ -719,7 +718,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'repeat-checks-again',
     breaks: 'rule 17: a retry fails its condition because of its own first attempt',
-    file: 'coordinator/src/core/request/kinds/conditional.ts',
+    file: 'coordinator/src/core/kinds/conditional.ts',
     from: 'atLeastFor(run.request));\n  if (knowsWrite(read.state, write.writeId))',
     to: 'atLeastFor(run.request));\n  if (knowsWrite(read.state, `${write.writeId}x`))',
   },
@@ -733,21 +732,21 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'condition-covers-nothing',
     breaks: 'rule 17: a conditional write does not supersede the values that it checked',
-    file: 'coordinator/src/core/request/kinds/conditional.ts',
+    file: 'coordinator/src/core/kinds/conditional.ts',
     from: 'context ?? read.context',
     to: 'context ?? emptyContext',
   },
   {
     name: 'kept-expiry-grows',
     breaks: 'rule 21: a put that keeps the TTL extends it',
-    file: 'coordinator/src/core/request/kinds/keep-ttl.ts',
+    file: 'coordinator/src/core/kinds/keep-ttl.ts',
     from: 'exactTtl(write.writtenAtMs, endMs)',
     to: 'exactTtl(write.writtenAtMs, endMs + 60_000)',
   },
   {
     name: 'delete-covers-nothing',
     breaks: 'rule 17: a delete without a context does not supersede the values that it read',
-    file: 'coordinator/src/core/request/kinds/conditional.ts',
+    file: 'coordinator/src/core/kinds/conditional.ts',
     from: 'run.write(write, read.context)',
     to: 'run.write(write, emptyContext)',
   },
@@ -1176,14 +1175,14 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'touch-not-replicated',
     breaks: 'rule 33: a touch is acknowledged before any replica has it',
-    file: 'coordinator/src/core/request/kinds/touch.ts',
+    file: 'coordinator/src/core/kinds/touch.ts',
     from: 'if (live !== undefined) yield*',
     to: 'if (live !== undefined && atMs % 4 >= 1) yield*',
   },
   {
     name: 'touch-is-a-write',
     breaks: 'rule 33: a touch writes the value again, and so undoes a concurrent delete',
-    file: 'coordinator/src/core/request/kinds/touch.ts',
+    file: 'coordinator/src/core/kinds/touch.ts',
     from: 'const read = { ...stored, state, atMs };',
     to: "const again = live && { ...live, writeId: [...live.writeId].toReversed().join('') };\n    const read = { ...stored, state: again ? { ...state, siblings: [again] } : state, atMs };",
   },
@@ -1444,7 +1443,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'lww-context-needs-no-read',
     breaks: 'lww: a write with an old context does not read first',
-    file: 'coordinator/src/core/request/classify.ts',
+    file: 'coordinator/src/core/kinds/classify.ts',
     from: '(context !== undefined || condition === undefined)',
     to: 'context === undefined && condition === undefined',
   },

@@ -7,7 +7,7 @@ export const REPLACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'replace-attempts-share-an-id',
     breaks: 'rule 43: attempts with different contexts are one write',
-    file: 'coordinator/src/core/request/kinds/replace.ts',
+    file: 'coordinator/src/core/kinds/replace.ts',
     from: 'run.write(yield* withKeptTtl(run, write, read), context)',
     to: 'run.write({ ...(yield* withKeptTtl(run, write, read)), ...marker, keyed: true }, read.context)',
     killedBy: {
@@ -30,7 +30,7 @@ export const REPLACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'replay-needs-no-copies',
     breaks: 'rule 43: a retry is acknowledged as soon as a read shows its marker',
-    file: 'coordinator/src/core/request/kinds/replace.ts',
+    file: 'coordinator/src/core/kinds/replace.ts',
     from: 'yield* run.write(write, context, read)',
     to: "{ kind: 'nothing', context }",
     killedBy: {
@@ -41,7 +41,7 @@ export const REPLACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'retry-asks-only-a-majority',
     breaks: 'rule 43: a first attempt that only its lead has outlives later writes',
-    file: 'coordinator/src/core/request/kinds/replace.ts',
+    file: 'coordinator/src/core/kinds/replace.ts',
     from: 'quorumOf(run, isRetry)',
     to: 'quorumOf(run, isRetry && false)',
     killedBy: {

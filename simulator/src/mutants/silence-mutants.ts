@@ -45,7 +45,7 @@ export const SILENCE_MUTANTS: readonly Mutant[] = [
   {
     name: 'second-read-touches-anew',
     breaks: 'rule 33: a touch that a reap round interrupted also expires a later write',
-    file: 'coordinator/src/core/request/kinds/touch.ts',
+    file: 'coordinator/src/core/kinds/touch.ts',
     from: 'touchedLike(stored.state, sent.state, atMs)',
     to: 'touched(stored.state, atMs, expiresAtMs)',
     killedBy: {

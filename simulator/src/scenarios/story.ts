@@ -3,7 +3,7 @@ import { decodeBody, encodeBody } from '@circlet/coordinator/core/request/body.t
 import type { Condition, Failure, NewWrite, Quorum, ReadResult } from '@circlet/coordinator/core/client.ts';
 import type { CoordinatorResponse, ClientResponse } from '@circlet/coordinator/core/responses.ts';
 import type { NoResponse } from '@circlet/coordinator/core/admin/operator-requests.ts';
-import { classify } from '@circlet/coordinator/core/request/classify.ts';
+import { classify } from '@circlet/coordinator/core/kinds/classify.ts';
 import { WriteNumbers } from '@circlet/coordinator/core/write/write-numbers.ts';
 import type { ListResponse, ListRequest } from '@circlet/coordinator/core/list/page.ts';
 import { must } from '@circlet/shared/assert.ts';

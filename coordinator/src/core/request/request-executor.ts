@@ -8,7 +8,7 @@ import type { Step } from '../step.ts';
 import { WriteOperation } from '../write/write.ts';
 import { type ActiveRequests, tracedFor } from './active-requests.ts';
 import { type ActionResults, Failed, type Flow, type ReadAction, type WriteAction } from './flow.ts';
-import { flowOf } from './kinds/flow-of.ts';
+import { flowOf } from '../kinds/flow-of.ts';
 import { isAllOnOwners } from './last-write.ts';
 import type { FlowEnv } from './run.ts';
 

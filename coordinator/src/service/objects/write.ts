@@ -1,7 +1,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import { plainTtl } from '@circlet/shared/causality/ttl.ts';
 import { crc32 } from '../../node/builtins.ts';
-import { classify } from '../../core/request/classify.ts';
+import { classify } from '../../core/kinds/classify.ts';
 import type { ClientResponse } from '../../core/responses.ts';
 import { policyOf } from '../buckets/reconcile.ts';
 import { historyFull } from '../history-full.ts';

@@ -1,9 +1,9 @@
 import { unreachable } from '@circlet/shared/assert.ts';
 import { emptyContext } from '@circlet/shared/causality/context.ts';
-import type { TouchRequest, WriteRequest } from '../../client.ts';
-import type { ClientResponse } from '../../responses.ts';
-import { attempt, Failed, type Flow } from '../flow.ts';
-import { type FlowEnv, Run, type WriteRun } from '../run.ts';
+import type { TouchRequest, WriteRequest } from '../client.ts';
+import type { ClientResponse } from '../responses.ts';
+import { attempt, Failed, type Flow } from '../request/flow.ts';
+import { type FlowEnv, Run, type WriteRun } from '../request/run.ts';
 import { blindDelete, conditional } from './conditional.ts';
 import { keepTtl } from './keep-ttl.ts';
 import { lww, lwwOverwrite } from './lww.ts';

@@ -1,9 +1,9 @@
 import { type Context, emptyContext } from '@circlet/shared/causality/context.ts';
 import { endOf, exactTtl } from '@circlet/shared/causality/ttl.ts';
-import type { NewWrite, ReadResult, WriteRequest } from '../../client.ts';
-import type { ClientResponse } from '../../responses.ts';
-import type { Flow } from '../flow.ts';
-import type { WriteRun } from '../run.ts';
+import type { NewWrite, ReadResult, WriteRequest } from '../client.ts';
+import type { ClientResponse } from '../responses.ts';
+import type { Flow } from '../request/flow.ts';
+import type { WriteRun } from '../request/run.ts';
 
 /** A plain put with `Circlet-TTL: keep`. The other kinds take the expiry from the read that they make anyway. */
 export function* keepTtl(run: WriteRun): Flow<ClientResponse> {

@@ -1,10 +1,10 @@
 import { usedMarker } from '@circlet/shared/causality/used-ids.ts';
-import type { IntentOf, Quorum } from '../../client.ts';
-import type { ClientResponse } from '../../responses.ts';
-import { Failed, type Flow } from '../flow.ts';
-import { checkCondition } from '../precondition.ts';
-import { beforeOverwrite } from '../quorum.ts';
-import type { WriteRun } from '../run.ts';
+import type { IntentOf, Quorum } from '../client.ts';
+import type { ClientResponse } from '../responses.ts';
+import { Failed, type Flow } from '../request/flow.ts';
+import { checkCondition } from '../request/precondition.ts';
+import { beforeOverwrite } from '../request/quorum.ts';
+import type { WriteRun } from '../request/run.ts';
 import { withKeptTtl } from './keep-ttl.ts';
 import { lwwOverwrite } from './lww.ts';
 import { readToOverwrite } from './read-to-overwrite.ts';

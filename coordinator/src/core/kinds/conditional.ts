@@ -1,11 +1,11 @@
 import { emptyContext } from '@circlet/shared/causality/context.ts';
 import { knowsWrite } from '@circlet/shared/causality/key-state.ts';
-import type { IntentOf, ReadResult } from '../../client.ts';
-import type { ClientResponse } from '../../responses.ts';
-import type { Flow } from '../flow.ts';
-import { checkCondition, finishRetry } from '../precondition.ts';
-import { fromOwners } from '../quorum.ts';
-import type { WriteRun } from '../run.ts';
+import type { IntentOf, ReadResult } from '../client.ts';
+import type { ClientResponse } from '../responses.ts';
+import type { Flow } from '../request/flow.ts';
+import { checkCondition, finishRetry } from '../request/precondition.ts';
+import { fromOwners } from '../request/quorum.ts';
+import type { WriteRun } from '../request/run.ts';
 import { atLeastFor, withKeptTtl } from './keep-ttl.ts';
 import { lwwOverwrite } from './lww.ts';
 

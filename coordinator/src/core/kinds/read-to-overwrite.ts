@@ -1,8 +1,8 @@
 import { isAtLeast } from '@circlet/shared/causality/context.ts';
-import type { Condition, Quorum, ReadResult } from '../../client.ts';
-import type { Flow } from '../flow.ts';
-import { hasValue } from '../precondition.ts';
-import type { WriteRun } from '../run.ts';
+import type { Condition, Quorum, ReadResult } from '../client.ts';
+import type { Flow } from '../request/flow.ts';
+import { hasValue } from '../request/precondition.ts';
+import type { WriteRun } from '../request/run.ts';
 import { atLeastFor } from './keep-ttl.ts';
 
 /**
