@@ -1,7 +1,9 @@
+import type { BatchResult } from '@circlet/client/batch.ts';
 import { asCircletError } from '@circlet/client/errors.ts';
-import { CircletError, type KeyPage, type RawClient, type ReadResult } from '@circlet/client/index.ts';
+import { type BatchOperation, CircletError, type KeyPage, type RawClient } from '@circlet/client/index.ts';
+import { pause } from '@circlet/client/transport/retry.ts';
 import { SIBLING_ROUNDS_MAX } from './client-results.ts';
-import { isInterruption, withRetry } from './with-retry.ts';
+import { isInterruption, retryDelays, withRetry } from './with-retry.ts';
 
 /**
  * Deletes the values that a listing saw, and no later ones. The client's `deleteMany` cannot do that: it deletes
@@ -33,51 +35,60 @@ export async function deleteKeys(
   retry: Retry,
 ): Promise<Map<string, CircletError>> {
   const errors = new Map<string, CircletError>();
-  /** Runs a batch, and retries only the operations that failed transiently. Returns the results of the others. */
-  const run = async (op: 'get' | 'delete', some: readonly Listed[]): Promise<Map<string, ReadResult>> => {
-    const succeeded = new Map<string, ReadResult>();
-    let operations = some.map(({ key, context }) => ({
-      op,
-      bucket,
-      key,
-      ...(op === 'delete' && { context }),
-    }));
-    const error = await lastError(retry, async () => {
-      const results = await client.batch(operations);
-      for (const [at, { key }] of operations.entries()) {
-        const result = results[at] as ReadResult | CircletError;
-        if (result instanceof CircletError) errors.set(key, result);
-        else {
-          errors.delete(key);
-          succeeded.set(key, result);
-        }
-      }
-      operations = operations.filter(({ key }) => errors.get(key)?.retryable);
-      if (operations[0] !== undefined) throw errors.get(operations[0].key);
-    });
-    // A retryable error is that of an operation, and is recorded.
-    if (error?.retryable === false) throw error;
-    return succeeded;
-  };
   let pending = keys;
   for (let round = 0; round < SIBLING_ROUNDS_MAX && pending.length > 0; round++) {
-    // Without a context, the coordinator would delete whatever it finds.
-    for (const { key, context } of pending) if (context === undefined) errors.set(key, NO_CONTEXT);
-    const deleted = await run(
-      'delete',
-      pending.filter(({ key }) => !errors.has(key)),
-    );
+    const deletes: BatchOperation[] = [];
+    for (const { key, context } of pending) {
+      // Without a context, the coordinator would delete whatever it finds.
+      if (context === undefined) errors.set(key, NO_CONTEXT);
+      else deletes.push({ op: 'delete', bucket, key, context });
+    }
+    for (const [key, result] of await batchWithRetry(client, deletes, retry))
+      if (result instanceof CircletError) errors.set(key, result);
+
     // A context covers only the siblings that fit its response.
-    const reads = await run(
-      'get',
-      pending.filter(({ key, omitted }) => omitted > 0 && deleted.has(key)),
-    );
-    pending = [...reads].flatMap(([key, { siblings, context, omitted }]) =>
-      siblings.length === 0 ? [] : { key, context, omitted },
-    );
+    const gets = pending
+      .filter(({ key, omitted }) => omitted > 0 && !errors.has(key))
+      .map(({ key }): BatchOperation => ({ op: 'get', bucket, key }));
+    const remaining: Listed[] = [];
+    for (const [key, read] of await batchWithRetry(client, gets, retry)) {
+      if (read instanceof CircletError) errors.set(key, read);
+      else if (read.siblings.length > 0)
+        remaining.push({ key, context: read.context, omitted: read.omitted });
+    }
+    pending = remaining;
   }
   for (const { key } of pending) errors.set(key, SIBLINGS_REMAIN);
   return errors;
+}
+
+/** Retries only the operations that failed transiently. Returns the last result of each key. */
+async function batchWithRetry(
+  client: RawClient,
+  operations: readonly BatchOperation[],
+  { forMs, signal }: Retry,
+): Promise<Map<string, BatchResult>> {
+  const delayMs = retryDelays(forMs);
+  const byKey = new Map<string, BatchResult>();
+  let pending = operations;
+  for (let failures = 1; ; failures++) {
+    const results = await client.batch(pending);
+    for (const [at, { key }] of pending.entries()) byKey.set(key, results[at] as BatchResult);
+    const error = results.find(isRetryable);
+    const waitMs = error && delayMs(failures, error);
+    if (waitMs === undefined) return byKey;
+    try {
+      await pause(waitMs, signal);
+    } catch (reason) {
+      if (isInterruption(reason)) return byKey;
+      throw reason;
+    }
+    pending = pending.filter(({ key }) => isRetryable(byKey.get(key)));
+  }
+}
+
+function isRetryable(result: BatchResult | undefined): result is CircletError {
+  return result instanceof CircletError && result.retryable;
 }
 
 /** Atomic keys have no batch route. */

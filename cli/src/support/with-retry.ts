@@ -19,17 +19,29 @@ export interface RetryHooks {
 export async function withRetry<T>(
   attempt: () => Promise<T>,
   forMs: number,
-  { signal, onRetry, isUnderWay }: RetryHooks = {},
+  hooks: RetryHooks = {},
 ): Promise<T> {
+  return await repeat(
+    attempt,
+    retryDelays(forMs, hooks),
+    hooks.signal,
+    hooks.isUnderWay ? isTransient : undefined,
+  );
+}
+
+/** Starts the time of `--retry-for`. The result gives the wait before the next attempt, or undefined if none may begin. */
+export function retryDelays(
+  forMs: number,
+  { onRetry, isUnderWay }: RetryHooks = {},
+): (failures: number, error: CircletError) => number | undefined {
   const endsMs = performance.now() + forMs;
-  const delayMs = (failures: number, error: CircletError): number | undefined => {
+  return (failures, error) => {
     const waitMs =
       (isUnderWay ? pauseMsAfter(error) : (error.retryAfterMs ?? 0)) + BACKOFF.backoffMs(failures);
     if (performance.now() + waitMs >= endsMs) return undefined;
     onRetry?.(error);
     return waitMs;
   };
-  return await repeat(attempt, delayMs, signal, isUnderWay ? isTransient : undefined);
 }
 
 /** A coordinator restarts within this time, which deserves no warning. */
