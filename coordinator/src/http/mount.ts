@@ -147,13 +147,18 @@ export function mount<Id extends string>({
     const needsCredentials = authenticator !== undefined && route !== undefined && route.isOpen !== true;
     const handle = needsCredentials ? withAuthentication(handler, authenticator) : handler;
     let result: HandlerResult;
-    do {
+    for (;;) {
       try {
         result = await (trace === undefined ? handle(request) : runIn(trace, handle, request));
       } catch (error) {
         result = { problem: problemFrom(error, request, reporter), headers: {} };
       }
-    } while (isOverloaded(result) && unsent.makeRoom() && request.method === 'GET');
+      if (!isOverloaded(result)) break;
+      // Clients that have stopped reading may hold the memory that this request lacked, so disconnect them.
+      const hasMadeRoom = unsent.makeRoom();
+      // A GET changed nothing, so it can run again. Any other request finds the room when its client retries.
+      if (!hasMadeRoom || request.method !== 'GET') break;
+    }
     request.release();
     // Only a GET can be rejected after its handler has run, because it changed nothing.
     if (request.method === 'GET' && 'body' in result && unsent.isOverBudget(result, outgoing))

@@ -64,8 +64,10 @@ it('traces that the exporter may have lost are neither claimed nor listed', asyn
 
 it('a flood of one failure is traced up to the rate, and leaves room for other routes, codes and buckets', async () => {
   const { app, put, spans } = rig({ tracePolicy: { failuresPerSecond: 1 } });
-  for (let i = 0; i < 60; i++) await put();
-  expect(spans).toHaveLength(51);
+  // A burst may have 50 times the rate. Beyond it, each bucket still gets one trace.
+  const burst = 50;
+  for (let i = 0; i < burst + 10; i++) await put();
+  expect(spans).toHaveLength(burst + 1);
   expect(traced(await put())).toBe('false');
   const rare = [await put('other'), await put('b', { 'circlet-ttl': 'x' }), await app.request('/v1/kv/b/k')];
   expect(rare.map(traced)).toEqual(['true', 'true', 'true']);
