@@ -101,6 +101,10 @@ export class Lock {
     return timeOf(must(this.latest, 'a lock begins with a request'), this.env.step.nowMs);
   }
 
+  waitsElsewhere(contender: string): boolean {
+    return !this.waiters.has(contender) && contender !== this.lastOwner?.contender;
+  }
+
   // ---- events, which only record what has happened ----
 
   add(request: LockRequest): void {

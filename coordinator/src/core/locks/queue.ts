@@ -36,6 +36,11 @@ export type Change =
   /** Removes only this place, whose contender has had the lock out of turn. */
   | { readonly kind: 'remove' };
 
+interface QueuedLock extends Task {
+  readonly atMs: number;
+  waitsElsewhere(contender: string): boolean;
+}
+
 interface View {
   readonly places: readonly Place[];
   /** Undefined if the key has no value. */
@@ -59,6 +64,8 @@ const ENDED_MAX = 256;
 const RESERVING_PLACES_MAX = 4_096;
 const PAUSE_MS_PER_WAITER = 1;
 const PAUSE_MS_MAX = 80;
+/** With fewer waiters, a release through another coordinator would soon come to a place that is not yet written. */
+const BUSY_WAITERS_MIN = 8;
 
 /**
  * One coordinator's view of a lock's queue, and the changes that it has yet to write (rule 47). It runs one operation
@@ -69,7 +76,7 @@ export class Queue {
   /** An operation has brought a view that the lock has not yet compared with its waiters. */
   hasNews = false;
   private readonly env: LockEnv;
-  private readonly lock: Task & { readonly atMs: number };
+  private readonly lock: QueuedLock;
   private readonly lockKey: FullKey;
   /** Undefined if the lock's key leaves no room for the prefix. */
   private readonly key: FullKey | undefined;
@@ -83,7 +90,7 @@ export class Queue {
   /** When the last timer for the end of a pause fires. */
   private wakeMs = Number.NEGATIVE_INFINITY;
 
-  constructor(env: LockEnv, lock: Task & { readonly atMs: number }, lockKey: FullKey) {
+  constructor(env: LockEnv, lock: QueuedLock, lockKey: FullKey) {
     const { bucket, key } = splitKey(lockKey);
     const name = new Uint8Array([...new TextEncoder().encode(LOCK_QUEUE_PREFIX), ...key]);
     this.env = env;
@@ -188,7 +195,11 @@ export class Queue {
   private pauses(): boolean {
     const { step } = this.env;
     if (this.changes.size >= PATCH_OPERATIONS_MAX / 2) return false;
-    const waiting = this.behind(undefined).length;
+    const live = this.behind(undefined);
+    // Another coordinator passes over a resumed place until it is written, so reservations count only while all wait here.
+    const isBusyHere = live.length >= BUSY_WAITERS_MIN && !live.some((id) => this.lock.waitsElsewhere(id));
+    const waiting =
+      live.length + (isBusyHere ? this.places.filter((place) => this.staysReserved(place)).length : 0);
     const dueMs = this.writtenMs + Math.min(PAUSE_MS_MAX, waiting * PAUSE_MS_PER_WAITER);
     if (step.nowMs >= dueMs) return false;
     if (this.wakeMs <= step.nowMs) {

@@ -79,6 +79,30 @@ describe('reserved places', () => {
     expect(locks.result(later, PROMPT_MS)?.kind).toBe('granted');
   });
 
+  /** Counts the frames of 200 handovers among 64 calls, of which the first `slots` wait and the others reserve. */
+  function framesWith(slots: number): number {
+    const { locks, world, owner } = heldLock();
+    const wait = (n: number) => locks.acquire('p', `w${n}`, { waitMs: 60_000 });
+    const reserve = (n: number) => locks.acquire('p', `w${n}`, { reserveMs: 15_000 });
+    const calls = Array.from({ length: slots }, (_, n) => wait(n));
+    for (let n = slots; n < 64; n++) reserve(n);
+    world.run(PROMPT_MS);
+    const frames = world.tap({ from: 'p' }, 'watch');
+    locks.release('p', owner);
+    for (let n = 0; n < 200; n++) {
+      const grant = locks.granted(calls[n]!);
+      calls.push(wait(n + slots));
+      if (slots < 64) reserve(n + 64);
+      world.run(3);
+      locks.release('p', grant);
+    }
+    return frames.seen;
+  }
+
+  it('calls that reserve before they wait cost the nodes hardly more than calls that only wait', () => {
+    expect(framesWith(16) / framesWith(64)).toBeLessThan(1.05);
+  });
+
   it('reservations that nobody resumes delay no waiter', () => {
     const { locks, owner, last } = reserved(3);
     locks.release('p', owner);
