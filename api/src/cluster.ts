@@ -174,7 +174,9 @@ export const nodesSchema = z
               leftMs: z
                 .int()
                 .nullable()
-                .describe('The time left at the recent pace. Null if the job has not advanced lately.'),
+                .describe(
+                  'The time left at the recent pace. Null if the job has not advanced lately, and for a transfer while a member is down.',
+                ),
             }),
           )
           .optional()

@@ -379,7 +379,7 @@ export interface NodeInfo {
   readonly vnodes: number;
   /** Keys with a value of which the node has a replica. Absent if the coordinator is of an earlier release. */
   readonly liveKeys?: number | null;
-  /** Background work in progress, such as `transfer` or `backup`. `leftMs` is null if it has not advanced lately. */
+  /** Background work in progress, such as `transfer` or `backup`. `leftMs` is null if there is no estimate. */
   readonly jobs?:
     | readonly { readonly name: string; readonly percent: number; readonly leftMs: number | null }[]
     | undefined;

@@ -16,6 +16,10 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
   const vnodes = members.map(() => 0);
   for (const indexes of owners) for (const index of indexes) vnodes[index] = (vnodes[index] ?? 0) + 1;
   const { causes } = availabilityOf(view, ring);
+  // A transfer asks every owner, so its pace says nothing about its end while one may be down.
+  const isMemberDown = members.some(
+    ({ name }) => !ring.isRemoved(name) && livenessOf(view, ring, name) === 'down',
+  );
   return members.map(({ name, disk, zone, weight, state }, index) => {
     const { reachable, lastReport, liveKeys, jobs, majorityLoss, freeBytes, natsZone } = view.node(name);
     const downSince = reachable ? null : isoTimeOf(lastReport?.wallMs);
@@ -37,7 +41,7 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
           jobs: jobs.map((job) => ({
             name: job.name,
             percent: (100 * job.done) / JOB_DONE,
-            leftMs: job.leftMs ?? null,
+            leftMs: job.name === 'transfer' && isMemberDown ? null : (job.leftMs ?? null),
           })),
         }),
       obstacle: causes.get(name),

@@ -68,6 +68,11 @@ function beginRefill(story: Story, clients: 'busy' | 'idle') {
   return { pages, rows, isDone: () => world.store(A).count('rows') >= wanted };
 }
 
+async function transferAt(http: SimulatedHttp) {
+  const { nodes } = (await (await http.request('/v1/cluster/nodes')).json()) as NodeList;
+  return nodes.flatMap(({ jobs = [] }) => jobs).find(({ name }) => name === 'transfer');
+}
+
 describe('the pace of a refill', () => {
   it('an idle cluster refills a node without pauses, and sends each row once', () => {
     const story = filled();
@@ -95,17 +100,25 @@ describe('the pace of a refill', () => {
   it('the list of nodes gives the time that a refill has left, until it ends', async () => {
     const story = filled(ROWS, { ...DEFAULTS, refillBytesPerSecond: 100_000 });
     const http = new SimulatedHttp(story, 'q');
-    const transfer = async () => {
-      const { nodes } = (await (await http.request('/v1/cluster/nodes')).json()) as NodeList;
-      return nodes.flatMap(({ jobs = [] }) => jobs).find(({ name }) => name === 'transfer');
-    };
     const refill = beginRefill(story, 'idle');
     story.world.run(13_000);
-    const ratio = Number((await transfer())?.leftMs) / runUntil(story, 'idle', refill.isDone);
+    const ratio = Number((await transferAt(http))?.leftMs) / runUntil(story, 'idle', refill.isDone);
     expect(ratio).toBeGreaterThan(0.5);
     expect(ratio).toBeLessThan(2.5);
     story.world.run(5_000);
-    expect(await transfer()).toBeUndefined();
+    expect(await transferAt(http)).toBeUndefined();
+  });
+
+  it('a refill has no time left while it waits for a dead owner, although the other still sends rows', async () => {
+    const story = filled(600, { ...DEFAULTS, refillBytesPerSecond: 3_000 });
+    const http = new SimulatedHttp(story, 'q');
+    beginRefill(story, 'idle');
+    story.world.crash(story.B);
+    story.world.run(25_000);
+    expect(await transferAt(http)).toMatchObject({ leftMs: null });
+    story.world.start(story.B);
+    story.world.run(3_000);
+    expect((await transferAt(http))?.leftMs).toBeGreaterThan(0);
   });
 
   it('reads do not wait for a refilling node', () => {
