@@ -73,7 +73,7 @@ export class AccessError extends Error {
 
 /**
  * Parses the access file. Throws {@link AccessError}, whose message gives the place and quotes only names from the file.
- * Earlier releases accepted a repeated field, so whoever reads a file that may be in use passes `tolerateRepeat`.
+ * Earlier releases accepted a repeated field, so a caller that reads a file that may be in use passes `tolerateRepeat`.
  */
 export function parseAccess(text: string, tolerateRepeat?: (why: string) => void): Access {
   let json: unknown;

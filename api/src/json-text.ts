@@ -14,7 +14,7 @@ const SCALAR = /-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?|true|false|null/y;
 /** A string without its closing quote. */
 const OPEN_STRING = /"(?:[ !#-[\]-\uffff]+|\\["\\/bfnrt]|\\u[0-9a-fA-F]{4})*/y;
 
-/** What looks right to whoever typed or pasted it. */
+/** What looks right to the person who typed or pasted it. */
 const SLIPS = [
   [/[#/]/, 'a comment'],
   [/[\u2018-\u201f]/, 'a curly quote'],

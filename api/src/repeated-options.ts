@@ -13,7 +13,7 @@ interface Command {
 
 /**
  * The options that say which data a command reads, changes or deletes, with the command where others use the same name
- * for a setting. Whoever repeats one means both values, and would get only the last. A location or a bound,
+ * for a setting. A user who repeats one means both values, and would get only the last. A location or a bound,
  * such as `--data` or `--start`, is a setting: a command has one, so a second can only be meant to replace it.
  */
 const SELECTORS = new Set([
