@@ -134,7 +134,7 @@ describe.runIf(CAN_RUN)('operators who share a cluster', { timeout: 600_000 }, (
     const routing = () => sh('kubectl kustomize a | grep -E "trafficDistribution|minReplicas"');
     const [secret, routed] = [await ingressSecret(), await routing()];
     expect(secret.type).toBe('circlet/kept');
-    await sh('KUBECONFIG=/dev/null k upgrade a; k upgrade a');
+    expect(await sh('KUBECONFIG=/dev/null k upgrade a; k upgrade a 2>&1')).toContain('upgrade their CLI');
     expect(await ingressSecret()).toEqual({ ...secret, type: TLS });
     expect(await routing()).toBe(routed);
 

@@ -197,3 +197,18 @@ test('clients refuse a certificate for another site from the CA of an overlay wi
   expect(await handshake(folder.directory, 'other', 'example.org')).not.toBe('ok');
   expect(await handshake(folder.directory, 'circlet-https', '127.0.0.1')).toBe('ok');
 });
+
+test("credentials warns while the Ingress's certificate has missed a renewal, unless another CA issued it", async () => {
+  daysAgo(30);
+  const [directory, seller] = [await newOverlay(INGRESS), await newOverlay(INGRESS)];
+  vi.useRealTimers();
+  const [folder, name] = [new SecretsFolder(directory), 'circlet-tls.crt'];
+  const warnings = async () => (await callCli(['kubernetes', 'credentials', directory])).stderr;
+  const earlier = folder.read(name);
+  await renew(directory);
+  expect(await warnings()).not.toContain('has missed');
+  folder.put({ [name]: earlier });
+  expect(await warnings()).toContain('has missed the last renewal');
+  folder.put({ [name]: new SecretsFolder(seller).read(name) });
+  expect(await warnings()).not.toContain('has missed');
+});

@@ -7,6 +7,7 @@ import type { TokenEntry } from '../support/new-token.ts';
 import type { Format } from '../support/settings.ts';
 import { openSecrets } from './open-secrets.ts';
 import { whyNoPem } from './pem.ts';
+import { warnOfSkippedIngress } from './renew.ts';
 import { progressIn, unfinished } from './rotation/progress.ts';
 import type { SecretStore } from './secret-store.ts';
 import { SecretsFolder } from './secrets-folder.ts';
@@ -58,7 +59,8 @@ export async function listCredentials(directory: string, format: Format): Promis
       ),
     );
   const progress = progressIn(folder);
-  if (progress !== undefined) sayWarning(unfinished(store, progress));
+  if (progress === undefined) warnOfSkippedIngress(store);
+  else sayWarning(unfinished(store, progress));
 }
 
 function certificateIn(store: SecretStore, name: string): Credential {

@@ -27,6 +27,9 @@ interface Pair {
   readonly key: string;
 }
 
+/** One command issues all of its certificates within this time. */
+const ISSUING_MS_MAX = 60_000;
+
 /** A host in the patch that `init` writes for the Ingress, on one line or on several. */
 const INGRESS_HOST = /^[^#\n]*path: +\/spec\/tls\/0\/hosts\/[\d-]+,?\s+value: +["']?([\w.*-]+)/gm;
 
@@ -103,6 +106,19 @@ async function renew(store: SecretStore, host: string | undefined): Promise<stri
     say(`${store.path(name)} is valid until ${dayOf(new X509Certificate(text))}.`);
   say(`The pods reload their certificates within 90 s${ofTheApply(store)}`);
   return applyCommands(store, []);
+}
+
+/** The CLI of 0.3.0 overlooks a Secret of the TLS type, and an older copy of the overlay can overwrite it. */
+export function warnOfSkippedIngress(store: SecretStore): void {
+  const [name] = INGRESS_FILES;
+  if (![name, 'circlet-https.crt', 'ca.crt'].every((each) => store.has(each))) return;
+  const [ingress, inner] = [certificateAt(store, name), certificateAt(store, 'circlet-https.crt')];
+  const { publicKey } = parseCertificate(store.authorityOf(INGRESS_SECRET), store.path('ca.crt'));
+  const lagMs = inner.validFromDate.getTime() - ingress.validFromDate.getTime();
+  if (lagMs > ISSUING_MS_MAX && ingress.verify(publicKey))
+    sayWarning(
+      `${store.path(name)} has missed the last renewal or change of CA. Run: circlet kubernetes renew ${shellWord(store.directory)}`,
+    );
 }
 
 export function usesCertManager(store: SecretStore): boolean {

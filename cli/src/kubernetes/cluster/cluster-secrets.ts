@@ -3,7 +3,7 @@ import { basename, dirname } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { EXIT } from '../../output/exit-codes.ts';
 import { Failure } from '../../output/failure.ts';
-import { say } from '../../output/terminal.ts';
+import { say, sayWarning } from '../../output/terminal.ts';
 import type { Files } from '../files.ts';
 import { PROGRESS } from '../rotation/progress.ts';
 import { type Changes, jsonText, SecretStore } from '../secret-store.ts';
@@ -248,6 +248,10 @@ export class ClusterSecrets extends SecretStore {
         const live = this.named('Secret', version);
         if (!isKept(live) || live?.type !== typeOf(name) || !isDeepStrictEqual(live.data, data))
           this.write('Secret', version, data, typeOf(name));
+        if (live?.type === KEPT && typeOf(name) !== KEPT)
+          sayWarning(
+            `have every colleague and pipeline upgrade their CLI. The Secret ${version} now has the type ${typeOf(name)}, so the CLI of 0.3.0 leaves it out of "renew", "rotate" and ${SAVED}.`,
+          );
       }
     }
     if (this.state?.hasGateway === true)
