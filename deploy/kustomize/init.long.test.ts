@@ -18,11 +18,13 @@ const named = (manifests: readonly Manifest[], kind: string, name = 'circlet') =
   );
 const admitted = (manifests: readonly Manifest[]) =>
   named(manifests, 'NetworkPolicy', 'circlet-coordinator').spec.ingress.at(-1);
-const adding = (component: string) => (directory: string) => {
-  const file = join(directory, 'kustomization.yaml');
-  const line = `  - upstream/kustomize/components/${component}\n`;
-  writeFileSync(file, readFileSync(file, 'utf8').replace('  # Add further components', `${line}$&`));
-};
+const adding =
+  (...components: string[]) =>
+  (directory: string) => {
+    const file = join(directory, 'kustomization.yaml');
+    const lines = components.map((name) => `  - upstream/kustomize/components/${name}\n`).join('');
+    writeFileSync(file, readFileSync(file, 'utf8').replace('  # Add further components', `${lines}$&`));
+  };
 
 const addSetting = (directory: string, setting: string) => {
   const file = join(directory, 'kustomization.yaml');
@@ -44,13 +46,19 @@ function missingSecrets(manifests: readonly Manifest[]) {
 }
 
 describe.runIf(hasKubectl)('an overlay of "circlet kubernetes init"', () => {
-  it('deploys what the production overlay does, apart from its Secrets and its ingress', () => {
+  it('starts with two coordinators, which serve all zones', () => {
+    const manifests = manifestsIn(renderGenerated('--registry none --size 3'));
+    expect(named(manifests, 'HorizontalPodAutoscaler', 'coordinator').spec.minReplicas).toBe(2);
+    expect(named(manifests, 'Service').spec).not.toHaveProperty('trafficDistribution');
+  });
+
+  it('with zone routing deploys what the production overlay does, apart from its Secrets and its ingress', () => {
     const comparable = (text: string) =>
       manifestsIn(text.replaceAll(/(?<=(?:name|secretName): circlet-[a-z-]+)-[a-z0-9]{10}$/gm, '')).filter(
         ({ kind }) => kind !== 'Secret' && kind !== 'Ingress',
       );
     const flags = '--registry registry.example.org --namespace circlet-production';
-    expect(comparable(renderGenerated(flags, adding('otel-collector')))).toEqual(
+    expect(comparable(renderGenerated(flags, adding('otel-collector', 'zone-routing')))).toEqual(
       comparable(render('production')),
     );
   });
@@ -62,7 +70,7 @@ describe.runIf(hasKubectl)('an overlay of "circlet kubernetes init"', () => {
   ])('gives the pods its own value of a setting of "%s"', (components, name) => {
     const manifests = manifestsIn(
       renderGenerated('--registry none', (directory) => {
-        for (const component of components.split(' ')) adding(component)(directory);
+        adding(...components.split(' '))(directory);
         addSetting(directory, `${name}=mine`);
       }),
     );

@@ -149,6 +149,7 @@ export const PARTS: Readonly<Record<string, readonly Breakage[] | string>> = {
   'component oidc': ['the identity provider fails'],
   'component otel-collector': ONLY_TRACES,
   'component zone-routing': 'Clients use the coordinators of all zones, which costs only traffic.',
+  'component coordinator-hpa': 'It only lists two other components.',
   'component prometheus': NO_SCRAPES,
   'component openshift': ['a storage node dies', 'all coordinators die', 'all NATS servers die'],
 };

@@ -78,7 +78,7 @@ function components({ isTrial, hasJaeger, source, ingress: { kind } }: Choices):
     'components:',
     hasJaeger && component('jaeger'),
     ...['prometheus', 'nats-tls', 'network-policies'].map(component),
-    !isTrial && component('coordinator-hpa'),
+    !isTrial && component('autoscaler'),
     !isTrial &&
       `  # Saves traffic between zones, but needs six coordinators and an even load: docs/operations/sizing.md.\n  # ${component('zone-routing').trim()}`,
     kind !== 'none' && component(kind === 'gateway' ? 'gateway' : 'ingress'),

@@ -24,7 +24,7 @@ export async function upgradeOverlay(directory: string, givenTag: string | undef
   const folder = join(directory, UPSTREAM);
   const earlier = existsSync(folder) ? uneditedRelease(folder) : undefined;
   await upgradeSecrets(directory);
-  await keepZoneRouting(file, folder);
+  await keepSmallAutoscaler(file, folder);
   const kustomization = readText(file);
   replaceFolder(folder);
   say(`${folder} now has the manifests of Circlet ${manifest.version}.`);
@@ -44,19 +44,18 @@ export async function upgradeOverlay(directory: string, givenTag: string | undef
   return [`kubectl diff -k ${shellWord(directory)}`, `kubectl apply -k ${shellWord(directory)}`];
 }
 
-/** In 0.3.0, "coordinator-hpa" included "zone-routing", on which an overlay's patches and its bill may rely. */
-async function keepZoneRouting(file: string, folder: string): Promise<void> {
-  const earlier = join(folder, 'kustomize/components/coordinator-hpa/kustomization.yaml');
-  if (!existsSync(earlier) || !readText(earlier).includes('trafficDistribution')) return;
+/** Before 0.3.0, "coordinator-hpa" was what "autoscaler" is now. */
+async function keepSmallAutoscaler(file: string, folder: string): Promise<void> {
+  const earlier = join(folder, 'kustomize/components/coordinator-hpa/autoscaler.yaml');
+  const wasSmall = existsSync(earlier) && readText(earlier).includes('minReplicas: 2');
   const text = readText(file);
-  // Kubernetes refused such an autoscaler, because its maximum was below the component's minimum.
-  const wasRefused = /maxReplicas\W+(value: *)?[1-5]\b/.test(text) && !text.includes('minReplicas');
-  const changed = text.replace(/^( *- [\w./]+\/)coordinator-hpa\b.*(\r?\n)/m, '$&$1zone-routing$2');
-  if (wasRefused || changed === text || /^ *- .*\/zone-routing\b/m.test(text)) return;
+  // Kubernetes refuses a maximum that is below the component's minimum.
+  const isRefused =
+    /^[^#\n]*maxReplicas\W+(value: *)?[1-5]\b/m.test(text) && !/^[^#\n]*minReplicas/m.test(text);
+  const changed = text.replace(/^( *- [\w./]+\/components\/)coordinator-hpa(?=\s|$)/m, '$1autoscaler');
+  if (!(wasSmall || isRefused) || changed === text) return;
   await writeOutputFile(file, changed);
-  say(
-    `${file} now lists the component zone-routing, so that clients stay in their zone as before. Remove it to run fewer than six coordinators, or if most load comes from one zone.`,
-  );
+  say(`${file} now lists the component autoscaler, because coordinator-hpa needs six coordinators.`);
 }
 
 function uneditedRelease(folder: string): Release {

@@ -1818,6 +1818,7 @@ spec:
   selector:
     app.kubernetes.io/component: coordinator
     app.kubernetes.io/name: circlet
+  trafficDistribution: PreferClose
 ---
 apiVersion: v1
 kind: Service
@@ -2500,7 +2501,7 @@ spec:
         averageUtilization: 70
         type: Utilization
     type: Resource
-  minReplicas: 2
+  minReplicas: 6
   scaleTargetRef:
     apiVersion: apps/v1
     kind: Deployment

@@ -1,12 +1,6 @@
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
-resources:
-  - autoscaler.yaml
-patches:
-  # Otherwise each "kubectl apply" would reset the replica count.
-  - target:
-      kind: Deployment
-      name: coordinator
-    patch: |-
-      - op: remove
-        path: /spec/replicas
+# Overlays of 0.3.0 rely on this name for both components.
+components:
+  - ../autoscaler
+  - ../zone-routing
