@@ -17,7 +17,7 @@ import type {
   RequestFailure,
   StateReply,
 } from '../src/core/rpc/operation.ts';
-import { Reconnections } from '../src/core/cluster/reconnections.ts';
+import { BusView } from '../src/core/cluster/bus-view.ts';
 import { NodeView } from '../src/core/cluster/node-view.ts';
 import { nodeReport } from './node-report.ts';
 
@@ -76,8 +76,7 @@ export class ScriptedEnv implements OperationEnv {
   transitionReplicas: PreferenceList['transitionReplicas'] = [];
   readonly digestKey = DIGEST_KEY;
   readonly siblingsMax = 1_000;
-  awaitsMembers = false;
-  readonly reconnections = new Reconnections();
+  readonly bus = new BusView(Number.POSITIVE_INFINITY);
   /** Every request sent so far. */
   readonly sent: RecordedRequest[] = [];
   readonly counted: string[] = [];
@@ -90,13 +89,13 @@ export class ScriptedEnv implements OperationEnv {
 
   constructor(up: readonly string[] = [...OWNERS, ...FALLBACKS, ...TRANSITION_REPLICAS]) {
     for (const name of [...OWNERS, ...FALLBACKS, ...TRANSITION_REPLICAS]) {
-      const view = new NodeView(name);
+      const view = new NodeView(name, this.bus);
       this.views.set(name, view);
       view.recordMessage(`boot-${name}`.padEnd(11, '0'), 0);
       view.recordHeartbeatAck(nodeReport(), 0);
       if (up.includes(name)) continue;
       view.markMissing();
-      view.absentSinceMs = Number.NEGATIVE_INFINITY;
+      view.absence.onStopped();
     }
   }
 
@@ -108,13 +107,18 @@ export class ScriptedEnv implements OperationEnv {
     const view = must(this.views.get(name), name);
     // Simulate regular heartbeat acks from every node.
     if (!this.muted.has(name)) view.heardMs = Math.max(view.heardMs, this.nowMs - 2_000);
+    this.bus.recordAnswer(this.isAnyAnswering ? this.nowMs : Number.NEGATIVE_INFINITY);
     return view;
+  }
+
+  get members(): readonly NodeView[] {
+    return [...this.views.keys()].map((name) => this.node(name));
   }
 
   sendRequest(_: Operation, node: string, request: OutgoingRequest, deadlineMs: number): number {
     const id = this.sent.length + 1;
     const view = this.node(node);
-    view.absentSinceMs = Math.min(view.absentSinceMs, this.nowMs);
+    view.absence.onRequest(this.nowMs);
     this.sent.push({ id, node, request, deadlineMs });
     return id;
   }
@@ -148,7 +152,7 @@ export class ScriptedEnv implements OperationEnv {
   /** Brings up a node that was down. */
   bringUp(name: string): void {
     this.muted.delete(name);
-    this.node(name).absentSinceMs = Number.POSITIVE_INFINITY;
+    this.node(name).absence.onAnswer();
     this.node(name).recordHeartbeatAck(nodeReport(), this.nowMs);
   }
 
@@ -242,7 +246,7 @@ export class ScriptedEnv implements OperationEnv {
   }
 
   private reply(operation: Operation, node: string, reply: Reply): void {
-    this.node(node).absentSinceMs = Number.POSITIVE_INFINITY;
+    this.node(node).absence.onAnswer();
     operation.onReply(this, node, reply.id, reply);
   }
 }

@@ -15,7 +15,7 @@ import {
 import { encodeTopology, NO_TOPOLOGY, NO_NODE, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
 import type { Condition, GetRequest, WriteRequest } from './client.ts';
-import { RECONNECT_MS } from './cluster/reconnections.ts';
+import { RECONNECT_MS } from './cluster/absence.ts';
 import type { CoordinatorResponse } from './responses.ts';
 import { Admission } from './admission/admission.ts';
 import { Coordinator, type CoordinatorEvent } from './coordinator.ts';
@@ -547,9 +547,9 @@ describe('topology changes', () => {
       move: { ...move, transitionReplicas },
     });
     rig.receive('a', { kind: 'topologyResponse', document });
-    expect(rig.coordinator.clusterState.awaitsMembers).toBe(true);
+    expect(rig.coordinator.clusterState.node('z').isJoining(rig.nowMs)).toBe(true);
     rig.ackHeartbeat('z', { epoch: 2 });
-    expect(rig.coordinator.clusterState.awaitsMembers).toBe(false);
+    expect(rig.coordinator.clusterState.node('z').isJoining(rig.nowMs)).toBe(false);
     rig.receive('a', { kind: 'topologyResponse', document: encodeTopology({ ...TOPOLOGY, epoch: 3 }) });
     rig.receive('a', {
       kind: 'topologyResponse',
@@ -560,10 +560,10 @@ describe('topology changes', () => {
         move: { ...move, transitionReplicas },
       }),
     });
-    expect(rig.coordinator.clusterState.awaitsMembers).toBe(true);
+    expect(rig.coordinator.clusterState.node('z').isJoining(rig.nowMs)).toBe(true);
     rig.advance(3_001);
     rig.ackHeartbeat('a', { epoch: 4 });
-    expect(rig.coordinator.clusterState.awaitsMembers).toBe(false);
+    expect(rig.coordinator.clusterState.node('z').isJoining(rig.nowMs)).toBe(false);
   });
 
   // One old disk must not draw a coordinator away, but a coordinator that outlives its cluster must find the

@@ -260,7 +260,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         break;
       case 'nodeStopped':
         this.operations.onUndelivered(event.node, []);
-        this.clusterState.absences.onStopped(this.clusterState.node(event.node));
+        this.clusterState.node(event.node).absence.onStopped();
         break;
       case 'message':
         this.receive(event.from, event.message);

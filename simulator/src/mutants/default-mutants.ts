@@ -5,8 +5,8 @@ export const DEFAULT_MUTANTS: readonly Mutant[] = [
   {
     name: 'older-nodes-count-for-touches',
     breaks: 'rule 33: a node that ignores a touch counts towards its W',
-    file: 'coordinator/src/core/write/write.ts',
-    from: "this.isTouch && !env.node(node).peer.can('touch');",
+    file: 'coordinator/src/core/write/replication.ts',
+    from: "this.options.isTouch === true && !env.node(node).peer.can('touch');",
     to: 'false;',
     killedBy: {
       file: 'simulator/src/scenarios/causality/touch.test.ts',

@@ -18,6 +18,10 @@ const VOTES = 'coordinator/src/core/atomic/votes.ts';
 const NODE_VIEW = 'coordinator/src/core/cluster/node-view.ts';
 const LISTING = 'coordinator/src/core/list/listing.ts';
 const READ_REPAIR = 'coordinator/src/core/read/read-repair.ts';
+const REPLICATION = 'coordinator/src/core/write/replication.ts';
+const LEADS = 'coordinator/src/core/write/leads.ts';
+const READ_RULES = 'coordinator/src/core/read/read-rules.ts';
+const QUERIES = 'coordinator/src/core/read/queries.ts';
 const READ = 'coordinator/src/core/read/read.ts';
 const REPLIES = 'coordinator/src/core/read/replies.ts';
 const QUORUM = 'coordinator/src/core/request/quorum.ts';
@@ -149,7 +153,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'quorum-not-recomputed',
     breaks: 'rule 38: a write keeps the W of the N under which it began',
-    file: WRITE,
+    file: REPLICATION,
     from: 'this.quorum = quorumFor(this.options.quorum, env.ring.topology.replicas);',
     to: '',
     killedBy: {
@@ -171,9 +175,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'read-quorum-not-recomputed',
     breaks: 'rule 38: a read keeps the R of the N under which it began',
-    file: READ,
-    from: 'quorumFor(this.requested, env.ring.topology.replicas)',
-    to: 'this.requested',
+    file: READ_RULES,
+    from: 'quorumFor(this.options.quorum, topology.replicas)',
+    to: 'this.options.quorum',
     killedBy: {
       file: REPLICAS_SCENARIOS,
       title: 'a read that began under N=1 needs two replies once N is 3',
@@ -466,7 +470,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'reconnect-forgets-attempt',
     breaks:
       'rule 14: a write that starts over after a reconnection forgets an attempt that may have minted a dot',
-    file: WRITE,
+    file: LEADS,
     from: '!(lost.includes(each) && hadNoEffect(each))',
     to: '!lost.includes(each)',
     killedBy: {
@@ -585,14 +589,14 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'sent-is-acked',
     breaks: 'design principle 1: a copy counts as soon as it is sent',
-    file: WRITE,
+    file: REPLICATION,
     from: "target.status = 'open';\n    target.sentMs = env.nowMs;",
     to: "target.status = 'acked';\n    target.sentMs = env.nowMs;",
   },
   {
     name: 'silence-is-refusal',
     breaks: 'I12: a write whose lead did not reply gets outcome "none"',
-    file: WRITE,
+    file: LEADS,
     from: "return this.options.found === undefined && this.attempts.every(hadNoEffect) ? 'none' : 'unknown';",
     to: "return 'none';",
   },
@@ -606,30 +610,30 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'twin-is-another-write',
     breaks: 'design principle 5: every attempt is a separate write',
-    file: WRITE,
+    file: LEADS,
     from: 'writeId: write.writeId,\n        keyed',
     to: 'writeId: this.attempts.length === 0 ? write.writeId : `${write.writeId.slice(0, 15)}!`,\n        keyed',
   },
   {
     name: 'sole-though-led-twice',
     breaks: 'rule 2: a write that may have a duplicate attempt is marked single-attempt',
-    file: WRITE,
-    from: "const isOnlyMint = this.attempts.length === 1 && !attempt.possiblyDone && reply.outcome === 'minted';",
-    to: "const isOnlyMint = reply.outcome === 'minted';",
+    file: LEADS,
+    from: "const isOnlyMint = this.attempts.length === 1 && !attempt.possiblyDone && outcome === 'minted';",
+    to: "const isOnlyMint = outcome === 'minted';",
   },
   // ---- reads ----
   {
     name: 'absent-without-owners',
     breaks: 'rule 7: "not found" is returned without R owners',
     file: READ,
-    from: 'if (owners < quorum.r) {',
-    to: 'if (owners < 0) {',
+    from: 'if (owners < quorum.r)',
+    to: 'if (owners < 0)',
   },
   {
     name: 'pr-ignored',
     breaks: 'I6: a read is answered by fewer owners than PR',
-    file: READ,
-    from: 'this.replies.tally().owners >= this.options.quorum.pr;',
+    file: READ_RULES,
+    from: 'this.replies.tally().owners >= this.quorum.pr;',
     to: 'true;',
   },
   {
@@ -664,8 +668,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'session-forgotten',
     breaks: 'I5: a read may be older than the context that its client sent',
     file: READ,
-    from: 'if (atLeast !== undefined && !isAtLeast(state, atLeast) && !this.isReaped(env, atLeast)) {',
-    to: 'if (atLeast === undefined && state === undefined) {',
+    from: 'rules.isStale(state, env.ring)',
+    to: 'false',
   },
   {
     name: 'no-read-repair',
@@ -678,8 +682,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'spares-count-as-replies',
     breaks: 'I6: a read that queries R owners counts the others as if they had agreed',
     file: READ,
-    from: 'const verdict = readVerdict(this.options.quorum, tally);\n    const couldGoOn',
-    to: 'const assumed = this.replies.hasState ? this.spares.length : 0;\n    const verdict = readVerdict(this.options.quorum, Object.assign(tally, { owners: tally.owners + assumed }));\n    const couldGoOn',
+    from: 'const verdict = rules.verdict(tally);',
+    to: 'const assumed = replies.hasState && queries.hasSpares ? replies.owners.length - replies.contacts.length : 0;\n    const verdict = rules.verdict(Object.assign(tally, { owners: tally.owners + assumed }));',
   },
   {
     name: 'heals-at-once',
@@ -698,7 +702,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'read-context-covers-less',
     breaks: 'I4: the context of a read omits an actor, so superseded values remain as siblings',
-    file: READ,
+    file: READ_RULES,
     from: 'contextOf(state, this.replies.singleAttempt), epoch',
     to: 'contextOf({ ...state, history: { actors: state.history.actors.slice(1), ranges: state.history.ranges.slice(1) } }, this.replies.singleAttempt), epoch',
   },
@@ -900,7 +904,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'seconds-not-written',
     breaks: 'rule 10: transition replicas get no writes while they are being filled',
-    file: WRITE,
+    file: REPLICATION,
     from: "this.addTargets(env, preferences.transitionReplicas, 'transition');",
     to: '',
     and: {
@@ -916,9 +920,9 @@ export const MUTANTS: readonly Mutant[] = [
     from: 'const isAuthoritative = ring.isOwner(vnode, name) && !this.isRefilling;',
     to: 'const isAuthoritative = !this.isRefilling;',
     and: {
-      file: READ,
+      file: QUERIES,
       from: 'this.replies.owners = owners;',
-      to: 'this.replies.owners = owners.map((name, slot) => transitionReplicas[slot] ?? name);',
+      to: 'this.replies.owners = owners.map((name, slot) => preferences.transitionReplicas[slot] ?? name);',
     },
   },
   {
@@ -1077,7 +1081,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'sent-on-behind-a-round',
     breaks: 'rule 8: a coordinator sends a state that it read before a reap round after that round',
     file: WRITE,
-    from: 'if (this.minted.state !== undefined && this.readEpoch < env.ring.fence) this.discardMintedState();',
+    from: 'if (this.minted.discardIfOutdated(env.ring)) this.leads.requireOriginal();',
     to: '',
     killedBy: {
       file: 'simulator/src/scenarios/reaping/reap-rounds.long.test.ts',
@@ -1308,9 +1312,9 @@ export const MUTANTS: readonly Mutant[] = [
     from: '(name) => this.targetOf(name) === undefined && env.node(name).isWritable(env.nowMs),',
     to: "(name) => !this.targets.some((t) => t.node === name && (!t.isHint || t.status === 'failed')) && env.node(name).isWritable(env.nowMs),",
     and: {
-      file: WRITE,
-      from: 'const target = this.placement.targetOf(node);\n    if (target === undefined || !target.unacked.includes(requestId)) return;\n    target.unacked = target.unacked.filter((id) => id !== requestId);\n    if (target.unacked.length > 0) return;',
-      to: "const target = this.placement.targets.find((t) => t.node === node && t.unacked.includes(requestId));\n    if (target === undefined) return;\n    target.unacked = target.unacked.filter((id) => id !== requestId);\n    if (target.unacked.length > 0) return;\n    target.status = 'acked';",
+      file: REPLICATION,
+      from: 'const target = this.placement.targetOf(node);\n    if (target === undefined || !target.unacked.includes(requestId)) return false;\n    target.unacked = target.unacked.filter((id) => id !== requestId);\n    if (target.unacked.length > 0) return false;',
+      to: "const target = this.placement.targets.find((t) => t.node === node && t.unacked.includes(requestId));\n    if (target === undefined) return false;\n    target.unacked = target.unacked.filter((id) => id !== requestId);\n    if (target.unacked.length > 0) return false;\n    target.status = 'acked';",
     },
   },
   {

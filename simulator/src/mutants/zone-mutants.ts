@@ -1,22 +1,22 @@
 import type { Mutant } from './mutant.ts';
 
 const OUTAGES = 'simulator/src/scenarios/zones/outages.test.ts';
-const READ = 'coordinator/src/core/read/read.ts';
+const HINT_HOLDERS = 'coordinator/src/core/read/hint-holders.ts';
 
 /** Savings of messages that go too far. */
 export const ZONE_MUTANTS: readonly Mutant[] = [
   {
     name: 'misses-ask-only-the-first-fallbacks',
     breaks: 'rule 7: "not found" passes over a node that has reported a hint of the vnode',
-    file: READ,
-    from: 'env.node(name).hintedVnodes?.has(this.vnode) !== false || ',
+    file: HINT_HOLDERS,
+    from: 'env.node(name).hintedVnodes?.has(vnode) !== false || ',
     to: '',
     killedBy: { file: OUTAGES, title: 'a get finds a write that only the last fallback has' },
   },
   {
     name: 'misses-trust-old-reports',
     breaks: 'rule 7: "not found" passes over a hint that is newer than the last heartbeat',
-    file: READ,
+    file: HINT_HOLDERS,
     from: ' || likely.includes(name)',
     to: '',
     killedBy: { file: OUTAGES, title: 'a get finds a write that only the first fallback has' },
@@ -24,7 +24,7 @@ export const ZONE_MUTANTS: readonly Mutant[] = [
   {
     name: 'puts-give-up-on-needed-hints',
     breaks: 'rule 6: a put fails although a fallback has room for the hint that its quorum needs',
-    file: 'coordinator/src/core/write/write.ts',
+    file: 'coordinator/src/core/write/replication.ts',
     from: ' || this.needsAnotherCopy',
     to: '',
     killedBy: {

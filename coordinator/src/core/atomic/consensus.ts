@@ -5,9 +5,9 @@ import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { type RingPosition, prefixOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import { type Failure, type Outcome, overloaded, type Quorum } from '../client.ts';
-import { quorumFor } from '../request/quorum.ts';
+import { patienceOf, quorumFor } from '../request/quorum.ts';
 import type { Command, Operation, OperationEnv, Reply, RequestFailure } from '../rpc/operation.ts';
-import { ReconnectWait, replicasOf } from '../rpc/reconnect-wait.ts';
+import { OwnerWait, replicasOf } from '../rpc/owner-wait.ts';
 import { needsBusyOwner } from '../write/backpressure.ts';
 import { nodeTimeoutMs } from '../write/node-timeout.ts';
 import { NO_PREFERENCES } from '../write/placement.ts';
@@ -35,7 +35,6 @@ export interface ConsensusOptions {
   readonly done: (result: ConsensusResult) => void;
 }
 
-const MEMBER_WAIT_MS = 20;
 /** The longest wait after being outbid. It starts at a few milliseconds and doubles. */
 const BACKOFF_MS_MAX = 200;
 /** After two leads have failed on an operation, no third is tried: it may be what breaks them (rule 20). */
@@ -66,7 +65,7 @@ export class ConsensusOperation implements Operation {
   /** A majority of the current N. */
   private quorum: Quorum;
   private readonly proposals = new Proposals();
-  private readonly reconnect = new ReconnectWait();
+  private readonly wait: OwnerWait;
   private preferences: PreferenceList = NO_PREFERENCES;
   /** The votes on the lead's last reply. While it is set, no proposal is open and no retry is due. */
   private votes: Votes | undefined;
@@ -79,7 +78,7 @@ export class ConsensusOperation implements Operation {
   /** It only grows, also across epochs, and sets the backoff. */
   private timesOutbid = 0;
   /** Set while the operation waits before it proposes again. */
-  private retryAtMs: number | undefined;
+  private isPaused = false;
   /** Set from `onOversize` until `resume`. No proposal is sent meanwhile. */
   private awaitsMemory = false;
   /** A lead has found a receipt that no proposal of this operation can have left. */
@@ -90,12 +89,13 @@ export class ConsensusOperation implements Operation {
     this.tracedFor = options.tracedFor;
     this.options = options;
     this.quorum = options.quorum;
+    this.wait = new OwnerWait(this, options.deadlineMs, patienceOf(options.quorum));
   }
 
   begin(env: OperationEnv): void {
     this.preferences = env.preferences(vnodeOf(this.options.position, env.ring.vnodes));
     this.quorum = quorumFor(this.options.quorum, env.ring.topology.replicas);
-    this.reconnect.reset(env);
+    this.wait.reset(env);
     const isUntried = this.proposals.outcome === 'none';
     if (isUntried && needsBusyOwner(env, this.preferences.owners, this.quorum.w)) this.refuse(env);
     else this.propose(env);
@@ -159,12 +159,12 @@ export class ConsensusOperation implements Operation {
 
   onTimer(env: OperationEnv): void {
     if (this.phase === 'over') return;
-    const { votes, retryAtMs } = this;
+    const { votes } = this;
     const { open } = this.proposals;
     if (this.phase === 'answered' || env.nowMs >= this.options.deadlineMs) {
       if (this.phase === 'answered') votes?.recordTimeouts(env);
       this.failForQuorum(env, this.outcome === 'none' ? 'quorum_unavailable' : 'timeout');
-    } else if (retryAtMs !== undefined) {
+    } else if (this.isPaused) {
       this.retry(env);
     } else if (votes !== undefined) {
       votes.recordTimeouts(env);
@@ -214,7 +214,7 @@ export class ConsensusOperation implements Operation {
     const { quorum } = this;
     const { command, deadlineMs } = this.options;
     this.votes = undefined;
-    this.retryAtMs = undefined;
+    this.isPaused = false;
     if (this.awaitsMemory || env.nowMs >= deadlineMs) {
       env.wake(this, deadlineMs);
       return;
@@ -228,7 +228,7 @@ export class ConsensusOperation implements Operation {
       ? this.preferences.owners.length >= quorum.w
       : votersOf(env, this.preferences, this.freesSpace).verdict(quorum).kind !== 'impossible';
     if (lead === undefined || !mayReachMajority) {
-      if (env.awaitsMembers || this.awaitsReplicas(env)) this.retryAfter(env, MEMBER_WAIT_MS);
+      if (this.wait.beforeBeginning(env, replicasOf(this.preferences))) this.pause();
       else if (mayReachMajority && this.proposals.isAnyLate) env.wake(this, deadlineMs);
       else this.failForQuorum(env, 'quorum_unavailable');
       return;
@@ -248,18 +248,18 @@ export class ConsensusOperation implements Operation {
     this.wakeAfterTimeout(env, lead);
   }
 
-  private awaitsReplicas(env: OperationEnv): boolean {
-    return this.reconnect.begin(env, this, replicasOf(this.preferences), this.options.deadlineMs);
+  private waitForReplicas(env: OperationEnv): boolean {
+    return this.wait.beforeFailing(env, replicasOf(this.preferences));
   }
 
   /** Proposes again after a pause, unless the replicas for which it paused are still expected. */
   private retry(env: OperationEnv): void {
-    const { reconnect } = this;
-    const wasWaiting = reconnect.isWaiting;
-    if (reconnect.end(env)) {
-      this.failedLeads = this.failedLeads.filter((name) => !reconnect.hasReturned(env, name));
-      reconnect.reset(env);
-    } else if (wasWaiting && this.awaitsReplicas(env)) {
+    const { wait } = this;
+    const awaited = wait.end(env);
+    if (awaited === 'returned') {
+      this.failedLeads = this.failedLeads.filter((name) => !wait.hasReturned(env, name));
+      wait.reset(env);
+    } else if (awaited === 'absent' && this.waitForReplicas(env)) {
       return;
     }
     this.propose(env);
@@ -313,8 +313,8 @@ export class ConsensusOperation implements Operation {
     if (verdict === 'applied') this.isReplay = false;
     else if (verdict === 'repeated') this.isReplay ||= isFirstToApply;
     this.proposals.abandonAll();
-    this.retryAtMs = undefined;
-    this.reconnect.end(env);
+    this.isPaused = false;
+    this.wait.end(env);
     if (this.failedLeads.includes(node)) this.failedLeads = this.failedLeads.filter((name) => name !== node);
     if (verdict === 'redirected') {
       this.rival = higherBid(this.rival, reply.bid);
@@ -383,10 +383,10 @@ export class ConsensusOperation implements Operation {
 
   private evaluate(env: OperationEnv, votes: Votes): void {
     assert(this.proposals.open === undefined, 'no proposal is open during a vote');
-    assert(this.retryAtMs === undefined, 'no retry is due during a vote');
+    assert(!this.isPaused, 'no retry is due during a vote');
     if (this.phase === 'deciding') {
       const { kind } = votes.voters.verdict(this.quorum);
-      if (kind === 'impossible' && this.awaitsReplicas(env)) this.retryAfter(env, MEMBER_WAIT_MS);
+      if (kind === 'impossible' && this.waitForReplicas(env)) this.pause();
       else if (kind === 'impossible') this.failForQuorum(env, 'quorum_unavailable');
       if (kind !== 'met') return;
       if (votes.isForClaim) {
@@ -423,10 +423,14 @@ export class ConsensusOperation implements Operation {
     return this.options.command.action === 'get' ? undefined : this.proposals.outcome;
   }
 
-  private retryAfter(env: OperationEnv, waitMs: number): void {
+  private pause(): void {
     this.votes = undefined;
-    this.retryAtMs = env.nowMs + waitMs;
-    env.wake(this, Math.min(this.options.deadlineMs, this.retryAtMs));
+    this.isPaused = true;
+  }
+
+  private retryAfter(env: OperationEnv, waitMs: number): void {
+    this.pause();
+    env.wake(this, Math.min(this.options.deadlineMs, env.nowMs + waitMs));
   }
 
   private wakeAfterTimeout(env: OperationEnv, node: string | undefined): void {

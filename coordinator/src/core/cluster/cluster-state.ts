@@ -8,10 +8,9 @@ import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { TopologySightings } from '@circlet/shared/ring/topology-sightings.ts';
 import { type PreferenceList, PreferenceLists } from '@circlet/shared/ring/preference-list.ts';
 import { decodeTopology, type Member, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
-import { Absences } from './absences.ts';
+import { BusView } from './bus-view.ts';
 import { HangDetector } from './hang-detector.ts';
 import { NodeView } from './node-view.ts';
-import { Reconnections } from './reconnections.ts';
 import { Settling } from './settling.ts';
 import type { Step } from '../step.ts';
 
@@ -28,16 +27,13 @@ export class ClusterState {
   readonly cluster: string;
   /** The coordinator's zone, if it knows it. */
   readonly zone: string | undefined;
-  readonly reconnections = new Reconnections();
+  readonly bus = new BusView();
   private readonly step: Step;
   private readonly smallBytesMax: number;
   private readonly clusterKey: SipKey;
   private readonly nodes = new Map<string, NodeView>();
-  readonly absences = new Absences(this.nodes);
   private readonly hangs = new HangDetector();
   private lists: PreferenceLists | undefined;
-  /** When the last message from any member arrived. */
-  private readonly bus = { heardMs: Number.NEGATIVE_INFINITY };
   private settling = new Settling();
   /** When `isConnected` last changed. */
   private connectedMs = Number.NEGATIVE_INFINITY;
@@ -46,8 +42,6 @@ export class ClusterState {
   private broadcastMs = Number.NEGATIVE_INFINITY;
   private spansZones = false;
   private adoptedMs = Number.NEGATIVE_INFINITY;
-  /** Members whose name or disk was not in the previous topology. */
-  private newcomers: readonly string[] = [];
 
   constructor(
     step: Step,
@@ -115,13 +109,6 @@ export class ClusterState {
     return must(this.lists, 'operations start only once a topology is known').of(vnode);
   }
 
-  /** Whether a member added by this topology is not ready yet, but may be in a moment. */
-  get awaitsMembers(): boolean {
-    const { nowMs } = this.step;
-    if (nowMs - this.adoptedMs > NEWCOMERS_MS) return false;
-    return this.newcomers.some((name) => !this.node(name).isUsable(nowMs));
-  }
-
   isUsable(name: string): boolean {
     return this.isConnected && this.node(name).isUsable(this.step.nowMs);
   }
@@ -148,14 +135,14 @@ export class ClusterState {
     this.connectedMs = nowMs;
     this.settling = new Settling();
     if (isUp) {
-      this.reconnections.onReconnected(nowMs);
+      for (const view of this.members) view.absence.onBusBack(nowMs);
       for (const view of this.members) this.sendHeartbeat(view);
       this.sendHeartbeats();
       return;
     }
     for (const view of this.members) {
-      if (view.isUsable(nowMs)) this.reconnections.onCutOff(view.name, view.boot, nowMs);
-      this.absences.onRequest(view, nowMs);
+      if (view.isUsable(nowMs)) view.absence.onCutOff(view.boot);
+      view.absence.onRequest(nowMs);
       view.markMissing();
     }
   }
@@ -175,16 +162,24 @@ export class ClusterState {
     const isRestarted = view.boot !== undefined && view.boot !== boot;
     this.bus.heardMs = this.step.nowMs;
     view.recordMessage(boot, this.step.nowMs);
-    if (!isHeartbeatAck && view.lastReport?.ready === true) this.absences.onAnswer(view, this.step.nowMs);
+    if (!isHeartbeatAck && view.lastReport?.ready === true) this.onAnswer(view);
     // A restarted node is unusable until it has acknowledged a heartbeat, so send one now.
     if (isRestarted && !isHeartbeatAck) this.sendHeartbeat(view);
     return view;
   }
 
+  /** Records a message from a node that is ready. */
+  private onAnswer(view: NodeView): void {
+    const { nowMs } = this.step;
+    view.absence.onAnswer();
+    const stallMs = this.bus.recordAnswer(nowMs);
+    if (stallMs > 0) for (const { absence } of this.nodes.values()) absence.onStallEnded(stallMs, nowMs);
+  }
+
   /** Skips a node for which the bus found no subscriber. */
   markMissing(view: NodeView): void {
     const { nowMs } = this.step;
-    if (view.isUsable(nowMs)) this.reconnections.onLeft(view.name, view.boot, nowMs);
+    if (view.isUsable(nowMs)) view.absence.onLeft(view.boot, nowMs);
     view.markMissing();
   }
 
@@ -192,7 +187,7 @@ export class ClusterState {
   onRerouted(name: string | undefined): void {
     for (const view of this.nodes.values()) {
       if (view.name !== (name ?? view.name)) continue;
-      this.reconnections.onRerouted(view.name);
+      view.absence.onRerouted();
       if (!view.isUsable(this.step.nowMs)) this.sendHeartbeat(view);
     }
   }
@@ -226,7 +221,7 @@ export class ClusterState {
     const { step } = this;
     const { name } = view;
     view.heartbeatSentMs = step.nowMs;
-    this.absences.onRequest(view, step.nowMs);
+    view.absence.onRequest(step.nowMs);
     // A node gets reads only after it has acknowledged a heartbeat, so it knows the allowance by then.
     step.send({ role: 'storage', name }, { kind: 'allowance', readId: undefined, bytes: this.smallBytesMax });
     step.send({ role: 'storage', name }, coordinatorHeartbeat(Math.floor(step.nowMs)));
@@ -245,13 +240,12 @@ export class ClusterState {
     const { ring: current, step } = this;
     if (message.sentMs > step.nowMs) return;
     // A node that was disconnected is not ready until it has heard from a peer.
-    if (!message.ready && view.isUsable(step.nowMs))
-      this.reconnections.onLeft(from.name, from.boot, step.nowMs);
+    if (!message.ready && view.isUsable(step.nowMs)) view.absence.onLeft(from.boot, step.nowMs);
     view.reportEpoch = from.epoch;
     if (view.recordHeartbeatAck(message, step.nowMs)) step.log('alarm', 'clock_jump', { node: from.name });
     if (message.ready) {
-      this.reconnections.onUsable(from.name, from.boot);
-      this.absences.onAnswer(view, step.nowMs);
+      view.absence.onUsable(from.boot);
+      this.onAnswer(view);
     }
     this.settle();
     if (from.topology === current?.digest) {
@@ -289,8 +283,10 @@ export class ClusterState {
     const { epoch, generation, members } = ring.topology;
     if (before !== undefined && before.topology.generation !== generation)
       step.log('alarm', 'topology_replaced', { epoch });
-    const isNew = ({ name, disk }: Member) => before !== undefined && before.member(name)?.disk !== disk;
-    this.newcomers = members.filter(isNew).map(({ name }) => name);
+    for (const { name, disk } of members) {
+      const isNew = before !== undefined && before.member(name)?.disk !== disk;
+      this.node(name).absence.joinedMs = isNew ? step.nowMs : undefined;
+    }
     this.adoptedMs = step.nowMs;
     this.ring = ring;
     this.lists = new PreferenceLists(ring);
@@ -299,11 +295,7 @@ export class ClusterState {
       this.node(name).otherZone = this.zone === undefined || zone === this.zone ? undefined : zone;
     step.effects.push({ kind: 'epoch', epoch, topology: ring.digest });
     step.log('info', 'topology_adopted', { epoch, members: members.length });
-    for (const name of this.nodes.keys()) {
-      if (ring.member(name) !== undefined) continue;
-      this.nodes.delete(name);
-      this.reconnections.forget(name);
-    }
+    for (const name of this.nodes.keys()) if (ring.member(name) === undefined) this.nodes.delete(name);
   }
 
   /**
@@ -336,8 +328,3 @@ export class ClusterState {
 const RECENT_MS = 5_000;
 /** How long a topology that a node sent is remembered before it is requested again. */
 const TOPOLOGY_REFETCH_MS = 2_000;
-/**
- * How long writes wait for new members. One normally learns of its membership and is reached by a peer within
- * a second.
- */
-const NEWCOMERS_MS = 3_000;

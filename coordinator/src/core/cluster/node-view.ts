@@ -5,7 +5,8 @@ import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
 import type { LastBackups } from '@circlet/shared/protocol/operator-node/backup.ts';
 import type { MajorityLoss } from '@circlet/shared/protocol/node-node/majority-loss.ts';
 import { canCommit, Peer } from '@circlet/shared/protocol/peer.ts';
-import type { Absentee } from './absences.ts';
+import { Absence, RECONNECT_MS } from './absence.ts';
+import { BusView } from './bus-view.ts';
 import { ClockOffset, type Offset } from './clock-offset.ts';
 import { Latencies } from './latency.ts';
 import { PAUSE_MS, ReadShare } from './read-share.ts';
@@ -17,10 +18,15 @@ import { WriteWindow } from './write-window.ts';
  *
  * The signals, fastest first: the bus finds no subscriber (milliseconds), a request times out, heartbeats
  * stop. None means that the node is dead, only that the coordinator should use other nodes until this one
- * responds again.
+ * responds again. Reads, writes, listings and consensus all ask this object what to do about an owner:
+ *
+ *    use it            isUsable, isWritable
+ *    wait for it       isReconnecting, isJoining, or not yet isDown (`rpc/owner-wait.ts`)
+ *    do without it     isDown
  */
-export class NodeView implements Absentee {
+export class NodeView {
   readonly name: string;
+  readonly absence: Absence;
   readonly reads = new Latencies();
   readonly writes = new Latencies();
   readonly readShare = new ReadShare();
@@ -56,7 +62,6 @@ export class NodeView implements Absentee {
   isHung = false;
   heardMs = Number.NEGATIVE_INFINITY;
   heartbeatSentMs = Number.NEGATIVE_INFINITY;
-  absentSinceMs = Number.POSITIVE_INFINITY;
   /**
    * The bus found no subscriber. This detects a crash within milliseconds, but is a false alarm just after a
    * start.
@@ -66,13 +71,14 @@ export class NodeView implements Absentee {
   private silent = false;
   /** The send time of the oldest request that has timed out since the node's last message. */
   private unansweredMs = Number.POSITIVE_INFINITY;
-  private readonly bus: { readonly heardMs: number };
+  private readonly bus: BusView;
 
-  /** `bus` holds the time of the last message from any storage node. */
-  constructor(name: string, bus = { heardMs: Number.POSITIVE_INFINITY }) {
+  /** A view without a `bus` takes the other nodes for responsive when a request times out. */
+  constructor(name: string, bus = new BusView(Number.POSITIVE_INFINITY)) {
     this.name = name;
     this.address = { role: 'storage', name, boot: undefined };
     this.bus = bus;
+    this.absence = new Absence(bus);
   }
 
   get isFar(): boolean {
@@ -102,9 +108,32 @@ export class NodeView implements Absentee {
     return Number.isFinite(this.unansweredMs) && this.bus.heardMs < this.unansweredMs + UNANSWERED_MS / 2;
   }
 
+  /** Whether the node has just left the bus, and may only be changing its NATS server. */
+  isReconnecting(nowMs: number): boolean {
+    const { departure } = this.absence;
+    return departure !== undefined && nowMs - departure.atMs < RECONNECT_MS;
+  }
+
+  /** Whether the node has just become a member, and is not usable yet. */
+  isJoining(nowMs: number): boolean {
+    const { joinedMs } = this.absence;
+    return joinedMs !== undefined && nowMs - joinedMs <= JOIN_MS && !this.isUsable(nowMs);
+  }
+
   /** Whether a request with this patience has waited long enough for the node (rule 44). */
-  isGivenUp(patienceMs: number, nowMs: number): boolean {
-    return nowMs - this.absentSinceMs >= patienceMs;
+  isDown(patienceMs: number, nowMs: number, inStall: InStall): boolean {
+    if (inStall === 'wait' && this.bus.isStalled(nowMs)) return false;
+    return nowMs - this.absence.sinceMs >= patienceMs;
+  }
+
+  /** Whether the node is usable, and has been heard from after this time. */
+  isBack(afterMs: number, nowMs: number): boolean {
+    return this.isUsable(nowMs) && this.heardMs > afterMs;
+  }
+
+  /** Whether the node has returned to the bus without a restart, since `BusView.returns` had this value. */
+  hasReconnected(knownReturns: number): boolean {
+    return this.absence.lastReturn > knownReturns;
   }
 
   /** A node whose disk is full takes only the writes that free space. */
@@ -161,7 +190,7 @@ export class NodeView implements Absentee {
 
   /** Whether the node owes a reply, and has been quiet for longer than a commit explains. */
   isPausing(nowMs: number): boolean {
-    const quietMs = nowMs - this.absentSinceMs;
+    const quietMs = nowMs - this.absence.sinceMs;
     return quietMs > PAUSE_MS && quietMs > 2 * this.writes.quantile(0.9, 0);
   }
 
@@ -240,6 +269,12 @@ export class NodeView implements Absentee {
 export type SkipReason = 'missing' | 'silent' | 'not_ready' | 'read_only';
 
 /**
+ * What a request does whose patience ends while no node answers. It must `wait` if its client could not tell that it
+ * went on without the owners.
+ */
+export type InStall = 'wait' | 'give_up';
+
+/**
  * The heartbeat interval: cheap enough for an idle cluster, and short enough to detect a hung node within
  * three.
  */
@@ -252,6 +287,11 @@ export const HEARTBEAT_RETRY_MS = 200;
 /** A volume that has spent its IOPS pauses a node for about this long. */
 const OVERDUE_MS_MIN = 100;
 const SILENCE_MS = 2_500;
+/**
+ * How long writes wait for new members. One normally learns of its membership and is reached by a peer within
+ * a second.
+ */
+const JOIN_MS = 3_000;
 /**
  * A quarter of the shortest timeout that applications use in practice. Round trips within a region take a few
  * milliseconds.

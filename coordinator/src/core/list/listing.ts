@@ -3,7 +3,7 @@ import { compareBytes } from '@circlet/shared/codec/bytes.ts';
 import { ListOrder } from '@circlet/shared/protocol/coordinator-node/list-order.ts';
 import { isGone, type ListedName } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 import type { OperationEnv, Operation, OutgoingRequest, Reply, RequestFailure } from '../rpc/operation.ts';
-import { OWNER_POLL_MS } from '../cluster/absences.ts';
+import { OwnerWait } from '../rpc/owner-wait.ts';
 import { countFor, patienceOf } from '../request/quorum.ts';
 import { coverWith } from './cover.ts';
 import type { ListRequest, ListResponse, ListedKey } from './page.ts';
@@ -47,6 +47,7 @@ export class ListOperation implements Operation {
   private readonly request: ListRequest;
   private readonly order: ListOrder;
   private readonly deadlineMs: number;
+  private readonly wait: OwnerWait;
   /** A page that has advanced ends at this time, which leaves time to read the keys that it is unsure about. */
   private halfTimeMs = 0;
   private readonly done: (response: ListResponse) => void;
@@ -70,6 +71,7 @@ export class ListOperation implements Operation {
     this.id = id;
     this.request = request;
     this.deadlineMs = deadlineMs;
+    this.wait = new OwnerWait(this, deadlineMs, patienceOf(request));
     this.done = done;
     this.order = new ListOrder(request);
     this.nextKey = this.order.first;
@@ -132,7 +134,7 @@ export class ListOperation implements Operation {
       this.end(env, this.nextKey);
       return;
     }
-    if (this.awaitedOwners(env).some((name) => this.isBack(env, name))) {
+    if (this.neededOwners(env).some((name) => this.isBack(env, name))) {
       this.restart(env);
       return;
     }
@@ -155,19 +157,16 @@ export class ListOperation implements Operation {
     this.unlisted.clear();
   }
 
-  /** Returns the silent owners of the missing vnodes that are not down. */
-  private awaitedOwners(env: OperationEnv): readonly string[] {
+  /** Returns the silent owners of the missing vnodes, unless the page has gone on without them. */
+  private neededOwners(env: OperationEnv): readonly string[] {
     if (this.isIncomplete) return [];
-    const patienceMs = patienceOf(this.request);
     const owners = new Set([...this.missing].flatMap((vnode) => env.preferences(vnode).owners));
-    return [...owners].filter(
-      (name) => this.silent.has(name) && !env.node(name).isGivenUp(patienceMs, env.nowMs),
-    );
+    return [...owners].filter((name) => this.silent.has(name));
   }
 
   private isBack(env: OperationEnv, name: string): boolean {
-    const view = env.node(name);
-    return view.isUsable(env.nowMs) && view.heardMs > (this.silent.get(name) ?? env.nowMs);
+    const sinceMs = this.silent.get(name) ?? env.nowMs;
+    return env.node(name).isBack(sinceMs, env.nowMs) && !this.wait.areDown(env, [name], 'give_up');
   }
 
   private get nodeTimeoutMs(): number {
@@ -228,10 +227,8 @@ export class ListOperation implements Operation {
     const { order } = this;
     const { limit } = this.request;
     if (this.missing.size > 0 && !this.isIncomplete) {
-      if (this.awaitedOwners(env).length > 0) {
-        env.wake(this, Math.min(this.deadlineMs, env.nowMs + OWNER_POLL_MS));
-        return;
-      }
+      // The page names its missing vnodes, so it may go on in a stall too.
+      if (this.wait.untilDown(env, this.neededOwners(env), 'give_up')) return;
       this.isIncomplete = true;
       this.halfTimeMs = (env.nowMs + this.deadlineMs) / 2;
     }

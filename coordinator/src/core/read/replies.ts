@@ -10,7 +10,7 @@ import { assemble } from '@circlet/shared/causality/parts.ts';
 import { type SingleAttemptMask, idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 import { type ReadReply, NO_DIGEST } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import type { Tally } from '../request/quorum.ts';
-import { type StateReply, statePartsOf } from '../rpc/operation.ts';
+import { isPassing, type RequestFailure, type StateReply, statePartsOf } from '../rpc/operation.ts';
 
 /** One node that a read has contacted. */
 export interface Contact {
@@ -55,6 +55,18 @@ export class Replies {
   contacts: Contact[] = [];
   /** Writes that any replica has reported as single-attempt (rule 1). */
   readonly singleAttempt = new Set<WriteId>();
+  /** The nodes that hold hints for an owner, according to the replies. */
+  namedHolders = NO_NODES;
+  /** The size of the largest state that a replica has sent. */
+  stateBytes = 0;
+  /** A replica refused the read because it is overloaded. */
+  isShed = false;
+
+  /** Call when the read starts over. */
+  forget(): void {
+    this.contacts = [];
+    this.namedHolders = NO_NODES;
+  }
 
   contactOf(node: string): Contact | undefined {
     return this.contacts.find((contact) => contact.node === node);
@@ -84,8 +96,19 @@ export class Replies {
     contact.sentMs = nowMs;
   }
 
+  recordFailure(contact: Contact, failure: RequestFailure): void {
+    settle(contact);
+    contact.failed = true;
+    contact.hasRefused = !isPassing(failure);
+    if (failure === 'busy') this.isShed = true;
+  }
+
   recordReply(contact: Contact, reply: StateReply<'readReply'>): void {
     const { content, digest, singleAttempt, role, contextEpoch } = reply;
+    settle(contact);
+    const bytes = reply.stateParts?.reduce((sum, part) => sum + part.length, 0) ?? reply.state.length;
+    this.stateBytes = Math.max(this.stateBytes, bytes);
+    if (reply.hintHolders.length > 0) this.namedHolders = [...this.namedHolders, ...reply.hintHolders];
     const parts = statePartsOf(reply);
     if (parts.length === 1) this.addSingleAttemptFlags(parts[0] as KeyState, singleAttempt);
     // A digest that arrives after the node's state adds nothing.
@@ -321,6 +344,7 @@ export class Replies {
   }
 }
 
+const NO_NODES: readonly string[] = [];
 const NO_CONTACTS: readonly Contact[] = [];
 
 /** Whether the reply is authoritative and has a state. */
@@ -338,7 +362,7 @@ function isDigestOnly({ content, digest, state }: ReplicaReply): boolean {
 }
 
 /** Marks one request to the node as replied to or refused. */
-export function settle(contact: Contact): void {
+function settle(contact: Contact): void {
   if (contact.late > 0) contact.late--;
   else contact.open = Math.max(0, contact.open - 1);
 }

@@ -1,5 +1,5 @@
 import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
-import { patienceFor } from '../cluster/absences.ts';
+import { patienceFor } from '../cluster/absence.ts';
 import type { Quorum, QuorumLevel, QuorumLevels } from '../client.ts';
 
 /** Whether a quorum is met. This file only counts; the read and write operations decide what to respond. */

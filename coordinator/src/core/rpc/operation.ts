@@ -8,7 +8,7 @@ import type { Lead, Merge, Read, RefusalReason } from '@circlet/shared/protocol/
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { NodeView } from '../cluster/node-view.ts';
-import type { Reconnections } from '../cluster/reconnections.ts';
+import type { BusView } from '../cluster/bus-view.ts';
 
 /** The services that the coordinator gives an operation while it handles an event. */
 export interface OperationEnv {
@@ -16,14 +16,8 @@ export interface OperationEnv {
   readonly ring: Ring;
   readonly digestKey: SipKey;
   readonly siblingsMax: number;
-  /**
-   * A member added by this topology is not ready yet, so a quorum that is impossible now may be possible in a
-   * moment.
-   */
-  readonly awaitsMembers: boolean;
-  /** Some ready node has answered a moment ago, so the bus has not stalled. */
-  readonly isAnyAnswering: boolean;
-  readonly reconnections: Reconnections;
+  readonly bus: BusView;
+  readonly members: readonly NodeView[];
   preferences(vnode: number): PreferenceList;
   node(name: string): NodeView;
   /** Sends a request and returns its id. The operation gets the result through `onReply` or `onFailure`. */

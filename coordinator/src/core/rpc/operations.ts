@@ -23,7 +23,7 @@ import { InFlight } from './in-flight.ts';
 import { requestMessage } from './request-message.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { NodeView } from '../cluster/node-view.ts';
-import type { Reconnections } from '../cluster/reconnections.ts';
+import type { BusView } from '../cluster/bus-view.ts';
 import type { Step } from '../step.ts';
 
 /** A request to a replica that has no reply yet. */
@@ -145,16 +145,12 @@ export class Operations implements OperationEnv {
     return must(this.clusterState.ring, 'operations start only once a topology is known');
   }
 
-  get awaitsMembers(): boolean {
-    return this.clusterState.awaitsMembers;
+  get bus(): BusView {
+    return this.clusterState.bus;
   }
 
-  get isAnyAnswering(): boolean {
-    return this.clusterState.absences.isAnyAnswering(this.nowMs);
-  }
-
-  get reconnections(): Reconnections {
-    return this.clusterState.reconnections;
+  get members(): readonly NodeView[] {
+    return this.clusterState.members;
   }
 
   preferences(vnode: number): PreferenceList {
@@ -228,7 +224,7 @@ export class Operations implements OperationEnv {
       outcome: undefined,
     };
     this.outstanding.set(sent);
-    this.clusterState.absences.onRequest(view, sentMs);
+    view.absence.onRequest(sentMs);
     if (isWrite(request)) view.writeWindow.pending++;
     const entry = this.active.get(operation.id);
     entry?.sent.push(sent);

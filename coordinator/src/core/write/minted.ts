@@ -19,8 +19,18 @@ import { assemble } from '@circlet/shared/causality/parts.ts';
 import { decodedTtl } from '@circlet/shared/causality/ttl.ts';
 import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
+import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { NewWrite, ReadResult } from '../client.ts';
 import { issuedIn } from '../request/issued-context.ts';
+import { type StateReply, statePartsOf } from '../rpc/operation.ts';
+import { dotsOfSuccessor } from './attempts.ts';
+import type { WriteOptions, Written } from './contract.ts';
+
+/**
+ * Where a write's dot comes from. `single_attempt`: no other lead can have minted one. `earlier_request`: the client
+ * is repeating a write that was already stored.
+ */
+export type Origin = 'single_attempt' | 'any_attempt' | 'earlier_request';
 
 /**
  * Accumulates the leads' replies to one write: its dots, and the state that the other replicas must merge.
@@ -32,8 +42,11 @@ export class MintedWrite {
   state: KeyState | undefined;
   /** The client's context, without the entries that the lead reports as reaped. */
   context: Context;
-  /** No other lead can have minted a dot for the write. */
-  isSingleAttempt = false;
+  origin: Origin;
+  /** A replica has reported that the write leaves a sibling. It is never cleared. */
+  hasSibling = false;
+  /** The epoch in which `state` was read from a replica. */
+  private readEpoch: number | undefined;
   private readonly write: NewWrite;
   private readonly found: ReadResult | undefined;
   private dots: readonly Dot[];
@@ -43,20 +56,23 @@ export class MintedWrite {
    */
   private contextEpoch: number;
 
-  constructor(write: NewWrite, sent: Context, found: ReadResult | undefined) {
+  constructor({ write, context, found, foundEpoch }: WriteOptions) {
     this.write = write;
-    this.context = sent;
+    this.context = context;
+    this.origin = found === undefined ? 'any_attempt' : 'earlier_request';
+    this.readEpoch = foundEpoch;
     this.found = found;
     this.state = found?.state;
     this.contextEpoch = found?.context.epoch ?? 0;
     this.dots = found === undefined ? [] : (findWrite(found.state, write.writeId)?.dots ?? []);
   }
 
-  /**
-   * Adds a lead's reply. `parts` is the lead's whole state, sent if the write is superseded there or its
-   * context is truncated.
-   */
-  addReply(parts: readonly KeyState[], reply: MessageOf<'leadReply'>): void {
+  /** Adds a lead's reply. Returns the dots by which that lead can report later what became of the write. */
+  addReply(reply: StateReply<'leadReply'>, epoch: number): readonly Dot[] {
+    // A lead sends its state if the write's context is truncated, or if the write is already superseded there,
+    // because the superseding state must then reach W copies instead (rule 22).
+    const parts = statePartsOf(reply);
+    this.readEpoch = epoch;
     this.context = reply.context ?? this.context;
     if (reply.outcome === 'closed') {
       this.state = merge(this.state ?? emptyState, assemble(parts), NONE).state;
@@ -65,6 +81,7 @@ export class MintedWrite {
       if (parts.length > 0) this.add(assemble(parts));
     }
     this.contextEpoch = Math.max(this.contextEpoch, reply.contextEpoch);
+    return reply.outcome === 'closed' ? dotsOfSuccessor(parts) : reply.dots;
   }
 
   private add(state: KeyState): void {
@@ -81,9 +98,17 @@ export class MintedWrite {
     return delta(this.context, sibling);
   }
 
-  reset(): void {
+  /** Discards a state that was read before a reap round began, and must not be sent after it (rule 8). */
+  discardIfOutdated(ring: Ring): boolean {
+    this.readEpoch ??= ring.topology.epoch;
+    if (this.state === undefined || this.readEpoch >= ring.fence) return false;
     this.state = undefined;
     this.dots = [];
+    return true;
+  }
+
+  get isSingleAttempt(): boolean {
+    return this.origin === 'single_attempt';
   }
 
   /** The ids of all writes known to be single-attempt. */
@@ -92,8 +117,14 @@ export class MintedWrite {
     return this.isSingleAttempt ? [...known, this.write.writeId] : known;
   }
 
+  written(generation: string): Written {
+    const { context, writeId } = this.response(generation);
+    const isReplayed = this.origin === 'earlier_request' || undefined;
+    return { kind: 'written', context, writeId, isReplayed, hasSibling: this.hasSibling || undefined };
+  }
+
   /** Returns the client's context, and the id from which its ETag derives. */
-  response(generation: string): { readonly context: Context; readonly writeId: WriteId } {
+  private response(generation: string): { readonly context: Context; readonly writeId: WriteId } {
     const { marker } = this.context;
     if (marker === undefined || this.dots.length > 0)
       return { context: this.responseContext(generation), writeId: this.write.writeId };

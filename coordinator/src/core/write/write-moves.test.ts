@@ -312,7 +312,7 @@ describe('write properties during moves', () => {
         // Without patience, hints count at once.
         const write = begin({ ...quorum, patienceMs: 0 }, envWith(moving, reachable));
         const { env, operation, results } = write;
-        for (const name of OWNERS) env.node(name).absentSinceMs = 0;
+        for (const name of OWNERS) env.node(name).absence.sinceMs = 0;
         const acked = new Set<string>();
         const refused = new Set<string>();
         for (let i = 0; ; i++) {
@@ -341,10 +341,10 @@ describe('write properties during moves', () => {
 });
 
 describe('writes while new members are not ready', () => {
-  const upTo = (up: readonly string[]) => {
+  const upTo = (up: readonly string[], timeoutMs = QUORUM.timeoutMs) => {
     const env = envWith(['f', 'g', undefined], up);
-    env.awaitsMembers = true;
-    return begin({ sloppy: false }, env);
+    env.node('f').absence.joinedMs = 0;
+    return begin({ sloppy: false, timeoutMs }, env);
   };
 
   it('a write waits for new members, and succeeds once they are ready', () => {
@@ -353,7 +353,6 @@ describe('writes while new members are not ready', () => {
     expect(env.sent).toEqual([]);
     expect(write.results).toEqual([]);
     for (const node of ['f', 'g']) env.bringUp(node);
-    env.awaitsMembers = false;
     env.advance(operation, 20);
     env.replyToLead(operation, 'a');
     for (const node of ['b', 'c', 'f', 'g']) env.replyToMerges(operation, node);
@@ -362,7 +361,7 @@ describe('writes while new members are not ready', () => {
 
   it('a retried write that found itself also waits for new members, after reap rounds too', () => {
     const env = envWith(['f', 'g', undefined], ['a', 'b', 'c']);
-    env.awaitsMembers = true;
+    env.node('f').absence.joinedMs = 0;
     env.ring = new Ring(
       { ...TOPOLOGY, epoch: 3, reaped: { atMs: 0, expiredMs: 0, epochs: [1] } },
       DIGEST_KEY,
@@ -385,7 +384,7 @@ describe('writes while new members are not ready', () => {
     const { env, operation } = write;
     env.replyToLead(operation, 'a');
     for (const node of ['b', 'c']) env.node(node).markMissing();
-    env.awaitsMembers = true;
+    env.node('b').absence.joinedMs = 0;
     operation.restart(env);
     env.replyToMerges(operation, 'd');
     expect(write.results).toEqual([]);
@@ -398,17 +397,16 @@ describe('writes while new members are not ready', () => {
   it('a write fails with the outcome none when the wait for new members ends', () => {
     const write = upTo(['a', 'b', 'c']);
     const { env, operation } = write;
-    env.advance(operation, 20);
+    env.advance(operation, 3_000);
     expect(write.results).toEqual([]);
-    env.awaitsMembers = false;
     env.advance(operation, 20);
     expect(failure(write)).toMatchObject([{ code: 'quorum_unavailable', outcome: 'none' }]);
     expect(env.sent).toEqual([]);
   });
 
   it('a write that waits for new members fails at its deadline with the outcome none', () => {
-    const write = upTo(['a', 'b', 'c']);
-    write.env.advance(write.operation, QUORUM.timeoutMs);
+    const write = upTo(['a', 'b', 'c'], 1_000);
+    write.env.advance(write.operation, 1_000);
     expect(failure(write)).toMatchObject([{ outcome: 'none' }]);
     expect(write.env.sent).toEqual([]);
   });

@@ -4,7 +4,7 @@ import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { TIMEOUT_MS_DEFAULT, TIMEOUT_MS_MIN, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import { PATIENCE_MS_MIN, patienceFor } from '../../core/cluster/absences.ts';
+import { PATIENCE_MS_MIN, patienceFor } from '../../core/cluster/absence.ts';
 import { CLOCK_UNKNOWN } from '../clock-unknown.ts';
 import { type Problem, Refused } from '../problems.ts';
 import { NO_QUORUM_DEFAULTS, type QuorumDefaults } from './quorum-defaults.ts';

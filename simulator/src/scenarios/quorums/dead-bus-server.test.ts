@@ -1,7 +1,7 @@
 // When a NATS server dies, its clients are off the bus until they have connected to another. To a coordinator they
 // look like nodes that have crashed, but no request may fail for it.
 
-import { RECONNECT_MS } from '@circlet/coordinator/core/cluster/reconnections.ts';
+import { RECONNECT_MS } from '@circlet/coordinator/core/cluster/absence.ts';
 import { expect, it } from 'vitest';
 import { AtomicStory, increment, nameOf } from '../atomic/atomic-story.ts';
 import { Story } from '../story.ts';
