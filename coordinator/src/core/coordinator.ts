@@ -344,7 +344,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           break;
         }
         case 'eventsResponse':
-          if (view !== undefined) view.freeBytes = message.freeBytes;
+          if (view !== undefined) view.status.freeBytes = message.freeBytes;
           this.inquiries.onResponse(from.name, message.id, message);
           break;
         case 'reportResponse':

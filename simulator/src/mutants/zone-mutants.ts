@@ -9,7 +9,7 @@ export const ZONE_MUTANTS: readonly Mutant[] = [
     name: 'misses-ask-only-the-first-fallbacks',
     breaks: 'rule 7: "not found" passes over a node that has reported a hint of the vnode',
     file: HINT_HOLDERS,
-    from: 'env.node(name).hintedVnodes?.has(vnode) !== false || ',
+    from: 'env.node(name).status.hintedVnodes?.has(vnode) !== false || ',
     to: '',
     killedBy: { file: OUTAGES, title: 'a get finds a write that only the last fallback has' },
   },

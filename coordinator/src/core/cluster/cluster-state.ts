@@ -11,6 +11,7 @@ import { decodeTopology, type Member, Ring, type Topology } from '@circlet/share
 import { BusView } from './bus-view.ts';
 import { HangDetector } from './hang-detector.ts';
 import { NodeView } from './node-view.ts';
+import type { ReportedStatus } from './reported-status.ts';
 import { Settling } from './settling.ts';
 import type { Step } from '../step.ts';
 
@@ -69,32 +70,22 @@ export class ClusterState {
   /**
    * Returns a node's status for operators. Unlike `node`, it creates no entry, so any name is safe to pass.
    */
-  statusOf(name: string): Pick<
-    NodeView,
-    | 'lastReport'
-    | 'reportEpoch'
-    | 'liveKeys'
-    | 'jobs'
-    | 'freeBytes'
-    | 'lastBackups'
-    | 'wallClock'
-    | 'majorityLoss'
-    | 'natsZone'
-  > & {
+  statusOf(name: string): Omit<ReportedStatus, 'hintedVnodes' | 'record' | 'onRestart'> & {
+    readonly wallClock: NodeView['wallClock'];
     readonly reachable: boolean;
   } {
     const view = this.nodes.get(name);
     return {
       reachable: view?.isReachable(this.step.nowMs) ?? false,
-      lastReport: view?.lastReport,
-      reportEpoch: view?.reportEpoch,
-      liveKeys: view?.liveKeys,
-      jobs: view?.jobs,
-      freeBytes: view?.freeBytes,
-      lastBackups: view?.lastBackups,
-      majorityLoss: view?.majorityLoss,
+      lastReport: view?.status.lastReport,
+      reportEpoch: view?.status.reportEpoch,
+      liveKeys: view?.status.liveKeys,
+      jobs: view?.status.jobs,
+      freeBytes: view?.status.freeBytes,
+      lastBackups: view?.status.lastBackups,
+      majorityLoss: view?.status.majorityLoss,
       wallClock: view?.wallClock,
-      natsZone: view?.natsZone,
+      natsZone: view?.status.natsZone,
     };
   }
 
@@ -102,7 +93,7 @@ export class ClusterState {
   mayBeFar(name: string, serverZone: string | undefined): boolean {
     if (this.zone === undefined) return this.spansZones;
     const view = this.nodes.get(name);
-    return (view?.natsZone ?? view?.otherZone ?? this.zone) !== (serverZone ?? this.zone);
+    return (view?.status.natsZone ?? view?.otherZone ?? this.zone) !== (serverZone ?? this.zone);
   }
 
   preferences(vnode: number): PreferenceList {
@@ -162,7 +153,7 @@ export class ClusterState {
     const isRestarted = view.boot !== undefined && view.boot !== boot;
     this.bus.heardMs = this.step.nowMs;
     view.recordMessage(boot, this.step.nowMs);
-    if (!isHeartbeatAck && view.lastReport?.ready === true) this.onAnswer(view);
+    if (!isHeartbeatAck && view.status.lastReport?.ready === true) this.onAnswer(view);
     // A restarted node is unusable until it has acknowledged a heartbeat, so send one now.
     if (isRestarted && !isHeartbeatAck) this.sendHeartbeat(view);
     return view;
@@ -241,7 +232,7 @@ export class ClusterState {
     if (message.sentMs > step.nowMs) return;
     // A node that was disconnected is not ready until it has heard from a peer.
     if (!message.ready && view.isUsable(step.nowMs)) view.absence.onLeft(from.boot, step.nowMs);
-    view.reportEpoch = from.epoch;
+    view.status.reportEpoch = from.epoch;
     if (view.recordHeartbeatAck(message, step.nowMs)) step.log('alarm', 'clock_jump', { node: from.name });
     if (message.ready) {
       view.absence.onUsable(from.boot);

@@ -93,7 +93,7 @@ describe('failure detection', () => {
     view.recordMessage('boot2', 20);
     expect(view.address.boot).toBe('boot2');
     expect(view.clock.best).toBeUndefined();
-    expect(view.lastReport).toBeUndefined();
+    expect(view.status.lastReport).toBeUndefined();
     expect(view.isUsable(20)).toBe(false);
     expect(view.toNodeClock(5_000)).toBe(0);
     ackHeartbeat(view, 30, {}, 'boot2');

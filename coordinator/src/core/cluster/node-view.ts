@@ -1,15 +1,13 @@
 import type { Address } from '@circlet/shared/host/machine.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/coordinator-node/heartbeat.ts';
-import type { JobReport } from '@circlet/shared/protocol/operator-node/jobs.ts';
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
-import type { LastBackups } from '@circlet/shared/protocol/operator-node/backup.ts';
-import type { MajorityLoss } from '@circlet/shared/protocol/node-node/majority-loss.ts';
 import { canCommit, Peer } from '@circlet/shared/protocol/peer.ts';
 import { Absence, RECONNECT_MS } from './absence.ts';
 import { BusView } from './bus-view.ts';
 import { ClockOffset, type Offset } from './clock-offset.ts';
 import { Latencies } from './latency.ts';
 import { PAUSE_MS, ReadShare } from './read-share.ts';
+import { ReportedStatus } from './reported-status.ts';
 import { WriteWindow } from './write-window.ts';
 
 /**
@@ -27,6 +25,7 @@ import { WriteWindow } from './write-window.ts';
 export class NodeView {
   readonly name: string;
   readonly absence: Absence;
+  readonly status = new ReportedStatus();
   readonly reads = new Latencies();
   readonly writes = new Latencies();
   readonly readShare = new ReadShare();
@@ -36,25 +35,12 @@ export class NodeView {
   boot: string | undefined;
   /** The address of that boot. */
   address: Address;
-  lastReport: HeartbeatAck | undefined;
-  reportEpoch: number | undefined;
-  /** The count in the last report, if it had one. */
-  liveKeys: number | undefined;
   /** What this boot can do. */
   peer = new Peer();
-  jobs: readonly JobReport[] | undefined;
-  /** The vnodes in which the node held hints at its last report. Undefined if it held none, or did not say. */
-  hintedVnodes: ReadonlySet<number> | undefined;
   /** The node's zone, if the coordinator is in another. */
   otherZone: string | undefined;
-  /** The zone of the node's NATS server at the last report, if that is not the node's own. */
-  natsZone: string | undefined;
   /** How long the node took for its last heartbeat or list request. */
   roundTripMs = 0;
-  freeBytes: number | undefined;
-  lastBackups: LastBackups | undefined;
-  /** The last alarm `majority_lost` that the node has reported. */
-  majorityLoss: MajorityLoss | undefined;
   /**
    * The node has ignored a heartbeat that most others acknowledged. Other owners lead in its place, but it still gets
    * copies and reads, so a short pause fails no request that needs it.
@@ -87,7 +73,7 @@ export class NodeView {
 
   /** Whether to send the node requests: it is reachable and reports that it is ready. */
   isUsable(nowMs: number): boolean {
-    return this.isReachable(nowMs) && this.lastReport?.ready === true;
+    return this.isReachable(nowMs) && this.status.lastReport?.ready === true;
   }
 
   isReachable(nowMs: number): boolean {
@@ -138,11 +124,13 @@ export class NodeView {
 
   /** A node whose disk is full takes only the writes that free space. */
   isWritable(nowMs: number, freesSpace = false): boolean {
-    return freesSpace ? this.canCommit(nowMs) : this.isUsable(nowMs) && this.lastReport?.writable === true;
+    return freesSpace
+      ? this.canCommit(nowMs)
+      : this.isUsable(nowMs) && this.status.lastReport?.writable === true;
   }
 
   canCommit(nowMs: number): boolean {
-    return this.isUsable(nowMs) && this.lastReport !== undefined && canCommit(this.lastReport);
+    return this.isUsable(nowMs) && this.status.lastReport !== undefined && canCommit(this.status.lastReport);
   }
 
   /**
@@ -159,8 +147,8 @@ export class NodeView {
   skipReason(nowMs: number, isWrite: boolean): SkipReason | undefined {
     if (this.missing) return 'missing';
     if (!this.isReachable(nowMs)) return 'silent';
-    if (this.lastReport?.ready !== true) return 'not_ready';
-    return isWrite && !this.lastReport.writable ? 'read_only' : undefined;
+    if (this.status.lastReport?.ready !== true) return 'not_ready';
+    return isWrite && !this.status.lastReport.writable ? 'read_only' : undefined;
   }
 
   get isMissing(): boolean {
@@ -206,20 +194,13 @@ export class NodeView {
     this.address = { role: 'storage', name: this.name, boot };
     this.clock.reset();
     this.peer = new Peer();
-    this.freeBytes = undefined;
-    this.lastReport = undefined;
+    this.status.onRestart();
   }
 
   /** Records a heartbeat ack, and returns true if the node's clock jumped. */
   recordHeartbeatAck(lastReport: HeartbeatAck, nowMs: number): boolean {
-    this.lastReport = lastReport;
-    this.liveKeys = lastReport.liveKeys?.keys;
-    this.jobs = lastReport.runningJobs?.jobs;
-    this.hintedVnodes = lastReport.hintedVnodes && new Set(lastReport.hintedVnodes.vnodes);
-    this.natsZone = lastReport.farServer?.zone;
+    this.status.record(lastReport);
     this.roundTripMs = nowMs - lastReport.sentMs;
-    this.lastBackups = lastReport.lastBackups;
-    this.majorityLoss = lastReport.majorityLost ?? this.majorityLoss;
     this.missing = false;
     this.silent = false;
     return this.clock.add(lastReport.sentMs, lastReport.monoMs, nowMs);
@@ -241,7 +222,8 @@ export class NodeView {
    * gives the offset between the monotonic clocks.
    */
   get wallClock(): Offset | undefined {
-    const { lastReport, clock } = this;
+    const { clock } = this;
+    const { lastReport } = this.status;
     if (lastReport === undefined || clock.best === undefined) return undefined;
     // Both of the node's clock readings are whole milliseconds.
     return {

@@ -10,11 +10,13 @@ export function hintHolders(env: OperationEnv, vnode: number, named: readonly st
   const holdsHints = (name: string | undefined): name is string =>
     name !== undefined &&
     (named.includes(name) ||
-      env.node(name).lastReport?.hintsHeld.some(({ target }) => owners.includes(target)) === true);
+      env.node(name).status.lastReport?.hintsHeld.some(({ target }) => owners.includes(target)) === true);
   const holders = [...owners, ...fallbacks, ...transitionReplicas].filter(holdsHints);
   if (holders.length === 0) return holders;
   const likely = likelyHolders(env, vnode);
-  return holders.filter((name) => env.node(name).hintedVnodes?.has(vnode) !== false || likely.includes(name));
+  return holders.filter(
+    (name) => env.node(name).status.hintedVnodes?.has(vnode) !== false || likely.includes(name),
+  );
 }
 
 /**

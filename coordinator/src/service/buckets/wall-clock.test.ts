@@ -20,7 +20,11 @@ function coordinator(aheadMs: number) {
     time.ms += thereMs + backMs;
     for (const node of answering) {
       node.recordHeartbeatAck(nodeReport(sent), time.ms);
-      view.status.set(node.name, { reachable: true, lastReport: node.lastReport, wallClock: node.wallClock });
+      view.status.set(node.name, {
+        reachable: true,
+        lastReport: node.status.lastReport,
+        wallClock: node.wallClock,
+      });
     }
   };
   return {
