@@ -279,5 +279,3 @@ const JOIN_MS = 3_000;
  * milliseconds.
  */
 const UNANSWERED_MS = 250;
-
-export { canCommit };

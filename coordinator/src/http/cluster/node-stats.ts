@@ -3,7 +3,7 @@ import type { HeartbeatAck } from '@circlet/shared/protocol/coordinator-node/hea
 import { JOB_DONE } from '@circlet/shared/protocol/operator-node/jobs.ts';
 import type { MajorityLoss } from '@circlet/shared/protocol/node-node/majority-loss.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import { canCommit } from '../../core/cluster/node-view.ts';
+import { canCommit } from '@circlet/shared/protocol/peer.ts';
 import type { ClusterView } from '../../service/port.ts';
 import { isoTimeOf } from '../parse/http-date.ts';
 import { availabilityOf, isRefilling } from '../../service/availability.ts';
