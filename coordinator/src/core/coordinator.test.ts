@@ -13,6 +13,7 @@ import {
   type RefusalReason,
 } from '@circlet/shared/protocol/coordinator-node/replica.ts';
 import { encodeTopology, NO_TOPOLOGY, NO_NODE, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
+import { OWN_CAPABILITIES } from '@circlet/shared/protocol/peer.ts';
 import { describe, expect, it } from 'vitest';
 import type { Condition, GetRequest, WriteRequest } from './client.ts';
 import { RECONNECT_MS } from './cluster/absence.ts';
@@ -442,6 +443,19 @@ describe('refusals for a wrong clock or boot (rule 15)', () => {
     const again = rig.sent.findLast(({ to, message }) => to.name === 'a' && message.kind === 'lead');
     expect(again?.to.boot).toBe('boot-next');
     expect(rig.lastTo('a', 'lead').deadlineMs).toBeLessThan(5_000 + 200);
+  });
+
+  it('a proposal for a node that was rolled back is built again, with its terms where that release reads them', () => {
+    const rig = Rig.up();
+    const report = nodeReport({ sentMs: rig.nowMs - 2, monoMs: rig.nowMs + 50_000 });
+    rig.receive('a', { kind: 'heartbeatAck', ...report, capabilities: OWN_CAPABILITIES });
+    const identity = { writer: 'a writer', sequence: 0, fingerprint: 'its hash', retryForMs: 2_000 };
+    const action = { kind: 'delete', condition: undefined, identity } as const;
+    rig.handle({ kind: 'atomic', request: { id: 1, key: KEY, action, atMs: 0, timeoutMs: 5_000 } });
+    const first = rig.lastTo('a', 'propose');
+    expect(first).toMatchObject({ lane: 0, terms: { isNumbered: true, lifetimeMs: 7_000 } });
+    rig.refuse('a', first.id, 'wrong_boot', { boot: 'boot-next' }, 7);
+    expect(rig.lastTo('a', 'propose').lane).toBe(14_001);
   });
 
   it('a request refused after its deadline is not resent', () => {
