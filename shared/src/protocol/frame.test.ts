@@ -214,9 +214,9 @@ describe('tails', () => {
     builder.begin(HEADER);
     builder.add(heartbeat(1));
     expect(builder.add(stating, builder.size + first.length)).toBe(false);
-    for (let i = 2; i < FRAME_MESSAGES_MAX; i++) builder.add(heartbeat(i));
+    for (let i = 1; i < FRAME_MESSAGES_MAX / 2; i++) builder.add(stating);
     expect(builder.add(stating)).toBe(false);
-    expect(decodeFrame(builder.finish()).messages).toHaveLength(FRAME_MESSAGES_MAX - 1);
+    expect(decodeFrame(builder.finish()).messages).toHaveLength(FRAME_MESSAGES_MAX / 2);
   });
 });
 
