@@ -115,17 +115,23 @@ export interface Replace {
   readonly isRetry: boolean;
 }
 
+/**
+ * The value takes over the expiry of the key's values. If the key has no value, the write's own TTL applies. These fields
+ * apply if it has one that never expires.
+ */
+export interface KeptTtl {
+  readonly endlessTtl: PackedTtl | undefined;
+  /** The id that an Idempotency-Key then gives the put, because ids cover the TTL. */
+  readonly endlessId: WriteId | undefined;
+}
+
 export interface WriteRequest extends RequestBase {
   readonly kind: 'write';
   readonly intent: Intent;
   readonly write: NewWrite;
   readonly context: Context | undefined;
   readonly policy: SiblingPolicy;
-  /**
-   * The value takes over the expiry of the key's values, `orElse` this TTL if they never expire. If the key has no value,
-   * the write's own TTL applies.
-   */
-  readonly keepsTtl: { readonly orElse: PackedTtl | undefined } | undefined;
+  readonly keepsTtl: KeptTtl | undefined;
   /** Respond like a get whose result is at least as new as the write. */
   readonly returnValue: boolean;
 }

@@ -723,8 +723,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'repeat-checks-again',
     breaks: 'rule 17: a retry fails its condition because of its own first attempt',
     file: 'coordinator/src/core/kinds/conditional.ts',
-    from: 'atLeastFor(run.request));\n  if (knowsWrite(read.state, write.writeId))',
-    to: 'atLeastFor(run.request));\n  if (knowsWrite(read.state, `${write.writeId}x`))',
+    from: 'run.request.write, read);\n  if (knowsWrite(read.state, write.writeId))',
+    to: 'run.request.write, read);\n  if (knowsWrite(read.state, `${write.writeId}x`))',
   },
   {
     name: 'conditions-always-hold',

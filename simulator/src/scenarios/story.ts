@@ -313,7 +313,7 @@ export class Story {
       policy,
       mayOverwrite: isLww,
     });
-    const kept = keepsTtl ? { orElse: write.packedTtl } : undefined;
+    const kept = keepsTtl ? { endlessTtl: write.packedTtl, endlessId: undefined } : undefined;
     return this.world.submit(
       via,
       { kind: 'write', key, quorum, intent, write, context, policy, keepsTtl: kept, returnValue },

@@ -11,13 +11,14 @@ import { lwwOverwrite } from './lww.ts';
 
 /** A write with `If-Match` or `If-None-Match` (rule 17). */
 export function* conditional(run: WriteRun, { condition }: IntentOf<'conditional'>): Flow<ClientResponse> {
-  const { quorum, write, context } = run.request;
+  const { quorum, context } = run.request;
   const read = yield* run.read(quorum, atLeastFor(run.request));
-  if (knowsWrite(read.state, write.writeId)) return yield* finishRetry(run, read);
+  const write = yield* withKeptTtl(run, run.request.write, read);
+  if (knowsWrite(read.state, write.writeId)) return yield* finishRetry(run, write, read);
   const hidden = yield* checkCondition(run, condition, read);
   if (hidden !== undefined) return yield* createOver(run, hidden);
   // Without a context of its own, the write replaces what was read. Otherwise it would only add a sibling.
-  return yield* run.write(yield* withKeptTtl(run, write, read), context ?? read.context);
+  return yield* run.write(write, context ?? read.context);
 }
 
 /** A delete without a context, which replaces what it reads. */
@@ -25,7 +26,7 @@ export function* blindDelete(run: WriteRun, { condition }: IntentOf<'blindDelete
   const { quorum, write } = run.request;
   // With fewer than R owners, the delete could be acknowledged and leave the value in place.
   const read = yield* run.read(fromOwners(quorum));
-  if (knowsWrite(read.state, write.writeId)) return yield* finishRetry(run, read);
+  if (knowsWrite(read.state, write.writeId)) return yield* finishRetry(run, write, read);
   const hidden = yield* checkCondition(run, condition, read);
   if (hidden !== undefined) return yield* createOver(run, hidden);
   // A tombstone is written again: a failed attempt may have left it on one owner, and a delete promises W copies.

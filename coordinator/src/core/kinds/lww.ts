@@ -24,36 +24,38 @@ const SIBLING_LIMIT_ATTEMPTS_MAX = 8;
  * owners that are down, its clock decides.
  */
 export function* lww(run: WriteRun, { condition }: IntentOf<'lww'>): Flow<ClientResponse> {
-  const { quorum, write, context: own = emptyContext } = run.request;
+  const { quorum, context: own = emptyContext } = run.request;
   const read = yield* readToOverwrite(run, beforeOverwrite(quorum, run.env.replicas()), condition);
-  const hasLost = isBeatenRetry(run, write, read);
-  if (condition !== undefined && knowsWrite(read.state, write.writeId))
-    return { ...(yield* finishRetry(run, read)), hasLost };
+  const write = yield* withKeptTtl(run, run.request.write, read);
+  const retry = remarksOnRetry(run, write, read);
+  if (condition !== undefined && retry !== undefined)
+    return { ...(yield* finishRetry(run, write, read)), ...retry };
   const hidden = yield* checkCondition(run, condition, read);
   const context = hidden === undefined || write.keyed ? own : hidden.context;
-  const winner = laterThan(hidden ?? read, yield* withKeptTtl(run, write, read), context);
-  return { ...(yield* run.write(winner, context)), hasLost };
+  const winner = laterThan(hidden ?? read, write, context);
+  return { ...(yield* run.write(winner, context)), ...retry };
 }
 
 /**
  * An `lww` put without a context, which also replaces the values that it beats (rule 42). It `isRequested` if the client
  * has sent `replace=1`, and does not rely on the bucket's properties.
  */
-export function* lwwOverwrite(run: WriteRun, write: NewWrite, isRequested: boolean): Flow<ClientResponse> {
+export function* lwwOverwrite(run: WriteRun, put: NewWrite, isRequested: boolean): Flow<ClientResponse> {
   const mayReplace = (): boolean => isRequested || run.elapsedMs <= REPLACE_WITHIN_MS;
   const majority = beforeOverwrite(run.request.quorum, run.env.replicas());
   for (let attempts = 1; ; attempts++) {
-    const ofAll = write.keyed ? yield* readAllOwners(run, majority) : undefined;
+    const ofAll = put.keyed ? yield* readAllOwners(run, majority) : undefined;
     const read = ofAll ?? (yield* readToOverwrite(run, majority));
+    const write = yield* withKeptTtl(run, put, read);
     const isWhole = ofAll?.agreed !== undefined;
     const replaces = mayReplace();
     const losers = replaces ? contextOfLosers(read, write, isWhole) : undefined;
     // Another attempt at a retryable write may not replace what this one does.
-    const winner = laterThan(read, yield* withKeptTtl(run, write, read), write.keyed ? undefined : losers);
+    const winner = laterThan(read, write, write.keyed ? undefined : losers);
     const response = yield* attempt(run.write(winner, losers ?? emptyContext));
     if (!(response instanceof Failed)) {
       if (replaces && !(isWhole && losers !== undefined)) yield* expireSpared(run, majority, read, winner);
-      return { ...response, hasLost: isBeatenRetry(run, write, read), maySpareValues: write.keyed };
+      return { ...response, ...remarksOnRetry(run, write, read), maySpareValues: write.keyed };
     }
     // Concurrent puts can reach the sibling limit. That writes nothing, and the next attempt replaces them.
     const isAtLimit = response.failure.code === 'too_many_siblings';
@@ -78,9 +80,16 @@ function* expireSpared(run: WriteRun, majority: Quorum, read: ReadResult, put: N
   );
 }
 
-/** A retry keeps the timestamp of its first attempt, so it loses to anything written since. */
-function isBeatenRetry({ env }: WriteRun, { writeId }: NewWrite, { state }: ReadResult): boolean {
-  return (
-    findWrite(state, writeId) !== undefined && lastWritten(env.etagKey, state.siblings)?.writeId !== writeId
-  );
+/** Returns undefined unless the read has found an earlier attempt. That keeps its timestamp, so it loses to anything written since. */
+function remarksOnRetry(
+  { env }: WriteRun,
+  { writeId }: NewWrite,
+  { state }: ReadResult,
+): Pick<ClientResponse, 'isReplayed' | 'hasLost'> | undefined {
+  if (!knowsWrite(state, writeId)) return undefined;
+  const isStored = findWrite(state, writeId) !== undefined;
+  return {
+    isReplayed: true,
+    hasLost: isStored && lastWritten(env.etagKey, state.siblings)?.writeId !== writeId,
+  };
 }

@@ -5,19 +5,21 @@ import { Failed, type Flow } from '../request/flow.ts';
 import { checkCondition } from '../request/precondition.ts';
 import { beforeOverwrite } from '../request/quorum.ts';
 import type { WriteRun } from '../request/run.ts';
-import { withKeptTtl } from './keep-ttl.ts';
+import { sharedId, withKeptTtl } from './keep-ttl.ts';
 import { lwwOverwrite } from './lww.ts';
 import { readToOverwrite } from './read-to-overwrite.ts';
 
 /** A put with `replace=1`, which writes over whatever it reads (rule 43). */
-export function* replace(
-  run: WriteRun,
-  { condition, marker, isRetry }: IntentOf<'replace'>,
-): Flow<ClientResponse> {
+export function* replace(run: WriteRun, intent: IntentOf<'replace'>): Flow<ClientResponse> {
+  const { condition, isRetry } = intent;
   const { quorum, write, policy } = run.request;
   const read = yield* condition === undefined
     ? readToOverwrite(run, quorumOf(run, isRetry))
     : run.read(quorum);
+  const marker = intent.marker && {
+    ...intent.marker,
+    writeId: yield* sharedId(run, intent.marker.writeId, read),
+  };
   // Without an epoch, even a fallback may lead with a truncated context, and no lead takes the marker for pruned.
   const context = { ...read.context, epoch: undefined, marker };
   const used = usedMarker(read.state, context);
@@ -25,10 +27,10 @@ export function* replace(
   if (used !== undefined) throw new Failed({ code: used });
   const hidden = yield* checkCondition(run, condition, read, marker !== undefined);
   if (hidden === undefined) return yield* run.write(yield* withKeptTtl(run, write, read), context);
-  // The key has only values that lose to a delete, so the put goes on as if it had no condition.
+  // The key has only values that lose to a delete, so the put starts over without its condition.
   if (policy === 'lww' && marker !== undefined)
     return yield* lwwOverwrite(run, { ...write, ...marker, keyed: true }, true);
-  return yield* run.write(write, { ...hidden.context, epoch: undefined, marker });
+  return yield* replace(run, { ...intent, condition: undefined });
 }
 
 function quorumOf({ env, request }: WriteRun, isRetry: boolean): Quorum {

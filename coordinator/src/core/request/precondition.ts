@@ -1,6 +1,6 @@
 import { emptyContext, withoutPruned } from '@circlet/shared/causality/context.ts';
 import { siblingsAsOf } from '@circlet/shared/causality/expiry.ts';
-import type { Condition, ReadResult } from '../client.ts';
+import type { Condition, NewWrite, ReadResult } from '../client.ts';
 import type { ClientResponse } from '../responses.ts';
 import { etagOf } from './etag.ts';
 import { attempt, Failed, type Flow } from './flow.ts';
@@ -20,22 +20,20 @@ export function* checkCondition(
   isRetryable: boolean = run.request.write.keyed,
 ): Flow<ReadResult | undefined> {
   if (condition === undefined) return undefined;
-  if (!hasValue(read)) {
-    if (condition.kind === 'absent') return undefined;
-    throw notMet(undefined);
-  }
-  const ids = siblingsAsOf(read.state, read.atMs).map(({ writeId }) => writeId);
-  const etag = etagOf(run.env.etagKey, ids);
   if (condition.kind === 'absent') {
-    const hidden = yield* hiddenValues(run, read);
-    // A retryable delete could not replace them, because all its attempts need the same context.
-    if (hidden === undefined || (isRetryable && run.request.write.deleted)) throw notMet(etag);
+    if (!hasValue(read)) return undefined;
+    const hidden = yield* confirmed(run, read);
+    // A retryable delete could not replace hidden values, because all its attempts need the same context.
+    const holds = (yield* isNotFound(run, hidden)) && !(isRetryable && run.request.write.deleted);
+    if (!holds) throw notMet(etagOfValues(run, read));
     return hidden;
   }
-  // If too few owners can confirm the delete, or it may be this request's own, the stored values decide.
-  const hidden = isRetryable ? undefined : yield* attempt(hiddenValues(run, read));
-  if (hidden !== undefined && !(hidden instanceof Failed)) throw notMet(undefined);
-  if (!condition.etags.includes('*') && !condition.etags.includes(etag)) throw notMet(etag);
+  // If too few owners can confirm a winning delete, or it may be this request's own, the stored values decide.
+  const result = isRetryable ? undefined : yield* attempt(confirmed(run, read));
+  const seen = result instanceof Failed ? undefined : result;
+  if (seen !== undefined && (yield* isNotFound(run, seen))) throw notMet(undefined);
+  const etag = etagOfValues(run, seen ?? read);
+  if (etag === undefined || !condition.etags.some((tag) => tag === '*' || tag === etag)) throw notMet(etag);
   return undefined;
 }
 
@@ -43,8 +41,8 @@ export function* checkCondition(
  * Finishes a write that the read has found, because its first response was lost. Its condition held at the time, so it is
  * not checked again.
  */
-export function finishRetry(run: WriteRun, read: ReadResult): Flow<ClientResponse> {
-  const { write, context } = run.request;
+export function finishRetry(run: WriteRun, write: NewWrite, read: ReadResult): Flow<ClientResponse> {
+  const { context } = run.request;
   if (context !== undefined) return run.write(write, withoutPruned(context, read.state), read);
   // What the first attempt replaced is no longer known. Any other sibling may be newer, and must survive.
   const isAlone = read.state.siblings.every(({ writeId }) => writeId === write.writeId);
@@ -63,11 +61,19 @@ export function needsOwnersToBeAbsent(read: ReadResult): boolean {
   return read.isPartial === true && hasValue(read);
 }
 
-/** Returns the read by which readers get 404, or undefined if they get a value. */
-function* hiddenValues(run: WriteRun, read: ReadResult): Flow<ReadResult | undefined> {
-  if ((yield* run.valuesShown(read)).length > 0) return undefined;
-  if (!needsOwnersToBeAbsent(read)) return read;
-  return yield* hiddenValues(run, yield* run.read(fromOwners(run.request.quorum)));
+/** Returns a read on which a get would rely: this one, or else one of R owners. */
+function* confirmed(run: WriteRun, read: ReadResult): Flow<ReadResult> {
+  const isInDoubt = needsOwnersToBeAbsent(read) && (yield* isNotFound(run, read));
+  return isInDoubt ? yield* run.read(fromOwners(run.request.quorum)) : read;
+}
+
+function* isNotFound(run: WriteRun, read: ReadResult): Flow<boolean> {
+  return (yield* run.valuesShown(read)).length === 0;
+}
+
+function etagOfValues({ env }: WriteRun, read: ReadResult): string | undefined {
+  const ids = siblingsAsOf(read.state, read.atMs).map(({ writeId }) => writeId);
+  return hasValue(read) ? etagOf(env.etagKey, ids) : undefined;
 }
 
 function notMet(etag: string | undefined): Failed {

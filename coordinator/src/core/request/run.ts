@@ -91,7 +91,7 @@ export class Run<Request extends WriteRequest | TouchRequest = WriteRequest | To
     if (this.interrupted !== undefined && found === undefined) throw new Failed(this.interrupted.failure);
     this.checkDeadline();
     const { deadlineMs, request } = this;
-    const quorum = this.withTimeLeft(request.quorum);
+    const { quorum } = request;
     const written = yield* perform({
       kind: 'write',
       quorum,
@@ -114,7 +114,7 @@ export class Run<Request extends WriteRequest | TouchRequest = WriteRequest | To
   *writeExpiry(quorum: Quorum, found: ReadResult, value: Sibling): Flow<void> {
     yield* perform({
       kind: 'write',
-      quorum: this.withTimeLeft(quorum),
+      quorum,
       write: { ...value, packedTtl: undefined, keyed: true },
       context: found.context,
       found,
@@ -146,7 +146,7 @@ export class Run<Request extends WriteRequest | TouchRequest = WriteRequest | To
     throw new Failed({ code: 'quorum_unavailable', need, got: 0, from: 'any', outcome: 'none' });
   }
 
-  /** An operation gives a node a share of its timeout, so a late one must know how little is left. */
+  /** A read gives a node a share of its timeout, so a second one must know how little is left. */
   private withTimeLeft(quorum: Quorum): Quorum {
     const leftMs = Math.max(TIMEOUT_MS_MIN, Math.ceil(this.leftMs));
     return leftMs >= quorum.timeoutMs ? quorum : withTimeout(quorum, leftMs);

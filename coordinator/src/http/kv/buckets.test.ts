@@ -426,8 +426,8 @@ describe('last-write-wins buckets', () => {
     test.port.actionMs = 300;
     await put(test, 'first', { 'if-none-match': '*' }, '?timeout=1300');
     expect(test.port.actions).toMatchObject([
-      { kind: 'read', quorum: { timeoutMs: 1_300 }, deadlineMs: 1_300 },
-      { kind: 'write', quorum: { timeoutMs: 1_000 }, deadlineMs: 1_300 },
+      { kind: 'read', deadlineMs: 1_300 },
+      { kind: 'write', deadlineMs: 1_300 },
     ]);
   });
 

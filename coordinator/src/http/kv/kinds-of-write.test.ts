@@ -34,6 +34,13 @@ describe.each(['siblings', 'lww'])('in a bucket with %s', (reconcile) => {
     expect(port.actions.map(({ kind }) => kind)).toEqual(['read', 'write']);
   });
 
+  it('a put that keeps no expiry has the id of one that names the TTL 0, as in earlier releases', async () => {
+    const { put } = await bucket();
+    await put('', {});
+    await put('', { ...KEYED, 'circlet-ttl': 'keep, 0' });
+    expect((await put('', { ...KEEP, ...KEYED })).headers.get('circlet-replayed')).toBe('true');
+  });
+
   // @rule 2
   it.each(['', 'replace=1'])(
     'a put with "%s" that keeps the TTL can be retried after it has created the key',
@@ -42,4 +49,18 @@ describe.each(['siblings', 'lww'])('in a bucket with %s', (reconcile) => {
       for (const _ of ['first', 'retry']) expect((await put(query, { ...KEEP, ...KEYED })).status).toBe(204);
     },
   );
+});
+
+// @rule 43
+it('a retried replace whose condition holds because a delete wins looks for its first attempt on all owners', async () => {
+  const { app, port } = testApp({
+    reconcilers: { names: ['m'], get: () => (_, parts) => parts.find(({ deleted }) => deleted) },
+  });
+  await app.request('/v1/buckets/b', { method: 'PUT', body: '{"reconcile":"m"}' });
+  const first = { 'circlet-context': context(await app.request('/v1/kv/b/k', { method: 'PUT', body: 'a' })) };
+  await app.request('/v1/kv/b/k', { method: 'PUT', body: 'b', headers: first });
+  await app.request('/v1/kv/b/k', { method: 'DELETE', headers: first });
+  const headers = { ...KEYED, 'if-none-match': '*', 'circlet-retry': 'true' };
+  await app.request('/v1/kv/b/k?replace=1', { method: 'PUT', body: 'c', headers });
+  expect(port.actions.slice(-2)).toMatchObject([{ kind: 'read', quorum: { r: 3 } }, { kind: 'write' }]);
 });

@@ -1,6 +1,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import { plainTtl } from '@circlet/shared/causality/ttl.ts';
 import { crc32 } from '../../node/builtins.ts';
+import type { KeptTtl } from '../../core/client.ts';
 import { classify } from '../../core/kinds/classify.ts';
 import type { ClientResponse } from '../../core/responses.ts';
 import { policyOf } from '../buckets/reconcile.ts';
@@ -56,7 +57,7 @@ export async function writeObject(options: ObjectServiceOptions, write: ObjectWr
     },
     context,
     policy,
-    keepsTtl: write.keepsTtl === true ? { orElse: plainTtl(ttlSeconds) } : undefined,
+    keepsTtl: write.keepsTtl === true ? keptTtlOf(write) : undefined,
     returnValue,
     mergesToDelete: reconcilerOf(options, write),
   };
@@ -67,6 +68,11 @@ export async function writeObject(options: ObjectServiceOptions, write: ObjectWr
   if (response.kind === 'failed' && response.failure.code === 'history_full')
     return { kind: 'failed', problem: historyFull(write.idempotency) };
   return resultOfOutcome(options, key, response, 'write', !isDelete);
+}
+
+function keptTtlOf(write: ObjectWrite): KeptTtl {
+  const { ttlSeconds = 0 } = write;
+  return { endlessTtl: plainTtl(ttlSeconds), endlessId: markerOf({ ...write, ttlSeconds })?.writeId };
 }
 
 /** Converts the outcome of a write that returns the key's values. */
