@@ -8,9 +8,11 @@ export interface Rule {
   readonly title: string;
 }
 
+/** Returns the rules by number, although the page has them by topic. */
 export function protocolRules(): readonly Rule[] {
-  const headings = readFileSync(PROTOCOL_PAGE, 'utf8').matchAll(/^## (\d+)\. (.+)$/gm);
-  return Array.from(headings, ([, number, title = '']) => ({ number: Number(number), title }));
+  const headings = readFileSync(PROTOCOL_PAGE, 'utf8').matchAll(/^### (\d+)\. (.+)$/gm);
+  const rules = Array.from(headings, ([, number, title = '']) => ({ number: Number(number), title }));
+  return rules.toSorted((a, b) => a.number - b.number);
 }
 
 export function invariantNumbers(): readonly number[] {
