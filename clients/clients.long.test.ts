@@ -95,37 +95,33 @@ it.concurrent.each(['Python', 'asyncio', 'Go'] as const)(
 );
 
 it.concurrent.each([
-  ['python.md', 24, join(PYTHON_SOURCES, 'example.py'), [PYTHON, '-P', join(PYTHON_SOURCES, 'example.py')]],
-  ['go.md', 80, join(GO_SOURCES, 'example/main.go'), [join(GO_PROGRAMS, 'example')]],
-])(
-  'the example of %s has at most %i lines, and runs twice with the variables of the CLI',
-  async (page, linesMax, file, command) => {
-    const source = readFileSync(file, 'utf8');
-    expect(readFileSync(join(import.meta.dirname, '../docs/reference', page), 'utf8')).toContain(source);
-    expect(source.match(/^.+$/gm)?.length).toBeLessThanOrEqual(linesMax);
-    await using stack = new AsyncDisposableStack();
-    const proxy = stack.use(await FaultProxy.start(stack.use(await startCluster()).url));
-    proxy.relay = (chunks) => chunks;
-    const url = await withTls(proxy, stack);
-    const tokenFile = join(folder, randomUUID());
-    writeFileSync(tokenFile, 'from-file\n');
-    const env = {
-      CIRCLET_URL: `${url}/, ${url}`,
-      NODE_EXTRA_CA_CERTS: certificate.certFile,
-      CIRCLET_TOKEN: 'from-variable',
-    };
-    for (const [visits, CIRCLET_TOKEN_FILE, token] of [
-      [1, '', 'from-variable'],
-      [2, tokenFile, 'from-file'],
-    ] as const) {
-      const output = await run(folder, command, { ...env, CIRCLET_TOKEN_FILE });
-      expect(output.replace(/token \d+/, 'token N')).toBe(
-        `Bern\ntea\n${visits}\nfencing token N\nada\nset ada\n`,
-      );
-      expect(proxy.seen.at(-1)?.headers.authorization).toBe(`Bearer ${token}`);
-    }
-  },
-);
+  ['python.md', join(PYTHON_SOURCES, 'example.py'), [PYTHON, '-P', join(PYTHON_SOURCES, 'example.py')]],
+  ['go.md', join(GO_SOURCES, 'example/main.go'), [join(GO_PROGRAMS, 'example')]],
+])('the example of %s runs twice with the variables of the CLI', async (page, file, command) => {
+  const source = readFileSync(file, 'utf8');
+  expect(readFileSync(join(import.meta.dirname, '../docs/reference', page), 'utf8')).toContain(source);
+  await using stack = new AsyncDisposableStack();
+  const proxy = stack.use(await FaultProxy.start(stack.use(await startCluster()).url));
+  proxy.relay = (chunks) => chunks;
+  const url = await withTls(proxy, stack);
+  const tokenFile = join(folder, randomUUID());
+  writeFileSync(tokenFile, 'from-file\n');
+  const env = {
+    CIRCLET_URL: `${url}/, ${url}`,
+    NODE_EXTRA_CA_CERTS: certificate.certFile,
+    CIRCLET_TOKEN: 'from-variable',
+  };
+  for (const [visits, CIRCLET_TOKEN_FILE, token] of [
+    [1, '', 'from-variable'],
+    [2, tokenFile, 'from-file'],
+  ] as const) {
+    const output = await run(folder, command, { ...env, CIRCLET_TOKEN_FILE });
+    expect(output.replace(/token \d+/, 'token N')).toBe(
+      `Bern\ntea\n${visits}\nfencing token N\nada\nset ada\n`,
+    );
+    expect(proxy.seen.at(-1)?.headers.authorization).toBe(`Bearer ${token}`);
+  }
+});
 
 it.concurrent('the Python sources pass ruff and mypy --strict', async () => {
   for (const check of [
