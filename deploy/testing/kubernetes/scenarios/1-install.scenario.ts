@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { expectNoFailureDuring } from '../load.ts';
-import { apply, circlet, expectHealthy, startOver } from '../overlay.ts';
+import { apply, circlet, connected, expectHealthy, startOver } from '../overlay.ts';
 import { logged, pods } from '../pods.ts';
 import { NAMESPACE } from '../settings.ts';
-import { manual, sh } from '../shell.ts';
+import { commands, manual, sh } from '../shell.ts';
 
 it('a faulty first apply is repaired, and deleting the namespace then ends all pods', async () => {
   await sh((await startOver()).init);
@@ -24,9 +24,10 @@ it('a faulty first apply is repaired, and deleting the namespace then ends all p
 });
 
 it('the first start takes two commands, and spreads the replicas evenly over the zones', async () => {
-  const commands = await startOver();
-  await sh(`${commands.init}\n${commands.apply}`);
+  const first = await startOver();
+  await sh(`${first.init}\n${first.apply}`);
   await expectHealthy(6);
+  expect(await connected(commands('circlet put'))).toContain('hello');
   await expectNoFailureDuring(async () => {
     const status = await circlet('status 2>&1');
     expect(status.match(/^UN /gm)).toHaveLength(6);
