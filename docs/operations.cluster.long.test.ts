@@ -91,7 +91,10 @@ it('a cluster prints what the operations pages show', { timeout: 900_000 }, asyn
 it.runIf(HAS_API_SERVER)('`circlet kubernetes` prints what the operations pages show', async () => {
   const server = await startApiServer();
   onTestFinished(() => server.stop());
-  const unshown = transcripts().filter(isOfKubernetes);
+  // `replace` needs a dead machine, so deploy/testing/kubernetes/scenarios/5-machines.scenario.ts runs it.
+  const unshown = transcripts()
+    .filter(isOfKubernetes)
+    .filter(({ command }) => !command.includes('kubernetes replace'));
   const { run, show } = operator(unshown, server.env);
   await run(`circlet kubernetes init my-cluster --registry none
     circlet kubernetes grant my-cluster shop --namespace web --bucket carts
