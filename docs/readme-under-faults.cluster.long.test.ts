@@ -7,7 +7,12 @@ import { allowLoggedErrors } from '@circlet/cluster/testing/logged-errors.ts';
 import { type Processes, ShortFaults } from '@circlet/cluster/testing/short-faults.ts';
 import { expect, it, onTestFinished } from 'vitest';
 import { NewUser } from '../tools/testing/new-user.ts';
-import { README_COMMANDS, runReadmeCommand } from './readme-commands.ts';
+import {
+  FAILURE_COMMANDS,
+  README_COMMANDS,
+  type ReadmeCommand,
+  runReadmeCommand,
+} from './readme-commands.ts';
 
 // The restored node has a new disk, and says so until its peers have accepted it.
 allowLoggedErrors('disk_not_in_topology');
@@ -19,7 +24,7 @@ interface ClusterFile {
   readonly coordinators: readonly [{ readonly adminUrl: string }];
 }
 
-it("the README's commands print what it says while NATS stalls and restarts", {
+it('the README and "Try a failure" stay true while NATS stalls and restarts', {
   timeout: 600_000,
 }, async () => {
   const user = new NewUser();
@@ -27,13 +32,13 @@ it("the README's commands print what it says while NATS stalls and restarts", {
   const data = join(user.home, 'cluster');
   mkdirSync(data);
   const [port] = await freePorts(1);
-  const commands = README_COMMANDS.map(({ command, ...rest }) => ({
+  const relocated = ({ command, ...rest }: ReadmeCommand): ReadmeCommand => ({
     command: command.replace('.circlet/cluster', data).replace(':8080', `:${port}`),
     ...rest,
-  }));
-  // `npm start` has no NATS, so the first commands also go to the cluster of "Try a failure".
-  const requests = commands.filter(({ command }) => command.startsWith('curl'));
-  const [up, ...failure] = commands.slice(commands.findIndex(({ command }) => command.includes(' up ')));
+  });
+  // `npm start` has no NATS, so the README's requests also go to the cluster of "Try a failure".
+  const requests = README_COMMANDS.filter(({ command }) => !command.startsWith('npm')).map(relocated);
+  const [up, ...failure] = FAILURE_COMMANDS.map(relocated);
   await user.start(`${up?.command} --port ${port}`, ROOT, /^ready$/m);
   for (const file of readdirSync(join(data, 'logs')))
     announce({ pod: file, logFile: join(data, 'logs', file) });
@@ -50,19 +55,15 @@ it("the README's commands print what it says while NATS stalls and restarts", {
   };
   const faults = new ShortFaults(processes, { names: ['nats-0'], seed: Date.now() % 2 ** 31 });
   try {
-    // Each round has another value, because equal siblings would look like one.
+    // Each round has its own keys, because the README begins with an empty cluster.
     for (let round = 0; faults.history.length < 8 && !faults.hasFailed; round++)
-      for (const { command, prints } of requests) {
-        const ofRound = (text: string): string => text.replace('world', `world ${round}`);
-        await runReadmeCommand(user, ROOT, { command: ofRound(command), prints: prints && ofRound(prints) });
-      }
-    // The README's first cluster and its second do not share a key.
-    const key = (text: string): string => text.replace('demo hello', 'other hello');
-    for (const { command, prints } of failure)
-      await runReadmeCommand(user, ROOT, { command: key(command), prints });
+      for (const line of requests)
+        await runReadmeCommand(user, ROOT, { ...line, command: line.command.replace('ada', `ada${round}`) });
+    for (const line of failure) await runReadmeCommand(user, ROOT, line);
   } finally {
     await faults.stop();
   }
-  expect(requests).toHaveLength(2);
+  expect(requests).toHaveLength(4);
+  expect(requests[2]?.siblings).toEqual(['tea', 'cake']);
   expect(failure.at(-1)?.prints).toBe('still here');
 });

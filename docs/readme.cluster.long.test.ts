@@ -3,19 +3,20 @@ import { join } from 'node:path';
 import { isFree } from '@circlet/cluster/free-ports.ts';
 import { expect, it, onTestFinished } from 'vitest';
 import { NewUser } from '../tools/testing/new-user.ts';
-import { README_COMMANDS, runReadmeCommand } from './readme-commands.ts';
+import { FAILURE_COMMANDS, README_COMMANDS, runReadmeCommand } from './readme-commands.ts';
 
-it('every README command works in a fresh clone, in the order given', { timeout: 600_000 }, async ({
-  skip,
-}) => {
+it('every command of the README and of "Try a failure" works in a fresh clone, in the order given', {
+  timeout: 600_000,
+}, async ({ skip }) => {
   // The commands use the default ports, so skip rather than send them to another cluster.
   skip(!(await isFree(8080)) || !(await isFree(8180)), 'port 8080 or 8180 is in use');
   const user = new NewUser();
   onTestFinished(() => user.leave(), 60_000);
   const clone = user.cloneRepository();
-  expect(README_COMMANDS.length).toBeGreaterThan(10);
+  const commands = [...README_COMMANDS, ...FAILURE_COMMANDS];
+  expect(commands.length).toBeGreaterThan(10);
 
-  for (const line of README_COMMANDS) {
+  for (const line of commands) {
     const { command } = line;
     if (command === 'npm test') {
       // Running the tests from here would recurse, so check that CI runs the command instead.
