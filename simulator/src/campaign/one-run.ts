@@ -41,6 +41,8 @@ function runAndPrint(
   { story, isPart }: { readonly story: boolean; readonly isPart: boolean },
 ): Outcome {
   planLines(plan).forEach(print);
+  if (story)
+    print('names       n1, n2... are nodes; p, q, r coordinators; c1, c2... clients; w0, w1... writes');
   const outcome = runPlan(plan, { isPart, ...(story && { story: print }) });
   outcomeLines(outcome).forEach(print);
   return outcome;

@@ -8,7 +8,7 @@ export function planLines({ seed, shape, network, steps, busyMs }: Plan): readon
   const atomic = shape.atomicKeys === undefined ? '' : `${shape.atomicKeys} atomic keys, `;
   return [
     `seed ${seed}`,
-    `cluster     ${shape.storage} storage nodes in ${shape.zones} zones, ${shape.coordinators} coordinators, ` +
+    `cluster     ${shape.storage} storage nodes in ${shape.zones} zone${shape.zones === 1 ? '' : 's'}, ${shape.coordinators} coordinators, ` +
       `N=${shape.replicas}, ${shape.vnodes} vnodes`,
     `limits      ${shape.hintKeysMax} hinted keys of ${count(Math.round(shape.hintBytesMax))} bytes, ${shape.siblingsMax} siblings, ${shape.requestsMax} requests`,
     `repair      ${repairOf(shape)}`,

@@ -1,7 +1,6 @@
-import { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
+import type { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
 import type { Failure } from '@circlet/reconcile/reconcilers.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import type { SiblingPolicy } from '../../core/client.ts';
 import type { Part } from '../part.ts';
 
 /** Why a reconciler did not merge the siblings. */
@@ -18,11 +17,6 @@ export const MISSING_RECONCILER: Reconcile = () => 'unknown';
 
 /** How a bucket resolves siblings: a reconciler merges them, or the last write wins. */
 export type Resolution = Reconcile | typeof LAST_WRITE_WINS;
-
-export function policyOf(resolution: Resolution | undefined): SiblingPolicy {
-  if (resolution === undefined) return 'siblings';
-  return resolution === LAST_WRITE_WINS ? 'lww' : 'reconciler';
-}
 
 /** The reconcilers that this coordinator has loaded. */
 export interface Reconcilers {
