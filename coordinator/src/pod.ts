@@ -93,7 +93,6 @@ interface PendingRequest {
   readonly isTraced: boolean;
   /** Undefined if tracing is off, or the request is sampled and so has its spans already. */
   readonly traceBuffer: TraceBuffer | undefined;
-  readonly mergesToDelete: Submission['mergesToDelete'];
 }
 
 type KeyResponse = ClientResponse | AtomicResponse | LockResponse;
@@ -232,14 +231,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
     if (!this.admission.admit(id, isInternal))
       return Promise.resolve(this.refuse(failed(overloaded(request.kind === 'get' ? undefined : 'none'))));
     return new Promise((resolve) => {
-      const pending = this.track(
-        id,
-        failed,
-        resolve,
-        request.isExplained === true,
-        isInternal,
-        request.mergesToDelete,
-      );
+      const pending = this.track(id, failed, resolve, request.isExplained === true, isInternal);
       this.deliver({ kind: 'request', request: clientRequestOf(request, pending) });
     });
   }
@@ -349,7 +341,6 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
     resolve: (response: R) => void,
     isExplained: boolean,
     isInternal: boolean,
-    mergesToDelete?: Submission['mergesToDelete'],
   ): PendingRequest {
     const serverSpan = this.traces && requestSpan.getStore();
     const isSampled = serverSpan !== undefined && !isInternal;
@@ -362,7 +353,6 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
       resolve: resolve as PendingRequest['resolve'],
       isTraced: isSampled || isExplained,
       traceBuffer: isSampled ? undefined : this.traces && requestTraceBuffer.getStore(),
-      mergesToDelete,
     };
     this.pending.set(pending);
     return pending;
@@ -422,13 +412,6 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort, DiagnosticsPo
       this.traces?.onEvent(id, response);
       return;
     }
-    if (response.kind === 'reconcile') {
-      void this.pending
-        .get(id)
-        ?.mergesToDelete?.(response.read)
-        .then((isDeleted) => this.deliver({ kind: 'reconciled', id, isDeleted }));
-      return;
-    }
     if (isOtherResponse(response)) {
       this.pendingOthers.get(id)?.(response);
       this.pendingOthers.delete(id);
@@ -458,7 +441,7 @@ function clientRequestOf(
     return { kind, id, key, quorum, isExplained, isTraced, traceBuffer, isInternal, atMs, atLeast };
   }
   if (request.kind === 'touch') {
-    const { kind, atMs, expiresAtMs, policy } = request;
+    const { kind, atMs, expiresAtMs, isLww } = request;
     return {
       kind,
       id,
@@ -470,10 +453,10 @@ function clientRequestOf(
       isInternal,
       atMs,
       expiresAtMs,
-      policy,
+      isLww,
     } satisfies AllFields<typeof request>;
   }
-  const { kind, intent, write, context, policy, keepsTtl, returnValue } = request;
+  const { kind, intent, write, context, isLww, keepsTtl, returnValue } = request;
   return {
     kind,
     id,
@@ -486,17 +469,14 @@ function clientRequestOf(
     intent,
     write,
     context,
-    policy,
+    isLww,
     keepsTtl,
     returnValue,
   } satisfies AllFields<typeof request>;
 }
 
 /** Makes the compiler reject a copy that drops an optional field. */
-type AllFields<Request> = Record<
-  Exclude<keyof Request, 'mergesToDelete'> | 'id' | 'isTraced' | 'traceBuffer',
-  unknown
->;
+type AllFields<Request> = Record<keyof Request | 'id' | 'isTraced' | 'traceBuffer', unknown>;
 
 function rethrow(error: unknown): never {
   throw error;

@@ -93,10 +93,10 @@ export class MemoryPort implements CoordinatorPort {
       if (next.done === true) return next.value;
       const action = next.value;
       if (isFromClient) this.actions.push(action);
-      let result: unknown;
-      if (action.kind === 'read') result = this.read(request.key, action, injected());
-      else if (action.kind === 'write') result = this.write(request.key, action, injected());
-      else result = await request.mergesToDelete?.(action.read);
+      const result =
+        action.kind === 'read'
+          ? this.read(request.key, action, injected())
+          : this.write(request.key, action, injected());
       next = result instanceof Failed ? flow.throw(result) : flow.next(result);
     }
   }

@@ -87,9 +87,6 @@ export interface GetRequest extends RequestBase {
   readonly reportedBy?: string | undefined;
 }
 
-/** What readers get if a key has siblings: all of them, the last one, or their merge by the bucket's reconciler. */
-export type SiblingPolicy = 'siblings' | 'lww' | 'reconciler';
-
 /** The kinds of put and delete. Each has one function in `kinds/`, and so has a touch. */
 export type Intent =
   /** Replaces what the client's context covers. This is Dynamo's put, and the only kind that does not read first. */
@@ -130,7 +127,8 @@ export interface WriteRequest extends RequestBase {
   readonly intent: Intent;
   readonly write: NewWrite;
   readonly context: Context | undefined;
-  readonly policy: SiblingPolicy;
+  /** Readers of the bucket see only the last of a key's siblings. */
+  readonly isLww: boolean;
   readonly keepsTtl: KeptTtl | undefined;
   /** Respond like a get whose result is at least as new as the write. */
   readonly returnValue: boolean;
@@ -151,7 +149,8 @@ export interface TouchRequest extends RequestBase {
   readonly atMs: number;
   /** Infinite for no expiry. */
   readonly expiresAtMs: number;
-  readonly policy: SiblingPolicy;
+  /** Readers of the bucket see only the last of a key's siblings. */
+  readonly isLww: boolean;
 }
 
 export type ClientRequest = GetRequest | WriteRequest | TouchRequest;

@@ -194,7 +194,7 @@ const put: Omit<WriteRequest, 'id'> = {
   },
   context: undefined,
   intent: { kind: 'plain' },
-  policy: 'siblings',
+  isLww: false,
   keepsTtl: undefined,
   returnValue: false,
 };

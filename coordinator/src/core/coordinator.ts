@@ -36,13 +36,6 @@ export interface RequestEvent {
   readonly request: ClientRequest;
 }
 
-/** The pod's answer to a `ReconcileAction`. */
-export interface ReconciledEvent {
-  readonly kind: 'reconciled';
-  readonly id: number;
-  readonly isDeleted: boolean;
-}
-
 export interface AtomicEvent {
   readonly kind: 'atomic';
   readonly request: AtomicRequest;
@@ -116,7 +109,6 @@ export type ApiEvent =
   | LockEvent
   | StreamEvent
   | RequestEvent
-  | ReconciledEvent
   | AtomicEvent
   | ListEvent
   | ChangeEvent
@@ -195,9 +187,6 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         break;
       case 'request':
         this.executor.begin(event.request);
-        break;
-      case 'reconciled':
-        this.executor.onReconciled(event.id, event.isDeleted);
         break;
       case 'atomic':
         this.atomicExecutor.begin(event.request);

@@ -5,7 +5,6 @@ import type { TopologyChangeResponse, NodeResponse } from './admin/operator-requ
 import type { AtomicResponse } from './atomic/contract.ts';
 import type { ListResponse } from './list/page.ts';
 import type { LockResponse } from './locks/contract.ts';
-import type { ReconcileAction } from './request/flow.ts';
 import type { WatchResponse } from './watch/contract.ts';
 import type { ReadResult, Failure, WriteRemarks } from './client.ts';
 
@@ -17,8 +16,7 @@ export type CoordinatorResponse =
   | ListResponse
   | WatchResponse
   | OperatorResponse
-  | OperationEvent
-  | ReconcileAction;
+  | OperationEvent;
 
 export type OperatorResponse = TopologyChangeResponse | NodeResponse;
 

@@ -20,7 +20,7 @@ import type {
   UsageResponse,
 } from '../core/admin/operator-requests.ts';
 import type { AtomicRequest, AtomicResponse } from '../core/atomic/contract.ts';
-import type { ClientRequest, ReadResult } from '../core/client.ts';
+import type { ClientRequest } from '../core/client.ts';
 import type { ClientResponse } from '../core/responses.ts';
 import type { Offset } from '../core/cluster/clock-offset.ts';
 import type { ListResponse, ListRequest } from '../core/list/page.ts';
@@ -96,8 +96,6 @@ type WithoutId<R> = R extends ClientRequest ? Omit<R, 'id'> : never;
 export type Submission = WithoutId<ClientRequest> & {
   /** The coordinator's own request, which is left out of traces and request metrics. */
   readonly isInternal?: true;
-  /** For a write under the policy `reconciler`: whether that merges the siblings into a delete. It never rejects. */
-  readonly mergesToDelete?: ((read: ReadResult) => Promise<boolean>) | undefined;
 };
 
 /** This coordinator's current view of the cluster. */

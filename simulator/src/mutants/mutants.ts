@@ -738,7 +738,7 @@ export const MUTANTS: readonly Mutant[] = [
     breaks: 'rule 17: a conditional write does not supersede the values that it checked',
     file: 'coordinator/src/core/kinds/conditional.ts',
     from: 'context ?? read.context',
-    to: 'context ?? emptyContext',
+    to: 'context ?? { history: { actors: [], ranges: [] }, writes: [] }',
   },
   {
     name: 'kept-expiry-grows',
@@ -750,9 +750,9 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'delete-covers-nothing',
     breaks: 'rule 17: a delete without a context does not supersede the values that it read',
-    file: 'coordinator/src/core/kinds/conditional.ts',
+    file: 'coordinator/src/core/kinds/blind-delete.ts',
     from: 'run.write(write, read.context)',
-    to: 'run.write(write, emptyContext)',
+    to: 'run.write(write, { history: { actors: [], ranges: [] }, writes: [] })',
   },
   {
     name: 'context-covers-its-future',

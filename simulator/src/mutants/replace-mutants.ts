@@ -8,8 +8,8 @@ export const REPLACE_MUTANTS: readonly Mutant[] = [
     name: 'replace-attempts-share-an-id',
     breaks: 'rule 43: attempts with different contexts are one write',
     file: 'coordinator/src/core/kinds/replace.ts',
-    from: 'run.write(yield* withKeptTtl(run, write, read), context)',
-    to: 'run.write({ ...(yield* withKeptTtl(run, write, read)), ...marker, keyed: true }, read.context)',
+    from: 'run.write(withKeptTtl(run, write, read), context)',
+    to: 'run.write({ ...(withKeptTtl(run, write, read)), ...marker, keyed: true }, read.context)',
     killedBy: {
       file: SCENARIOS,
       title:

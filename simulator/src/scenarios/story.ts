@@ -139,7 +139,7 @@ export class Story {
     const expiresAtMs = ttlSeconds === 0 ? Number.POSITIVE_INFINITY : atMs + 1000 * ttlSeconds;
     return this.world.submit(
       via,
-      { kind: 'touch', key, quorum: this.quorum(via, options), atMs, expiresAtMs, policy: 'siblings' },
+      { kind: 'touch', key, quorum: this.quorum(via, options), atMs, expiresAtMs, isLww: false },
       onResponse,
     );
   }
@@ -303,20 +303,19 @@ export class Story {
     };
     const quorum = this.quorum(via, options);
     const { keepsTtl = false, isLww = false } = options;
-    const policy = isLww ? 'lww' : 'siblings';
     const intent = classify({
       isDelete: deleted,
       context,
       condition,
       replace: undefined,
       keepsTtl,
-      policy,
+      isLww,
       mayOverwrite: isLww,
     });
     const kept = keepsTtl ? { endlessTtl: write.packedTtl, endlessId: undefined } : undefined;
     return this.world.submit(
       via,
-      { kind: 'write', key, quorum, intent, write, context, policy, keepsTtl: kept, returnValue },
+      { kind: 'write', key, quorum, intent, write, context, isLww, keepsTtl: kept, returnValue },
       (call) => {
         ticket?.complete(call.response as ClientResponse);
         options.onResponse?.(call);

@@ -58,7 +58,7 @@ function suffices(
   const canWrite = sloppy ? nodes >= w && owners >= pw : owners >= Math.max(w, pw);
   if (request.kind === 'touch') return canRead && canWrite;
   // An `lww` write waits for a majority, whatever R is. A kept TTL is read like a get in a session.
-  if (request.policy === 'lww' && 2 * owners <= replicas) return false;
+  if (request.isLww && 2 * owners <= replicas) return false;
   if (request.keepsTtl !== undefined && request.context !== undefined && !(owners === replicas && isQuiet))
     return false;
   const readsFirst = request.intent.kind !== 'plain';

@@ -249,14 +249,6 @@ export class World {
       return;
     }
     const call = must(this.calls.get(id), 'every response belongs to a call');
-    if (response.kind === 'reconcile') {
-      const pod = this.coordinatorPod(call.coordinator);
-      const verdict = must(call.request.mergesToDelete, 'the request has a reconciler')(response.read);
-      void verdict.then((isDeleted) =>
-        pod.process?.run(() => pod.host?.deliver({ kind: 'reconciled', id, isDeleted })),
-      );
-      return;
-    }
     if (call.isDone) throw new Error(`call ${id} got two responses`);
     this.calls.delete(id);
     this.trace.add(this.nowMs, `answer ${id} ${response.kind}`);

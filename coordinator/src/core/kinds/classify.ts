@@ -1,5 +1,5 @@
 import type { Context } from '@circlet/shared/causality/context.ts';
-import type { Condition, Intent, Replace, SiblingPolicy } from '../client.ts';
+import type { Condition, Intent, Replace } from '../client.ts';
 
 /** What the client and its bucket ask of a write. */
 export interface WriteTerms {
@@ -8,19 +8,19 @@ export interface WriteTerms {
   readonly condition: Condition | undefined;
   readonly replace: Replace | undefined;
   readonly keepsTtl: boolean;
-  readonly policy: SiblingPolicy;
+  readonly isLww: boolean;
   /** The coordinator has recently confirmed that the bucket is `lww` (rule 23). */
   readonly mayOverwrite: boolean;
 }
 
 const PLAIN: Intent = { kind: 'plain' };
 
-/** Decides which kind a write is. Nothing else does. */
+/** Decides which kind a write is. */
 export function classify(terms: WriteTerms): Intent {
   const { isDelete, context, condition, replace } = terms;
   if (isDelete && context === undefined) return { kind: 'blindDelete', condition };
   // A conditional put without a context replaces all that it reads, so it has nothing left to beat.
-  if (terms.policy === 'lww' && (context !== undefined || condition === undefined)) {
+  if (terms.isLww && (context !== undefined || condition === undefined)) {
     const isRequested = replace !== undefined;
     const overwrites = context === undefined && (isRequested || terms.mayOverwrite);
     return overwrites ? { kind: 'lwwOverwrite', isRequested } : { kind: 'lww', condition };

@@ -4,7 +4,8 @@ import type { TouchRequest, WriteRequest } from '../client.ts';
 import type { ClientResponse } from '../responses.ts';
 import { attempt, Failed, type Flow } from '../request/flow.ts';
 import { type FlowEnv, Run, type WriteRun } from '../request/run.ts';
-import { blindDelete, conditional } from './conditional.ts';
+import { blindDelete } from './blind-delete.ts';
+import { conditional } from './conditional.ts';
 import { keepTtl } from './keep-ttl.ts';
 import { lww, lwwOverwrite } from './lww.ts';
 import { replace } from './replace.ts';
@@ -16,7 +17,7 @@ export function* flowOf(env: FlowEnv, request: WriteRequest | TouchRequest): Flo
   const run = new Run(env, request);
   const response = responseOf(yield* attempt(run.acrossReapRounds(() => write(run))));
   // Only an `lww` write can lose to a value that its read has missed.
-  return run.isDegraded && request.policy === 'lww' ? { ...response, isDegraded: true } : response;
+  return run.isDegraded && request.isLww ? { ...response, isDegraded: true } : response;
 }
 
 function write(run: WriteRun): Flow<ClientResponse> {

@@ -10,17 +10,17 @@ import type { WriteRun } from '../request/run.ts';
 export function* keepTtl(run: WriteRun): Flow<ClientResponse> {
   const { quorum, context } = run.request;
   const read = yield* run.read(quorum, context);
-  const write = yield* withKeptTtl(run, run.request.write, read);
+  const write = withKeptTtl(run, run.request.write, read);
   const response = yield* run.write(write, context ?? emptyContext);
   return knowsWrite(read.state, write.writeId) ? { ...response, isReplayed: true } : response;
 }
 
 /** Returns the write with the expiry of the last value to expire, if the client has asked for that. */
-export function* withKeptTtl(run: WriteRun, write: NewWrite, read: ReadResult): Flow<NewWrite> {
+export function withKeptTtl(run: WriteRun, write: NewWrite, read: ReadResult): NewWrite {
   const { keepsTtl } = run.request;
   if (keepsTtl === undefined) return write;
-  const writeId = write.keyed ? yield* sharedId(run, write.writeId, read) : write.writeId;
-  const values = yield* run.valuesShown(read);
+  const writeId = write.keyed ? sharedId(run, write.writeId, read) : write.writeId;
+  const values = run.valuesShown(read);
   if (values.length === 0) return { ...write, writeId };
   const endMs = Math.max(...values.map(endOf));
   const packedTtl = Number.isFinite(endMs) ? exactTtl(write.writtenAtMs, endMs) : keepsTtl.endlessTtl;
@@ -31,11 +31,11 @@ export function* withKeptTtl(run: WriteRun, write: NewWrite, read: ReadResult): 
  * Returns the id that all attempts at a put share. A put that keeps the TTL has two to choose from, and every release must
  * choose alike. A retry takes the one that it finds, because the first attempt may have created the key.
  */
-export function* sharedId(run: WriteRun, id: WriteId, read: ReadResult): Flow<WriteId> {
+export function sharedId(run: WriteRun, id: WriteId, read: ReadResult): WriteId {
   const endlessId = run.request.keepsTtl?.endlessId;
   if (endlessId === undefined || knowsWrite(read.state, id)) return id;
   if (knowsWrite(read.state, endlessId)) return endlessId;
-  return (yield* run.valuesShown(read)).some((value) => expiryOf(value) === undefined) ? endlessId : id;
+  return run.valuesShown(read).some((value) => expiryOf(value) === undefined) ? endlessId : id;
 }
 
 /** Returns what the read before a write must include: an expiry is not kept from a value older than the client's. */

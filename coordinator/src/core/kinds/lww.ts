@@ -26,7 +26,7 @@ const SIBLING_LIMIT_ATTEMPTS_MAX = 8;
 export function* lww(run: WriteRun, { condition }: IntentOf<'lww'>): Flow<ClientResponse> {
   const { quorum, context: own = emptyContext } = run.request;
   const read = yield* readToOverwrite(run, beforeOverwrite(quorum, run.env.replicas()), condition);
-  const write = yield* withKeptTtl(run, run.request.write, read);
+  const write = withKeptTtl(run, run.request.write, read);
   const retry = remarksOnRetry(run, write, read);
   if (condition !== undefined && retry !== undefined)
     return { ...(yield* finishRetry(run, write, read)), ...retry };
@@ -46,7 +46,7 @@ export function* lwwOverwrite(run: WriteRun, put: NewWrite, isRequested: boolean
   for (let attempts = 1; ; attempts++) {
     const ofAll = put.keyed ? yield* readAllOwners(run, majority) : undefined;
     const read = ofAll ?? (yield* readToOverwrite(run, majority));
-    const write = yield* withKeptTtl(run, put, read);
+    const write = withKeptTtl(run, put, read);
     const isWhole = ofAll?.agreed !== undefined;
     const replaces = mayReplace();
     const losers = replaces ? contextOfLosers(read, write, isWhole) : undefined;

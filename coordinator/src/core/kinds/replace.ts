@@ -12,25 +12,23 @@ import { readToOverwrite } from './read-to-overwrite.ts';
 /** A put with `replace=1`, which writes over whatever it reads (rule 43). */
 export function* replace(run: WriteRun, intent: IntentOf<'replace'>): Flow<ClientResponse> {
   const { condition, isRetry } = intent;
-  const { quorum, write, policy } = run.request;
-  const read = yield* condition === undefined
-    ? readToOverwrite(run, quorumOf(run, isRetry))
+  const { quorum, write } = run.request;
+  const read = yield* condition === undefined || isRetry
+    ? readToOverwrite(run, quorumOf(run, isRetry), condition)
     : run.read(quorum);
   const marker = intent.marker && {
     ...intent.marker,
-    writeId: yield* sharedId(run, intent.marker.writeId, read),
+    writeId: sharedId(run, intent.marker.writeId, read),
   };
   // Without an epoch, even a fallback may lead with a truncated context, and no lead takes the marker for pruned.
   const context = { ...read.context, epoch: undefined, marker };
   const used = usedMarker(read.state, context);
   if (used === 'replayed') return yield* run.write(write, context, read);
   if (used !== undefined) throw new Failed({ code: used });
-  const hidden = yield* checkCondition(run, condition, read, marker !== undefined);
-  if (hidden === undefined) return yield* run.write(yield* withKeptTtl(run, write, read), context);
-  // The key has only values that lose to a delete, so the put starts over without its condition.
-  if (policy === 'lww' && marker !== undefined)
-    return yield* lwwOverwrite(run, { ...write, ...marker, keyed: true }, true);
-  return yield* replace(run, { ...intent, condition: undefined });
+  const hidden = yield* checkCondition(run, condition, read);
+  if (hidden === undefined) return yield* run.write(withKeptTtl(run, write, read), context);
+  // The key has only values that lose to a delete, so the put must win like any other in an `lww` bucket.
+  return yield* lwwOverwrite(run, { ...write, ...marker, keyed: marker !== undefined }, true);
 }
 
 function quorumOf({ env, request }: WriteRun, isRetry: boolean): Quorum {

@@ -19,7 +19,7 @@ interface NewExpiry {
 /** Gives a key's values a new expiry (rule 33). */
 export function* touch(run: Run<TouchRequest>, quorum: Quorum = run.request.quorum): Flow<ClientResponse> {
   const read = yield* setExpiry(run, quorum, { expiresAtMs: run.request.expiresAtMs, chosenMs: 0 });
-  const values = yield* run.valuesShown(read);
+  const values = run.valuesShown(read);
   if (values.length === 0 && needsOwnersToBeAbsent(read)) return yield* touch(run, fromOwners(quorum));
   return { kind: 'read', read, values };
 }

@@ -9,7 +9,7 @@ import type { Written } from '../write/write.ts';
 export type Flow<Result> = Generator<Action, Result, unknown>;
 
 /** What a flow waits for. If an action fails, the executor throws {@link Failed} into the flow. */
-export type Action = ReadAction | WriteAction | ReconcileAction;
+export type Action = ReadAction | WriteAction;
 
 /** A quorum read of the request's key. */
 export interface ReadAction {
@@ -32,16 +32,9 @@ export interface WriteAction {
   readonly deadlineMs: number;
 }
 
-/** Asks whether the bucket's reconciler merges these siblings into a delete. It is user code, so the pod runs it. */
-export interface ReconcileAction {
-  readonly kind: 'reconcile';
-  readonly read: ReadResult;
-}
-
 export interface ActionResults {
   readonly read: { readonly read: ReadResult; readonly isDegraded: boolean };
   readonly write: Written;
-  readonly reconcile: boolean;
 }
 
 export function* perform<A extends Action>(action: A): Flow<ActionResults[A['kind']]> {

@@ -10,28 +10,28 @@ import type { WriteRun } from './run.ts';
 /**
  * Fails the request unless its condition holds for what was read (rule 17).
  *
- * A condition applies to what readers see. Where a bucket resolves siblings, a delete can hide values that are still stored.
+ * A condition applies to what readers see. In an `lww` bucket, a delete can hide values that are still stored.
  * If `If-None-Match: *` holds only for that reason, this returns the read of those hidden values.
  */
 export function* checkCondition(
   run: WriteRun,
   condition: Condition | undefined,
   read: ReadResult,
-  isRetryable: boolean = run.request.write.keyed,
 ): Flow<ReadResult | undefined> {
   if (condition === undefined) return undefined;
+  const isRetryableDelete = run.request.write.keyed && run.request.write.deleted;
   if (condition.kind === 'absent') {
     if (!hasValue(read)) return undefined;
     const hidden = yield* confirmed(run, read);
     // A retryable delete could not replace hidden values, because all its attempts need the same context.
-    const holds = (yield* isNotFound(run, hidden)) && !(isRetryable && run.request.write.deleted);
+    const holds = isNotFound(run, hidden) && !isRetryableDelete;
     if (!holds) throw notMet(etagOfValues(run, read));
     return hidden;
   }
   // If too few owners can confirm a winning delete, or it may be this request's own, the stored values decide.
-  const result = isRetryable ? undefined : yield* attempt(confirmed(run, read));
+  const result = isRetryableDelete ? undefined : yield* attempt(confirmed(run, read));
   const seen = result instanceof Failed ? undefined : result;
-  if (seen !== undefined && (yield* isNotFound(run, seen))) throw notMet(undefined);
+  if (seen !== undefined && isNotFound(run, seen)) throw notMet(undefined);
   const etag = etagOfValues(run, seen ?? read);
   if (etag === undefined || !condition.etags.some((tag) => tag === '*' || tag === etag)) throw notMet(etag);
   return undefined;
@@ -63,12 +63,12 @@ export function needsOwnersToBeAbsent(read: ReadResult): boolean {
 
 /** Returns a read on which a get would rely: this one, or else one of R owners. */
 function* confirmed(run: WriteRun, read: ReadResult): Flow<ReadResult> {
-  const isInDoubt = needsOwnersToBeAbsent(read) && (yield* isNotFound(run, read));
+  const isInDoubt = needsOwnersToBeAbsent(read) && isNotFound(run, read);
   return isInDoubt ? yield* run.read(fromOwners(run.request.quorum)) : read;
 }
 
-function* isNotFound(run: WriteRun, read: ReadResult): Flow<boolean> {
-  return (yield* run.valuesShown(read)).length === 0;
+function isNotFound(run: WriteRun, read: ReadResult): boolean {
+  return run.valuesShown(read).length === 0;
 }
 
 function etagOfValues({ env }: WriteRun, read: ReadResult): string | undefined {

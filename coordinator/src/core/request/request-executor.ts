@@ -29,8 +29,6 @@ export class RequestExecutor {
   private readonly operations: Operations;
   private readonly requests: ActiveRequests;
   private readonly env: FlowEnv;
-  /** The writes that wait for a reconciler, by request id. */
-  private readonly reconciling = new Map<number, ActiveWrite>();
 
   constructor(step: Step, clusterState: ClusterState, operations: Operations, requests: ActiveRequests) {
     this.step = step;
@@ -52,13 +50,6 @@ export class RequestExecutor {
     else if (request.kind === 'write' && this.isForeign(request.context))
       this.run({ ...request, context: withoutEpoch(request.context) });
     else this.run(request);
-  }
-
-  onReconciled(id: number, isDeleted: boolean): void {
-    const active = this.reconciling.get(id);
-    this.reconciling.delete(id);
-    // The request may have ended with an earlier machine.
-    if (active !== undefined) this.resume(active, isDeleted);
   }
 
   private get(request: GetRequest): void {
@@ -84,11 +75,7 @@ export class RequestExecutor {
     if (done === true)
       this.respond(request, mayHaveDuplicateAttempt ? { ...value, mayHaveDuplicateAttempt } : value);
     else if (value.kind === 'write') this.write(active, value);
-    else if (value.kind === 'read') this.read(active, value);
-    else {
-      this.reconciling.set(request.id, active);
-      this.step.respond(request.id, value);
-    }
+    else this.read(active, value);
   }
 
   private read(active: ActiveWrite, { quorum, atMs, atLeast, deadlineMs }: ReadAction): void {

@@ -34,8 +34,6 @@ export class Run<Request extends WriteRequest | TouchRequest = WriteRequest | To
   interrupted: Failed | undefined;
   private readonly beganMs: number;
   private readonly deadlineMs: number;
-  /** The reconciler's last verdict, which a condition and a kept TTL both need. */
-  private reconciled: { readonly read: ReadResult; readonly isDeleted: boolean } | undefined;
 
   constructor(env: FlowEnv, request: Request) {
     this.env = env;
@@ -67,19 +65,12 @@ export class Run<Request extends WriteRequest | TouchRequest = WriteRequest | To
     return result.read;
   }
 
-  /** Returns the values from which a get would build its response. There are none if a delete wins. */
-  *valuesShown(read: ReadResult): Flow<readonly Sibling[]> {
-    const { policy } = this.request;
+  /** Returns the values from which a get would build its response. Only in an `lww` bucket can a delete hide them. */
+  valuesShown(read: ReadResult): readonly Sibling[] {
     const state = asOf(read.state, read.atMs);
-    const live = liveSiblings(state);
-    if (policy === 'siblings' || state.siblings.length < 2 || live.length === 0) return live;
-    if (policy === 'lww') {
-      const winner = lastWritten(this.env.etagKey, state.siblings);
-      return live.filter((sibling) => sibling === winner);
-    }
-    if (this.reconciled?.read !== read)
-      this.reconciled = { read, isDeleted: yield* perform({ kind: 'reconcile', read }) };
-    return this.reconciled.isDeleted ? [] : live;
+    if (!this.request.isLww) return liveSiblings(state);
+    const winner = lastWritten(this.env.etagKey, state.siblings);
+    return winner === undefined || winner.deleted ? [] : [winner];
   }
 
   /**

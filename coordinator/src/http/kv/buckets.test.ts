@@ -434,6 +434,9 @@ describe('last-write-wins buckets', () => {
   it('If-Match: * fails when a delete has won in an lww bucket', async () => {
     const test = await deleteWon();
     expect((await put(test, 'again', { 'if-match': '*' })).status).toBe(412);
+    expect((await put(test, 'again', { 'if-match': '*', 'idempotency-key': '9' }, '?replace=1')).status).toBe(
+      412,
+    );
     expect((await get(test)).status).toBe(404);
   });
 

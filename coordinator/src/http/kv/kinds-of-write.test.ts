@@ -41,6 +41,13 @@ describe.each(['siblings', 'lww'])('in a bucket with %s', (reconcile) => {
     expect((await put('', { ...KEEP, ...KEYED })).headers.get('circlet-replayed')).toBe('true');
   });
 
+  // @rule 43
+  it('the retry of a conditional replace looks for its first attempt on all owners', async () => {
+    const { port, put } = await bucket();
+    await put('replace=1', { ...KEYED, 'if-none-match': '*', 'circlet-retry': 'true' });
+    expect(port.actions).toMatchObject([{ kind: 'read', quorum: { r: 3 } }, { kind: 'write' }]);
+  });
+
   // @rule 2
   it.each(['', 'replace=1'])(
     'a put with "%s" that keeps the TTL can be retried after it has created the key',
@@ -49,18 +56,4 @@ describe.each(['siblings', 'lww'])('in a bucket with %s', (reconcile) => {
       for (const _ of ['first', 'retry']) expect((await put(query, { ...KEEP, ...KEYED })).status).toBe(204);
     },
   );
-});
-
-// @rule 43
-it('a retried replace whose condition holds because a delete wins looks for its first attempt on all owners', async () => {
-  const { app, port } = testApp({
-    reconcilers: { names: ['m'], get: () => (_, parts) => parts.find(({ deleted }) => deleted) },
-  });
-  await app.request('/v1/buckets/b', { method: 'PUT', body: '{"reconcile":"m"}' });
-  const first = { 'circlet-context': context(await app.request('/v1/kv/b/k', { method: 'PUT', body: 'a' })) };
-  await app.request('/v1/kv/b/k', { method: 'PUT', body: 'b', headers: first });
-  await app.request('/v1/kv/b/k', { method: 'DELETE', headers: first });
-  const headers = { ...KEYED, 'if-none-match': '*', 'circlet-retry': 'true' };
-  await app.request('/v1/kv/b/k?replace=1', { method: 'PUT', body: 'c', headers });
-  expect(port.actions.slice(-2)).toMatchObject([{ kind: 'read', quorum: { r: 3 } }, { kind: 'write' }]);
 });

@@ -6,7 +6,7 @@ import type { Part } from '../part.ts';
 /** Why a reconciler did not merge the siblings. */
 export type Unmerged = Failure;
 
-/** Merges siblings into one value, or returns the reason why it cannot. */
+/** Merges siblings into one value, or returns the reason why it cannot. A value always wins over a concurrent delete. */
 export type Reconcile = (
   key: FullKey,
   parts: readonly Part[],

@@ -5,8 +5,6 @@ import type { Reconcile } from '../buckets/reconcile.ts';
 import type { ReadResult } from '../../core/client.ts';
 import { etagOf } from '../../core/request/etag.ts';
 import type { ClientResponse } from '../../core/responses.ts';
-import type { Submission } from '../port.ts';
-import { SIBLINGS_RESPONSE_BYTES_MAX } from '../limits.ts';
 import { problemOf, reportsOfFailure } from '../problems.ts';
 import { CorruptValueError, type Representation, represent, representLast } from '../representation.ts';
 import type { ObjectGet, ObjectResult, ReadOutcome, ObjectServiceOptions } from './contract.ts';
@@ -104,7 +102,7 @@ async function applyReconciler(
   if (typeof merged === 'string') return { ...representation, unmerged: merged };
   return {
     ...representation,
-    status: merged.deleted ? 404 : 200,
+    status: 200,
     parts: [{ ...merged, etag }],
     mayDifferUnderEtag: true,
   };
@@ -112,14 +110,4 @@ async function applyReconciler(
 
 export function isNotFound(result: ObjectResult): boolean {
   return result.kind === 'representation' && result.representation.status === 404;
-}
-
-/** Returns the function by which the state machine consults the bucket's reconciler, if it has one. */
-export function reconcilerOf(
-  options: ObjectServiceOptions,
-  { key, reconcile }: Pick<ObjectGet, 'key' | 'reconcile'>,
-): Submission['mergesToDelete'] {
-  if (typeof reconcile !== 'function') return undefined;
-  const get = { key, bytesMax: SIBLINGS_RESPONSE_BYTES_MAX, reconcile };
-  return async (read) => isNotFound(await resultOfRead(options, get, read, 'write'));
 }

@@ -1,9 +1,9 @@
+import { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
 import { secondsLeft } from '@circlet/shared/causality/expiry.ts';
 import { endOf, SHORTENINGS_MAX } from '@circlet/shared/causality/ttl.ts';
-import { policyOf } from '../buckets/reconcile.ts';
 import type { Problem } from '../problems.ts';
 import { submit, nowMs, withoutClock } from './submit.ts';
-import { reconcilerOf, resultOfOutcome } from './results.ts';
+import { resultOfOutcome } from './results.ts';
 import type { ObjectTouch, ObjectResult, ObjectServiceOptions } from './contract.ts';
 
 const NOTHING_TO_TOUCH: Problem = {
@@ -23,13 +23,8 @@ export async function touchObject(options: ObjectServiceOptions, touch: ObjectTo
   const atMs = nowMs(options);
   if (atMs === undefined) return withoutClock(options, 'write', quorum);
   const expiresAtMs = ttlSeconds === 0 ? Number.POSITIVE_INFINITY : atMs + ttlSeconds * 1000;
-  const policy = policyOf(touch.reconcile);
-  const mergesToDelete = reconcilerOf(options, touch);
-  const response = await submit(
-    options,
-    { kind: 'touch', key, quorum, atMs, expiresAtMs, policy, mergesToDelete },
-    touch,
-  );
+  const isLww = touch.reconcile === LAST_WRITE_WINS;
+  const response = await submit(options, { kind: 'touch', key, quorum, atMs, expiresAtMs, isLww }, touch);
   if (response.kind === 'failed' && response.failure.code === 'history_full')
     return { kind: 'failed', problem: SHORTENED_TOO_OFTEN };
   if (response.kind !== 'read') return resultOfOutcome(options, key, response, 'write');

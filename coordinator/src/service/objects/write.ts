@@ -1,14 +1,14 @@
+import { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { plainTtl } from '@circlet/shared/causality/ttl.ts';
 import { crc32 } from '../../node/builtins.ts';
 import type { KeptTtl } from '../../core/client.ts';
 import { classify } from '../../core/kinds/classify.ts';
 import type { ClientResponse } from '../../core/responses.ts';
-import { policyOf } from '../buckets/reconcile.ts';
 import { historyFull } from '../history-full.ts';
 import { invalidParameter } from '../problems.ts';
 import { submit, nowMs, withoutClock } from './submit.ts';
-import { reconcilerOf, resultOfRead, resultOfOutcome } from './results.ts';
+import { resultOfRead, resultOfOutcome } from './results.ts';
 import { NO_BODY, markerOf, checkRetryable } from './identity.ts';
 import type { ObjectWrite, ObjectResult, ObjectServiceOptions } from './contract.ts';
 
@@ -26,7 +26,7 @@ export async function writeObject(options: ObjectServiceOptions, write: ObjectWr
 
   const isDelete = write.method === 'DELETE';
   const context = write.clientContext?.context;
-  const policy = policyOf(write.reconcile);
+  const isLww = write.reconcile === LAST_WRITE_WINS;
   const marker = markerOf(write);
   const intent = classify({
     isDelete,
@@ -34,7 +34,7 @@ export async function writeObject(options: ObjectServiceOptions, write: ObjectWr
     condition: write.condition,
     replace: write.replaces === true ? { marker, isRetry: write.isRetry === true } : undefined,
     keepsTtl: write.keepsTtl === true,
-    policy,
+    isLww,
     mayOverwrite: write.mayOverwrite === true,
   });
   // All attempts with one Idempotency-Key share an id, except that each attempt at a replace needs its own (rule 43).
@@ -56,10 +56,9 @@ export async function writeObject(options: ObjectServiceOptions, write: ObjectWr
       body,
     },
     context,
-    policy,
+    isLww,
     keepsTtl: write.keepsTtl === true ? keptTtlOf(write) : undefined,
     returnValue,
-    mergesToDelete: reconcilerOf(options, write),
   };
   const response = await submit(options, request, write);
   ticket?.complete(response);
