@@ -2,7 +2,7 @@ import { unreachable } from '@circlet/shared/assert.ts';
 import { emptyContext } from '@circlet/shared/causality/context.ts';
 import type { TouchRequest, WriteRequest } from '../client.ts';
 import type { ClientResponse } from '../responses.ts';
-import { attempt, Failed, type Flow } from '../request/flow.ts';
+import { Failed, type Flow } from '../request/flow.ts';
 import { type FlowEnv, Run, type WriteRun } from '../request/run.ts';
 import { blindDelete } from './blind-delete.ts';
 import { conditional } from './conditional.ts';
@@ -13,13 +13,21 @@ import { touch } from './touch.ts';
 
 /** Runs a write request from its first step to its response. */
 export function* flowOf(env: FlowEnv, request: WriteRequest | TouchRequest): Flow<ClientResponse> {
-  if (request.kind === 'touch') return responseOf(yield* attempt(touch(new Run(env, request))));
   const run = new Run(env, request);
-  const response = responseOf(yield* attempt(run.acrossReapRounds(() => write(run))));
+  let response: ClientResponse;
+  try {
+    response = yield* request.kind === 'touch' ? touch(run as Run<TouchRequest>) : write(run as WriteRun);
+  } catch (error) {
+    if (!(error instanceof Failed)) throw error;
+    response = { kind: 'failed', failure: error.failure };
+  }
   // Only an `lww` write can lose to a value that its read has missed.
-  return run.isDegraded && request.isLww ? { ...response, isDegraded: true } : response;
+  return run.isDegraded && request.kind === 'write' && request.isLww
+    ? { ...response, isDegraded: true }
+    : response;
 }
 
+/** The kinds that may find an earlier attempt, and copy it, must heed reap rounds. */
 function write(run: WriteRun): Flow<ClientResponse> {
   const { intent } = run.request;
   switch (intent.kind) {
@@ -28,20 +36,16 @@ function write(run: WriteRun): Flow<ClientResponse> {
     case 'keepTtl':
       return keepTtl(run);
     case 'conditional':
-      return conditional(run, intent);
+      return run.acrossReapRounds(() => conditional(run, intent));
     case 'blindDelete':
-      return blindDelete(run, intent);
+      return run.acrossReapRounds(() => blindDelete(run, intent));
     case 'replace':
-      return replace(run, intent);
+      return run.acrossReapRounds(() => replace(run, intent));
     case 'lww':
-      return lww(run, intent);
+      return run.acrossReapRounds(() => lww(run, intent));
     case 'lwwOverwrite':
       return lwwOverwrite(run, run.request.write, intent.isRequested);
     default:
       return unreachable(intent);
   }
-}
-
-function responseOf(result: ClientResponse | Failed): ClientResponse {
-  return result instanceof Failed ? { kind: 'failed', failure: result.failure } : result;
 }
