@@ -323,8 +323,12 @@ class Run {
       });
       this.convergedMs = finale.play();
       const hadOneReplica = this.plan.shape.replicas === 1 || watch.resizes.hadOneReplica;
+      // A removal can be chosen although the operator is never told so.
+      const hadRemoval =
+        faults.fired.remove !== undefined ||
+        watch.ringsSince(0).some((ring) => ring.topology.members.some(({ name }) => ring.isRemoved(name)));
       for (const { pod, notice, atMs } of world.alarms) {
-        if (notice.event === 'majority_lost' && faults.fired.remove !== undefined) continue;
+        if (notice.event === 'majority_lost' && hadRemoval) continue;
         if (isExpected(pod, notice.event, faults.disks, hadOneReplica)) continue;
         this.add({ invariant: 'sound', atMs, what: `alarm at ${pod}: ${JSON.stringify(notice)}` });
       }
