@@ -47,7 +47,7 @@ export class Absence {
     if (Number.isFinite(this.sinceMs)) this.sinceMs = Math.min(nowMs, this.sinceMs + stallMs);
   }
 
-  /** Takes the node for down until it answers, because whoever has stopped it says so. */
+  /** Takes the node for down until it answers, because the process that ran it has stopped it. */
   onStopped(): void {
     this.sinceMs = Number.NEGATIVE_INFINITY;
   }
