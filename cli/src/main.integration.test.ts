@@ -78,6 +78,15 @@ test('a repeated setting overrides the earlier one, and a selector may be repeat
   expect(proxy.seen[0]?.query.get('r')).toBe('3');
 });
 
+test('--help puts every command into a group, and its example prints what it says', async () => {
+  const help = (await callCli(['--help'])).stdout.toString();
+  expect(help).not.toContain('Commands:');
+  let printed = '';
+  for (const [line] of help.matchAll(/(?<=^ {2}circlet ).*--atomic/gm))
+    printed = (await callCli([...line.split(' '), '--url', cluster.url])).stdout.toString();
+  expect(help).toContain(`# prints: ${printed}\n`);
+});
+
 test('--help and docs/reference/cli.md list every exit code', () => {
   const page = readFileSync(join(import.meta.dirname, '../../docs/reference/cli.md'), 'utf8');
   for (const code of Object.values(EXIT)) {
@@ -88,6 +97,8 @@ test('--help and docs/reference/cli.md list every exit code', () => {
 
 test.each([
   [['gte', 'b', 'k'], "unknown command 'gte' (Did you mean get?) (see --help)"],
+  [['set', 'b', 'k', 'v'], "unknown command 'set' (Did you mean put?) (see --help)"],
+  [['del', 'b', 'k', '--atomic'], "unknown command 'del' (Did you mean delete?) (see --help)"],
   [['get', 'b'], "missing required argument 'key' (see --help)"],
   [['get', 'b', 'k', '--outptu', 'x'], "unknown option '--outptu' (Did you mean --output?) (see --help)"],
   [

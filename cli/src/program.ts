@@ -29,55 +29,67 @@ import { EXIT_CODES_HELP } from './output/exit-codes.ts';
 import { addGlobalOptions } from './support/settings.ts';
 import { sayError } from './output/terminal.ts';
 
+/** The commands, under their headings in the help. */
+const GROUPS: Readonly<Record<string, readonly ((program: Command) => void)[]>> = {
+  'Keys of either kind:': [addGet, addPut, addDelete, addTouch, addLs, addWatch],
+  'Atomic keys only:': [addIncrement, addPatch, addTake, addLock],
+  'Buckets:': [addBuckets, addImport, addExport, addReconcile],
+  'Run a cluster:': [addServers, addKubernetes],
+  'Inspect a cluster:': [addStatus, addWait, addLocate, addExplain, addReport],
+  'Operate a cluster:': [addCluster, addBackup, addHints, addToken],
+};
+
+const DESCRIPTION = `Run, read, write, inspect and fill a Circlet cluster. Data goes to stdout, messages to stderr.
+
+A bucket has two separate kinds of key. An atomic key (--atomic) has one value, and needs a majority of its replicas. \
+An ordinary key, the default, also accepts writes without a majority, and keeps concurrent values for you to merge.`;
+
+const EXAMPLE = `
+Example:
+  circlet dev                             # keeps running; use a second terminal
+  circlet put users alice Bern --atomic
+  circlet get users alice --atomic        # prints: Bern`;
+
+/** Other stores' names for the commands. By spelling alone, Commander would suggest "get" for "set", and "dev" for "del". */
+const SYNONYMS: Readonly<Record<string, readonly string[]>> = {
+  put: ['set', 'write', 'add', 'create'],
+  get: ['read', 'cat'],
+  delete: ['del', 'rm', 'remove'],
+  ls: ['list', 'keys', 'scan'],
+  increment: ['incr', 'decr', 'decrement'],
+  touch: ['expire'],
+  dev: ['start', 'serve'],
+};
+
+/** Turns Commander's "error: ... \n(Did you mean ...?)" into one line in the format of the other errors. */
+function usageError(text: string, typed = ''): string {
+  const line = text
+    .replace(/^error: /, '')
+    .trim()
+    .replaceAll('\n', ' ');
+  const unknown = `unknown command '${typed}'`;
+  const meant = Object.keys(SYNONYMS).find((name) => SYNONYMS[name]?.includes(typed.toLowerCase()));
+  const reason =
+    meant !== undefined && line.startsWith(unknown) ? `${unknown} (Did you mean ${meant}?)` : line;
+  return `${reason} (see --help)`;
+}
+
 /** Builds the command tree. The program throws CommanderError instead of exiting. */
 export function createProgram(): Command {
-  const program = new Command('circlet')
-    .description(
-      'Run, read, write, inspect and fill a Circlet cluster. Data goes to stdout, messages to stderr.',
-    )
+  const program: Command = new Command('circlet')
+    .description(DESCRIPTION)
     .version(manifest.version)
     .configureHelp({ showGlobalOptions: true })
-    .configureOutput({
-      // Turns Commander's "error: ... \n(Did you mean ...?)" into one line in the format of the other errors.
-      outputError: (text) =>
-        sayError(
-          `${text
-            .replace(/^error: /, '')
-            .trim()
-            .replaceAll('\n', ' ')} (see --help)`,
-        ),
-    })
+    .configureOutput({ outputError: (text) => sayError(usageError(text, program.args[0])) })
+    .addHelpText('after', EXAMPLE)
     .addHelpText('afterAll', EXIT_CODES_HELP)
     .exitOverride();
   addGlobalOptions(program);
-  for (const add of [
-    addServers,
-    addGet,
-    addPut,
-    addTouch,
-    addDelete,
-    addTake,
-    addIncrement,
-    addPatch,
-    addLock,
-    addLs,
-    addWatch,
-    addStatus,
-    addReport,
-    addWait,
-    addLocate,
-    addExplain,
-    addBuckets,
-    addImport,
-    addExport,
-    addCluster,
-    addHints,
-    addBackup,
-    addReconcile,
-    addToken,
-    addKubernetes,
-  ])
-    add(program);
+  for (const [heading, commands] of Object.entries(GROUPS)) {
+    program.commandsGroup(heading);
+    for (const add of commands) add(program);
+  }
+  program.commandsGroup('Help:').helpCommand(true);
   refuseRepeatedSelectors(program);
   return program;
 }
