@@ -299,6 +299,8 @@ export function kindsOf(any: Ingredients): Kinds {
       farServer: orAbsent(fc.record({ zone: any.name })),
       capabilities: orAbsent(any.number),
       canCommit: orAbsent(fc.boolean()),
+      intents: orAbsent(fc.record({ keys: any.number, oldestAgeMs: any.number })),
+      earlierCoordinators: orAbsent(fc.array(any.name, { maxLength: 3 })),
     }),
     swim: fc.record({
       kind: fc.constant('swim'),
@@ -455,6 +457,7 @@ export function kindsOf(any: Ingredients): Kinds {
       expiredMs: any.number,
       rows: fc.array(fc.record({ key, digest })),
     }),
+    sweepIntents: fc.record({ kind: fc.constant('sweepIntents'), keys: fc.array(key, { maxLength: 8 }) }),
     sweepAtomic: fc.record({
       kind: fc.constant('sweepAtomic'),
       id,

@@ -131,6 +131,7 @@ const NAMES: Readonly<Record<MessageKind, TrafficName>> = {
   sweepAck: 'membership',
   sweepFree: 'membership',
   sweepAtomic: 'membership',
+  sweepIntents: 'membership',
   diskMark: 'membership',
   diskMarkAck: 'membership',
   walTruncated: 'membership',

@@ -37,6 +37,7 @@ import {
 } from './operator-node/change-request.ts';
 import { changed, changes } from './coordinator-node/changes.ts';
 import { foundingRequest, foundingResponse, topologyRequest, topologyResponse } from './node-node/cluster.ts';
+import { sweepIntents } from './coordinator-node/intents.ts';
 import {
   sweepAck,
   sweepAtomic,
@@ -165,6 +166,7 @@ const schemas = {
   removeRequest: [124, removeRequest],
   draining: [126, draining],
   sweepQuery: [129, sweepQuery],
+  sweepIntents: [140, sweepIntents],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;

@@ -15,6 +15,8 @@ const CAPABILITIES = {
   removal: 1 << 3,
   /** A node reads the `terms` of a proposal. */
   receiptTerms: 1 << 4,
+  /** A node or coordinator reads values with an intent, and takes part in transactions. */
+  transactions: 1 << 5,
 } as const;
 
 export type Capability = keyof typeof CAPABILITIES;

@@ -168,7 +168,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '866a7aa255b1f753bff829068496993e3b04d0532e1a702a7ce3fd3d1ae10283',
+      '6f671ae89c75ca7f9e6bdb614b510ca96d51e82d2b8bcbb9c93c9ee93bdcd757',
     );
   });
 
@@ -309,6 +309,7 @@ describe('message tags', () => {
       '124 removeRequest',
       '126 draining',
       '129 sweepQuery',
+      '140 sweepIntents',
     ]);
   });
 });

@@ -407,6 +407,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   reportResponse: undefined,
   bucketsChanged: undefined,
   sweepAtomic: undefined,
+  sweepIntents: undefined,
   traced: undefined,
 };
 
@@ -416,6 +417,7 @@ function ackTail(node: Components): Partial<HeartbeatAck> {
   const jobs = node.progress.report;
   const vnodes = node.hints?.vnodes ?? [];
   const zone = node.options.farServerZone?.();
+  const earlier = node.coordinators.unableToFollow('transactions');
   return {
     liveKeys: keys === undefined ? undefined : { keys },
     lastBackups: node.options.backups?.last,
@@ -425,6 +427,7 @@ function ackTail(node: Components): Partial<HeartbeatAck> {
     farServer: zone === undefined ? undefined : { zone },
     capabilities: OWN_CAPABILITIES,
     canCommit: !node.options.store.readOnly,
+    earlierCoordinators: earlier.length === 0 ? undefined : earlier,
   };
 }
 

@@ -4,6 +4,7 @@ import { ascii, bool, type Infer, list, optional, struct, varint, word } from '.
 import { VNODES_MAX } from '../../ring/position.ts';
 import { zoneName } from '../../ring/topology.ts';
 import { backupState, lastBackups } from '../operator-node/backup.ts';
+import { CHANGED_MAX } from '../operator-node/change-request.ts';
 import { filling } from '../node-node/change.ts';
 import { hintFailureReason } from '../node-node/hint.ts';
 import { NODES_MAX } from '../limits.ts';
@@ -11,6 +12,7 @@ import { reapReady } from '../node-node/reaping.ts';
 import { majorityLost } from '../node-node/majority-loss.ts';
 import { runningJobs } from '../operator-node/jobs.ts';
 import { withTail } from '../tail.ts';
+import { intentsHeld } from './intents.ts';
 
 /**
  * A coordinator sends every storage node a heartbeat about once a second. The round trip measures
@@ -82,6 +84,10 @@ export const heartbeatAck = withTail(
     capabilities: { tag: 192, schema: varint },
     /** The node can store a vote or a delete, if only in its reserve. */
     canCommit: { tag: 193, schema: bool },
+    /** Absent if the node has none. */
+    intents: { tag: 194, schema: intentsHeld },
+    /** The node's coordinators that lack the capability `transactions`, if there are any (rule 55). */
+    earlierCoordinators: { tag: 195, schema: list(nodeName, CHANGED_MAX) },
   },
 );
 
