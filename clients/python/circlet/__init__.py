@@ -1,7 +1,10 @@
 """The Python client of Circlet. The manual is docs/reference/python.md."""
 
+from ._atomic import AsyncAtomic
 from ._blocking import Atomic, Bucket, Circlet
-from ._client import AsyncAtomic, AsyncBucket, AsyncCirclet
+from ._bucket import AsyncBucket
+from ._client import AsyncCirclet, Response
+from ._conditions import ABSENT, EXISTS, Condition
 from ._errors import (
     BatchError,
     CircletError,
@@ -13,12 +16,16 @@ from ._errors import (
     PreconditionFailedError,
     UnavailableError,
 )
+from ._keys import UNCHANGED, Unchanged
 from ._lock import Lock
 from ._patch import Operation, Patched
-from ._values import Codec, Entry
+from ._values import Codec, Entry, Revision
 from ._watch import Change
 
 __all__ = [
+    "ABSENT",
+    "EXISTS",
+    "UNCHANGED",
     "AsyncAtomic",
     "AsyncBucket",
     "AsyncCirclet",
@@ -29,6 +36,7 @@ __all__ = [
     "Circlet",
     "CircletError",
     "Codec",
+    "Condition",
     "ConflictError",
     "Entry",
     "InvalidValueError",
@@ -39,5 +47,8 @@ __all__ = [
     "OutOfRangeError",
     "Patched",
     "PreconditionFailedError",
+    "Response",
+    "Revision",
     "UnavailableError",
+    "Unchanged",
 ]

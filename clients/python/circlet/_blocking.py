@@ -6,9 +6,12 @@ from functools import update_wrapper
 from inspect import signature
 from typing import Any, Concatenate, Generic, ParamSpec, Protocol, Self, TypeVar, Unpack, overload
 
-from ._client import AsyncAtomic, AsyncBucket, AsyncCirclet, Untyped, _Keys
+from ._atomic import AsyncAtomic
+from ._bucket import AsyncBucket
+from ._client import AsyncCirclet, Quorum
 from ._http import Options
 from ._io import run
+from ._keys import Untyped, _Keys
 from ._values import Codec, Format, Merge, V
 
 P = ParamSpec("P")
@@ -99,9 +102,15 @@ class _BlockingKeys(Generic[V]):
 
     get_entry = _call(_Keys.get_entry)
     get_many = _call(_Keys.get_many)
+    has = _call(_Keys.has)
+    set = _call(_Keys.set)
+    set_many = _call(_Keys.set_many)
+    delete_many = _call(_Keys.delete_many)
+    delete_all = _call(_Keys.delete_all)
     touch = _call(_Keys.touch)
     keys = _iterate(_Keys.keys)
     items = _iterate(_Keys.items)
+    entries = _iterate(_Keys.entries)
     watch = _iterate(_Keys.watch)
 
 
@@ -109,7 +118,6 @@ class Bucket(_BlockingKeys[V]):
     """Ordinary keys, which keep concurrent writes as siblings."""
 
     _inner: AsyncBucket[V]
-    set = _call(AsyncBucket.set)
     update = _call(AsyncBucket.update)
     delete = _call(AsyncBucket.delete)
 
@@ -118,7 +126,8 @@ class Atomic(_BlockingKeys[V]):
     """Atomic keys, which have one value and need a majority of their owners."""
 
     _inner: AsyncAtomic[V]
-    set = _call(AsyncAtomic.set)
+    put = _call(AsyncAtomic.put)
+    take = _call(AsyncAtomic.take)
     update = _call(AsyncAtomic.update)
     delete = _call(AsyncAtomic.delete)
     put_if = _call(AsyncAtomic.put_if)
@@ -137,15 +146,22 @@ class Circlet:
         self._inner._http.blocking = True
 
     def bucket(
-        self, name: str, *, merge: Merge | None = None, format: Format = "json", codec: Codec[V] | None = None
+        self,
+        name: str,
+        *,
+        merge: Merge | None = None,
+        format: Format = "json",
+        codec: Codec[V] | None = None,
+        **quorum: Unpack[Quorum],
     ) -> Bucket[V]:
         """Returns a bucket's ordinary keys. `merge` combines concurrent values, given oldest first."""
-        return Bucket(self._inner.bucket(name, merge=merge, format=format, codec=codec))
+        return Bucket(self._inner.bucket(name, merge=merge, format=format, codec=codec, **quorum))
 
     def atomic(self, name: str, *, format: Format = "json", codec: Codec[V] | None = None) -> Atomic[V]:
         """Returns a bucket's atomic keys."""
         return Atomic(self._inner.atomic(name, format=format, codec=codec))
 
+    request = _call(AsyncCirclet.request)
     close = _call(AsyncCirclet.aclose)
 
     def __enter__(self) -> Self:

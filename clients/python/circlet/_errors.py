@@ -65,11 +65,11 @@ class PreconditionFailedError(CircletError):
 
 
 class BatchError(CircletError):
-    """Some keys of `get_many` could not be read."""
+    """A call for many keys has failed for some of them."""
 
     errors: dict[str, CircletError]
     values: dict[str, Any]
-    """The values of the other keys."""
+    """The values that `get_many` has read."""
 
 
 class _UnavailableBatchError(BatchError, UnavailableError):
@@ -87,8 +87,8 @@ _CLASSES = {
 }
 
 
-def batch_error(errors: dict[str, CircletError], values: dict[str, Any]) -> BatchError:
-    detail = f"{len(errors)} of the keys could not be read. The first: {next(iter(errors.values()))}"
+def batch_error(errors: dict[str, CircletError], values: dict[str, Any], verb: str) -> BatchError:
+    detail = f"{len(errors)} of the keys could not be {verb}. The first: {next(iter(errors.values()))}"
     transient = all(each.transient for each in errors.values())
     error = (_UnavailableBatchError if transient else BatchError)("batch_failed", detail, transient=transient)
     error.errors, error.values = errors, values
@@ -116,7 +116,7 @@ def check(response: httpx.Response) -> None:
     """Raises unless a coordinator reports success, siblings or no value. Proxies send any status."""
     status = response.status_code
     if "circlet-trace-id" in response.headers:
-        if status in (200, 204, 300):
+        if status in (200, 204, 300, 304):
             return
         if response.headers.get("content-type", "").startswith("application/problem+json"):
             problem = response.json()

@@ -23,7 +23,6 @@ from ._process import Process, process
 
 ATTEMPT_SECONDS = 7.0  # A coordinator gives up after five.
 DEADLINE_MAX = 300  # A retry must arrive while its receipt lasts.
-BATCH_PATH = "/v1/batch"  # The client sends only gets in batches.
 log = logging.getLogger("circlet")
 
 
@@ -45,6 +44,10 @@ class Request:
     """For how many seconds the coordinator may hold its response."""
     is_final: Callable[[CircletError], bool] = lambda _: False
     """Selects transient errors that the caller wants without a retry."""
+    only_reads: bool = False
+    """It changes nothing, although it is no GET."""
+    is_repeatable: bool = True
+    """It may be sent again after an attempt with an unknown outcome."""
     sent: float = 0
     """When the latest attempt began."""
 
@@ -208,7 +211,7 @@ class Http:
         error = CircletError("deadline_exceeded", "The deadline passed before the request.", transient=True)
         unknown, replaces = False, "replace" in request.query
         # Two attempts at a replace can both store their value, and a late touch changes a later value.
-        may_overlap = not replaces and not request.path.startswith("/v1/touch/")
+        may_overlap = request.is_repeatable and not replaces and not request.path.startswith("/v1/touch/")
         for failures in count():
             left = end - monotonic()
             if left <= 0:
@@ -228,7 +231,9 @@ class Http:
                 # A retry that the deadline cut short says less than those before it.
                 if not failures or monotonic() < end or not failure.transient:
                     error = failure
-            error.outcome_unknown = unknown and request.method != "GET" and request.path != BATCH_PATH
+            error.outcome_unknown = unknown and request.method != "GET" and not request.only_reads
+            if error.outcome_unknown and not request.is_repeatable:
+                break
             if error.outcome_unknown and (replaces or request.path.startswith("/v1/atomic/")):
                 request.headers["Circlet-Retry"] = "true"
             asked = headers.get("retry-after", "")

@@ -1,7 +1,10 @@
 """The operations of `patch`. A `path` names members from the outermost object inwards."""
 
-from dataclasses import dataclass
-from typing import Any, Literal, NotRequired, TypedDict
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Any, Literal, NotRequired, TypedDict, cast
+
+from ._values import Revision
 
 
 class _At(TypedDict):
@@ -32,6 +35,11 @@ class _Unset(_At):
 Operation = _Increment | _AddOrRemove | _Set | _Unset
 
 
+def increment_of(by: int, min: int | None, max: int | None) -> Operation:
+    bounds = {name: bound for name, bound in (("min", min), ("max", max)) if bound is not None}
+    return cast(Operation, {"op": "increment", "by": by, **bounds})
+
+
 @dataclass(frozen=True)
 class Patched:
     etag: str
@@ -39,3 +47,5 @@ class Patched:
     """The seconds left, or None if the value never expires."""
     counter: int | None
     """The result of the first increment."""
+    revision: Revision | None = field(default=None, compare=False, kw_only=True)
+    expires_at: datetime | None = field(default=None, compare=False, kw_only=True)

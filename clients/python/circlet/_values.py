@@ -1,7 +1,9 @@
 import json
+import re
 from base64 import b64decode
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, Generic, Literal, TypeVar
 
 import httpx
@@ -34,6 +36,10 @@ class Codec(Generic[V]):
     decode: Callable[[Any], V]
 
 
+class Revision(int):
+    """Grows with every change of an atomic key. The class keeps a value from passing for a condition."""
+
+
 @dataclass(frozen=True)
 class Entry(Generic[V]):
     value: V
@@ -42,6 +48,44 @@ class Entry(Generic[V]):
     """The seconds left, or None if the value never expires."""
     _headers: dict[str, str] = field(repr=False)
     """The content type and metadata, which an update keeps."""
+    revision: Revision | None = field(default=None, compare=False, kw_only=True)
+    expires_at: datetime | None = field(default=None, compare=False, kw_only=True)
+
+    @property
+    def content_type(self) -> str:
+        return self._headers["Content-Type"]
+
+    @property
+    def meta(self) -> dict[str, str]:
+        return _meta_of(self._headers)
+
+
+def _meta_of(headers: Mapping[str, str]) -> dict[str, str]:
+    return {name.removeprefix(META): text for name, text in headers.items() if name.startswith(META)}
+
+
+def labels_of(content_type: str | None, meta: Mapping[str, str] | None) -> dict[str, str]:
+    """Returns the headers that a put stores with its value."""
+    labels = {f"{META}{name}".lower(): text for name, text in (meta or {}).items()}
+    if content_type is not None:
+        labels["Content-Type"] = content_type
+    for name, text in labels.items():
+        is_text = isinstance(text, str) and re.fullmatch(r"[ -~\xa0-\xff]*", text) and text == text.strip(" ")
+        if not (is_text and re.fullmatch(r"[\w.-]+", name, re.ASCII)):
+            raise CircletError(
+                "invalid_parameter",
+                "A content type or metadata must be one line of Latin-1 without spaces around it. "
+                "A name consists of ASCII letters, digits, dots, dashes and underscores.",
+            )
+    return labels
+
+
+def revision_of(text: str | None) -> Revision | None:
+    return Revision(text) if text else None
+
+
+def expiry_of(text: str | None) -> datetime | None:
+    return datetime.fromisoformat(text) if text else None
 
 
 def ttl_of(response: httpx.Response) -> int | None:
@@ -55,7 +99,9 @@ def state_of(response: httpx.Response) -> State:
         "context": headers.get("circlet-context"),
         "etag": headers.get("circlet-etag"),
         "contentType": headers.get("content-type"),
-        "meta": {name.removeprefix(META): text for name, text in headers.items() if name.startswith(META)},
+        "meta": _meta_of(headers),
+        "revision": headers.get("circlet-revision"),
+        "expiresAt": headers.get("circlet-expires"),
         "ttlSeconds": ttl_of(response),
         "siblings": response.json()["siblings"] if response.status_code == 300 else None,
         "siblingsOmitted": int(headers.get("circlet-siblings-omitted", 0)),
@@ -122,6 +168,14 @@ class Values:
         else:
             raise CircletError("conflict", CONFLICT)
         ttls: list[Any] = [each.get("ttlSeconds") for each in live]
+        expiries: list[Any] = [each.get("expiresAt") for each in live]
         headers = {META + name: text for name, text in live[-1].get("meta", {}).items()}
         headers["Content-Type"] = live[-1]["contentType"]
-        return Entry(value, state.get("etag"), None if None in ttls else max(ttls), headers)
+        return Entry(
+            value,
+            state.get("etag"),
+            None if None in ttls else max(ttls),
+            headers,
+            revision=revision_of(state.get("revision")),
+            expires_at=None if None in expiries else expiry_of(max(expiries)),
+        )

@@ -1,7 +1,7 @@
 import json
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from contextlib import aclosing
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from time import monotonic
 from typing import Any, Generic, Literal
 
@@ -24,6 +24,12 @@ class Change(Generic[V]):
     value: V | Any = None
     """None unless the type is "set"."""
     error: CircletError | None = None
+    entry: Entry[V] | None = field(default=None, compare=False, repr=False, kw_only=True)
+    """What `get_entry` would return. None unless the type is "set"."""
+
+    @property
+    def etag(self) -> str | None:
+        return self.entry.etag if self.entry else None
 
 
 async def _events(
@@ -41,8 +47,8 @@ async def _events(
             *lines, rest = (rest + chunk).split(b"\n")
             for line in lines:
                 if line.strip():
-                    field, _, text = line.partition(b":")
-                    fields[field] = text.strip().decode()
+                    label, _, text = line.partition(b":")
+                    fields[label] = text.strip().decode()
                     continue
                 event, fields = fields, {}
                 name = event.get(b"event")
@@ -66,11 +72,13 @@ async def watch(
     request: Request,
     resolve: Callable[[str, State], Awaitable[Entry | None]],
     on_status: Callable[[bool], object],
+    cursor: str | None,
+    on_cursor: Callable[[str | None], object],
 ) -> AsyncGenerator[Change, None]:
     known: dict[str, object] = {}  # The version of each live key.
     expiring: set[str] = set()
     unconfirmed: set[str] = set()  # The known keys that a reset has not sent yet.
-    cursor, was_open, failures, patience = None, False, 0, SILENCE_SECONDS
+    was_open, failures, patience = False, 0, SILENCE_SECONDS
     closings, end = http.closings, http.end(None)
 
     async def change_of(state: State) -> Change | None:
@@ -87,7 +95,7 @@ async def watch(
             else:
                 entry = await resolve(key, state)
                 if entry:
-                    change = Change("set", key, entry.value)
+                    change = Change("set", key, entry.value, entry=entry)
         except CircletError as error:
             if error.transient:
                 raise
@@ -110,10 +118,13 @@ async def watch(
                     was_open, states = True, []
                     if name == "reset":
                         cursor, unconfirmed = None, set(known)
+                        on_cursor(None)
                     elif name == "synced":
                         states = [{"key": key, "status": 404} for key in unconfirmed]
                     elif name == "cursor":
-                        cursor = event_id or cursor
+                        if event_id:
+                            cursor = event_id
+                            on_cursor(cursor)
                         on_status(data["current"])
                         if data["current"]:
                             failures, patience, began = 0, SILENCE_SECONDS, monotonic()

@@ -23,8 +23,10 @@ class Clusters(unittest.TestCase):
     def test_the_test_of_the_manual_passes(self) -> None:
         folder = Path(self.enterContext(TemporaryDirectory()))
         (folder / "test_visits.py").write_text(next(each for each in BLOCKS if "def test_" in each))
-        pytest = subprocess.run([sys.executable, "-m", "pytest"], cwd=folder, capture_output=True, text=True)
+        command = [sys.executable, "-m", "pytest", "-W", "error"]
+        pytest = subprocess.run(command, cwd=folder, capture_output=True, text=True)
         self.assertRegex(pytest.stdout, r"= 1 passed in ")
+        self.assertEqual((pytest.returncode, pytest.stderr), (0, ""))
 
     def test_the_codecs_of_the_manual_are_those_that_mypy_checks(self) -> None:
         codecs = next(each for each in BLOCKS if "Codec(" in each)

@@ -169,6 +169,11 @@ class Runtime(unittest.TestCase):
             entry: Any = self.keys.get_entry("k")
             self.assertAlmostEqual(entry.ttl, 3600, delta=100)
         self.assertRaisesRegex(CircletError, "Circlet-TTL", self.keys.set, "k", 1, ttl=-0.5)
+        for ttl in (0.0, timedelta(0)):
+            self.keys.set("k", 1, ttl=600)
+            self.keys.touch("k", ttl)
+            entry = self.keys.get_entry("k")
+            self.assertIsNone(entry.ttl)
 
     def test_threads_and_tasks_share_and_reuse_one_lock_object(self) -> None:
         mutex, async_mutex = self.keys.lock("k"), self.async_keys.lock("k")

@@ -1,0 +1,103 @@
+from collections.abc import Callable
+from typing import cast
+
+from ._errors import CircletError
+from ._http import Request
+from ._keys import (
+    BATCH_KEYS,
+    UNCHANGED,
+    Ttl,
+    Unchanged,
+    _Keys,
+    changed,
+    headers_of,
+    operations_request,
+)
+from ._values import Entry, State, V, state_of
+
+
+class AsyncBucket(_Keys[V]):
+    """Ordinary keys, which keep concurrent writes as siblings."""
+
+    _kind = "kv"
+
+    async def update(
+        self,
+        key: str,
+        change: Callable[[V], V | Unchanged],
+        default: V | None = None,
+        *,
+        ttl: Ttl = None,
+        deadline: float | None = None,
+    ) -> V:
+        """Stores and returns `change(value)`. A concurrent write becomes a sibling, which a read merges."""
+        end = self._http.end(deadline)
+        async with self._turn(self._path(key), end):
+            while True:
+                state = await self._read_for_update(key, end)
+                entry: Entry[V] | None = self._values.resolve(state)
+                context = state.get("context")
+                if not (entry and state["siblingsOmitted"]):
+                    break
+                # Storing the merge of these siblings makes room for the rest.
+                await self._write(self._put(key, entry.value, headers_of("keep", context), entry), end)
+            value: V | Unchanged = changed(change, entry, default)
+            if value is UNCHANGED:
+                return entry.value if entry else cast(V, default)
+            await self._write(self._put(key, value, headers_of(ttl, context), entry), end)
+            return value
+
+    async def delete(self, key: str, *, deadline: float | None = None) -> bool:
+        """Returns whether the key had a value. It reads first, so that a retry deletes no later write."""
+        end, existed = self._http.end(deadline), False
+        async with self._turn(self._path(key), end):
+            while True:
+                state = await self._read(key, end)
+                if state["status"] == 404:
+                    break
+                await self._write(self._request("DELETE", key, headers_of(None, state["context"])), end)
+                existed = True
+                if not state["siblingsOmitted"]:
+                    break
+        return existed
+
+    async def _replace(self, request: Request, end: float, idempotency_key: str | None = None) -> object:
+        request.query["replace"] = 1
+        async with self._turn(request.path, end):
+            return await self._write(request, end, idempotency_key)
+
+    async def _read_many(self, keys: list[str], end: float) -> dict[str, State | CircletError]:
+        states: dict[str, State | CircletError] = {}
+        for start in range(0, len(keys), BATCH_KEYS):
+            batch = keys[start : start + BATCH_KEYS]
+            request = operations_request(
+                "POST", "/v1/batch", [{"op": "get", "bucket": self._bucket, "key": key} for key in batch]
+            )
+            request.query, request.only_reads = dict(self._quorum), True
+            try:
+                results = (await self._send(request, end)).json()["results"]
+            except CircletError as error:
+                states |= dict.fromkeys(keys[start:], error)
+                break
+            for key, state in zip(batch, results, strict=True):
+                if state["status"] in (200, 300, 404) and not state.get("siblingsOmitted"):
+                    states[key] = state
+        # A single get is retried, and has room for more siblings.
+        return states | await super()._read_many([key for key in keys if key not in states], end)
+
+    async def _read_for_update(self, key: str, end: float) -> State:
+        """With a merge, goes on without owners that are down: a value that they hold becomes a sibling."""
+        is_strict = "r" in self._quorum or "pr" in self._quorum or self._quorum.get("sloppy") is False
+        if is_strict or not self._values.merge:
+            return await self._read(key, end)
+        for quorum in (None, 1):
+            request = Request("GET", self._path(key), self._quorum | {"r": quorum})
+            request.is_final = lambda error: error.problem.get("ownersDown") is True
+            try:
+                return state_of(await self._send(request, end))
+            except CircletError as error:
+                if not request.is_final(error):
+                    raise
+                if not error.problem.get("got"):
+                    break
+        return {"status": 404}

@@ -1,0 +1,429 @@
+import json
+import math
+import re
+from abc import ABC, abstractmethod
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Mapping
+from contextlib import AbstractAsyncContextManager, aclosing, nullcontext
+from copy import deepcopy
+from datetime import timedelta
+from enum import Enum
+from inspect import iscoroutine
+from itertools import count
+from time import monotonic
+from types import EllipsisType
+from typing import Any, Final, Generic, Literal, TypeVar, overload
+
+import httpx
+
+from ._conditions import Condition, condition_of
+from ._errors import CircletError, batch_error
+from ._http import Http, Request, backoff, escape, has_time
+from ._process import process
+from ._values import (
+    Entry,
+    Revision,
+    State,
+    V,
+    Values,
+    labels_of,
+    state_of,
+)
+from ._watch import Change, watch
+
+D = TypeVar("D")
+Seconds = float | timedelta
+Keep = tuple[Literal["keep"], Seconds]
+"""Keeps the key's expiry, and gives this lifetime to a key that has none."""
+Ttl = Seconds | Literal["keep"] | Keep | None
+REQUESTS_MAX = 64
+PARALLEL_MAX = 16  # The requests of one call for many keys, so that the client's other calls go on.
+BATCH_KEYS = 256
+PAGE_KEYS = 1000
+WRITERS_MAX = 8  # Each takes one of an atomic key's receipts.
+
+
+class Unchanged(Enum):
+    UNCHANGED = "unchanged"
+
+
+UNCHANGED: Final = Unchanged.UNCHANGED
+"""If the function of `update` returns this, the update writes nothing."""
+
+
+def whole(ttl: Ttl) -> Any:
+    """Rounds a lifetime up, because 0 means for ever. The coordinator refuses an invalid one."""
+    match ttl:
+        case ("keep", otherwise):
+            return f"keep, {whole(otherwise)}"
+    seconds = ttl.total_seconds() if isinstance(ttl, timedelta) else ttl
+    return math.ceil(seconds) if isinstance(seconds, float) and 0 <= seconds < math.inf else seconds
+
+
+def changed(change: Callable[[Any], Any], entry: Entry[V] | None, default: V | None) -> Any:
+    value = change(entry.value if entry else deepcopy(default))
+    if iscoroutine(value):
+        value.close()
+        raise CircletError("invalid_parameter", "The change function must not be async.")
+    # `lambda cart: cart.append(item)` must not erase the cart.
+    if value is None and not (entry and entry.value is None):
+        raise CircletError("invalid_parameter", "The change function returned None. Return the new value.")
+    return value
+
+
+def headers_of(ttl: Ttl = None, context: str | None = None) -> dict[str, str]:
+    given = {"Circlet-TTL": whole(ttl), "Circlet-Context": context}
+    return {name: str(value) for name, value in given.items() if value is not None}
+
+
+def _named(idempotency_key: str) -> nullcontext[dict[str, str]]:
+    if not (isinstance(idempotency_key, str) and re.fullmatch("[!-~]{1,128}", idempotency_key)):
+        raise CircletError(
+            "invalid_parameter", "An idempotency key is a string of 1 to 128 visible ASCII characters."
+        )
+    # Even the first attempt may be a retry, of a call in another process.
+    return nullcontext({"Idempotency-Key": idempotency_key, "Circlet-Retry": "true"})
+
+
+def operations_request(method: str, path: str, operations: Iterable[object]) -> Request:
+    try:
+        body = json.dumps({"operations": list(operations)}).encode()
+    except (TypeError, ValueError) as cause:
+        raise CircletError("invalid_value", "The operations must be a list of JSON objects.") from cause
+    return Request(method, path, {}, {"Content-Type": "application/json"}, body)
+
+
+def _raise_failures(results: Mapping[str, object], verb: str) -> None:
+    errors = {key: each for key, each in results.items() if isinstance(each, CircletError)}
+    if errors:
+        error = batch_error(errors, {}, verb)
+        error.outcome_unknown = len(errors) < len(results) or any(e.outcome_unknown for e in errors.values())
+        raise error
+
+
+class Untyped:
+    """Only `Any` matches this type. It selects the overload of `get` whose result needs no check for None."""
+
+
+class _Keys(ABC, Generic[V]):
+    """The calls that ordinary and atomic keys share."""
+
+    _kind: str
+
+    def __init__(self, http: Http, name: str, values: Values, **quorum: object) -> None:
+        self._http, self._bucket, self._name, self._values = http, name, escape(name), values
+        self._quorum = {parameter: value for parameter, value in quorum.items() if value is not None}
+
+    @abstractmethod
+    async def delete(self, key: str, *, deadline: float | None = None) -> bool: ...
+
+    @abstractmethod
+    async def _replace(self, request: Request, end: float, idempotency_key: str | None = None) -> object:
+        """Sends a put that replaces all present values."""
+
+    @overload
+    async def get(
+        self: "_Keys[Untyped]", key: str, default: Any = None, *, deadline: float | None = None
+    ) -> Any: ...
+    @overload
+    async def get(self, key: str, *, deadline: float | None = None) -> V | None: ...
+    @overload
+    async def get(self, key: str, default: D, *, deadline: float | None = None) -> V | D: ...
+    async def get(self, key: str, default: Any = None, *, deadline: float | None = None) -> Any:
+        """Returns the value, or `default` if the key has none."""
+        entry = await self.get_entry(key, deadline=deadline)
+        return entry.value if entry else default
+
+    async def get_entry(self, key: str, *, deadline: float | None = None) -> Entry[V] | None:
+        """Returns the value with its version and the time that it has left."""
+        return self._entry(await self._read(key, self._http.end(deadline)))
+
+    async def has(self, key: str, *, deadline: float | None = None) -> bool:
+        """Returns whether the key has a value, without downloading it."""
+        request = self._request("GET", key, {"If-None-Match": "*"})
+        return (await self._send(request, self._http.end(deadline))).status_code != 404
+
+    async def get_many(self, keys: Iterable[str], *, deadline: float | None = None) -> dict[str, V]:
+        """Returns the values of the keys that have one, or raises `BatchError`. It is not a snapshot."""
+        unique = self._unique(keys)
+        states = await self._read_many(unique, self._http.end(deadline))
+        values, errors = {}, {}
+        for key in unique:
+            state = states[key]
+            if isinstance(state, CircletError):
+                errors[key] = state
+                continue
+            try:
+                entry = self._entry(state)
+                if entry:
+                    values[key] = entry.value
+            except CircletError as error:
+                errors[key] = error
+        if errors:
+            raise batch_error(errors, values, "read")
+        return values
+
+    async def set(
+        self,
+        key: str,
+        value: V,
+        *,
+        ttl: Ttl = None,
+        if_match: Condition | None = None,
+        content_type: str | None = None,
+        meta: Mapping[str, str] | None = None,
+        idempotency_key: str | None = None,
+        deadline: float | None = None,
+    ) -> None:
+        """Creates the value, or replaces all present ones. Only atomic keys check `if_match` atomically."""
+        request = self._put(key, value, headers_of(ttl) | labels_of(content_type, meta))
+        await self._replace(self._only_if(if_match, request), self._http.end(deadline), idempotency_key)
+
+    async def set_many(
+        self, values: Mapping[str, V], *, ttl: Ttl = None, deadline: float | None = None
+    ) -> None:
+        """Sets each key, and raises `BatchError` if some fail. It is not a transaction."""
+        if not isinstance(values, Mapping):
+            raise CircletError("invalid_parameter", "Pass a dict of keys and their values.")
+        end = self._http.end(deadline)
+        puts = {key: self._put(key, value, headers_of(ttl)) for key, value in values.items()}
+        _raise_failures(await self._each(list(puts), lambda key: self._replace(puts[key], end)), "set")
+
+    async def delete_many(self, keys: Iterable[str], *, deadline: float | None = None) -> None:
+        """Deletes each key, and raises `BatchError` if some fail. It is not a transaction."""
+        end = self._http.end(deadline)
+        results = await self._each(
+            self._unique(keys), lambda key: self.delete(key, deadline=end - monotonic())
+        )
+        _raise_failures(results, "deleted")
+
+    async def delete_all(self, *, prefix: str | EllipsisType = ..., deadline: float | None = None) -> int:
+        """Deletes every key, or those with the prefix, and returns their number. It is not a transaction."""
+        # An unset variable must not empty the bucket.
+        if prefix is not ... and not (isinstance(prefix, str) and prefix):
+            raise CircletError(
+                "invalid_parameter",
+                "The prefix must be a non-empty string. Leave it out to delete every key.",
+            )
+        deleted, batch = 0, []
+        try:
+            async with aclosing(self.keys("" if prefix is ... else prefix, deadline=deadline)) as keys:
+                async for key in keys:
+                    batch.append(key)
+                    if len(batch) == BATCH_KEYS:
+                        await self.delete_many(batch, deadline=deadline)
+                        deleted, batch = deleted + len(batch), []
+            await self.delete_many(batch, deadline=deadline)
+        except CircletError as error:
+            error.outcome_unknown |= deleted > 0
+            raise
+        return deleted + len(batch)
+
+    async def touch(
+        self, key: str, ttl: Seconds, *, if_match: Condition | None = None, deadline: float | None = None
+    ) -> bool:
+        """Sets the lifetime, or removes the expiry with 0. Returns whether the key has a value."""
+        if if_match is not None and self._kind != "atomic":
+            raise CircletError("invalid_parameter", "Only the touch of an atomic key takes a condition.")
+        request = self._only_if(if_match, self._request("POST", key, headers_of(ttl)))
+        request.path = f"/v1/touch/{self._kind}/{self._name}/{escape(key)}"
+        return (await self._send(request, self._http.end(deadline))).status_code != 404
+
+    def keys(
+        self,
+        prefix: str = "",
+        *,
+        start: str = "",
+        end: str = "",
+        reverse: bool = False,
+        delimiter: str = "",
+        limit: int | None = None,
+        deadline: float | None = None,
+    ) -> AsyncGenerator[str, None]:
+        """Yields the keys from `start` up to but not including `end`, in UTF-8 order.
+
+        With a delimiter, it yields each folder, such as "2026/", in place of the keys in it.
+        """
+        return self._list(
+            "keys",
+            limit,
+            deadline,
+            prefix=prefix,
+            start=start,
+            end=end,
+            reverse=int(reverse),
+            delimiter=delimiter,
+        )
+
+    async def items(
+        self,
+        prefix: str = "",
+        *,
+        start: str = "",
+        end: str = "",
+        reverse: bool = False,
+        limit: int | None = None,
+        deadline: float | None = None,
+    ) -> AsyncGenerator[tuple[str, V], None]:
+        """Like `keys`, but yields each key with its value."""
+        entries = self.entries(prefix, start=start, end=end, reverse=reverse, limit=limit, deadline=deadline)
+        async with aclosing(entries):
+            async for key, entry in entries:
+                yield key, entry.value
+
+    async def entries(
+        self,
+        prefix: str = "",
+        *,
+        start: str = "",
+        end: str = "",
+        reverse: bool = False,
+        limit: int | None = None,
+        deadline: float | None = None,
+    ) -> AsyncGenerator[tuple[str, Entry[V]], None]:
+        """Like `keys`, but yields each key with its entry."""
+        states = self._list(
+            "objects", limit, deadline, prefix=prefix, start=start, end=end, reverse=int(reverse), values=1
+        )
+        async with aclosing(states):
+            async for state in states:
+                entry = await self._resolve(state["key"], state)
+                if entry:
+                    yield state["key"], entry
+
+    def watch(
+        self,
+        key: str | None = None,
+        *,
+        prefix: str | None = None,
+        on_status: Callable[[bool], object] = lambda _: None,
+        cursor: str | None = None,
+        on_cursor: Callable[[str | None], object] = lambda _: None,
+    ) -> AsyncGenerator[Change[V], None]:
+        """Yields the present state of a key, a prefix or the bucket, and then its changes."""
+        if key is not None:
+            escape(key)
+        request = Request(
+            "GET", f"/v1/watch/{self._kind}/{self._name}", {"key": key, "prefix": prefix or None}
+        )
+        return watch(self._http, request, self._resolve, on_status, cursor, on_cursor)
+
+    async def _list(
+        self, field: str, limit: int | None, deadline: float | None, **given: object
+    ) -> AsyncGenerator[Any, None]:
+        if limit is not None and not (isinstance(limit, int) and limit >= 0):
+            raise CircletError("invalid_parameter", "The limit must be a whole number, and not negative.")
+        query = {name: value for name, value in given.items() if value} | {"r": self._quorum.get("r")}
+        request = Request("GET", f"/v1/{self._kind}/{self._name}", query)
+        left = math.inf if limit is None else limit
+        while left > 0:
+            query["limit"] = left if left < PAGE_KEYS else None
+            page = await self._complete_page(request, self._http.end(deadline))
+            found = page[field]
+            if page.get("prefixes"):
+                found = sorted(found + page["prefixes"], reverse="reverse" in query)
+            for item in found:
+                yield item
+            if page["cursor"] is None:
+                return
+            query["cursor"] = page["cursor"]
+            left -= len(found)
+
+    async def _complete_page(self, request: Request, end: float) -> Any:
+        for failures in count():
+            try:
+                page = (await self._send(request, end)).json()
+            except CircletError:
+                if failures and monotonic() >= end:
+                    break
+                raise
+            if page["complete"] and not page.get("degraded"):
+                return page
+            pause = backoff(failures)
+            if not has_time(failures + 1, pause, end):
+                break
+            await self._http.io.sleep(pause)
+        raise CircletError("incomplete_listing", "Too few replicas replied.", transient=True)
+
+    def _entry(self, state: State) -> Entry[V] | None:
+        if state.get("siblingsOmitted"):
+            raise CircletError("incomplete_siblings", "The key has too many siblings. Update or set it.")
+        return self._values.resolve(state)
+
+    async def _resolve(self, key: str, state: State) -> Entry[V] | None:
+        # A get has room for more siblings than a page or an event has.
+        return await self.get_entry(key) if state.get("siblingsOmitted") else self._values.resolve(state)
+
+    def _path(self, key: str) -> str:
+        return f"/v1/{self._kind}/{self._name}/{escape(key)}"
+
+    def _unique(self, keys: Iterable[str]) -> list[str]:
+        if isinstance(keys, str):
+            raise CircletError("invalid_parameter", "Pass a list of keys, not one string.")
+        return list({self._path(key): key for key in keys}.values())
+
+    def _request(
+        self, method: str, key: str, headers: dict[str, str] | None = None, body: bytes = b""
+    ) -> Request:
+        return Request(method, self._path(key), dict(self._quorum), headers or {}, body)
+
+    def _only_if(self, condition: Condition | None, request: Request) -> Request:
+        if isinstance(condition, Revision) and self._kind != "atomic":
+            raise CircletError("invalid_parameter", "Only atomic keys have revisions.")
+        match condition_of(condition):
+            case {"ifNoneMatch": "*"}:
+                request.headers["If-None-Match"] = "*"
+            case {"ifMatch": etag}:
+                request.headers["If-Match"] = etag
+            case {"ifRevision": revision}:
+                request.headers["If-Match"] = f"revision={revision}"
+        return request
+
+    def _turn(self, path: str, end: float) -> AbstractAsyncContextManager[None]:
+        """Keeps the client's own calls from making siblings or contending."""
+        return self._http.io.gate(path, 1, end)
+
+    def _put(self, key: str, value: V, headers: dict[str, str], old: Entry | None = None) -> Request:
+        content_type, body = self._values.encode(value)
+        kept = old._headers if old else {"Content-Type": content_type}
+        return self._request("PUT", key, kept | headers, body)
+
+    async def _send(self, request: Request, end: float) -> httpx.Response:
+        async with self._http.io.gate("", REQUESTS_MAX, end):
+            return await self._http.send(request, end, persists=True)
+
+    async def _read(self, key: str, end: float) -> State:
+        return state_of(await self._send(self._request("GET", key), end))
+
+    async def _read_many(self, keys: list[str], end: float) -> dict[str, State | CircletError]:
+        return await self._each(keys, lambda key: self._read(key, end))
+
+    async def _each(
+        self, keys: list[str], call: Callable[[str], Awaitable[D]]
+    ) -> dict[str, D | CircletError]:
+        results: dict[str, D | CircletError] = {}
+        waiting = iter(keys)
+
+        async def work() -> None:
+            for key in waiting:
+                try:
+                    results[key] = await call(key)
+                except CircletError as error:
+                    results[key] = error
+
+        await self._http.io.parallel(work, min(len(keys), PARALLEL_MAX))
+        return results
+
+    async def _write(
+        self, request: Request, end: float, idempotency_key: str | None = None
+    ) -> httpx.Response:
+        async with self._http.io.gate(request.path, WRITERS_MAX, end):
+            with (
+                process().writer(request.path)
+                if idempotency_key is None
+                else _named(idempotency_key) as identity
+            ):
+                request.headers |= identity
+                response = await self._send(request, end)
+        if "bucket_ttl" in response.headers.get("circlet-warning", ""):
+            self._http.warn(f"A value in bucket {self._name} may lack the bucket's TTL.")
+        return response
