@@ -32,7 +32,7 @@ export class MemoryAtomicKeys {
     const before = this.valueOf(name, atMs);
     if (action.kind === 'get')
       return before === undefined ? { kind: 'absent' } : { kind: 'found', ...before };
-    if (!holds(action, before?.etag))
+    if (!holds(action, before))
       return { kind: 'failed', failure: { code: 'precondition_failed', etag: before?.etag } };
     if (action.kind === 'touch') return this.touch(name, before, endOf(action.ttlSeconds, atMs));
     const content = contentAfter(action, before, atMs);
@@ -75,8 +75,10 @@ export class MemoryAtomicKeys {
   }
 }
 
-function holds({ condition }: Write, etag: string | undefined): boolean {
+function holds({ condition }: Write, value: AtomicValue | undefined): boolean {
   if (condition === undefined) return true;
+  if (condition.kind === 'revision') return condition.revision === value?.revision;
+  const etag = value?.etag;
   if (condition.kind === 'absent') return etag === undefined;
   return etag !== undefined && condition.etags.some((tag) => tag === '*' || tag === etag);
 }

@@ -153,6 +153,7 @@ export function kindsOf(any: Ingredients): Kinds {
     check: u32,
     payload: bytes,
     terms: orAbsent(fc.record({ isNumbered: fc.boolean(), lifetimeMs: orAbsent(any.number) })),
+    ifRevision: orAbsent(fc.record({ epoch: any.number, count: any.number })),
   };
   return {
     lead: fc.tuple(lead, any.write).map(([fields, write]) => ({ kind: 'lead', ...fields, ...write })),

@@ -4,12 +4,12 @@ import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
 import type {
   AtomicAction,
+  AtomicCondition,
   AtomicResponse,
   AtomicValue,
   AtomicWritten,
   RequestIdentity,
 } from '../core/atomic/contract.ts';
-import type { Condition } from '../core/client.ts';
 import { decodeBody } from '../core/request/body.ts';
 import type { OperationReport } from '../core/rpc/report.ts';
 import { atomicProblemOf } from './atomic-problems.ts';
@@ -31,7 +31,7 @@ export interface AtomicTarget {
 export interface AtomicWriteHead extends AtomicTarget {
   /** The name of the authenticated client. */
   readonly principal: string;
-  readonly condition: Condition | undefined;
+  readonly condition: AtomicCondition | undefined;
   readonly idempotency: Idempotency | undefined;
   /** An earlier attempt with this Idempotency-Key has an unknown outcome. */
   readonly isRetry: boolean;
@@ -207,11 +207,12 @@ function identityOf(
   if (idempotency === undefined) return undefined;
   const { sequence } = idempotency;
   const etags = condition?.kind === 'matches' ? condition.etags : [];
+  const expected = condition?.kind === 'revision' ? condition.revision : etags.join(',');
   const ttl = `${keepsTtl ? 'keep' : ''}${ttlSeconds ?? ''}`;
   return {
     writer: digest8(principal, key, sequence === undefined ? kind : '', idempotency.key),
     sequence,
-    fingerprint: digest8(content, `${kind} ${ttl} ${condition?.kind ?? ''} ${etags.join(',')}`),
+    fingerprint: digest8(content, `${kind} ${ttl} ${condition?.kind ?? ''} ${expected}`),
     isRetry,
     retryForMs,
   };

@@ -1,7 +1,8 @@
 import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
-import type { Condition } from '../core/client.ts';
+import type { AtomicCondition } from '../core/atomic/contract.ts';
 import {
   type AtomicGetResult,
+  type AtomicPart,
   type AtomicService,
   type AtomicWriteHead,
   DELETION,
@@ -28,9 +29,9 @@ export async function take(
     if (read.kind === 'absent') return read;
     if (read.kind === 'failed') return { kind: 'failed', problem: { ...read.problem, outcome: 'none' } };
     const { etag } = read.part;
-    if (!holds(head.condition, etag))
+    if (!holds(head.condition, read.part))
       return { kind: 'failed', problem: problemOf({ code: 'precondition_failed', etag }, 'write') };
-    const condition: Condition = { kind: 'matches', etags: [etag] };
+    const condition: AtomicCondition = { kind: 'matches', etags: [etag] };
     const deleted = await service.write({ ...head, condition, timeoutMs: leftMs() }, DELETION);
     if (deleted.kind === 'written')
       return { kind: 'found', part: { ...read.part, ttlSeconds: undefined, expiresAtMs: undefined } };
@@ -42,8 +43,9 @@ export async function take(
   return { kind: 'failed', problem: CONTENDED };
 }
 
-function holds(condition: Condition | undefined, etag: string): boolean {
+function holds(condition: AtomicCondition | undefined, { etag, revision }: AtomicPart): boolean {
   if (condition === undefined) return true;
+  if (condition.kind === 'revision') return condition.revision === BigInt(revision);
   return condition.kind === 'matches' && condition.etags.some((each) => each === '*' || each === etag);
 }
 

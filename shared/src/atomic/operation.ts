@@ -14,7 +14,7 @@ import {
   withReceipt,
 } from './receipts.ts';
 import { type Content, hasExpired, type RegisterValue, VALUE_HEAD_BYTES_MAX } from './register.ts';
-import { nextRevision, type Revision } from './revision.ts';
+import { nextRevision, type Revision, revisionNumber } from './revision.ts';
 
 /** What a lead knows about an operation besides the request. */
 export interface Occasion {
@@ -101,9 +101,13 @@ export function runOperation(stored: RegisterValue, request: Propose, occasion: 
   return isRefused ? { ...change, value: next, receipt } : { verdict: 'applied', value: next, receipt };
 }
 
-function meetsCondition({ content, tag }: RegisterValue, { condition, tags }: Propose): boolean {
+function meetsCondition(
+  { content, tag, revision }: RegisterValue,
+  { condition, tags, ifRevision }: Propose,
+): boolean {
   if (condition === 'none') return true;
   if (content === undefined) return condition === 'absent';
+  if (ifRevision !== undefined) return revisionNumber(ifRevision) === revisionNumber(revision);
   return condition === 'exists' || (condition === 'tags' && tags.includes(tag));
 }
 

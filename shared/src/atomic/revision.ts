@@ -43,3 +43,7 @@ export function nextRevision(previous: Revision, least: Revision): Revision {
 export function revisionNumber({ epoch, count }: Revision): bigint {
   return (BigInt(epoch) << 40n) + BigInt(count);
 }
+
+export function revisionOfNumber(number: bigint): Revision {
+  return { epoch: Number(number >> 40n), count: Number(BigInt.asUintN(40, number)) };
+}

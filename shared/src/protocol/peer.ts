@@ -17,6 +17,8 @@ const CAPABILITIES = {
   receiptTerms: 1 << 4,
   /** A node or coordinator reads values with an intent, and takes part in transactions. */
   transactions: 1 << 5,
+  /** A node reads the `ifRevision` of a proposal. Without this, it finds that the condition does not hold. */
+  ifRevision: 1 << 6,
 } as const;
 
 export type Capability = keyof typeof CAPABILITIES;
@@ -39,6 +41,11 @@ export class Peer {
     const stated = message.kind === 'releaseResponse' ? undefined : message.capabilities;
     this.capabilities |= stated ?? impliedBy(message);
   }
+}
+
+/** Whether a node understands all of a proposal. One that does not can still vote on it. */
+export function canLead(node: Peer, { ifRevision }: Pick<Propose, 'ifRevision'>): boolean {
+  return ifRevision === undefined || node.can('ifRevision');
 }
 
 type Evidence = MessageOf<'heartbeat'> | MessageOf<'heartbeatAck'> | MessageOf<'releaseResponse'>;

@@ -168,7 +168,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '6f671ae89c75ca7f9e6bdb614b510ca96d51e82d2b8bcbb9c93c9ee93bdcd757',
+      '3ac64a804011c3d678c9d4a2588433f89f62bc27c20a08d9bb60dbde4a533b5c',
     );
   });
 

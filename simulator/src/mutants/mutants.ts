@@ -9,6 +9,7 @@ import { REMOVAL_MUTANTS } from './removal-mutants.ts';
 import { SILENCE_MUTANTS } from './silence-mutants.ts';
 import { ZONE_MUTANTS } from './zone-mutants.ts';
 import { LOCK_MUTANTS } from './lock-mutants.ts';
+import { REVISION_MUTANTS } from './revision-mutants.ts';
 import type { Mutant } from './mutant.ts';
 
 const CONSENSUS = 'coordinator/src/core/atomic/consensus.ts';
@@ -1831,5 +1832,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...REMOVAL_MUTANTS,
   ...ZONE_MUTANTS,
   ...LOCK_MUTANTS,
+  ...REVISION_MUTANTS,
   ...GUARD_MUTANTS,
 ];

@@ -1,9 +1,9 @@
 import type {
   AtomicAction,
+  AtomicCondition,
   AtomicResult,
   RequestIdentity,
 } from '@circlet/coordinator/core/atomic/contract.ts';
-import type { Condition } from '@circlet/coordinator/core/client.ts';
 import { encodeBody } from '@circlet/coordinator/core/request/body.ts';
 import { atomicKey } from '@circlet/shared/atomic/key.ts';
 import { encodePatch } from '@circlet/shared/atomic/patch-codec.ts';
@@ -74,8 +74,10 @@ export function answerOf(result: AtomicResult): Answer {
   return { kind: 'outcome' in failure && failure.outcome === 'unknown' ? 'unknown' : 'none' };
 }
 
-function conditionOf({ condition }: Command): Condition | undefined {
+function conditionOf({ condition }: Command): AtomicCondition | undefined {
   if (condition === undefined) return undefined;
+  // An ETag is in quotes.
+  if (/^\d+$/.test(condition)) return { kind: 'revision', revision: BigInt(condition) };
   return condition === 'absent' ? { kind: 'absent' } : { kind: 'matches', etags: [condition] };
 }
 

@@ -1,10 +1,10 @@
 import { FINGERPRINT_BYTES } from '@circlet/shared/atomic/receipts.ts';
+import { revisionOfNumber } from '@circlet/shared/atomic/revision.ts';
 import { crc32 } from '@circlet/shared/hash/crc32.ts';
 import { CONDITION_TAGS_MAX, type ReceiptTerms } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
-import type { Condition } from '../client.ts';
 import { decodeBody, encodeBody, NO_META } from '../request/body.ts';
 import type { Command } from '../rpc/operation.ts';
-import type { AtomicAction, AtomicRequest, RequestIdentity } from './contract.ts';
+import type { AtomicAction, AtomicCondition, AtomicRequest, RequestIdentity } from './contract.ts';
 import { tagsIn } from './etag.ts';
 
 /** `lane` and `number` identify a write without an Idempotency-Key. Numbers must grow within a lane. */
@@ -23,6 +23,7 @@ export function commandOf(
     atMs,
     condition: conditionName(condition),
     tags: condition?.kind === 'matches' ? tagsIn(condition.etags).slice(0, CONDITION_TAGS_MAX) : NO_TAGS,
+    ifRevision: condition?.kind === 'revision' ? revisionOfNumber(condition.revision) : undefined,
     writer: identity?.writer,
     isRetry: identity?.isRetry === true,
     lane,
@@ -50,10 +51,10 @@ function payloadOf(action: AtomicAction): Uint8Array {
   return encodeBody({ contentType: 'application/json', meta: NO_META, value: action.patch });
 }
 
-function conditionName(condition: Condition | undefined): Command['condition'] {
+function conditionName(condition: AtomicCondition | undefined): Command['condition'] {
   if (condition === undefined) return 'none';
   if (condition.kind === 'absent') return 'absent';
-  return condition.etags.includes('*') ? 'exists' : 'tags';
+  return condition.kind === 'matches' && condition.etags.includes('*') ? 'exists' : 'tags';
 }
 
 const NO_TAGS: readonly string[] = [];

@@ -23,9 +23,12 @@ export interface AtomicRequest {
 
 export type AtomicAction = { readonly kind: 'get' } | AtomicPut | AtomicDelete | AtomicPatch | AtomicTouch;
 
+/** A revision, like a tag, matches only a live value. */
+export type AtomicCondition = Condition | { readonly kind: 'revision'; readonly revision: bigint };
+
 interface AtomicWrite {
   /** `etags` holds quoted tags as responses carry them, or `*`, which matches any live value. */
-  readonly condition: Condition | undefined;
+  readonly condition: AtomicCondition | undefined;
   /** Undefined without an Idempotency-Key. The coordinator then identifies its own retries. */
   readonly identity: RequestIdentity | undefined;
 }

@@ -6,7 +6,7 @@ import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { PageAssembler } from '@circlet/shared/protocol/pages.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import { touchProbe } from '@circlet/shared/protocol/peer.ts';
+import { canLead, touchProbe } from '@circlet/shared/protocol/peer.ts';
 import type { OperationReport, SentRequest, OperationEvent, OperationSubject, ResultCode } from './report.ts';
 import { buildReport, outcomeName } from './build-report.ts';
 import {
@@ -277,7 +277,10 @@ export class Operations implements OperationEnv {
     // Whatever the retry brings, the boot that was addressed may have executed the request before it stopped.
     if (reason === 'wrong_boot') sent.operation.markPossiblyDone(sent.knownAs);
     const isViewStale = reason === 'wrong_boot' || reason === 'expired';
-    if (isViewStale && !sent.isRetry && this.nowMs < sent.deadlineMs) {
+    // The new boot may run an earlier release.
+    const isUnderstood =
+      sent.request.kind !== 'propose' || canLead(this.node(from.name).peer, sent.request.command);
+    if (isViewStale && isUnderstood && !sent.isRetry && this.nowMs < sent.deadlineMs) {
       // The coordinator had the node's clock or boot wrong, and the refusal carries the right ones (rule 15).
       if (this.node(from.name).clock.add(sent.sentMs, monoMs, this.nowMs))
         this.step.log('alarm', 'clock_jump', { node: from.name });

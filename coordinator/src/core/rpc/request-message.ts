@@ -70,5 +70,6 @@ function proposeMessage(
     payload: command.payload,
     ttlIf,
     terms: command.terms,
+    ifRevision: command.ifRevision,
   } as Message;
 }

@@ -616,3 +616,28 @@ describe('a listing of atomic keys', () => {
     expect(await problemOf(send(testApp(), 'GET', { path }))).toMatchObject({ status: 400, reason });
   });
 });
+
+describe('a revision in If-Match', () => {
+  it.each([
+    ['PUT', KEY, 204],
+    ['PATCH', KEY, 200],
+    ['DELETE', KEY, 204],
+    ['DELETE', TAKE.path, 200],
+    ['POST', TOUCH, 204],
+  ])('guards %s %s by every digit', async (method, path, status) => {
+    const test = testApp();
+    await send(test, 'PUT');
+    const at = (revision: bigint) => ({ path, ...ttl('60', { 'if-match': `revision=${revision}` }) });
+    expect(await statusOf(test, method, at(FIRST_REVISION + 1n))).toBe(412);
+    expect(await statusOf(test, method, at(FIRST_REVISION))).toBe(status);
+  });
+
+  it.each([
+    ...['', '0', '-1', '1.5', '1, "a"', `${2n ** 64n}`].map((text) => ['PUT', KEY, text]),
+    ['GET', KEY, '1'],
+    ['PUT', '/v1/kv/b/k', '1'],
+  ])('is refused in %s %s as "%s"', async (method, path, text) => {
+    const response = send(testApp(), method, { path, headers: { 'if-match': `revision=${text}` } });
+    expect(await problemOf(response)).toMatchObject({ status: 400, reason: 'if_match' });
+  });
+});

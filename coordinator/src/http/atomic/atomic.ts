@@ -38,13 +38,13 @@ import { metaWarning, ttlWarning, withWarning } from '../kv/warnings.ts';
 import { atomicKeyOf, bucketOf, keyInPath } from '../parse/key-path.ts';
 import { checkedContentType, metaOf, ttlOf, ttlOfTouch } from '../parse/object-headers.ts';
 import {
+  atomicWriteCondition,
   checkBodyEncoding,
   isMatch,
   isUnmodified,
   NOT_MATCHED,
   type ReadConditions,
   readConditions,
-  writeCondition,
 } from '../parse/preconditions.ts';
 import { atomicParams } from '../parse/quorum-params.ts';
 import type { HandlerResult } from '../problem-response.ts';
@@ -187,7 +187,7 @@ function parseWriteHead(request: HttpRequest, name: FullKey): WithReturnValue<At
   const bucket = bucketOf(name);
   principal.authorize('write', bucket);
   const { key, timeoutMs, reports, returnValue } = parseTarget(request, name);
-  const condition = writeCondition(request);
+  const condition = atomicWriteCondition(request);
   // A condition reveals what is stored. So does a patch, even one without a counter in its response: its
   // refusals disclose the types and the size of the value. A touch discloses whether there is one.
   if (condition !== undefined || returnValue || method === 'PATCH' || method === 'POST')

@@ -1,3 +1,4 @@
+import type { AtomicCondition } from '../../core/atomic/contract.ts';
 import type { Condition } from '../../core/client.ts';
 import type { HttpRequest } from '../request.ts';
 import { type Problem, Refused, invalidParameter } from '../../service/problems.ts';
@@ -23,6 +24,26 @@ export function writeCondition(request: HttpRequest): Condition | undefined {
     'On a write, If-None-Match must be "*", which writes only if the key has no live value.',
   );
 }
+
+/**
+ * Also accepts `If-Match: revision=N`. A coordinator of 0.3.0 refuses that form, whereas it would ignore a new header
+ * and write without the condition.
+ */
+export function atomicWriteCondition(request: HttpRequest): AtomicCondition | undefined {
+  const ifMatch = request.header('if-match');
+  if (!ifMatch?.startsWith(REVISION) || request.header('if-none-match') !== undefined)
+    return writeCondition(request);
+  rejectUnsupportedHeaders(request);
+  const digits = ifMatch.slice(REVISION.length);
+  if (/^[1-9]\d{0,19}$/.test(digits) && BigInt(digits) < 2n ** 64n)
+    return { kind: 'revision', revision: BigInt(digits) };
+  throw invalidParameter(
+    'if_match',
+    'If-Match: revision=N takes one Circlet-Revision, from 1 to 2^64 - 1. To require that the key has no value, send If-None-Match: *.',
+  );
+}
+
+const REVISION = 'revision=';
 
 export interface ReadConditions {
   readonly ifMatch: readonly string[] | undefined;
@@ -99,7 +120,9 @@ function entityTags(text: string, name: 'if_match' | 'if_none_match'): readonly 
   if (tags.length > 0 && REST.test(text.slice(end))) return tags;
   throw invalidParameter(
     name,
-    'If-Match and If-None-Match take entity tags in double quotes, separated by commas, or "*".',
+    text.startsWith(REVISION)
+      ? 'A revision can be a condition only in the If-Match of a write to an atomic key.'
+      : 'If-Match and If-None-Match take entity tags in double quotes, separated by commas, or "*".',
   );
 }
 

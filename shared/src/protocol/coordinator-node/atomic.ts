@@ -71,7 +71,11 @@ const receiptTerms = struct({
   /** Absent for the full time. */
   lifetimeMs: optional(varint),
 });
-const proposeTail = { terms: { tag: 192, schema: receiptTerms } };
+const proposeTail = {
+  terms: { tag: 192, schema: receiptTerms },
+  /** The revision that the value must have. It comes with an empty list of tags, so a lead that ignores it refuses the write. */
+  ifRevision: { tag: 193, schema: struct({ epoch: varint, count: varint }) },
+};
 
 export const propose = withTail(struct(proposeFields), proposeTail);
 
