@@ -91,6 +91,21 @@ export const ANYTHING: Ingredients = {
   }),
 };
 
+function stepsOf({ key, number: n }: Ingredients): fc.Arbitrary<MessageOf<'proposeStep'>['step']> {
+  const mark = bytesOf(8);
+  const revision = fc.record({ epoch: n, count: n });
+  const commit = fc.record({ revision, others: fc.array(fc.record({ key, mark }), { maxLength: 2 }) });
+  const refusal = fc.record({ index: n, verdict: fc.constant('wrong_type'), detail: n, tag: orAbsent(mark) });
+  const numbers = { attempt: n, index: n, patienceMs: n, listBytes: n, counters: n };
+  return fc.oneof(
+    fc.record({ kind: fc.constant('prepare'), primary: key, id: orAbsent(mark), trace: mark, ...numbers }),
+    fc.record({ kind: fc.constant('commit'), id: mark, commit, counters: fc.array(fc.maxSafeInteger()) }),
+    fc.record({ kind: fc.constant('abort'), id: mark, refusal: orAbsent(refusal) }),
+    fc.record({ kind: fc.constant('apply'), mark, revision }),
+    fc.record({ kind: fc.constant('drop'), mark }),
+  );
+}
+
 export type Kinds = { readonly [K in MessageKind]: fc.Arbitrary<MessageOf<K>> };
 
 /** Returns an arbitrary for each message kind. A new kind does not compile until it has one. */
@@ -198,7 +213,30 @@ export function kindsOf(any: Ingredients): Kinds {
       detail: any.number,
       state,
     }),
-    vote: fc.record({ kind: fc.constant('vote'), ...request, wantsState: fc.boolean(), state }),
+    proposeStep: fc.record({
+      kind: fc.constant('proposeStep'),
+      ...proposal,
+      action: fc.constantFrom('get', 'put', 'delete', 'patch'),
+      ttlIf: fc.constantFrom(undefined, 'no_value', 'no_expiry'),
+      step: stepsOf(any),
+      turn: orAbsent(fc.record({ sinceMs: any.number, forMs: any.number })),
+    }),
+    stepReply: fc.record({
+      kind: fc.constant('stepReply'),
+      id,
+      verdict: fc.constantFrom('claimed', 'repeated', 'blocked', 'prepared', 'committed', 'gone'),
+      bid,
+      receipt: fc.uint8Array({ maxLength: 49 }),
+      detail: any.number,
+      state,
+    }),
+    vote: fc.record({
+      kind: fc.constant('vote'),
+      ...request,
+      wantsState: fc.boolean(),
+      state,
+      isStep: orAbsent(fc.constant(true)),
+    }),
     voteReply: fc.record({
       kind: fc.constant('voteReply'),
       id,

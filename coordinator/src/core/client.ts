@@ -207,8 +207,18 @@ export type Failure =
   /** The state that was read does not meet the condition. `etag` is that state's ETag. */
   | { readonly code: 'precondition_failed'; readonly etag: string | undefined }
   | { readonly code: FinalRefusal }
-  | { readonly code: 'overloaded'; readonly outcome: Outcome | undefined; readonly retryAfterMs: number }
+  | {
+      readonly code: 'overloaded';
+      readonly outcome: Outcome | undefined;
+      readonly retryAfterMs: number;
+      /** Transactions held an atomic key until the request's time was up. */
+      readonly isContended?: true;
+    }
   | { readonly code: 'internal'; readonly outcome: Outcome | undefined };
+
+export function contended(outcome: 'none' | undefined): Failure {
+  return { code: 'overloaded', outcome, retryAfterMs: 100, isContended: true };
+}
 
 export function overloaded(outcome: Outcome | undefined): Failure {
   return { code: 'overloaded', outcome, retryAfterMs: 1_000 };

@@ -27,6 +27,7 @@ import { Operations } from './rpc/operations.ts';
 import { ActiveRequests, type RequestLimits } from './request/active-requests.ts';
 import { RequestExecutor } from './request/request-executor.ts';
 import { type CoordinatorEffect, type CoordinatorTimer, Step } from './step.ts';
+import type { SnapshotRequest, TransactionRequest } from './transactions/contract.ts';
 import type { WatchPull, WatchRequest } from './watch/contract.ts';
 import { QuorumReads } from './watch/reads.ts';
 import { Watches } from './watch/watches.ts';
@@ -40,6 +41,11 @@ export interface AtomicEvent {
   readonly kind: 'atomic';
   readonly request: AtomicRequest;
 }
+
+/** A client changes or reads several atomic keys at one moment. */
+export type TransactionEvent =
+  | { readonly kind: 'transaction'; readonly request: TransactionRequest }
+  | { readonly kind: 'snapshot'; readonly request: SnapshotRequest };
 
 /** An operator plans or commits a topology change. */
 export interface ChangeEvent {
@@ -110,6 +116,7 @@ export type ApiEvent =
   | StreamEvent
   | RequestEvent
   | AtomicEvent
+  | TransactionEvent
   | ListEvent
   | ChangeEvent
   | HintDiscardEvent
@@ -289,6 +296,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         case 'oversize':
         case 'listReply':
         case 'proposeReply':
+        case 'stepReply':
         case 'voteReply':
           operations.onReply(from, message);
           break;

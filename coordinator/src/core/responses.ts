@@ -5,6 +5,7 @@ import type { TopologyChangeResponse, NodeResponse } from './admin/operator-requ
 import type { AtomicResponse } from './atomic/contract.ts';
 import type { ListResponse } from './list/page.ts';
 import type { LockResponse } from './locks/contract.ts';
+import type { SnapshotResponse, TransactionResponse } from './transactions/contract.ts';
 import type { WatchResponse } from './watch/contract.ts';
 import type { ReadResult, Failure, WriteRemarks } from './client.ts';
 
@@ -12,6 +13,8 @@ import type { ReadResult, Failure, WriteRemarks } from './client.ts';
 export type CoordinatorResponse =
   | ClientResponse
   | AtomicResponse
+  | TransactionResponse
+  | SnapshotResponse
   | LockResponse
   | ListResponse
   | WatchResponse

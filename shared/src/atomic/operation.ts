@@ -48,16 +48,8 @@ export function runOperation(stored: RegisterValue, request: Propose, occasion: 
 
   const { sequence, fingerprint } = request;
   const last = findReceipt(value.receipts, writer);
-  if (last !== undefined && last.sequence >= sequence) {
-    if (last.sequence > sequence) return { verdict: 'sequence_passed', value };
-    if (last.fingerprint !== fingerprint) return { verdict: 'idempotency_mismatch', value };
-    return {
-      verdict: last.refusal ?? 'repeated',
-      value,
-      receipt: last,
-      detail: last.refusal && last.counter,
-    };
-  }
+  const repeat = repeatOf(value, request, last);
+  if (repeat !== undefined) return repeat;
   const change = meetsCondition(value, request) ? changeOf(value.content, request) : CONDITION_FAILED;
   const isRefused = 'verdict' in change;
   // The refusal of a retry gets a receipt too, so that an earlier attempt that arrives late is also refused.
@@ -101,7 +93,26 @@ export function runOperation(stored: RegisterValue, request: Propose, occasion: 
   return isRefused ? { ...change, value: next, receipt } : { verdict: 'applied', value: next, receipt };
 }
 
-function meetsCondition(
+/** Answers a request from its writer's last receipt, unless the request is a later one. */
+export function repeatOf(
+  value: RegisterValue,
+  { sequence, fingerprint }: Propose,
+  last: Receipt | undefined,
+): OperationResult | undefined {
+  if (last !== undefined && last.sequence >= sequence) {
+    if (last.sequence > sequence) return { verdict: 'sequence_passed', value };
+    if (last.fingerprint !== fingerprint) return { verdict: 'idempotency_mismatch', value };
+    return {
+      verdict: last.refusal ?? 'repeated',
+      value,
+      receipt: last,
+      detail: last.refusal && last.counter,
+    };
+  }
+  return undefined;
+}
+
+export function meetsCondition(
   { content, tag, revision }: RegisterValue,
   { condition, tags, ifRevision }: Propose,
 ): boolean {
@@ -117,7 +128,7 @@ type Change =
 
 const CONDITION_FAILED: Change = { verdict: 'precondition_failed', detail: 0 };
 
-function changeOf(current: Content | undefined, request: Propose): Change {
+export function changeOf(current: Content | undefined, request: Propose): Change {
   const { action, payload, headBytes, atMs } = request;
   if (action === 'delete') return { content: undefined, counter: undefined };
   const expiresAtMs = expiryAfter(current, request);

@@ -2,6 +2,7 @@ import type { Dot } from '../causality/dot.ts';
 import type { KeyState, Sibling } from '../causality/key-state.ts';
 import { DecodeError, Reader, Writer } from '../codec/bytes.ts';
 import { crc32 } from '../hash/crc32.ts';
+import { type Intent, intentSchema } from '../transaction/intent.ts';
 import { type Ballot, compareBallots } from './ballot.ts';
 import { RECEIPT_BYTES } from './receipts.ts';
 import { NO_REVISION, type Revision } from './revision.ts';
@@ -12,6 +13,7 @@ import { NO_REVISION, type Revision } from './revision.ts';
  *
  *     claim   2  generation  epoch  round
  *     value   3  generation  epoch  round  lead's time  clock  revision  tag  receipts  content?
+ *     value   4  generation  epoch  round  a transaction's intent, and then as in 3
  *     content    written at  expires at  head length  client's body
  *
  * A sibling supersedes only siblings of lower rank, so the ordinary `merge` yields the maximum of both tops.
@@ -47,6 +49,8 @@ export interface RegisterValue {
   readonly receipts: Uint8Array;
   /** Undefined if the key is deleted. */
   readonly content: Content | undefined;
+  /** Set while a transaction holds the key. The other fields are then outdated if it has committed (rule 51). */
+  readonly intent?: Intent | undefined;
 }
 
 export interface Content {
@@ -73,6 +77,8 @@ const GENERATION_BYTES = 4;
 /** Version 1 is the body of an ordinary key. */
 const CLAIM = 2;
 const VALUE = 3;
+/** A kind of its own, so that a release without transactions refuses the key instead of showing the old content. */
+const VALUE_WITH_INTENT = 4;
 
 const NEVER_WRITTEN: RegisterValue = {
   revision: NO_REVISION,
@@ -105,7 +111,8 @@ const dotOf = ({ dots }: Sibling): Dot => dots[0] as Dot;
 function entryOf(sibling: Sibling, generation: string): Entry {
   const reader = new Reader(sibling.body);
   const kind = reader.u8();
-  if (kind !== CLAIM && kind !== VALUE) throw new DecodeError('neither a claim nor a value of an atomic key');
+  if (kind !== CLAIM && kind !== VALUE && kind !== VALUE_WITH_INTENT)
+    throw new DecodeError('neither a claim nor a value of an atomic key');
   let isOfThisGeneration = true;
   for (let i = 0; i < GENERATION_BYTES; i++)
     if (reader.u8() !== generation.charCodeAt(i)) isOfThisGeneration = false;
@@ -131,16 +138,25 @@ export function valueOf({ topValue }: Register): RegisterValue {
   if (topValue === undefined) return NEVER_WRITTEN;
   const { body, check } = topValue.sibling;
   if (crc32(body) !== check) throw new DecodeError('a body does not match its checksum');
-  return readValue(new Reader(body, topValue.offset));
+  const reader = new Reader(body, topValue.offset);
+  if (!hasIntent(topValue.sibling)) return readValue(reader);
+  const intent = intentSchema.read(reader);
+  return { ...readValue(reader), intent };
+}
+
+export function hasIntent({ body }: Pick<Sibling, 'body'>): boolean {
+  return body[0] === VALUE_WITH_INTENT;
 }
 
 /** Returns the content in a sibling's body, without verifying its checksum. A claim and a delete have none. */
 export function contentIn(body: Reader): Content | undefined {
-  if (body.u8() !== VALUE) return undefined;
+  const kind = body.u8();
+  if (kind !== VALUE && kind !== VALUE_WITH_INTENT) return undefined;
   body.skip(GENERATION_BYTES);
   // The epoch and the round.
   body.varint();
   body.varint();
+  if (kind === VALUE_WITH_INTENT) intentSchema.read(body);
   return readValue(body).content;
 }
 
@@ -170,8 +186,9 @@ export function encodeClaim(term: Term, round: number): Uint8Array {
 }
 
 export function encodeValue(term: Term, round: number, value: RegisterValue): Uint8Array {
-  const { revision, tag, receipts, content } = value;
-  writeBallot(VALUE, term, round);
+  const { revision, tag, receipts, content, intent } = value;
+  writeBallot(intent === undefined ? VALUE : VALUE_WITH_INTENT, term, round);
+  if (intent !== undefined) intentSchema.write(writer, intent);
   writer.varint(value.leadMs);
   writer.varint(value.clockMs);
   writer.varint(revision.epoch);

@@ -186,3 +186,22 @@ export function struct<const F extends Fields>(fields: F): Schema<Struct<F>> {
     layout: `{${names.map((name, i) => `${name}:${(schemas[i] as Schema<unknown>).layout}`).join(',')}}`,
   };
 }
+
+type Union<F extends Fields> = { [K in keyof F]: { readonly kind: K } & Infer<F[K]> }[keyof F];
+
+/** One of an append-only list of structs, whose name is the value's `kind`. */
+export function union<const F extends Fields>(variants: F): Schema<Union<F>> {
+  const kinds = word(...Object.keys(variants));
+  const layouts = Object.entries(variants).map(([kind, { layout }]) => `${kind}${layout}`);
+  return {
+    write: (writer, value) => {
+      kinds.write(writer, value.kind as string);
+      (variants[value.kind] as Schema<unknown>).write(writer, value);
+    },
+    read: (reader) => {
+      const kind = kinds.read(reader);
+      return { kind, ...(variants[kind] as Schema<object>).read(reader) } as Union<F>;
+    },
+    layout: `union(${layouts.join('|')})`,
+  };
+}

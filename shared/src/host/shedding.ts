@@ -72,10 +72,12 @@ export class Shedding {
   beginPass(nowMs: number): (from: FrameHeader, request: ReplicaRequest) => boolean {
     const earlier = this.queuedMs;
     this.queuedMs = new Map();
-    return (from, { kind }) => {
+    return (from, request) => {
+      const { kind } = request;
       const queuedMs = earlier.get(from) ?? nowMs;
       this.queuedMs.set(from, queuedMs);
-      const isNewWrite = kind === 'lead' || kind === 'propose' || kind === 'proposeTtl';
+      const isPrepare = kind === 'proposeStep' && request.step.kind === 'prepare';
+      const isNewWrite = kind === 'lead' || kind === 'propose' || kind === 'proposeTtl' || isPrepare;
       return nowMs - queuedMs > (isNewWrite ? LEAD_WAIT_MS : WAIT_MS);
     };
   }

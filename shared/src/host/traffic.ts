@@ -60,6 +60,8 @@ const NAMES: Readonly<Record<MessageKind, TrafficName>> = {
   readReply: 'requests',
   propose: 'requests',
   proposeTtl: 'requests',
+  proposeStep: 'requests',
+  stepReply: 'requests',
   proposeReply: 'requests',
   vote: 'requests',
   voteReply: 'requests',

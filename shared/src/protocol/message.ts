@@ -18,7 +18,15 @@ import {
   epochPromise,
   epochRefused,
 } from './node-node/paxos.ts';
-import { propose, proposeReply, proposeTtl, vote, voteReply } from './coordinator-node/atomic.ts';
+import {
+  propose,
+  proposeReply,
+  proposeStep,
+  proposeTtl,
+  stepReply,
+  vote,
+  voteReply,
+} from './coordinator-node/atomic.ts';
 import {
   backupListRequest,
   backupListResponse,
@@ -166,6 +174,8 @@ const schemas = {
   removeRequest: [124, removeRequest],
   draining: [126, draining],
   sweepQuery: [129, sweepQuery],
+  proposeStep: [130, proposeStep],
+  stepReply: [131, stepReply],
   sweepIntents: [140, sweepIntents],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
@@ -183,6 +193,7 @@ const REPLICA_REQUESTS = [
   'browse',
   'propose',
   'proposeTtl',
+  'proposeStep',
   'vote',
 ] as const;
 export type ReplicaRequest = Extract<Message, { readonly kind: (typeof REPLICA_REQUESTS)[number] }>;

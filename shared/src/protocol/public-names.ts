@@ -24,6 +24,7 @@ const PUBLIC_NAMES: Partial<Record<MessageKind, string>> = {
   reapRequest: 'reapCall',
   reapReport: 'reapTold',
   proposeTtl: 'propose',
+  proposeStep: 'propose',
 };
 
 /** Returns the name of a message in log events and spans. */

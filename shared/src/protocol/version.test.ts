@@ -168,7 +168,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '3ac64a804011c3d678c9d4a2588433f89f62bc27c20a08d9bb60dbde4a533b5c',
+      '0d9d5b931da3926bfda611f9516d516698229bdafaf321cbaf91a9ef2107025c',
     );
   });
 
@@ -309,6 +309,8 @@ describe('message tags', () => {
       '124 removeRequest',
       '126 draining',
       '129 sweepQuery',
+      '130 proposeStep',
+      '131 stepReply',
       '140 sweepIntents',
     ]);
   });

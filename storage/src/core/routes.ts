@@ -129,6 +129,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   browse: replicaRequest,
   propose: replicaRequest,
   proposeTtl: replicaRequest,
+  proposeStep: replicaRequest,
   vote: replicaRequest,
   changes: {
     from: 'coordinator',
@@ -392,6 +393,7 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   listReply: undefined,
   changed: undefined,
   proposeReply: undefined,
+  stepReply: undefined,
   voteReply: undefined,
   refused: undefined,
   sequencePassed: undefined,

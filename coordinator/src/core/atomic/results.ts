@@ -42,11 +42,11 @@ export function resultOfVerdict(
       return refused({ code: verdict, bytes: detail }, reply);
     case 'history_full':
       return failed({ code: verdict, retryAfterMs: detail || RECEIPT_MS });
-    case 'claimed':
-    case 'redirected':
-      throw new DecodeError('a verdict without a result');
-    default:
+    case 'sequence_passed':
+    case 'idempotency_mismatch':
       return failed({ code: verdict });
+    default:
+      throw new DecodeError('a verdict without a result');
   }
 }
 

@@ -6,7 +6,7 @@ import type { SentRequest, OperationReport, NodeRole, ReplicaCall, OperationSubj
 
 export function buildReport(
   env: OperationEnv,
-  { does, key, quorum }: OperationSubject,
+  { does, key, quorum, step }: OperationSubject,
   beganMs: number,
   sent: readonly SentRequest[],
   repairs: readonly string[],
@@ -33,6 +33,7 @@ export function buildReport(
     })),
     calls: sent.flatMap((each) => callOf(each, roleOf(each.node), beganMs) ?? []),
     repairs,
+    ...(step && { step }),
   };
 }
 
@@ -66,6 +67,7 @@ export function outcomeName(outcome: Reply | RequestFailure): string {
     case 'mergeReply':
       return 'merged';
     case 'proposeReply':
+    case 'stepReply':
     case 'voteReply':
       return outcome.verdict;
     case 'listReply':

@@ -73,6 +73,7 @@ export type Reply =
   | MessageOf<'oversize'>
   | MessageOf<'listReply'>
   | MessageOf<'proposeReply'>
+  | MessageOf<'stepReply'>
   | MessageOf<'voteReply'>;
 
 /** Why a request will get no reply. `unreachable`: the bus has no subscriber for the node. */

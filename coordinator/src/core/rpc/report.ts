@@ -1,3 +1,4 @@
+import type { TransactionStep } from '@circlet/shared/protocol/coordinator-node/transaction-step.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Failure, Quorum } from '../client.ts';
 import type { OutgoingRequest, Reply, RequestFailure } from './operation.ts';
@@ -33,6 +34,14 @@ export interface OperationReport {
   readonly calls: readonly ReplicaCall[];
   /** For a read: the owners that get read repair. Later replies may reveal more. */
   readonly repairs: readonly string[];
+  readonly step?: StepLabel | undefined;
+}
+
+/** Which step of a transaction an operation is. Attempts, and the operations of the request, count from 0. */
+export interface StepLabel {
+  readonly name: TransactionStep['kind'];
+  readonly attempt: number;
+  readonly operation: number;
 }
 
 export interface Candidate {
@@ -68,6 +77,7 @@ export interface OperationSubject {
   readonly does: 'read' | 'write';
   readonly key: FullKey;
   readonly quorum: Quorum;
+  readonly step?: StepLabel | undefined;
 }
 
 /**

@@ -15,12 +15,14 @@ import {
 } from '../../codec/schema.ts';
 import { BODY_BYTES_MAX, FRAME_BYTES_MAX, FULL_KEY_BYTES_MAX, REPLICAS_MAX } from '../limits.ts';
 import { withTail } from '../tail.ts';
+import { type TransactionStep, transactionStep, type Turn, turn } from './transaction-step.ts';
 
 /**
  * Requests from a coordinator about one atomic key (rules 26 to 31). Ids and deadlines are as in `replica.ts`.
  *
  *     propose      run this operation, or claim the key first       -> proposeReply | oversize | refused
  *     proposeTtl   the same, for a touch or a write with `ttlIf`    -> proposeReply | oversize | refused
+ *     proposeStep  the same, for a step of a transaction            -> stepReply    | oversize | refused
  *     vote         merge the lead's state; is its ballot on top?    -> voteReply    | oversize | refused
  */
 const key = bytes(FULL_KEY_BYTES_MAX);
@@ -93,11 +95,21 @@ export const proposeTtl = withTail(
   proposeTail,
 );
 
+export const proposeStep = withTail(
+  struct({
+    ...proposeFields,
+    ttlIf: optional(word('no_value', 'no_expiry')),
+    step: transactionStep,
+    turn: optional(turn),
+  }),
+  proposeTail,
+);
+
 /**
  * `claimed`: the operation has not run, and `state` has a claim that needs votes. `redirected`: another owner
  * holds the key. Any other verdict is the operation's result, which stands once a majority votes for `state`.
  */
-const verdict = word(
+const VERDICTS = [
   'claimed',
   'redirected',
   'read',
@@ -110,11 +122,11 @@ const verdict = word(
   'wrong_type',
   'out_of_range',
   'value_too_large',
-);
+] as const;
 
-export const proposeReply = struct({
+const replyFields = {
   id: varint,
-  verdict,
+  verdict: word(...VERDICTS),
   /** The ballot of the claim, or of the owner that holds the key. */
   bid,
   /** The operation's receipt. Empty for a get, and for a refusal that was not recorded. */
@@ -125,16 +137,31 @@ export const proposeReply = struct({
    */
   detail: varint,
   state,
+};
+
+export const proposeReply = struct(replyFields);
+
+/**
+ * The reply to a step, and to any write that is `blocked` by an intent. `detail` is then the intent's age in milliseconds,
+ * as it is for a get. `gone`: the key has no intent with that mark.
+ */
+export const stepReply = struct({
+  ...replyFields,
+  verdict: word(...VERDICTS, 'blocked', 'prepared', 'committed', 'aborted', 'settled', 'gone'),
 });
 
-export const vote = struct({
-  id: varint,
-  deadlineMs: varint,
-  key,
-  /** Set for a claim, whose lead must learn what the voters have accepted. */
-  wantsState: bool,
-  state,
-});
+export const vote = withTail(
+  struct({
+    id: varint,
+    deadlineMs: varint,
+    key,
+    /** Set for a claim, whose lead must learn what the voters have accepted. */
+    wantsState: bool,
+    state,
+  }),
+  // Set if the lead was asked for a step of a transaction, which a backup's cut must recognise.
+  { isStep: { tag: 192, schema: bool } },
+);
 
 export const voteReply = struct({
   id: varint,
@@ -148,9 +175,14 @@ export const voteReply = struct({
 
 export type ReceiptTerms = Infer<typeof receiptTerms>;
 export type TtlCondition = NonNullable<Infer<typeof proposeTtl>['ttlIf']>;
-/** Either message. */
-export type Propose = Omit<Infer<typeof proposeTtl>, 'ttlIf'> & { readonly ttlIf?: TtlCondition | undefined };
-export type ProposeReply = Infer<typeof proposeReply>;
+/** Any of the three messages. */
+export type Propose = Omit<Infer<typeof proposeTtl>, 'ttlIf'> & {
+  readonly ttlIf?: TtlCondition | undefined;
+  readonly step?: TransactionStep | undefined;
+  readonly turn?: Turn | undefined;
+};
+/** Either reply. */
+export type ProposeReply = Infer<typeof stepReply>;
 export type Verdict = ProposeReply['verdict'];
 export type Vote = Infer<typeof vote>;
 export type VoteReply = Infer<typeof voteReply>;

@@ -1,5 +1,5 @@
 import { type Bid, bidderOf, compareBids, higherBid } from '@circlet/shared/atomic/ballot.ts';
-import { runOperation } from '@circlet/shared/atomic/operation.ts';
+import { type Occasion, type OperationResult, runOperation } from '@circlet/shared/atomic/operation.ts';
 import { encodeReceipt, WRITER_BYTES } from '@circlet/shared/atomic/receipts.ts';
 import {
   encodeClaim,
@@ -28,6 +28,7 @@ import { crc32 } from '@circlet/shared/hash/crc32.ts';
 import { type SipKey, siphash } from '@circlet/shared/hash/siphash.ts';
 import type { Propose, ProposeReply } from '@circlet/shared/protocol/coordinator-node/atomic.ts';
 import { NO_STATE } from '@circlet/shared/protocol/coordinator-node/replica.ts';
+import { runStep } from '@circlet/shared/transaction/steps.ts';
 import { type Row, stateFields, stateOf } from '../store/row.ts';
 import { mint, type Minter, nextRow, NOT_A_HINT } from './replica.ts';
 
@@ -41,6 +42,8 @@ export interface LeadSetting {
   readonly receiptMs: number;
   /** The boot id of the coordinator that sent the request. */
   readonly coordinatorBoot: string;
+  /** For the prepare of a transaction: another request has waited for the key, and goes first. */
+  readonly isOutOfTurn?: boolean;
 }
 
 export interface ProposeResult extends Omit<ProposeReply, 'id'> {
@@ -107,7 +110,7 @@ function operate(input: LeadInput, round: number): ProposeResult {
   const { state, register, term, request, setting } = input;
   const writeId = writeIdOf(input);
   const current = currentValue(register, setting.minter);
-  const { verdict, value, receipt, detail } = runOperation(current, request, {
+  const { verdict, value, receipt, detail } = run(current, input, {
     leastRevision: leastRevision(term.epoch, setting.lastReapEpoch, setting.wallMs),
     receiptMs: setting.receiptMs,
     tag: writeId.slice(0, TAG_BYTES),
@@ -131,13 +134,22 @@ function operate(input: LeadInput, round: number): ProposeResult {
   };
 }
 
+function run(value: RegisterValue, { request, setting }: LeadInput, occasion: Occasion): OperationResult {
+  const { step } = request;
+  if (step === undefined && value.intent === undefined) return runOperation(value, request, occasion);
+  const { minter, coordinatorBoot, isOutOfTurn = false } = setting;
+  const attempt =
+    step?.kind === 'prepare' ? idOf(minter.digestKey, coordinatorBoot, step.attempt, TAG_BYTES) : '';
+  return runStep(value, request, { ...occasion, attempt, isOutOfTurn });
+}
+
 /** Returns the top value with its clock advanced to now, as far as this boot can know how much time has passed. */
 function currentValue(register: Register, { node, boot, monoMs }: Minter): RegisterValue {
-  const { revision, tag, clockMs, leadMs: writtenMs, receipts, content } = valueOf(register);
+  const { revision, tag, clockMs, leadMs: writtenMs, receipts, content, intent } = valueOf(register);
   const leadMs = Math.max(0, Math.floor(monoMs));
   const isOfThisBoot = register.topValue !== undefined && isActorOf(register.topValue.actor, node, boot);
   const elapsedMs = isOfThisBoot ? Math.max(0, leadMs - writtenMs) : 0;
-  return { revision, tag, clockMs: clockMs + elapsedMs, leadMs, receipts, content };
+  return { revision, tag, clockMs: clockMs + elapsedMs, leadMs, receipts, content, intent };
 }
 
 function withoutOperation(

@@ -17,16 +17,22 @@ import type { Allowances } from './allowances.ts';
 import { propose } from './atomic-lead.ts';
 import { mergeInto, NOT_A_HINT, type StoredRow } from './replica.ts';
 import { isRow, type KeyPlacement, type Replicas, type ReplicasOptions } from './replicas.ts';
+import { Turns } from './turns.ts';
 
-type Proposal = MessageOf<'propose'> | MessageOf<'proposeTtl'>;
+type Proposal = MessageOf<'propose'> | MessageOf<'proposeTtl'> | MessageOf<'proposeStep'>;
 export type AtomicRequest = Proposal | MessageOf<'vote'>;
-type AtomicReply = MessageOf<'proposeReply'> | MessageOf<'voteReply'> | MessageOf<'oversize'>;
+type AtomicReply =
+  | MessageOf<'proposeReply'>
+  | MessageOf<'stepReply'>
+  | MessageOf<'voteReply'>
+  | MessageOf<'oversize'>;
 
 /** Serves proposals and votes, the requests about atomic keys. None is ever stored as a hint. */
 export class AtomicReplica {
   private readonly options: ReplicasOptions;
   private readonly replicas: Replicas;
   private readonly allowances: Allowances;
+  private readonly turns = new Turns();
 
   constructor(options: ReplicasOptions, replicas: Replicas, allowances: Allowances) {
     this.options = options;
@@ -73,6 +79,7 @@ export class AtomicReplica {
       receiptMs,
       wallMs: step.now.wallMs,
       coordinatorBoot: from.boot,
+      isOutOfTurn: this.turns.isOutOfTurn(message, from.boot, step.now.monoMs),
     };
     const result = propose(isRow(before) ? before : undefined, message, setting);
     if (result.row !== undefined) {
@@ -81,7 +88,9 @@ export class AtomicReplica {
       replicas.write(step, 'rows', at, before, result.row);
     }
     const { verdict, bid, receipt, detail, state } = result;
-    return { kind: 'proposeReply', id, verdict, bid, receipt, detail, state };
+    this.turns.record(message, verdict, from.boot, step.now.monoMs);
+    const kind = message.kind === 'proposeStep' || verdict === 'blocked' ? 'stepReply' : 'proposeReply';
+    return { kind, id, verdict, bid, receipt, detail, state } as AtomicReply;
   }
 
   /** Storing a late value is harmless, but it counts only if the lead's ballot is still on top (rule 27). */

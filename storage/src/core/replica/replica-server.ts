@@ -93,9 +93,8 @@ export class ReplicaServer {
       if (message.kind === 'read') this.read(step, from, message);
       else if (!hasRoomForWrite(this.options.store, this.replicas, message))
         refuse(step, from, message, 'read_only');
-      else if (message.kind === 'propose' || message.kind === 'proposeTtl' || message.kind === 'vote')
-        this.serveAtomic(step, from, message);
-      else this.write(step, from, message);
+      else if (message.kind === 'lead' || message.kind === 'merge') this.write(step, from, message);
+      else this.serveAtomic(step, from, message);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       step.effects.push(log('warn', 'bad_state', { from: from.name, reason: error.message }));

@@ -1,0 +1,171 @@
+import {
+  changeOf,
+  meetsCondition,
+  type Occasion,
+  type OperationResult,
+  repeatOf,
+} from '../atomic/operation.ts';
+import { findReceipt, RECEIPT_BYTES, RECEIPTS_MAX, type Refusal } from '../atomic/receipts.ts';
+import { hasExpired, type RegisterValue, VALUE_HEAD_BYTES_MAX } from '../atomic/register.ts';
+import { nextRevision } from '../atomic/revision.ts';
+import type { Propose } from '../protocol/coordinator-node/atomic.ts';
+import type { OperationRefusal, StepOf } from '../protocol/coordinator-node/transaction-step.ts';
+import { BODY_BYTES_MAX } from '../protocol/limits.ts';
+import { type Intent, INTENT_HEAD_BYTES_MAX } from './intent.ts';
+import { fieldsOfRefusal, record, withCounters } from './receipt.ts';
+import { applied, dropped } from './resolve.ts';
+
+export interface StepOccasion extends Occasion {
+  /** Identifies a prepare's attempt among those of all coordinators. */
+  readonly attempt: string;
+  /** Another request has waited for the key, and goes before this prepare (rule 54). */
+  readonly isOutOfTurn: boolean;
+}
+
+/**
+ * Runs a step of a transaction, or any operation on a key that has an intent, in place of `runOperation`.
+ *
+ *    the primary     no intent --prepare--> pending --commit--> committed --apply--> no intent
+ *                                              \--abort--> no intent
+ *    another key     no intent --prepare--> intent --apply or drop--> no intent
+ */
+export function runStep(value: RegisterValue, request: Propose, occasion: StepOccasion): OperationResult {
+  const { step } = request;
+  if (step === undefined) return meetIntent(value, request, occasion);
+  if (step.kind === 'prepare') return prepare(value, request, step, occasion);
+  if (step.kind === 'commit') return commit(value, request, step, occasion);
+  if (step.kind === 'abort') return abort(value, request, step, occasion);
+  if (value.intent?.mark !== step.mark) return { verdict: 'gone', value };
+  return {
+    verdict: 'settled',
+    value: step.kind === 'apply' ? applied(value, step.revision) : dropped(value),
+  };
+}
+
+/** Nothing else changes a key that has an intent, not even expiry (rule 50). */
+function meetIntent(value: RegisterValue, request: Propose, occasion: Occasion): OperationResult {
+  if (request.action === 'get') return { verdict: 'read', value, detail: ageOfIntent(value) };
+  return fromReceipt(value, request, occasion) ?? blocked(value);
+}
+
+function prepare(
+  stored: RegisterValue,
+  request: Propose,
+  step: StepOf<'prepare'>,
+  occasion: StepOccasion,
+): OperationResult {
+  const isCheck = request.action === 'get';
+  const getsReceipt = step.id === undefined && !isCheck;
+  const repeat = getsReceipt ? fromReceipt(stored, request, occasion) : undefined;
+  if (repeat !== undefined) return repeat;
+  if (stored.intent?.attempt === occasion.attempt) return { verdict: 'prepared', value: stored };
+  if (stored.intent !== undefined) return blocked(stored);
+
+  const value = hasExpired(stored, request.atMs) ? { ...stored, content: undefined } : stored;
+  const refuse = (verdict: Refusal, detail: number): OperationResult => {
+    const refusal = { index: step.index, verdict, detail, tag: value.content && value.tag };
+    return { ...withRefusal(value, request, occasion, getsReceipt ? refusal : undefined), verdict, detail };
+  };
+  if (!meetsCondition(value, request)) return refuse('precondition_failed', 0);
+  const change = isCheck ? undefined : changeOf(value.content, request);
+  if (change !== undefined && 'verdict' in change) return refuse(change.verdict, change.detail);
+  if (occasion.isOutOfTurn) return blocked(value);
+
+  const mark = occasion.tag;
+  const intent: Intent = {
+    mark,
+    id: step.id ?? mark,
+    primary: step.primary,
+    attempt: occasion.attempt,
+    clockMs: value.clockMs,
+    patienceMs: step.patienceMs,
+    trace: step.trace,
+    write: change && { ...change, revision: nextRevision(value.revision, occasion.leastRevision) },
+    commit: undefined,
+  };
+  const prepared = { ...value, intent };
+
+  // Nothing else adds to the key until the commit, so that has room if it has now.
+  const committed = getsReceipt ? record(prepared, request, occasion, {}) : undefined;
+  if (committed?.verdict === 'history_full') return { ...committed, value };
+  const further = getsReceipt ? Math.max(0, step.counters - 1) : 0;
+  const receipts =
+    Math.max(value.receipts.length, committed?.value.receipts.length ?? 0) / RECEIPT_BYTES + further;
+  if (further > 0 && receipts > RECEIPTS_MAX.numbered) return { verdict: 'history_full', value };
+  if (receipts * RECEIPT_BYTES + (getsReceipt ? step.listBytes : 0) > roomIn(prepared))
+    return refuse('value_too_large', contentBytes(prepared));
+  return { verdict: 'prepared', value: prepared };
+}
+
+function commit(
+  value: RegisterValue,
+  request: Propose,
+  step: StepOf<'commit'>,
+  occasion: Occasion,
+): OperationResult {
+  // This commit may have run before, and someone may have applied it since.
+  const earlier = fromReceipt(value, request, occasion);
+  if (earlier !== undefined) return earlier;
+  const { intent } = value;
+  if (intent?.mark !== step.id) return { verdict: 'gone', value };
+
+  const fields = { tag: step.id, revision: step.commit.revision, counter: step.counters[0] };
+  const recorded = record(value, request, occasion, fields);
+  const {
+    receipt,
+    value: { clockMs },
+  } = recorded;
+  if (receipt === undefined) return recorded;
+  const receipts = withCounters(recorded.value.receipts, receipt, step.counters);
+  const decided = { ...intent, clockMs, commit: step.commit };
+  return { verdict: 'committed', receipt, value: { ...value, clockMs, receipts, intent: decided } };
+}
+
+function abort(
+  value: RegisterValue,
+  request: Propose,
+  step: StepOf<'abort'>,
+  occasion: Occasion,
+): OperationResult {
+  if (value.intent?.mark !== step.id) return { verdict: 'gone', value };
+  if (value.intent.commit !== undefined) return { verdict: 'committed', value };
+  return { ...withRefusal(dropped(value), request, occasion, step.refusal), verdict: 'aborted' };
+}
+
+/** The refusal of a retry gets a receipt if there is room, so that an earlier try that arrives late is also refused. */
+function withRefusal(
+  value: RegisterValue,
+  request: Propose,
+  occasion: Occasion,
+  refusal: OperationRefusal | undefined,
+): Pick<OperationResult, 'value' | 'receipt'> {
+  if (refusal === undefined || !request.isRetry) return { value };
+  const recorded = record(value, request, occasion, fieldsOfRefusal(refusal));
+  return recorded.value.receipts.length <= roomIn(value) ? recorded : { value };
+}
+
+function fromReceipt(
+  value: RegisterValue,
+  request: Propose,
+  { writer }: Occasion,
+): OperationResult | undefined {
+  return repeatOf(value, request, findReceipt(value.receipts, writer));
+}
+
+function blocked(value: RegisterValue): OperationResult {
+  return { verdict: 'blocked', value, detail: ageOfIntent(value) };
+}
+
+function ageOfIntent({ clockMs, intent }: RegisterValue): number {
+  return clockMs - (intent?.clockMs ?? clockMs);
+}
+
+/** Returns the bytes that a sibling has left for receipts and a commit's list. */
+function roomIn(value: RegisterValue): number {
+  const intentBytes = value.intent === undefined ? 0 : INTENT_HEAD_BYTES_MAX + value.intent.primary.length;
+  return BODY_BYTES_MAX - VALUE_HEAD_BYTES_MAX - intentBytes - contentBytes(value);
+}
+
+function contentBytes({ content, intent }: RegisterValue): number {
+  return (content?.body.length ?? 0) + (intent?.write?.content?.body.length ?? 0);
+}
