@@ -3,6 +3,7 @@ import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
+import { Ticks } from '../checks/atomic/history.ts';
 import { AtomicLedger } from '../checks/atomic/ledger.ts';
 import { Voters } from '../checks/atomic/voters.ts';
 import { BusWatch, REPLIES } from '../checks/bus-watch.ts';
@@ -119,9 +120,15 @@ class Run {
     const ledgers = new Map<string, KeyLedger>();
     const bus = new BusWatch((invariant, what) => this.blame(invariant, what));
     const transfers = new StateTransfers(keyAt);
+    const ticks = new Ticks();
     this.atomicKeys = Array.from({ length: plan.shape.atomicKeys ?? 0 }, (_, i) => {
       const name = `atomic-${i}`;
-      return new AtomicLedger(name, atomicKeyNamed(name), (invariant, what) => this.blame(invariant, what));
+      return new AtomicLedger(
+        name,
+        atomicKeyNamed(name),
+        (invariant, what) => this.blame(invariant, what),
+        ticks,
+      );
     });
     const watch = new ReplicaWatch({
       atomicKeys: this.atomicKeys,

@@ -19,6 +19,24 @@ export interface Moment {
   readonly wallMs: number;
 }
 
+/** Numbers the events of a run in their true order. */
+export class Ticks {
+  private last = 0;
+
+  next(): number {
+    return ++this.last;
+  }
+
+  /** Records that an attempt is sent now. Returns the function that records its answer. */
+  attempt<A>(attempts: Attempt<A>[], wallMs: number): (answer: A) => void {
+    const attempt: Attempt<A> = { tick: this.next(), wallMs, response: undefined };
+    attempts.push(attempt);
+    return (answer) => {
+      attempt.response = { tick: this.next(), answer };
+    };
+  }
+}
+
 /** A get, or a write with all its retries. */
 export interface Operation {
   readonly name: string;
@@ -27,9 +45,9 @@ export interface Operation {
   readonly attempts: Attempt[];
 }
 
-export interface Attempt extends Moment {
+export interface Attempt<A = Answer> extends Moment {
   /** Undefined while no response has arrived. */
-  response: { readonly tick: number; readonly answer: Answer } | undefined;
+  response: { readonly tick: number; readonly answer: A } | undefined;
 }
 
 export type Answer =
@@ -62,7 +80,8 @@ export interface Written {
   readonly kind: 'written';
   readonly revision: bigint;
   readonly etag: string | undefined;
-  readonly existed: boolean;
+  /** A transaction does not report it. */
+  readonly existed?: boolean;
   readonly counter?: number | undefined;
   /** The expiry that the write left is checked only if this is false, because a repeat reports the present one. */
   readonly isRepeat?: boolean;
@@ -83,13 +102,15 @@ export type Version = { readonly revision: bigint } & (
 export function historyUntil(history: History, tick: number): History {
   const operations = history.operations.map((operation) => ({
     ...operation,
-    attempts: operation.attempts
-      .filter((attempt) => attempt.tick < tick)
-      .map((attempt) =>
-        (attempt.response?.tick ?? 0) < tick ? attempt : { ...attempt, response: undefined },
-      ),
+    attempts: attemptsUntil(operation.attempts, tick),
   }));
   return { ...history, operations };
+}
+
+export function attemptsUntil<A>(attempts: readonly Attempt<A>[], tick: number): Attempt<A>[] {
+  return attempts
+    .filter((attempt) => attempt.tick < tick)
+    .map((attempt) => ((attempt.response?.tick ?? 0) < tick ? attempt : { ...attempt, response: undefined }));
 }
 
 export function describeAnswer(answer: Answer): string {
@@ -97,7 +118,7 @@ export function describeAnswer(answer: Answer): string {
   if (answer.kind === 'found') return `found ${answer.content} at ${describeRevision(answer.revision)}`;
   if (answer.kind !== 'written') return answer.kind;
   const counter = answer.counter === undefined ? '' : `, counter ${answer.counter}`;
-  return `written at ${describeRevision(answer.revision)}${answer.existed ? '' : ', was absent'}${counter}`;
+  return `written at ${describeRevision(answer.revision)}${answer.existed === false ? ', was absent' : ''}${counter}`;
 }
 
 /** The first revision of an epoch is the epoch times this. */

@@ -2,10 +2,11 @@ import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Blame } from '../key-ledger.ts';
 import {
   type Answer,
-  type Attempt,
+  type History,
   historyUntil,
   type Moment,
   type Operation,
+  type Ticks,
   type Version,
 } from './history.ts';
 import { whyNotLinearizable } from './linearizability.ts';
@@ -24,12 +25,13 @@ export class AtomicLedger {
   private readonly operations: Operation[] = [];
   private readonly versions = new Map<string, Version>();
   private readonly rounds: Moment[] = [];
-  private tick = 0;
+  private readonly ticks: Ticks;
 
-  constructor(name: string, key: FullKey, blame: Blame) {
+  constructor(name: string, key: FullKey, blame: Blame, ticks: Ticks) {
     this.name = name;
     this.key = key;
     this.blame = blame;
+    this.ticks = ticks;
   }
 
   begin(name: string, command: Command | undefined): Operation {
@@ -38,13 +40,8 @@ export class AtomicLedger {
     return operation;
   }
 
-  /** Records that an attempt is sent now. Returns the function that records its answer. */
   attempt({ attempts }: Operation, wallMs: number): (answer: Answer) => void {
-    const attempt: Attempt = { tick: ++this.tick, wallMs, response: undefined };
-    attempts.push(attempt);
-    return (answer) => {
-      attempt.response = { tick: ++this.tick, answer };
-    };
+    return this.ticks.attempt(attempts, wallMs);
   }
 
   onStored(version: Version): void {
@@ -57,19 +54,19 @@ export class AtomicLedger {
 
   /** Records a reap round or a watcher's read, which may expire a value whose TTL had ended by `expiredMs`. */
   mayExpireBy(expiredMs: number): void {
-    this.rounds.push({ tick: ++this.tick, wallMs: expiredMs });
+    this.rounds.push({ tick: this.ticks.next(), wallMs: expiredMs });
   }
 
   excuse(why: Excuse): void {
-    this.excused ??= { why, tick: ++this.tick };
+    this.excused ??= { why, tick: this.ticks.next() };
+  }
+
+  get history(): History {
+    return { operations: this.operations, versions: [...this.versions.values()], rounds: this.rounds };
   }
 
   check(): void {
-    const history = {
-      operations: this.operations,
-      versions: [...this.versions.values()],
-      rounds: this.rounds,
-    };
+    const { history } = this;
     const why = whyNotLinearizable(
       this.excused === undefined ? history : historyUntil(history, this.excused.tick),
     );

@@ -1,13 +1,6 @@
-import {
-  describeAnswer,
-  describeRevision,
-  type History,
-  type Moment,
-  REVISIONS_PER_EPOCH,
-  type Version,
-} from './history.ts';
-import { effectOf, keepsExpiry } from './model.ts';
+import { describeAnswer, describeRevision, type History, type Moment, type Version } from './history.ts';
 import { type Obligation, type Obligations, obligationsOf, type Write } from './obligations.ts';
+import { ABSENT, apply, follows, isVersionOf, mayExpireAt, observes, type State } from './state.ts';
 
 /**
  * Returns why a history is not linearizable, or undefined if it is.
@@ -22,16 +15,6 @@ export function whyNotLinearizable(history: History): string | undefined {
   return obligations.mismatch ?? new Search(history, obligations).run();
 }
 
-/** The key at one point of a linearization. */
-interface State {
-  readonly revision: bigint;
-  readonly etag: string | undefined;
-  /** Undefined if the key is absent. */
-  readonly content: string | undefined;
-  /** When the value expires, for each attempt that may have written it. Empty without a TTL. */
-  readonly expiriesMs: readonly number[];
-}
-
 /** The end of a partial linearization. */
 interface Position {
   readonly state: State;
@@ -42,7 +25,6 @@ interface Position {
   readonly used: readonly Write[];
 }
 
-const ABSENT = { etag: undefined, content: undefined, expiriesMs: [] };
 /** A correct history needs about one position per write. */
 const POSITIONS_MAX = 50_000;
 
@@ -150,53 +132,6 @@ class Search {
       }
     }
   }
-}
-
-/** Returns the value that a write leaves, or undefined if it cannot take effect in this state. */
-function apply({ command, wallsMs }: Write, state: State) {
-  const effect = effectOf(command, state);
-  if (typeof effect === 'string' || hasExpired(state, Math.min(...wallsMs))) return undefined;
-  if (state.content !== undefined && keepsExpiry(command, state.expiriesMs.length > 0))
-    return { ...effect, expiriesMs: state.expiriesMs };
-  const ttlSeconds = command.kind === 'delete' ? undefined : command.ttlSeconds;
-  return {
-    ...effect,
-    expiriesMs: ttlSeconds === undefined ? [] : wallsMs.map((ms) => ms + 1000 * ttlSeconds),
-  };
-}
-
-function observes({ command, answer, wallMs, write }: Obligation, state: State): boolean {
-  if (write !== undefined || hasExpired(state, wallMs)) return false;
-  if (answer.kind === 'found') {
-    const { expiresAtMs } = answer;
-    const { revision, etag, content } = state;
-    const isExpiry = mayExpireAt(state, expiresAtMs) && wallMs < (expiresAtMs ?? Number.POSITIVE_INFINITY);
-    return isExpiry && answer.revision === revision && answer.etag === etag && answer.content === content;
-  }
-  const effect = command === undefined ? undefined : effectOf(command, state);
-  if (answer.kind === 'refused') return effect === answer.code && (answer.etag ?? state.etag) === state.etag;
-  return state.content === undefined && typeof effect !== 'string';
-}
-
-function mayExpireAt({ expiriesMs }: Pick<State, 'expiriesMs'>, expiresAtMs: number | undefined): boolean {
-  return expiresAtMs === undefined ? expiriesMs.length === 0 : expiriesMs.includes(expiresAtMs);
-}
-
-function isVersionOf(state: State, version: Version): boolean {
-  return (
-    version.revision === state.revision && ('isUnseen' in version || mayExpireAt(state, version.expiresAtMs))
-  );
-}
-
-function hasExpired({ expiriesMs }: State, wallMs: number): boolean {
-  return expiriesMs.length > 0 && wallMs >= Math.max(...expiriesMs);
-}
-
-function follows(revision: bigint, state: State): boolean {
-  if (revision <= state.revision) return false;
-  return (
-    state.content === undefined || revision === state.revision + 1n || revision % REVISIONS_PER_EPOCH === 0n
-  );
 }
 
 /** Returns the lowest among `revision` and the revisions that the answers prove to exist. */

@@ -62,13 +62,7 @@ export function obligationsOf({ operations, rounds }: History): Obligations {
     const effective = attempts.filter((attempt) => mayApply(attempt, ack));
     const [first] = effective;
     if (command === undefined || first === undefined) continue;
-    // A coordinator never uses a time before the one up to which a reap round has expired values.
-    const wallsMs = effective.flatMap(({ wallMs, response }) => [
-      wallMs,
-      ...rounds
-        .filter((round) => round.wallMs > wallMs && round.tick < (response?.tick ?? Number.POSITIVE_INFINITY))
-        .map((round) => round.wallMs),
-    ]);
+    const wallsMs = wallsOf(effective, rounds);
     const write = { name, command, sent: first.tick, wallsMs, refusals: observations };
     if (ack === undefined) {
       optional.push(write);
@@ -86,6 +80,16 @@ export function obligationsOf({ operations, rounds }: History): Obligations {
       mismatch ??= `${name} was ${describeAnswer(ack.answer)}, and its retry ${describeAnswer(other.answer)}`;
   }
   return { required: required.toSorted((a, b) => a.sent - b.sent), optional, mismatch };
+}
+
+/** Returns the times that the attempts may have used. A coordinator uses none before that of the last reap round. */
+export function wallsOf(attempts: readonly Attempt<unknown>[], rounds: History['rounds']): readonly number[] {
+  return attempts.flatMap(({ wallMs, response }) => [
+    wallMs,
+    ...rounds
+      .filter((round) => round.wallMs > wallMs && round.tick < (response?.tick ?? Number.POSITIVE_INFINITY))
+      .map((round) => round.wallMs),
+  ]);
 }
 
 const OBSERVING: ReadonlySet<Answer['kind']> = new Set(['found', 'absent', 'refused']);
