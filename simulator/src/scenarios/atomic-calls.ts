@@ -74,16 +74,16 @@ export function answerOf(result: AtomicResult): Answer {
   return { kind: 'outcome' in failure && failure.outcome === 'unknown' ? 'unknown' : 'none' };
 }
 
-function conditionOf({ condition }: Command): AtomicCondition | undefined {
+export function conditionOf({ condition }: Pick<Command, 'condition'>): AtomicCondition | undefined {
   if (condition === undefined) return undefined;
   // An ETag is in quotes.
   if (/^\d+$/.test(condition)) return { kind: 'revision', revision: BigInt(condition) };
   return condition === 'absent' ? { kind: 'absent' } : { kind: 'matches', etags: [condition] };
 }
 
-function identityOf(
+export function identityOf(
   world: World,
-  command: Command,
+  content: object,
   { idempotencyKey, sequence, isRetry, retryForMs }: Writer,
 ): RequestIdentity {
   const hash = (input: string) => latin1(siphash(world.clusterKey, text.encode(input)), 0, 8);
@@ -92,6 +92,6 @@ function identityOf(
     sequence,
     isRetry,
     retryForMs,
-    fingerprint: hash(JSON.stringify(command)),
+    fingerprint: hash(JSON.stringify(content)),
   };
 }

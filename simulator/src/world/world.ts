@@ -5,6 +5,12 @@ import type { CoordinatorResponse } from '@circlet/coordinator/core/responses.ts
 import type { ListResponse, ListRequest } from '@circlet/coordinator/core/list/page.ts';
 import type { LockRequest, LockResponse } from '@circlet/coordinator/core/locks/contract.ts';
 import type { ClusterState } from '@circlet/coordinator/core/cluster/cluster-state.ts';
+import type {
+  SnapshotRequest,
+  SnapshotResponse,
+  TransactionRequest,
+  TransactionResponse,
+} from '@circlet/coordinator/core/transactions/contract.ts';
 import type { WatchRequest, WatchResponse } from '@circlet/coordinator/core/watch/contract.ts';
 import type { Submission } from '@circlet/coordinator/service/port.ts';
 import { must } from '@circlet/shared/assert.ts';
@@ -68,6 +74,10 @@ export class World {
   private readonly adminCalls = new Map<number, (response: CoordinatorResponse) => void>();
   private readonly atomicCalls = new Map<number, (response: AtomicResponse) => void>();
   private readonly lockCalls = new Map<number, (response: LockResponse) => void>();
+  private readonly transactions = new Map<
+    number,
+    (response: TransactionResponse | SnapshotResponse) => void
+  >();
   private readonly pulls = new Map<number, (response: WatchResponse) => void>();
   private lastCall = 0;
 
@@ -183,6 +193,31 @@ export class World {
     pod.process?.run(() => pod.host?.deliver({ kind: 'atomic', request: { ...request, id } }));
   }
 
+  submitTransaction(
+    coordinator: string,
+    request: Omit<TransactionRequest, 'id'>,
+    onResponse: (response: TransactionResponse) => void,
+  ): void {
+    const id = ++this.lastCall;
+    this.transactions.set(id, (response) => onResponse(response as TransactionResponse));
+    this.trace.add(this.nowMs, `${coordinator} transaction`);
+    const pod = this.coordinatorPod(coordinator);
+    pod.process?.run(() => pod.host?.deliver({ kind: 'transaction', request: { ...request, id } }));
+  }
+
+  /** Submits a read of several atomic keys to a coordinator. */
+  submitSnapshot(
+    coordinator: string,
+    request: Omit<SnapshotRequest, 'id'>,
+    onResponse: (response: SnapshotResponse) => void,
+  ): void {
+    const id = ++this.lastCall;
+    this.transactions.set(id, (response) => onResponse(response as SnapshotResponse));
+    this.trace.add(this.nowMs, `${coordinator} snapshot`);
+    const pod = this.coordinatorPod(coordinator);
+    pod.process?.run(() => pod.host?.deliver({ kind: 'snapshot', request: { ...request, id } }));
+  }
+
   /** Submits a request for a lock to a coordinator. Returns the function that ends its wait. */
   submitLock(
     coordinator: string,
@@ -240,6 +275,13 @@ export class World {
     if (this.adminCalls.has(id)) {
       this.adminCalls.get(id)?.(response);
       this.adminCalls.delete(id);
+      return;
+    }
+    if (response.kind === 'transaction' || response.kind === 'snapshot') {
+      const onResponse = must(this.transactions.get(id), 'a transaction gets one response');
+      this.transactions.delete(id);
+      this.trace.add(this.nowMs, `answer ${id} ${response.result.kind}`);
+      onResponse(response);
       return;
     }
     if (response.kind === 'listed' || response.kind === 'noResponse') {
