@@ -41,7 +41,7 @@ export class TransactionStory {
     const known = this.keys.get(name);
     if (known !== undefined) return known;
     const leadOf = (key: FullKey) => this.story.preferences(key).lead;
-    const taken = new Set(this.keys.values().map(leadOf));
+    const taken = new Set(Array.from(this.keys.values(), leadOf));
     const candidates = Array.from({ length: 32 }, (_, i) => atomicKeyNamed(`${name}-${i}`));
     const key = candidates.find((each) => !taken.has(leadOf(each))) ?? atomicKeyNamed(name);
     this.keys.set(name, key);
