@@ -417,6 +417,17 @@ export function conforms(engine: Engine): void {
     expect(store.count('rows')).toBe(2);
   });
 
+  it('the index of intents follows commits and rollbacks, also that of its first entry', () => {
+    const store = create();
+    store.begin();
+    store.indexIntent(at(1), true);
+    store.rollback();
+    expect(store.indexedIntents()).toEqual([]);
+    for (const place of [2, 3, 3]) inTransaction(store, () => store.indexIntent(at(place), true));
+    inTransaction(store, () => store.indexIntent(at(3), false));
+    expect(store.indexedIntents()).toEqual([at(2).key]);
+  });
+
   it('a transaction without writes commits', () => {
     const store = create();
     expect(() => inTransaction(store, () => store.get('rows', at(1)))).not.toThrow();
@@ -453,6 +464,7 @@ export function conforms(engine: Engine): void {
     inTransaction(store, () => store.put('rows', at(4), BIG));
     inTransaction(store, () => store.writeMeta('m', bytes('meta')));
     inTransaction(store, () => store.delete('rows', at(2)));
+    inTransaction(store, () => store.indexIntent(at(4), true));
     store.begin();
     store.put('rows', at(5), bytes('never committed'));
     store.rollback();
@@ -460,6 +472,7 @@ export function conforms(engine: Engine): void {
     open.push(store);
     expect(store.disk).toBe(disk);
     expect(store.scan('rows', undefined, 10).map((entry) => entry.at.prefix)).toEqual([1, 4]);
+    expect(store.indexedIntents()).toEqual([at(4).key]);
     expect(got(store, 'hints', at(3))).toBe('hint');
     expect(store.count('rows')).toBe(2);
     expect(store.count('hints')).toBe(1);

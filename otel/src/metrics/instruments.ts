@@ -179,6 +179,20 @@ export const INSTRUMENTS = {
     worry: 'It stays above 0 for an hour.',
     of: 'storage nodes',
   },
+  'circlet.intent.count': {
+    kind: 'gauge',
+    unit: '{key}',
+    description: 'Keys on this node that have the intent of an unfinished transaction.',
+    worry: 'It stays above 0 after transactions have stopped.',
+    of: 'storage nodes',
+  },
+  'circlet.intent.age': {
+    kind: 'gauge',
+    unit: 's',
+    description: 'Age of the oldest intent, or 0 if there is none. A restart resets it.',
+    worry: 'It exceeds a minute. Run `circlet status`.',
+    of: 'storage nodes',
+  },
   'circlet.repair.compared': {
     kind: 'counter',
     unit: '{row}',

@@ -47,6 +47,17 @@ describe('pruning an atomic key (rule 30)', () => {
     expect([5, 9, 10].map((at) => pruned(state, at)?.siblings)).toEqual([[restored], [restored], undefined]);
   });
 
+  // @rule 50
+  it('a round keeps an absent or expired key that has an intent', () => {
+    const mark = 'm'.repeat(8);
+    const names = { mark, id: mark, attempt: mark, primary: Uint8Array.of(1), trace: '' };
+    const intent = { ...names, clockMs: 0, patienceMs: 0, write: undefined, commit: undefined };
+    for (const value of [EMPTY_VALUE, liveValue('x', 1)]) {
+      const state = { ...stateOfOnly([atomicSibling({ ...value, intent })]), pruned: { at: 3, agedIds: [] } };
+      expect(pruned(state, 5)).toBe(state);
+    }
+  });
+
   it('a round removes a row with only a claim, and keeps one that it cannot read', () => {
     expect(pruned(stateOfOnly([claim]), 5)).toBeUndefined();
     const unknown = stateOfOnly([{ ...claim, body: Uint8Array.of(9) }]);

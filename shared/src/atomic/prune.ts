@@ -31,7 +31,9 @@ export function pruneAtomic(
     const sibling = register.topValue?.sibling;
     if (sibling === undefined) return undefined;
     const value = valueOf(register);
-    const isGone = value.content === undefined || hasExpired(value, expiredMs);
+    // A transaction may yet give the key a value, or have its decision here (rule 50).
+    const isHeld = value.intent !== undefined;
+    const isGone = !isHeld && (value.content === undefined || hasExpired(value, expiredMs));
     // A revision from a backup can be ahead of this cluster's epochs. Without the row, the next would be lower.
     const isRevisionPassed = value.revision.epoch < at;
     const isDead = isGone && isRevisionPassed && sibling.writtenAtMs + receiptMs <= expiredMs;

@@ -1,5 +1,6 @@
 import type { Propose, ReceiptTerms } from './coordinator-node/atomic.ts';
 import type { HeartbeatAck } from './coordinator-node/heartbeat.ts';
+import type { IntentsHeld } from './coordinator-node/intents.ts';
 import type { Message, MessageOf } from './message.ts';
 import type { ClusterBackups } from './operator-node/backup.ts';
 
@@ -84,6 +85,12 @@ export function touchProbe(id: number): Message {
 /** Whether a node can store a vote or a delete. These releases say so only by what a reap round would wait for. */
 export function canCommit(ack: HeartbeatAck): boolean {
   return ack.canCommit ?? ack.reaping.waitsFor !== 'space';
+}
+
+/** Returns a node's intents, or undefined for these releases, which can hold some but do not count them. */
+export function intentsOf({ capabilities = 0, intents }: HeartbeatAck): IntentsHeld | undefined {
+  if ((capabilities & CAPABILITIES.transactions) === 0) return undefined;
+  return intents ?? { keys: 0, oldestAgeMs: 0 };
 }
 
 /** Returns the `lane` to send. A write with terms has no lane, and these releases look for the terms in its place. */

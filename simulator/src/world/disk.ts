@@ -1,3 +1,4 @@
+import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { RESTORED_DISK } from '@circlet/shared/ring/topology.ts';
 import { decodePiece, piecesOf, putPiece } from '@circlet/storage/core/backup/pieces.ts';
@@ -61,6 +62,8 @@ export function copyOf(store: Store, onto: NewDisk): Disk {
       if (entry.kind === 'found') copy.put(table, entry.at, entry.value);
     }
   }
+  for (const key of store.indexedIntents())
+    copy.indexIntent({ prefix: prefixOf(positionOf(key)), key }, true);
   for (const name of META) {
     const value = store.readMeta(name);
     if (value !== undefined) copy.writeMeta(name, value);

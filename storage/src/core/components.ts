@@ -46,6 +46,7 @@ import { Repairer } from './scrub/repairer.ts';
 import { isSuspect } from './scrub/scrub.ts';
 import { Scrubber } from './scrub/scrubber.ts';
 import { type Store, valueBytes } from './store/store.ts';
+import { Intents } from './transactions/intents.ts';
 import { isInternal, UNKNOWN_USAGE, Usage } from './usage/usage.ts';
 
 export interface NodeOptions
@@ -87,6 +88,7 @@ export class Components {
   readonly readiness: Readiness;
   readonly topologies: TopologyExchange;
   readonly replicas: Replicas;
+  readonly intents: Intents;
   readonly changes: ChangeServer;
   readonly majorityLoss: MajorityLossAlarm;
   readonly markWait: MarkWait;
@@ -146,11 +148,19 @@ export class Components {
     this.changes = new ChangeServer(options, runner);
     const pruner = (this.pruner = new Pruner(store, options.receiptMs));
     const replicas = (this.replicas = new Replicas(options, pruner, this.changes));
+    this.intents = new Intents(step, store, replicas, this.coordinators);
     this.majorityLoss = new MajorityLossAlarm(name, store, replicas);
     this.diskMarks = new DiskMarks(options, replicas, this.gossip, this.markWait);
     this.handoff = new HintExchange(store, replicas, runner, Math.floor(random() * 2 ** 40));
     this.hintDiscard = new HintDiscard(store, Math.floor(discardRandom() * 2 ** 40));
-    this.replicaServer = new ReplicaServer(options, replicas, this.handoff, this.topologies, this.readiness);
+    this.replicaServer = new ReplicaServer(
+      options,
+      replicas,
+      this.handoff,
+      this.topologies,
+      this.readiness,
+      this.coordinators,
+    );
     this.repairer = new Repairer(options, replicas, Math.floor(random() * 2 ** 40));
     this.scrubber = new Scrubber(options, replicas, pruner, this.repairer);
     this.antiEntropy = new AntiEntropy(options, replicas, pruner, runner, this.repairer, random);
@@ -212,7 +222,10 @@ export class Components {
     const trees = this.antiEntropy.adopt(ring);
     const usage = (this.usage = Usage.adopt(this.usage, store, trees, ring, step.now.wallMs));
     this.repairer.adopt(ring);
-    this.scrubber.adopt(ring, trees, usage, (at, row) => this.sweeper?.onRow(at, row));
+    this.scrubber.adopt(ring, trees, usage, (at, row) => {
+      this.sweeper?.onRow(at, row);
+      this.intents.onRow(at, row);
+    });
     // The reaper snapshots the trees as they are when a round's epoch begins, before any row can change.
     this.reaper.adopt(ring, origin === 'new' ? trees : undefined, step.now.monoMs);
     this.pruner.adopt(ring, isMember);
@@ -253,11 +266,12 @@ export class Components {
 
   /** Keeps all that is derived from the rows in step with every row write. */
   private rowObserver(trees: Trees, usage: Usage, sweeper: Sweeper): RowObserver {
-    const { step, repairer } = this;
+    const { step, repairer, intents } = this;
     return {
       changed: (at, before, after) => {
         trees.changed(at, before, after);
         usage.changed(at, before, after);
+        intents.onRow(at, after);
         if (after === undefined) return;
         sweeper.onRow(at, after);
         if (isInternal(at.key)) this.coordinators.announce(step, 'bucketsChanged');
@@ -266,6 +280,7 @@ export class Components {
         trees.replaced(at);
         usage.replaced(at, step);
         repairer.onReplaced(at.prefix);
+        intents.check(at);
       },
       suspect: (at, { monoMs }) => repairer.onCorruptRow(at.prefix, monoMs),
     };

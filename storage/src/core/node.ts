@@ -1,5 +1,6 @@
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import type { Machine, Now } from '@circlet/shared/host/machine.ts';
+import type { IntentsHeld } from '@circlet/shared/protocol/coordinator-node/intents.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MajorityLoss } from '@circlet/shared/protocol/node-node/majority-loss.ts';
 import { publicNameOf } from '@circlet/shared/protocol/public-names.ts';
@@ -34,6 +35,7 @@ export interface NodeStats {
   readonly liveKeys?: number | undefined;
   /** The last alarm `majority_lost` of this node's disk. */
   readonly majorityLoss?: MajorityLoss | undefined;
+  readonly intents?: IntentsHeld | undefined;
 }
 
 /**
@@ -147,10 +149,16 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
   }
 
   get stats(): NodeStats {
-    const { antiEntropy, usage, handoff, majorityLoss } = this.components;
+    const { antiEntropy, usage, handoff, majorityLoss, intents } = this.components;
     const hintHolders = handoff.hintHolders(this).length;
     const liveKeys = usage?.liveKeys;
-    return { ...antiEntropy.stats, hintHolders, liveKeys, majorityLoss: majorityLoss.last };
+    return {
+      ...antiEntropy.stats,
+      hintHolders,
+      liveKeys,
+      majorityLoss: majorityLoss.last,
+      intents: intents.held,
+    };
   }
 
   get topology(): Topology | undefined {
@@ -161,6 +169,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
     const { store, diskMarks, bootstrap, reaper, options } = this.components;
     if (store.mayHaveLostCommits) this.effects.push(log('alarm', 'log_cut_short'));
     diskMarks.start(this);
+    this.components.intents.start();
     const stored = store.readMeta('topology');
     if (stored === undefined) {
       this.effects.push({ kind: 'epoch', epoch: 0, topology: NO_TOPOLOGY });
@@ -244,6 +253,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
       antiEntropy.tick(this, gossip.isAlive);
       scrubber.tick(this);
       repairer.tick(this);
+      this.components.intents.sweep();
     }
     this.components.usage?.tick(this);
     this.components.majorityLoss.tick(this);

@@ -429,6 +429,7 @@ function ackTail(node: Components): Partial<HeartbeatAck> {
     farServer: zone === undefined ? undefined : { zone },
     capabilities: OWN_CAPABILITIES,
     canCommit: !node.options.store.readOnly,
+    intents: node.intents.held,
     earlierCoordinators: earlier.length === 0 ? undefined : earlier,
   };
 }

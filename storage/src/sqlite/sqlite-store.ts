@@ -21,6 +21,7 @@ import { isDiskFull, quotaAsFull, StoreUnusable, toOpenError } from './errors.ts
 import { FileSize } from './file-size.ts';
 import { WalWatermark } from './integrity/wal-watermark.ts';
 import { dropJournal, rowsInJournal } from './format-6.ts';
+import { IntentTable } from './intent-table.ts';
 import { KeyIndex, type RunSizes } from './key-index.ts';
 import { SlowReads } from './prefetch/slow-reads.ts';
 import { formatOf, FORMATS, isNewStore, markFormat, markStore } from './store-format.ts';
@@ -61,6 +62,7 @@ export class SqliteStore implements Store {
   private readonly rows: ChainTable;
   private readonly hints: ChainTable;
   private readonly keys: KeyIndex;
+  private readonly intents: IntentTable;
   readonly size: FileSize;
   /** Undefined for an in-memory database, as is `lock`. */
   private readonly file: string | undefined;
@@ -109,6 +111,7 @@ export class SqliteStore implements Store {
         () => (this.countedTo === RING_END ? this.counts.rows : Number.POSITIVE_INFINITY),
         runSizes,
       );
+      this.intents = new IntentTable(this.database);
       this.commits = commits = new CommitPath({
         database: this.database,
         file: this.file,
@@ -262,6 +265,16 @@ export class SqliteStore implements Store {
     this.keys.change(at, 1);
   }
 
+  indexIntent({ prefix, key }: Locator, hasIntent: boolean): void {
+    this.commits.beforeWrite(prefix);
+    this.bytesWritten += PAGE_BYTES;
+    this.intents.set(key, hasIntent);
+  }
+
+  indexedIntents(): readonly Uint8Array[] {
+    return this.intents.keys();
+  }
+
   count(table: Table): number {
     return this.counts[table];
   }
@@ -310,6 +323,7 @@ export class SqliteStore implements Store {
     if (wasWriting) this.keys.load();
     this.rows.rolledBack();
     this.hints.rolledBack();
+    this.intents.rolledBack();
     Object.assign(this.counts, this.countsAtBegin);
   }
 

@@ -52,6 +52,14 @@ describe('the metrics of a storage node', () => {
     });
   });
 
+  it('intents are counted, and the age of the oldest is reported in seconds', () => {
+    const intents = { keys: 3, oldestAgeMs: 1_500 };
+    expect(nonZeroMetrics({ stats: { compared: 0, repaired: 0, hintHolders: 0, intents } })).toEqual({
+      'circlet.intent.count': 3,
+      'circlet.intent.age': 1.5,
+    });
+  });
+
   it('the time of the last lost majority is reported in seconds', () => {
     const majorityLoss = { atMs: 90_500, vnodes: 3, nodes: ['a', 'b'] };
     expect(nonZeroMetrics({ stats: { compared: 0, repaired: 0, hintHolders: 0, majorityLoss } })).toEqual({

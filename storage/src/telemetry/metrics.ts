@@ -33,6 +33,8 @@ export function nodeMetrics({
       value: Math.max(0, ...hintsHeld.map(({ oldestAgeMs }) => oldestAgeMs)) / 1000,
     },
     { name: 'circlet.hint.holder.count', value: stats.hintHolders },
+    { name: 'circlet.intent.count', value: stats.intents?.keys ?? 0 },
+    { name: 'circlet.intent.age', value: (stats.intents?.oldestAgeMs ?? 0) / 1000 },
     { name: 'circlet.repair.compared', value: stats.compared },
     { name: 'circlet.repair.repaired', value: stats.repaired },
     { name: 'circlet.store.size', value: report.bytes },

@@ -151,6 +151,14 @@ export class FaultyStore implements Store {
     this.engine.reindex(at);
   }
 
+  indexIntent(at: Locator, hasIntent: boolean): void {
+    this.engine.indexIntent(at, hasIntent);
+  }
+
+  indexedIntents(): readonly Uint8Array[] {
+    return this.engine.indexedIntents();
+  }
+
   count(table: Table): number {
     return this.engine.count(table);
   }

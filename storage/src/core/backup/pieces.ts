@@ -11,6 +11,7 @@ import { NO_HINT_FIELDS } from '../replica/replica.ts';
 import { decodeRow, encodeRow, type Row, stateFields, stateOf } from '../store/row.ts';
 import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 import type { Locator, Store, Table } from '../store/store.ts';
+import { rowHasIntent } from '../transactions/intent-rows.ts';
 import { type BackupOrigin, backupOrigin, setOrigin } from './restored-store.ts';
 
 /**
@@ -150,6 +151,7 @@ export function putPiece(
     // The row holds only the mark that its content was lost.
     const isVacant = next.suspectSince !== undefined && isEmptyState(stateOf(next));
     if (!isVacant) store.put('rows', at, encodeRow({ ...next, ...NO_LOCAL_STATE }));
+    if (rowHasIntent(key, next)) store.indexIntent(at, true);
   }
 }
 

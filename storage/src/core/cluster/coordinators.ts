@@ -9,6 +9,8 @@ import { send, type Step } from '../effects.ts';
  * interval.
  */
 const KNOWN_MS = 10_000;
+/** A coordinator that has missed a heartbeat gets no work. */
+const ALIVE_MS = 1_500;
 
 /**
  * Tracks the coordinators that use this node, by their heartbeats, so that they can be notified when its bus
@@ -17,6 +19,7 @@ const KNOWN_MS = 10_000;
 export class Coordinators {
   /** Each coordinator's last heartbeat, by name, oldest first. */
   private readonly lastHeartbeats = new Map<string, { readonly peer: Peer; readonly atMs: number }>();
+  private picks = 0;
 
   onHeartbeat(name: string, heartbeat: MessageOf<'heartbeat'>, nowMs: number): void {
     if (isScout(name)) return;
@@ -33,6 +36,15 @@ export class Coordinators {
   /** The coordinator that was heard last. */
   get latest(): string | undefined {
     return [...this.lastHeartbeats.keys()].at(-1);
+  }
+
+  /** Returns a live coordinator that has a capability. They take turns, because one may be cut off from other nodes. */
+  pick(capability: Capability, nowMs: number): string | undefined {
+    const able = [...this.lastHeartbeats]
+      .filter(([, { peer, atMs }]) => peer.can(capability) && nowMs - atMs < ALIVE_MS)
+      .map(([name]) => name);
+    this.picks++;
+    return able.toSorted()[this.picks % able.length];
   }
 
   /** Returns the coordinators that cannot follow this kind of change. */

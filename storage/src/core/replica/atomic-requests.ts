@@ -11,6 +11,7 @@ import type { VoteReply } from '@circlet/shared/protocol/coordinator-node/atomic
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { NO_STATE, type RefusalReason } from '@circlet/shared/protocol/coordinator-node/replica.ts';
+import type { Coordinators } from '../cluster/coordinators.ts';
 import { log, type Step } from '../effects.ts';
 import { stateOf } from '../store/row.ts';
 import type { Allowances } from './allowances.ts';
@@ -32,12 +33,19 @@ export class AtomicReplica {
   private readonly options: ReplicasOptions;
   private readonly replicas: Replicas;
   private readonly allowances: Allowances;
+  private readonly coordinators: Coordinators;
   private readonly turns = new Turns();
 
-  constructor(options: ReplicasOptions, replicas: Replicas, allowances: Allowances) {
+  constructor(
+    options: ReplicasOptions,
+    replicas: Replicas,
+    allowances: Allowances,
+    coordinators: Coordinators,
+  ) {
     this.options = options;
     this.replicas = replicas;
     this.allowances = allowances;
+    this.coordinators = coordinators;
   }
 
   /** Returns the reply, or the reason to refuse the request. */
@@ -89,6 +97,9 @@ export class AtomicReplica {
     }
     const { verdict, bid, receipt, detail, state } = result;
     this.turns.record(message, verdict, from.boot, step.now.monoMs);
+    // An earlier coordinator would skip the reply, and take the key from a lead that seems dead.
+    if (verdict === 'blocked' && this.coordinators.unableToFollow('transactions').includes(from.name))
+      return 'busy';
     const kind = message.kind === 'proposeStep' || verdict === 'blocked' ? 'stepReply' : 'proposeReply';
     return { kind, id, verdict, bid, receipt, detail, state } as AtomicReply;
   }

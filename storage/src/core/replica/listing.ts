@@ -73,7 +73,9 @@ function toAtomicEntry(key: Uint8Array, digest: string, state: KeyState, generat
   try {
     const register = registerOf(state, generation);
     if (hasPendingClaim(register)) return unsure(key);
-    const { content } = valueOf(register);
+    const { content, intent } = valueOf(register);
+    // Only the transaction's primary knows whether this write has taken effect (rule 51).
+    if (intent?.write !== undefined) return unsure(key);
     return {
       key,
       digest,

@@ -22,6 +22,7 @@ import { hasRoomForWrite } from './room.ts';
 import { Allowances } from './allowances.ts';
 import { AtomicReplica, type AtomicRequest } from './atomic-requests.ts';
 import type { HintExchange } from '../hints/hint-exchange.ts';
+import type { Coordinators } from '../cluster/coordinators.ts';
 import type { Readiness } from '../cluster/readiness.ts';
 import { type StoredRow, lead, leavesSibling, mergeInto } from './replica.ts';
 import {
@@ -57,13 +58,14 @@ export class ReplicaServer {
     hintExchange: HintExchange,
     topologies: TopologyExchange,
     readiness: Readiness,
+    coordinators: Coordinators,
   ) {
     this.options = options;
     this.replicas = replicas;
     this.hintExchange = hintExchange;
     this.topologies = topologies;
     this.readiness = readiness;
-    this.atomic = new AtomicReplica(options, replicas, this.allowances);
+    this.atomic = new AtomicReplica(options, replicas, this.allowances, coordinators);
   }
 
   handle(step: Step, from: FrameHeader, message: ReplicaRequest): void {

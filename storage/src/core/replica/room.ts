@@ -2,6 +2,7 @@ import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { stateOf } from '../store/row.ts';
 import type { SpaceUse, Store } from '../store/store.ts';
+import { rowHasIntent } from '../transactions/intent-rows.ts';
 import type { AtomicRequest } from './atomic-requests.ts';
 import { isRow, type Replicas } from './replicas.ts';
 
@@ -18,6 +19,8 @@ export function hasRoomForWrite(store: Store, replicas: Replicas, write: Write):
   const row = replicas.find('rows', at);
   const use = useOf(write, isRow(row) ? row.state.length : 0);
   if (store.hasRoomFor(use)) return true;
+  // Until its intent is settled, a key cannot even be deleted. That may take a commit, which makes the row larger.
+  if (use !== 'values' && isRow(row) && rowHasIntent(write.key, row)) return true;
   // Tombstones have used up their share, but this one frees more than it takes.
   return (
     use === 'deletes' && isRow(row) && stateOf(row).siblings.some(({ body }) => body.length >= MARK_BYTES)
@@ -28,6 +31,8 @@ function useOf(write: Write, rowBytes: number): SpaceUse {
   if (write.kind === 'lead') return write.deleted ? 'deletes' : 'values';
   if (write.kind === 'merge')
     return decodeState(write.state).siblings.every(({ deleted }) => deleted) ? 'deletes' : 'copies';
+  // Settling begins with a get, which must copy an intent that only the lead had room for.
+  if (write.kind === 'vote' && write.isStep !== true && rowHasIntent(write.key, write)) return 'deletes';
   if (write.kind === 'vote') return write.state.length <= rowBytes + MARK_BYTES ? 'deletes' : 'copies';
   // A get deletes an atomic value that has expired.
   return write.action === 'delete' || write.action === 'get' ? 'deletes' : 'values';

@@ -1,4 +1,4 @@
-import { compareBytes } from '@circlet/shared/codec/bytes.ts';
+import { compareBytes, fromLatin1, latin1 } from '@circlet/shared/codec/bytes.ts';
 import { SortedList } from './sorted-list.ts';
 import {
   ABSENT,
@@ -27,6 +27,7 @@ export class MemoryStore implements Store {
   };
   /** The key index: the same rows in key order, for listings. */
   private readonly byKey = new SortedList<Locator, StoredEntry>(inKeyOrder);
+  private readonly intents = new Set<string>();
   private readonly meta = new Map<string, Uint8Array>();
   private valueBytes = 0;
   private undo: (() => void)[] = [];
@@ -111,6 +112,18 @@ export class MemoryStore implements Store {
 
   /** Does nothing: an in-memory index cannot lose a key. */
   reindex(): void {}
+
+  indexIntent({ key }: Locator, hasIntent: boolean): void {
+    const name = latin1(key);
+    const set = (has: boolean) => (has ? this.intents.add(name) : this.intents.delete(name));
+    const before = this.intents.has(name);
+    set(hasIntent);
+    this.undo.push(() => set(before));
+  }
+
+  indexedIntents(): readonly Uint8Array[] {
+    return [...this.intents].toSorted().map((name) => fromLatin1(name));
+  }
 
   count(table: Table): number {
     return this.tables[table].size;

@@ -39,6 +39,10 @@ export interface Store {
   isIndexed(at: Locator): boolean;
   /** Restores a key that is missing from the key index. */
   reindex(at: Locator): void;
+  /** Enters a row into the index of those that have a transaction's intent, or takes it out. */
+  indexIntent(at: Locator, hasIntent: boolean): void;
+  /** Returns the keys in that index. It has no checksums, and an earlier release changes rows without updating it. */
+  indexedIntents(): readonly FullKey[];
   /** Returns the number of entries in the table, without reading them. */
   count(table: Table): number;
   /** The share of the ring that the count of rows covers, if the store counts them only after it has opened. */

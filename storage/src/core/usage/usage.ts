@@ -134,6 +134,7 @@ export class Usage {
       rows: this.hashOfRows(),
       counts: this.counts.snapshot(),
     });
+    if (this.hasIntents) writer.u8(COUNTS_INTENTS);
     this.store.writeMeta(RECORD, writer.finish());
   }
 
@@ -143,6 +144,7 @@ export class Usage {
     try {
       const reader = new Reader(record);
       const { generation, rows, counts } = saved.read(reader);
+      if (this.hasIntents && reader.u8() !== COUNTS_INTENTS) return undefined;
       reader.finish();
       const isCurrent = generation === this.generation && rows === this.hashOfRows();
       return isCurrent ? BucketCounts.restore(counts) : undefined;
@@ -151,6 +153,10 @@ export class Usage {
       if (!(error instanceof DecodeError)) throw error;
       return undefined;
     }
+  }
+
+  private get hasIntents(): boolean {
+    return this.store.indexedIntents().length > 0;
   }
 
   private hashOfRows(): string {
@@ -210,4 +216,6 @@ const RECOUNT_DELAY_MS = 10_000;
 /** A smaller step keeps an expired key in the counts for two more minutes at most. */
 const CLOCK_STEP_MS = 3_600_000;
 const RECORD = 'usage';
+/** Ends the record of a store with intents. 0.3.0 does not count such rows, so neither release may load the other's counts. */
+const COUNTS_INTENTS = 1;
 const saved = struct({ generation: id(16), rows: id(16), counts: snapshotSchema });

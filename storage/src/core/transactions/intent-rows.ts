@@ -1,0 +1,50 @@
+import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
+import { hasIntent, registerOf, withoutLosers } from '@circlet/shared/atomic/register.ts';
+import { outlineOf } from '@circlet/shared/causality/state-codec.ts';
+import { DecodeError } from '@circlet/shared/codec/bytes.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
+import { log, type Step } from '../effects.ts';
+import { mergeInto, NOT_A_HINT } from '../replica/replica.ts';
+import type { Replicas } from '../replica/replicas.ts';
+import { type Row, stateOf } from '../store/row.ts';
+import type { Locator } from '../store/store.ts';
+
+/** Returns whether any sibling has an intent. One that has lost counts too, because 0.3.0 cannot read its row. */
+export function rowHasIntent(key: FullKey, { state }: Pick<Row, 'state'>): boolean {
+  if (!isAtomicKey(key)) return false;
+  // The bodies end the encoding, in the order of the siblings.
+  let start = state.length;
+  for (const { bodyBytes } of outlineOf(state).toReversed()) {
+    start -= bodyBytes;
+    if (hasIntent({ body: state.subarray(start) })) return true;
+  }
+  return false;
+}
+
+/**
+ * Removes the siblings that rank below a row's top value. No operation would reach one that the key's lead has never
+ * seen. An acceptor needs only its tops (rule 26), so this takes no vote.
+ */
+export function dropLosers(step: Step, replicas: Replicas, at: Locator, row: Row): void {
+  const stored = stateOf(row);
+  try {
+    const state = withoutLosers(stored, registerOf(stored, replicas.ring?.topology.generation ?? ''));
+    if (state.siblings.length === stored.siblings.length) return;
+    const writeIds = stored.siblings.map(({ writeId }) => writeId);
+    const result = mergeInto(
+      row,
+      { state, requires: [] },
+      writeIds,
+      undefined,
+      replicas.minter(step),
+      NOT_A_HINT,
+    );
+    if (result.kind !== 'merged') return;
+    replicas.mutations++;
+    replicas.storeMerged(step, 'rows', at, row, result);
+  } catch (error) {
+    // A sibling of a later release must not stop the node.
+    if (!(error instanceof DecodeError)) throw error;
+    step.effects.push(log('warn', 'bad_state', { reason: error.message }));
+  }
+}

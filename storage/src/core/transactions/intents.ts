@@ -1,0 +1,97 @@
+import { fromLatin1, latin1 } from '@circlet/shared/codec/bytes.ts';
+import { type IntentsHeld, SWEEP_INTENTS_MAX } from '@circlet/shared/protocol/coordinator-node/intents.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
+import type { Coordinators } from '../cluster/coordinators.ts';
+import { send, type Step } from '../effects.ts';
+import { isRow, type Replicas } from '../replica/replicas.ts';
+import type { Row } from '../store/row.ts';
+import type { Locator, Store } from '../store/store.ts';
+import { dropLosers, rowHasIntent } from './intent-rows.ts';
+
+/** A transaction whose coordinator lives is over long before this. */
+const SWEEP_AFTER_MS = 1_000;
+const SWEEP_AGAIN_MS = 3_000;
+/** Each row is loaded in full, on the thread that serves requests. */
+const SWEEP_BYTES_MAX = 8 * 1024 * 1024;
+
+/**
+ * Knows which of this node's rows have an intent, and has a coordinator settle those that stay (rule 55). Every replica
+ * does so for itself, because it may be the only one that a prepare has reached, or that an apply has missed.
+ *
+ * The store indexes these rows in the commit that writes them, so a restart finds them without a scan.
+ */
+export class Intents {
+  private readonly step: Step;
+  private readonly store: Store;
+  private readonly replicas: Replicas;
+  private readonly coordinators: Coordinators;
+  /** By key, oldest first. */
+  private readonly rows = new Map<string, { readonly sinceMs: number; dueMs: number }>();
+
+  /** `step` is always the step that the node is handling. */
+  constructor(step: Step, store: Store, replicas: Replicas, coordinators: Coordinators) {
+    this.step = step;
+    this.store = store;
+    this.replicas = replicas;
+    this.coordinators = coordinators;
+  }
+
+  start(): void {
+    for (const key of this.store.indexedIntents()) this.add(latin1(key));
+  }
+
+  /** Undefined if no row has an intent. */
+  get held(): IntentsHeld | undefined {
+    const [oldest] = this.rows.values();
+    return oldest && { keys: this.rows.size, oldestAgeMs: Math.floor(this.step.now.monoMs - oldest.sinceMs) };
+  }
+
+  /** Takes a row that was written or deleted, or one that was read and that the index may have wrong. */
+  onRow(at: Locator, row: Row | undefined): void {
+    const has = row !== undefined && rowHasIntent(at.key, row);
+    if (!has && this.rows.size === 0) return;
+    const name = latin1(at.key);
+    if (has === this.rows.has(name)) return;
+    if (has) this.add(name);
+    else this.rows.delete(name);
+    if (!this.store.readOnly) this.store.indexIntent(at, has);
+  }
+
+  /** Reads a row to see whether it has an intent, and returns it unless it is absent or corrupt. */
+  check(at: Locator): Row | undefined {
+    const row = this.replicas.find('rows', at);
+    if (row !== 'corrupt') this.onRow(at, row);
+    return isRow(row) ? row : undefined;
+  }
+
+  /** Runs once a second while the node is ready. Keys take turns, so those that cannot be settled hold up no others. */
+  sweep(): void {
+    const { step, replicas } = this;
+    const { monoMs } = step.now;
+    const due = [...this.rows]
+      .filter(([, { dueMs }]) => dueMs <= monoMs)
+      .toSorted(([, a], [, b]) => a.dueMs - b.dueMs);
+    const keys: FullKey[] = [];
+    let bytes = 0;
+    for (const [name, times] of due.slice(0, SWEEP_INTENTS_MAX)) {
+      times.dueMs = monoMs + SWEEP_AGAIN_MS;
+      const { at, isWriteReplica } = replicas.place(fromLatin1(name));
+      const row = this.check(at);
+      // The cleanup after a move drops the row of a key that has gone to other nodes.
+      if (isWriteReplica && this.rows.has(name)) {
+        if (row !== undefined && !this.store.readOnly) dropLosers(step, replicas, at, row);
+        keys.push(at.key);
+      }
+      bytes += row?.state.length ?? 0;
+      if (bytes >= SWEEP_BYTES_MAX) break;
+    }
+    const name = keys.length === 0 ? undefined : this.coordinators.pick('transactions', monoMs);
+    if (name !== undefined)
+      step.effects.push(send({ role: 'coordinator', name }, { kind: 'sweepIntents', keys }));
+  }
+
+  private add(name: string): void {
+    const { monoMs } = this.step.now;
+    this.rows.set(name, { sinceMs: monoMs, dueMs: monoMs + SWEEP_AFTER_MS });
+  }
+}
