@@ -202,6 +202,12 @@ export const nodesSchema = z
             .describe('Keys that other nodes hold as hints for this node, as far as they have reported.'),
           oldestAgeMs: z.int().nullable(),
         }),
+        intents: z
+          .object({ keys: z.int(), oldestAgeMs: z.int() })
+          .optional()
+          .describe(
+            'Keys on this node that have the intent of an unfinished transaction. Absent if the node is down or of an earlier release.',
+          ),
         reaping: z.object({
           rows: z
             .int()

@@ -391,6 +391,8 @@ export interface NodeInfo {
     readonly owed: number | null;
     readonly oldestAgeMs: number | null;
   };
+  /** Keys that unfinished transactions hold. Absent if the node is down, or it or the coordinator is of an earlier release. */
+  readonly intents?: { readonly keys: number; readonly oldestAgeMs: number } | undefined;
   readonly reaping: { readonly rows: number | null; readonly waitsFor: string | null };
   readonly version: string | null;
 }

@@ -156,6 +156,11 @@ const CASES: readonly Case[] = [
     series: { circlet_hint_age: ['4000x90', '4000x90'], [DOWN]: ['0x90', '1x90'] },
   },
   {
+    alert: 'CircletIntentStuck',
+    when: 'one intent stays, unlike those of a steady load',
+    series: { circlet_intent_age: ['0+60x90', '2x90'] },
+  },
+  {
     alert: 'CircletDiskFull',
     when: 'a disk has 500 MB left',
     series: { circlet_disk_available: ['500000000x90', '9000000000x90'] },

@@ -128,6 +128,15 @@ groups:
           summary: "Hints are over an hour old although no node is down."
           runbook: docs/operations/alerts.md#circlethintsold
           runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circlethintsold
+      - alert: CircletIntentStuck
+        expr: "max by (namespace) (circlet_intent_age) > 60"
+        for: 5m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "A transaction cannot be finished, and blocks its keys."
+          runbook: docs/operations/alerts.md#circletintentstuck
+          runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletintentstuck
       - alert: CircletStoreMissing
         expr: "circlet_store_missing == 1"
         for: 0m

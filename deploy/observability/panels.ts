@@ -104,6 +104,12 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
         lines: { '{{circlet_pod}}': series('circlet_hint_age') },
       },
       {
+        title: 'Oldest intent',
+        description: 'How long an unfinished transaction has held a key.',
+        unit: 's',
+        lines: { '{{circlet_pod}}': series('circlet_intent_age') },
+      },
+      {
         title: 'Rows repaired',
         description: 'Rows that anti-entropy compared and updated. The rate is low unless a node was down.',
         unit: 'short',
@@ -352,6 +358,12 @@ export const ALERTS: Readonly<Record<string, Alert>> = {
     for: '10m',
     severity: 'ticket',
     summary: 'Hints are over an hour old although no node is down.',
+  },
+  CircletIntentStuck: {
+    expr: 'max by (namespace) (circlet_intent_age) > 60',
+    for: '5m',
+    severity: 'ticket',
+    summary: 'A transaction cannot be finished, and blocks its keys.',
   },
   CircletStoreMissing: {
     expr: 'circlet_store_missing == 1',

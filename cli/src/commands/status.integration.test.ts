@@ -51,6 +51,18 @@ test('status gives the age of the last backups, and warns if a complete one is o
   expect(jsonOf(await run('status', '-o', 'json'))).toMatchObject({ cluster: { backups } });
 });
 
+test('status counts the intents, and points to the runbook if one is stuck', async () => {
+  show([
+    node('busy', 'a', { intents: { keys: 2, oldestAgeMs: 5 } }),
+    node('stuck', 'b', { intents: { keys: 1, oldestAgeMs: 120_000 } }),
+    node('idle', 'c'),
+  ]);
+  const { stdout } = await run('status');
+  expect(stdout.toString()).toMatch(
+    /3 intents on 2 nodes\. The oldest has been on stuck for 2m.*CircletIntentStuck/,
+  );
+});
+
 test("status shows each node's version while one differs from the coordinator's", async () => {
   show([node('old', 'a', { version: '1.0.0' }), node('new', 'b', { version: '2.0.0' })], {
     version: '2.0.0',

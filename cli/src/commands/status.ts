@@ -16,6 +16,7 @@ import { type Column, formatTable } from '../output/table.ts';
 import { paint, sayWarning, writeData, writeJson } from '../output/terminal.ts';
 import { backupLine } from '../output/backup-line.ts';
 import { busOutageOf, busSplitWarnings } from '../output/bus-outage.ts';
+import { intentLine } from '../output/intent-line.ts';
 import { jobLines } from '../output/job-lines.ts';
 import { majorityLossWarnings } from '../output/majority-loss.ts';
 import { reapLine } from '../output/reap-line.ts';
@@ -64,6 +65,7 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
             adviceLines(cluster, nodes) +
             zoneLine(cluster, nodes) +
             jobLines(nodes) +
+            intentLine(nodes) +
             backupLine(cluster, Date.now()) +
             reapLine(cluster, nodes, Date.now()),
     );
@@ -277,6 +279,7 @@ function documentOf(cluster: ClusterInfo, nodes: readonly Node[]): object {
       keys: node.keys,
       bytes: node.bytes,
       hints: node.hints,
+      intents: node.intents?.keys === 0 ? undefined : node.intents,
       jobs: node.jobs,
       reaping: node.reaping,
       version: node.version,

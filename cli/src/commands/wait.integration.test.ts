@@ -41,6 +41,17 @@ test.each([
   });
 });
 
+test('only wait --no-intents waits for intents, and for a release that counts them', async () => {
+  const busy = firstNode({ intents: { keys: 2, oldestAgeMs: 5 } });
+  const faults = [busy, busy, firstNode({ intents: undefined })];
+  proxy.fault = ({ path }) => (path === '/v1/cluster/nodes' ? faults.shift() : undefined);
+  expect(await wait()).toMatchObject({ code: 0, stderr: '' });
+  expect(await wait('--no-intents')).toMatchObject({
+    code: 0,
+    stderr: expect.stringMatching(/^waiting: storage-0 has 2 intents\nwaiting: .*counts no intents\n$/),
+  });
+});
+
 test('wait does not take a cluster that has yet to grow for a healthy one', async () => {
   expect(await wait('--members', '6', '--for', '50ms')).toMatchObject({
     code: 6,

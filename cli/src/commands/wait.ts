@@ -15,6 +15,8 @@ import { clientFrom, type GlobalOptions, parseEvery } from '../support/settings.
 
 interface Options extends GlobalOptions {
   readonly members?: number;
+  /** False with `--no-intents`. */
+  readonly intents: boolean;
   readonly for: number;
 }
 
@@ -28,6 +30,8 @@ type State =
   | { readonly kind: 'waiting'; readonly why: string; readonly exit: ExitCode };
 
 const POLL_MS = 500;
+/** A coordinator has a node's count from its last heartbeat, which may precede the last transaction by this much. */
+const REPORT_AGE_MS_MAX = 2_500;
 /** A coordinator that hangs must not use up the whole wait. */
 const REQUEST_MS_MAX = 5_000;
 /** A proxy that has no backend yet responds as a wrong URL does, so the wait goes on. */
@@ -43,6 +47,7 @@ export function addWait(program: Command): void {
         'When the time is up, exits with 6, or with 5 if no coordinator responded.',
     )
     .option('--members <n>', 'also wait until the cluster has exactly this many nodes', parseMembers)
+    .option('--no-intents', 'also wait until all transactions are finished, as before a rollback')
     .addOption(
       new Option('--for <duration>', 'give up after this long').argParser(parseEvery).default(600_000, '10m'),
     );
@@ -52,8 +57,9 @@ export function addWait(program: Command): void {
 async function wait(options: Options): Promise<void> {
   const client = clientFrom(options);
   const endsMs = performance.now() + options.for;
+  if (!options.intents) await pause(REPORT_AGE_MS_MAX);
   for (let reported = ''; ; ) {
-    const state = await stateOf(client, options.members);
+    const state = await stateOf(client, options);
     if (state.kind === 'healthy') {
       const { epoch, members, warnings } = state;
       for (const warning of warnings) sayWarning(warning);
@@ -70,7 +76,7 @@ async function wait(options: Options): Promise<void> {
 }
 
 /** Throws on an error that waiting cannot mend, such as a wrong token. */
-async function stateOf(client: RawClient, members: number | undefined): Promise<State> {
+async function stateOf(client: RawClient, { members, intents }: Options): Promise<State> {
   const limit: RequestOptions = { deadlineMs: REQUEST_MS_MAX };
   try {
     // The move is read last, so that one that begins meanwhile shows in it.
@@ -83,6 +89,7 @@ async function stateOf(client: RawClient, members: number | undefined): Promise<
     const reasons = [
       ...(outage === undefined ? [] : [`writes fail (${outage.reason})`]),
       ...nodes.flatMap(shortfallOf),
+      ...(intents ? [] : nodes.flatMap(intentsOn)),
       ...ofNodes.map(({ text }) => text.replace(/\.$/, '')),
       ...(phase === null ? [] : ['data is moving']),
       ...(members === undefined || members === nodes.length
@@ -105,6 +112,12 @@ function shortfallOf(node: NodeInfo): string[] {
   if (status !== 'alive') return [`${node.name} is ${status === 'unready' ? 'not ready' : status}`];
   if (node.state !== 'active') return [`${node.name} is ${node.state}`];
   return node.diskFull === true ? [`${node.name} is out of disk space`] : [];
+}
+
+function intentsOn({ name, status, intents }: NodeInfo): string[] {
+  if (intents !== undefined)
+    return intents.keys === 0 ? [] : [`${name} has ${plural(intents.keys, 'intent')}`];
+  return status === 'alive' ? [`${name} or the coordinator runs a release that counts no intents`] : [];
 }
 
 function parseMembers(text: string): number {

@@ -231,6 +231,15 @@ data:
               summary: "Hints are over an hour old although no node is down."
               runbook: docs/operations/alerts.md#circlethintsold
               runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circlethintsold
+          - alert: CircletIntentStuck
+            expr: "max by (namespace) (circlet_intent_age) > 60"
+            for: 5m
+            labels:
+              severity: ticket
+            annotations:
+              summary: "A transaction cannot be finished, and blocks its keys."
+              runbook: docs/operations/alerts.md#circletintentstuck
+              runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletintentstuck
           - alert: CircletStoreMissing
             expr: "circlet_store_missing == 1"
             for: 0m
@@ -447,6 +456,50 @@ data:
         {
           "id": 3,
           "type": "timeseries",
+          "title": "Oldest intent",
+          "description": "How long an unfinished transaction has held a key.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 0,
+            "y": 8,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "s",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "circlet_intent_age{namespace=\"$namespace\"}",
+              "legendFormat": "{{circlet_pod}}"
+            }
+          ]
+        },
+        {
+          "id": 4,
+          "type": "timeseries",
           "title": "Rows repaired",
           "description": "Rows that anti-entropy compared and updated. The rate is low unless a node was down.",
           "datasource": {
@@ -454,7 +507,7 @@ data:
             "uid": "$source"
           },
           "gridPos": {
-            "x": 0,
+            "x": 12,
             "y": 8,
             "w": 12,
             "h": 8
@@ -498,7 +551,7 @@ data:
           ]
         },
         {
-          "id": 4,
+          "id": 5,
           "type": "timeseries",
           "title": "Vnodes to fetch",
           "description": "Remaining transfers of a move or refill. The number should fall to 0.",
@@ -507,8 +560,8 @@ data:
             "uid": "$source"
           },
           "gridPos": {
-            "x": 12,
-            "y": 8,
+            "x": 0,
+            "y": 16,
             "w": 12,
             "h": 8
           },
@@ -542,7 +595,7 @@ data:
           ]
         },
         {
-          "id": 5,
+          "id": 6,
           "type": "timeseries",
           "title": "Traffic between processes",
           "description": "Bytes sent over NATS, by purpose.",
@@ -551,7 +604,7 @@ data:
             "uid": "$source"
           },
           "gridPos": {
-            "x": 0,
+            "x": 12,
             "y": 16,
             "w": 12,
             "h": 8
@@ -586,7 +639,7 @@ data:
           ]
         },
         {
-          "id": 6,
+          "id": 7,
           "type": "timeseries",
           "title": "Rows awaiting a reap round",
           "description": "Rows with tombstones or superseded history. Each round clears most of them.",
@@ -595,8 +648,8 @@ data:
             "uid": "$source"
           },
           "gridPos": {
-            "x": 12,
-            "y": 16,
+            "x": 0,
+            "y": 24,
             "w": 12,
             "h": 8
           },

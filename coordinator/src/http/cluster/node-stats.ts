@@ -3,7 +3,7 @@ import type { HeartbeatAck } from '@circlet/shared/protocol/coordinator-node/hea
 import { JOB_DONE } from '@circlet/shared/protocol/operator-node/jobs.ts';
 import type { MajorityLoss } from '@circlet/shared/protocol/node-node/majority-loss.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import { canCommit } from '@circlet/shared/protocol/peer.ts';
+import { canCommit, intentsOf } from '@circlet/shared/protocol/peer.ts';
 import type { ClusterView } from '../../service/port.ts';
 import { isoTimeOf } from '../parse/http-date.ts';
 import { availabilityOf, isRefilling } from '../../service/availability.ts';
@@ -60,6 +60,7 @@ export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
             ? null
             : Math.max(0, ...lastReport.hintsHeld.map(({ oldestAgeMs }) => oldestAgeMs)),
       },
+      intents: reachable && lastReport ? intentsOf(lastReport) : undefined,
       reaping: { rows: lastReport?.reaping.dead ?? null, waitsFor: lastReport?.reaping.waitsFor ?? null },
       version: lastReport?.version ?? null,
     };
