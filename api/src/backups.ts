@@ -29,6 +29,8 @@ const clusterBackupSchema = z.object({
   complete: z.boolean(),
   /** Present if it was made without the `missing` nodes, and can be restored: it lacks only writes that they alone had. */
   degraded: z.literal(true).optional(),
+  /** Present if it may hold half a transaction. It is then not `complete`, and a restore needs `--allow-torn`. */
+  torn: z.literal(true).optional(),
   nodes: z.int(),
   /** The nodes whose parts are absent or unfinished. */
   missing: z.array(z.string()),

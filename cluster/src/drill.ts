@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { NodeList } from '@circlet/api/cluster.ts';
 import { degradedGuarantee } from '@circlet/shared/protocol/operator-node/backup.ts';
+import { areTorn } from '@circlet/storage/backup/catalog.ts';
 import { findNamedBackup } from '@circlet/storage/backup/find-backup.ts';
 import { restoreBackup } from '@circlet/storage/backup/restore-backup.ts';
 import { STORE_FILE } from '@circlet/storage/sqlite/store-file.ts';
@@ -26,6 +27,7 @@ export async function restoreInto(dataDir: string, location: string): Promise<vo
   if (backup.kind === 'node')
     say('This is the backup of one node, so it lacks the keys that only other nodes had.');
   else if (backup.isDegraded) say(`The backup is degraded. ${degradedGuarantee(backup.missing)}`);
+  if (areTorn(backup.parts)) say('The backup may hold half a transaction.');
   const { clusterKey } = secretsIn(dataDir);
   const keys = await restoreBackup({ parts: backup.parts, dataDir: join(dataDir, 'storage-0'), clusterKey });
   say(`Restored ${keys} keys from ${location}, including deleted and expired ones, which stay hidden.`);

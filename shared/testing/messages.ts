@@ -472,6 +472,12 @@ export function kindsOf(any: Ingredients): Kinds {
       kind: fc.constant('allHolds'),
       holds: fc.array(fc.record({ name, boot, serial: any.number, stampMs: any.number }), { maxLength: 4 }),
     }),
+    backupCut: fc.record({
+      kind: fc.constant('backupCut'),
+      group: fc.stringMatching(/^[0-9a-f]{32}$/),
+      taken: fc.array(fc.boolean(), { maxLength: 4 }),
+      isReply: fc.boolean(),
+    }),
     sweepPoll: fc.record({ kind: fc.constant('sweepPoll'), id }),
     sweepPollAck: fc.record({
       kind: fc.constant('sweepPollAck'),
@@ -526,6 +532,7 @@ export function kindsOf(any: Ingredients): Kinds {
       kind: fc.constant('clusterBackups'),
       id,
       backups: fc.array(fc.record({ ...backup, isDegraded: fc.boolean() }), { maxLength: 2 }),
+      torn: fc.option(fc.array(any.number, { maxLength: 2 }), { nil: undefined }),
       reason: fc.constantFrom('', 'access denied'),
     }),
     changeRequest: fc.record({

@@ -129,6 +129,9 @@ export const restoreOnlyOptions = {
     fallback: '',
     help: 'With --if-any, restore although another incarnation of this cluster has made later backups, up to this one.',
   }),
+  allowTorn: flag({
+    help: 'Create a cluster from backups that may hold half a transaction: a torn cluster backup, or the backups of single nodes.',
+  }),
   mergeForeign: flag({
     help: "Merge the rows into a cluster of another incarnation, where the backup's writes and deletes then replace values. Without it, the node drops such rows.",
   }),

@@ -1,13 +1,16 @@
 import { type BackupState, NO_BACKUPS } from '@circlet/shared/protocol/operator-node/backup.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
+import type { SliceSize } from '../src/core/background/job.ts';
 import type { BackupGroup, Backups } from '../src/core/backup/backups.ts';
 import { Hold } from '../src/core/backup/hold.ts';
 import { hasReapedSince, piecesOf } from '../src/core/backup/pieces.ts';
+import type { CutState } from '../src/core/backup/snapshot.ts';
 import type { Store } from '../src/core/store/store.ts';
 
 export interface MadeBackup {
   readonly epoch: number;
   readonly group: BackupGroup | undefined;
+  readonly cut: CutState | undefined;
   readonly pieces: readonly Uint8Array[];
 }
 
@@ -22,6 +25,7 @@ export class SteppedBackups implements Backups {
   readonly hold = new Hold();
   hasEarlierData: boolean | undefined = false;
   readonly made: MadeBackup[] = [];
+  slice: SliceSize = { rows: 256, bytes: 256 * 1024 };
   /** Copies the next piece of the running backup, if there is one. */
   step: () => void = () => undefined;
   private readonly store: Store;
@@ -35,19 +39,20 @@ export class SteppedBackups implements Backups {
   }
 
   begin({ epoch }: Topology, group?: BackupGroup): void {
-    const [reader, pieces] = [piecesOf(this.store), [] as Uint8Array[]];
+    const { snapshot } = this.hold;
+    const [reader, pieces] = [piecesOf(this.store, () => this.slice, snapshot), [] as Uint8Array[]];
     this.state = { ...this.state, status: 'running' };
     this.schedule = 'later';
     this.step = () => {
       const { value: piece } = reader.next();
       if (piece !== undefined) {
-        this.hold.onCopied(piece.table);
+        this.hold.onCopied(piece.scanning);
         pieces.push(piece.encoded);
         return;
       }
       const isPart = this.hold.keepsRows && !hasReapedSince(this.store, epoch);
+      this.made.push({ epoch, pieces, group: isPart ? group : undefined, cut: snapshot?.state });
       this.hold.end();
-      this.made.push({ epoch, pieces, group: isPart ? group : undefined });
       this.state = { ...this.state, status: 'done' };
       this.step = () => undefined;
     };

@@ -17,12 +17,14 @@ export const CLUSTER_COLUMNS: readonly Column<ClusterBackup>[] = [
   { title: 'CLUSTER BACKUP', value: ({ name }) => name },
   { title: 'NODES', value: ({ nodes }) => String(nodes), align: 'right' },
   { title: 'SIZE', value: ({ bytes }) => formatBytes(bytes), align: 'right' },
-  {
-    title: 'STATUS',
-    value: ({ complete, degraded, missing }) =>
-      complete ? 'complete' : `${degraded === true ? 'degraded: without' : 'lacks'} ${missing.join(', ')}`,
-  },
+  { title: 'STATUS', value: statusOf },
 ];
+
+function statusOf({ complete, degraded, torn, missing }: ClusterBackup): string {
+  if (complete) return 'complete';
+  if (torn === true) return degraded === true ? `torn: without ${missing.join(', ')}` : 'torn';
+  return `${degraded === true ? 'degraded: without' : 'lacks'} ${missing.join(', ')}`;
+}
 
 /** Who made a backup that was found in a location. */
 export interface Maker {

@@ -80,7 +80,7 @@ async function listAt(location: string, names: readonly string[], options: Optio
     singleBackups.length > 0 && formatTable([...SINGLE_COLUMNS, ...makers], singleBackups),
   ];
   await writeData(tables.filter(Boolean).join('\n'));
-  explainDegraded(backups);
+  explainStatus(backups);
   if (generations > 1)
     say(
       `These are the backups of ${generations} incarnations. Each restore creates a new cluster, and so does a drill.`,
@@ -91,8 +91,10 @@ async function listAt(location: string, names: readonly string[], options: Optio
     );
 }
 
-function explainDegraded(backups: readonly ClusterBackup[]): void {
-  const last = backups.findLast(({ degraded }) => degraded === true);
+function explainStatus(backups: readonly ClusterBackup[]): void {
+  if (backups.some(({ torn }) => torn === true))
+    say('A torn backup may hold half a transaction, so restoring it needs --allow-torn.');
+  const last = backups.findLast(({ degraded, torn }) => degraded === true && torn !== true);
   if (last !== undefined)
     say(
       printable(
@@ -103,10 +105,10 @@ function explainDegraded(backups: readonly ClusterBackup[]): void {
 
 async function verify(location: string, { o }: Options): Promise<void> {
   const verified = await (await import('../backups/offline/inspect.ts')).verify(location);
-  const { kind, degraded, nodes, rows, bytes } = verified;
+  const { kind, degraded, torn, nodes, rows, bytes } = verified;
   const what =
     kind === 'cluster'
-      ? `a ${degraded === true ? 'degraded' : 'complete'} backup of ${plural(nodes.length, 'node')}`
+      ? `a ${torn === true ? 'torn' : degraded === true ? 'degraded' : 'complete'} backup of ${plural(nodes.length, 'node')}`
       : `a backup of ${nodes[0]} alone`;
   if (o === 'json') await writeJson(verified);
   else
@@ -132,7 +134,9 @@ async function make(client: AdminClient, options: Options, names: readonly strin
     }),
   );
   const isNew = ({ name }: ClusterBackup): boolean =>
-    before?.some((each) => each.name === name && (each.complete || each.degraded === true)) === false;
+    before?.some(
+      (each) => each.name === name && (each.complete || each.degraded === true || each.torn === true),
+    ) === false;
   const made = isAll ? (await clusterBackups(client, sayWarning))?.slice(-1).filter(isNew) : undefined;
   await show(options, ended, made);
   const unsuccessful = ended.filter(({ outcome }) => outcome !== 'done');
@@ -144,11 +148,15 @@ async function make(client: AdminClient, options: Options, names: readonly strin
       ? printable(
           `${made[0].missing.join(', ')} took no part in the cluster backup: run it again when "circlet wait" returns.`,
         )
-      : NOT_COMPLETE;
+      : made?.[0]?.torn === true
+        ? TORN
+        : NOT_COMPLETE;
   if (options.requireComplete === true) throw new Failure(why, EXIT.failure);
   if (made !== undefined) sayWarning(why);
 }
 
+const TORN =
+  'the cluster backup is torn: look for backup_torn or row_suspect in the logs of the nodes, and run it again.';
 const NOT_COMPLETE =
   'every node has a backup, but they are not a complete cluster backup. That needs nodes of this release that share one ' +
   'location and start together. If they do, run it again.';
@@ -195,5 +203,5 @@ async function show(
   await writeData(formatTable(NODE_COLUMNS, states));
   if (backups !== undefined && backups.length > 0)
     await writeData(`\n${formatTable(CLUSTER_COLUMNS, backups)}`);
-  explainDegraded(backups ?? []);
+  explainStatus(backups ?? []);
 }

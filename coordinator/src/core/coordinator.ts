@@ -325,6 +325,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           this.forwarder.onResponse(from.name, message.id, {
             kind: 'backups',
             backups,
+            torn: message.kind === 'clusterBackups' ? message.torn : undefined,
             reason: message.reason,
           });
           break;

@@ -126,6 +126,7 @@ const NAMES: Readonly<Record<MessageKind, TrafficName>> = {
   backupListResponse: 'operators',
   clusterBackups: 'operators',
   allHolds: 'membership',
+  backupCut: 'membership',
   sweepPoll: 'membership',
   sweepPollAck: 'membership',
   sweepCheck: 'membership',

@@ -33,7 +33,7 @@ import {
   backupRequest,
   clusterBackups,
 } from './operator-node/backup.ts';
-import { backupHold, allHolds } from './node-node/backup-hold.ts';
+import { backupCut, backupHold, allHolds } from './node-node/backup-hold.ts';
 import { candidate, moved, draining } from './node-node/change.ts';
 import {
   changeRequest,
@@ -177,6 +177,7 @@ const schemas = {
   proposeStep: [130, proposeStep],
   stepReply: [131, stepReply],
   sweepIntents: [140, sweepIntents],
+  backupCut: [145, backupCut],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;

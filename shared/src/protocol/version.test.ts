@@ -168,7 +168,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '0d9d5b931da3926bfda611f9516d516698229bdafaf321cbaf91a9ef2107025c',
+      '8d08c33505aace479e72875821258092315a1c9108bb4d721be5b0fd42997dfb',
     );
   });
 
@@ -312,6 +312,7 @@ describe('message tags', () => {
       '130 proposeStep',
       '131 stepReply',
       '140 sweepIntents',
+      '145 backupCut',
     ]);
   });
 });

@@ -123,8 +123,8 @@ export const BACKUP_MUTANTS: readonly Mutant[] = [
     name: 'no-degraded-backups',
     breaks: 'rule 40: there is no cluster backup while a node is down',
     file: 'storage/src/core/backup/backup-barrier.ts',
-    from: 'isEnough(attempt) ?',
-    to: 'Boolean(0) ?',
+    from: 'if (isEnough(attempt))',
+    to: 'if (Boolean(0))',
     killedBy: MODEL,
   },
   {

@@ -1,5 +1,6 @@
 import type { ClusterBackupSummary } from '@circlet/shared/protocol/operator-node/backup.ts';
 import { isRestoredFounder, sourceOfDisk } from '@circlet/shared/ring/founding.ts';
+import { isCut } from '../core/backup/cut.ts';
 import { NoManifest } from './manifest.ts';
 import { type BackupName, markersIn, parseFolder, shortIdOf } from './names.ts';
 import { type NodeBackup, openBackup } from './read-backup.ts';
@@ -28,10 +29,25 @@ export interface ClusterBackup extends ClusterBackupSummary {
   /** When its first part began. */
   readonly begunMs: number;
   readonly parts: readonly ListedBackup[];
+  /** It has all the parts that were planned, but may hold half a transaction. */
+  readonly isTorn: boolean;
 }
 
-export const isComplete = ({ missing }: ClusterBackup): boolean => missing.length === 0;
-export const isRestorable = (backup: ClusterBackup): boolean => isComplete(backup) || backup.isDegraded;
+export const isComplete = ({ missing, isTorn }: ClusterBackup): boolean => missing.length === 0 && !isTorn;
+export const isRestorable = ({ missing, isDegraded }: ClusterBackup): boolean =>
+  missing.length === 0 || isDegraded;
+
+export const haveTransactions = (parts: readonly NodeBackup[]): boolean =>
+  parts.some(({ manifest }) => manifest.hasTransactions === true);
+
+/** Returns whether these backups together may hold half a transaction. Only all parts of one cut cannot (rule 56). */
+export function areTorn(parts: readonly NodeBackup[]): boolean {
+  if (!haveTransactions(parts)) return false;
+  const group = parts[0]?.manifest.partOf;
+  if (group === undefined || parts.some(({ manifest }) => manifest.partOf?.id !== group.id)) return true;
+  const byNode = new Map(parts.map(({ manifest }) => [manifest.node, manifest.partOf?.cut]));
+  return !isCut(group, [...byNode.values()]);
+}
 
 const PARALLEL_READS = 8;
 
@@ -110,6 +126,7 @@ export function clusterBackupsIn(all: readonly ListedBackup[]): readonly Cluster
       parts,
       missing,
       isDegraded: missing.length > 0 && missing.every((node) => absent.includes(node)),
+      isTorn: missing.every((node) => absent.includes(node)) && areTorn(parts),
       bytes: parts.reduce((sum, { manifest }) => sum + manifest.bytes, 0),
     };
   });

@@ -168,6 +168,7 @@ class Months {
     const reader = { generation: undefined, isDead: false, isStalled: false };
     return this.finish(
       planRestore({
+        allowTorn: false,
         paths: [path],
         open: (root) => Promise.resolve(this.location.open(reader, root === '/' ? '' : `${root.slice(1)}/`)),
         ownLocation: undefined,

@@ -3,12 +3,13 @@ import { NODE_NAME } from '@circlet/shared/causality/dot.ts';
 import type { Identity } from '@circlet/shared/host/outbox.ts';
 import { REPLICAS_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { BackupGroup } from '../core/backup/backups.ts';
+import type { CutState } from '../core/backup/snapshot.ts';
 import { CLUSTER_BACKUP_NAME } from './names.ts';
 import { NoSuchFile, type Repository } from './repository/repository.ts';
 
 /** The content of `backup.json`. It is written last, so a folder without it is not a backup. */
 export interface Manifest {
-  readonly format: typeof FORMAT;
+  readonly format: typeof FORMAT | typeof FORMAT_WITH_INTENTS;
   readonly cluster: string;
   /** Identifies the cluster's name and key, which a cluster that is restored from this one may share. */
   readonly clusterMark: string;
@@ -32,6 +33,8 @@ export interface Manifest {
   readonly bytes: number;
   /** The cluster backup that this is a valid part of. Earlier releases ignore it. */
   readonly partOf?: PartOf | undefined;
+  /** Present if the node has ever served a transaction, or has an intent. */
+  readonly hasTransactions?: true;
 }
 
 /**
@@ -39,6 +42,8 @@ export interface Manifest {
  * checksum. Format 1 was never released.
  */
 export const FORMAT = 2;
+/** The same, with a row that has an intent. Releases up to 0.3.0 could not serve its key, and refuse this format. */
+export const FORMAT_WITH_INTENTS = 3;
 export const HEADER_BYTES = 8;
 export const MANIFEST_FILE = 'backup.json';
 export const ROWS_FILE = 'rows';
@@ -71,12 +76,13 @@ export async function readManifest(repository: Repository, folder: string): Prom
     const Unusable = error instanceof NoSuchFile ? NoManifest : BackupUnusable;
     throw new Unusable(`${location} is not a complete backup (${error.message}): use another one`);
   }
-  if (typeof parsed['format'] === 'number' && parsed['format'] !== FORMAT)
+  const isKnown = parsed['format'] === FORMAT || parsed['format'] === FORMAT_WITH_INTENTS;
+  if (typeof parsed['format'] === 'number' && !isKnown)
     throw new BackupUnusable(
       `${path} has format ${parsed['format']}: restore it with the version that made it`,
     );
   const isValid =
-    parsed['format'] === FORMAT &&
+    isKnown &&
     STRING_FIELDS.every((name) => typeof parsed[name] === 'string') &&
     COUNT_FIELDS.every((name) => Number.isSafeInteger(parsed[name]) && (parsed[name] as number) >= 0) &&
     Date.parse(parsed['begun'] as string) >= 0 &&
@@ -105,4 +111,8 @@ function isGroup({ id, name, generation, nodes, absent, replicas }: Record<strin
 }
 
 /** A {@link BackupGroup} as the format stores it. */
-type PartOf = Omit<BackupGroup, 'stampMs'> & { readonly name: string };
+type PartOf = Omit<BackupGroup, 'stampMs'> & {
+  readonly name: string;
+  /** Present if this part's atomic rows are its snapshot for the cut (rule 56). */
+  readonly cut?: CutState | undefined;
+};

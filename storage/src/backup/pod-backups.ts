@@ -68,7 +68,7 @@ export class PodBackups implements Backups {
     return (
       backups && {
         completeMs: backups.findLast(isComplete)?.begunMs ?? 0,
-        degradedMs: backups.findLast(({ isDegraded }) => isDegraded)?.begunMs ?? 0,
+        degradedMs: backups.findLast(({ isDegraded, isTorn }) => isDegraded && !isTorn)?.begunMs ?? 0,
         everyMs: this.options.everyMs || DAILY_MS,
       }
     );
@@ -84,7 +84,16 @@ export class PodBackups implements Backups {
     const isOver = (sinceMs: number, ms: number) => nowMs - sinceMs >= ms || nowMs < sinceMs;
     if (status === 'failed' && !isOver(startedMs, RETRY_MS)) return 'later';
     if (isOver(lastCompleteMs, everyMs)) return status === 'failed' ? 'retry' : 'due';
+    if (this.isLastToRepeat) return isOver(lastCompleteMs, RETRY_MS) ? 'due' : 'soon';
     return isOver(last.completeMs, everyMs / 2) ? 'soon' : 'later';
+  }
+
+  /** A torn backup is repeated only once, because its cause may last, and reap rounds wait for every backup. */
+  private get isLastToRepeat(): boolean {
+    const backups = this.housekeeper?.own?.ofCluster ?? [];
+    const last = backups.at(-1);
+    if (last?.isTorn !== true || backups.at(-2)?.isTorn === true) return false;
+    return last.parts.some(({ manifest }) => Date.parse(manifest.begun) === this.state.lastCompleteMs);
   }
 
   get nextStampMs(): number {
@@ -97,7 +106,7 @@ export class PodBackups implements Backups {
 
   begin(topology: Topology, group?: BackupGroup): void {
     if (this.current.status === 'running') return;
-    const begun = new Date();
+    const begun = new Date(this.hold.snapshot?.wallMs ?? Date.now());
     const { store } = this.options;
     const total = Math.round(store.count('rows') / (store.countedShare ?? 1)) + store.count('hints');
     this.update({ status: 'running', startedMs: begun.getTime(), copied: 0, total, reason: '' });
@@ -109,8 +118,11 @@ export class PodBackups implements Backups {
     const listing =
       this.housekeeper?.list() ?? Promise.reject(new Error('it has not joined the cluster yet'));
     void listing.then(
-      ({ ofCluster }) =>
-        onListed(to, { id, backups: ofCluster.slice(-CLUSTER_BACKUPS_LISTED_MAX), reason: '' }),
+      ({ ofCluster }) => {
+        const backups = ofCluster.slice(-CLUSTER_BACKUPS_LISTED_MAX);
+        const torn = backups.flatMap(({ isTorn }, i) => (isTorn ? [i] : []));
+        return onListed(to, { id, backups, reason: '', ...(torn.length > 0 && { torn }) });
+      },
       (error: unknown) => onListed(to, { id, backups: [], reason: reasonOf(error) }),
     );
   }
@@ -186,6 +198,10 @@ export class PodBackups implements Backups {
     const { signal } = this.closing;
     const stampMs = this.stampMsFrom(group?.stampMs ?? begun.getTime());
     this.earliestStampMs = stampMs + 1_000;
+    const whyTorn =
+      this.hold.snapshot === undefined
+        ? 'too many members were absent, or one did not confirm its snapshot in time'
+        : 'atomic keys changed faster than the backup location took their old values';
     try {
       const manifest = await housekeeper.folders.create(stampMs, signal, (folder) =>
         this.write(folder, begun, topology, group),
@@ -201,6 +217,8 @@ export class PodBackups implements Backups {
         ...(partOf?.absent && { without: partOf.absent.join(',') }),
       };
       this.options.log({ level: 'info', event: 'backup_done', fields });
+      if (manifest.hasTransactions && partOf !== undefined && partOf.cut === undefined)
+        this.options.log({ level: 'warn', event: 'backup_torn', fields: { reason: whyTorn } });
     } catch (error) {
       this.hold.end();
       if (!signal.aborted) this.onFailure(error);
@@ -216,8 +234,10 @@ export class PodBackups implements Backups {
   ): Promise<Manifest> {
     const { repository, store, origin } = this.options;
     const { epoch, replicas, generation } = topology;
+    const { snapshot } = this.hold;
     return await writeBackup({
       store,
+      snapshot,
       repository,
       folder,
       origin: { ...origin, founding: hexOfGeneration(generation), replicas, epoch },
@@ -228,10 +248,11 @@ export class PodBackups implements Backups {
       },
       onAllRead: () => {
         const hasHeld = this.hold.keepsRows;
+        const cut = snapshot?.state;
         this.hold.end();
         if (group === undefined || !hasHeld || hasReapedSince(store, epoch)) return undefined;
         const { stampMs, ...rest } = group;
-        return { name: timestampOf(stampMs), ...rest };
+        return { name: timestampOf(stampMs), ...rest, cut };
       },
       nextTurn: this.options.nextTurn,
       signal: this.closing.signal,

@@ -191,7 +191,7 @@ it('a backup with other secrets is restored only by its name and with --new-secr
 
 it('if the newest backup is unreadable, only an unattended restore takes an older one, and only to rejoin', async () => {
   place(RELEASE.format6, 'a-2026-12-16T060000Z');
-  place(RELEASE.format6, `a-${NAME}`, { format: 3 });
+  place(RELEASE.format6, `a-${NAME}`, { format: 4 });
   await expect(run('a', backups)).rejects.toThrow('restore it with the version that made it');
   const { keys, store } = await run('a', backups, '--if-any', '--initial-members', 'a');
   expect(keys).toBe(5);
@@ -215,4 +215,63 @@ it('an unattended restore finds in the node’s own location that a backup from 
     said: expect.stringContaining(`CIRCLET_DESPITE_BACKUP=${later}`),
   });
   expect(await run('a', ...args, '--despite-backup', later)).toMatchObject({ keys: 5 });
+});
+
+/** Places the parts of a, b and c, with N=3. Only a has served a transaction. */
+function placeCuts(cuts: readonly (string | undefined)[], ofFirst: object = { hasTransactions: true }): void {
+  const nodes = ['a', 'b', 'c'];
+  const group = { ...partOf, nodes, absent: nodes.slice(cuts.length), replicas: 3 };
+  for (const [i, cut] of cuts.entries())
+    place(RELEASE.format6, `${nodes[i]}-${NAME}`, {
+      replicas: 3,
+      partOf: { ...group, cut },
+      ...(i === 0 && ofFirst),
+    });
+}
+
+// @rule 56
+it('a torn backup is restored only with --allow-torn, and none is torn without transactions', async () => {
+  for (const cuts of [
+    ['whole', 'gaps'],
+    ['whole', 'gaps', 'gaps'],
+    ['whole', 'whole', undefined],
+  ]) {
+    const args = [join(backups, NAME), '--initial-members', 'x'];
+    placeCuts(cuts);
+    await expect(run('x', ...args)).rejects.toThrow('is torn, so it may hold half a transaction');
+    expect(await run('x', ...args, '--allow-torn')).toMatchObject({
+      keys: 5,
+      said: expect.stringContaining('half applied'),
+    });
+    placeCuts(cuts, {});
+    expect(await run('x', ...args)).toMatchObject({ keys: 5 });
+  }
+});
+
+it('a cut is restored, but neither some of its parts nor a later backup with it', async () => {
+  placeCuts(['whole', 'whole', 'gaps']);
+  const later = place(RELEASE.format6, 'a-2026-12-18T060000Z', { founding: '01' });
+  const [cut, a, b] = [join(backups, NAME), join(backups, `a-${NAME}`), join(backups, `b-${NAME}`)];
+  expect(await run('x', cut, '--initial-members', 'x')).toMatchObject({ keys: 5 });
+  for (const paths of [
+    [cut, later],
+    [a, b],
+    [a, b, b],
+  ])
+    await expect(run('x', ...paths, '--initial-members', 'x')).rejects.toThrow('not of one moment');
+});
+
+it('after transactions, own backups found a cluster only if they are one cut and every node has every key', async () => {
+  const mayFound = async (...args: string[]) => {
+    const { store } = await run('a', ...args, '--initial-members', 'a,b,c');
+    return store?.readMeta(ONLY_TO_REJOIN) === undefined;
+  };
+  placeCuts(['whole', 'whole', 'whole'], { hasTransactions: true, replicas: 2 });
+  expect(await mayFound(backups)).toBe(false);
+  placeCuts(['whole', 'whole', 'whole']);
+  expect(await mayFound(backups)).toBe(true);
+  expect(await mayFound(join(backups, `a-${NAME}`))).toBe(false);
+  place(RELEASE.format6, 'b-2026-12-18T060000Z', { founding: '01' });
+  expect(await mayFound(backups)).toBe(false);
+  expect(await mayFound(backups, '--allow-torn')).toBe(true);
 });

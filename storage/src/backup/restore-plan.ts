@@ -1,5 +1,12 @@
 import { degradedGuarantee } from '@circlet/shared/protocol/operator-node/backup.ts';
-import { Catalog, clusterBackupsIn, isComplete, type ListedBackup } from './catalog.ts';
+import {
+  areTorn,
+  Catalog,
+  clusterBackupsIn,
+  haveTransactions,
+  isComplete,
+  type ListedBackup,
+} from './catalog.ts';
 import { findBackup, type Found, type OpenLocation } from './find-backup.ts';
 import { BackupUnusable } from './manifest.ts';
 import { leftMarkerOf, parseClusterBackupPath } from './names.ts';
@@ -18,6 +25,7 @@ export interface RestoreRequest {
   readonly ifAny: boolean;
   readonly newSecrets: boolean;
   readonly mergeForeign: boolean;
+  readonly allowTorn: boolean;
   readonly despiteBackup: string;
 }
 
@@ -31,6 +39,9 @@ export type RestorePlan =
       readonly notes: readonly string[];
     }
   | { readonly kind: 'cluster'; readonly parts: readonly NodeBackup[]; readonly notes: readonly string[] };
+
+const ALLOW_TORN = 'accept that with --allow-torn (CIRCLET_ALLOW_TORN=true)';
+const ONLY_REJOINS = `the node can rejoin a running cluster, but creates none, because the backups of single nodes may hold half a transaction. To create a cluster, empty the data directory, and name a cluster backup, or ${ALLOW_TORN}`;
 
 const skip = (why: string): RestorePlan => ({ kind: 'skip', why });
 
@@ -59,9 +70,17 @@ export async function planRestore(request: RestoreRequest): Promise<RestorePlan>
       `${paths[0]} may have been restored already, because another incarnation of this cluster made ${locationOf(successor)} since. Name a later backup, unless that incarnation was a drill, or set CIRCLET_DESPITE_BACKUP=${successor.stamp} to restore this one regardless`,
     );
   checkOrigins(parts, request);
-  if (only?.kind === 'node') return { ...only, isOnlyToRejoin: false, notes: [] };
+  const isTorn = areTorn(parts);
+  const isRefused = isTorn && !request.allowTorn;
+  if (only?.kind === 'node')
+    return { ...only, isOnlyToRejoin: isRefused, notes: isRefused ? [ONLY_REJOINS] : [] };
+  if (isRefused)
+    throw new BackupUnusable(
+      `${only === undefined ? 'these backups are not of one moment, so they' : `${paths[0]} is torn, so it`} may hold half a transaction: name only one cluster backup that is not torn, or ${ALLOW_TORN}`,
+    );
   const notes =
     only?.isDegraded === true ? [`the backup is degraded. ${degradedGuarantee(only.missing)}`] : [];
+  if (isTorn) notes.push('transactions that ran while these backups were made may be half applied');
   return { kind: 'cluster', parts, notes };
 }
 
@@ -137,6 +156,7 @@ async function planNewest(catalog: Catalog, request: RestoreRequest): Promise<Re
     notes.push(
       `a newer backup is unreadable, so the node can only rejoin a running cluster: ${newer.error.message}`,
     );
+  if (!request.allowTorn && wouldTear(newest, ofGeneration, founders)) notes.push(ONLY_REJOINS);
   const isGuess = notes.length > 0;
   // If all nodes come here, the founders must not start a cluster on their share of the keys. For a backup that a node
   // made alone the members are a guess, which may overrule only a restore that nobody watches.
@@ -152,4 +172,14 @@ async function planNewest(catalog: Catalog, request: RestoreRequest): Promise<Re
       `${locationOf(larger)} is from an earlier disk and has ${larger.manifest.rows} keys: if all replicas were lost with that disk, empty the data directory and restore that backup instead`,
     );
   return { kind: 'node', parts: [newest], isOnlyToRejoin: isGuess || lacksKeys, notes };
+}
+
+/**
+ * Returns whether founders that each take their own newest backup may tear a transaction. Even the parts of a cut are
+ * safe only if every node owns every key: a primary that is still on its way as a hint would count as aborted.
+ */
+function wouldTear(own: ListedBackup, all: readonly ListedBackup[], founders: readonly string[]): boolean {
+  const taken = founders.flatMap((name) => all.findLast(({ node }) => node === name) ?? []);
+  if (!haveTransactions(taken)) return false;
+  return areTorn(taken) || taken.length < founders.length || founders.length > (own.manifest.replicas ?? 0);
 }

@@ -24,7 +24,9 @@ export function outdatedBackups(
       name > (complete.at(-keep)?.name ?? '') &&
       unreadable.some((each) => missing.includes(each.node) && each.stamp >= name),
   );
-  const keptWhole = [...complete.slice(-keep), ...all.filter(isRestorable).slice(-1), ...mayBeComplete];
+  const restorable = all.filter(isRestorable);
+  const newest = [...restorable.slice(-1), ...restorable.filter(({ isTorn }) => !isTorn).slice(-1)];
+  const keptWhole = [...complete.slice(-keep), ...newest, ...mayBeComplete];
   const newerParts = own.filter(
     ({ manifest }) => (manifest.partOf?.name ?? '') > (complete.at(-1)?.name ?? ''),
   );

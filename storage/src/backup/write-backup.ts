@@ -1,8 +1,17 @@
 import { crc32 } from 'node:zlib';
 import type { SliceSize } from '../core/background/job.ts';
 import { piecesOf } from '../core/backup/pieces.ts';
+import type { Snapshot } from '../core/backup/snapshot.ts';
+import { hasServedTransactions } from '../core/backup/transaction-record.ts';
 import type { Store, Table } from '../core/store/store.ts';
-import { FORMAT, HEADER_BYTES, type Manifest, MANIFEST_FILE, ROWS_FILE } from './manifest.ts';
+import {
+  FORMAT,
+  FORMAT_WITH_INTENTS,
+  HEADER_BYTES,
+  type Manifest,
+  MANIFEST_FILE,
+  ROWS_FILE,
+} from './manifest.ts';
 import type { Repository } from './repository/repository.ts';
 
 /**
@@ -12,11 +21,12 @@ import type { Repository } from './repository/repository.ts';
  */
 export interface BackupOptions {
   readonly store: Store;
+  readonly snapshot?: Snapshot | undefined;
   readonly repository: Repository;
   readonly folder: string;
   readonly origin: Pick<Manifest, 'cluster' | 'clusterMark' | 'founding' | 'replicas' | 'node' | 'epoch'>;
   readonly begun: Date;
-  /** Called for each piece, with its table and the number of rows and hints read so far. */
+  /** Called for each piece, with the table that is being scanned and the number of rows and hints read so far. */
   readonly progress: (table: Table, entries: number) => void;
   /** Called right after the last piece has been read. Returns the cluster backup that this one is a part of. */
   readonly onAllRead: () => Manifest['partOf'];
@@ -29,28 +39,41 @@ export async function writeBackup(options: BackupOptions): Promise<Manifest> {
   const { repository, folder, begun, origin, store, signal, progress } = options;
   const copied = { rows: 0, hints: 0, damaged: 0, bytes: 0 };
   let partOf: Manifest['partOf'];
+  const found = { intent: false, transactions: false };
 
   async function* rows(): AsyncGenerator<Uint8Array> {
     let size: SliceSize;
-    for (const pieces = piecesOf(store, () => size); ; ) {
+    let needsTurn = true;
+    for (const pieces = piecesOf(store, () => size, options.snapshot); ; ) {
       signal.throwIfAborted();
-      size = await options.nextTurn();
+      if (needsTurn) size = await options.nextTurn();
       signal.throwIfAborted();
       const { value: piece } = pieces.next();
       if (piece === undefined) break;
+      needsTurn = piece.isLastOfTurn;
+      found.intent ||= piece.hasIntent;
       copied[piece.table] += piece.entries;
       copied.damaged += piece.damaged;
       copied.bytes += HEADER_BYTES + piece.encoded.length;
-      progress(piece.table, copied.rows + copied.hints);
+      progress(piece.scanning, copied.rows + copied.hints);
       yield headerOf(piece.encoded);
       yield piece.encoded;
     }
+    found.transactions = found.intent || hasServedTransactions(store);
     partOf = options.onAllRead();
   }
 
   await repository.write(`${folder}/${ROWS_FILE}`, rows(), signal);
   const times = { begun: begun.toISOString(), done: new Date().toISOString() };
-  const manifest: Manifest = { format: FORMAT, ...origin, disk: store.disk, ...times, ...copied, partOf };
+  const manifest: Manifest = {
+    format: found.intent ? FORMAT_WITH_INTENTS : FORMAT,
+    ...origin,
+    disk: store.disk,
+    ...times,
+    ...copied,
+    partOf,
+    ...(found.transactions && { hasTransactions: true }),
+  };
   await repository.write(
     `${folder}/${MANIFEST_FILE}`,
     [Buffer.from(`${JSON.stringify(manifest, null, 2)}\n`)],

@@ -269,6 +269,7 @@ export class Components {
     const { step, repairer, intents } = this;
     return {
       changed: (at, before, after) => {
+        this.backupBarrier.onRowChanged(at, before);
         trees.changed(at, before, after);
         usage.changed(at, before, after);
         intents.onRow(at, after);
@@ -277,6 +278,7 @@ export class Components {
         if (isInternal(at.key)) this.coordinators.announce(step, 'bucketsChanged');
       },
       replaced: (at) => {
+        this.backupBarrier.onRowChanged(at, 'corrupt');
         trees.replaced(at);
         usage.replaced(at, step);
         repairer.onReplaced(at.prefix);

@@ -9,6 +9,7 @@ export type StorageTimer =
   | { readonly kind: 'swim'; readonly timer: SwimTimer }
   | { readonly kind: 'founding' }
   | { readonly kind: 'tick' }
+  | { readonly kind: 'cut' }
   /** The next step of background work; see `background/runner.ts`. */
   | { readonly kind: 'job'; readonly id: number }
   | { readonly kind: 'readiness' };

@@ -61,7 +61,11 @@ export const JOBS: Readonly<Record<JobName, Job>> = {
   own_hints: {
     rows: 'scattered',
     isWriting: true,
-    isDue: (node) => trusted(node)?.ownHints.isScanned === false && !node.hasOutdatedRows,
+    // A merged hint may be deleted, and a backup's snapshot lacks the row that it went into.
+    isDue: (node) =>
+      trusted(node)?.ownHints.isScanned === false &&
+      !node.hasOutdatedRows &&
+      !node.backupBarrier.isHoldingHints,
     run: (node, step, size) => trusted(node)?.ownHints.runSlice(step, size),
   },
   verify: {

@@ -233,6 +233,9 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
         this.tick();
         this.effects.push(after(TICK_MS, { kind: 'tick' }));
         break;
+      case 'cut':
+        this.components.backupBarrier.onCutTimer(this);
+        break;
       case 'job':
         runner.onTimer(this, timer.id);
         break;

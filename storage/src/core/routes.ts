@@ -64,6 +64,17 @@ const replicaRequest: Route<ReplicaRequest> = {
   handle: (node, step, from, message) => node.replicaServer.handle(step, from, message),
 };
 
+/** The beginning of a cluster backup delays the replies to the steps of transactions (rule 56). */
+const mayBeStep: Route<MessageOf<'proposeStep'> | MessageOf<'vote'>> = {
+  ...replicaRequest,
+  handle: (node, step, from, message) => {
+    const first = step.effects.length;
+    node.replicaServer.handle(step, from, message);
+    if (message.kind === 'proposeStep' || message.isStep === true)
+      node.backupBarrier.onTransactionStep(step, first);
+  },
+};
+
 const hintedHandoff: Route<HintMessage> = {
   from: 'storage',
   requires: [peer, member, rowsAreCurrent],
@@ -129,8 +140,8 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   browse: replicaRequest,
   propose: replicaRequest,
   proposeTtl: replicaRequest,
-  proposeStep: replicaRequest,
-  vote: replicaRequest,
+  proposeStep: mayBeStep,
+  vote: mayBeStep,
   changes: {
     from: 'coordinator',
     requires: [],
@@ -349,7 +360,12 @@ export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kin
   allHolds: {
     from: 'storage',
     requires: [peer, member, senderIsMember],
-    handle: (node, _step, _from, message) => node.backupBarrier.onAllHolds(message),
+    handle: (node, step, _from, message) => node.backupBarrier.onAllHolds(step, message),
+  },
+  backupCut: {
+    from: 'storage',
+    requires: [peer, member, senderIsMember],
+    handle: (node, step, from, message) => node.backupBarrier.onCut(step, from.name, message),
   },
   backupListRequest: {
     from: 'coordinator',

@@ -55,12 +55,13 @@ export class ModelCluster {
     const { location, newId, clusterMark, keep, everyMs } = this.options;
     const user = { generation: this.generation, isDead: false, isStalled: false };
     const listed: ClusterBackups[] = [];
+    const store = this.stores.get(name) ?? this.newStore(name);
     const backups = new PodBackups({
       nextTurn: () => Promise.resolve({ rows: 256, bytes: 256 * 1024 }),
       repository: location.open(user),
       keep,
       everyMs,
-      store: this.stores.get(name) ?? this.newStore(name),
+      store,
       origin: { cluster: 'shop', clusterMark, node: name },
       log: () => undefined,
       onListed: (_, response) => listed.push(response),
@@ -68,11 +69,12 @@ export class ModelCluster {
     const boot = newId();
     const barrier = new BackupBarrier({
       name,
-      options: { boot, clusterKey: DIGEST_KEY, backups },
+      options: { boot, clusterKey: DIGEST_KEY, store, backups },
       ring: this.ring,
       isMember: true,
       readiness: { ready: true },
-      replicas: { mayHaveLostCommits: false },
+      replicas: { mayHaveLostCommits: false, mutations: 0 },
+      changes: { stamps: { present: { stamp: 0 } } },
     });
     this.running.set(name, Object.assign(user, { boot, backups, barrier, listed }));
   }
@@ -93,7 +95,11 @@ export class ModelCluster {
   }
 
   tick(): void {
-    for (const name of NODES) this.handle(name, (barrier, step) => barrier.tick(step));
+    for (const name of NODES)
+      this.handle(name, (barrier, step) => {
+        barrier.onCutTimer(step);
+        barrier.tick(step);
+      });
   }
 
   private handle(name: string, event: (barrier: BackupBarrier, step: Step) => void): void {
@@ -102,13 +108,16 @@ export class ModelCluster {
     const step: Step = { now: { monoMs: performance.now(), wallMs: Date.now() }, effects: [] };
     event(process.barrier, step);
     for (const effect of step.effects) {
+      if (effect.kind === 'schedule') continue;
       assert(effect.kind === 'send', 'a barrier only sends');
       const { message } = effect;
-      assert(message.kind === 'backupHold' || message.kind === 'allHolds', 'a barrier sends only holds');
       const from = { name, boot: process.boot } as FrameHeader;
-      this.handle(effect.to.name, (barrier, next) =>
-        message.kind === 'allHolds' ? barrier.onAllHolds(message) : barrier.onHold(next, from, message),
-      );
+      this.handle(effect.to.name, (barrier, next) => {
+        if (message.kind === 'allHolds') return barrier.onAllHolds(next, message);
+        if (message.kind === 'backupCut') return barrier.onCut(next, name, message);
+        assert(message.kind === 'backupHold', 'a barrier sends nothing else');
+        return barrier.onHold(next, from, message);
+      });
     }
   }
 

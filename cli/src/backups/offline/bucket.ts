@@ -17,13 +17,17 @@ import { REGISTRY_KEY } from '@circlet/coordinator/service/buckets/stored-regist
 import type { Part } from '@circlet/coordinator/service/part.ts';
 import { partOf } from '@circlet/coordinator/service/representation.ts';
 import { atomicKey, isAtomicKey } from '@circlet/shared/atomic/key.ts';
-import { hasExpired, registerOf, valueOf } from '@circlet/shared/atomic/register.ts';
+import { hasExpired, registerOf, type RegisterValue, valueOf } from '@circlet/shared/atomic/register.ts';
 import { revisionNumber } from '@circlet/shared/atomic/revision.ts';
 import { asOf, isExpired, secondsLeft } from '@circlet/shared/causality/expiry.ts';
 import { emptyState, type KeyState, liveSiblings } from '@circlet/shared/causality/key-state.ts';
+import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import { keyAfter, prefixEnd } from '@circlet/shared/protocol/coordinator-node/listing.ts';
 import { fullKey, splitKey } from '@circlet/shared/ring/key.ts';
+import { resolved } from '@circlet/shared/transaction/resolve.ts';
+import { FORMAT_WITH_INTENTS } from '@circlet/storage/backup/manifest.ts';
+import type { NodeBackup } from '@circlet/storage/backup/read-backup.ts';
 import { filledStore } from '@circlet/storage/backup/restore-backup.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import { decodeRow, stateOf } from '@circlet/storage/core/store/row.ts';
@@ -67,17 +71,12 @@ export async function openBuckets(
   const includes = ({ key }: Locator): boolean =>
     wanted?.some((start) => Buffer.compare(key.subarray(0, start.length), start) === 0) ?? true;
 
-  const folder = scratchFolder();
-  // The store lasts as long as the command, however that ends.
-  process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
-  // Nothing compares this store's digests, so it needs no secret.
-  const clusterKey = sipKey(new Uint8Array(16));
-  const store = await withProgress(parts, (progress) =>
-    filledStore(join(folder, 'store'), { parts, clusterKey, includes, progress }).catch((error: unknown) => {
-      throw isScratchFault(error) ? scratchFailure(error) : error;
-    }),
-  );
+  const store = await mergedStore(parts, includes);
   const generation = Buffer.from(parts[0]?.manifest.partOf?.generation ?? '', 'hex').toString('latin1');
+  const primaries =
+    only === undefined
+      ? store
+      : await storeOfPrimaries(parts, store, keysFrom(store, startOf(only, true)), generation);
   const registry = registryIn(store);
   const begunMs = Math.min(...parts.map(({ manifest }) => Date.parse(manifest.begun)));
   let expired = 0;
@@ -96,7 +95,9 @@ export async function openBuckets(
         if (!isListed(key, { atomic: isAtomic, prefix })) continue;
         const state = stateAt(store, at);
         const shownAt = (atMs: number): Shown =>
-          isAtomic ? atomicValueOf(state, generation, atMs) : { siblings: siblingsOf(state, isLww, atMs) };
+          isAtomic
+            ? atomicValueOf(settledValueOf(state, primaries, generation), atMs)
+            : { siblings: siblingsOf(state, isLww, atMs) };
         const backedUp = shownAt(begunMs);
         const shown = isAsOfBackup ? backedUp : shownAt(Math.max(begunMs, Date.now()));
         expired += valuesIn(backedUp) - valuesIn(shown);
@@ -104,6 +105,45 @@ export async function openBuckets(
       }
     },
   };
+}
+
+async function mergedStore(parts: readonly NodeBackup[], includes: (at: Locator) => boolean): Promise<Store> {
+  const folder = scratchFolder();
+  // The store lasts as long as the command, however that ends.
+  process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
+  // Nothing compares this store's digests, so it needs no secret.
+  const clusterKey = sipKey(new Uint8Array(16));
+  return await withProgress(parts, (progress) =>
+    filledStore(join(folder, 'store'), { parts, clusterKey, includes, progress }).catch((error: unknown) => {
+      throw isScratchFault(error) ? scratchFailure(error) : error;
+    }),
+  );
+}
+
+/** Returns a store with the primaries of these keys' intents. If the first pass has left one out, it reads the backup again. */
+async function storeOfPrimaries(
+  parts: readonly NodeBackup[],
+  store: Store,
+  keys: Iterable<Locator>,
+  generation: string,
+): Promise<Store> {
+  if (parts.every(({ manifest }) => manifest.format !== FORMAT_WITH_INTENTS)) return store;
+  const primaries = new Set<string>();
+  let isAnyLeftOut = false;
+  for (const at of keys) {
+    const { intent } = valueOf(registerOf(stateAt(store, at), generation));
+    if (intent === undefined) continue;
+    primaries.add(latin1(intent.primary));
+    isAnyLeftOut ||= store.get('rows', locate(intent.primary)).kind === 'absent';
+  }
+  return isAnyLeftOut ? await mergedStore(parts, ({ key }) => primaries.has(latin1(key))) : store;
+}
+
+/** Returns the value that a restored cluster would have once it has settled the key's intent (rule 51). */
+function settledValueOf(state: KeyState, primaries: Store, generation: string): RegisterValue {
+  const value = valueOf(registerOf(state, generation));
+  const primary = value.intent && stateAt(primaries, locate(value.intent.primary));
+  return resolved(value, primary && valueOf(registerOf(primary, generation)));
 }
 
 function valuesIn({ siblings }: Shown): number {
@@ -177,8 +217,7 @@ function siblingsOf(state: KeyState, isLww: boolean, nowMs: number): readonly Cl
     .map((part) => clientSibling(part, nowMs));
 }
 
-function atomicValueOf(state: KeyState, generation: string, nowMs: number): Shown {
-  const value = valueOf(registerOf(state, generation));
+function atomicValueOf(value: RegisterValue, nowMs: number): Shown {
   const { content } = value;
   if (content === undefined || hasExpired(value, nowMs)) return { siblings: [] };
   return {

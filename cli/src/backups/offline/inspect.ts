@@ -2,7 +2,9 @@ import type { ClusterBackup } from '@circlet/api/backups.ts';
 import { fileErrorText } from '@circlet/shared/adapters/file-errors.ts';
 import { degradedGuarantee } from '@circlet/shared/protocol/operator-node/backup.ts';
 import {
+  areTorn,
   clusterBackupsIn,
+  isComplete,
   isRestorable,
   restoredFrom,
   worthListing,
@@ -44,7 +46,8 @@ export async function listAt(location: string): Promise<Stored> {
   return {
     backups: worthListing(all).map((each) => ({
       name: uniqueNameOf(each, groups),
-      complete: each.missing.length === 0,
+      complete: isComplete(each),
+      ...(each.isTorn && { torn: true as const }),
       ...(each.isDegraded && { degraded: true as const }),
       nodes: each.nodes,
       missing: [...each.missing],
@@ -69,6 +72,7 @@ export interface Verified {
   readonly kind: 'node' | 'cluster';
   readonly nodes: readonly string[];
   readonly degraded?: true;
+  readonly torn?: true;
   /** Each replica of a key counts. */
   readonly rows: number;
   readonly bytes: number;
@@ -90,6 +94,7 @@ export async function verify(location: string): Promise<Verified> {
     kind,
     nodes,
     ...(backup.kind === 'cluster' && backup.isDegraded && { degraded: true }),
+    ...(areTorn(parts) && { torn: true }),
     rows,
     bytes: bytesIn(parts),
   };
@@ -99,6 +104,7 @@ export async function backupAt(location: string): Promise<Exclude<Found, { kind:
   const found = await explained(findNamedBackup(location));
   if (found.kind === 'cluster' && found.isDegraded)
     sayWarning(`the backup is degraded. ${degradedGuarantee(found.missing)}`);
+  if (areTorn(found.parts)) sayWarning('the backup may hold half a transaction.');
   return found;
 }
 

@@ -42,10 +42,12 @@ export class BackupHandler {
     for (const { name, reason } of candidates.toReversed().slice(0, 2)) {
       const response = await this.port.listBackups(name);
       if (response.kind === 'backups' && response.reason === '') {
-        const backups = response.backups.map(({ isDegraded, ...each }) => ({
+        const torn = new Set(response.torn);
+        const backups = response.backups.map(({ isDegraded, ...each }, i) => ({
           ...each,
           missing: [...each.missing],
-          complete: each.missing.length === 0,
+          complete: each.missing.length === 0 && !torn.has(i),
+          ...(torn.has(i) && { torn: true as const }),
           ...(isDegraded && { degraded: true as const }),
         }));
         return uncachedReply(200, { backups } satisfies ClusterBackupList);

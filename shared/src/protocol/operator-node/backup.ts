@@ -1,6 +1,7 @@
 import { nodeName } from '../../causality/dot.ts';
 import { ascii, bool, type Infer, list, struct, varint, word } from '../../codec/schema.ts';
 import { NODES_MAX } from '../limits.ts';
+import { withTail } from '../tail.ts';
 
 const reason = ascii(200, /^[ -~]*$/);
 
@@ -65,13 +66,19 @@ export function degradedGuarantee(absent: readonly string[]): string {
 /** Asks a storage node which cluster backups it can see, on an operator's behalf. */
 export const backupListRequest = struct({ id: varint });
 
-export const clusterBackups = struct({
-  id: varint,
-  /** The newest ones, oldest first. */
-  backups: list(clusterBackup, CLUSTER_BACKUPS_LISTED_MAX),
-  /** Why the node could not look, or empty. */
-  reason,
-});
+export const clusterBackups = withTail(
+  struct({
+    id: varint,
+    /** The newest ones, oldest first. */
+    backups: list(clusterBackup, CLUSTER_BACKUPS_LISTED_MAX),
+    /** Why the node could not look, or empty. */
+    reason,
+  }),
+  {
+    /** The indexes of the backups that may hold half a transaction. */
+    torn: { tag: 192, schema: list(varint, CLUSTER_BACKUPS_LISTED_MAX) },
+  },
+);
 
 export type ClusterBackups = Infer<typeof clusterBackups>;
 

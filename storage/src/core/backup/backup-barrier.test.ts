@@ -6,7 +6,11 @@ import { BackupBarrier, type BarrierNode } from './backup-barrier.ts';
 
 /** The host rebuilds a node's machine after a failed commit, while the process and its backups go on. */
 function tickOfRebuiltMachine(backups: SteppedBackups) {
-  const barrier = new BackupBarrier({ name: 'a', options: { backups } } as unknown as BarrierNode);
+  const barrier = new BackupBarrier({
+    name: 'a',
+    options: { backups },
+    replicas: {},
+  } as unknown as BarrierNode);
   barrier.tick({ now: { monoMs: 0 }, effects: [] } as unknown as Step);
   return barrier;
 }

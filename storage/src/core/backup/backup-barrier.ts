@@ -5,7 +5,13 @@ import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Ring, Topology } from '@circlet/shared/ring/topology.ts';
 import { type Step, toPeer } from '../effects.ts';
+import type { StoredRow } from '../replica/replica.ts';
+import type { Locator, Store } from '../store/store.ts';
 import { type BackupGroup, type Backups, hexOfGeneration } from './backups.ts';
+import { CutRound } from './cut.ts';
+import { startOf } from './pieces.ts';
+import { Snapshot } from './snapshot.ts';
+import { recordTransactions } from './transaction-record.ts';
 
 /** What the barrier needs to know of its node. */
 export interface BarrierNode {
@@ -13,12 +19,14 @@ export interface BarrierNode {
   readonly options: {
     readonly boot: string;
     readonly clusterKey: SipKey;
+    readonly store: Store;
     readonly backups?: Backups | undefined;
   };
   readonly ring: Ring | undefined;
   readonly isMember: boolean;
   readonly readiness: { readonly ready: boolean };
-  readonly replicas: { readonly mayHaveLostCommits: boolean };
+  readonly replicas: { readonly mayHaveLostCommits: boolean; mutations: number };
+  readonly changes: { readonly stamps: { readonly present: { readonly stamp: number } } };
 }
 
 /** Names one member's hold. A boot numbers its holds. */
@@ -35,6 +43,8 @@ interface Attempt {
   /** The holds of all members that have begun one in this topology, including this node's. */
   readonly holds: Map<string, HoldId>;
   lastHeardMs: number;
+  /** Defined once the participants are known. */
+  cut?: CutRound;
 }
 
 /** How long a node waits for one more member, before it goes on without the others. */
@@ -43,16 +53,18 @@ const WAIT_MS = 2_500;
 /**
  * Makes backups that all members start at about the same time into a cluster backup (rule 32).
  *
- *     idle --requested, due or invited--> holding --every member is holding--> copying its part, and holding
+ *     idle --requested, due or invited--> holding --every member is holding--> cutting --> copying its part, and holding
  *                                                 --a member stays silent----> the same, for a degraded backup
  *                                                 --too many stay silent-----> copying alone
  *
  * A node's `Hold` keeps every hint and row that it has not copied, and lets no reap round start. No node
  * copies until all that take part are holding, so data cannot escape by moving to a node that has already copied its key.
+ * In between, the participants take snapshots of their atomic rows (`cut.ts`).
  */
 export class BackupBarrier {
   private readonly node: BarrierNode;
   private attempt: Attempt | undefined;
+  private hasRecordedTransactions = false;
 
   constructor(node: BarrierNode) {
     this.node = node;
@@ -67,7 +79,11 @@ export class BackupBarrier {
   }
 
   private get isWaiting(): boolean {
-    return this.node.options.backups?.hold.isWaiting === true;
+    return this.node.options.backups?.hold.isWaiting === true && this.attempt?.cut?.isOpen !== true;
+  }
+
+  private get backups(): Backups {
+    return must(this.node.options.backups, 'only a node with backups holds');
   }
 
   /** Runs once a second. */
@@ -78,6 +94,7 @@ export class BackupBarrier {
     if (backups === undefined) return;
     backups.hold.tick(step.now.monoMs);
     if (ring !== undefined && isMember) backups.tick(ring.topology);
+    if (this.node.replicas.mayHaveLostCommits) backups.hold.snapshot?.noteGap();
     if (!this.isWaiting) {
       const { schedule } = backups;
       const isJoining = ring?.member(name)?.state === 'joining';
@@ -87,14 +104,15 @@ export class BackupBarrier {
       // The host has rebuilt the machine, which has forgotten whom it waited for.
       backups.hold.end();
     } else if (step.now.monoMs - attempt.lastHeardMs < WAIT_MS) this.announce(step, attempt);
-    else this.copy(attempt, isEnough(attempt) ? this.groupOf(attempt) : undefined);
+    else if (isEnough(attempt)) this.beginCut(step, attempt);
+    else this.copy(attempt, undefined);
   }
 
   /** Starts a backup, unless the disk is being refilled: a backup of it would displace a complete one. */
   begin(step: Step, isInvitation: boolean): void {
     const { name, ring, isMember, readiness, replicas, options } = this.node;
     const { backups, boot } = options;
-    if (backups === undefined || backups.state.status === 'running' || this.isWaiting) return;
+    if (backups === undefined || backups.state.status === 'running' || backups.hold.isWaiting) return;
     if (ring === undefined || !isMember || !readiness.ready || ring.member(name)?.state === 'refilling')
       return;
     const { topology } = ring;
@@ -104,7 +122,7 @@ export class BackupBarrier {
     const holds = new Map([[name, own]]);
     this.attempt = { own, topology, isInvitation, holds, lastHeardMs: step.now.monoMs };
     this.announce(step, this.attempt);
-    this.copyIfAllHold(this.attempt);
+    this.cutIfAllHold(step, this.attempt);
   }
 
   onHold(step: Step, { name, boot }: FrameHeader, message: MessageOf<'backupHold'>): void {
@@ -128,16 +146,47 @@ export class BackupBarrier {
       const holds = Array.from(attempt.holds, ([member, hold]) => ({ ...hold, name: member }));
       step.effects.push(toPeer(name, { kind: 'allHolds', holds }));
     }
-    this.copyIfAllHold(attempt);
+    this.cutIfAllHold(step, attempt);
   }
 
   /** Without this, two members that cannot reach each other would each record other holds than the rest. */
-  onAllHolds({ holds }: MessageOf<'allHolds'>): void {
+  onAllHolds(step: Step, { holds }: MessageOf<'allHolds'>): void {
     const { attempt } = this;
     if (attempt === undefined || !this.isWaiting) return;
     if (!holds.some(({ boot, serial }) => boot === attempt.own.boot && serial === attempt.own.serial)) return;
     for (const hold of holds) attempt.holds.set(hold.name, hold);
-    this.copyIfAllHold(attempt);
+    this.cutIfAllHold(step, attempt);
+  }
+
+  onCut(step: Step, from: string, message: MessageOf<'backupCut'>): void {
+    const { attempt } = this;
+    if (attempt === undefined) return;
+    // The sender's transactions are waiting, so follow it now, or ask it for the holds that this node has missed.
+    if (this.isWaiting && this.groupOf(attempt).id === message.group) this.beginCut(step, attempt);
+    else if (this.isWaiting) step.effects.push(toPeer(from, holdMessage(attempt)));
+    const { cut } = attempt;
+    if (cut?.group.id !== message.group) return;
+    cut.receive(step, from, message);
+    if (cut.isOpen && cut.haveAllTaken) this.endCut(step, attempt, cut);
+  }
+
+  onCutTimer(step: Step): void {
+    const { attempt } = this;
+    if (attempt?.cut?.isOpen !== true) return;
+    if (step.now.monoMs - attempt.cut.begunMs < WAIT_MS) attempt.cut.announce(step);
+    else this.endCut(step, attempt, attempt.cut);
+  }
+
+  /** Follows each step of a transaction that the node has served. Its reply is among the effects from index `first` on. */
+  onTransactionStep(step: Step, first: number): void {
+    this.node.replicas.mutations++;
+    this.hasRecordedTransactions ||= recordTransactions(this.node.options.store);
+    if (this.attempt?.cut?.isOpen === true) this.attempt.cut.delay(step, first);
+  }
+
+  onRowChanged(at: Locator, before: StoredRow): void {
+    const { options, changes } = this.node;
+    options.backups?.hold.snapshot?.onChanged(at, before, changes.stamps.present.stamp);
   }
 
   private announce(step: Step, attempt: Attempt): void {
@@ -145,8 +194,35 @@ export class BackupBarrier {
       if (name !== this.node.name) step.effects.push(toPeer(name, holdMessage(attempt)));
   }
 
-  private copyIfAllHold(attempt: Attempt): void {
-    if (this.isWaiting && absentOf(attempt).length === 0) this.copy(attempt, this.groupOf(attempt));
+  private cutIfAllHold(step: Step, attempt: Attempt): void {
+    if (this.isWaiting && absentOf(attempt).length === 0) this.beginCut(step, attempt);
+  }
+
+  private beginCut(step: Step, attempt: Attempt): void {
+    const { name, changes, options } = this.node;
+    const cut = (attempt.cut = new CutRound(name, this.groupOf(attempt), step.now.monoMs));
+    this.backups.hold.snapshot = new Snapshot(
+      changes.stamps.present.stamp,
+      step.now.wallMs,
+      startOf(options.store),
+    );
+    if (cut.haveAllTaken) this.endCut(step, attempt, cut);
+    else cut.announce(step);
+  }
+
+  /** A node copies only now, so one that restarts during the round, and then replies at once, has no part. */
+  private endCut(step: Step, attempt: Attempt, cut: CutRound): void {
+    const { hold } = this.backups;
+    if (!cut.haveAllTaken || !this.seesEveryVote(attempt, cut)) hold.snapshot = undefined;
+    if (this.node.replicas.mayHaveLostCommits) hold.snapshot?.noteGap();
+    cut.close(step);
+    this.copy(attempt, cut.group);
+  }
+
+  /** Whether every majority since the hold began has included a participant. */
+  private seesEveryVote({ topology: held }: Attempt, cut: CutRound): boolean {
+    const { topology } = must(this.node.ring, 'a node that holds has a ring');
+    return topology.epoch <= held.epoch + 1 && [held, topology].every((each) => cut.meetsEveryMajority(each));
   }
 
   private groupOf(attempt: Attempt): BackupGroup {
@@ -166,7 +242,7 @@ export class BackupBarrier {
   }
 
   private copy(attempt: Attempt, group: BackupGroup | undefined): void {
-    const backups = must(this.node.options.backups, 'only a node with backups holds');
+    const { backups } = this;
     if (group === undefined) backups.hold.end();
     else backups.hold.beginCopying();
     // A node that has given up holds nothing, and must not tell a late peer otherwise.

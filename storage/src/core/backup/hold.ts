@@ -1,5 +1,6 @@
 import { assert } from '@circlet/shared/assert.ts';
 import type { Table } from '../store/store.ts';
+import type { Snapshot } from './snapshot.ts';
 
 /** A copy that makes no progress for this long loses its hold, so that the node can delete again. */
 const STUCK_MS = 10 * 60_000;
@@ -13,6 +14,8 @@ const STUCK_MS = 10 * 60_000;
  * A process has one hold, because the copier goes on when the host rebuilds the node's machine.
  */
 export class Hold {
+  /** The atomic rows to copy, from the moment at which the participants are known (rule 56). */
+  snapshot: Snapshot | undefined;
   private phase: 'none' | 'waiting' | Table = 'none';
   /** The first tick since the copy last advanced. */
   private stalledSinceMs: number | undefined;
@@ -57,6 +60,8 @@ export class Hold {
 
   end(): void {
     this.phase = 'none';
+    this.snapshot?.giveUp();
+    this.snapshot = undefined;
   }
 
   private get isCopying(): boolean {

@@ -1,3 +1,5 @@
+import { must } from '@circlet/shared/assert.ts';
+import { isAtomicKey } from '@circlet/shared/atomic/key.ts';
 import { emptyState, idsOf, isEmptyState, merge } from '@circlet/shared/causality/key-state.ts';
 import { DecodeError, Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import { bytes, type Infer, list, optional, struct, varint, word } from '@circlet/shared/codec/schema.ts';
@@ -10,14 +12,15 @@ import { lastRound } from '../reaping/round-record.ts';
 import { NO_HINT_FIELDS } from '../replica/replica.ts';
 import { decodeRow, encodeRow, type Row, stateFields, stateOf } from '../store/row.ts';
 import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
-import type { Locator, Store, Table } from '../store/store.ts';
+import type { Entry, Locator, Store, Table } from '../store/store.ts';
 import { rowHasIntent } from '../transactions/intent-rows.ts';
 import { type BackupOrigin, backupOrigin, setOrigin } from './restored-store.ts';
+import type { CopyStart, Snapshot } from './snapshot.ts';
 
 /**
  * A backup holds every row and hint of one store, in pieces of a few hundred kilobytes. Each piece is read in
- * one go and written before the next is read. A backup is not a snapshot, and writes continue meanwhile: each
- * row is a valid state on its own, and is at least as new as it was when the backup began.
+ * one go and written before the next is read. Writes continue meanwhile: each row is a valid state on its own,
+ * and is at least as new as it was when the backup began. Only a cluster backup's atomic rows are a {@link Snapshot}.
  *
  * Hints come first. A hint that is merged into a row of this store during the backup then appears twice. In
  * the opposite order it could be missed altogether.
@@ -27,6 +30,11 @@ export interface Piece {
   readonly entries: number;
   /** The number of corrupt rows that were skipped. The other owners have copies of them. */
   readonly damaged: number;
+  readonly hasIntent: boolean;
+  /** The table that the copy has reached. Rows that a snapshot has saved also come between the hints. */
+  readonly scanning: Table;
+  /** Whether the next piece needs a scan of the store. */
+  readonly isLastOfTurn: boolean;
   readonly encoded: Uint8Array;
 }
 
@@ -43,10 +51,35 @@ const piece = struct({
   entries: list(backupEntry, PIECE.entries),
 });
 
-/** `allowed` is asked before each piece, and can make it smaller. */
-export function* piecesOf(store: Store, allowed?: () => SliceSize): Generator<Piece, void> {
-  let from = currentOrigin(store);
-  const prunedRow = pruningOf(store);
+/** `allowed` is asked before each scan, and can make it smaller. */
+export function* piecesOf(
+  store: Store,
+  allowed?: () => SliceSize,
+  snapshot?: Snapshot,
+): Generator<Piece, void> {
+  const { origin, prunedRow } = snapshot?.start ?? startOf(store);
+  let from = origin;
+
+  function pieceOf(table: Table, all: readonly Entry[], scanning: Table, isLastOfTurn: boolean): Piece {
+    const found = all.filter((entry) => entry.kind === 'found');
+    const entries = found.flatMap(({ at, value: stored }) => {
+      const value = table === 'rows' ? prunedRow(at, stored) : stored;
+      return value === undefined ? [] : { ...at, value };
+    });
+    const writer = new Writer(PIECE.bytes);
+    piece.write(writer, { origin: from, table, entries });
+    from = undefined;
+    const counts = { entries: entries.length, damaged: all.length - found.length };
+    return {
+      table,
+      ...counts,
+      hasIntent: entries.some(({ key, value }) => holdsIntent(key, value)),
+      scanning,
+      isLastOfTurn,
+      encoded: writer.finish(),
+    };
+  }
+
   for (const table of TABLES) {
     let isAll = false;
     for (let after: Locator | undefined; !isAll; ) {
@@ -55,27 +88,34 @@ export function* piecesOf(store: Store, allowed?: () => SliceSize): Generator<Pi
         ? { entries: Math.min(size.rows, PIECE.entries), bytes: Math.min(size.bytes, PIECE.bytes) }
         : PIECE;
       const part = store.scanWithin(table, after, limits);
-      const found = part.entries.filter((entry) => entry.kind === 'found');
-      const entries = found.flatMap(({ at, value: stored }) => {
-        const value = table === 'rows' ? prunedRow(at, stored) : stored;
-        return value === undefined ? [] : { ...at, value };
-      });
-      const writer = new Writer(limits.bytes);
-      piece.write(writer, { origin: from, table, entries });
-      from = undefined;
-      const damaged = part.entries.length - found.length;
-      yield { table, entries: entries.length, damaged, encoded: writer.finish() };
+      const entries = table === 'rows' && snapshot !== undefined ? snapshot.onScanned(part) : part.entries;
+      // Rows that are saved from now on wait for the next turn, so that writes cannot hold the scan up.
+      let due = snapshot?.savedRows ?? 0;
+      yield pieceOf(table, entries, table, due === 0);
+      while (due > 0) {
+        const saved = must(snapshot, 'a snapshot has saved the rows').take(PIECE);
+        due -= saved.length;
+        yield pieceOf('rows', saved, table, due <= 0);
+      }
       after = part.entries.at(-1)?.at;
       isAll = part.isAll;
     }
   }
 }
 
+function holdsIntent(key: Uint8Array, value: Uint8Array): boolean {
+  return isAtomicKey(key) && rowHasIntent(key, decodeRow(value));
+}
+
+export function startOf(store: Store): CopyStart {
+  return { origin: currentOrigin(store), prunedRow: pruningOf(store) };
+}
+
 /**
  * Returns a function that applies the last reap round to a row that the node's own pass has not reached yet. A restore
  * takes the backup to reflect that round, and would bring back the tombstones that the other owners have dropped.
  */
-function pruningOf(store: Store): (at: Locator, value: Uint8Array) => Uint8Array | undefined {
+function pruningOf(store: Store): CopyStart['prunedRow'] {
   const document = store.readMeta('topology');
   const pruner = new Pruner(store);
   if (document !== undefined) pruner.adopt(new Ring(decodeTopology(document), NO_SECRET), true);

@@ -1,0 +1,93 @@
+import { join } from 'node:path';
+import { encodeBody } from '@circlet/coordinator/core/request/body.ts';
+import { atomicKey } from '@circlet/shared/atomic/key.ts';
+import { encodeValue, registerOf, valueOf } from '@circlet/shared/atomic/register.ts';
+import { emptyState } from '@circlet/shared/causality/key-state.ts';
+import { crc32 } from '@circlet/shared/hash/crc32.ts';
+import { temporaryFolder } from '@circlet/shared/testing/temporary-folder.ts';
+import type { Intent } from '@circlet/shared/transaction/intent.ts';
+import { openRepository } from '@circlet/storage/backup/repository/open.ts';
+import { writeBackup } from '@circlet/storage/backup/write-backup.ts';
+import type { CutState } from '@circlet/storage/core/backup/snapshot.ts';
+import { recordTransactions } from '@circlet/storage/core/backup/transaction-record.ts';
+import { MemoryStore } from '@circlet/storage/core/store/memory-store.ts';
+import { putRow, stateWith } from '@circlet/storage/testing/rows.ts';
+import { expect, test } from 'vitest';
+import { callCli } from '../../../testing/in-process.ts';
+
+const NAME = '2026-12-17T060000Z';
+const revision = { epoch: 1, count: 1 };
+const keyIn = (bucket: string) => atomicKey(Buffer.from(bucket), Buffer.from('k'));
+
+function contentOf(text: string) {
+  const body = encodeBody({ contentType: 'text/plain', meta: [], value: Buffer.from(text) });
+  return { body, headBytes: body.length - text.length, writtenAtMs: 1, expiresAtMs: undefined };
+}
+
+const pending: Intent = {
+  mark: 'primary!',
+  id: 'primary!',
+  primary: keyIn('users'),
+  attempt: 'attempt!',
+  clockMs: 0,
+  patienceMs: 0,
+  trace: '',
+  write: { revision, counter: undefined, content: contentOf('new') },
+  commit: undefined,
+};
+const other = { ...pending, mark: 'another!' };
+const committed = { ...pending, commit: { revision, others: [{ key: keyIn('logins'), mark: other.mark }] } };
+
+/** Backs up a cluster of one node, in which each bucket has the value "old" under its intent. */
+async function backUp(intents: Record<string, Intent | undefined>, cut: CutState | undefined) {
+  const store = new MemoryStore('0'.repeat(32));
+  store.begin();
+  recordTransactions(store);
+  for (const [bucket, intent] of Object.entries(intents)) {
+    const value = { ...valueOf(registerOf(emptyState, '')), content: contentOf('old'), intent };
+    const body = encodeValue({ generation: 'aaaa', epoch: 1 }, 1, value);
+    const siblings = stateWith(1).siblings.map((each) => ({ ...each, body, check: crc32(body) }));
+    putRow(store, keyIn(bucket), { ...stateWith(1), siblings });
+  }
+  store.commit();
+  const location = temporaryFolder();
+  const { format } = await writeBackup({
+    store,
+    repository: await openRepository(location),
+    folder: `a-${NAME}`,
+    origin: { cluster: 'shop', clusterMark: '00', node: 'a', epoch: 1 },
+    begun: new Date(),
+    progress: () => undefined,
+    onAllRead: () => ({ id: '1', name: NAME, generation: '61616161', nodes: ['a'], replicas: 1, cut }),
+    nextTurn: () => Promise.resolve({ rows: 10, bytes: 1_000 }),
+    signal: new AbortController().signal,
+  });
+  return { format, location, path: join(location, NAME) };
+}
+
+test.each([
+  ['has committed', 'new', committed],
+  ['is pending', 'old', pending],
+  ['has aborted', 'old', undefined],
+])(
+  'if a primary in another bucket %s, an export from a backup has the %s values',
+  async (_, value, users) => {
+    const { path } = await backUp({ users, logins: other }, 'whole');
+    for (const bucket of ['users', 'logins']) {
+      const { stdout } = await callCli(['export', bucket, '--from-backup', path]);
+      expect(JSON.parse(stdout.toString())).toMatchObject({ atomicKey: 'k', value });
+    }
+  },
+);
+
+test('only a backup with an intent has the format that 0.3.0 refuses', async () => {
+  expect(await backUp({ users: undefined }, 'whole')).toMatchObject({ format: 2 });
+  expect(await backUp({ users: pending }, 'whole')).toMatchObject({ format: 3 });
+});
+
+test('the listing, verify and export say that a backup is torn', async () => {
+  const { location, path } = await backUp({ users: undefined }, undefined);
+  expect((await callCli(['backup', '--from', location])).stdout.toString()).toMatch(/ torn\n$/);
+  expect((await callCli(['backup', 'verify', path])).stdout.toString()).toContain('a torn backup of 1 node');
+  expect((await callCli(['export', 'users', '--from-backup', path])).stderr).toContain('half a transaction');
+});

@@ -1,0 +1,27 @@
+import { registerOf, type RegisterValue, valueOf } from '@circlet/shared/atomic/register.ts';
+import { emptyState } from '@circlet/shared/causality/key-state.ts';
+import type { SipKey } from '@circlet/shared/hash/siphash.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
+import { resolved } from '@circlet/shared/transaction/resolve.ts';
+import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
+import { decodeRow, stateOf } from '@circlet/storage/core/store/row.ts';
+import { memoryDisk, restoreOnto } from '../../world/disk.ts';
+import { contentOf } from './stored.ts';
+
+/** Restores a backup, and returns what each key holds once its intent is settled. */
+export function backedUpContents(
+  pieces: readonly Uint8Array[],
+  keys: readonly FullKey[],
+  clusterKey: SipKey,
+): readonly (string | undefined)[] {
+  const store = restoreOnto(memoryDisk('0'.repeat(32)), pieces, clusterKey).open();
+  const valueAt = (key: FullKey): RegisterValue => {
+    const found = store.get('rows', locate(key));
+    // To a restored cluster, all ballots are of another generation.
+    return valueOf(registerOf(found.kind === 'found' ? stateOf(decodeRow(found.value)) : emptyState, ''));
+  };
+  return keys.map(valueAt).map((value) => {
+    const { content } = resolved(value, value.intent && valueAt(value.intent.primary));
+    return content && contentOf(content.body);
+  });
+}

@@ -1,0 +1,47 @@
+import { isCut } from '@circlet/storage/core/backup/cut.ts';
+import type { Store } from '@circlet/storage/core/store/store.ts';
+import { type MadeBackup, SteppedBackups } from '@circlet/storage/testing/stepped-backups.ts';
+import type { World } from './world.ts';
+
+/** A cluster backup with all the parts that were planned. */
+export interface MadeClusterBackup {
+  readonly isCut: boolean;
+  readonly absent: readonly string[];
+  readonly pieces: readonly Uint8Array[];
+}
+
+/** The backups of all nodes of a world. The production barrier begins them, and the production copier reads them. */
+export class ClusterBackups {
+  private readonly boots: SteppedBackups[] = [];
+  private readonly current = new Map<string, SteppedBackups>();
+
+  /** The world's option `backups`. */
+  readonly open = (name: string, store: Store): SteppedBackups => {
+    const backups = new SteppedBackups(store);
+    this.boots.push(backups);
+    this.current.set(name, backups);
+    return backups;
+  };
+
+  /** Copies one piece of at most this many rows, and returns whether the node has more to copy. */
+  step(world: World, node: string, rows: number): boolean {
+    const backups = this.current.get(node);
+    if (backups?.state.status !== 'running' || !world.isRunning(node)) return false;
+    backups.slice = { ...backups.slice, rows };
+    if (!world.isFrozen(node) && !world.isSyncing(node)) backups.step();
+    return true;
+  }
+
+  get made(): readonly MadeClusterBackup[] {
+    const parts = this.boots.flatMap(({ made }) => made);
+    return [...Map.groupBy(parts, ({ group }) => group?.id).values()].flatMap((each) => joined(each) ?? []);
+  }
+}
+
+function joined(parts: readonly MadeBackup[]): MadeClusterBackup | undefined {
+  const group = parts[0]?.group;
+  const absent = group?.absent ?? [];
+  if (group?.nodes.length !== parts.length + absent.length) return undefined;
+  const states = parts.map(({ cut }) => cut);
+  return { isCut: isCut(group, states), absent, pieces: parts.flatMap(({ pieces }) => pieces) };
+}
