@@ -2,6 +2,8 @@
 export const REQUEST_HEADERS = [
   'Circlet-Context',
   'Circlet-Idempotency-TTL',
+  'Circlet-Lock-Sequence',
+  'Circlet-Lock-Value',
   'Circlet-Reserve',
   'Circlet-Retry',
   'Circlet-Short-Lease',

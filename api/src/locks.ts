@@ -12,6 +12,7 @@ export const lockSchema = z
       ),
     ttlSeconds: z.int().describe('The length of the lease.'),
     waitedMs: z.int().describe('The lease began at least this long after the request was sent.'),
+    value: z.string().optional().describe("The holder's value, if it has set one."),
     short: z
       .literal(true)
       .optional()
@@ -20,3 +21,12 @@ export const lockSchema = z
   .meta({ id: 'Lock' });
 
 export type LockBody = z.infer<typeof lockSchema>;
+
+export const lockHolderSchema = z
+  .object({
+    token: lockSchema.shape.token,
+    value: z.string().describe('The text that the holder has set, or else the empty string.'),
+  })
+  .meta({ id: 'LockHolder' });
+
+export type LockHolderBody = z.infer<typeof lockHolderSchema>;

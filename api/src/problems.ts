@@ -1,6 +1,7 @@
 import * as z from 'zod';
 import { PROBLEMS } from './codes.ts';
 import { explanationSchema } from './explanation.ts';
+import { lockHolderSchema } from './locks.ts';
 
 /** The body of every error response. */
 export const problemSchema = z
@@ -37,6 +38,7 @@ export const problemSchema = z
         'For every write. `none`: the write can never appear. `unknown`: a replica may hold the write, and it may appear later.',
       ),
     etag: z.string().optional().describe('The current ETag, when a precondition failed.'),
+    holder: lockHolderSchema.optional().describe('For `lock_held`, unless the lock is changing hands.'),
     operation: z.int().optional().describe('For a PATCH: the index of the operation that was refused.'),
     ttlSeconds: z
       .int()

@@ -157,7 +157,9 @@ export function querySchemas(replicas: number) {
     form,
   });
   const lock = z.strictObject({
-    wait: wait.describe('Seconds to wait for the lock. The default, 0, tries once.'),
+    wait: wait.describe(
+      'Seconds to wait for the lock, or in a GET for a change. The default, 0, tries once.',
+    ),
   });
   const lease = z.strictObject({
     lease: z

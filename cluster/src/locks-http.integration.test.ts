@@ -33,6 +33,7 @@ interface Options {
   readonly id?: string;
   readonly ttl?: string;
   readonly reserve?: string;
+  readonly headers?: Record<string, string>;
   readonly token?: string;
   readonly signal?: AbortSignal;
 }
@@ -44,6 +45,7 @@ function setUp() {
     const { url = cluster.url, id, ttl = '600', token, signal = null } = options;
     const headers = {
       'circlet-ttl': ttl,
+      ...options.headers,
       ...(id && { 'idempotency-key': id }),
       ...(options.reserve && { 'circlet-reserve': options.reserve }),
       ...(token && { authorization: `Bearer ${token}` }),
@@ -296,6 +298,25 @@ it('locks need the rights read and write, and an Idempotency-Key belongs to its 
     for (const refused of [acquire(0, options), renew(lock, options), release(lock, options)])
       expect((await refused).status).toBe(403);
   expect(await acquire(0, { id: 'a', url, token: 'both' })).toMatchObject(HELD);
+});
+
+it('the right read shows the holder of a lock, and the right write does not', async () => {
+  const { acquire, send } = setUp();
+  const { url } = await withTokens({ reader: ['read'], writer: ['write'] });
+  const { token } = await acquire(0, { headers: { 'circlet-lock-value': '\xc3\xbc %C3%BC+' } });
+  expect(await send('GET', '', { url, token: 'reader' })).toEqual({ status: 200, token, value: 'ü ü+' });
+  expect((await send('GET', '', { url, token: 'writer' })).status).toBe(403);
+});
+
+it.each([
+  ['a lone percent sign', 'value', '100%'],
+  ['bytes that are not UTF-8', 'value', '%ff'],
+  ['3,001 bytes', 'value', `${'%C3%BC'.repeat(1_500)}x`],
+  ['a negative number', 'sequence', '-1'],
+])('a renewal with %s in its %s is refused', async (_, name, text) => {
+  const { acquire, renew } = setUp();
+  const refused = await renew(await acquire(0), { headers: { [`circlet-lock-${name}`]: text } });
+  expect(refused).toMatchObject({ status: 400, reason: `lock_${name}` });
 });
 
 it.for(['its turn', 'the next check'])('a waiter whose token is revoked is refused at %s', async (when) => {

@@ -88,6 +88,11 @@ def make_valid(case):
         headers.pop("Circlet-Reserve", None)
     if case.path.startswith("/v1/locks/") and "Circlet-TTL" in headers:
         headers["Circlet-TTL"] = "1"
+    # No pattern says that escapes must form UTF-8, or that a revision is below 2^64.
+    if "Circlet-Lock-Value" in headers:
+        headers["Circlet-Lock-Value"] = re.sub("[^!-$&-~]", "", str(headers["Circlet-Lock-Value"]))[:3000]
+    if str(headers.get("If-Match")).startswith("revision="):
+        headers["If-Match"] = headers["If-Match"][: len("revision=") + 19]
     if "lease" in case.query:
         case.query["lease"] = case.query["lease"].split("-")[0] + "-1"
     # A release needs a lease or the acquisition's Idempotency-Key, and the document can only call each optional.

@@ -1,5 +1,5 @@
 import type { Expiry } from '@circlet/shared/adapters/certificate-expiry.ts';
-import { ATOMIC_PREFIX } from '@circlet/api/codes.ts';
+import { ATOMIC_PREFIX, LOCKS_PREFIX } from '@circlet/api/codes.ts';
 import { assert } from '@circlet/shared/assert.ts';
 import type { Tracer } from '@circlet/otel/traces/tracing.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
@@ -30,6 +30,7 @@ import { Cors } from './cors.ts';
 import { Health, healthReply } from './cluster/health.ts';
 import { type KeySpace, objectKeySpace } from './kv/key-space.ts';
 import { KeyListHandler } from './kv/keys.ts';
+import { getHolder } from './locks/holder.ts';
 import { LockHandler } from './locks/locks.ts';
 import { isBucketPath } from './parse/key-path.ts';
 import { DEFAULT_HTTP_LIMITS, type HttpLimits } from '../service/limits.ts';
@@ -230,6 +231,7 @@ function handlersOf(
     patchAtomic: (request) => atomic.patch(request),
     deleteAtomic: (request) => atomic.delete(request),
     touchAtomic: (request) => atomic.touch(request),
+    getLockHolder: withWait(waits, LOCKS_PREFIX, (request) => getHolder(atomicService, request)),
     acquireLock: (request) => locks.acquire(request),
     renewLock: (request) => locks.renew(request),
     releaseLock: (request) => locks.release(request),
@@ -286,6 +288,7 @@ const OPERATIONS: Partial<Record<RouteId, OperationName>> = {
   deleteAtomic: 'atomic_delete',
   touchAtomic: 'atomic_touch',
   listAtomicKeys: 'atomic_list',
+  getLockHolder: 'atomic_get',
   acquireLock: 'lock',
   renewLock: 'lock',
   releaseLock: 'lock',

@@ -20,6 +20,7 @@ export const ROUTES = [
   { id: 'patchAtomic', method: 'PATCH', path: '/v1/atomic/{bucket}/{key}' },
   { id: 'deleteAtomic', method: 'DELETE', path: '/v1/atomic/{bucket}/{key}' },
   { id: 'touchAtomic', method: 'POST', path: '/v1/touch/atomic/{bucket}/{key}' },
+  { id: 'getLockHolder', method: 'GET', path: '/v1/locks/{bucket}/{key}' },
   { id: 'acquireLock', method: 'POST', path: '/v1/locks/{bucket}/{key}' },
   { id: 'renewLock', method: 'PUT', path: '/v1/locks/{bucket}/{key}' },
   { id: 'releaseLock', method: 'DELETE', path: '/v1/locks/{bucket}/{key}' },

@@ -1,5 +1,6 @@
 import { type ProblemCode, PROBLEMS } from '@circlet/api/codes.ts';
 import { unreachable } from '@circlet/shared/assert.ts';
+import type { HolderView } from '../core/locks/contract.ts';
 import type { OperationReport } from '../core/rpc/report.ts';
 import type { Failure, Outcome } from '../core/client.ts';
 
@@ -19,6 +20,8 @@ export interface Problem {
   /** For a write: whether it may still take effect. */
   readonly outcome?: Outcome;
   readonly etag?: string;
+  /** For a lock that is held. */
+  readonly holder?: HolderView;
   /** For a patch: the index of the operation that was refused. */
   readonly operation?: number;
   /** For a counter that would leave its range: when it expires. */

@@ -5,8 +5,8 @@ const OWNERSHIP = 'coordinator/src/core/locks/ownership.ts';
 const QUEUE = 'coordinator/src/core/locks/queue.ts';
 const WAITERS = 'coordinator/src/core/locks/waiters.ts';
 
-const scenario = (title: string): NamedTest => ({
-  file: 'simulator/src/scenarios/locks/locks.test.ts',
+const scenario = (title: string, name = 'locks'): NamedTest => ({
+  file: `simulator/src/scenarios/locks/${name}.test.ts`,
   title,
 });
 
@@ -27,6 +27,32 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     to: 'isExtension ? over.token : `${revision * 0n + 1n}`',
   },
   {
+    name: 'lock-value-is-inherited',
+    breaks: 'rule 47: a new holder shows the value of the one before',
+    file: LOCK,
+    from: 'laterValue(over.value, first) : first',
+    to: 'laterValue(over.value, first) : (over?.value ?? first)',
+  },
+  {
+    name: 'late-renewal-restores-a-value',
+    breaks: 'rule 47: a late request replaces a newer value',
+    file: 'coordinator/src/core/locks/holder-value.ts',
+    from: '? sent : stored',
+    to: '? sent : sent',
+    killedBy: scenario(
+      'neither a late renewal nor a repeated acquisition brings back an older value',
+      'values',
+    ),
+  },
+  {
+    name: 'offer-shows-a-holder',
+    breaks: 'rule 47: followers take a waiter that may be gone for the holder',
+    file: OWNERSHIP,
+    from: 'key.leaseMs <= HANDOVER_SECONDS',
+    to: 'key.leaseMs < HANDOVER_SECONDS',
+    killedBy: scenario('an offer that its waiter has not taken shows no holder', 'values'),
+  },
+  {
     name: 'lock-goes-to-the-last-waiter',
     breaks: 'rule 47: the lock is handed to the waiter that came last',
     file: LOCK,
@@ -44,8 +70,8 @@ export const LOCK_MUTANTS: readonly Mutant[] = [
     name: 'handover-is-not-extended',
     breaks: 'rule 47: a waiter takes an offer of seconds for its whole lease',
     file: LOCK,
-    from: 'granting(over, holder, ttlSeconds), serves',
-    to: 'granting(over, holder, isExtension ? 3 : ttlSeconds), serves',
+    from: 'granting(over, holder, ttlSeconds, value), serves',
+    to: 'granting(over, holder, isExtension ? 3 : ttlSeconds, value), serves',
     killedBy: scenario('a waiter of another coordinator has its whole lease when it is granted the lock'),
   },
   {

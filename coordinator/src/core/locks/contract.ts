@@ -29,10 +29,31 @@ export interface Acquire {
   readonly takesShortLease?: boolean;
   /** If the request is refused without a wait, the contender keeps a position in the queue for this long. */
   readonly reserveMs?: number | undefined;
+  /** The holder's first value. A repeated request does not change it. */
+  readonly value?: string | undefined;
+}
+
+/** Text of the holder's choice, such as its address. */
+export interface HolderValue {
+  readonly text: string;
+  /** Orders the values of one ownership, from 0. A value without one replaces any other. */
+  readonly sequence: number | undefined;
+}
+
+/** What others are told about the holder of a lock. */
+export interface HolderView {
+  readonly token: string;
+  /** Empty if the holder has set none. */
+  readonly value: string;
 }
 
 export type OwnerAction =
-  | { readonly kind: 'renew'; readonly holder: string; readonly ttlSeconds: number }
+  | {
+      readonly kind: 'renew';
+      readonly holder: string;
+      readonly ttlSeconds: number;
+      readonly value?: HolderValue | undefined;
+    }
   /** With `etag`, it takes back one grant, and spares the lock if another request has been granted it since. */
   | { readonly kind: 'release'; readonly holder: string; readonly etag?: string }
   /** Ends an acquisition, whether it waits or has won. */
@@ -57,11 +78,13 @@ export type LockResult =
   | Grant
   /** The response to `release` and `giveUp`. */
   | { readonly kind: 'ended' }
+  /** Another contender has the lock, or is ahead. `by` is the holder that the coordinator saw last. */
+  | { readonly kind: 'held'; readonly by?: HolderView | undefined }
   /**
-   * `held`: another contender has the lock, or is ahead. `lost`: the key no longer has this holder. `notALock`: it has
-   * other data, which never expires. `late`: writing the grant took longer than the lease.
+   * `lost`: the key no longer has this holder. `notALock`: it has other data, which never expires.
+   * `late`: writing the grant took longer than the lease.
    */
-  | { readonly kind: 'held' | 'lost' | 'notALock' | 'late' }
+  | { readonly kind: 'lost' | 'notALock' | 'late' }
   | { readonly kind: 'failed'; readonly failure: AtomicFailure };
 
 /** A write that has given an owner its lease. */
@@ -71,6 +94,8 @@ export interface Grant {
   readonly holder: string;
   /** The fencing token, in decimal. */
   readonly token: string;
+  /** The holder's value after this write. */
+  readonly value: string | undefined;
   /** The lease began at least this long after the request's `atMs`. */
   readonly waitedMs: number;
   /** The lease lasts only `HANDOVER_SECONDS`, because the client may have died during its wait. */

@@ -11,13 +11,15 @@ import type { AtomicOutcome } from '../atomic/atomic-executor.ts';
 import type { AtomicAction, AtomicFailure, AtomicWritten } from '../atomic/contract.ts';
 import { HEARTBEAT_RETRY_MS } from '../cluster/node-view.ts';
 import type { WatchBatch, WatchChange } from '../watch/contract.ts';
-import type { Grant, LockRequest, LockResult, OwnerAction } from './contract.ts';
+import type { Grant, HolderValue, LockRequest, LockResult, OwnerAction } from './contract.ts';
 import { type LockEnv, type Pending, timeOf } from './env.ts';
+import { laterValue } from './holder-value.ts';
 import {
   type Free,
   freeing,
   granting,
   type Held,
+  holderOf,
   isHeld,
   type KeyPhase,
   offering,
@@ -126,7 +128,7 @@ export class Lock {
     // The next tick looks again at a request whose turn has come just in time.
     const isUndecided = this.waiters.arrived.has(waiter) || this.isTurnOf(waiter.action.contender);
     if (parting === 'timedOut' && isUndecided) return;
-    this.waiters.end(waiter, { kind: 'held' }, parting);
+    this.waiters.end(waiter, { kind: 'held', by: holderOf(this.key) }, parting);
     this.env.tasks.add(this);
   }
 
@@ -214,7 +216,8 @@ export class Lock {
     for (const waiter of waiters.arrived) {
       const isAnotherAhead = waiters.queued.size > 0 || this.yielding !== undefined;
       const isTaken = key.kind !== 'free' && this.hasLookedFor(waiter);
-      if ((isAnotherAhead || isTaken) && !this.isTurnOf(waiter.action.contender)) waiters.enqueue(waiter);
+      if ((isAnotherAhead || isTaken) && !this.isTurnOf(waiter.action.contender))
+        waiters.enqueue(waiter, holderOf(key));
     }
   }
 
@@ -233,7 +236,8 @@ export class Lock {
   private writeWhileHeld(key: Held): Operation | undefined {
     const { waiters, queue } = this;
     const request = [...this.ownerRequests].find((each) => concerns(each, key));
-    if (request?.action.kind === 'renew') return this.renewal(key, request, request.action.ttlSeconds);
+    if (request?.action.kind === 'renew')
+      return this.renewal(key, request, request.action.ttlSeconds, request.action.value);
     if (request !== undefined) return this.handover(key, request.arrivedMs, request);
     if (waiters.has(key.contender)) return this.grant(key, key.contender, key.holder);
     // An offer to a contender that has left goes on to the next, unless it has returned through another coordinator.
@@ -351,10 +355,12 @@ export class Lock {
   ): Operation {
     const { waiters } = this;
     const requests = waiters.of(contender);
-    const wholeSeconds = must(requests[0], 'a grant has a request').action.ttlSeconds;
+    const { ttlSeconds: wholeSeconds, value: text } = must(requests[0], 'a grant has a request').action;
     const beganMs = this.env.step.nowMs;
     const isExtension = over?.holder === holder;
     const isFirst = !isExtension || over.kind === 'offered';
+    const first = text === undefined ? undefined : { text, sequence: 0 };
+    const value = isExtension ? laterValue(over.value, first) : first;
     // An open connection does not show that its client is alive. A later grant must not shorten the lease.
     const mayBeDead = ({ action, arrivedMs }: Waiter): boolean =>
       action.takesShortLease === true && beganMs - arrivedMs > HEARD_MS;
@@ -369,13 +375,15 @@ export class Lock {
       for (const waiter of present)
         waiters.end(
           waiter,
-          isLate ? { kind: 'late' } : granted(waiter, beganMs, { holder, token, isShort, undo }),
+          isLate
+            ? { kind: 'late' }
+            : granted(waiter, beganMs, { holder, token, value: value?.text, isShort, undo }),
           'granted',
         );
       if (present.length === 0 && !waiters.has(contender) && undo !== undefined) this.takeBack(holder, undo);
     };
     const serves = release === undefined ? requests : [...requests, release];
-    return { action: granting(over, holder, ttlSeconds), serves, grantee: contender, onWritten };
+    return { action: granting(over, holder, ttlSeconds, value), serves, grantee: contender, onWritten };
   }
 
   /** Releases a grant that no request is left to receive. */
@@ -384,12 +392,21 @@ export class Lock {
     this.add({ id: -this.env.step.nextId(), key: this.name, action, atMs: this.atMs });
   }
 
-  private renewal(key: Held, request: OwnerRequest, ttlSeconds: number): Operation {
+  private renewal(
+    key: Held,
+    request: OwnerRequest,
+    ttlSeconds: number,
+    sent: HolderValue | undefined,
+  ): Operation {
     const { holder, token } = key;
+    const value = laterValue(key.value, sent);
     const beganMs = this.env.step.nowMs;
     const onWritten = (): void =>
-      this.respond(request, granted(request, beganMs, { holder, token, isShort: false, undo: undefined }));
-    return { action: granting(key, holder, ttlSeconds), serves: [request], onWritten };
+      this.respond(
+        request,
+        granted(request, beganMs, { holder, token, value: value?.text, isShort: false, undo: undefined }),
+      );
+    return { action: granting(key, holder, ttlSeconds, value), serves: [request], onWritten };
   }
 
   private newHolder(contender: string): string {

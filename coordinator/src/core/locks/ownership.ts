@@ -1,6 +1,8 @@
-import { holderIn, idOfHolder, lockValue } from '@circlet/shared/atomic/lock-format.ts';
+import { HANDOVER_SECONDS, holderIn, idOfHolder, lockValue } from '@circlet/shared/atomic/lock-format.ts';
 import type { AtomicAction, AtomicValue } from '../atomic/contract.ts';
 import { decodeBody, encodeBody, NO_META } from '../request/body.ts';
+import type { HolderValue, HolderView } from './contract.ts';
+import { metaOfValue, valueInMeta } from './holder-value.ts';
 
 /**
  * What the coordinator last saw in a lock's key. It may be out of date, so every write is conditional on it.
@@ -31,6 +33,9 @@ export interface Held extends Seen {
   readonly contender: string;
   /** The revision of the ownership's first write, in decimal. */
   readonly token: string;
+  readonly value: HolderValue | undefined;
+  /** From the key's last write to its expiry. */
+  readonly leaseMs: number;
 }
 
 /** Any value that expires may be the lock of a client that writes the key itself. */
@@ -48,7 +53,10 @@ export function isHeld(key: KeyPhase): key is Held {
   return key.kind === 'offered' || key.kind === 'owned';
 }
 
-export function phaseOf({ body, etag, revision, expiresAtMs }: AtomicValue, sinceMs: number): Held | Foreign {
+export function phaseOf(
+  { body, etag, revision, writtenAtMs, expiresAtMs }: AtomicValue,
+  sinceMs: number,
+): Held | Foreign {
   const { meta, value } = decodeBody(body);
   const holder = holderIn(value);
   if (holder === undefined) return { kind: 'foreign', revision, sinceMs, expires: expiresAtMs !== undefined };
@@ -61,15 +69,29 @@ export function phaseOf({ body, etag, revision, expiresAtMs }: AtomicValue, sinc
     holder,
     contender: idOfHolder(holder),
     token: stored === undefined || stored === OWN_REVISION ? `${revision}` : stored,
+    value: valueInMeta(meta),
+    leaseMs: (expiresAtMs ?? Number.POSITIVE_INFINITY) - writtenAtMs,
   };
 }
 
+/** An offer has no holder yet, because its waiter may be gone. What lasts longer is the lock of an earlier client. */
+export function holderOf(key: KeyPhase): HolderView | undefined {
+  if (!isHeld(key)) return undefined;
+  const isOffer = key.kind === 'offered' && key.leaseMs <= HANDOVER_SECONDS * 1_000;
+  return isOffer ? undefined : { token: key.token, value: key.value?.text ?? '' };
+}
+
 /** Gives a holder its whole lease. It is a put, because a touch that arrives late could shorten a later lease. */
-export function granting(over: Held | undefined, holder: string, ttlSeconds: number): AtomicAction {
+export function granting(
+  over: Held | undefined,
+  holder: string,
+  ttlSeconds: number,
+  value: HolderValue | undefined,
+): AtomicAction {
   const token = over?.holder === holder ? over.token : OWN_REVISION;
   return put(
     over,
-    encodeBody({ ...JSON_TYPE, meta: [[TOKEN, token]], value: lockValue(holder) }),
+    encodeBody({ ...JSON_TYPE, meta: [[TOKEN, token], ...metaOfValue(value)], value: lockValue(holder) }),
     ttlSeconds,
   );
 }

@@ -1,6 +1,6 @@
 import { assert, must } from '@circlet/shared/assert.ts';
 import { isOutOfTurn } from '@circlet/shared/atomic/lock-format.ts';
-import type { Acquire, LockResult } from './contract.ts';
+import type { Acquire, HolderView, LockResult } from './contract.ts';
 import type { LockEnv, Pending } from './env.ts';
 import type { Held } from './ownership.ts';
 import { PLACE_MS, type Queue } from './queue.ts';
@@ -87,10 +87,10 @@ export class Waiters {
   }
 
   /** Gives a request that has arrived a place, or refuses it if it does not wait. */
-  enqueue(waiter: Waiter): void {
+  enqueue(waiter: Waiter, holder: HolderView | undefined): void {
     if (endOf(waiter) <= this.env.step.nowMs) {
       const { contender, reserveMs } = waiter.action;
-      this.end(waiter, { kind: 'held' }, 'timedOut');
+      this.end(waiter, { kind: 'held', by: holder }, 'timedOut');
       if (reserveMs !== undefined && !this.queued.has(contender)) this.queue.reserve(contender, reserveMs);
       return;
     }

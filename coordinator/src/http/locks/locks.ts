@@ -22,6 +22,7 @@ import { leaseParam, lockWaitSeconds, optionalLeaseParam } from '../parse/quorum
 import { type Reply, uncachedReply } from '../reply.ts';
 import type { HttpRequest } from '../request.ts';
 import { type OpenWatches, SHUTTING_DOWN } from '../watch/open-watches.ts';
+import { lockValueOf, renewedValueOf } from './value-headers.ts';
 
 export interface LockHandlerOptions {
   readonly port: Pick<CoordinatorPort, 'lock' | 'cluster'>;
@@ -61,6 +62,7 @@ export class LockHandler {
       waitMs: lockWaitSeconds(request.query) * 1_000,
       takesShortLease: takesShortLease(request),
       reserveMs: reserveMsOf(request, named),
+      value: lockValueOf(request),
     };
     if (request.isDisconnected) throw new Refused(LOCK_HELD);
     const result = action.waitMs > 0 ? await this.wait(request, name, action) : await this.run(name, action);
@@ -80,7 +82,11 @@ export class LockHandler {
     const { holder, ttlSeconds } = partsOf(leaseParam(request.query));
     if (leaseSecondsOf(request, ttlSeconds) !== ttlSeconds)
       throw invalidParameter('ttl', 'A renewal keeps the Circlet-TTL with which the lock was acquired.');
-    return grantReply(grantIn(await this.run(name, { kind: 'renew', holder, ttlSeconds })), ttlSeconds);
+    const value = renewedValueOf(request);
+    return grantReply(
+      grantIn(await this.run(name, { kind: 'renew', holder, ttlSeconds, value })),
+      ttlSeconds,
+    );
   }
 
   async release(request: HttpRequest): Promise<Reply> {
@@ -169,7 +175,7 @@ async function refuseBody(request: HttpRequest): Promise<void> {
     if (!(error instanceof Refused && error.problem.code === 'value_too_large')) throw error;
     throw invalidParameter(
       'body',
-      'A lock takes no body. Send the header Circlet-TTL, and wait=SECONDS in the query.',
+      'A lock takes no body. Send the headers Circlet-TTL and Circlet-Lock-Value, and wait=SECONDS in the query.',
     );
   }
 }
@@ -245,8 +251,8 @@ function grantIn(result: LockResult): Grant {
   return result;
 }
 
-function grantReply({ holder, token, waitedMs, isShort }: Grant, ttlSeconds: number): Reply {
-  const body: LockBody = { lease: `${holder}-${ttlSeconds}`, token, ttlSeconds, waitedMs };
+function grantReply({ holder, token, value, waitedMs, isShort }: Grant, ttlSeconds: number): Reply {
+  const body: LockBody = { lease: `${holder}-${ttlSeconds}`, token, ttlSeconds, waitedMs, value };
   return uncachedReply(200, isShort ? { ...body, ttlSeconds: HANDOVER_SECONDS, short: true } : body);
 }
 
@@ -257,7 +263,7 @@ function problemOf(result: LockResult): Problem {
         atomicProblemOf(result.failure, { kind: 'delete', condition: undefined, identity: undefined }),
       );
     case 'held':
-      return LOCK_HELD;
+      return { ...LOCK_HELD, ...(result.by && { holder: result.by }) };
     case 'lost':
       return LOCK_LOST;
     case 'notALock':

@@ -18,7 +18,7 @@ import { clusterSchema, locationSchema, nodesSchema, ringSchema } from '@circlet
 import type { ProblemCode } from '@circlet/api/codes.ts';
 import { explanationSchema } from '@circlet/api/explanation.ts';
 import { healthSchema } from '@circlet/api/health.ts';
-import { lockSchema } from '@circlet/api/locks.ts';
+import { lockHolderSchema, lockSchema } from '@circlet/api/locks.ts';
 import {
   batchAnswerSchema,
   batchSchema,
@@ -90,6 +90,10 @@ export const HEADERS = {
   'Circlet-Explain': 'With `explain=1`: the replica calls behind the response, as an `Explanation` in JSON.',
   'Circlet-Reconcile':
     '`lww` if the coordinator has confirmed that the bucket lets the last write win, so that a put needs no context.',
+  'Circlet-Lock-Value':
+    'Text that readers of the lock see, such as the address of its holder: at most 3,000 bytes of UTF-8, percent-encoded.',
+  'Circlet-Lock-Sequence':
+    'Numbers the values of one holder, whose first has 0. `Circlet-Lock-Value`, or the empty string without it, replaces only a value with a lower number, so a late request cannot undo a change.',
   'Circlet-Reserve':
     'If a request without `wait` finds the lock held, the queue keeps a place for this many seconds, from 1 to 15. The place gets a turn once a request with the same `Idempotency-Key` waits.',
   'Circlet-Short-Lease':
@@ -120,7 +124,7 @@ export const HEADERS = {
   'Idempotency-Key':
     '1 to 128 visible ASCII characters. Retries with the same value count as one write. Under `/v1/kv`, an unconditional delete, or a put with `If-Match: *`, then also needs `Circlet-Context`.',
   'If-Match':
-    'Proceed only if the current ETag is one of these. On a write to an atomic key, this is a compare-and-set. Under `/v1/kv`, it only checks what the coordinator reads.',
+    'Proceed only if the current ETag is one of these. On a write to an atomic key, this is a compare-and-set, which also takes `revision=N` for a `Circlet-Revision`. Under `/v1/kv`, it only checks what the coordinator reads.',
   'If-None-Match':
     'On a get, respond `304` if the current ETag is one of these. On a write, only `*` is allowed, and not beside `If-Match`: write if the key has no live value.',
   'Content-Type': 'Stored with the value. Default `application/octet-stream`.',
@@ -156,6 +160,7 @@ export const NAMED_SCHEMAS = [
   atomicObjectSchema,
   atomicKeysSchema,
   lockSchema,
+  lockHolderSchema,
   watchResetSchema,
   watchChangeSchema,
   watchCursorSchema,
@@ -542,6 +547,19 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     },
     problems: ['invalid_key', 'invalid_parameter', 'not_ready', 'overloaded', 'timeout', 'internal'],
   },
+  getLockHolder: {
+    tag: 'atomic',
+    summary: 'Get or wait for the holder of a lock',
+    description:
+      'The read is linearizable, and a 404 if nobody holds the lock. With `wait`, it waits while the holder has the tag in `If-None-Match` or, without that header, while there is none. Renewals do not change the tag. Needs the `read` right.',
+    query: 'lock',
+    requestHeaders: ['If-None-Match', 'traceparent'],
+    responses: {
+      200: { description: 'The holder.', headers: ['Circlet-ETag', 'ETag'], content: lockHolderSchema },
+      304: { description: 'The holder and its value are unchanged.', headers: ['Circlet-ETag', 'ETag'] },
+    },
+    problems: [...LOCK_PROBLEMS.filter((code) => code !== 'history_full'), 'not_found', 'wrong_type'],
+  },
   acquireLock: {
     tag: 'atomic',
     summary: 'Acquire a lock',
@@ -550,6 +568,7 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     query: 'lock',
     requestHeaders: [
       'Circlet-TTL',
+      'Circlet-Lock-Value',
       'Circlet-Short-Lease',
       'Circlet-Reserve',
       'Idempotency-Key',
@@ -560,9 +579,9 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
   },
   renewLock: {
     tag: 'atomic',
-    summary: 'Renew the lease of a lock',
+    summary: 'Renew the lease of a lock, or change its value',
     query: 'lease',
-    requestHeaders: ['traceparent'],
+    requestHeaders: ['Circlet-Lock-Value', 'Circlet-Lock-Sequence', 'traceparent'],
     responses: { 200: { description: 'The lease has its whole length again.', content: lockSchema } },
     problems: [...LOCK_PROBLEMS, 'lock_lost'],
   },

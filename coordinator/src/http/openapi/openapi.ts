@@ -125,10 +125,12 @@ function queryParameters({ query }: OperationDoc, replicas: number): readonly Js
 const TAG = String.raw`(W/)?"[!#-~\x80-\xff]*"`;
 /** `*`, or a list of entity tags, which may have empty elements. */
 const TAGS = String.raw`^(\*|[\t ,]*${TAG}([\t ]*,[\t ,]*${TAG})*[\t ,]*)$`;
+const TAGS_OR_REVISION = `${TAGS}|^revision=[1-9][0-9]{0,19}$`;
 
 /** The syntax of request headers. The bounds of the numbers are in their descriptions. */
 const HEADER_SYNTAX: Partial<Record<HeaderName, Json>> = {
   'Circlet-Idempotency-TTL': { pattern: '^[0-9]{1,3}$' },
+  'Circlet-Lock-Sequence': { pattern: '^[0-9]{1,15}$' },
   'Circlet-Reserve': { pattern: '^([1-9]|1[0-5])$' },
   'Circlet-Retry': { pattern: '^(true|false)$' },
   'Circlet-Short-Lease': { pattern: '^(true|false)$' },
@@ -144,7 +146,9 @@ const TOUCH_HEADER_SYNTAX = { ...WRITE_HEADER_SYNTAX, 'Circlet-TTL': { pattern: 
 function headerParameters({ method, path }: Route, names: readonly HeaderName[]): readonly Json[] {
   const isTouch = path.startsWith('/v1/touch/');
   const writeSyntax = isTouch ? TOUCH_HEADER_SYNTAX : WRITE_HEADER_SYNTAX;
-  const syntax = method === 'GET' || method === 'HEAD' ? HEADER_SYNTAX : writeSyntax;
+  const conditionSyntax = path.includes('/atomic/') && { 'If-Match': { pattern: TAGS_OR_REVISION } };
+  const syntax =
+    method === 'GET' || method === 'HEAD' ? HEADER_SYNTAX : { ...writeSyntax, ...conditionSyntax };
   return (
     names
       // OpenAPI describes these two by the content types of bodies.

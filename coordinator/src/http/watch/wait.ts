@@ -1,4 +1,4 @@
-import { ATOMIC_PREFIX } from '@circlet/api/codes.ts';
+import { ATOMIC_PREFIX, LOCKS_PREFIX } from '@circlet/api/codes.ts';
 import type { Context } from '@circlet/shared/causality/context.ts';
 import { statusOf } from '../../service/problems.ts';
 import { atomicKeyOf, bucketOf, keyInPath } from '../parse/key-path.ts';
@@ -27,7 +27,7 @@ export function withWait(options: WaitOptions, prefix: string, get: Get): Get {
     const seconds = Number(parseQuery(request.query)['wait'] ?? 0);
     if (seconds === 0 || !isUnchanged(request, first) || options.watches.isClosing) return first;
     const name = keyInPath(request.path, prefix);
-    const key = prefix === ATOMIC_PREFIX ? atomicKeyOf(name) : name;
+    const key = prefix === ATOMIC_PREFIX || prefix === LOCKS_PREFIX ? atomicKeyOf(name) : name;
     const target = { bucket: bucketOf(name), key, isPrefix: false, cursor: undefined };
     const watch = options.watches.open(request, target, 'wait');
     const close = (): void => watch.close();

@@ -1,4 +1,11 @@
-import type { Acquire, Grant, LockAction, LockResult } from '@circlet/coordinator/core/locks/contract.ts';
+import type {
+  Acquire,
+  Grant,
+  HolderView,
+  LockAction,
+  LockResult,
+} from '@circlet/coordinator/core/locks/contract.ts';
+import { holderOf, phaseOf } from '@circlet/coordinator/core/locks/ownership.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { contenderId, LOCK_QUEUE_PREFIX } from '@circlet/shared/atomic/lock-format.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
@@ -47,7 +54,7 @@ export class LockStory {
   acquire(
     via: string,
     name: string,
-    { waitMs = 0, ttlSeconds = 600, takesShortLease = false, reserveMs }: Partial<Acquire> = {},
+    { waitMs = 0, ttlSeconds = 600, takesShortLease = false, reserveMs, value }: Partial<Acquire> = {},
   ): LockCall {
     return this.send(via, {
       kind: 'acquire',
@@ -57,6 +64,7 @@ export class LockStory {
       waitMs,
       takesShortLease,
       reserveMs,
+      value,
     });
   }
 
@@ -87,6 +95,14 @@ export class LockStory {
 
   release(via: string, { holder }: Grant): LockResult['kind'] {
     return this.run(via, { kind: 'release', holder });
+  }
+
+  /** Returns what a follower is told. */
+  holder(): HolderView | undefined {
+    this.atomic.key = this.key;
+    const result = this.atomic.run('r', undefined);
+    if (result.kind === 'failed') throw new Error(`the read failed with ${result.failure.code}`);
+    return result.kind === 'found' ? holderOf(phaseOf(result, 0)) : undefined;
   }
 
   /** Reads the lock's key or its queue, or writes it as an earlier client would. */

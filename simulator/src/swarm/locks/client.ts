@@ -62,6 +62,7 @@ export class LockClient {
         ttlSeconds,
         waitMs,
         takesShortLease,
+        value: `${turn.name} 0`,
       } as const;
       // A hedge: the client uses only one of the two responses.
       if (waitMs === 0 && draw.chance(0.1)) this.run.begin(this.send(turn, action, draw.share() * 5));
@@ -83,14 +84,17 @@ export class LockClient {
 
   private async work(turn: Turn, { holder, token }: Grant, ttlSeconds: number): Promise<void> {
     const endMs = this.nowMs + this.draw.scale(1, this.workload.holdMsMax);
-    for (;;) {
+    for (let sequence = 1; ; sequence++) {
       await this.run.gateways.wait(Math.max(0, Math.min(endMs - this.nowMs, (ttlSeconds * 1_000) / 3)));
       if (this.nowMs >= endMs || this.nowMs >= turn.ownsUntilMs) return;
       const sentMs = this.nowMs;
-      const result = await this.send(turn, { kind: 'renew', holder, ttlSeconds }, 1_000);
+      const value = { text: `${turn.name} ${sequence}`, sequence };
+      const result = await this.send(turn, { kind: 'renew', holder, ttlSeconds, value }, 1_000);
       if (result?.kind === 'lost') this.turns.onLost(turn, this.nowMs);
       if (result?.kind !== 'granted' || this.nowMs >= turn.ownsUntilMs) continue;
       if (result.token !== token) this.run.blame('I19', `a renewal changes the token of ${turn.name}`);
+      if (result.value !== value.text)
+        this.run.blame('I19', `a renewal does not set the value of ${turn.name}`);
       turn.ownsUntilMs = leaseEnd(sentMs, result, ttlSeconds);
     }
   }
@@ -117,6 +121,7 @@ export class LockClient {
     const cancel = submit(action, (result) => {
       narrate(`${name} ${hasHungUp ? 'misses' : 'gets'} ${result.kind} from ${via}`);
       count(`lock ${result.kind}`);
+      this.turns.onResult(name, result);
       gateways.wake();
       resolve(result);
       if (hasHungUp && result.kind === 'granted' && result.undo !== undefined && world.isRunning(via))

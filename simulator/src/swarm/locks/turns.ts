@@ -1,4 +1,4 @@
-import type { Grant } from '@circlet/coordinator/core/locks/contract.ts';
+import type { Grant, LockResult } from '@circlet/coordinator/core/locks/contract.ts';
 import type { Blame } from '../../checks/key-ledger.ts';
 
 /** One acquisition, as its client sees it. */
@@ -23,6 +23,8 @@ export class Turns {
   private readonly open = new Set<Turn>();
   private last: { readonly token: bigint; readonly name: string } = { token: 0n, name: 'nobody' };
   private releasedMs = 0;
+  /** The name of the turn to which each token belongs. */
+  private readonly names = new Map<string, string>();
 
   constructor(blame: Blame) {
     this.blame = blame;
@@ -55,6 +57,18 @@ export class Turns {
         'I19',
         `the lock has had waiters and no owner for ${Math.round(idleMs)} ms before ${turn.name}`,
       );
+  }
+
+  /** Checks that a value belongs to its token, in grants and refusals alike. Each value begins with the name of its turn. */
+  onResult(name: string, result: LockResult): void {
+    const shown = result.kind === 'granted' ? result : result.kind === 'held' ? result.by : undefined;
+    if (shown === undefined) return;
+    const { token, value = '' } = shown;
+    const [author = ''] = value.split(' ');
+    const isOwn = result.kind === 'granted' ? author === name : author !== '';
+    if (!isOwn || author !== (this.names.get(token) ?? author))
+      this.blame('I19', `${name} is shown the value "${value}", which does not belong to the token ${token}`);
+    this.names.set(token, author);
   }
 
   onLost(turn: Turn, nowMs: number): void {
