@@ -35,7 +35,8 @@ export function checked<O extends StoreOptions>(
 }
 
 export function clientOf({ bucket: _bucket, ...options }: StoreOptions): Circlet {
-  if (!('client' in options)) return connect(options);
+  // A store without a URL is a mistake, so it does not turn to the environment.
+  if (!('client' in options)) return connect({ ...options, url: options.url });
   const { client } = options;
   if (typeof client?.bucket !== 'function') throw new TypeError('client must be a result of connect().');
   return client;

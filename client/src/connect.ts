@@ -4,11 +4,13 @@ import type { AtomicBucket, AtomicBucketOptions } from './atomic/types.ts';
 import { WaitingRoom } from './atomic/waiting-room.ts';
 import { BucketHandle } from './bucket.ts';
 import type { Bucket, BucketOptions } from './bucket-types.ts';
+import { fromEnvironment } from './environment.ts';
 import { invalidParameter } from './errors.ts';
 import { fetchTransport } from './transport/fetch-transport.ts';
 import { Http } from './transport/http.ts';
 import { KeyQueue } from './writes/key-queue.ts';
 import { nodeTransport } from './transport/node-transport.ts';
+import { isRecord } from './option-types.ts';
 import {
   ATOMIC_BUCKET,
   ATOMIC_CALLS,
@@ -73,8 +75,17 @@ export interface Circlet {
   close(): void;
 }
 
-/** Creates a client. It opens connections when it needs them, and only watches and mirrors keep a process alive. */
-export function connect(given: ConnectOptions): Circlet {
+/**
+ * Creates a client. It opens connections when it needs them, and only watches and mirrors keep a process alive.
+ * Without `url`, it reads `CIRCLET_URL`, and `CIRCLET_TOKEN_FILE` or `CIRCLET_TOKEN`.
+ */
+export function connect(options: Partial<ConnectOptions> = {}): Circlet {
+  // `url: undefined` is a setting that is missing by mistake, and the environment's token is not for another URL.
+  const usesEnvironment = isRecord(options as unknown) && !('url' in options);
+  return clientOf((usesEnvironment ? { ...fromEnvironment(), ...options } : options) as ConnectOptions);
+}
+
+function clientOf(given: ConnectOptions): Circlet {
   const urls = [given?.url].flat().map(baseUrl);
   if (urls.length === 0) throw invalidParameter(URL_EXPECTED);
   const traceparent = given.traceparent ?? undefined;
