@@ -100,11 +100,11 @@ const FIELDS = [
 ] as const;
 
 /** Ignoring one of these would turn a guarded write into an unguarded one. */
-const SINGLE_CALLS_ONLY = ['ifMatch', 'ifAbsent', 'atomic'];
+const SINGLE_CALLS_ONLY = ['ifMatch', 'ifRevision', 'ifAbsent', 'atomic'];
 
 function checkedOperation(given: unknown): BatchOperation {
   if (!isRecord(given)) throw invalidParameter('An operation must be an object with op, bucket and key.');
-  const unsupported = SINGLE_CALLS_ONLY.find((name) => given[name]);
+  const unsupported = SINGLE_CALLS_ONLY.find((name) => given[name] || given[name] === 0n);
   if (unsupported !== undefined)
     throw invalidParameter(`An operation of a batch has no ${unsupported}. Use a single call.`);
   const { op, bucket, key, value } = given;

@@ -1,4 +1,4 @@
-import type { Explanation } from './types.ts';
+import type { Explanation, LockHolder } from './types.ts';
 
 /**
  * Errors end up in logs, so keys and values are in no message and no enumerable property. The errors that carry them do so
@@ -63,6 +63,7 @@ export interface ErrorDetails {
   readonly problem?: Problem | undefined;
   readonly explanation?: Explanation | undefined;
   readonly summary?: string | undefined;
+  readonly holder?: LockHolder | undefined;
   readonly cause?: unknown;
 }
 
@@ -80,6 +81,7 @@ export class CircletError extends Error {
   readonly problem: Problem | undefined;
   readonly explanation: Explanation | undefined;
   readonly #summary: string | undefined;
+  readonly #holder: LockHolder | undefined;
 
   constructor(message: string, details: ErrorDetails) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause });
@@ -92,6 +94,12 @@ export class CircletError extends Error {
     this.problem = details.problem;
     this.explanation = details.explanation;
     this.#summary = details.summary;
+    this.#holder = details.holder;
+  }
+
+  /** After `lock_held`: who had the lock at the last refusal, unless it was changing hands. */
+  get holder(): LockHolder | undefined {
+    return this.#holder;
   }
 
   /** What happened instead of a coordinator's response, if the message adds advice to that or words it differently. */

@@ -65,6 +65,7 @@ const TYPES = {
   idempotent: BOOLEAN,
   ifAbsent: BOOLEAN,
   ifMatch: STRING,
+  ifRevision: ['a bigint, as in the revision of an entry', (value) => typeof value === 'bigint'],
   keepTtl: BOOLEAN,
   replace: BOOLEAN,
   key: STRING,
@@ -102,8 +103,9 @@ const TYPES = {
   token: ['a string or a function', (value) => isString(value) || isFunction(value)],
   traceparent: STRING,
   transport: ['an object with a send function', (value) => isFunction((value as { send?: unknown }).send)],
-  ttlSeconds: COUNT,
+  ttlSeconds: ['a number of seconds, 0 or more', isCount],
   url: CHECKED_ON_USE,
+  value: STRING,
   values: ['true, false or "meta"', (value) => typeof value === 'boolean' || value === 'meta'],
   w: REPLICAS,
   waitMs: ['a number, 0 or more', (value) => isNumber(value) && value >= 0],
@@ -114,6 +116,9 @@ export type OptionName = keyof typeof TYPES;
 /** Returns the value to use: undefined for null, and a copy of an object that the caller could change during the call. */
 export function checkedOption(name: OptionName, value: unknown): unknown {
   if (value === undefined || value === null) return undefined;
+  // Rounding down could give 0, which means no expiry.
+  if (name === 'ttlSeconds' && isNumber(value) && value > 0 && isCount(Math.ceil(value)))
+    return Math.ceil(value);
   const type: OptionType = TYPES[name];
   const [expected, accepts] = type;
   if (!accepts(value)) throw invalidParameter(`${name} must be ${expected}, not ${describe(value)}.`);

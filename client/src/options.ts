@@ -23,7 +23,8 @@ const REQUEST = ['timeoutMs', 'deadlineMs', 'signal', 'traceparent'] as const;
 const CALL = [...QUORUM, ...REQUEST] as const;
 export const TTL = ['ttlSeconds', 'keepTtl'] as const;
 const IDENTITY = ['idempotencyKey', 'sequence'] as const;
-const RAW_DELETE = [...CALL, 'context', ...IDENTITY, 'ifMatch', 'explain', 'atomic'] as const;
+const CONDITION = ['ifMatch', 'ifRevision'] as const;
+const RAW_DELETE = [...CALL, 'context', ...IDENTITY, ...CONDITION, 'explain', 'atomic'] as const;
 
 type Names<Options> = readonly (keyof Options & OptionName)[];
 
@@ -66,8 +67,8 @@ const KEY_PAGE: Names<KeyPageOptions> = [...KEYS, 'cursor', 'delimiter', 'values
 const ATOMIC_WRITE = [...TTL, ...IDENTITY, ...REQUEST] as const satisfies Names<AtomicWriteOptions>;
 const UPDATE: Names<UpdateOptions> = [...TTL, 'attempts', ...REQUEST];
 const INCREMENT: Names<IncrementOptions> = ['path', 'min', 'max', ...ATOMIC_WRITE];
-const PATCH: Names<PatchOptions> = ['ifMatch', ...ATOMIC_WRITE];
-const LOCK: Names<LockOptions> = ['ttlSeconds', 'waitMs', 'renew', ...REQUEST];
+const PATCH: Names<PatchOptions> = [...CONDITION, ...ATOMIC_WRITE];
+const LOCK: Names<LockOptions> = ['ttlSeconds', 'waitMs', 'renew', 'value', ...REQUEST];
 const RANGE = [
   'key',
   'prefix',
@@ -78,7 +79,7 @@ const RANGE = [
 ] as const satisfies Names<WatchRange>;
 const WATCH: Names<WatchOptions> = [...RANGE, 'onStatus'];
 const MIRROR: Names<MirrorOptions<unknown>> = ['prefix', 'onChange', 'onStatus', ...REQUEST];
-const RAW_PATCH: Names<RawPatchOptions> = ['ifMatch', 'ifAbsent', 'explain', ...ATOMIC_WRITE];
+const RAW_PATCH: Names<RawPatchOptions> = [...CONDITION, 'ifAbsent', 'explain', ...ATOMIC_WRITE];
 const RAW_REQUEST: Names<RawRequest> = ['method', 'path', 'headers', 'body', 'idempotent', ...REQUEST];
 
 /**
@@ -121,7 +122,7 @@ export const ATOMIC_CALLS: Record<Exclude<keyof AtomicBucket<unknown>, 'name'>, 
   increment: [2, INCREMENT, 'write'],
   incrementEntry: [2, INCREMENT, 'write'],
   patch: [2, PATCH, 'write'],
-  touch: [1, ['ttlSeconds', ...REQUEST], 'write'],
+  touch: [1, ['ttlSeconds', ...CONDITION, ...REQUEST], 'write'],
   take: [1, ['attempts', ...REQUEST], 'write'],
   delete: [1, [...IDENTITY, ...REQUEST], 'write'],
   compareAndDelete: [2, [...IDENTITY, ...REQUEST], 'write'],
@@ -135,13 +136,15 @@ export const ATOMIC_CALLS: Record<Exclude<keyof AtomicBucket<unknown>, 'name'>, 
   deleteAll: [0, ['prefix', 'onProgress', ...REQUEST], 'long write'],
   lock: [1, LOCK, 'long write'],
   withLock: [2, LOCK, 'long write'],
+  holder: [1, REQUEST, 'read'],
+  watchHolder: [1, ['signal', 'timeoutMs', 'traceparent'], 'watch'],
 };
 
 export const RAW_CALLS: Record<keyof RawClient, Signature> = {
   get: [2, ['context', 'explain', 'atomic', ...CALL], 'read'],
   put: [3, RAW_PUT, 'write'],
   delete: [2, RAW_DELETE, 'write'],
-  touch: [2, ['ttlSeconds', 'ifMatch', 'atomic', ...CALL], 'write'],
+  touch: [2, ['ttlSeconds', ...CONDITION, 'atomic', ...CALL], 'write'],
   patch: [3, RAW_PATCH, 'write'],
   batch: [1, CALL, 'write'],
   keyPage: [1, KEY_PAGE, 'read'],
@@ -190,7 +193,7 @@ export function withCheckedOptions<T, Name extends keyof T & string>(
     const call = (...args: unknown[]): Promise<unknown> => {
       if (kind === 'watch' && args.some((arg) => typeof arg === 'function'))
         throw invalidParameter(
-          'watch() takes no callback. Read its changes with for await, or use mirror({ onChange }).',
+          `${name}() takes no callback. Read its changes with for await${name === 'watch' ? ', or use mirror({ onChange })' : ''}.`,
         );
       const check = (): RequestOptions =>
         checkedOptions(`${name}()`, args[position] as RequestOptions, names);

@@ -2,7 +2,7 @@ import { fromUtf8, parseJson } from './bytes.ts';
 import { CircletError, type Outcome } from './errors.ts';
 import { isObject, mismatch, type Shape } from './shape.ts';
 import type { TransportResponse } from './transport/transport.ts';
-import type { Explanation } from './types.ts';
+import type { Explanation, LockHolder } from './types.ts';
 
 /** 408 means that the request arrived too slowly. 502 comes from a proxy while the coordinator behind it restarts. */
 export const RETRYABLE_STATUS = new Set([408, 429, 502, 503, 504]);
@@ -56,6 +56,7 @@ export function problemError(
       ttlSeconds: count('ttlSeconds'),
       expiresAt: text('expiresAt'),
     },
+    holder: asHolder(fields['holder']),
     explanation: asExplanation(parseJson(headers['circlet-explain']) ?? fields['explain']),
   });
 }
@@ -112,4 +113,10 @@ const EXPLANATION: Shape = {
 
 export function asExplanation(json: unknown): Explanation | undefined {
   return mismatch(json, EXPLANATION) === undefined ? (json as Explanation) : undefined;
+}
+
+export function asHolder(json: unknown): LockHolder | undefined {
+  const { token, value } = isObject(json) ? json : {};
+  const isHolder = typeof token === 'string' && /^\d+$/.test(token) && typeof value === 'string';
+  return isHolder ? { token: BigInt(token), value } : undefined;
 }

@@ -161,6 +161,7 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
   ): Promise<TransportResponse> => {
     const options = optionsFor(given);
     const meta = beforeWrite(() => metaHeaders(options.meta));
+    const ifMatch = beforeWrite(() => ifMatchHeader(options));
     const identity = identifyWrite(op, options.atomic ? `/atomic/${path}` : path, options, http);
     // A renewal names the ETag of its lease, which at most one attempt can match.
     const isRenewal = options.isUrgent === true && op === 'put';
@@ -175,7 +176,7 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
           'circlet-ttl': ttlHeader(op, options),
           'idempotency-key': identity.idempotencyKey,
           'circlet-sequence': identity.sequence,
-          'if-match': options.ifMatch,
+          'if-match': ifMatch,
           'if-none-match': options.ifAbsent ? '*' : undefined,
         },
         body,
@@ -260,7 +261,7 @@ export function rawClient(http: Http, defaults: CallOptions): InnerRawClient {
       const call: Call = {
         method: 'POST',
         path: `/v1/touch/${options.atomic ? 'atomic' : 'kv'}/${path}${quorumQuery(options)}`,
-        headers: { 'circlet-ttl': options.ttlSeconds, 'if-match': options.ifMatch },
+        headers: { 'circlet-ttl': options.ttlSeconds, 'if-match': beforeWrite(() => ifMatchHeader(options)) },
         isWrite: true,
         idempotent: true,
         neverHedges: true,
@@ -367,6 +368,13 @@ function jsonBody(name: string, value: unknown): Uint8Array {
       ? invalidParameter(`The ${name} cannot be sent: ${error.message}.`)
       : error;
   }
+}
+
+function ifMatchHeader({ ifMatch, ifRevision, atomic }: RawDeleteOptions): string | undefined {
+  if (ifRevision === undefined) return ifMatch;
+  if (!atomic) throw invalidParameter('Only atomic keys have revisions, so ifRevision needs atomic: true.');
+  if (ifMatch !== undefined) throw invalidParameter('Pass ifMatch or ifRevision, not both.');
+  return `revision=${ifRevision}`;
 }
 
 function ttlHeader(

@@ -106,7 +106,7 @@ function expiryOf(headers: TransportResponse['headers']): Expiry {
  * A proxy that compresses a response marks its ETag as weak or appends the encoding, and that tag would never
  * match. Coordinators of earlier releases send no copy of it.
  */
-function etagOf(headers: TransportResponse['headers']): string | undefined {
+export function etagOf(headers: TransportResponse['headers']): string | undefined {
   return headers['circlet-etag'] ?? headers['etag']?.replace(/^W\/|-(?:gzip|br|zstd|deflate)(?="$)/g, '');
 }
 

@@ -50,6 +50,8 @@ export interface RawDeleteOptions extends CallOptions, KeySpaceOptions {
   readonly sequence?: number | undefined;
   /** An ETag or `*`. Unless the key is atomic, this is a check of what the coordinator reads, not compare-and-set. */
   readonly ifMatch?: string | undefined;
+  /** For an atomic key, instead of `ifMatch`: the revision that the value must have. */
+  readonly ifRevision?: bigint | undefined;
   /** Adds `explanation` to the result or the error. It needs the right `admin` of the bucket. */
   readonly explain?: boolean | undefined;
 }
@@ -81,6 +83,7 @@ export interface RawTouchOptions extends CallOptions, KeySpaceOptions {
   readonly ttlSeconds: number;
   /** For an atomic key: an ETag that the value must have. */
   readonly ifMatch?: string | undefined;
+  readonly ifRevision?: bigint | undefined;
 }
 
 export interface RawPutOptions extends RawDeleteOptions, TtlOptions {
@@ -94,7 +97,7 @@ export interface RawPutOptions extends RawDeleteOptions, TtlOptions {
 
 export interface RawPatchOptions
   extends RequestOptions,
-    Pick<RawPutOptions, 'idempotencyKey' | 'sequence' | 'ifMatch' | 'ifAbsent' | 'explain'> {
+    Pick<RawPutOptions, 'idempotencyKey' | 'sequence' | 'ifMatch' | 'ifRevision' | 'ifAbsent' | 'explain'> {
   /** Applies only if the patch creates the key. */
   readonly ttlSeconds?: number | undefined;
   /** Makes `ttlSeconds` apply also to an existing key that has no expiry. */
@@ -437,4 +440,12 @@ export interface Explanation {
     readonly callsOmitted?: number | undefined;
     readonly repairs: readonly string[];
   }[];
+}
+
+/** Who holds a lock. */
+export interface LockHolder {
+  /** The holder's fencing token. */
+  readonly token: bigint;
+  /** The text that the holder has set, or else the empty string. */
+  readonly value: string;
 }

@@ -39,14 +39,14 @@ export class AtomicKey {
     return versionOf(await put, 'unknown');
   }
 
-  /** Stores the value if the key has this ETag, or has no value if `etag` is undefined. */
+  /** Stores the value if the key has this ETag or revision, or has no value if `ifMatch` is undefined. */
   async swap(
-    etag: string | undefined,
+    ifMatch: string | undefined,
     value: Uint8Array,
     options: RawPutOptions,
   ): Promise<Version | undefined> {
-    const put = this.put(value, { ...options, ifMatch: etag, ifAbsent: etag === undefined });
-    return await unlessRefused(put, etag);
+    const put = this.put(value, { ...options, ifMatch, ifAbsent: ifMatch === undefined });
+    return await unlessRefused(put, ifMatch);
   }
 
   async patch(body: Uint8Array, options: PatchOptions): Promise<Patched> {
@@ -55,25 +55,25 @@ export class AtomicKey {
     return { ...versionOf(result, 'unknown'), counter, ttlSeconds, expiresAt };
   }
 
-  /** Returns false if the key does not have this ETag. */
-  async delete(etag: string, options: AtomicDeleteOptions): Promise<boolean> {
-    const deleted = withDeadline({ ...options, atomic: true, ifMatch: etag }, (bounded) =>
+  /** Returns false if the key does not have this ETag or revision. */
+  async delete(ifMatch: string, options: AtomicDeleteOptions): Promise<boolean> {
+    const deleted = withDeadline({ ...options, atomic: true, ifMatch }, (bounded) =>
       this.#raw.delete(this.bucket, this.key, bounded),
     );
-    return (await unlessRefused(deleted, etag)) !== undefined;
+    return (await unlessRefused(deleted, ifMatch)) !== undefined;
   }
 }
 
 /**
- * Returns undefined if the condition failed for good. A replaced ETag never returns, so no delayed attempt can
+ * Returns undefined if the condition failed for good. A replaced version never returns, so no delayed attempt can
  * match it. A key can become absent again, so there an outcome that is unknown stays an error.
  */
-async function unlessRefused<T>(write: Promise<T>, etag: string | undefined): Promise<T | undefined> {
+async function unlessRefused<T>(write: Promise<T>, ifMatch: string | undefined): Promise<T | undefined> {
   try {
     return await write;
   } catch (error) {
     const isRefused = error instanceof CircletError && error.code === 'precondition_failed';
-    if (isRefused && (etag !== undefined || error.outcome === 'none')) return undefined;
+    if (isRefused && (ifMatch !== undefined || error.outcome === 'none')) return undefined;
     throw error;
   }
 }

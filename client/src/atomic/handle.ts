@@ -11,6 +11,7 @@ import { pause, type RetryPolicy } from '../transport/retry.ts';
 import type {
   EntryToSet,
   ListOptions,
+  LockHolder,
   PatchOperation,
   RawPutOptions,
   RequestOptions,
@@ -22,6 +23,7 @@ import type { KeyChange, Mirror, MirrorOptions, WatchOptions } from '../watch/ty
 import { AtomicKey, type Stored, storedOf } from './atomic-key.ts';
 import { backoffMs } from './backoff.ts';
 import { forEachKey } from './each-key.ts';
+import { readHolder, watchHolder } from './holder.ts';
 import type { Lease } from './lease.ts';
 import { acquire, type LockParts } from './lock.ts';
 import type {
@@ -31,6 +33,7 @@ import type {
   AtomicTouchOptions,
   AtomicWriteOptions,
   Entry,
+  ExpectedVersion,
   IncrementOptions,
   Lock,
   LockOptions,
@@ -111,16 +114,16 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
 
   compareAndSet(
     key: string,
-    expected: Pick<Version, 'etag'> | undefined,
+    expected: ExpectedVersion | undefined,
     value: T,
     options: AtomicWriteOptions = {},
   ): Promise<Version | undefined> {
     return this.#write(key, (target) => {
-      const etag = expected === undefined ? undefined : etagOf(expected);
+      const ifMatch = expected === undefined ? undefined : ifMatchOf(expected);
       const source = expected && sources.get(expected);
       const bytes = this.#codec.encode(value, target, source && [source.value]);
       return this.#client.lanes.exclusive(target.path, options.signal, () =>
-        this.#swap(target, etag, bytes, { ...options, ...labelsOf(source) }),
+        this.#swap(target, ifMatch, bytes, { ...options, ...labelsOf(source) }),
       );
     });
   }
@@ -209,13 +212,13 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
 
   compareAndDelete(
     key: string,
-    expected: Pick<Version, 'etag'>,
+    expected: ExpectedVersion,
     options: AtomicDeleteOptions = {},
   ): Promise<boolean> {
     return this.#write(key, (target) => {
-      const etag = etagOf(expected);
+      const ifMatch = ifMatchOf(expected);
       return this.#client.lanes.exclusive(target.path, options.signal, () =>
-        target.delete(etag, this.#withTimeout(options)),
+        target.delete(ifMatch, this.#withTimeout(options)),
       );
     });
   }
@@ -307,6 +310,17 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
     return await (await this.lock(key, options)).during(work, options.signal);
   }
 
+  async holder(key: string, options: RequestOptions = {}): Promise<LockHolder | undefined> {
+    return (await readHolder(this.#client.http, keyPath(this.name, key), this.#withTimeout(options))).holder;
+  }
+
+  watchHolder(
+    key: string,
+    options: RequestOptions = {},
+  ): AsyncGenerator<LockHolder | undefined, void, undefined> {
+    return watchHolder(this.#client.http, keyPath(this.name, key), this.#withTimeout(options));
+  }
+
   #key(key: string): AtomicKey {
     return new AtomicKey(this.#client.raw, this.name, key);
   }
@@ -321,12 +335,12 @@ export class AtomicHandle<T> implements AtomicBucket<T> {
 
   async #swap(
     target: AtomicKey,
-    etag: string | undefined,
+    ifMatch: string | undefined,
     bytes: Uint8Array,
     options: RawPutOptions,
   ): Promise<Version | undefined> {
     await abortable(this.#codec.verify(bytes, target), options.signal);
-    return await target.swap(etag, bytes, this.#forWrite(options));
+    return await target.swap(ifMatch, bytes, this.#forWrite(options));
   }
 
   /**
@@ -410,10 +424,11 @@ function labelsOf(stored: Stored | undefined): Pick<RawPutOptions, 'contentType'
   return stored && { contentType: stored.contentType, meta: stored.meta };
 }
 
-function etagOf(expected: Pick<Version, 'etag'>): string {
-  const etag = expected?.etag;
+function ifMatchOf(expected: Partial<Version>): string {
+  const { etag, revision } = expected ?? {};
+  if (etag === undefined && typeof revision === 'bigint') return `revision=${revision}`;
   if (typeof etag === 'string' && /^"[^"]*"$/.test(etag)) return etag;
   throw invalidParameter(
-    'The expected version must be a result of getEntry() or of a write, not the value itself.',
+    'The expected version must be a result of getEntry() or of a write, not the value itself. A revision alone must be a bigint.',
   );
 }

@@ -51,7 +51,7 @@ export class Lease implements Lock {
   #ageMs: () => number;
   #expiryTimer: ReturnType<typeof setTimeout> | undefined;
   #renewalTimer: ReturnType<typeof setTimeout> | undefined;
-  #renewal: Promise<void> | undefined;
+  #renewal: Promise<unknown> | undefined;
   #renewalError: unknown;
   #release: Promise<boolean> | undefined;
   /** An attempt to release has failed, and may have been applied. */
@@ -75,7 +75,7 @@ export class Lease implements Lock {
   static async begin(requests: LockRequests, grant: Grant, options: LeaseOptions): Promise<Lease> {
     const lease = new Lease(requests, grant, options);
     const isOld = grant.isShort || grant.ageMs() > lease.#ttlMs * (options.renew ? RENEW_AT : FRESH);
-    const isOwn = !isOld || (await lease.#extend(options));
+    const isOwn = !isOld || (await lease.#extend(options)) !== undefined;
     if (!isOwn || lease.#leftMs() <= 0) throw lease.#lost('its lease ended before the response arrived');
     lease.#schedule();
     return lease;
@@ -87,8 +87,20 @@ export class Lease implements Lock {
     return this.#signal;
   }
 
-  readonly renew = (): Promise<void> =>
-    (this.#renewal ??= this.#renewOnce().finally(() => (this.#renewal = undefined)));
+  readonly renew = async (): Promise<void> => {
+    this.#renewal ??= this.#renewOnce().finally(() => (this.#renewal = undefined));
+    await this.#renewal;
+  };
+
+  /** It does not join a renewal in flight, which carries the old value. */
+  readonly setValue = async (value: string): Promise<void> => {
+    this.#requests.setValue(value);
+    if ((await this.#renewOnce())?.hasValue) return;
+    throw new CircletError(
+      'The coordinator runs 0.3.0 or earlier, which stores no value in a lock. Upgrade it. The lock is still held.',
+      { code: 'unexpected_response', outcome: 'unknown' },
+    );
+  };
 
   readonly release = (): Promise<boolean> => this.#releaseOnce(undefined);
 
@@ -158,20 +170,23 @@ export class Lease implements Lock {
     }
   }
 
-  async #renewOnce(): Promise<void> {
+  async #renewOnce(): Promise<Grant | undefined> {
     const { signal } = this;
+    let grant: Grant | undefined;
     try {
-      if (!(await this.#extend({ signal }))) this.#end(this.#lost(TAKEN));
+      grant = await this.#extend({ signal });
+      if (grant === undefined) this.#end(this.#lost(TAKEN));
     } catch (error) {
       if (!signal.aborted) throw error;
     }
     signal.throwIfAborted();
     this.#renewalError = undefined;
     this.#schedule();
+    return grant;
   }
 
-  /** Returns false if the lock is lost. */
-  async #extend({ signal, deadlineMs }: RequestOptions): Promise<boolean> {
+  /** Returns undefined if the lock is lost. */
+  async #extend({ signal, deadlineMs }: RequestOptions): Promise<Grant | undefined> {
     const request = {
       ...this.#request,
       signal,
@@ -180,10 +195,12 @@ export class Lease implements Lock {
       endsAtMs: performance.now() + Math.max(GRACE_MS, this.#leftMs()),
     };
     try {
-      this.#ageMs = (await this.#requests.renew(this.#lease, request)).ageMs;
-      return true;
+      const grant = await this.#requests.renew(this.#lease, request);
+      // The response to a later renewal may have come first.
+      if (grant.ageMs() < this.#ageMs()) this.#ageMs = grant.ageMs;
+      return grant;
     } catch (error) {
-      if (error instanceof CircletError && error.code === 'lock_lost') return false;
+      if (error instanceof CircletError && error.code === 'lock_lost') return undefined;
       throw error;
     }
   }

@@ -13,13 +13,14 @@ import { LOCK_QUEUE_PREFIX } from '../names.ts';
 
 const PATIENT = { timeout: 60_000 };
 const LEASE = { ttlSeconds: 600 };
+const NAMED = { ...LEASE, value: 'today' };
 const RELEASES = [RELEASE.format8, RELEASE.v020];
 const { url } = await clusterForFile();
 
 const folder = mkdtempSync(join(tmpdir(), 'circlet-locks-'));
 afterAll(() => rmSync(folder, { recursive: true }));
-const hasReleases = RELEASES.every(hasHistory);
-for (const release of hasReleases ? RELEASES : []) {
+const hasReleases = [...RELEASES, RELEASE.v030].every(hasHistory);
+for (const release of hasReleases ? [...RELEASES, RELEASE.v030] : []) {
   mkdirSync(join(folder, release));
   previousReleaseIn(join(folder, release), release);
 }
@@ -87,17 +88,20 @@ async function expectTurns(
   const bucket = newBucket();
   const at = workers[0]?.url ?? '';
   const shared = connect({ url: at }).atomic<number>(bucket);
-  const first = await shared.lock('k', LEASE);
+  const first = await shared.lock('k', NAMED);
   const turns: { readonly worker: number; readonly token: bigint }[] = [];
   const working: Promise<void>[] = [];
   for (const [worker, own] of workers.entries()) {
     const locks = connectOf(own.release)({ url: own.url }).atomic(bucket);
     const increment = async ({ token }: Lock) => {
       turns.push({ worker, token });
+      // A lock of an earlier client must show neither its predecessor's value nor as free.
+      if (own.release !== 'today') expect(await shared.holder('k')).toMatchObject({ value: '' });
       await shared.set('count', ((await shared.get('count')) ?? 0) + 1);
     };
     const work = async () => {
-      for (const _ of range(11)) await locks.withLock('k', increment, LEASE);
+      for (const _ of range(11))
+        await locks.withLock('k', increment, own.release === 'today' ? NAMED : LEASE);
     };
     working.push(work());
     await expect.poll(() => placesIn(at, bucket), PATIENT).toBe(worker + 1);
@@ -109,8 +113,8 @@ async function expectTurns(
   expect(await shared.get('count')).toBe(turns.length);
 }
 
-it.skipIf(!hasReleases)('clients of three releases take turns at one lock', async ({ expect }) => {
-  const releases = ['today', ...RELEASES, 'today', ...RELEASES.toReversed()];
+it.skipIf(!hasReleases)('clients of four releases take turns at one lock', async ({ expect }) => {
+  const releases = ['today', ...RELEASES, RELEASE.v030, 'today', ...RELEASES.toReversed()];
   await expectTurns(
     releases.map((release) => ({ release, url })),
     expect,
@@ -156,5 +160,39 @@ it.skipIf(!hasReleases)(
     const { earlier } = await halfUpgraded(RELEASE.format8);
     const failure = await failureOf(connect({ url: earlier }).atomic('b').lock('k'));
     expect(failure.message).toContain('Upgrade the coordinators to 0.2.0');
+  },
+);
+
+it.skipIf(!hasReleases)(
+  'a cluster that still runs 0.3.0 in part shares locks with values, and refuses revisions',
+  async ({ expect }) => {
+    const { today, earlier } = await halfUpgraded(RELEASE.v030);
+    await expectTurns(
+      [today, earlier].flatMap((each) => ['today', RELEASE.v030].map((release) => ({ release, url: each }))),
+      expect,
+    );
+    let via = today;
+    const bucket = newBucket();
+    const reader = connect({ url: today }).atomic(bucket);
+    const keys = connect({
+      url: today,
+      retry: false,
+      fetch: (to, init) => fetch(to.replace(today, via), init),
+    }).atomic(bucket);
+    await using lock = await keys.lock('k', NAMED);
+    const { revision } = await keys.set('n', 0);
+    const swap = () => failureOf(keys.compareAndSet('n', { revision }, 1));
+
+    via = earlier;
+    expect((await failureOf(lock.setValue('new'))).message).toContain('Upgrade');
+    expect((await failureOf(keys.holder('k'))).message).toContain('Upgrade');
+    expect(await reader.holder('k')).toEqual({ token: lock.token, value: '' });
+    expect((await swap()).problem?.reason).toBe('if_match');
+
+    via = today;
+    await lock.renew();
+    expect(await reader.holder('k')).toEqual({ token: lock.token, value: 'new' });
+    expect((await swap()).problem?.reason).toBe('owners_too_old');
+    expect(await reader.get('n')).toBe(0);
   },
 );

@@ -1,4 +1,4 @@
-import { CircletError } from '../errors.ts';
+import { CircletError, invalidParameter } from '../errors.ts';
 import { keyPath } from '../names.ts';
 import { jsonOf } from '../responses.ts';
 import type { Shape } from '../shape.ts';
@@ -16,7 +16,11 @@ export interface Grant {
   readonly waitedMs: number;
   /** The lease lasts only seconds until it is renewed. */
   readonly isShort: boolean;
+  /** The lock has a value. A coordinator of 0.3.0 or earlier stores none. */
+  readonly hasValue: boolean;
 }
+
+const VALUE_BYTES_MAX = 3_000;
 
 const GRANT: Shape = { lease: 'string', token: 'string', waitedMs: 'number' };
 
@@ -26,12 +30,23 @@ export class LockRequests {
   readonly path: string;
   readonly #http: Http;
   readonly #headers: Call['headers'];
+  /** Percent-encoded. */
+  #value: string | undefined;
+  /** Numbers the values, so that a late request cannot bring back an older one. */
+  #sequence = 0;
 
-  constructor(http: Http, bucket: string, key: string, ttlSeconds: number) {
+  constructor(http: Http, bucket: string, key: string, ttlSeconds: number, value: string | undefined) {
     this.bucket = bucket;
     this.path = keyPath(bucket, key);
     this.#http = http;
     this.#headers = { 'idempotency-key': randomName(), 'circlet-ttl': ttlSeconds };
+    this.#value = value === undefined ? undefined : encodedValue(value);
+  }
+
+  /** Every later renewal carries the value, because a renewal through a coordinator of 0.3.0 drops it. */
+  setValue(value: string): void {
+    this.#value = encodedValue(value);
+    this.#sequence++;
   }
 
   /** If the lock is held, the acquisition keeps a place in its queue for `reserveSeconds`. */
@@ -57,7 +72,8 @@ export class LockRequests {
   }
 
   renew(lease: string, options: SendOptions): Promise<Grant> {
-    return this.#granted({ method: 'PUT' }, `?lease=${encodeURIComponent(lease)}`, options);
+    const headers = { 'circlet-lock-sequence': this.#value === undefined ? undefined : this.#sequence };
+    return this.#granted({ method: 'PUT', headers }, `?lease=${encodeURIComponent(lease)}`, options);
   }
 
   release(lease: string, options: SendOptions): Promise<void> {
@@ -71,12 +87,14 @@ export class LockRequests {
 
   async #granted(call: LockCall, query: string, options: SendOptions): Promise<Grant> {
     const sinceSentMs = stopwatch();
-    const reply = await this.#send(call, query, options);
+    const headers = { ...call.headers, 'circlet-lock-value': this.#value };
+    const reply = await this.#send({ ...call, headers }, query, options);
     const body = jsonOf(reply, GRANT, 'unknown') as {
       lease: string;
       token: string;
       waitedMs: number;
       short?: true;
+      value?: string;
     };
     if (!/^\d+$/.test(body.token)) throw unexpected(reply);
     const { lease, waitedMs } = body;
@@ -85,6 +103,7 @@ export class LockRequests {
       token: BigInt(body.token),
       waitedMs,
       isShort: body.short === true,
+      hasValue: body.value !== undefined,
       ageMs: () => sinceSentMs() - waitedMs,
     };
   }
@@ -110,6 +129,15 @@ type LockCall = Pick<Call, 'method' | 'headers' | 'waitsMs' | 'neverHedges'>;
 
 const NO_ROUTE =
   "The server has no /v1/locks. Upgrade the coordinators to 0.2.0 or later, and check that the URL is a coordinator's, without /v1.";
+
+/** It escapes as little as it can, because proxies limit the length of a header. */
+function encodedValue(value: string): string {
+  if (typeof value !== 'string' || !value.isWellFormed())
+    throw invalidParameter('The value of a lock must be a string without lone surrogates.');
+  if (new TextEncoder().encode(value).length > VALUE_BYTES_MAX)
+    throw invalidParameter(`The value of a lock may have at most ${VALUE_BYTES_MAX} bytes.`);
+  return value.replace(/[^!-$&-~]+/g, (text) => encodeURIComponent(text));
+}
 
 function unexpected({ status }: Reply): CircletError {
   const message = `A request for a lock got a response with status ${status} that is not a coordinator's.`;

@@ -5,6 +5,7 @@ import type { SendOptions } from '../transport/call.ts';
 import { within } from '../transport/deadline.ts';
 import type { Http } from '../transport/http.ts';
 import { pause } from '../transport/retry.ts';
+import type { LockHolder } from '../types.ts';
 import { backoffMs } from './backoff.ts';
 import type { Lanes } from './lanes.ts';
 import { Lease, type LeaseOptions } from './lease.ts';
@@ -40,10 +41,16 @@ export async function acquire(
   parts: LockParts,
   given: LockOptions,
 ): Promise<Lease> {
-  const { ttlSeconds = TTL_SECONDS, waitMs = Number.POSITIVE_INFINITY, renew = true, ...request } = given;
+  const {
+    ttlSeconds = TTL_SECONDS,
+    waitMs = Number.POSITIVE_INFINITY,
+    renew = true,
+    value,
+    ...request
+  } = given;
   if (!Number.isInteger(ttlSeconds) || ttlSeconds < 1 || ttlSeconds > TTL_SECONDS_MAX)
     throw invalidParameter(`The ttlSeconds of a lock must be a whole number from 1 to ${TTL_SECONDS_MAX}.`);
-  const requests = new LockRequests(parts.http, bucket, key, ttlSeconds);
+  const requests = new LockRequests(parts.http, bucket, key, ttlSeconds, value);
   const limitMs = Math.max(LIMIT_MS_MIN, waitMs + LAST_REQUEST_MS);
   return await within(limitMs, `waitMs of ${waitMs}`, request, (bounded) =>
     new Acquisition(requests, parts, waitMs, { ...bounded, ttlSeconds, renew }).run(),
@@ -63,6 +70,8 @@ class Acquisition {
   /** A request may have won the lock, or may still do so. */
   #isInDoubt = false;
   #hasPlace = false;
+  /** As the last refusal named it. */
+  #holder: LockHolder | undefined;
 
   constructor(requests: LockRequests, parts: LockParts, waitMs: number, options: LeaseOptions) {
     this.#requests = requests;
@@ -157,6 +166,7 @@ class Acquisition {
     } catch (error) {
       if (!(error instanceof CircletError)) throw error;
       this.#isInDoubt ||= error.outcome === 'unknown';
+      if (isHeld(error)) this.#holder = error.holder;
       if (isHeld(error) || isTransient(error)) return error;
       throw error;
     }
@@ -176,7 +186,7 @@ class Acquisition {
 
   #heldError(cause: CircletError): CircletError {
     const message = `A lock in bucket ${JSON.stringify(this.#requests.bucket)} was not free within ${this.#waitMs} ms.`;
-    return new CircletError(message, { code: 'lock_held', retryable: true, cause });
+    return new CircletError(message, { code: 'lock_held', retryable: true, holder: this.#holder, cause });
   }
 }
 

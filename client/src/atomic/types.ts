@@ -6,6 +6,7 @@ import type {
   EntryToSet,
   Expiry,
   ListOptions,
+  LockHolder,
   PatchOperation,
   QuorumOptions,
   RequestOptions,
@@ -32,6 +33,9 @@ export interface Version {
   readonly revision: bigint;
 }
 
+/** The version that a key must have. If both fields are there, the ETag decides. */
+export type ExpectedVersion = Pick<Version, 'etag'> | Pick<Version, 'revision'>;
+
 export interface Entry<T> extends Version, ValueEntry<T> {}
 
 export interface Patched extends Version, Expiry {
@@ -52,7 +56,7 @@ export interface AtomicDeleteOptions extends RequestOptions {
 /** For `increment` and `patch`, `ttlSeconds` applies only if they create the key, or with `keepTtl` if it has no expiry. */
 export interface AtomicWriteOptions extends AtomicDeleteOptions, TtlOptions {}
 
-export interface AtomicTouchOptions extends RequestOptions {
+export interface AtomicTouchOptions extends RequestOptions, Pick<PatchOptions, 'ifMatch' | 'ifRevision'> {
   /** The new lifetime, from now. 0 removes the expiry. It is required unless the handle has one. */
   readonly ttlSeconds?: number | undefined;
 }
@@ -73,6 +77,8 @@ export interface IncrementOptions extends AtomicWriteOptions {
 export interface PatchOptions extends AtomicWriteOptions {
   /** An ETag, or `*` for any value. If it does not match, the patch fails with `precondition_failed`. */
   readonly ifMatch?: string | undefined;
+  /** Instead of `ifMatch`: the revision that the value must have. */
+  readonly ifRevision?: bigint | undefined;
 }
 
 export interface LockOptions extends RequestOptions {
@@ -82,6 +88,8 @@ export interface LockOptions extends RequestOptions {
   readonly waitMs?: number | undefined;
   /** With `false`, the lease is not renewed in the background. */
   readonly renew?: boolean | undefined;
+  /** Text that `holder` shows to others, such as an address: at most 3,000 bytes of UTF-8. */
+  readonly value?: string | undefined;
   /** Ends the wait for the lock, and cuts short the release of `withLock`. It does not end a lock that is held. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -94,6 +102,8 @@ export interface Lock extends Disposal {
   readonly signal: AbortSignal;
   /** Extends the lease now. Throws the reason of `signal` if the lock is no longer held. */
   renew(): Promise<void>;
+  /** Changes the lock's value, and extends the lease. If the request fails, the next renewal sets the value. */
+  setValue(value: string): Promise<void>;
   /** Returns false if the lock had expired or was taken. It never removes another owner's lock. */
   release(): Promise<boolean>;
 }
@@ -119,7 +129,7 @@ export interface AtomicBucket<T> {
    */
   compareAndSet(
     key: string,
-    expected: Pick<Version, 'etag'> | undefined,
+    expected: ExpectedVersion | undefined,
     value: T,
     options?: AtomicWriteOptions,
   ): Promise<Version | undefined>;
@@ -158,11 +168,7 @@ export interface AtomicBucket<T> {
   /** Deletes the key and returns its value, or undefined if it has none. Of several clients, one gets the value. */
   take(key: string, options?: Omit<UpdateOptions, keyof TtlOptions>): Promise<T | undefined>;
   /** Deletes the key if it still has the expected version, and returns whether it did. */
-  compareAndDelete(
-    key: string,
-    expected: Pick<Version, 'etag'>,
-    options?: AtomicDeleteOptions,
-  ): Promise<boolean>;
+  compareAndDelete(key: string, expected: ExpectedVersion, options?: AtomicDeleteOptions): Promise<boolean>;
   /** The live keys, in the order of their UTF-8 bytes. This is not a snapshot. */
   keys(options?: ListOptions): AsyncGenerator<string, void, undefined>;
   /** Like `keys`, with the values, which come in the same responses. */
@@ -186,4 +192,14 @@ export interface AtomicBucket<T> {
   lock(key: string, options?: LockOptions): Promise<Lock>;
   /** Holds the lock while `work` runs. Throws `lock_lost` if the lease may have ended before `work` did. */
   withLock<R>(key: string, work: (lock: Lock) => R | Promise<R>, options?: LockOptions): Promise<R>;
+  /** Who holds the lock, or undefined if nobody does. It needs only the right `read`. */
+  holder(key: string, options?: RequestOptions): Promise<LockHolder | undefined>;
+  /**
+   * The present holder, and then each change of the holder or its value, which may skip states. After its first result,
+   * it waits through an outage. It ends on its signal.
+   */
+  watchHolder(
+    key: string,
+    options?: Omit<RequestOptions, 'deadlineMs'>,
+  ): AsyncGenerator<LockHolder | undefined, void, undefined>;
 }
