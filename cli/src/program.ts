@@ -9,6 +9,7 @@ import { addExplain } from './commands/explain.ts';
 import { addExport } from './commands/export.ts';
 import { addGet } from './commands/get.ts';
 import { addHints } from './commands/hints.ts';
+import { addHolder } from './commands/holder.ts';
 import { addImport } from './commands/import.ts';
 import { addKubernetes } from './commands/kubernetes.ts';
 import { addLocate } from './commands/locate.ts';
@@ -32,7 +33,7 @@ import { sayError } from './output/terminal.ts';
 /** The commands, under their headings in the help. */
 const GROUPS: Readonly<Record<string, readonly ((program: Command) => void)[]>> = {
   'Keys of either kind:': [addGet, addPut, addDelete, addTouch, addLs, addWatch],
-  'Atomic keys only:': [addIncrement, addPatch, addTake, addLock],
+  'Atomic keys only:': [addIncrement, addPatch, addTake, addLock, addHolder],
   'Buckets:': [addBuckets, addImport, addExport, addReconcile],
   'Run a cluster:': [addServers, addKubernetes],
   'Inspect a cluster:': [addStatus, addWait, addLocate, addExplain, addReport],

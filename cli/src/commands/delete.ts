@@ -49,7 +49,7 @@ export function addDelete(program: Command): void {
     .option('--all', 'delete every key of the bucket')
     .option('--yes', 'with --prefix or --all: skip the confirmation')
     .option('--context <token>', 'delete exactly the values that this context covers', parseHeaderText)
-    .option('--if-match <etag>', 'with --atomic: only if the key has this ETag', parseEtag);
+    .option('--if-match <etag>', 'with --atomic: only if the key has this ETag or revision=N', parseEtag);
   addAtomicOption(command, 'delete atomic keys instead of ordinary ones');
   addIdempotencyOptions(command);
   addQuorumOptions(command);

@@ -1,4 +1,5 @@
 import { once } from 'node:events';
+import { hostname } from 'node:os';
 import type { Readable } from 'node:stream';
 import { connect } from '@circlet/client/index.ts';
 import { deadUrl, respond } from '@circlet/cluster/testing/fault-proxy.ts';
@@ -105,4 +106,36 @@ test('the command and its children do not outlive a lock command that is killed'
   await running;
   child.kill('SIGKILL');
   expect((await done).code).toBeNull();
+});
+
+test('lock names its program, host and pid but no argument, and holder prints them', async () => {
+  const holder = () => callCli(['holder', '--url', cluster.url, bucket, 'k']);
+  const { child, running, done } = lock(
+    [],
+    ['/bin/sh', '-c', 'echo $CIRCLET_FENCING_TOKEN; exec sleep 600', 'secret'],
+  );
+  const token = String(await running).trim();
+  expect(String((await holder()).stdout)).toBe(`${token}\tsh on ${hostname()} (pid ${child.pid})\n`);
+  child.kill('SIGTERM');
+  await done;
+  expect((await holder()).code).toBe(3);
+});
+
+test('lock says who is in the way, without the control characters of its value', async () => {
+  await lock(['--value', 'ada\u001b[2J'], sh('echo; exec sleep 600')).running;
+  const { stderr } = await lock(['--wait', '0s'], ['true']).done;
+  expect(stderr).toContain(String.raw`It is held by "ada\u{1b}[2J".`);
+  let said = '';
+  lock([], ['true']).child.stderr?.on('data', (chunk: Buffer) => (said += chunk.toString()));
+  await expect.poll(() => said).toContain('It is held by "ada');
+});
+
+test('holder --watch prints a line for each holder', async () => {
+  const { child } = startCli(['holder', bucket, 'k', '--watch'], { env: { CIRCLET_URL: cluster.url } });
+  onTestFinished(() => void child.kill('SIGKILL'));
+  let printed = '';
+  child.stdout?.on('data', (chunk: Buffer) => (printed += chunk.toString()));
+  await expect.poll(() => printed).toBe('none\n');
+  await using held = await locks().lock('k', { value: 'ada' });
+  await expect.poll(() => printed).toBe(`none\n${held.token}\tada\n`);
 });

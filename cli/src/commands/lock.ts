@@ -1,5 +1,6 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { runInForeground } from '../lock/foreground.ts';
+import { defaultValue } from '../lock/holder-text.ts';
 import { keepLock, type Options } from '../lock/keeper.ts';
 import { KEEPER } from '../lock/messages.ts';
 import { parseDuration } from '../output/duration.ts';
@@ -26,6 +27,10 @@ export function addLock(program: Command): void {
         .argParser(parseLease)
         .default(15, '15s'),
     )
+    .option(
+      '--value <text>',
+      'what others see as the holder (default: the program without its arguments, the host and the pid)',
+    )
     .option('--wait <duration>', 'exit with 7 after this long; 0s tries once (default: no limit)', parseWait);
   command.action(async (bucket: string, key: string, words: string[]) => {
     checkSeparator(program, words);
@@ -33,7 +38,11 @@ export function addLock(program: Command): void {
     if (words[0] === '') throw usageFailure('the command is empty. Give a program after --.');
     const mark = process.env[KEEPER];
     if (mark === undefined) process.exitCode = await runInForeground(name, words);
-    else await keepLock(bucket, key, mark, command.optsWithGlobals<Options>());
+    else
+      await keepLock(bucket, key, mark, {
+        value: defaultValue(words[0] ?? '', process.ppid),
+        ...command.optsWithGlobals<Options>(),
+      });
   });
 }
 

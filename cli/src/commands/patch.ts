@@ -84,7 +84,11 @@ function addSharedOptions(command: Command): void {
   command
     .option('--ttl <duration>', 'if this creates the key, expire it after this time', parseTtl)
     .option('--keep-ttl', 'keep any expiry, and give --ttl also to an existing key that has none')
-    .option('--if-match <etag>', "only if the key has this ETag, or with '*' any value", parseEtag)
+    .option(
+      '--if-match <etag>',
+      "only if the key has this ETag or revision=N, or with '*' any value",
+      parseEtag,
+    )
     .option('--atomic', 'has no effect: this command always uses the atomic key');
   addIdempotencyOptions(command);
   addRetryOption(command, '0s');

@@ -77,7 +77,7 @@ export function addPut(program: Command): void {
     .option('--if-absent', 'only if a read finds no live value (without --atomic a check, not a lock)')
     .option(
       '--if-match <etag>',
-      'only if a read finds this ETag (without --atomic a check, not a lock)',
+      'only if a read finds this ETag (without --atomic a check, not a lock); with --atomic also revision=N',
       parseEtag,
     );
   addAtomicOption(command);

@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
 import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import { noteExpiry } from '../output/expiry.ts';
-import { explaining } from '../output/failure.ts';
+import { explaining, usageFailure } from '../output/failure.ts';
 import { sayError, writeJson } from '../output/terminal.ts';
 import { rethrowAfterWrite } from '../output/write-result.ts';
 import { hintAtAtomicKey } from '../support/atomic-hints.ts';
@@ -12,6 +12,7 @@ import {
   addRetryOption,
   clientFrom,
   type GlobalOptions,
+  parseEtag,
   parseTtl,
   type QuorumOptions,
 } from '../support/settings.ts';
@@ -19,6 +20,7 @@ import { withRetry } from '../support/with-retry.ts';
 
 interface Options extends GlobalOptions, QuorumOptions, AtomicOption {
   readonly ttl: number;
+  readonly ifMatch?: string;
   readonly retryFor: number;
 }
 
@@ -35,7 +37,8 @@ export function addTouch(program: Command): void {
       '--ttl <duration>',
       'expire the value this long from now: 90s, 15m, 24h, 30d; 0s keeps it for ever',
       parseTtl,
-    );
+    )
+    .option('--if-match <etag>', 'with --atomic: only if the key has this ETag or revision=N', parseEtag);
   addAtomicOption(command);
   addQuorumOptions(command);
   addRetryOption(command, '0s');
@@ -46,8 +49,10 @@ export function addTouch(program: Command): void {
 
 async function touch(bucket: string, key: string, options: Options): Promise<ExitCode> {
   const name = checkedName(bucket, key);
+  const { ttl, atomic, ifMatch } = options;
+  if (ifMatch !== undefined && atomic !== true) throw usageFailure('--if-match needs --atomic.');
   const client = clientFrom(options);
-  const attempt = () => client.touch(bucket, key, { ttlSeconds: options.ttl, atomic: options.atomic });
+  const attempt = () => client.touch(bucket, key, { ttlSeconds: ttl, atomic, ifMatch });
   const touched = await explaining(
     `touch ${name}`,
     withRetry(attempt, options.retryFor),

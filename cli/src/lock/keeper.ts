@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { LockLost } from '@circlet/client/atomic/lease.ts';
 import { asCircletError } from '@circlet/client/errors.ts';
-import { CircletError, connect, type Lock, type RawClient } from '@circlet/client/index.ts';
+import { type Circlet, CircletError, connect, type Lock } from '@circlet/client/index.ts';
 import { onAbort } from '@circlet/client/transport/abort.ts';
 import { formatDuration } from '../output/duration.ts';
 import { EXIT } from '../output/exit-codes.ts';
@@ -9,6 +9,7 @@ import { explain, Failure, reasonOf } from '../output/failure.ts';
 import { sayWarning } from '../output/terminal.ts';
 import { checkedName } from '../support/name-checks.ts';
 import { type GlobalOptions, tokenFrom, URL_DEFAULT } from '../support/settings.ts';
+import { heldBy } from './holder-text.ts';
 import { FORWARDED, statusOf } from './locked-command.ts';
 import type { FromKeeper, ToKeeper } from './messages.ts';
 import { ProcessTree } from './process-tree.ts';
@@ -17,6 +18,7 @@ export interface Options extends GlobalOptions {
   /** In seconds. */
   readonly ttl: number;
   readonly wait?: number;
+  readonly value?: string;
 }
 
 /** The client reports a loss when a tenth of the lease is left. The command gets half of that to end by itself. */
@@ -47,7 +49,7 @@ export async function keepLock(bucket: string, key: string, mark: string, option
     // The client would wait through an outage, and so for ever at a wrong URL.
     if (waitMs === undefined) await locks.has(key, { signal });
     const graceMs = Math.min(GRACE_MS_MAX, ttlSeconds * 1_000 * GRACE_SHARE);
-    endNotice = noticeOfWait(client.raw, bucket, key);
+    endNotice = noticeOfWait(client, bucket, key);
     let awake: Promise<unknown> | undefined;
     const work = async (held: Lock): Promise<void> => {
       endNotice?.();
@@ -60,7 +62,7 @@ export async function keepLock(bucket: string, key: string, mark: string, option
     const beganMs = performance.now();
     for (;;) {
       const leftMs = waitMs && Math.max(0, Math.ceil(waitMs - (performance.now() - beganMs)));
-      await locks.withLock(key, work, { ttlSeconds, waitMs: leftMs, signal });
+      await locks.withLock(key, work, { ttlSeconds, waitMs: leftMs, value: options.value, signal });
       if (code !== undefined || !(await awake)) return;
     }
   } catch (error) {
@@ -68,7 +70,7 @@ export async function keepLock(bucket: string, key: string, mark: string, option
     if (!(error instanceof CircletError)) throw error;
     if (error.code === 'lock_held')
       throw new Failure(
-        `${name} is still locked after ${formatDuration(waitMs ?? 0)}. The command was not run.`,
+        `${name} is still locked after ${formatDuration(waitMs ?? 0)}. The command was not run.${heldBy(error.holder)}`,
         EXIT.precondition,
       );
     if (!(error instanceof LockLost)) throw explain(`lock ${name}`, error);
@@ -82,18 +84,23 @@ export async function keepLock(bucket: string, key: string, mark: string, option
 }
 
 /** Says after a moment that the command waits, and whether waiting can help. Returns the function that cancels this. */
-function noticeOfWait(raw: RawClient, bucket: string, key: string): () => void {
+function noticeOfWait(client: Circlet, bucket: string, key: string): () => void {
   const name = checkedName(bucket, key);
   const ended = new AbortController();
   const { signal } = ended;
   const warn = async (): Promise<void> => {
     sayWarning(`waiting for the lock ${name}.`);
     try {
-      const [held] = (await raw.get(bucket, key, { atomic: true, signal })).siblings;
+      const [held] = (await client.raw.get(bucket, key, { atomic: true, signal })).siblings;
       if (held !== undefined && held.ttlSeconds === undefined)
         sayWarning(
           `${name} has no TTL, so it never frees itself. The wait lasts until someone deletes the key.`,
         );
+      // Only a lock with a value has this metadata.
+      else if (held?.meta['value'] !== undefined) {
+        const text = heldBy(await client.atomic(bucket).holder(key, { signal }));
+        if (text !== '') sayWarning(text.trim());
+      }
     } catch (error) {
       if (!signal.aborted) sayWarning(`cannot read ${name}: ${reasonOf(asCircletError(error))}.`);
     }

@@ -62,13 +62,14 @@ describe.skipIf(NO_CHROMIUM)("the console's keys", () => {
       .toEqual(['k cannot be read']);
   });
 
-  it('a lock shows its waiters, and its bucket accounts for the queue', async () => {
+  it('a lock shows its value and waiters, and its bucket accounts for the queue', async () => {
     const locks = () => connect({ url: cluster.url }).atomic('locked');
-    const held = await locks().lock('job');
+    const held = await locks().lock('job', { value: `<b>ada</b>${'x'.repeat(2_000)}` });
     const waiting = locks().lock('job');
     const page = await open(linkTo({ bucket: 'locked', atomic: '1', key: 'job' }));
     await page.getByText('Its queue has 1 waiter.').waitFor();
     await page.reload();
+    await page.getByText('<b>ada</b>').waitFor();
     await page.getByRole('link', { name: 'the queues of its locks' }).waitFor();
     await expectToFit(page, 'keys-lock');
     await held.release();

@@ -1,4 +1,4 @@
-import type { Sibling } from '@circlet/client/index.ts';
+import type { LockHolder, Sibling } from '@circlet/client/index.ts';
 import {
   holderIn,
   idOfHolder,
@@ -25,7 +25,8 @@ export function LockNotice({
   readonly name: KeyName;
   readonly sibling: Sibling;
 }): VNode | null {
-  const { raw } = useSession().circlet;
+  const { circlet } = useSession();
+  const { raw } = circlet;
   const holder = holderIn(sibling.value);
   const { data: waiters, error } = useLoad(
     async (signal) => {
@@ -36,6 +37,12 @@ export function LockNotice({
     [raw, holder],
     { everyMs: POLL_MS },
   );
+  const { data: shown, error: holderError } = useLoad(
+    async (signal) =>
+      holder === undefined ? undefined : await circlet.atomic(bucket).holder(key, { signal }),
+    [circlet, holder],
+    { everyMs: POLL_MS },
+  );
   if (holder === undefined) return null;
   return (
     <Notice tone="info" title="This key is a lock, and it is held.">
@@ -44,8 +51,27 @@ export function LockNotice({
         : waiters !== undefined && `Its queue has ${plural(waiters, 'waiter')}. `}
       {sibling.expiresAt !== undefined &&
         `The lease ends at ${formatTime(sibling.expiresAt)} unless it is renewed. `}
-      The holder's id is random, and names no process.
+      {holderError ? 'Its holder cannot be read.' : shown && <Holder {...shown} />}
     </Notice>
+  );
+}
+
+function Holder({ token, value }: LockHolder): VNode {
+  return (
+    <>
+      The holder has the token <code>{`${token}`}</code> and{' '}
+      {value === '' ? (
+        'no value'
+      ) : (
+        <>
+          the value{' '}
+          <code>
+            <bdi>{value}</bdi>
+          </code>
+        </>
+      )}
+      .
+    </>
   );
 }
 
