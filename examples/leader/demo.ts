@@ -1,7 +1,7 @@
 import { EventEmitter, once } from 'node:events';
 import { connect } from 'circlet/client';
 import { startCluster } from 'circlet/testing';
-import { type Job, work } from './worker.ts';
+import { follow, type Job, work } from './worker.ts';
 
 /** `npm run example:leader`: the leader follows a flag, and a standby takes over when it stops. */
 const say = (what: string, result: string) => process.stdout.write(`${what.padEnd(44)}${result}\n`);
@@ -11,7 +11,12 @@ const jobs = new EventEmitter<{ job: [string, Job] }>();
 
 function start(name: string): () => Promise<void> {
   const stop = new AbortController();
-  const done = work(connect({ url: cluster.url }), (job) => jobs.emit('job', name, job), stop.signal);
+  const done = work(
+    connect({ url: cluster.url }),
+    `${name}:8080`,
+    (job) => jobs.emit('job', name, job),
+    stop.signal,
+  );
   return async () => {
     stop.abort();
     await done;
@@ -30,8 +35,12 @@ async function nextChange(): Promise<string> {
   }
 }
 
+const leaders = follow(connect({ url: cluster.url }));
+const nextLeader = async () => (await leaders.next()).value ?? 'no leader';
+
 const stopAda = start('ada');
 say('Ada starts, and becomes the leader.', await nextChange());
+say('A follower looks for the leader.', await nextLeader());
 
 const stopBob = start('bob');
 await connect({ url: cluster.url }).bucket('flags').set('reports/pdf', true);
@@ -39,4 +48,7 @@ say('Bob stands by. The flag is turned on.', await nextChange());
 
 await stopAda();
 say('Ada stops, and Bob takes over.', await nextChange());
+say('The follower hears of it.', await nextLeader());
+
 await stopBob();
+say('Bob stops too.', await nextLeader());

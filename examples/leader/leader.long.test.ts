@@ -23,7 +23,7 @@ it('a leader that loses its lock is elected again, with a higher token', async (
   const circlet = connect({ url: cluster.url });
   const tokens = new Set<bigint>();
   const stop = new AbortController();
-  const done = work(circlet, ({ token }) => tokens.add(token), stop.signal);
+  const done = work(circlet, 'ada:8080', ({ token }) => tokens.add(token), stop.signal);
   await expect.poll(() => tokens.size, { timeout: 30_000 }).toBe(1);
   await circlet.atomic('leaders').delete('reports');
   await expect.poll(() => tokens.size, { timeout: 30_000 }).toBe(2);

@@ -12,14 +12,19 @@ export interface Job {
 }
 
 /** Runs the job again and again while this worker is the leader, and stands by while another is. It ends on the signal. */
-export async function work(circlet: Circlet, run: (job: Job) => void, signal: AbortSignal): Promise<void> {
+export async function work(
+  circlet: Circlet,
+  address: string,
+  run: (job: Job) => void,
+  signal: AbortSignal,
+): Promise<void> {
   // Every worker follows the flags, so a new leader has them at once.
   await using flags = await circlet.bucket<boolean>('flags').mirror({ prefix: 'reports/' });
   while (!signal.aborted) {
     try {
       await using lock = await circlet
         .atomic('leaders')
-        .lock('reports', { ttlSeconds: LEASE_SECONDS, signal });
+        .lock('reports', { value: address, ttlSeconds: LEASE_SECONDS, signal });
       while (!signal.aborted && !lock.signal.aborted) {
         run({ token: lock.token, format: flags.get('reports/pdf') === true ? 'pdf' : 'csv' });
         await setTimeout(JOB_EVERY_MS);
@@ -29,4 +34,9 @@ export async function work(circlet: Circlet, run: (job: Job) => void, signal: Ab
       if (!(error instanceof CircletError && ['lock_lost', 'aborted'].includes(error.code))) throw error;
     }
   }
+}
+
+/** Yields the leader's address whenever the leader changes, and undefined while there is none. */
+export async function* follow(circlet: Circlet): AsyncGenerator<string | undefined, void> {
+  for await (const leader of circlet.atomic('leaders').watchHolder('reports')) yield leader?.value;
 }
